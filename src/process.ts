@@ -20,13 +20,10 @@ const LAST_OUTPUT_MS = 1_000;
 
 const args = process.argv.slice(2);
 
-/** These commands read many keys and change no device. */
-const READERS = ['survey', 'plan', 'keys', 'status', 'report', 'overview', 'evidence', 'runs'];
-// By default, V8 lets the memory grow to four times of what is in use before it collects garbage. A survey of 100,000
-// keys then needs 740 MB. With a factor of 1.5, it needs 490 MB and no more time. Node.js advises care with flags that
-// are set so late, so a process that changes devices sets none. Later releases may not know this one.
-if (READERS.includes(args[0] ?? '') && /^2[0-4]\./.test(process.versions.node))
-  setFlagsFromString('--heap-growing-percent=50');
+// By default, V8 lets the memory grow to four times of what is in use before it collects garbage. This flag makes the
+// factor 1.5. Node.js advises care with flags that are set so late. This one is safe, because V8 only reads it to
+// choose the moment of the next collection (src/heap/heap-controller.cc). Later releases may not know it.
+if (/^2[0-4]\./.test(process.versions.node)) setFlagsFromString('--heap-growing-percent=50');
 
 // The AWS SDK warns on stderr that its later versions need a newer Node.js. keyferry pins the SDK version, so the
 // warning is useless.

@@ -73,13 +73,14 @@ export const AMBIGUOUS =
   'give each its own id or label';
 
 /**
- * Sets `action`, `reasons` and `notes` of every draft. The items are in plan order. `onProgress` is called with the
- * number of items that the devices were asked about so far. Rejects if the preview of a device fails.
+ * Sets `action`, `reasons` and `notes` of every draft. The items are in plan order. `onPreviewed` gets each group of
+ * drafts that the devices have answered about. From then on, only drafts that move need their `scope`. Rejects if the
+ * preview of a device fails.
  */
 export async function decideItems(
   candidates: readonly Candidate[],
   context: PreviewContext,
-  onProgress: (count: number) => void = () => undefined,
+  onPreviewed: (drafts: readonly Draft[]) => void = () => undefined,
 ): Promise<void> {
   for (const { draft, problem } of candidates) if (problem !== null) block(draft, problem);
   const { playbook, standings } = context;
@@ -95,11 +96,9 @@ export async function decideItems(
   }
   // Devices are not asked about ambiguous keys, because their arguments may match several objects.
   const drafts = candidates.filter(({ problem }) => problem === null).map(({ draft }) => draft);
-  let count = 0;
   for (const call of itemGroups(drafts)) {
     await previewItems(call, context);
-    count += call.length;
-    onProgress(count);
+    onPreviewed(call);
   }
   compareInOrder(candidates, context);
 }

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import type { BoundDevice } from '../adapters/adapter.ts';
 import { canonicalJson } from '../encoding/canonical-json.ts';
-import { ATTRIBUTE_NAMES, type KeyAttributes, type KeyRecord } from '../keys/key-record.ts';
+import { ATTRIBUTE_NAMES, type KeyAttributes, type KeyRecord, type Locator } from '../keys/key-record.ts';
 import type { Json } from '../playbook/model.ts';
 import type { PlanDevice, PlanHead, PlanItem } from './model.ts';
 
@@ -37,22 +37,30 @@ function plannedAttributes(attributes: KeyAttributes): KeyAttributes {
   return ordered;
 }
 
+/** Returns the locator with its fields in a fixed order. Fields that are the same in `like` share their memory. */
+export function plannedLocator(locator: Locator, like: Locator = locator): Locator {
+  const { serial, class: keyClass, type, id, label, fingerprint, uniqueId } = locator;
+  const value = fingerprint?.value === like.fingerprint?.value ? like.fingerprint?.value : undefined;
+  return {
+    serial: shared(serial),
+    class: shared(keyClass),
+    type: shared(type),
+    id: id === like.id ? like.id : id,
+    label: label === like.label ? like.label : label,
+    fingerprint:
+      fingerprint === null ? null : { method: shared(fingerprint.method), value: value ?? fingerprint.value },
+    ...(uniqueId === undefined ? {} : { uniqueId }),
+  };
+}
+
 /**
  * Returns the record with its fields in a fixed order. Plans have no handle, because it differs between processes. The
  * result needs less than half of the memory of a record from another process.
  */
 export function plannedRecord(record: KeyRecord, handle = ''): KeyRecord {
-  const { serial, class: keyClass, type, id, label, fingerprint, uniqueId } = record.locator;
+  const { id } = record.locator;
   return {
-    locator: {
-      serial: shared(serial),
-      class: shared(keyClass),
-      type: shared(type),
-      id,
-      label,
-      fingerprint: fingerprint === null ? null : { method: shared(fingerprint.method), value: fingerprint.value },
-      ...(uniqueId === undefined ? {} : { uniqueId }),
-    },
+    locator: plannedLocator(record.locator),
     handle,
     label: record.label,
     labelIsHex: record.labelIsHex,

@@ -18,7 +18,7 @@
  */
 import { type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts';
 import { DataStandings, isDataDone, type OldData } from './data-standings.ts';
-import { plannedRecord } from './digest.ts';
+import { plannedLocator, plannedRecord } from './digest.ts';
 import { type HandoverKey, Handovers } from './handovers.ts';
 import { isPacking, outcomeWord, type PlanHead, type PlanItem, workInPlace } from './model.ts';
 
@@ -43,10 +43,11 @@ export interface RecordedRun<Item extends RecordedItem> {
 }
 
 /** The latest state of a key or file, for one set of devices. A key can be moved to several devices. */
-export interface Standing<Item extends RecordedItem = RecordedItem> {
+export interface Standing {
   /** The run that caused the state. */
   readonly run: string;
-  readonly stored: Item;
+  /** The state of the item in the journal of that run. */
+  readonly itemState: string;
   /** Says what the run did with its items, or null if it moved keys. See `outcomeWord`. */
   readonly work: string | null;
   readonly state: KeyState;
@@ -111,50 +112,66 @@ interface Uses {
   encryptionAt: number;
 }
 
-export class KeyStandings<Item extends RecordedItem = RecordedItem> {
+/** What the runs know about one key. One object for each key needs much less memory than one map for each field. */
+class KnownKey {
+  arrival: Standing['arrival'] = null;
+  successor: ArrivedKey | undefined;
+  copy: ArrivedKey | undefined;
+  serviceCopy: ServiceCopy | undefined;
+  /** The newest other place that has the same key and is not a service: its copy, or its origin. */
+  backup: ArrivedKey | undefined;
+  /** The key from which this one was copied. */
+  origin: KnownKey | undefined;
+  /** True if the key could read data when a run saw it. A retired key cannot, but its data is still there. */
+  isReader = false;
+  uses: Uses | undefined;
+}
+
+export interface LabelledKey {
+  readonly locator: Locator;
+  readonly label: string;
+}
+
+export class KeyStandings {
   /** Runs whose journals cannot be read. What they did is not known here. */
   readonly unreadable: string[] = [];
   readonly handovers = new Handovers();
-  /** Most keys are in several of these maps, so the name of each is kept in memory only once. */
-  readonly #names = new Map<string, string>();
-  readonly #standings = new Map<string, Standing<Item>>();
-  readonly #arrivals = new Map<string, Standing['arrival']>();
-  readonly #successors = new Map<string, ArrivedKey>();
-  readonly #copies = new Map<string, ArrivedKey>();
-  readonly #serviceCopies = new Map<string, ServiceCopy>();
-  /**
-   * For each key, the newest other place that has the same key and is not a service: its copy, or the key from which it
-   * was copied.
-   */
-  readonly #backups = new Map<string, ArrivedKey>();
-  /** Maps each copy to the key from which it was copied. */
-  readonly #origins = new Map<string, string>();
+  /** Maps `locatorName` to the key. */
+  readonly #keys = new Map<string, KnownKey>();
+  readonly #standings: Standing[] = [];
+  /** For each set of devices: maps a key, or the path of a file, to its index in `#standings`. */
+  readonly #indexes = new Map<string, Map<KnownKey | string, number>>();
+  readonly #replaced = new Map<KnownKey, LabelledKey>();
   readonly #data = new DataStandings();
-  /**
-   * The keys that could read data when a run saw them. Retired keys cannot do it any more, but their data is still
-   * there.
-   */
-  readonly #readers = new Set<string>();
   /** For each device that keys come from: the keys that runs have processed. */
-  readonly #processed = new Map<string, Set<string>>();
+  readonly #processed = new Map<string, Set<KnownKey>>();
   readonly #unprocessed = new Map<string, number>();
-  readonly #uses = new Map<string, Uses>();
   /** Runs that have changed keys or files. */
   readonly #changing = new Set<string>();
   /** For each device that keys come from: the newest run that has counted its keys. */
   readonly #counting = new Map<string, string>();
 
-  get all(): readonly Standing<Item>[] {
-    return [...this.#standings.values()];
+  get all(): readonly Standing[] {
+    return this.#standings;
   }
 
-  /** Runs must be added from the oldest to the newest. `isOver`: the run can neither be resumed nor cancelled. */
-  async add(record: RecordedRun<Item>, isOver: boolean): Promise<void> {
+  /**
+   * Runs must be added from the oldest to the newest. `isOver`: the run can neither be resumed nor cancelled. The items
+   * are not kept, because they would double the memory. `onStanding` gets each item that causes a standing, with the
+   * index of this standing in `all`.
+   */
+  async add<Item extends RecordedItem>(
+    record: RecordedRun<Item>,
+    isOver: boolean,
+    onStanding?: (standing: Standing, stored: Item, index: number) => void,
+  ): Promise<void> {
     const { run, plan } = record;
     // A trial changes nothing.
     if (workInPlace(plan) === 'tried') return;
     if (workInPlace(plan) === 'rotated') return await this.#addRotations(record);
-    const devices = plan.devices.map(({ serial }) => serial).sort();
+    const devices = JSON.stringify(plan.devices.map(({ serial }) => serial).sort());
+    const indexes = this.#indexes.get(devices) ?? new Map<KnownKey | string, number>();
+    this.#indexes.set(devices, indexes);
     await this.#addHandover(record);
     const work = outcomeWord(plan);
     const isReplacing = plan.each.some((line) => line.work === 'replace');
@@ -162,35 +179,39 @@ export class KeyStandings<Item extends RecordedItem = RecordedItem> {
     const list = new Map<string, string[]>();
     const { inventory } = plan;
     const processed = new Set(this.#processed.get(inventory?.serial ?? ''));
-    const destroyed: string[] = [];
+    const destroyed: KnownKey[] = [];
     if (plan.each.some((line) => line.work !== undefined && LASTING.has(line.work))) this.#changing.add(run);
-    for await (const stored of record.items()) {
-      const { source } = stored.item;
+    for await (const read of record.items()) {
+      const stored = withSharedParts(read);
+      const { source, label } = stored.item;
       if (!isPacking(plan) && CHANGED.has(stored.state)) this.#changing.add(run);
       const result = { state: stored.state, isFound: stored.state === 'skipped' && isAlreadyThere(stored) };
-      const identity = JSON.stringify([
-        devices,
-        source.kind === 'key' ? this.#nameOf(source.record.locator) : source.path,
-      ]);
-      const earlier = this.#standings.get(identity);
-      if (earlier === undefined || saysMore(stored, earlier.stored)) {
+      const subject = source.kind === 'key' ? this.#note(source.record.locator) : source.path;
+      const index = indexes.get(subject) ?? this.#standings.length;
+      const earlier = this.#standings[index];
+      if (earlier === undefined || saysMore(stored.state, earlier.itemState)) {
         const state = stateOf(stored, work, isReplacing);
         const isKept = (workInPlace(plan) !== null || isPacking(plan)) && earlier !== undefined;
         const hasArrived = source.kind === 'key' && (state === 'moved' || state === 'replaced');
         const arrival = hasArrived ? state : isKept ? earlier.arrival : null;
-        this.#standings.set(identity, { run, stored: withSharedParts(stored), work, state, arrival });
-        if (source.kind === 'key') this.#arrivals.set(this.#nameOf(source.record.locator), arrival);
+        indexes.set(subject, index);
+        const standing = { run, itemState: stored.state, work, state, arrival };
+        this.#standings[index] = standing;
+        if (subject instanceof KnownKey) subject.arrival = arrival;
+        onStanding?.(standing, stored, index);
       }
       if (source.kind === 'key') {
         const { locator } = source.record;
-        this.#noteArrival(record, stored, source.record);
-        if (service !== null) this.#noteServiceCopy(locator, { run, service }, result);
-        else if (work === null && !isReplacing) this.#noteBackup(record, stored, source.record);
-        this.#noteUses(record, stored, locator, isOver);
+        const key = this.#note(locator);
+        noteArrival(key, record, stored, source.record);
+        if (service !== null) noteServiceCopy(key, { run, service }, result);
+        else if (work === null && !isReplacing) this.#noteBackup(key, record, stored, source.record);
+        noteUses(key, record, stored, isOver);
         this.#data.addStatement(plan, locator, result);
-        if (canReadData(source.record)) this.#readers.add(this.#nameOf(locator));
-        if (locator.class !== 'public') processed.add(this.#nameOf(locator));
-        if (work === 'destroyed' && stored.state === 'migrated') destroyed.push(this.#nameOf(locator));
+        key.isReader ||= canReadData(source.record);
+        if (key.arrival === 'replaced') this.#replaced.set(key, { locator, label });
+        if (locator.class !== 'public') processed.add(key);
+        if (work === 'destroyed' && stored.state === 'migrated') destroyed.push(key);
       } else if (source.row !== undefined) {
         const key = source.row.values.key ?? '';
         const paths = list.get(key);
@@ -204,19 +225,19 @@ export class KeyStandings<Item extends RecordedItem = RecordedItem> {
     // A run that only retires or destroys keys does not say that the other keys of this device should leave it.
     if (workInPlace(plan) === null || this.#unprocessed.has(inventory.serial))
       this.#unprocessed.set(inventory.serial, Math.max(0, inventory.keys - processed.size));
-    for (const name of destroyed) processed.delete(name);
+    for (const key of destroyed) processed.delete(key);
     this.#processed.set(inventory.serial, processed);
     this.#counting.set(inventory.serial, run);
   }
 
   /** A handover's key pair is on the device, but nobody has to move it. */
-  async #addHandover(record: RecordedRun<Item>): Promise<void> {
+  async #addHandover(record: RecordedRun<RecordedItem>): Promise<void> {
     await this.handovers.add(record);
     const locator = record.handoverKey?.()?.locator;
     if (locator === undefined) return;
     this.#changing.add(record.run);
     const processed = this.#processed.get(locator.serial) ?? new Set();
-    this.#processed.set(locator.serial, processed.add(this.#nameOf(locator)));
+    this.#processed.set(locator.serial, processed.add(this.#note(locator)));
   }
 
   /**
@@ -236,36 +257,40 @@ export class KeyStandings<Item extends RecordedItem = RecordedItem> {
     return this.#unprocessed;
   }
 
+  /** All keys that were replaced at some time. `openDataOf` says whether data still needs them. */
+  get replacedKeys(): Iterable<LabelledKey> {
+    return this.#replaced.values();
+  }
+
   /** True if the same key is on another device, which can then read everything that the old one can. */
   isMoved(key: Locator): boolean {
-    return this.#arrivals.get(locatorName(key)) === 'moved';
+    return this.#find(key)?.arrival === 'moved';
   }
 
   /** The newest key that took the place of this one. */
   successorOf(key: Locator): ArrivedKey | undefined {
-    return this.#successors.get(locatorName(key));
+    return this.#find(key)?.successor;
   }
 
   /** The newest copy of this key that a run has brought to another device. */
   copyOf(key: Locator): ArrivedKey | undefined {
-    return this.#copies.get(locatorName(key));
+    return this.#find(key)?.copy;
   }
 
   /** Undefined if no service has the material of this key, or of the key from which it was copied. */
   serviceCopyOf(key: Locator): ServiceCopy | undefined {
-    const seen = new Set<string>();
-    for (let name: string | undefined = locatorName(key); name !== undefined; name = this.#origins.get(name)) {
-      const copy = this.#serviceCopies.get(name);
+    const seen = new Set<KnownKey>();
+    for (let known = this.#find(key); known !== undefined; known = known.origin) {
       // A key that was copied back to its first device is a copy of its own copy.
-      if (copy !== undefined || seen.has(name)) return copy;
-      seen.add(name);
+      if (known.serviceCopy !== undefined || seen.has(known)) return known.serviceCopy;
+      seen.add(known);
     }
     return undefined;
   }
 
   /** Another key from which a service could get the same material again. */
   backupOf(key: Locator): ArrivedKey | undefined {
-    return this.#backups.get(locatorName(key));
+    return this.#find(key)?.backup;
   }
 
   /**
@@ -273,18 +298,15 @@ export class KeyStandings<Item extends RecordedItem = RecordedItem> {
    * has confirmed that all is done.
    */
   openDataOf(key: Locator): OldData | null {
-    const name = locatorName(key);
-    if (this.#arrivals.get(name) !== 'replaced' || !this.#readers.has(name)) return null;
+    const known = this.#find(key);
+    if (known?.arrival !== 'replaced' || !known.isReader) return null;
     const data = this.#data.dataOf(key);
     return isDataDone(data) ? null : data;
   }
 
   /** Undefined if no run has switched off the decryption of the key, or if that was rolled back. */
   retirementOf(key: Locator): Retirement | undefined {
-    const { decryption = null, returnedAt = 0, encryptionAt = 0 } = this.#uses.get(locatorName(key)) ?? {};
-    if (decryption === null || decryption.at <= returnedAt) return undefined;
-    // If the clock was wrong and a key stopped encrypting after it stopped decrypting, the later time counts.
-    return { ...decryption, at: Math.max(decryption.at, encryptionAt) };
+    return retirementIn(this.#find(key)?.uses);
   }
 
   /**
@@ -307,78 +329,100 @@ export class KeyStandings<Item extends RecordedItem = RecordedItem> {
    * The items of such a run are keys of a service, which stay as they are. Their targets are the keys from which they
    * got new material.
    */
-  async #addRotations({ run, plan, items }: RecordedRun<Item>): Promise<void> {
+  async #addRotations({ run, plan, items }: RecordedRun<RecordedItem>): Promise<void> {
     const service = serviceOf(plan) ?? '';
-    for await (const { target } of items()) {
-      const { locator } = (target ?? {}) as Readonly<{ locator?: Locator }>;
+    for await (const stored of items()) {
+      const { locator } = targetOf(stored);
       if (locator === undefined) continue;
-      this.#serviceCopies.set(this.#nameOf(locator), { run, service });
+      this.#note(locator).serviceCopy = { run, service };
       const processed = this.#processed.get(locator.serial) ?? new Set();
-      this.#processed.set(locator.serial, processed.add(this.#nameOf(locator)));
+      this.#processed.set(locator.serial, processed.add(this.#note(locator)));
     }
   }
 
-  #nameOf(locator: Locator): string {
-    const name = locatorName(locator);
-    const known = this.#names.get(name);
-    if (known === undefined) this.#names.set(name, name);
-    return known ?? name;
+  #find(locator: Locator): KnownKey | undefined {
+    return this.#keys.get(locatorName(locator));
   }
 
-  #noteServiceCopy(key: Locator, copy: ServiceCopy, { state, isFound }: ItemResult): void {
-    const name = this.#nameOf(key);
-    if (isFound || state === 'migrated' || state === 'needs-attention') this.#serviceCopies.set(name, copy);
-    else if (state === 'rolled-back') this.#serviceCopies.delete(name);
+  /** Like `#find`, but adds the key if no run has named it yet. */
+  #note(locator: Locator): KnownKey {
+    const name = locatorName(locator);
+    const key = this.#keys.get(name) ?? new KnownKey();
+    this.#keys.set(name, key);
+    return key;
   }
 
   /** A copy that the target had before the run has the name and the material of its source. */
-  #noteBackup({ run, plan }: RecordedRun<Item>, stored: Item, { locator: source, kcv: oldKcv }: KeyRecord): void {
-    const name = this.#nameOf(source);
-    const { locator: arrived } = (stored.target ?? {}) as Readonly<{ locator?: Locator }>;
+  #noteBackup(key: KnownKey, { run, plan }: Run, stored: RecordedItem, record: KeyRecord): void {
+    const { locator: source, kcv: oldKcv } = record;
+    const { locator: arrived } = targetOf(stored);
     const serial = plan.devices.find((device) => device.serial !== source.serial)?.serial;
-    const found = isAlreadyThere(stored) && serial !== undefined ? { ...source, serial } : undefined;
+    const found = isAlreadyThere(stored) && serial !== undefined ? plannedLocator({ ...source, serial }) : undefined;
     const locator = arrived ?? found;
     if (locator !== undefined) {
       // V8 would describe the form of each object anew if it was made with a spread, which needs more memory than this.
       const { salt } = plan;
-      this.#backups.set(name, { run, locator, salt, oldKcv });
-      this.#backups.set(this.#nameOf(locator), { run, locator: source, salt, oldKcv });
-      this.#origins.set(this.#nameOf(locator), name);
-    } else if (stored.state === 'rolled-back' && this.#backups.get(name)?.run === run) this.#backups.delete(name);
-  }
-
-  #noteArrival({ run, plan }: RecordedRun<Item>, { state, target }: Item, key: KeyRecord): void {
-    const name = this.#nameOf(key.locator);
-    if (state === 'rolled-back') {
-      for (const arrived of [this.#successors, this.#copies]) if (arrived.get(name)?.run === run) arrived.delete(name);
-      return;
-    }
-    const { isReplaced = false, locator } = (target ?? {}) as Readonly<{ isReplaced?: boolean; locator?: Locator }>;
-    const arrived = isReplaced ? this.#successors : this.#copies;
-    if (locator !== undefined) arrived.set(name, { run, locator, salt: plan.salt, oldKcv: key.kcv });
-  }
-
-  #noteUses({ run, plan }: RecordedRun<Item>, { item, state, at }: Item, key: Locator, isOver: boolean): void {
-    const stage = plan.each.flatMap((line) => /\.(stop-(?:en|de)crypting)$/.exec(line.do)?.[1] ?? [])[0];
-    if (stage === undefined || at === null) return;
-    const name = this.#nameOf(key);
-    const uses: Uses = this.#uses.get(name) ?? { decryption: null, returnedAt: 0, encryptionAt: 0 };
-    this.#uses.set(name, uses);
-    if (stage === 'stop-encrypting') {
-      if (state === 'migrated') uses.encryptionAt = at;
-    } else if (state === 'rolled-back') uses.returnedAt = at;
-    else if (state === 'migrated') uses.decryption = { run, at, isOver };
-    // The plan says `duplicate` if every use was off already. An earlier run may know since when.
-    else if (state === 'skipped' && item.action === 'duplicate' && this.retirementOf(key) === undefined)
-      uses.decryption = { run, at, isOver };
+      key.backup = key.copy?.locator === locator ? key.copy : { run, locator, salt, oldKcv };
+      const copy = this.#note(locator);
+      copy.backup = { run, locator: source, salt, oldKcv };
+      copy.origin = key;
+    } else if (stored.state === 'rolled-back' && key.backup?.run === run) key.backup = undefined;
   }
 }
 
-/** Items that were read from a journal have their own copies of texts and attributes that most keys have in common. */
+type Run = Pick<RecordedRun<RecordedItem>, 'run' | 'plan'>;
+
+const targetOf = ({ target }: Pick<RecordedItem, 'target'>): Readonly<{ isReplaced?: boolean; locator?: Locator }> =>
+  target ?? {};
+
+function noteServiceCopy(key: KnownKey, copy: ServiceCopy, { state, isFound }: ItemResult): void {
+  if (isFound || state === 'migrated' || state === 'needs-attention') key.serviceCopy = copy;
+  else if (state === 'rolled-back') key.serviceCopy = undefined;
+}
+
+function noteArrival(key: KnownKey, { run, plan }: Run, stored: RecordedItem, { kcv }: KeyRecord): void {
+  if (stored.state === 'rolled-back') {
+    if (key.successor?.run === run) key.successor = undefined;
+    if (key.copy?.run === run) key.copy = undefined;
+    return;
+  }
+  const { isReplaced = false, locator } = targetOf(stored);
+  if (locator !== undefined) key[isReplaced ? 'successor' : 'copy'] = { run, locator, salt: plan.salt, oldKcv: kcv };
+}
+
+function noteUses(key: KnownKey, { run, plan }: Run, { item, state, at }: RecordedItem, isOver: boolean): void {
+  const stage = plan.each.flatMap((line) => /\.(stop-(?:en|de)crypting)$/.exec(line.do)?.[1] ?? [])[0];
+  if (stage === undefined || at === null) return;
+  key.uses ??= { decryption: null, returnedAt: 0, encryptionAt: 0 };
+  const { uses } = key;
+  if (stage === 'stop-encrypting') {
+    if (state === 'migrated') uses.encryptionAt = at;
+  } else if (state === 'rolled-back') uses.returnedAt = at;
+  else if (state === 'migrated') uses.decryption = { run, at, isOver };
+  // The plan says `duplicate` if every use was off already. An earlier run may know since when.
+  else if (state === 'skipped' && item.action === 'duplicate' && retirementIn(uses) === undefined)
+    uses.decryption = { run, at, isOver };
+}
+
+function retirementIn(uses: Uses | undefined): Retirement | undefined {
+  const { decryption = null, returnedAt = 0, encryptionAt = 0 } = uses ?? {};
+  if (decryption === null || decryption.at <= returnedAt) return undefined;
+  // If the clock was wrong and a key stopped encrypting after it stopped decrypting, the later time counts.
+  return { ...decryption, at: Math.max(decryption.at, encryptionAt) };
+}
+
+/**
+ * Items that were read from a journal have their own copies of texts and attributes that most keys have in common, and
+ * of the id, label and fingerprint that a copy has in common with its source.
+ */
 function withSharedParts<Item extends RecordedItem>(stored: Item): Item {
   const { item } = stored;
   if (item.source.kind !== 'key') return stored;
-  return { ...stored, item: { ...item, source: { kind: 'key', record: plannedRecord(item.source.record) } } };
+  const record = plannedRecord(item.source.record);
+  const { locator } = targetOf(stored);
+  const target =
+    locator === undefined ? stored.target : { ...targetOf(stored), locator: plannedLocator(locator, record.locator) };
+  return { ...stored, item: { ...item, source: { kind: 'key', record } }, target };
 }
 
 /**
@@ -396,9 +440,9 @@ const LASTING: ReadonlySet<string> = new Set(['retire', 'replace', 'reencrypt', 
  * Decides whether a later run replaces the state of a key. It does not if it never processed the key, or if it skipped
  * a key that an earlier run had moved.
  */
-function saysMore({ state }: RecordedItem, earlier: RecordedItem): boolean {
-  if (state === 'pending') return earlier.state === 'pending';
-  return state !== 'skipped' || !['migrated', 'replaced'].includes(earlier.state);
+function saysMore(state: string, earlierState: string): boolean {
+  if (state === 'pending') return earlierState === 'pending';
+  return state !== 'skipped' || !CHANGED.has(earlierState);
 }
 
 /** Says why an item was skipped: the target had it before, or the run left it out. */

@@ -2,10 +2,10 @@
  * Warns in plans that data may still need keys that were replaced. Their successors cannot read it, because they are
  * new keys.
  */
-import { type Locator, locatorName } from '../keys/key-record.ts';
+import { locatorName } from '../keys/key-record.ts';
 import type { Playbook } from '../playbook/model.ts';
 import { isDataDone, type OldData } from './data-standings.ts';
-import type { KeyStandings } from './key-standings.ts';
+import type { KeyStandings, LabelledKey } from './key-standings.ts';
 import type { PlanHead, PlanItem } from './model.ts';
 import { deletesSource } from './routes.ts';
 
@@ -33,28 +33,30 @@ export function openDataWarnings({ playbook, inputs, items }: PlannedWork, stand
       elsewhere,
       files: files.map((file) => (committed.has(file.path) ? { ...file, place: 'in-place' } : file)),
     });
-    const known = standings.all.map(({ stored }) => stored.item);
-    return warning(openKeys(known, standings, afterRun), 'replaced keys after this run');
+    return warning(openKeys(standings.replacedKeys, standings, afterRun), 'replaced keys after this run');
   }
   if (!playbook.each.some((step) => step.spec.role?.kind === 'retire' || deletesSource(step))) return [];
   const { elsewhere } = inputs;
   const isConfirmed = typeof elsewhere === 'string' && elsewhere.trim() !== '';
-  const retired = items.filter(({ action }) => action === 'move' || action === 'duplicate');
+  const retired = items.flatMap(({ action, source, label }) =>
+    source.kind === 'key' && (action === 'move' || action === 'duplicate')
+      ? { locator: source.record.locator, label }
+      : [],
+  );
   const afterRun = (data: OldData): OldData => (isConfirmed ? { ...data, elsewhere } : data);
   return warning(openKeys(retired, standings, afterRun), 'of these keys, which were replaced and not moved');
 }
 
 /** Returns the labels of the keys that data may still need after the run. */
 function openKeys(
-  items: readonly PlanItem[],
+  keys: Iterable<LabelledKey>,
   standings: KeyStandings,
   afterRun: (data: OldData) => OldData,
 ): readonly string[] {
   const open = new Map<string, string>();
-  for (const { source, label } of items) {
-    const key: Locator | null = source.kind === 'key' ? source.record.locator : null;
-    const data = key === null ? null : standings.openDataOf(key);
-    if (key !== null && data !== null && !isDataDone(afterRun(data))) open.set(locatorName(key), label);
+  for (const { locator, label } of keys) {
+    const data = standings.openDataOf(locator);
+    if (data !== null && !isDataDone(afterRun(data))) open.set(locatorName(locator), label);
   }
   return [...open.values()];
 }

@@ -32,8 +32,13 @@ export async function planItems(
   const items: PlanItem[] = [];
   let exposesPlaintext = exposesKeys(context.playbook, context.planScope, []);
   for (const candidates of batches) {
-    const before = items.length;
-    await decideItems(candidates, context, (count) => onProgress(before + count, total));
+    let count = items.length;
+    await decideItems(candidates, context, (drafts) => {
+      // The scope of a key that is already on the target holds its copy, and needs more memory than the item itself.
+      for (const draft of drafts) if (draft.action !== 'move') draft.scope = context.planScope;
+      count += drafts.length;
+      onProgress(count, total);
+    });
     exposesPlaintext ||= exposesKeys(context.playbook, context.planScope, candidates);
     for (const candidate of candidates) items.push(planItem(candidate, items.length));
   }

@@ -3,21 +3,20 @@
  * arrived with a later run.
  */
 import { createHash } from 'node:crypto';
-import type { StoredItem } from '../journal/journal.ts';
-import { KeyStandings, type Standing } from '../plan/key-standings.ts';
 import { reportHeading, reportLine } from './csv.ts';
 import { deviceTable, KEY_COLUMNS, keyRow } from './html.ts';
 import { itemJson, summaryJson } from './json.ts';
+import { type ListedStanding, ListedStandings } from './listed-standings.ts';
 import { type Mapping, type Mappings, mappingsOf } from './mapping.ts';
 import { html, type Markup } from './markup.ts';
 import { overviewOf } from './overview.ts';
 import { concernTexts, exceptionsOf, placeShares } from './overview-parts.ts';
-import { attention, count, pageText, signatureLines, table, time } from './page.ts';
+import { attention, count, pageLines, signatureLines, table, time } from './page.ts';
 import { isOver, type RunRecord } from './run-record.ts';
 
 /** Collects runs, which must be added from the oldest to the newest. */
 export class AllRuns {
-  readonly known = new KeyStandings<StoredItem>();
+  readonly known = new ListedStandings();
   readonly records: RunRecord[] = [];
   /** Messages about runs whose journals cannot be read. */
   readonly unreadable: string[] = [];
@@ -36,8 +35,8 @@ export class AllRuns {
     return { runs: this.records.map(({ run }) => run), keys: this.#mapped.values() };
   }
 
-  get standings(): readonly Standing<StoredItem>[] {
-    return this.known.all;
+  get standings(): readonly ListedStanding[] {
+    return this.known.listed;
   }
 
   /** Reads all keys of the record, so its journal must be open. */
@@ -53,7 +52,7 @@ export class AllRuns {
       }
       return;
     }
-    await this.known.add(record, isOver(record.state));
+    await this.known.addListed(record, isOver(record.state));
   }
 }
 
@@ -90,7 +89,7 @@ export async function* allRunsPage(all: AllRuns): AsyncIterable<string> {
   const [first, last] = [records[0], records.at(-1)];
   const period =
     first === undefined || last === undefined ? '' : ` · ${time(first.startedAt)} to ${time(last.startedAt)}`;
-  yield pageText({
+  yield* pageLines({
     title: 'The latest state of every key',
     subtitle: `All runs${period}`,
     sentence: overview.sentence,
@@ -116,10 +115,11 @@ export async function* allRunsPage(all: AllRuns): AsyncIterable<string> {
       ],
     ],
     columns: [...KEY_COLUMNS, 'Run'],
-    rows: standings.map(({ run, stored, work }) => {
+    keys: standings,
+    rowOf: ({ run, stored, work }) => {
       const { style, cells } = keyRow(stored, work);
       return { style, cells: [...cells, run] };
-    }),
+    },
     closing: [
       'Signatures',
       html`<p>The full list of keys is the output of <code>keyferry report --all --format csv</code>. Its SHA-256 is <code>${list.digest('hex')}</code>.</p>

@@ -3,12 +3,11 @@
  */
 
 import { quoted } from '../encoding/shell-word.ts';
-import type { StoredItem } from '../journal/journal.ts';
 import type { ListedFile, OldData } from '../plan/data-standings.ts';
 import type { OpenHandover } from '../plan/handovers.ts';
-import type { Standing } from '../plan/key-standings.ts';
 import type { PlanDevice, PlanStepLine } from '../plan/model.ts';
 import { newestFiles } from './file-states.ts';
+import type { ListedStanding } from './listed-standings.ts';
 import type { Concern, KnownRuns, Place, PlacedKey, Turn } from './overview.ts';
 import { count, keys, labelOf } from './page.ts';
 import { isOver, type RunRecord, retryable, verificationsOf } from './run-record.ts';
@@ -155,11 +154,7 @@ const unfinishedRun = ({ run, state, isOwned }: RunRecord): Concern => ({
   run,
 });
 
-function failures(
-  { records }: KnownRuns,
-  failed: readonly Standing<StoredItem>[],
-  noun: 'key' | 'file',
-): readonly Concern[] {
+function failures({ records }: KnownRuns, failed: readonly ListedStanding[], noun: 'key' | 'file'): readonly Concern[] {
   return [...new Set(failed.map(({ run }) => run))].map((run) => {
     const all = failed.filter((standing) => standing.run === run);
     const record = records.find((each) => each.run === run);

@@ -4,7 +4,6 @@ import { createHash } from 'node:crypto';
 import { VERIFY_CHECK } from '../journal/entry.ts';
 import type { StoredItem } from '../journal/journal.ts';
 import { keyKind, locatorName } from '../keys/key-record.ts';
-import { KeyStandings } from '../plan/key-standings.ts';
 import { isMissed, missedCount } from '../plan/missed-keys.ts';
 import {
   FOR_PEOPLE,
@@ -19,6 +18,7 @@ import {
 import { type Course, courseChart, type Share } from './charts.ts';
 import { csvReport } from './csv.ts';
 import { keyList, PRINTED_KEYS } from './key-list.ts';
+import { ListedStandings } from './listed-standings.ts';
 import { html, type Markup } from './markup.ts';
 import { type Overview, overviewOf } from './overview.ts';
 import { concernTexts, exceptionsOf } from './overview-parts.ts';
@@ -30,7 +30,7 @@ import {
   keys,
   labelOf,
   NOT_RECORDED,
-  pageText,
+  pageLines,
   signatureLines,
   table,
   time,
@@ -320,8 +320,8 @@ export const sharesOf = ({
 
 /** What a run says about its keys if nobody knows the other runs. */
 async function overviewOfRun(record: RunRecord): Promise<Overview> {
-  const known = new KeyStandings<StoredItem>();
-  await known.add(record, isOver(record.state));
+  const known = new ListedStandings();
+  await known.addListed(record, isOver(record.state));
   return overviewOf({ known, records: [record], unreadable: [] });
 }
 
@@ -341,7 +341,7 @@ export async function* htmlReport(
   const overview = isLive ? null : (whole ?? (await overviewOfRun(record)));
   const { failed, others } = found;
   const exceptions = overview === null || others.size === 0 ? '' : exceptionsOf(overview, (name) => others.has(name));
-  yield pageText({
+  yield* pageLines({
     title: `${plan.title}, run ${run}`,
     subtitle: `${plan.title} · ${time(record.startedAt)}`,
     sentence: sentence(record),
@@ -358,7 +358,8 @@ export async function* htmlReport(
       ['The run', runFacts(record)],
     ],
     columns: KEY_COLUMNS,
-    rows: found.rows,
+    keys: found.rows,
+    rowOf: (row) => row,
     closing: [
       'Signatures',
       html`<p>The full list of keys is the output of <code>keyferry report ${run} --format csv</code>. Its SHA-256 is <code>${found.listSha256}</code>.</p>

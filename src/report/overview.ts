@@ -2,11 +2,10 @@
  * Says how far a whole migration is, over all runs of a home folder: how many keys are where, what needs attention, and
  * which command comes next. All screens and pages take these facts from here, so that they agree.
  */
-import type { StoredItem } from '../journal/journal.ts';
 import { locatorName } from '../keys/key-record.ts';
-import type { KeyStandings, Standing } from '../plan/key-standings.ts';
 import { concernsOf, nextStep } from './concerns.ts';
 import { fileSentences } from './file-states.ts';
+import type { ListedStanding, ListedStandings } from './listed-standings.ts';
 import { count, keys } from './page.ts';
 import type { RunRecord } from './run-record.ts';
 
@@ -26,7 +25,7 @@ export const PLACES = {
 export type Place = keyof typeof PLACES;
 
 export interface PlacedKey {
-  readonly standing: Standing<StoredItem>;
+  readonly standing: ListedStanding;
   readonly place: Place;
 }
 
@@ -63,7 +62,7 @@ export interface Overview {
 }
 
 export interface KnownRuns {
-  readonly known: KeyStandings<StoredItem>;
+  readonly known: ListedStandings;
   /** Oldest first. */
   readonly records: readonly RunRecord[];
   /** Messages about runs whose journals cannot be read. */
@@ -92,8 +91,8 @@ export function overviewOf(runs: KnownRuns): Overview {
  * Leaves out public keys, because they travel with their private keys, and the key pairs of handovers, which stay on
  * their HSM until they are deleted.
  */
-function placedKeys(known: KeyStandings<StoredItem>): readonly PlacedKey[] {
-  return known.all.flatMap((standing) => {
+function placedKeys(known: ListedStandings): readonly PlacedKey[] {
+  return known.listed.flatMap((standing) => {
     const { source } = standing.stored.item;
     if (source.kind !== 'key' || source.record.class === 'public') return [];
     if (known.handovers.owns(source.record.locator)) return [];
@@ -119,7 +118,7 @@ function onePlaceEach(placed: readonly PlacedKey[]): readonly PlacedKey[] {
   return [...keys.values()];
 }
 
-function placeOf({ state, arrival, stored }: Standing<StoredItem>, known: KeyStandings<StoredItem>): Place {
+function placeOf({ state, arrival, stored }: ListedStanding, known: ListedStandings): Place {
   const { source } = stored.item;
   if (source.kind !== 'key') throw new Error('only keys have a place');
   if (state === 'destroyed') return 'destroyed';
@@ -133,7 +132,7 @@ function placeOf({ state, arrival, stored }: Standing<StoredItem>, known: KeySta
   return source.record.exportable ? 'leftOut' : 'cannotLeave';
 }
 
-function sentenceOf(placed: readonly PlacedKey[], known: KeyStandings<StoredItem>): string {
+function sentenceOf(placed: readonly PlacedKey[], known: ListedStandings): string {
   const having = (arrival: 'moved' | 'replaced'): number =>
     placed.filter(({ standing, place }) => standing.arrival === arrival && place !== 'needsAttention').length;
   const [moved, replaced] = [having('moved'), having('replaced')];

@@ -40,7 +40,7 @@ export interface KeyRow {
   readonly cells: readonly string[];
 }
 
-export interface Page {
+export interface Page<Key> {
   readonly title: string;
   /** A line above `sentence`. */
   readonly subtitle: string;
@@ -49,7 +49,8 @@ export interface Page {
   readonly shares: readonly Share[];
   readonly sections: readonly (readonly [heading: string, content: Content])[];
   readonly columns: readonly string[];
-  readonly rows: readonly KeyRow[];
+  readonly keys: Iterable<Key>;
+  readonly rowOf: (key: Key) => KeyRow;
   /** A section below the list of keys. On paper, it is the end of the document. */
   readonly closing: readonly [heading: string, content: Content];
   /** If true, the page loads newer versions of itself until it gets one that is not live. */
@@ -58,19 +59,19 @@ export interface Page {
 
 const sourceHash = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
 
-const sectionOf = ([heading, content]: Page['closing']): Markup => html`<h2>${heading}</h2>
+const sectionOf = ([heading, content]: Page<never>['closing']): Markup => html`<h2>${heading}</h2>
 ${content}
 `;
 
-export function pageText(page: Page): string {
-  const { title, subtitle, sentence, shares, sections, columns, rows, closing, isLive = false } = page;
+/** Each key gets a line of its own, so that the text of a long page is never in memory as a whole. */
+export function* pageLines<Key>(page: Page<Key>): Iterable<string> {
+  const { title, subtitle, sentence, shares, sections, columns, closing, isLive = false } = page;
   const connect = isLive ? " connect-src 'self';" : '';
   const policy = `default-src 'none';${connect} style-src ${sourceHash(PAGE_STYLE)}; script-src ${sourceHash(PAGE_SCRIPT)}; base-uri 'none'; form-action 'none'`;
   const headings = columns.map(
     (name, index) => html`<th data-column="${index}"><button type="button">${name}</button></th>`,
   );
-  const data = { styles: rows.map(({ style }) => style), rows: rows.map(({ cells }) => cells.map(readable)) };
-  const text = html`
+  const top = html`
 <head>
 <meta charset="utf-8">
 <meta http-equiv="Content-Security-Policy" content="${policy}">
@@ -89,11 +90,18 @@ ${sections.map(sectionOf)}</main>
 <div class="wide"><table class="keys"><thead><tr>${headings}</tr></thead><tbody id="rows"></tbody></table></div>
 <noscript><p>This list needs JavaScript.</p></noscript></section>
 <footer data-part="end">${sectionOf(closing)}</footer>
-<script id="data" type="application/json">${embeddedJson(data)}</script>
+<script id="data" type="application/json">{"rows":[`;
+  yield `${PAGE_START}${top.text}`;
+  const styles: string[] = [];
+  for (const key of page.keys) {
+    const { style, cells } = page.rowOf(key);
+    yield `${styles.length === 0 ? '' : ','}${embeddedJson(cells.map(readable)).text}`;
+    styles.push(style);
+  }
+  yield html`],"styles":${embeddedJson(styles)}}</script>
 <script>${new Markup(PAGE_SCRIPT)}</script>
 </body>
-</html>`;
-  return `${PAGE_START}${text.text}`;
+</html>`.text;
 }
 
 /** The CSS class `long` allows a line to break anywhere. Types, ids and the names of runs stay in one piece. */

@@ -26,7 +26,7 @@ import {
   type KeyRow,
   keys,
   labelOf,
-  pageText,
+  pageLines,
   signatureLines,
   table,
   withoutOwnName,
@@ -135,7 +135,7 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
     summary.block === 0
       ? ''
       : `, and ${keys(summary.block, nounOf(head))} ${summary.block === 1 ? 'is' : 'are'} blocked`;
-  yield pageText({
+  yield* pageLines({
     title: `Plan: ${head.title}`,
     subtitle: `Plan · ${head.title} · ${head.createdAt.slice(0, 19).replace('T', ' ')} UTC`,
     sentence:
@@ -177,7 +177,8 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
       ],
     ],
     columns: ['Label', 'Type', 'Plan', 'Id', 'KCV', 'Why'],
-    rows: items.map((item) => rowOf(item, will)),
+    keys: items,
+    rowOf: (item) => rowOf(item, will),
     closing: [
       'Signatures',
       html`<p>The digest of this plan covers the playbook, the inputs, the devices and every key: <code>${head.digest}</code></p>

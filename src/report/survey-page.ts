@@ -8,7 +8,7 @@ import { keyKind, shownLabel } from '../keys/key-record.ts';
 import { SURVEY_ROUTES, type SurveyedKey, type SurveyRoute } from '../plan/survey.ts';
 import { keyList, type ListedKey } from './key-list.ts';
 import { html } from './markup.ts';
-import { attention, facts, keys as inWords, type KeyRow, pageText, signatureLines } from './page.ts';
+import { attention, facts, keys as inWords, type KeyRow, pageLines, signatureLines } from './page.ts';
 
 /** The style sheet has only colours for the results of a run. Each route gets the colour of the most similar result. */
 const STYLES: Readonly<Record<SurveyRoute, string>> = {
@@ -64,7 +64,7 @@ export async function* surveyPage({ device, targets, keys, at, list }: SurveyedD
     return `${inWords(many)}: ${concern}.`;
   });
   const where = targets.length === 0 ? '' : ` to ${targets.join(' or ')}`;
-  yield pageText({
+  yield* pageLines({
     title: `Survey of ${device.name}`,
     subtitle: `Survey · ${device.name} · ${at.toISOString().slice(0, 19).replace('T', ' ')} UTC`,
     sentence:
@@ -92,7 +92,8 @@ export async function* surveyPage({ device, targets, keys, at, list }: SurveyedD
       ],
     ],
     columns: COLUMNS,
-    rows: keys.map(rowOf),
+    keys,
+    rowOf,
     closing: [
       'Signatures',
       html`<p>The full list of keys is the output of <code>keyferry ${list.command}</code>. Its SHA-256 is <code>${list.sha256}</code>.</p>

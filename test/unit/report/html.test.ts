@@ -93,7 +93,7 @@ describe('the report page', () => {
     const journal = await aReportJournal(keysNamed('one'), []);
     const record = readRunRecord(journal, false);
     const csv = (await collect(csvReport(record))).map((line) => `${line}\n`).join('');
-    const [page] = await collect(htmlReport(record));
+    const page = (await collect(htmlReport(record))).join('\n');
     await journal.close();
     expect(page).toContain(createHash('sha256').update(csv).digest('hex'));
   });
