@@ -5,6 +5,7 @@
 import type { BoundDevice } from '../adapters/adapter.ts';
 import { FINGERPRINT_METHODS, type FingerprintMethod } from '../keys/fingerprint.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
+import { listedRecord } from '../plan/digest.ts';
 
 export interface ComparableKeysOptions {
   /** Null: no key is used, so nothing shows which keys are equal. */
@@ -31,7 +32,7 @@ export async function readComparableKeys(
     for await (const batch of bound.device.inventory(
       salt === null ? { kcv: false } : { fingerprint: { salt, methods } },
     )) {
-      keys.push(...batch);
+      keys.push(...batch.map(listedRecord));
       count += batch.length;
       onProgress?.(count);
     }

@@ -2,6 +2,7 @@
 import type { DeviceSettings } from '../adapters/adapter.ts';
 import type { TwinBuilder, TwinCopy, TwinDevice, TwinKey } from '../adapters/twin.ts';
 import { type KeyRecord, locatorName } from '../keys/key-record.ts';
+import { listedRecord } from '../plan/digest.ts';
 import { RandomKeys } from '../simulators/random-keys.ts';
 import { TwinCertificates } from '../simulators/twin-certificates.ts';
 import { deviceOpener, type OpenedDevices, openDevices, readDevicesFile } from './open-devices.ts';
@@ -156,7 +157,7 @@ export async function compareTwins(
       const twinKeys: KeyRecord[] = [];
       for await (const batch of twin.device.inventory({ kcv: false })) {
         signal.throwIfAborted();
-        twinKeys.push(...batch);
+        twinKeys.push(...batch.map(listedRecord));
       }
       const differences = differencesOf({ description, keys }, { description: twin.description, keys: twinKeys });
       const { lacking = '' } = builders.get(name) ?? {};

@@ -9,8 +9,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type KeyRecord, locatorName } from '../keys/key-record.ts';
 import { RESTRICTION_NAMES } from '../keys/restrictions.ts';
 import { listedRecord } from '../plan/digest.ts';
-import type { KeyStandings } from '../plan/key-standings.ts';
-import { makePlan } from '../plan/make-plan.ts';
+import { type MakePlanOptions, makePlan } from '../plan/make-plan.ts';
 import type { PlanItem } from '../plan/model.ts';
 import { PlannedRoutes } from '../plan/planned-routes.ts';
 import { keyRefOf } from '../plan/sources.ts';
@@ -68,7 +67,7 @@ export async function survey(shell: Shell, name: string, options: CommonOptions 
         name: target.settings.name,
         cloning: cloning ?? null,
         successors: await successorsOn(source, target, { keys, certificates }),
-        ...(await routesTo(source, target, standings)),
+        ...(await routesTo(source, target, { keys, standings, onProgress: display.show })),
       });
     }
     display.stop();
@@ -92,13 +91,13 @@ export async function survey(shell: Shell, name: string, options: CommonOptions 
 }
 
 /**
- * Makes one plan after the other for the packaged playbooks that move keys from `source` to `target`. If a plan blocks
- * keys with restrictions, a second one accepts losses.
+ * Makes one plan after the other for the packaged playbooks that move keys from `source` to `target`, until every key
+ * has a route. If a plan blocks keys with restrictions, a second one accepts losses.
  */
 async function routesTo(
   source: BoundDevice,
   target: BoundDevice,
-  standings: KeyStandings,
+  { keys, ...planning }: Pick<SurveyRequest, 'keys'> & Pick<MakePlanOptions, 'standings' | 'onProgress'>,
 ): Promise<Pick<Destination, 'planned' | 'throughFiles'>> {
   const { routes, others } = await readStarter();
   const fitting = [...routes, ...others].filter(({ from, to }) => is(source, from) && is(target, to));
@@ -108,6 +107,7 @@ async function routesTo(
       const [by, then] = [file, route.then].map((name) => name.replace('.yaml', ''));
       return { planned, throughFiles: [by ?? file, then ?? route.then] };
     }
+    if (planned.hasRoutes(keys)) continue;
     const playbook = await readPlaybook(fileURLToPath(packagedPlaybook(file)));
     // With an empty prefix, the playbook selects all keys.
     const given: Record<string, string> = 'prefix' in playbook.inputs ? { prefix: '' } : {};
@@ -123,7 +123,7 @@ async function routesTo(
         playbook,
         inputs,
         devices,
-        standings,
+        ...planning,
         approvers: {},
         fingerprint: true,
         version: packageVersion(),

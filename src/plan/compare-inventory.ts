@@ -16,10 +16,10 @@ import {
 } from '../keys/key-record.ts';
 import { RESTRICTION_NAMES } from '../keys/restrictions.ts';
 import type { Playbook, Scope } from '../playbook/model.ts';
-import { type Candidate, decideItems, newDraft } from './decide-items.ts';
+import { decideItems } from './decide-items.ts';
 import type { Plan, PlanHead, PlanItem } from './model.ts';
 import { routesOf } from './routes.ts';
-import { itemFiles, keyScope, type OverFiles, type OverKeys, readSourceKeys, type SourceKey } from './sources.ts';
+import { itemFiles, type OverFiles, type OverKeys, readSourceKeys, type SourceKey } from './sources.ts';
 import { isOtherKcv } from './standing-checks.ts';
 import { type PreviewContext, previewContext } from './step-preview.ts';
 
@@ -81,7 +81,7 @@ export async function compareInventory(
   // The source key may have changed since it was moved, for example because it was retired. Its copy is still good.
   const unchanged = planned.filter(({ index }) => changes[index]?.isSameKey !== false);
   const copies =
-    over.kind === 'keys' ? await copiesOnTarget(plan.head, unchanged, { over, devices, playbook }) : UNCHANGED.finished;
+    over.kind === 'keys' ? await copiesOnTarget(plan.head, unchanged, { devices, playbook }) : UNCHANGED.finished;
   // If no step brings the key to the target, for example because the plan retires it, the run itself finds out what is
   // left to do.
   const finished = new Map([...copies].filter(([index, { key }]) => key !== null || (changes[index] ?? null) !== null));
@@ -99,32 +99,24 @@ export async function compareInventory(
 export async function copiesOnTarget(
   head: Pick<PlanHead, 'inputs' | 'salt' | 'fingerprinted'>,
   items: readonly PlanItem[],
-  {
-    over,
-    devices,
-    playbook,
-    standings,
-  }: Pick<PreviewContext, 'devices' | 'playbook' | 'standings'> & { readonly over: OverKeys },
+  { devices, playbook, standings }: Pick<PreviewContext, 'devices' | 'playbook' | 'standings'>,
 ): Promise<ReadonlyMap<number, ArrivedCopy>> {
-  const planScope = { inputs: head.inputs, steps: {} };
-  const candidates = items.flatMap(({ index, key, label, source }): (Candidate & { readonly index: number })[] => {
-    if (source.kind !== 'key') return [];
-    const draft = newDraft({ ...planScope, key: keyScope(source.record, over.from) }, source.record);
-    return [{ index, key, label, source, draft, problem: null }];
-  });
   const context = previewContext({
     playbook,
     devices,
     salt: saltOf(head),
     routes: routesOf(playbook),
     standings,
-    planScope,
+    planScope: { inputs: head.inputs, steps: {} },
   });
-  await decideItems(candidates, context);
-  const copies = candidates.filter(({ draft }) => draft.action === 'duplicate');
-  return new Map(
-    copies.map(({ index, draft }) => [index, { ...arrivedKey(draft.scope, playbook), comparedBy: draft.comparedBy }]),
-  );
+  const keys = items.filter(({ source }) => source.kind === 'key');
+  const copies = new Map<number, ArrivedCopy>();
+  for await (const { candidate, draft } of decideItems(keys, context)) {
+    if (draft.action !== 'duplicate') continue;
+    const { key, isReplaced } = arrivedKey(draft.scope, playbook);
+    copies.set(candidate.index, { key, isReplaced, comparedBy: draft.comparedBy });
+  }
+  return copies;
 }
 
 export interface ArrivedCopy {

@@ -17,10 +17,10 @@ import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import type { PlanItem } from './model.ts';
 import { mayRun, previewArguments } from './preview-arguments.ts';
 import { arrivalDevices, isKept, isRouteFixed, makesCopy, routeProblems } from './routes.ts';
-import { adoptOutputs, compareLocators } from './sources.ts';
+import { adoptOutputs, compareLocators, itemScope, keyScope } from './sources.ts';
 import { earlierCopy, needsStandings, objection } from './standing-checks.ts';
 import { type PreviewContext, previewCalls } from './step-preview.ts';
-import { arrivalNames, clashText, placesOf, takePlaces } from './target-room.ts';
+import { arrivalNames, clashText, type Places, placesOf, takePlaces } from './target-room.ts';
 import { lengthProblem } from './wrapping-length.ts';
 
 /** An item whose action is not decided yet. */
@@ -58,11 +58,10 @@ function block(draft: Draft, reason: string): void {
   addOnce(draft.reasons, reason);
 }
 
-/** An item of the plan with the draft in which its action is decided. */
+/** An item of the plan whose action is not known yet. */
 export interface Candidate extends Pick<PlanItem, 'key' | 'label' | 'source'> {
-  readonly draft: Draft;
-  /** Why the item is blocked before any device is asked, or null. */
-  readonly problem: string | null;
+  /** Why the item is blocked before any device is asked. */
+  readonly problem?: string | undefined;
   /** For files that a manifest lists: the row, for example `files.csv:12`. */
   readonly place?: string | undefined;
 }
@@ -72,80 +71,127 @@ export const AMBIGUOUS =
   'another object on the source has the same class, type, id and label, and without a fingerprint the two cannot be told apart; ' +
   'give each its own id or label';
 
-/**
- * Sets `action`, `reasons` and `notes` of every draft. The items are in plan order. `onPreviewed` gets each group of
- * drafts that the devices have answered about. From then on, only drafts that move need their `scope`. Rejects if the
- * preview of a device fails.
- */
-export async function decideItems(
-  candidates: readonly Candidate[],
-  context: PreviewContext,
-  onPreviewed: (drafts: readonly Draft[]) => void = () => undefined,
-): Promise<void> {
-  for (const { draft, problem } of candidates) if (problem !== null) block(draft, problem);
-  const { playbook, standings } = context;
-  const isMoving = playbook.each.some((step) => step.spec.role?.kind !== 'replace' && makesCopy(step, playbook));
-  if (standings !== undefined && isMoving) {
-    const targets = new Map(arrivalDevices(playbook, context.devices).map((device) => [device.role, device]));
-    for (const { draft } of candidates) {
-      const copy = draft.record === null ? null : await earlierCopy(draft.record, { standings, devices: targets });
-      if (copy === null) continue;
-      conclude(draft, 'duplicate', copy.reason);
-      draft.comparedBy = copy.method;
-    }
-  }
-  // Devices are not asked about ambiguous keys, because their arguments may match several objects.
-  const drafts = candidates.filter(({ problem }) => problem === null).map(({ draft }) => draft);
-  for (const call of itemGroups(drafts)) {
-    await previewItems(call, context);
-    onPreviewed(call);
-  }
-  compareInOrder(candidates, context);
+export interface Decision<Item extends Candidate> {
+  readonly candidate: Item;
+  readonly draft: Draft;
 }
 
 /**
- * False if conditions prevent every step that shows keys in clear. Conditions in `each` are checked with the items that
- * move.
+ * Yields the decision for each candidate, in plan order. A draft exists only from its preview until its turn, because
+ * the drafts of all items would need more memory than the plan. Rejects if the preview of a device fails.
  */
-export function exposesKeys(playbook: Playbook, planScope: Scope, candidates: readonly Candidate[]): boolean {
+export async function* decideItems<Item extends Candidate>(
+  candidates: readonly Item[],
+  context: PreviewContext,
+): AsyncIterable<Decision<Item>> {
+  const earlierItems = new EarlierItems(context);
+  const previewed = new Map<Item, Draft>();
+  const calls = previewGroups(candidates);
+  for (const candidate of candidates) {
+    // The calls are in the order of their first candidates, so the next call has this one.
+    if (!previewed.has(candidate))
+      for (const decision of await previewGroup(calls.next().value ?? [], context))
+        previewed.set(decision.candidate, decision.draft);
+    const draft = previewed.get(candidate);
+    if (draft === undefined) throw new Error(`item ${candidate.key} was not previewed`);
+    previewed.delete(candidate);
+    earlierItems.compare(candidate, draft);
+    yield { candidate, draft };
+  }
+}
+
+/**
+ * False if conditions prevent every step that shows keys in clear. Conditions in `each` are checked with the scope of
+ * an item that moves, if there is one.
+ */
+export function exposesKeys(playbook: Playbook, planScope: Scope, moving?: Scope): boolean {
   const isForItems = ({ block, when }: Step): boolean => (block === 'each' || block === 'after-each') && when !== null;
   const { prepare, each, afterEach, finally: last } = playbook;
   const exposing = [...prepare, ...each, ...afterEach, ...last].filter((step) => step.exposesPlaintext);
   if (exposing.length === 0) return playbook.exposesPlaintext;
-  if (exposing.some((step) => !isForItems(step) && mayRun(step, planScope))) return true;
-  const moving = candidates.filter(({ draft }) => draft.action === 'move');
-  return moving.some(({ draft }) => exposing.some((step) => isForItems(step) && mayRun(step, draft.scope)));
+  return exposing.some((step) =>
+    isForItems(step) ? moving !== undefined && mayRun(step, moving) : mayRun(step, planScope),
+  );
 }
 
 /** Number of items per preview call. A call has more items only if more keys have the same key material. */
 const PREVIEW_ITEMS = 256;
 
+/** The items of one preview call. Each inner list has one item, or all keys with the same material. */
+type PreviewGroup<Item> = readonly (readonly Item[])[];
+
 /**
  * Distributes the items over preview calls. Keys with the same material but different names are in one call. This is
  * necessary because a key on the target is a copy of only one of them, preferably of the one with the same name.
  */
-function itemGroups(drafts: readonly Draft[]): Draft[][] {
-  const groups = new Map<unknown, Draft[]>();
-  for (const draft of drafts) {
-    const { fingerprint, class: keyClass, type } = draft.record?.locator ?? { fingerprint: null };
-    const material = fingerprint === null ? draft : `${fingerprint.method}:${fingerprint.value}/${keyClass}/${type}`;
+function* previewGroups<Item extends Candidate>(candidates: readonly Item[]): Generator<PreviewGroup<Item>, undefined> {
+  const twins = sameMaterial(candidates);
+  let call: (readonly Item[])[] = [];
+  let size = 0;
+  for (const candidate of candidates) {
+    const group = twins.get(candidate) ?? [candidate];
+    if (group[0] !== candidate) continue;
+    if (size > 0 && size + group.length > PREVIEW_ITEMS) {
+      yield call;
+      [call, size] = [[], 0];
+    }
+    call.push(group);
+    size += group.length;
+  }
+  yield call;
+}
+
+/** Maps each key whose material exists more than once in the plan to all keys with this material. */
+function sameMaterial<Item extends Candidate>(candidates: readonly Item[]): ReadonlyMap<Item, readonly Item[]> {
+  const groups = new Map<string, Item[]>();
+  for (const candidate of candidates) {
+    const locator = candidate.source.kind === 'key' ? candidate.source.record.locator : undefined;
+    if (locator === undefined || locator.fingerprint === null) continue;
+    const material = [locator.fingerprint.method, locator.fingerprint.value, locator.class, locator.type].join('/');
     const group = groups.get(material);
-    if (group === undefined) groups.set(material, [draft]);
-    else group.push(draft);
+    if (group === undefined) groups.set(material, [candidate]);
+    else group.push(candidate);
   }
-  const calls: Draft[][] = [];
-  let call: Draft[] = [];
-  for (const group of groups.values()) {
-    if (group.length > 1) {
-      for (const { notes } of group) notes.push(`${group.length} keys of this plan have its material`);
-    }
-    if (call.length + group.length > PREVIEW_ITEMS) {
-      calls.push(call);
-      call = [];
-    }
-    call = [...call, ...group];
+  const shared = [...groups.values()].filter(({ length }) => length > 1);
+  return new Map(shared.flatMap((group) => group.map((candidate) => [candidate, group])));
+}
+
+async function previewGroup<Item extends Candidate>(
+  call: PreviewGroup<Item>,
+  context: PreviewContext,
+): Promise<readonly Decision<Item>[]> {
+  const decisions = call.flatMap((group) =>
+    group.map((candidate) => {
+      const draft = draftOf(candidate, context);
+      if (group.length > 1) draft.notes.push(`${group.length} keys of this plan have its material`);
+      if (candidate.problem !== undefined) block(draft, candidate.problem);
+      return { candidate, draft };
+    }),
+  );
+  // Devices are not asked about ambiguous keys, because their arguments may match several objects.
+  const drafts = decisions.flatMap(({ candidate, draft }) => (candidate.problem === undefined ? draft : []));
+  await findEarlierCopies(drafts, context);
+  await previewItems(drafts, context);
+  return decisions;
+}
+
+function draftOf({ source }: Candidate, { planScope: { inputs }, playbook: { over } }: PreviewContext): Draft {
+  if (source.kind === 'file') return newDraft({ inputs, steps: {}, item: itemScope(source) }, null);
+  const key = keyScope(source.record, over?.kind === 'keys' ? over.from : '');
+  return newDraft({ inputs, steps: {}, key }, source.record);
+}
+
+async function findEarlierCopies(drafts: readonly Draft[], context: PreviewContext): Promise<void> {
+  const { playbook, standings } = context;
+  const isMoving = playbook.each.some((step) => step.spec.role?.kind !== 'replace' && makesCopy(step, playbook));
+  if (standings === undefined || !isMoving) return;
+  const devices = new Map(arrivalDevices(playbook, context.devices).map((device) => [device.role, device]));
+  for (const draft of drafts) {
+    const copy = draft.record === null ? null : await earlierCopy(draft.record, { standings, devices });
+    if (copy === null) continue;
+    conclude(draft, 'duplicate', copy.reason);
+    draft.comparedBy = copy.method;
   }
-  return [...calls, call].filter(({ length }) => length > 0);
 }
 
 async function previewItems(drafts: readonly Draft[], context: PreviewContext): Promise<void> {
@@ -300,42 +346,54 @@ function guard(draft: Draft, evaluate: () => void): void {
   }
 }
 
-/** Applies the rules that compare an item with earlier items of the plan. */
-function compareInOrder(candidates: readonly Candidate[], context: PreviewContext): void {
-  const { playbook, devices, targets } = context;
-  context.room ??= { places: placesOf(playbook, devices), files: new SamePaths(), owners: new Map(), moves: 0 };
-  const { room } = context;
-  const { owners, files } = room;
-  let previous: Candidate | null = null;
-  for (const candidate of candidates) {
-    const { draft } = candidate;
-    if (previous !== null && isSecondCopy(draft, previous.draft)) {
+/** Knows what the items of a plan so far take on the targets. */
+class EarlierItems {
+  readonly #context: PreviewContext;
+  readonly #places: readonly Places[];
+  readonly #files = new SamePaths();
+  /** Maps the id, name or file that a key will get to this key. */
+  readonly #owners = new Map<string, Candidate>();
+  #moves = 0;
+  #previous: Draft | null = null;
+
+  constructor(context: PreviewContext) {
+    this.#context = context;
+    this.#places = placesOf(context.playbook, context.devices);
+  }
+
+  /** Applies the rules that compare an item with the earlier ones, and adds it to them. */
+  compare(candidate: Candidate, draft: Draft): void {
+    if (this.#previous !== null && isSecondCopy(draft, this.#previous)) {
       const reason = `the source has this key twice, with the same class, type, id, label and fingerprint; only one copy is moved`;
       draft.action = 'duplicate';
       draft.reasons.splice(0, draft.reasons.length, reason);
     }
-    previous = candidate;
+    this.#previous = draft;
     // A key that is already on the target needs no new id and no new place.
-    if (draft.there !== null) continue;
-    const names = draft.action === 'move' ? arrivalNames(draft.record, draft.scope, playbook, { targets, files }) : [];
+    if (draft.there !== null || draft.action !== 'move') return;
+    const { playbook, targets } = this.#context;
+    const names = arrivalNames(draft.record, draft.scope, playbook, { targets, files: this.#files });
     for (const name of names) {
-      const owner = owners.get(name.text);
+      const owner = this.#owners.get(name.text);
       if (owner === undefined) continue;
-      const clash = clashText(name, owner);
+      const clash = clashText(name, nameInWords(owner));
       if (name.isUnique) block(draft, clash);
       else draft.notes.push(clash);
     }
-    if (draft.action !== 'move') continue;
-    const full = takePlaces(room.places, draft.scope, room.moves);
+    if (draft.action !== 'move') return;
+    const full = takePlaces(this.#places, draft.scope, this.#moves);
     if (full !== null) {
       block(draft, full);
-      continue;
+      return;
     }
-    room.moves += 1;
-    const id = draft.record?.id ?? '';
-    const owner = `"${candidate.label}"${id === '' ? '' : ` (id ${id})`}`;
-    for (const { text } of names) if (!owners.has(text)) owners.set(text, owner);
+    this.#moves += 1;
+    for (const { text } of names) if (!this.#owners.has(text)) this.#owners.set(text, candidate);
   }
+}
+
+function nameInWords({ label, source }: Candidate): string {
+  const id = source.kind === 'key' ? source.record.id : '';
+  return `"${label}"${id === '' ? '' : ` (id ${id})`}`;
 }
 
 /** Copies of one key are next to each other in plan order. */

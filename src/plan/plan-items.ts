@@ -1,11 +1,10 @@
 /** Lists the items of a plan: every key that `where` selects, or every file. */
 import { createHash } from 'node:crypto';
-import type { SourceFile } from '../adapters/files/source-files.ts';
 import { locatorDigest, locatorName } from '../keys/key-record.ts';
-import { AMBIGUOUS, type Candidate, decideItems, exposesKeys, newDraft } from './decide-items.ts';
+import { AMBIGUOUS, type Candidate, type Draft, decideItems, exposesKeys } from './decide-items.ts';
 import { leftOutWarnings } from './left-out-keys.ts';
 import type { PlanHead, PlanItem } from './model.ts';
-import { itemFiles, itemScope, keyScope, type OverFiles, type OverKeys, readSourceKeys } from './sources.ts';
+import { itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './sources.ts';
 import type { PreviewContext } from './step-preview.ts';
 
 /** `total` is null while the planner finds the keys or files, and their number while it checks them. */
@@ -22,44 +21,30 @@ export async function planItems(
   context: PreviewContext,
   onProgress: PlanProgress = () => undefined,
 ): Promise<PlannedItems> {
-  const { over } = context.playbook;
-  if (over === null) {
-    return { items: [], warnings: [], exposesPlaintext: exposesKeys(context.playbook, context.planScope, []) };
-  }
+  const { playbook, planScope } = context;
+  const { over } = playbook;
+  let exposesPlaintext = exposesKeys(playbook, planScope);
+  if (over === null) return { items: [], warnings: [], exposesPlaintext };
   const onFound = (count: number): void => onProgress(count, null);
-  const { batches, total, warnings, inventory } =
+  const { candidates, warnings, inventory } =
     over.kind === 'keys' ? await keyCandidates(context, over, onFound) : await fileCandidates(context, over, onFound);
   const items: PlanItem[] = [];
-  let exposesPlaintext = exposesKeys(context.playbook, context.planScope, []);
-  for (const candidates of batches) {
-    let count = items.length;
-    await decideItems(candidates, context, (drafts) => {
-      // The scope of a key that is already on the target holds its copy, and needs more memory than the item itself.
-      for (const draft of drafts) if (draft.action !== 'move') draft.scope = context.planScope;
-      count += drafts.length;
-      onProgress(count, total);
-    });
-    exposesPlaintext ||= exposesKeys(context.playbook, context.planScope, candidates);
-    for (const candidate of candidates) items.push(planItem(candidate, items.length));
+  for await (const { candidate, draft } of decideItems(candidates, context)) {
+    if (draft.action === 'move') exposesPlaintext ||= exposesKeys(playbook, planScope, draft.scope);
+    onProgress(items.push(planItem(candidate, draft, items.length)), candidates.length);
   }
   return { items, warnings, exposesPlaintext, inventory };
 }
 
-function planItem({ key, label, source, draft, problem, place }: Candidate, index: number): PlanItem {
+function planItem({ key, label, source, problem, place }: Candidate, draft: Draft, index: number): PlanItem {
   const { action, reasons, notes } = draft;
   const text = reasons.join('; ').replaceAll('.; ', '; ');
-  const reason = action === 'block' && problem === null && place !== undefined ? `${place}: ${text}` : text;
+  const reason = action === 'block' && problem === undefined && place !== undefined ? `${place}: ${text}` : text;
   return { index, key, label, action, reason: action === 'move' ? null : reason, notes, source };
 }
 
 interface Candidates {
-  /**
-   * All keys are in one batch, because they are compared with each other. Files come in many, so that their drafts
-   * never fill the memory.
-   */
-  readonly batches: Iterable<readonly Candidate[]>;
-  /** The number of candidates in all batches. */
-  readonly total: number;
+  readonly candidates: readonly Candidate[];
   readonly warnings: readonly string[];
   readonly inventory?: PlanHead['inventory'];
 }
@@ -72,28 +57,23 @@ async function keyCandidates(
   const { playbook, devices, salt } = context;
   const { inputs } = context.planScope;
   const keys = await readSourceKeys(over, { playbook, devices, inputs, salt, onProgress });
-  const copies = new Map<string, number>();
+  const itemKey = itemKeys();
   const candidates = keys
     .filter(({ isChosen }) => isChosen)
-    .map(({ record, isAmbiguous }): Candidate => {
-      const digest = locatorDigest(record.locator);
-      const copy = (copies.get(digest) ?? 0) + 1;
-      copies.set(digest, copy);
-      return {
-        key: copy === 1 ? digest : `${digest}-${copy}`,
+    .map(
+      ({ record, isAmbiguous }): Candidate => ({
+        key: itemKey(locatorDigest(record.locator)),
         label: record.label,
         source: { kind: 'key', record },
-        draft: newDraft({ inputs, steps: {}, key: keyScope(record, over.from) }, record),
-        problem: isAmbiguous ? AMBIGUOUS : null,
-      };
-    });
+        problem: isAmbiguous ? AMBIGUOUS : undefined,
+      }),
+    );
   const device = devices.get(over.from)?.settings.name ?? over.from;
   const names = new Set(keys.flatMap(({ record }) => (record.class === 'public' ? [] : [locatorName(record.locator)])));
   const serial = devices.get(over.from)?.description.serial;
   return {
     inventory: serial === undefined ? undefined : { serial, keys: names.size },
-    batches: [candidates],
-    total: candidates.length,
+    candidates,
     warnings: leftOutWarnings({ device, keys, over, playbook, inputs }),
   };
 }
@@ -105,27 +85,25 @@ async function fileCandidates(
 ): Promise<Candidates> {
   const { source, files } = await itemFiles(over, context.planScope, onProgress);
   const none = over.isManifest ? `${source} lists no file` : `no file matches ${source}`;
-  return { batches: fileBatches(files, context), total: files.length, warnings: files.length === 0 ? [none] : [] };
-}
-
-const FILES_IN_BATCH = 256;
-
-function* fileBatches(files: readonly SourceFile[], { planScope }: PreviewContext): Iterable<readonly Candidate[]> {
-  const copies = new Map<string, number>();
-  const candidateOf = (file: SourceFile): Candidate => {
-    const { path, name, size, row, problem, place } = file;
-    const digest = createHash('sha256').update(`file/${path}`).digest('hex').slice(0, 16);
-    const copy = (copies.get(digest) ?? 0) + 1;
-    copies.set(digest, copy);
-    return {
-      key: copy === 1 ? digest : `${digest}-${copy}`,
+  const itemKey = itemKeys();
+  const candidates = files.map(
+    ({ path, name, size, row, problem, place }): Candidate => ({
+      key: itemKey(createHash('sha256').update(`file/${path}`).digest().toString('hex', 0, 8)),
       label: name,
       source: { kind: 'file', path, size, ...(row === undefined ? {} : { row }) },
-      draft: newDraft({ ...planScope, item: itemScope(file) }, null),
-      problem: problem ?? null,
+      problem,
       place,
-    };
+    }),
+  );
+  return { candidates, warnings: files.length === 0 ? [none] : [] };
+}
+
+/** Returns a function that makes the `key` of an item from its digest. If a digest comes again, it gets a number. */
+function itemKeys(): (digest: string) => string {
+  const copies = new Map<string, number>();
+  return (digest) => {
+    const copy = (copies.get(digest) ?? 0) + 1;
+    copies.set(digest, copy);
+    return copy === 1 ? digest : `${digest}-${copy}`;
   };
-  for (let start = 0; start < files.length; start += FILES_IN_BATCH)
-    yield files.slice(start, start + FILES_IN_BATCH).map(candidateOf);
 }

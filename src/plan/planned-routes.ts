@@ -59,6 +59,11 @@ export class PlannedRoutes {
     return choice?.route !== 'decide' || by === undefined ? choice : { ...choice, to: this.#target, by };
   }
 
+  /** True if no further plan can change the route of one of these keys. Public keys need no route. */
+  hasRoutes(keys: readonly KeyRecord[]): boolean {
+    return keys.every((key) => key.class === 'public' || !this.#isOpen(nameOf(key)));
+  }
+
   #isOpen(name: string): boolean {
     const route = this.#routes.get(name)?.route;
     return route === undefined || route === 'decide';

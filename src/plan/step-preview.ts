@@ -1,7 +1,6 @@
 /** Lets the devices of a plan say what each step would do. */
 import type { BoundDevice, Device, Finding } from '../adapters/adapter.ts';
 import { withFiles } from '../adapters/files/adapter.ts';
-import type { SamePaths } from '../adapters/files/same-path.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { sameFingerprint } from '../keys/fingerprint.ts';
 import { isKeyRef, type KeyRecord } from '../keys/key-record.ts';
@@ -11,18 +10,8 @@ import { KeyStandings } from './key-standings.ts';
 import { arrivalDevices, commonFingerprints, type Route } from './routes.ts';
 import { adoptOutputs } from './sources.ts';
 import { judgeRetirement } from './standing-checks.ts';
-import type { placesOf } from './target-room.ts';
 
 type Findings = readonly Finding[];
-
-/** What the items of a plan so far take on the targets. */
-interface Room {
-  readonly places: ReturnType<typeof placesOf>;
-  readonly files: SamePaths;
-  /** Maps the id, name or file that a key will get to the words for this key. */
-  readonly owners: Map<string, string>;
-  moves: number;
-}
 
 export interface PreviewContext {
   readonly playbook: Playbook;
@@ -40,11 +29,10 @@ export interface PreviewContext {
   readonly planScope: Scope;
   /** What devices have answered about steps that only read. */
   readonly answers: Map<string, Findings>;
-  room?: Room;
 }
 
 /** Adds the files, which every playbook has. */
-export function previewContext(options: Omit<PreviewContext, 'answers' | 'room' | 'targets'>): PreviewContext {
+export function previewContext(options: Omit<PreviewContext, 'answers' | 'targets'>): PreviewContext {
   const { playbook, devices, standings = new KeyStandings(), now = Date.now() } = options;
   const steps = [...playbook.prepare, ...playbook.each];
   const writer = steps.findIndex(({ spec }) => spec.leaves !== undefined);

@@ -107,7 +107,7 @@ async function earlierCopies(
   const { over } = playbook;
   const items = batch.filter(isEarlierCopy).map(({ item }) => item);
   if (items.length === 0 || over?.kind !== 'keys' || !devices.has(over.from)) return new Map();
-  const copies = await copiesOnTarget(plan, items, { over, devices, playbook, standings }).catch((error: unknown) => {
+  const copies = await copiesOnTarget(plan, items, { devices, playbook, standings }).catch((error: unknown) => {
     // An auditor may be allowed to use keys, but not to list them. These keys then count as not comparable.
     if (error instanceof KeyferryError && error.code === 'permission-missing') return null;
     throw error;
