@@ -21,9 +21,9 @@ const LAST_OUTPUT_MS = 1_000;
 const args = process.argv.slice(2);
 
 // By default, V8 lets the memory grow to four times of what is in use before it collects garbage. This flag makes the
-// factor 1.5. Node.js advises care with flags that are set so late. This one is safe, because V8 only reads it to
+// factor 1.3. Node.js advises care with flags that are set so late. This one is safe, because V8 only reads it to
 // choose the moment of the next collection (src/heap/heap-controller.cc). Later releases may not know it.
-if (/^2[0-4]\./.test(process.versions.node)) setFlagsFromString('--heap-growing-percent=50');
+if (/^2[0-4]\./.test(process.versions.node)) setFlagsFromString('--heap-growing-percent=30');
 
 // The AWS SDK warns on stderr that its later versions need a newer Node.js. keyferry pins the SDK version, so the
 // warning is useless.

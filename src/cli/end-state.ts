@@ -2,6 +2,7 @@
  * Says whether the trials of a rehearsal have left the right keys on the devices. Every trial must end like a run that
  * nobody disturbed.
  */
+import { addTo } from '../collections/lists-by-key.ts';
 import { ATTRIBUTE_NAMES, type KeyRecord, keyKind, readable } from '../keys/key-record.ts';
 
 /** Maps the names of devices to their keys. All fingerprints have the same salt. */
@@ -20,11 +21,10 @@ export function repeatedArrivals(before: DeviceKeys, after: DeviceKeys): readonl
   const known = new Set([...before.values()].flat().map(printOf));
   return [...after].flatMap(([device, keys]) => {
     const earlier = new Set(before.get(device)?.map(printOf));
-    const arrivals = new Map<string, readonly KeyRecord[]>();
+    const arrivals = new Map<string, KeyRecord[]>();
     for (const key of keys) {
       const print = printOf(key);
-      if (print !== null && known.has(print) && !earlier.has(print))
-        arrivals.set(print, [...(arrivals.get(print) ?? []), key]);
+      if (print !== null && known.has(print) && !earlier.has(print)) addTo(arrivals, print, key);
     }
     return [...arrivals.values()].flatMap((copies) =>
       copies.length === 1 ? [] : [`${copies.map(labelOf).join(' and ')} on ${device} are the same key`],

@@ -2,7 +2,9 @@
  * Compares a simulated device with the real one that it stands for, so that people know in which points a rehearsal is
  * not like the day.
  */
+
 import type { DeviceDescription } from '../adapters/adapter.ts';
+import { addTo, groupBy } from '../collections/lists-by-key.ts';
 import { ATTRIBUTE_NAMES, type KeyRecord, kebabName, locatorName, readable } from '../keys/key-record.ts';
 import { namesOf } from '../keys/restrictions.ts';
 
@@ -29,12 +31,9 @@ function missingMechanisms(real: DeviceDescription, twin: DeviceDescription): re
 }
 
 function differentKeys(real: readonly KeyRecord[], twin: readonly KeyRecord[]): readonly string[] {
-  const twins = new Map<string, KeyRecord[]>();
-  for (const key of inOrder(twin)) twins.set(nameOf(key), [...(twins.get(nameOf(key)) ?? []), key]);
+  const twins = groupBy(inOrder(twin), nameOf);
   const labels = new Map<string, string[]>();
-  const note = (sentence: string, key: KeyRecord): void => {
-    labels.set(sentence, [...(labels.get(sentence) ?? []), readable(key.label)]);
-  };
+  const note = (sentence: string, key: KeyRecord): void => addTo(labels, sentence, readable(key.label));
   for (const key of inOrder(real)) {
     const match = twins.get(nameOf(key))?.shift();
     if (match === undefined) note('Missing', key);

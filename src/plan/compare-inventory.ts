@@ -1,7 +1,9 @@
 /** Finds out what has changed on the devices since a plan was made. */
+
 import { arrivalOf } from '../adapters/action-spec.ts';
 import type { BoundDevice, Outputs } from '../adapters/adapter.ts';
 import type { SourceFile } from '../adapters/files/source-files.ts';
+import { groupBy } from '../collections/lists-by-key.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
 import {
@@ -164,13 +166,7 @@ async function compareKeys(
   const salt = saltOf(head);
   const keys = await readSourceKeys(over, { playbook, devices, inputs: head.inputs, salt });
   /** Keys that are not matched with an item yet, by their digest. Several copies of one key have the same digest. */
-  const unmatched = new Map<string, SourceKey[]>();
-  for (const key of keys) {
-    const digest = locatorDigest(key.record.locator);
-    const copies = unmatched.get(digest);
-    if (copies === undefined) unmatched.set(digest, [key]);
-    else copies.push(key);
-  }
+  const unmatched = groupBy(keys, ({ record }) => locatorDigest(record.locator));
   const byName = new Map(keys.map((key) => [locatorName(key.record.locator), key.record]));
   const changes = items.map(({ source }): Change | null => {
     if (source.kind !== 'key') return null;

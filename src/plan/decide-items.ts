@@ -8,8 +8,10 @@
  * 3. A second copy of a source key is a duplicate of the first one.
  * 4. A key is blocked if an earlier key of the plan takes its id, its name or the last free place on the target.
  */
+
 import type { Finding } from '../adapters/adapter.ts';
 import { SamePaths } from '../adapters/files/same-path.ts';
+import { addTo } from '../collections/lists-by-key.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
@@ -115,7 +117,7 @@ export function exposesKeys(playbook: Playbook, planScope: Scope, moving?: Scope
 }
 
 /** Number of items per preview call. A call has more items only if more keys have the same key material. */
-const PREVIEW_ITEMS = 256;
+export const PREVIEW_ITEMS = 256;
 
 /** The items of one preview call. Each inner list has one item, or all keys with the same material. */
 type PreviewGroup<Item> = readonly (readonly Item[])[];
@@ -148,9 +150,7 @@ function sameMaterial<Item extends Candidate>(candidates: readonly Item[]): Read
     const locator = candidate.source.kind === 'key' ? candidate.source.record.locator : undefined;
     if (locator === undefined || locator.fingerprint === null) continue;
     const material = [locator.fingerprint.method, locator.fingerprint.value, locator.class, locator.type].join('/');
-    const group = groups.get(material);
-    if (group === undefined) groups.set(material, [candidate]);
-    else group.push(candidate);
+    addTo(groups, material, candidate);
   }
   const shared = [...groups.values()].filter(({ length }) => length > 1);
   return new Map(shared.flatMap((group) => group.map((candidate) => [candidate, group])));

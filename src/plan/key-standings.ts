@@ -16,6 +16,7 @@
  * Files have a standing too. There, `moved` means that a run has encrypted the file again, or has put the result in its
  * place.
  */
+import { addTo } from '../collections/lists-by-key.ts';
 import { type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts';
 import { DataStandings, isDataDone, type OldData } from './data-standings.ts';
 import { plannedLocator, plannedRecord } from './digest.ts';
@@ -213,10 +214,7 @@ export class KeyStandings {
         if (locator.class !== 'public') processed.add(key);
         if (work === 'destroyed' && stored.state === 'migrated') destroyed.push(key);
       } else if (source.row !== undefined) {
-        const key = source.row.values.key ?? '';
-        const paths = list.get(key);
-        if (paths === undefined) list.set(key, [source.path]);
-        else paths.push(source.path);
+        addTo(list, source.row.values.key ?? '', source.path);
         this.#data.addFile(record, source.path, result);
       }
     }

@@ -1,7 +1,7 @@
 /** Lists the items of a plan: every key that `where` selects, or every file. */
 import { createHash } from 'node:crypto';
 import { locatorDigest, locatorName } from '../keys/key-record.ts';
-import { AMBIGUOUS, type Candidate, type Draft, decideItems, exposesKeys } from './decide-items.ts';
+import { AMBIGUOUS, type Candidate, type Draft, decideItems, exposesKeys, PREVIEW_ITEMS } from './decide-items.ts';
 import { leftOutWarnings } from './left-out-keys.ts';
 import type { PlanHead, PlanItem } from './model.ts';
 import { itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './sources.ts';
@@ -31,7 +31,8 @@ export async function planItems(
   const items: PlanItem[] = [];
   for await (const { candidate, draft } of decideItems(candidates, context)) {
     if (draft.action === 'move') exposesPlaintext ||= exposesKeys(playbook, planScope, draft.scope);
-    onProgress(items.push(planItem(candidate, draft, items.length)), candidates.length);
+    const count = items.push(planItem(candidate, draft, items.length));
+    if (count % PREVIEW_ITEMS === 0 || count === candidates.length) onProgress(count, candidates.length);
   }
   return { items, warnings, exposesPlaintext, inventory };
 }

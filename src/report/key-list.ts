@@ -1,4 +1,5 @@
 /** Lists keys on the part of a page that is printed, and for which people sign. */
+import { addTo } from '../collections/lists-by-key.ts';
 import { html, type Markup } from './markup.ts';
 import { count, keys, tableCells } from './page.ts';
 
@@ -33,11 +34,7 @@ export function keyList(
   if (total === 0) return '';
   // Keys without a text come first. Otherwise, they would seem to belong to the group above them.
   const groups = new Map<string, (readonly string[])[]>([['', []]]);
-  for (const { group, cells } of listed) {
-    const members = groups.get(group);
-    if (members === undefined) groups.set(group, [cells]);
-    else members.push(cells);
-  }
+  for (const { group, cells } of listed) addTo(groups, group, cells);
   let room = limit;
   const bodies = [...groups].map(([group, members]) => {
     const rows = members.sort(([a = ''], [b = '']) => collator.compare(a, b)).slice(0, room);

@@ -5,6 +5,7 @@
  */
 
 import { isRunbookKey, type RunbookKey } from '../adapters/runbook.ts';
+import { addTo } from '../collections/lists-by-key.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type KeyRecord, labelText, readable } from '../keys/key-record.ts';
 import type { Plan, PlanDevice, PlanItem } from '../plan/model.ts';
@@ -75,9 +76,7 @@ function sittings(entries: readonly Headed[]): Sitting[] {
       all.push(current);
     }
     current.tool ??= placed.tool;
-    const block = current.blocks.get(heading) ?? [];
-    block.push(placed.entry);
-    current.blocks.set(heading, block);
+    addTo(current.blocks, heading, placed.entry);
   }
   return all;
 }

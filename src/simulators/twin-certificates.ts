@@ -3,8 +3,10 @@
  * serial number, dates and extensions, and with the public key of the random pair. keyferry checks that a certificate
  * belongs to its pair, so a copy of the real certificate would be refused.
  */
+
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject, X509Certificate } from 'node:crypto';
 import { certificateFields } from '../certificates/certificate-fields.ts';
+import { addTo } from '../collections/lists-by-key.ts';
 import { derElement, elementsOf, TAG } from '../encoding/der.ts';
 import { signedCertificate } from './issue-certificate.ts';
 
@@ -24,10 +26,7 @@ export class TwinCertificates {
   constructor(originals: readonly Uint8Array[], pairs: ReadonlyMap<string, Uint8Array>) {
     this.#pairs = pairs;
     const different = [...new Map(originals.map((der) => [hexOf(der), der])).values()];
-    for (const der of different) {
-      const subject = hexOf(certificateFields(der).subject);
-      this.#bySubject.set(subject, [...(this.#bySubject.get(subject) ?? []), der]);
-    }
+    for (const der of different) addTo(this.#bySubject, hexOf(certificateFields(der).subject), der);
     for (const der of different) this.#issue(der);
   }
 

@@ -2,7 +2,9 @@
  * Finds keys and certificates that exist more than once on their device, because runs from different home folders do
  * not know of each other. keyferry never deletes such keys, because applications may already use either copy.
  */
+
 import type { BoundDevice } from '../adapters/adapter.ts';
+import { addTo, groupBy } from '../collections/lists-by-key.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { isSameMaterial, type Locator, locatorName } from '../keys/key-record.ts';
@@ -101,6 +103,7 @@ async function* compare(run: Search, target: BoundDevice): AsyncIterable<Repeate
   // Two successors of one key have different material. Moved keys are compared with their source, so other keys with
   // their names do not matter.
   const namesakes = byName(groups.filter((group) => !isSameMaterial(group)));
+  const byLabel = groupBy(groups, ([first]) => first?.label);
   const itemsByGroup = new Map<readonly Locator[], StoredItem[]>();
   /** For each group of equal keys: the number of plan items whose key was on the target before the run. */
   const earlierCopies = new Map<readonly Locator[], number>();
@@ -108,9 +111,11 @@ async function* compare(run: Search, target: BoundDevice): AsyncIterable<Repeate
     const arrived = arrivedKey(item, target);
     const name = arrived === null ? '' : locatorName(arrived);
     const group = (isSuccessor(item) ? namesakes.get(name) : undefined) ?? copies.get(name);
-    if (group !== undefined) itemsByGroup.set(group, [...(itemsByGroup.get(group) ?? []), item]);
-    if (item.item.action !== 'duplicate') continue;
-    for (const same of groups.filter((each) => isCopyOf(each, item)))
+    if (group !== undefined) addTo(itemsByGroup, group, item);
+    const { action, source } = item.item;
+    if (action !== 'duplicate' || source.kind !== 'key') continue;
+    const { locator } = source.record;
+    for (const same of (byLabel.get(locator.label) ?? []).filter((each) => isCopyOf(each, locator)))
       earlierCopies.set(same, (earlierCopies.get(same) ?? 0) + 1);
   }
   for (const [group, items] of itemsByGroup) {
@@ -151,9 +156,8 @@ async function hasPairs({ journal }: Search): Promise<boolean> {
   return false;
 }
 
-function isCopyOf([copy]: readonly Locator[], { item: { source } }: StoredItem): boolean {
-  if (copy === undefined || source.kind !== 'key') return false;
-  const { locator } = source.record;
+function isCopyOf([copy]: readonly Locator[], locator: Locator): boolean {
+  if (copy === undefined) return false;
   const isNamesake = copy.class === locator.class && copy.type === locator.type && copy.label === locator.label;
   const isComparable = copy.fingerprint !== null && copy.fingerprint.method === locator.fingerprint?.method;
   return isNamesake && (!isComparable || copy.fingerprint?.value === locator.fingerprint?.value);

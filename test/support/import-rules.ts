@@ -21,7 +21,7 @@ interface Layer {
   readonly reason: string;
 }
 
-const BASE = ['keys', 'schema', 'storage', 'encoding', 'errors'];
+const BASE = ['keys', 'schema', 'storage', 'encoding', 'collections', 'errors'];
 
 /** What devices and their simulators handle beside keys. Those above get it through the port. */
 const DEVICE_DATA = ['certificates', 'encrypted-data'];
@@ -153,6 +153,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'storage is files, locks and SQLite; what they hold belongs to others',
   },
   encoding: { may: [], reason: 'how bytes become text does not depend on what they mean' },
+  collections: { may: [], reason: 'maps and lists do not depend on what they hold' },
   errors: { may: [], reason: 'errors are thrown everywhere, so they may depend on nothing' },
 };
 

@@ -2,6 +2,7 @@
  * Finds keys that exist more than once on a device. Only keys with the same class, type and label are compared, so most
  * keys need no fingerprint.
  */
+import { groupBy } from '../../collections/lists-by-key.ts';
 import type { Fingerprint } from '../../keys/fingerprint.ts';
 import { isSameMaterial, type Locator } from '../../keys/key-record.ts';
 
@@ -15,28 +16,20 @@ export async function groupRepeated<Key extends { readonly locator: Locator }>(
   fingerprintOf: (key: Key) => Promise<Fingerprint | null>,
 ): Promise<readonly (readonly Locator[])[]> {
   const repeated: (readonly Locator[])[] = [];
-  for (const namesakes of groupBy(keys, ({ locator }) => `${locator.class}/${locator.type}/${locator.label}`)) {
+  for (const namesakes of namesakesIn(keys, ({ locator }) => `${locator.class}/${locator.type}/${locator.label}`)) {
     const compared: Locator[] = [];
     for (const key of namesakes) compared.push({ ...key.locator, fingerprint: await fingerprintOf(key) });
     const comparable = compared.filter(({ id, fingerprint }) => id !== '' || fingerprint !== null);
-    repeated.push(...groupBy(comparable, ({ id, fingerprint }) => JSON.stringify(fingerprint ?? id)));
-    const named = groupBy(compared, ({ id }) => id).filter(([{ id }]) => id !== '');
+    repeated.push(...namesakesIn(comparable, ({ id, fingerprint }) => JSON.stringify(fingerprint ?? id)));
+    const named = namesakesIn(
+      compared.filter(({ id }) => id !== ''),
+      ({ id }) => id,
+    );
     repeated.push(...named.filter((group) => !isSameMaterial(group)));
   }
   return repeated;
 }
 
 /** Returns only groups with two or more members. */
-function groupBy<Value>(
-  values: Iterable<Value>,
-  nameOf: (value: Value) => string,
-): readonly (readonly [Value, ...Value[]])[] {
-  const groups = new Map<string, [Value, ...Value[]]>();
-  for (const value of values) {
-    const name = nameOf(value);
-    const group = groups.get(name);
-    if (group === undefined) groups.set(name, [value]);
-    else group.push(value);
-  }
-  return [...groups.values()].filter((group) => group.length > 1);
-}
+const namesakesIn = <Value>(values: Iterable<Value>, nameOf: (value: Value) => string): readonly Value[][] =>
+  [...groupBy(values, nameOf).values()].filter((group) => group.length > 1);

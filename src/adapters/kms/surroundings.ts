@@ -2,7 +2,9 @@
  * Reads what KMS knows about each key besides its type: aliases, tags, description, policy and state. For rehearsals.
  * Changes nothing.
  */
+
 import type { KeyMetadata } from '@aws-sdk/client-kms';
+import { addTo } from '../../collections/lists-by-key.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { inParallel } from '../actions/in-parallel.ts';
 import type { KmsKeySurroundings, Surroundings } from '../twin.ts';
@@ -14,7 +16,7 @@ import { isPendingDeletion } from './key-model.ts';
 export async function surroundingsOf(kms: KmsConnection): Promise<Surroundings> {
   const aliases = new Map<string, string[]>();
   for (const { AliasName: name, TargetKeyId: id } of await kms.catalog.aliases())
-    if (name !== undefined && id !== undefined) aliases.set(id, [...(aliases.get(id) ?? []), name]);
+    if (name !== undefined && id !== undefined) addTo(aliases, id, name);
   const kmsKeys: KmsKeySurroundings[] = [];
   for await (const page of kms.catalog.everyKey()) {
     const keys = await inParallel(page, kms.parallel, async ({ metadata, tags }) => {

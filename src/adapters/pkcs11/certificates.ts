@@ -2,9 +2,11 @@
  * Reads and creates X.509 certificates on a token. A certificate belongs to the key pair that has the same CKA_ID or
  * the same public key. The certificates of its issuers have ids of their own.
  */
+
 import { createHash, X509Certificate } from 'node:crypto';
 import { certificateFields } from '../../certificates/certificate-fields.ts';
 import type { Certificate } from '../../certificates/certificates.ts';
+import { addTo } from '../../collections/lists-by-key.ts';
 import type { StoredCertificate } from '../adapter.ts';
 import { boolAttribute, bytesOf, hexOf, ulongAttribute } from './attribute-codec.ts';
 import { isGone } from './ckr-errors.ts';
@@ -199,9 +201,9 @@ class CertificateList {
   #add(certificate: Stored): void {
     const { publicKey, subject } = certificateFields(certificate.der);
     const { der, label, id } = certificate;
-    append(this.#byId, id, { der, label });
-    append(this.#byPublicKey, hexOf(publicKey), certificate);
-    append(this.#bySubject, hexOf(subject), certificate);
+    addTo(this.#byId, id, { der, label });
+    addTo(this.#byPublicKey, hexOf(publicKey), certificate);
+    addTo(this.#bySubject, hexOf(subject), certificate);
   }
 
   /** Reads a new certificate back. Returns null if it is not there. */
@@ -225,12 +227,6 @@ class CertificateList {
   expire(): void {
     this.#searchedAtMs = Number.NEGATIVE_INFINITY;
   }
-}
-
-function append<Value>(map: Map<string, Value[]>, key: string, value: Value): void {
-  const values = map.get(key);
-  if (values === undefined) map.set(key, [value]);
-  else values.push(value);
 }
 
 /** Returns the public key of a certificate (SPKI, DER), or null if the bytes are not a certificate. */

@@ -4,6 +4,7 @@
  * the target counts for only one of them. It counts for the source key with the same class, type, id and label, else
  * for the next one. Source keys without a copy are moved.
  */
+import { addTo } from '../../collections/lists-by-key.ts';
 import { FINGERPRINT_METHODS, type FingerprintMethod } from '../../keys/fingerprint.ts';
 import type { KeyClass, Locator } from '../../keys/key-record.ts';
 
@@ -192,9 +193,7 @@ class DuplicateSearch {
       const fingerprint = await fingerprintKey(this.#token, facts, this.salt, [method]);
       if (fingerprint === null) return;
       const place = `${method}/${keyClass}/${facts.type}/${fingerprint.value}`;
-      const copies = this.#copies.get(place) ?? [];
-      copies.push({ handle, name, matchedSource: null });
-      this.#copies.set(place, copies);
+      addTo(this.#copies, place, { handle, name, matchedSource: null });
     });
   }
 }

@@ -14,7 +14,7 @@ import { isGone, isUnable } from './ckr-errors.ts';
 import { CKA } from './constants.ts';
 import type { Handle } from './cryptoki.ts';
 import { fingerprintKey } from './fingerprints.ts';
-import { nameOf, type ObjectName, parseName } from './object-index.ts';
+import { labelUses, nameOf, type ObjectName } from './object-index.ts';
 import type { Token } from './token.ts';
 
 /** Names an object in messages, for example `secret key "payments-1" (id 0a)`. */
@@ -212,26 +212,18 @@ export async function sameLabelNotes(
   classes: readonly KeyClass[],
 ): Promise<Finding[][]> {
   const newLabels = calls.map((call) => (call?.label ? labelHex(call.label) : null));
-  const labels = new Set(newLabels);
-  const existing = new Map<string, { readonly words: string; count: number }>();
-  if (newLabels.some((label) => label !== null)) {
-    await token.ensureIndexed();
-    for (const [name] of token.index.entries()) {
-      const object = parseName(name);
-      if (!labels.has(object.label) || !classes.includes(object.class)) continue;
-      const entry = existing.get(object.label);
-      if (entry === undefined) existing.set(object.label, { words: inWords(object), count: 1 });
-      else entry.count += 1;
-    }
-  }
+  if (newLabels.some((label) => label !== null)) await token.ensureIndexed();
   return newLabels.map((label) => {
-    const match = label === null ? undefined : existing.get(label);
-    if (match === undefined) return [];
-    const others = match.count > 1 ? ` and ${match.count - 1} more with this label` : '';
+    const all = label === null ? [] : (token.index.derived(labelUses).get(label) ?? []);
+    const uses = all.filter(({ first }) => classes.includes(first.class));
+    const first = uses[0]?.first;
+    if (first === undefined) return [];
+    const count = uses.reduce((sum, use) => sum + use.count, 0);
+    const others = count > 1 ? ` and ${count - 1} more with this label` : '';
     return [
       {
         level: 'note',
-        reason: `${token.name} already has the ${match.words}${others}; the new key will have the same label`,
+        reason: `${token.name} already has the ${inWords(first)}${others}; the new key will have the same label`,
       },
     ];
   });

@@ -3,10 +3,12 @@
  * after a search without a result, keyferry looks for a key that is certainly there. If the module does not find that
  * key either, keyferry reads the keys of the token itself.
  */
+import { addTo } from '../../collections/lists-by-key.ts';
 import { hexOf } from './attribute-codec.ts';
 import { CKA } from './constants.ts';
 import type { Attribute, Handle } from './cryptoki.ts';
 import type { KeyFacts } from './key-facts.ts';
+import type { ObjectIndex } from './object-index.ts';
 import { inBatches, type Token } from './token.ts';
 
 type HalfClass = 'public' | 'private';
@@ -48,8 +50,13 @@ async function canSearch(token: Token, keyClass: HalfClass, type: NumberType): P
 /** Returns the keys that can have such a number. */
 async function handlesOf(token: Token, keyClass: HalfClass, type: NumberType): Promise<readonly Handle[]> {
   await token.ensureIndexed();
-  const prefix = `${keyClass}/${type === CKA.MODULUS ? 'rsa' : 'ec'}/`;
-  return [...token.index.entries()].flatMap(([name, handle]) => (name.startsWith(prefix) ? [handle] : []));
+  return token.index.derived(handlesByKind).get(`${keyClass}/${type === CKA.MODULUS ? 'rsa' : 'ec'}`) ?? [];
+}
+
+function handlesByKind(index: ObjectIndex): ReadonlyMap<string, readonly Handle[]> {
+  const handles = new Map<string, Handle[]>();
+  for (const [name, handle] of index.entries()) addTo(handles, name.split('/', 2).join('/'), handle);
+  return handles;
 }
 
 interface NumberList {
@@ -70,7 +77,7 @@ async function numbersOn(token: Token, keyClass: HalfClass, type: NumberType): P
   await inBatches(await handlesOf(token, keyClass, type), async (handle) => {
     const facts = await token.factsIfThere(handle, keyClass);
     const number = facts === undefined ? '' : hexOf(numberIn(facts, type));
-    if (number !== '') found.set(number, [...(found.get(number) ?? []), handle]);
+    if (number !== '') addTo(found, number, handle);
   });
   lists.set(`${keyClass}/${type}`, { version, handles: found });
   return found;

@@ -3,6 +3,7 @@
  * own calls. A name consists of class, type, id and label, and several objects may share one name. The index uses one
  * map entry per object, because a token may hold a million keys.
  */
+import { addTo } from '../../collections/lists-by-key.ts';
 import type { KeyClass, KeyType } from '../../keys/key-record.ts';
 import type { Handle } from './cryptoki.ts';
 
@@ -31,10 +32,25 @@ export class ObjectIndex {
   #count = 0;
   #isLoaded = false;
   #version = 0;
+  readonly #derived = new Map<unknown, unknown>();
 
   /** Increases with every change. Everything that was computed from an earlier version of the index is outdated. */
   get version(): number {
     return this.#version;
+  }
+
+  /**
+   * Returns the result of `compute`, and keeps it until the index changes. A plan asks about its keys in many calls,
+   * and would otherwise go through the whole index for each of them. Callers must pass the same function each time.
+   */
+  derived<Value>(compute: (index: ObjectIndex) => Value): Value {
+    if (!this.#derived.has(compute)) this.#derived.set(compute, compute(this));
+    return this.#derived.get(compute) as Value;
+  }
+
+  #noteChange(): void {
+    this.#version += 1;
+    if (this.#derived.size > 0) this.#derived.clear();
   }
 
   get isLoaded(): boolean {
@@ -59,7 +75,7 @@ export class ObjectIndex {
     const name = nameOf(object);
     if (insert(this.#names, name, handle)) this.#count += 1;
     if (object.class === 'public' && this.#publicKeys !== null) insert(this.#publicKeys, object.id, handle);
-    this.#version += 1;
+    this.#noteChange();
     for (const build of this.#builds) build.added.push([name, handle]);
   }
 
@@ -67,7 +83,7 @@ export class ObjectIndex {
     const name = nameOf(object);
     if (withdraw(this.#names, name, handle)) this.#count -= 1;
     if (object.class === 'public' && this.#publicKeys !== null) withdraw(this.#publicKeys, object.id, handle);
-    this.#version += 1;
+    this.#noteChange();
     for (const build of this.#builds) build.removed.push([name, handle]);
   }
 
@@ -87,7 +103,7 @@ export class ObjectIndex {
     for (const [name, handle] of build.added) if (insert(build.names, name, handle)) build.count += 1;
     for (const [name, handle] of build.removed) if (withdraw(build.names, name, handle)) build.count -= 1;
     this.#names = build.names;
-    this.#version += 1;
+    this.#noteChange();
     this.#count = build.count;
     this.#isLoaded = true;
   }
@@ -99,7 +115,7 @@ export class ObjectIndex {
   expire(): void {
     this.#builds.clear();
     this.#isLoaded = false;
-    this.#version += 1;
+    this.#noteChange();
   }
 
   /**
@@ -168,4 +184,22 @@ function withdraw(names: Map<string, Handle | Handle[]>, name: string, handle: H
   if (rest.length === 1 && only !== undefined) names.set(name, only);
   else names.set(name, rest);
   return true;
+}
+
+/** The objects of one class that have the same label. */
+interface LabelUse {
+  readonly first: ObjectName;
+  count: number;
+}
+
+/** For `derived`: maps each label (hex) to the objects that have it. */
+export function labelUses(index: ObjectIndex): ReadonlyMap<string, readonly Readonly<LabelUse>[]> {
+  const uses = new Map<string, LabelUse[]>();
+  for (const [name] of index.entries()) {
+    const object = parseName(name);
+    const use = uses.get(object.label)?.find(({ first }) => first.class === object.class);
+    if (use === undefined) addTo(uses, object.label, { first: object, count: 1 });
+    else use.count += 1;
+  }
+  return uses;
 }

@@ -19,7 +19,7 @@ import { CKA } from './constants.ts';
 import type { Attribute, Handle } from './cryptoki.ts';
 import type { KeyFacts, PublicNumbers } from './key-facts.ts';
 import { findByNumber, type KeyNumber } from './number-search.ts';
-import { nameOf, parseName } from './object-index.ts';
+import { nameOf, type ObjectIndex, parseName } from './object-index.ts';
 import { sign } from './signature.ts';
 import type { Token } from './token.ts';
 
@@ -184,24 +184,15 @@ export async function privateKeyOf(token: Token, spki: Uint8Array): Promise<KeyF
     const owner = await ownerAmong(await token.find('private', [{ type: CKA.ID, value: bytesOf(id) }]));
     if (owner !== null) return owner;
   }
-  return await ownerAmong(await withoutPublicObject(token));
+  await token.ensureIndexed();
+  return await ownerAmong(token.index.derived(withoutPublicObject));
 }
 
-const ORPHANS = new WeakMap<Token, { readonly version: number; readonly handles: readonly Handle[] }>();
-
-/**
- * Returns the private keys whose id no public key has. The list is kept until the index changes, because a token may
- * have very many objects.
- */
-async function withoutPublicObject(token: Token): Promise<readonly Handle[]> {
-  await token.ensureIndexed();
-  const { index } = token;
-  const known = ORPHANS.get(token);
-  if (known?.version === index.version) return known.handles;
+/** Returns the private keys whose id no public key has. */
+function withoutPublicObject(index: ObjectIndex): readonly Handle[] {
   const handles: Handle[] = [];
   for (const [name, handle] of index.entries())
     if (name.startsWith('private/') && index.publicKeys(parseName(name).id).length === 0) handles.push(handle);
-  ORPHANS.set(token, { version: index.version, handles });
   return handles;
 }
 

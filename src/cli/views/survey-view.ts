@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import type { BoundDevice } from '../../adapters/adapter.ts';
+import { groupBy } from '../../collections/lists-by-key.ts';
 import { keyKind, shownLabel } from '../../keys/key-record.ts';
 import { SURVEY_ROUTES, type SurveyedKey, type SurveyRoute } from '../../plan/survey.ts';
 import { type CsvColumns, csvHeading, csvLine } from '../../report/csv.ts';
@@ -67,12 +68,10 @@ function groupsOf(
   keys: readonly SurveyedKey[],
   route: SurveyRoute,
 ): readonly (readonly [string, readonly SurveyedKey[]])[] {
-  const groups = new Map<string, SurveyedKey[]>();
-  for (const key of keys.filter((each) => each.route === route)) {
-    const group = groups.get(key.reason);
-    if (group === undefined) groups.set(key.reason, [key]);
-    else group.push(key);
-  }
+  const groups = groupBy(
+    keys.filter((key) => key.route === route),
+    ({ reason }) => reason,
+  );
   return [...groups].sort(([, a], [, b]) => b.length - a.length);
 }
 

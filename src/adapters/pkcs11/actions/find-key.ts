@@ -2,42 +2,31 @@
  * find-key returns the one secret or private key with a given name. Manifests name keys in this way: by their label, or
  * by their id in hex.
  */
+import { addTo } from '../../../collections/lists-by-key.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { formsOfKey, formsOfName } from '../../../keys/key-name.ts';
 import { labelHex } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
 import { block, done } from '../../actions/action.ts';
 import { inWords } from '../locate.ts';
-import { type ObjectName, parseName } from '../object-index.ts';
+import { type ObjectIndex, type ObjectName, parseName } from '../object-index.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 
-/**
- * Keys by the forms of their label and id. There is one such map for each version of the index, because thousands of
- * files may name the same few keys.
- */
-const NAMES = new WeakMap<
-  Token,
-  { readonly version: number; readonly keys: ReadonlyMap<string, readonly ObjectName[]> }
->();
-
-async function keysByName(token: Token): Promise<ReadonlyMap<string, readonly ObjectName[]>> {
-  await token.ensureIndexed();
-  const { version } = token.index;
-  const cached = NAMES.get(token);
-  if (cached?.version === version) return cached.keys;
+/** Maps the forms of labels and ids to the keys that have them. */
+function keysByName(index: ObjectIndex): ReadonlyMap<string, readonly ObjectName[]> {
   const keys = new Map<string, ObjectName[]>();
-  for (const [text] of token.index.entries()) {
+  for (const [text] of index.entries()) {
     const name = parseName(text);
     if (name.class === 'public') continue;
-    for (const form of formsOfKey(name)) keys.set(form, [...(keys.get(form) ?? []), name]);
+    for (const form of formsOfKey(name)) addTo(keys, form, name);
   }
-  NAMES.set(token, { version, keys });
   return keys;
 }
 
 /** Throws `key-not-found` or `key-ambiguous`. */
 async function keyNamed(token: Token, text: string): Promise<ObjectName> {
-  const keys = await keysByName(token);
+  await token.ensureIndexed();
+  const keys = token.index.derived(keysByName);
   const similar = [...new Set(formsOfName(text).flatMap((form) => keys.get(form) ?? []))];
   // Other spellings count only if no key has exactly this name.
   const exact = similar.filter(({ label, id }) => label === labelHex(text) || id === text.toLowerCase());

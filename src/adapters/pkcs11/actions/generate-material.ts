@@ -11,7 +11,7 @@ import { key, label } from '../../actions/arguments.ts';
 import { CREATES_KEY } from '../../actions/create-object.ts';
 import type { Finding } from '../../adapter.ts';
 import { pkcs11Creation } from '../creation.ts';
-import { nameOf, type ObjectName, parseName } from '../object-index.ts';
+import { labelUses, nameOf, type ObjectName } from '../object-index.ts';
 import { differences } from '../template.ts';
 import type { Token } from '../token.ts';
 import {
@@ -48,7 +48,7 @@ function problemOf(token: Token, args: Args): string | null {
   return generationProblem(token, materialFor(args));
 }
 
-function findingFor(token: Token, args: Args, labels: ReadonlySet<string>): Finding {
+function findingFor(token: Token, args: Args): Finding {
   const problem = problemOf(token, args);
   if (problem !== null) return block(problem);
   const name = nameFor(args);
@@ -59,7 +59,7 @@ function findingFor(token: Token, args: Args, labels: ReadonlySet<string>): Find
       outputs: { key: token.ref(name) },
     };
   // Applications that find their key by its label must never get the new one by mistake.
-  return labels.has(name.label)
+  return token.index.derived(labelUses).has(name.label)
     ? block(`${token.name} has another key with the label "${args.label}"; choose another label`)
     : note(`gets new material, which ${token.name} keeps as "${args.label}"`);
 }
@@ -76,9 +76,8 @@ export const generateMaterial = pkcs11Creation({
   previewAll: (token, calls) =>
     token.guard('reading', 'look for existing material', async () => {
       await token.ensureIndexed();
-      const labels = new Set([...token.index.entries()].map(([text]) => parseName(text).label));
       return calls.map(({ like, label: text }) =>
-        like === undefined || text === undefined ? [] : [findingFor(token, { like, label: text }, labels)],
+        like === undefined || text === undefined ? [] : [findingFor(token, { like, label: text })],
       );
     }),
   target: (_token, args) => {

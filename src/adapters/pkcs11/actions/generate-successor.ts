@@ -4,6 +4,7 @@
  * otherwise. A key has one successor at most: a key of the same label and id that is on the device already counts as
  * the successor, and no other one is generated.
  */
+import { addTo } from '../../../collections/lists-by-key.ts';
 import { type KeyRecord, type KeyRef, type KeyType, usageOf } from '../../../keys/key-record.ts';
 import { type LastingArgsOf, object, withDefault } from '../../../schema/shape.ts';
 import { block, done, note } from '../../actions/action.ts';
@@ -13,7 +14,7 @@ import type { Finding, Outputs } from '../../adapter.ts';
 import { pkcs11Creation } from '../creation.ts';
 import type { Handle } from '../cryptoki.ts';
 import { inWords } from '../locate.ts';
-import { nameOf, type ObjectName, parseName } from '../object-index.ts';
+import { nameOf, type ObjectIndex, type ObjectName, parseName } from '../object-index.ts';
 import { differences } from '../template.ts';
 import type { Token } from '../token.ts';
 import {
@@ -84,12 +85,12 @@ function requireSuccessor(token: Token, args: Args): NewSecretKey {
 type Existing = ReadonlyMap<string, readonly (readonly [ObjectName, Handle])[]>;
 
 /** Secret keys on the token by their id, or by their label if they have no id. */
-function existingKeys(token: Token): Existing {
+function existingKeys(index: ObjectIndex): Existing {
   const keys = new Map<string, (readonly [ObjectName, Handle])[]>();
-  for (const [text, handle] of token.index.entries()) {
+  for (const [text, handle] of index.entries()) {
     const name = parseName(text);
     if (name.class !== 'secret') continue;
-    keys.set(placeOf(name), [...(keys.get(placeOf(name)) ?? []), [name, handle]]);
+    addTo(keys, placeOf(name), [name, handle]);
   }
   return keys;
 }
@@ -151,7 +152,7 @@ export const generateSuccessor = pkcs11Creation({
   previewAll: (token, calls) =>
     token.guard('reading', 'look for existing successors', async () => {
       await token.ensureIndexed();
-      const existing = existingKeys(token);
+      const existing = token.index.derived(existingKeys);
       return await Promise.all(
         calls.map(({ like, type = SAME, ...more }) =>
           like === undefined ? [] : findingsFor(token, existing, { ...more, like, type }),

@@ -4,7 +4,9 @@
  * key has one. The playbooks that retire keys use it, so that no key is retired before its applications have another
  * one.
  */
+
 import { isCertificates } from '../../../certificates/certificates.ts';
+import { addTo } from '../../../collections/lists-by-key.ts';
 import { type KeyRef, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
 import { type LastingArgsOf, object, optional } from '../../../schema/shape.ts';
 import { block, done } from '../../actions/action.ts';
@@ -17,7 +19,7 @@ import type { Handle } from '../cryptoki.ts';
 import { duplicatesOn } from '../duplicates.ts';
 import type { KeyFacts } from '../key-facts.ts';
 import { findByName, inWords } from '../locate.ts';
-import { nameOf, type ObjectName, parseName } from '../object-index.ts';
+import { nameOf, type ObjectIndex, type ObjectName, parseName } from '../object-index.ts';
 import { isCertified } from '../public-half.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 
@@ -34,6 +36,12 @@ type OldKey = LastingArgsOf<typeof input>;
 
 /** The type may differ: the successor of a triple-DES key can be an AES key. */
 const placeOf = ({ class: keyClass, id, label }: Omit<ObjectName, 'type'>): string => `${keyClass}/${id}/${label}`;
+
+function handlesByPlace(index: ObjectIndex): ReadonlyMap<string, readonly Handle[]> {
+  const places = new Map<string, Handle[]>();
+  for (const [text, handle] of index.entries()) addTo(places, placeOf(parseName(text)), handle);
+  return places;
+}
 
 const isNamed = ({ locator }: KeyRef): boolean => locator.id !== '' || locator.label !== '';
 
@@ -94,11 +102,7 @@ export const requireSuccessor = pkcs11Action({
   previewAll: (token, calls, salt) =>
     token.guard('reading', 'look for successors', async () => {
       await token.ensureIndexed();
-      const places = new Map<string, Handle[]>();
-      for (const [text, handle] of token.index.entries()) {
-        const place = placeOf(parseName(text));
-        places.set(place, [...(places.get(place) ?? []), handle]);
-      }
+      const places = token.index.derived(handlesByPlace);
       return await inParallel(calls, token.parallel, async ({ like, certificates }): Promise<readonly Finding[]> => {
         if (like === undefined) return [];
         const problem = isOnItself(token, like);

@@ -3,6 +3,7 @@
  * and later searches only read new keys. This also finds files of one plan that hold the same key, because nothing else
  * would prevent a second import.
  */
+import { addTo } from '../../../collections/lists-by-key.ts';
 import { type ClearKey, type ClearMethod, fingerprintClearKey } from '../../../keys/clear-key.ts';
 
 import { isGone } from '../ckr-errors.ts';
@@ -93,7 +94,7 @@ class MaterialSearch {
     const value = await this.#valueAt(handle);
     this.#seen.add(`${handle}/${name}`);
     if (value === null) return;
-    this.#owners.set(value, [...(this.#owners.get(value) ?? []), { handle, name: parseName(name) }]);
+    addTo(this.#owners, value, { handle, name: parseName(name) });
   }
 
   /** Returns null if the key cannot be fingerprinted or was deleted in the meantime. */

@@ -3,6 +3,7 @@
  * several source keys have the same material, an object on the target counts for only one of them: first for the key
  * with the same name, else for the next key.
  */
+import { addTo } from '../../../collections/lists-by-key.ts';
 import { FINGERPRINT_METHODS, type FingerprintMethod } from '../../../keys/fingerprint.ts';
 import { type Locator, locatorName } from '../../../keys/key-record.ts';
 import { groupRepeated } from '../../actions/repeated-keys.ts';
@@ -84,7 +85,7 @@ async function copiesOf(
       const fingerprint = await fingerprintKey(hsm, object, salt, [method]);
       if (fingerprint === null) continue;
       const key = place(method, kind.class, kind.type, fingerprint.value);
-      copies.set(key, [...(copies.get(key) ?? []), { object, matchedSource: null }]);
+      addTo(copies, key, { object, matchedSource: null });
     }
   }
   return copies;

@@ -16,6 +16,24 @@ describe('the object index', () => {
     expect([index.handles(nameOf(named('01'))), index.count]).toEqual([[], 0]);
   });
 
+  it('computes a derived value again after each kind of change, and only then', () => {
+    const index = new ObjectIndex();
+    const seen: number[] = [];
+    const countOf = ({ count }: ObjectIndex) => seen.push(count);
+    const changes = [
+      () => index.add(named('01'), 1n),
+      () => index.add(named('02'), 2n),
+      () => index.remove(named('01'), 1n),
+      () => index.expire(),
+      () => index.finish(index.begin()),
+    ];
+    for (const change of changes) {
+      change();
+      expect(index.derived(countOf)).toBe(index.derived(countOf));
+    }
+    expect(seen).toEqual([1, 2, 1, 1, 0]);
+  });
+
   it('includes changes that happen during an enumeration', () => {
     const index = new ObjectIndex();
     const build = index.begin();
