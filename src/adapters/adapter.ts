@@ -71,10 +71,10 @@ export interface KeyDevice extends Device {
    */
   hasUnnamed?(): Promise<boolean>;
   /**
-   * Finds all objects that carry this mark, without using the journal. On devices where labels can carry marks, `mark`
-   * can also be a label.
+   * Finds all objects that carry one of these marks, in one search and without using the journal. On devices where
+   * labels can carry marks, a mark can also be a label.
    */
-  marked(mark: string): Promise<readonly KeyRef[]>;
+  marked(...marks: readonly string[]): Promise<readonly KeyRef[]>;
   /**
    * Tells the device which keys the run has created on it since the last call, on any machine. The device can then
    * search for a key without reading these keys again. Changes nothing on the device. Absent if reading keys costs the

@@ -180,9 +180,9 @@ export function shownLabel({ label, labelIsHex }: Pick<KeyRecord, 'label' | 'lab
   return text.includes('\ufffd') ? `0x${label}` : text;
 }
 
-/** True if the id begins with this mark, or if the label contains it between spaces. */
-export const carriesMark = ({ id, label }: Pick<Locator, 'id' | 'label'>, mark: string): boolean =>
-  id.startsWith(mark) || `20${label}20`.includes(labelHex(` ${mark} `));
+/** True if the id begins with one of these marks, or if the label contains one between spaces. */
+export const carriesMark = ({ id, label }: Pick<Locator, 'id' | 'label'>, ...marks: readonly string[]): boolean =>
+  marks.some((mark) => id.startsWith(mark) || `20${label}20`.includes(labelHex(` ${mark} `)));
 
 export const labelHex = (text: string): string => Buffer.from(text, 'utf8').toString('hex');
 

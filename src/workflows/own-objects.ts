@@ -11,6 +11,7 @@ import { CANARY_ITEM } from '../journal/entry.ts';
 import { carriesMark, isKeyRef, type KeyRef, locatorName } from '../keys/key-record.ts';
 import { isTemplateKnown, namedSteps, templateReferences } from '../plan/preview-arguments.ts';
 import type { Scope, Step } from '../playbook/model.ts';
+import { allOf } from './all-of.ts';
 import type { EarlierCall } from './earlier-calls.ts';
 import { patiently } from './retry.ts';
 import type { RunContext } from './run-context.ts';
@@ -197,22 +198,23 @@ export class OwnObjects {
     this.#run.leftovers.add(role, object, reason);
   }
 
+  /** Searches all devices at the same time. */
   async #find(purpose: Purpose): Promise<MarkedObject[]> {
     const { devices, clock } = this.#run;
-    const objects: MarkedObject[] = [];
-    for (const [role, removal] of this.#places(purpose)) {
+    const searches = [...this.#places(purpose)].map(async ([role, removal]): Promise<MarkedObject[]> => {
       const device = devices.get(role)?.device;
-      if (device === undefined) continue;
+      if (device === undefined) return [];
       try {
         const marked = await patiently(clock, () => device.marked(this.#marks[purpose].text));
-        objects.push(...marked.map((key) => ({ role, key: { ...key, device: role }, removal })));
+        return marked.map((key) => ({ role, key: { ...key, device: role }, removal }));
       } catch (error) {
         // A run can also end without the permission to list keys.
         if (!(error instanceof KeyferryError) || error.code !== 'permission-missing') throw error;
         this.leave(role, 'objects that the run may have created', error.message);
+        return [];
       }
-    }
-    return objects;
+    });
+    return (await allOf(searches)).flat();
   }
 
   /** Maps the roles of devices that may have objects with this purpose to the call that deletes such an object. */

@@ -10,6 +10,7 @@ import { locatorName } from '../keys/key-record.ts';
 import { undoWords } from '../plan/model.ts';
 import { isDeletedAgain } from '../plan/routes.ts';
 import type { Scope, Step } from '../playbook/model.ts';
+import { allOf } from './all-of.ts';
 import { judgeItem, objectsOf } from './rollback-judgement.ts';
 import { Suspension } from './run.machine.ts';
 import type { RunContext } from './run-context.ts';
@@ -115,16 +116,6 @@ async function* batches(run: RunContext): AsyncIterable<readonly StoredItem[]> {
     batch.set(name, stored);
   }
   if (batch.size > 0) yield [...batch.values()];
-}
-
-/**
- * Waits until all promises have settled, then throws the first error. So no device call is still running when the
- * caller gets the error.
- */
-async function allOf<T>(work: readonly Promise<T>[]): Promise<T[]> {
-  const ends = await Promise.allSettled(work);
-  for (const end of ends) if (end.status === 'rejected') throw end.reason;
-  return ends.flatMap((end) => (end.status === 'fulfilled' ? [end.value] : []));
 }
 
 async function rollBackItem(run: RunContext, stored: StoredItem, prepared: Scope['steps']): Promise<void> {

@@ -5,6 +5,7 @@
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { carriesMark, isKeyRef, type KeyRef, labelText } from '../keys/key-record.ts';
 import { isDeletedAgain } from '../plan/routes.ts';
+import { allOf } from './all-of.ts';
 import { markOfRun } from './own-objects.ts';
 import { patiently } from './retry.ts';
 import type { RunContext } from './run-context.ts';
@@ -25,7 +26,7 @@ export async function listStrayWrappingKeys(run: RunContext): Promise<void> {
       const { keys } = (await device.perform(search)).outputs;
       return Array.isArray(keys) ? keys.filter(isKeyRef) : [];
     };
-    for (const key of await namesakes(run, label, find)) {
+    for (const key of await namesakes(run, [label], find)) {
       run.leftovers.add(step.target, describeObject(key), STRAY);
     }
   }
@@ -41,32 +42,32 @@ async function listStraySharedKeys(run: RunContext): Promise<void> {
   const { prepare, canary, finally: last } = run.playbook;
   const steps = prepare.filter((step) => step.spec.effect === 'create' && isDeletedAgain(step, last));
   if (canary !== null) steps.push(canary);
-  const labels = new Set(steps.flatMap(({ with: { label } }) => (label?.kind === 'literal' ? [label.value] : [])));
-  if (labels.size === 0) return;
+  const named = steps.flatMap(({ with: { label } }) => (label?.kind === 'literal' ? [label.value] : []));
+  const labels = [...new Set(named)].flatMap((label) => (typeof label === 'string' && label !== '' ? label : []));
+  if (labels.length === 0) return;
   const marks = (await run.store.listRuns()).map(markOfRun);
   // A copy of a wrapping key has the label of the key in `like`, so each device is searched for all labels.
-  for (const role of new Set(steps.map(({ target }) => target))) {
+  const searches = [...new Set(steps.map(({ target }) => target))].map(async (role) => {
     const { device } = boundDevice(run.devices, role);
-    for (const label of labels) {
-      if (typeof label !== 'string' || label === '') continue;
-      // This search reads only objects that are new to keyferry. `find-keys` would read every key again.
-      for (const key of await namesakes(run, label, () => device.marked(label))) {
-        const isKnown = marks.some((mark) => carriesMark(key.locator, mark));
-        if (!isKnown) run.leftovers.add(role, describeObject(key), STRAY);
-      }
+    // This search reads only objects that are new to keyferry. `find-keys` would read every key again.
+    return { role, keys: await namesakes(run, labels, () => device.marked(...labels)) };
+  });
+  for (const { role, keys } of await allOf(searches))
+    for (const key of keys) {
+      const isKnown = marks.some((mark) => carriesMark(key.locator, mark));
+      if (!isKnown) run.leftovers.add(role, describeObject(key), STRAY);
     }
-  }
 }
 
 async function namesakes(
   { clock }: RunContext,
-  label: string,
+  labels: readonly string[],
   find: () => Promise<readonly KeyRef[]>,
 ): Promise<readonly KeyRef[]> {
   try {
     const keys = await patiently(clock, find);
     // On devices with short ids, the label can continue after a space.
-    return keys.filter(({ locator }) => `${labelText(locator.label)} `.startsWith(`${label} `));
+    return keys.filter(({ locator }) => labels.some((label) => `${labelText(locator.label)} `.startsWith(`${label} `)));
   } catch (error) {
     // An error in this search must not keep the run from ending.
     if (error instanceof KeyferryError) return [];

@@ -261,6 +261,7 @@ export function deviceConformance(name: string, factory: () => Promise<KeyDevice
       expect(await device.marked('5eed0123abce')).toEqual([]);
       // A run from another home folder does not know the mark, only the label.
       expect(await device.marked('of a run')).toEqual([outputs.key]);
+      expect(await device.marked('5eed0123abce', mark.text, 'of a run')).toEqual([outputs.key]);
       expect(await device.reconcile({ ...call, expectation }, null)).toMatchObject({ state: 'done', outputs });
       await device.perform({ action: 'delete-key', args: { key: outputs.key } });
       expect(await device.marked(mark.text)).toEqual([]);

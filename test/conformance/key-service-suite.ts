@@ -123,6 +123,7 @@ export function keyServiceConformance(name: string, factory: () => Promise<KeyDe
       const { expectation } = await device.expect(marked, null);
       const { outputs } = await device.perform({ ...marked, expectation });
       expect(await device.marked(mark.text)).toEqual([outputs.key]);
+      expect(await device.marked('another mark', mark.text)).toEqual([outputs.key]);
       await device.perform({ action: 'schedule-deletion', args: { key: outputs.key } });
       expect(await device.marked(mark.text)).toEqual([]);
     });

@@ -246,9 +246,9 @@ export function fakeDevice(options: FakeDeviceOptions = {}): FakeDevice {
       told('publicKey');
       return unscripted('publicKey');
     },
-    marked: async (mark) => {
+    marked: async (...marks) => {
       told('marked');
-      return options.marked?.(mark) ?? [];
+      return marks.flatMap((mark) => options.marked?.(mark) ?? []);
     },
     close: async () => told('close'),
   };

@@ -126,9 +126,9 @@ export class KeyCatalog {
    * Lists all keys and returns those whose ATTEMPT_TAG begins with `attempt`. A new key without this tag is read again
    * each time, because its tags may not be visible yet.
    */
-  async ofAttempt(attempt: string): Promise<readonly KeyMetadata[]> {
+  async ofAttempt(...attempts: readonly string[]): Promise<readonly KeyMetadata[]> {
     await this.#readNew();
-    const isMatch = (tags: Tags): boolean => tags[ATTEMPT_TAG]?.startsWith(attempt) === true;
+    const isMatch = (tags: Tags): boolean => attempts.some((attempt) => tags[ATTEMPT_TAG]?.startsWith(attempt));
     await this.#read([...this.#recorded].flatMap(([id, tags]) => (isMatch(tags) ? [id] : [])));
     // Keys that this process created are included even if KMS does not list them yet.
     return [...this.#entries.values()].flatMap(({ metadata, tags }) => (isMatch(tags) ? [metadata] : []));

@@ -219,9 +219,9 @@ export class KmsDevice extends ActingDevice<KmsConnection> implements KeyDevice 
   /**
    * Finds keys by the mark that CreateKey has put into their tags. A key that is pending deletion counts as deleted.
    */
-  async marked(mark: string): Promise<readonly KeyRef[]> {
+  async marked(...marks: readonly string[]): Promise<readonly KeyRef[]> {
     const keys: KeyRef[] = [];
-    for (const { KeyId: id = '' } of await this.#kms.catalog.ofAttempt(mark)) {
+    for (const { KeyId: id = '' } of await this.#kms.catalog.ofAttempt(...marks)) {
       const metadata = await this.#kms.describe(id);
       if (metadata === null || isPendingDeletion(metadata)) continue;
       const { locator } = recordOf(this.#kms.serial, metadata, await this.#kms.catalog.tagsOf(id));

@@ -129,10 +129,10 @@ class ParcelDevice extends ActingDevice<Parcel> implements KeyDevice {
     return await groupRepeated(records, async ({ locator }) => (isKnown ? locator.fingerprint : null));
   }
 
-  async marked(mark: string): Promise<readonly KeyRef[]> {
+  async marked(...marks: readonly string[]): Promise<readonly KeyRef[]> {
     return this.#parcel
       .packed(true)
-      .filter(({ record }) => carriesMark(record.locator, mark))
+      .filter(({ record }) => carriesMark(record.locator, ...marks))
       .map(({ record }) => ({ kind: 'key', device: this.#parcel.name, locator: record.locator }));
   }
 

@@ -114,6 +114,7 @@ export class Connection {
    * twice.
    */
   #isReady: Promise<void> = Promise.resolve();
+  #lastDeletion: Promise<unknown> = Promise.resolve();
   #callsUnderWay = 0;
   #whenQuiet: () => void = () => undefined;
 
@@ -283,7 +284,10 @@ export class Connection {
       try {
         const key = await this.#call('C_GenerateKey', session, { type: CKM.AES_KEY_GEN }, PRIVATE_SESSION_KEY);
         const isPrivate = await this.#isPrivate(session, key as Handle);
-        await this.#call('C_DestroyObject', session, key);
+        // Several searches can need this proof at the same time, but NSS 3.87 hangs if deletions overlap.
+        const deletion = this.#lastDeletion.then(() => this.#call('C_DestroyObject', session, key));
+        this.#lastDeletion = deletion.catch(() => undefined);
+        await deletion;
         if (isPrivate) return true;
       } catch (error) {
         if (!(error instanceof CryptokiError) || isDoubtful(error)) throw error;

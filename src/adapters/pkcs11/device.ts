@@ -74,8 +74,7 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
     const { description, keyLimit } = this.#options;
     if (keyLimit === null) return description;
     return await this.#token.guard('reading', 'count the keys', async () => {
-      const handles = await Promise.all(KEY_CLASSES.map((keyClass) => this.#token.find(keyClass)));
-      const count = handles.flat().length;
+      const count = [...(await this.#token.findAll()).values()].flat().length;
       return { ...description, capabilities: { ...description.capabilities, capacity: Math.max(0, keyLimit - count) } };
     });
   }
@@ -107,8 +106,7 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
     if (query.fingerprint !== undefined) token.salt = query.fingerprint.salt;
     let isWhole = false;
     try {
-      for (const keyClass of KEY_CLASSES) {
-        const handles = await token.find(keyClass);
+      for (const [keyClass, handles] of await token.findAll()) {
         await token.noticeUniqueIds(handles[0]);
         for (let start = 0; start < handles.length; start += ENUMERATION_BATCH) {
           const batch = handles.slice(start, start + ENUMERATION_BATCH);
@@ -228,12 +226,12 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
     return await this.#withKey('read', key, (facts) => spkiOf(this.#token, facts));
   }
 
-  async marked(mark: string): Promise<readonly KeyRef[]> {
+  async marked(...marks: readonly string[]): Promise<readonly KeyRef[]> {
     const token = this.#token;
     return await token.guard('reading', 'look for temporary objects of a run', async () => {
       await token.catchUp();
       const objects = [...token.index.entries()].map(([name]) => parseName(name));
-      return objects.filter((object) => carriesMark(object, mark)).map((object) => token.ref(object));
+      return objects.filter((object) => carriesMark(object, ...marks)).map((object) => token.ref(object));
     });
   }
 

@@ -89,10 +89,8 @@ export async function countKeys(token: Token): Promise<KeyCounts | null> {
 }
 
 async function hasOnly(token: Token, expected: KeyCounts): Promise<boolean> {
-  for (const keyClass of ['secret', 'private'] as const) {
-    if ((await token.find(keyClass)).length !== expected[keyClass]) return false;
-  }
-  return true;
+  const found = await token.findAll(['secret', 'private']);
+  return found.get('secret')?.length === expected.secret && found.get('private')?.length === expected.private;
 }
 
 class DuplicateSearch {

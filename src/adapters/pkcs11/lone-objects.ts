@@ -29,10 +29,11 @@ export async function loneObjects(token: Token): Promise<readonly LoneObjects[]>
     const half = await findSpki(token, await token.recentFacts(object.handle, 'public'));
     if (!('spki' in half) || (await privateKeyOf(token, half.spki)) === null) publicKeys.push(nameOf(object));
   }
+  const [certificates, data] = await Promise.all([loneCertificates(token, isHalf), dataObjects(token)]);
   return [
-    { kind: 'certificates without a private key', names: await loneCertificates(token, isHalf) },
+    { kind: 'certificates without a private key', names: certificates },
     { kind: 'public keys without a private key', names: publicKeys },
-    { kind: 'data objects', names: await dataObjects(token) },
+    { kind: 'data objects', names: data },
   ].filter(({ names }) => names.length > 0);
 }
 

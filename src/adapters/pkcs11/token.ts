@@ -219,6 +219,14 @@ export class Token {
     return this.pool.use((session) => this.module.findObjects(session, template));
   }
 
+  /**
+   * Lists the keys of each class. The searches run at the same time, because each takes up to ten calls, and every call
+   * waits for the network.
+   */
+  async findAll(classes: readonly KeyClass[] = KEY_CLASSES): Promise<ReadonlyMap<KeyClass, readonly Handle[]>> {
+    return new Map(await Promise.all(classes.map(async (keyClass) => [keyClass, await this.find(keyClass)] as const)));
+  }
+
   /** Reads the whole token if that has not happened yet. Later calls cost nothing. */
   async ensureIndexed(): Promise<void> {
     // The login can end while the token is read.
@@ -232,8 +240,8 @@ export class Token {
   async catchUp(): Promise<void> {
     if (!this.index.isLoaded) return await this.refresh();
     const indexed = new Map([...this.index.entries()].map(([name, handle]) => [handle, name]));
-    for (const keyClass of KEY_CLASSES) {
-      const newHandles = (await this.find(keyClass)).filter((handle) => !indexed.delete(handle));
+    for (const [keyClass, handles] of await this.findAll()) {
+      const newHandles = handles.filter((handle) => !indexed.delete(handle));
       await inBatches(newHandles, async (handle) => {
         const object = await this.nameIfThere(handle, keyClass);
         if (object !== undefined) this.index.add(object, handle);
@@ -252,8 +260,8 @@ export class Token {
   async #enumerate(): Promise<void> {
     const build = this.index.begin();
     try {
-      for (const keyClass of KEY_CLASSES) {
-        await inBatches(await this.find(keyClass), async (handle) => {
+      for (const [keyClass, handles] of await this.findAll()) {
+        await inBatches(handles, async (handle) => {
           const name = await this.nameIfThere(handle, keyClass);
           if (name !== undefined) put(build, name, handle);
         });

@@ -152,12 +152,12 @@ export class YubiHsmDevice extends ActingDevice<YubiHsm> implements KeyDevice {
     return await spkiOf(this.#hsm, await this.#locate(key));
   }
 
-  async marked(mark: string): Promise<readonly KeyRef[]> {
+  async marked(...marks: readonly string[]): Promise<readonly KeyRef[]> {
     const hsm = this.#hsm;
     const keys: KeyRef[] = [];
     for (const { type, id } of await hsm.list()) {
       const info = await hsm.info({ type, id });
-      if (info !== null && carriesMark({ id: '', label: labelHexOf(info) }, mark)) {
+      if (info !== null && carriesMark({ id: '', label: labelHexOf(info) }, ...marks)) {
         keys.push(refOf(hsm, { info, isHalf: false }));
       }
     }
