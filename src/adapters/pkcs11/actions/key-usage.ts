@@ -11,7 +11,7 @@ import { key } from '../../actions/arguments.ts';
 import type { ActionResult, Finding } from '../../adapter.ts';
 import { boolAttribute, CKA_OF } from '../attribute-codec.ts';
 import type { Handle } from '../cryptoki.ts';
-import { findByName, inWords, locate, lookRepeatedly } from '../locate.ts';
+import { findByName, findInIndex, inWords, locate, lookRepeatedly } from '../locate.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 
 type Usage = (typeof USAGE_ATTRIBUTES)[number];
@@ -59,13 +59,18 @@ async function setUses(token: Token, ref: KeyRef, uses: readonly Usage[], value:
 /** The key without its record, because the journal stores it. */
 const withoutRecord = ({ kind, device, locator }: KeyRef): KeyRef => ({ kind, device, locator });
 
-/** Looks at the key by its name, as after a lost reply. Returns undefined if no key or more than one has this name. */
+/**
+ * Looks at the key by its name. Returns undefined if no key or more than one has this name. A rollback asks about every
+ * key with `wasAnswered`, and a search for each of them would take as long as the device has keys.
+ */
 async function usesNow(
   token: Token,
   { locator }: KeyRef,
   uses: readonly Usage[],
+  wasAnswered = false,
 ): Promise<readonly Usage[] | undefined> {
-  const [handle, ...others] = await findByName(token, locator);
+  const indexed = wasAnswered ? await findInIndex(token, locator) : [];
+  const [handle, ...others] = indexed.length === 1 ? indexed : await findByName(token, locator);
   if (handle === undefined || others.length > 0) return undefined;
   return usesIn((await token.facts(handle, locator.class)).attributes, uses);
 }
@@ -144,12 +149,12 @@ function stopUsing({ name, summary, uses, before }: Stop) {
         throw token.fail('key-stale', `${inList(added)} of the ${what} was switched on since the plan was made.`);
       return result(token, ref, await setUses(token, ref, planned, false));
     },
-    async reconcile(token, { args: { key: ref } }) {
+    async reconcile(token, { args: { key: ref }, wasAnswered }) {
       const planned = plannedUses(ref);
       return await token.guard('reading', `look at the ${inWords(ref.locator)}`, async () => {
         let still: readonly Usage[] | undefined;
         await lookRepeatedly(token, async () => {
-          still = await usesNow(token, ref, planned);
+          still = await usesNow(token, ref, planned, wasAnswered);
           return still?.length === 0 ? true : undefined;
         });
         if (still === undefined) return ambiguous(`none or several objects have the name ${inWords(ref.locator)}`);

@@ -6,8 +6,7 @@
  */
 
 import { isCertificates } from '../../../certificates/certificates.ts';
-import { addTo } from '../../../collections/lists-by-key.ts';
-import { type KeyRef, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
+import { KEY_TYPES, type KeyRef, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
 import { type LastingArgsOf, object, optional } from '../../../schema/shape.ts';
 import { block, done } from '../../actions/action.ts';
 import { key } from '../../actions/arguments.ts';
@@ -19,7 +18,7 @@ import type { Handle } from '../cryptoki.ts';
 import { duplicatesOn } from '../duplicates.ts';
 import type { KeyFacts } from '../key-facts.ts';
 import { findByName, inWords } from '../locate.ts';
-import { nameOf, type ObjectIndex, type ObjectName, parseName } from '../object-index.ts';
+import { nameOf, type ObjectName } from '../object-index.ts';
 import { isCertified } from '../public-half.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 
@@ -37,11 +36,8 @@ type OldKey = LastingArgsOf<typeof input>;
 /** The type may differ: the successor of a triple-DES key can be an AES key. */
 const placeOf = ({ class: keyClass, id, label }: Omit<ObjectName, 'type'>): string => `${keyClass}/${id}/${label}`;
 
-function handlesByPlace(index: ObjectIndex): ReadonlyMap<string, readonly Handle[]> {
-  const places = new Map<string, Handle[]>();
-  for (const [text, handle] of index.entries()) addTo(places, placeOf(parseName(text)), handle);
-  return places;
-}
+const namesakesInIndex = (token: Token, { locator }: KeyRef): readonly Handle[] =>
+  KEY_TYPES.flatMap((type) => token.index.handles(nameOf({ ...locator, type })));
 
 const isNamed = ({ locator }: KeyRef): boolean => locator.id !== '' || locator.label !== '';
 
@@ -56,38 +52,49 @@ const none = (token: Token): string =>
 /** The key that can take the place of the old one, or why there is none. */
 type Successor = KeyFacts | string;
 
-/** A key that is retired itself takes nobody's place. */
-async function successorAmong(token: Token, handles: readonly Handle[], old: OldKey): Promise<Successor> {
+/**
+ * Reads each key through its handle, which the device may have given to another key by now. So only keys with the
+ * class, id and label of `place` count. A key that is retired itself takes nobody's place.
+ */
+async function successorAmong(
+  token: Token,
+  handles: readonly Handle[],
+  old: OldKey,
+  place: ObjectName = old.like.locator,
+): Promise<Successor> {
   const { class: keyClass } = old.like.locator;
   const needsCertificate = keyClass === 'private' && (old.certificates?.certificates ?? []).length > 0;
   let problem = none(token);
   for (const handle of handles) {
     const facts = await token.factsIfThere(handle, keyClass);
-    if (facts === undefined || !USAGE_ATTRIBUTES.some((name) => facts.attributes[name] === true)) continue;
+    if (facts === undefined || placeOf(facts) !== placeOf(place)) continue;
+    if (!USAGE_ATTRIBUTES.some((name) => facts.attributes[name] === true)) continue;
     if (!needsCertificate || (await isCertified(token, facts))) return facts;
     problem = `its successor on ${token.name} has no certificate yet`;
   }
   return problem;
 }
 
-/** Reads the device, because another program may have deleted the successor since the plan was made. */
-async function successorNow(token: Token, old: OldKey): Promise<Successor> {
+/** Takes the candidates from the index, because a search takes as long as the device has keys. */
+async function knownSuccessor(token: Token, old: OldKey, salt: Uint8Array | null): Promise<Successor> {
+  const named = await successorAmong(token, isNamed(old.like) ? namesakesInIndex(token, old.like) : [], old);
+  const copy = typeof named === 'string' ? await duplicatesOn(token, salt).copyOf(old.like.locator) : null;
+  if (copy === null) return named;
+  const copied = await successorAmong(token, token.index.handles(nameOf(copy)), old, copy);
+  return typeof copied === 'string' ? named : copied;
+}
+
+/** Searches the device, because another program may have created the successor since the index was made. */
+async function newSuccessor(token: Token, old: OldKey): Promise<Successor> {
   const { locator } = old.like;
   const { id, label, class: keyClass } = locator;
-  const namesakes: Handle[] = [];
-  if (isNamed(old.like)) {
-    const template = [
-      ...(label === '' ? [] : [{ type: CKA.LABEL, value: bytesOf(label) }]),
-      ...(id === '' ? [] : [{ type: CKA.ID, value: bytesOf(id) }]),
-    ];
-    for (const handle of await token.find(keyClass, template)) {
-      const name = await token.nameIfThere(handle, keyClass);
-      if (name !== undefined && placeOf(name) === placeOf(locator)) namesakes.push(handle);
-    }
-  }
-  const named = await successorAmong(token, namesakes, old);
+  const template = [
+    ...(label === '' ? [] : [{ type: CKA.LABEL, value: bytesOf(label) }]),
+    ...(id === '' ? [] : [{ type: CKA.ID, value: bytesOf(id) }]),
+  ];
+  const named = await successorAmong(token, isNamed(old.like) ? await token.find(keyClass, template) : [], old);
   const copy = typeof named === 'string' ? await duplicatesOn(token, token.salt).copyOf(locator) : null;
-  return copy === null ? named : await successorAmong(token, await findByName(token, copy), old);
+  return copy === null ? named : await successorAmong(token, await findByName(token, copy), old, copy);
 }
 
 export const requireSuccessor = pkcs11Action({
@@ -102,19 +109,13 @@ export const requireSuccessor = pkcs11Action({
   previewAll: (token, calls, salt) =>
     token.guard('reading', 'look for successors', async () => {
       await token.ensureIndexed();
-      const places = token.index.derived(handlesByPlace);
       return await inParallel(calls, token.parallel, async ({ like, certificates }): Promise<readonly Finding[]> => {
         if (like === undefined) return [];
         const problem = isOnItself(token, like);
         if (problem !== null) return [block(problem)];
         const old = { like, ...(certificates === undefined ? {} : { certificates }) };
-        const namesakes = isNamed(like) ? (places.get(placeOf(like.locator)) ?? []) : [];
-        const named = await successorAmong(token, namesakes, old);
-        if (typeof named !== 'string') return [];
-        const copy = await duplicatesOn(token, salt).copyOf(like.locator);
-        const copies = copy === null ? [] : token.index.handles(nameOf(copy));
-        const isCopied = copies.length > 0 && typeof (await successorAmong(token, copies, old)) !== 'string';
-        return isCopied ? [] : [{ level: 'skip', reason: named }];
+        const found = await knownSuccessor(token, old, salt);
+        return typeof found === 'string' ? [{ level: 'skip', reason: found }] : [];
       });
     }),
   async perform(token, { args }) {
@@ -123,7 +124,10 @@ export const requireSuccessor = pkcs11Action({
     const problem = isOnItself(token, like);
     if (problem !== null) throw token.fail('argument-invalid', `the ${what} ${problem}.`);
     await token.ensureIndexed();
-    const found = await token.guard('reading', `look for a successor of the ${what}`, () => successorNow(token, args));
+    const found = await token.guard('reading', `look for a successor of the ${what}`, async () => {
+      const known = await knownSuccessor(token, args, token.salt);
+      return typeof known === 'string' ? await newSuccessor(token, args) : known;
+    });
     if (typeof found === 'string') throw token.fail('key-not-found', `the ${what} is not retired: ${found}.`);
     return done({ key: token.ref(found) });
   },
