@@ -201,7 +201,8 @@ const MAX_TRIES = 2 ** 17;
  * Returns why a pattern for `matches()` is refused, or undefined if it is safe. JavaScript's regular expressions use
  * backtracking, so some patterns could block a run. The check multiplies the choices of all repetitions and
  * alternatives. It refuses repeated groups that contain a choice, because their time grows exponentially, and also back
- * references and look-around.
+ * references and look-around. RE2 would need no such check, but it reads `\s`, `.` and `\u00e9` differently, so
+ * existing playbooks would select other keys.
  */
 export function patternProblem(pattern: string): string | undefined {
   if (pattern.length > MAX_PATTERN) return `the pattern is longer than ${MAX_PATTERN} characters`;

@@ -1,25 +1,31 @@
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
+import { Ajv2020 } from 'ajv/dist/2020.js';
 import { describe, expect, test } from 'vitest';
 import { parse as parseYaml } from 'yaml';
 import { generateSchemas } from '../../../scripts/schemas/schemas.ts';
-import { schemaProblems } from '../../support/json-schema.ts';
 
 const read = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
 const schemas = new Map(generateSchemas().map(({ path, text }) => [path, text]));
-const schema = (name: string): Record<string, unknown> =>
-  JSON.parse(schemas.get(`schema/${name}.schema.json`) ?? 'null');
+const shipped = readdirSync(new URL('../../../playbooks', import.meta.url)).filter((name) => name.endsWith('.yaml'));
+
+/** Returns a function that lists what does not fit. Ajv refuses a schema that is not valid JSON Schema 2020-12. */
+function checker(name: string): (document: unknown) => readonly unknown[] {
+  const ajv = new Ajv2020({ strictTypes: false, code: { optimize: false } });
+  const validate = ajv.compile(JSON.parse(schemas.get(`schema/${name}.schema.json`) ?? 'null'));
+  return (document) => (validate(document) ? [] : (validate.errors ?? [null]));
+}
 
 test.each([...schemas])('%s is what npm run generate writes', (path, text) => {
   expect(read(path)).toBe(text);
 });
 
 describe('the schema of playbooks', () => {
-  const playbook = schema('playbook');
+  const problemsOf = checker('playbook');
   const main: Record<string, unknown> = parseYaml(read('playbooks/classic-to-cloudhsm.yaml'));
   const withStep = (step: unknown): unknown => ({ ...main, prepare: [step] });
 
-  test('accepts the playbook of the main route', () => {
-    expect(schemaProblems(main, playbook)).toEqual([]);
+  test.each(shipped.filter((name) => !name.startsWith('devices.')))('accepts %s', (name) => {
+    expect(problemsOf(parseYaml(read(`playbooks/${name}`)))).toEqual([]);
   });
   test.each([
     ['an unknown field', { ...main, prepares: [] }],
@@ -38,20 +44,22 @@ describe('the schema of playbooks', () => {
     ['an action without device', withStep({ do: 'delete-key' })],
     ['an id in a canary', { ...main, canary: { id: 'c', do: 'classic.generate-key' } }],
   ])('refuses %s', (_what, document) => {
-    expect(schemaProblems(document, playbook)).not.toEqual([]);
+    expect(problemsOf(document)).not.toEqual([]);
   });
 });
 
 describe('the schema of devices files', () => {
-  const devices = schema('devices');
+  const problemsOf = checker('devices');
   const withPin = (pin: unknown): unknown => ({
     devices: { a: { adapter: 'luna-classic', driver: 'pkcs11', module: '/p.so', token: 't', pin } },
   });
 
-  test('accepts the simulated devices of the main route, and PKCS#11 with a secret', () => {
-    expect(schemaProblems(parseYaml(read('playbooks/devices.simulated.yaml')), devices)).toEqual([]);
-    expect(schemaProblems(withPin({ env: 'PIN' }), devices)).toEqual([]);
-    expect(schemaProblems(withPin({ command: ['pass', 'show', 'x'] }), devices)).toEqual([]);
+  test.each(shipped.filter((name) => name.startsWith('devices.')))('accepts %s', (name) => {
+    expect(problemsOf(parseYaml(read(`playbooks/${name}`)))).toEqual([]);
+  });
+  test('accepts PKCS#11 with a secret', () => {
+    expect(problemsOf(withPin({ env: 'PIN' }))).toEqual([]);
+    expect(problemsOf(withPin({ command: ['pass', 'show', 'x'] }))).toEqual([]);
   });
   test.each([
     ['a PIN in the clear', withPin('1234')],
@@ -61,6 +69,6 @@ describe('the schema of devices files', () => {
     ['an unknown setting', { devices: { a: { adapter: 'cloudhsm', driver: 'simulated', stat: 'x' } } }],
     ['no devices', {}],
   ])('refuses %s', (_what, document) => {
-    expect(schemaProblems(document, devices)).not.toEqual([]);
+    expect(problemsOf(document)).not.toEqual([]);
   });
 });
