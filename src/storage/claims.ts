@@ -108,6 +108,8 @@ export async function claim<Conflict>(
         if (!others.isHeld && (isOwn || others.isForgotten)) deleteClaim(lock);
         if (others.isHeld) live += 1;
         if (isOwn) continue;
+        // A comparison can take a second. Devices on other hosts count as lost if their heartbeats are not answered.
+        await new Promise(setImmediate);
         const conflict = await request.findConflict((text) => others.has(text));
         if (conflict === null) continue;
         if (others.isHeld) return { conflict, lock, pid, uid: others.uid };

@@ -174,3 +174,17 @@ test('the shared folder is the first in which every account can write and nobody
   chmodSync(open, 0o1777);
   expect(sharedClaims([join(closed, 'missing'), closed, open, folder.path])).toEqual({ path: open, isShared: true });
 });
+
+test('other work gets its turn between the comparisons with two claims', async () => {
+  await take(['key one']);
+  await take(['key two']);
+  const events: string[] = [];
+  const findConflict = async () => {
+    events.push('compared');
+    setImmediate(() => events.push('other work'));
+    return null;
+  };
+  const answer = await claim(folder, { run: 'a', own: 'a', texts: () => [], findConflict });
+  if ('release' in answer) answer.release();
+  expect(events.slice(0, 3)).toEqual(['compared', 'other work', 'compared']);
+});
