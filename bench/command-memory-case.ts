@@ -1,9 +1,10 @@
 /**
- * The memory of the commands that list or report many keys. Simulated devices keep their keys in memory, so each has a
+ * The memory of the commands of a migration with many keys. Simulated devices keep their keys in memory, so each has a
  * process of its own here, like a real module: keyferry opens it as a device on another host, and a script in the place
  * of ssh starts it on this computer.
  */
 import { spawn } from 'node:child_process';
+import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
@@ -14,17 +15,27 @@ import { type CaseOptions, type CaseResult, caseResult, round } from './case.ts'
 const MAIN = fileURLToPath(new URL('../../dist/main.js', import.meta.url));
 const METER = new URL('./peak-memory.js', import.meta.url).href;
 
-/** These are measured after a run has moved all keys. */
+const OLD_KEYS = '--device source=classic --device target=cluster -i elsewhere=nothing';
+
+/** The commands run in this order. Later ones have to read the journals of all earlier runs. */
 const COMMANDS = [
   'keys classic',
-  'survey classic --to cluster',
-  'plan classic-to-cloudhsm',
+  'plan classic-to-cloudhsm --out first.plan --html plan.html',
+  'run first.plan --yes',
   'verify',
-  'overview',
   'status --items',
   'report --json',
   'report --format html',
+  'evidence --key auditor.pem --out evidence',
+  'rollback --dry-run',
+  'survey classic --to cluster',
+  `run retire-keys-1-stop-encrypting --yes ${OLD_KEYS}`,
+  `run retire-keys-2-stop-decrypting --yes ${OLD_KEYS}`,
+  'survey classic --to cluster --format html',
+  'plan classic-to-cloudhsm',
+  'overview',
   'report --all --json',
+  'report --all --format html',
   'report --all --format mapping',
 ];
 
@@ -59,7 +70,8 @@ export async function commandMemoryCase(options: Omit<CaseOptions, 'rounds'>): P
     devices('here.yaml', {});
     devices('devices.yaml', { host: 'localhost', command: join(bin, 'keyferry') });
     await measure(`simulator fill classic --count ${keys} --prefix payments- -d here.yaml`);
-    await measure('run classic-to-cloudhsm --yes -d here.yaml');
+    const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+    writeFileSync(join(dir, 'auditor.pem'), privateKey.export({ type: 'pkcs8', format: 'pem' }), { mode: 0o600 });
     const peaks = new Map<string, number>();
     for (const command of COMMANDS) peaks.set(command, round(await measure(`${command} -d devices.yaml`)));
     return caseResult({
