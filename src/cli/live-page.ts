@@ -13,7 +13,10 @@ export interface LivePage {
   readonly address: string;
   /** Replaces the page with a newer version. */
   show(page: string): void;
-  /** Shows the last version of the page. Resolves when an open page has fetched it, or after ten seconds. */
+  /**
+   * Shows the last version of the page. Resolves when a browser has fetched it, or after ten seconds. Resolves at once
+   * if nobody has opened the page.
+   */
   close(page: string): Promise<void>;
 }
 

@@ -1,7 +1,7 @@
 /**
  * The interface through which a run uses its journal. Entries are never changed or deleted, and the hash of each entry
  * covers the entry before it. The journal also stores the current state of every item, and updates it in the same
- * commit as the entry that changes it. The implementation is in src/journal/sqlite.
+ * commit as the entry that changes it. The implementations are in the folders sqlite and postgres.
  */
 import type { ErrorRecord } from '../errors/keyferry-error.ts';
 import { isKeyRef, type KeyRef } from '../keys/key-record.ts';

@@ -6,7 +6,8 @@
  *    reasons are collected, so that the operator can fix them together. If the target already has a key, it counts as a
  *    duplicate only if no step is missing. Otherwise it moves, and the run finishes it.
  * 3. A second copy of a source key is a duplicate of the first one.
- * 4. A key is blocked if an earlier key of the plan takes its id, its name or the last free place on the target.
+ * 4. A key is blocked if an earlier key of the plan takes its name or the last free place on the target. The same goes
+ *    for its id if ids are unique there. Otherwise the key gets a note.
  */
 
 import type { Finding } from '../adapters/adapter.ts';

@@ -1,9 +1,11 @@
 /** Estimates how long a run will take. The plan shows the estimate, and says what it is based on. */
+
 import type { ActionSpec } from '../adapters/action-spec.ts';
 import type { BoundDevice, Capabilities, Trust } from '../adapters/adapter.ts';
-import type { Playbook, Policy, Scope, Step } from '../playbook/model.ts';
+import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import type { PlanItem } from './model.ts';
 import { mayRun, previewArguments } from './preview-arguments.ts';
+import { batchesOf } from './ramp.ts';
 
 /**
  * Estimated speed in keys per second. Simulated devices and software tokens share the processors of this machine;
@@ -19,19 +21,6 @@ interface Estimate {
   readonly seconds: number;
   /** The estimate as a sentence that names the slowest part. Null if no key moves, or if no device has work. */
   readonly inWords: string | null;
-}
-
-/** Number of items in a batch of the ramp. Infinity: all that are left. */
-export function batchSize(stage: Policy['ramp'][number] | undefined, total: number): number {
-  if (stage === undefined) return Number.POSITIVE_INFINITY;
-  if ('count' in stage) return stage.count;
-  return stage.share >= 1 ? Number.POSITIVE_INFINITY : Math.max(1, Math.ceil(stage.share * total));
-}
-
-function batchesOf({ ramp }: Policy, total: number): number {
-  let batches = 0;
-  for (let left = total; left > 0; batches += 1) left -= batchSize(ramp[batches] ?? ramp.at(-1), total);
-  return batches;
 }
 
 /** Seconds that each key waits because a device shows changes late. */

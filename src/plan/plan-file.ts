@@ -72,8 +72,8 @@ function* planText({ head, items }: Plan): Generator<string, void, undefined> {
 }
 
 /**
- * Reads and checks a plan file. Rejects with `plan-altered` if anything was changed, and with `plan-format` if the file
- * is not a plan, has a newer format or is cut off.
+ * Reads and checks a plan file. Rejects with `plan-altered` if anything was changed or whole lines are missing, and
+ * with `plan-format` if the file is not a plan, has a newer format or ends in the middle of a line.
  */
 export async function readPlanFile(path: string): Promise<Plan> {
   const lines = linesOf(path);

@@ -73,10 +73,12 @@ const count = (number: number, noun: string): string =>
 
 /** An id or name that a key will get on the target device, or a file that a step writes for it. */
 export interface ArrivalName {
-  /** id: the object id of the new key. name: a name that the device can have only once, such as an alias. */
+  /**
+   * id: the object id of the new key. name: a name that the device can have only once, such as an alias. file: a path.
+   */
   readonly kind: 'id' | 'name' | 'file';
   readonly value: string;
-  /** Empty for steps on files, which have no device. */
+  /** Empty for names that a step without a device gives. Messages about files do not use it. */
   readonly device: string;
   /** True if the device refuses a second key with this id or name. */
   readonly isUnique: boolean;

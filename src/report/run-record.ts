@@ -141,7 +141,6 @@ export function nothingLeft({
   return `Nothing was left to do: ${there} ${isMoving ? 'are on the target already' : 'were done before'}.`;
 }
 
-/** The reason that the report shows for these objects. The engine uses the same text. */
 /** The reason of objects that the run still needs. */
 export const HELD = 'held by this run until it ends; resume or cancel it';
 

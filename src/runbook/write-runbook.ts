@@ -1,7 +1,7 @@
 /**
- * Converts a plan to a runbook. The steps come in the same order as in a run: `prepare`, the canary, the keys,
- * `finally`. No device is read, so values that are only known during the ceremony stay blank. Pacing, retries and
- * `stop-when` are left out.
+ * Converts a plan to a runbook. The blocks come in the same order as in a run: `prepare`, the canary, the keys,
+ * `finally`. Unlike in a run, each step is done for all keys before the next one begins. No device is read, so values
+ * that are only known during the ceremony stay blank. Pacing, retries and `stop-when` are left out.
  */
 
 import { isRunbookKey, type RunbookKey } from '../adapters/runbook.ts';

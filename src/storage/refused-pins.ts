@@ -44,7 +44,7 @@ export class RefusedPins {
     this.#lockPath = join(home, 'refused-pins.lock.db');
   }
 
-  /** Returns undefined if this PIN may be tried. */
+  /** Returns undefined if this PIN was never refused, and has no attempt without an answer. */
   recall(serial: string, pin: Secret): RememberedPin | undefined {
     const file = this.#read();
     return file?.pins[entryName(file, serial, pin)];

@@ -1,7 +1,7 @@
 /**
  * Creates files and folders, and writes files so that a crash leaves either the whole file or none under its name. A
  * killed process also leaves an unfinished file with a temporary name. The next process that writes the same file
- * deletes it.
+ * deletes it. On file systems without hard links, such as exFAT, a crash can also leave an empty file under a new name.
  */
 import { randomBytes } from 'node:crypto';
 import { chmodSync, closeSync, existsSync, linkSync, lstatSync, openSync, rmSync } from 'node:fs';
@@ -21,7 +21,7 @@ export interface WriteOptions extends PublishOptions {
   readonly mode?: number;
   /**
    * The name of the file in the same folder while it is being written. If the caller sets it, the caller must delete
-   * this file after a failure, and before the next attempt. By default, this is done here.
+   * this file after a failure, and before the next attempt. Without it, the caller need not clean up.
    */
   readonly temporary?: string;
 }
@@ -97,7 +97,7 @@ export async function buildFolder(path: string, build: (draft: string) => Promis
 
 /**
  * Returns a name in the same folder for a file or folder that `publishFile` will rename. The name says which process
- * writes the file. So this also deletes what processes have left that were killed while they wrote the same file.
+ * writes the file. Earlier temporary files for the same path are deleted if their processes have ended.
  */
 async function newTemporaryName(path: string): Promise<string> {
   const folder = dirname(path);

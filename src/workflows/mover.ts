@@ -10,8 +10,8 @@
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Counts, ItemRange, StoredItem } from '../journal/journal.ts';
 import { locatorName } from '../keys/key-record.ts';
-import { batchSize } from '../plan/estimate.ts';
 import type { PlanItem } from '../plan/model.ts';
+import { batchSize } from '../plan/ramp.ts';
 import type { ItemEnd, MoveItem } from './move-item.ts';
 import { Suspension } from './run.machine.ts';
 import type { RunContext } from './run-context.ts';
@@ -26,7 +26,7 @@ interface Choice {
   /** Only the items with these indexes. */
   readonly only?: ReadonlySet<number> | null;
   readonly range?: ItemRange;
-  /** Stops before the last batch of the ramp if it takes all items that are left. */
+  /** Moves only the batches of the ramp that have a limit, and leaves the other items for the ranges. */
   readonly isFirstBatches?: boolean;
 }
 
@@ -60,7 +60,7 @@ export class Mover {
   async move({ only = null, range, isFirstBatches = false }: Choice = {}): Promise<void> {
     await this.#run.createdKeys.tellDevices();
     const total = this.#run.plan.summary.move;
-    // Other batches have shown already that the route works.
+    // A range has no ramp, because the first batches of the run have shown that the route works.
     const ramp = range === undefined ? this.#run.playbook.policy.ramp : [];
     let batch = 0;
     let leftInBatch = batchSize(ramp[batch], total);

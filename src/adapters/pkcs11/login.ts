@@ -78,7 +78,8 @@ export function createLoginGuard(options: LoginGuardOptions): LoginGuard {
   return {
     async login(module, session, token, pin, userType = CKU.USER) {
       const memory = pin.reveal() === '' ? NO_MEMORY : refusedPins;
-      // Some tokens have another PIN for their signing keys, so a refusal at a key says nothing about the login.
+      // A signing key that asks for a PIN at each use (CKU_CONTEXT_SPECIFIC) may have another PIN than the token. So
+      // its refusals are remembered separately.
       const account = userType === CKU.USER ? token.serial : `${token.serial} at each use`;
       const attempt = { module, session, token, pin, userType, account, memory, options: { ...options, retryPin } };
       // --retry-pin is only for the first login. A login after a lost connection does not repeat a PIN that was

@@ -26,6 +26,16 @@ describe('keys with the same material', () => {
     expect(items[2]?.notes).toEqual([]);
   });
 
+  test('do not keep the other keys from being decided before the next call', async () => {
+    const keys = many.map((key, at) => (at === 1 || at === 599 ? { ...key, material: 'shared' } : key));
+    const { source, target } = await planned({ source: { keys: [] } });
+    source.keys = keys;
+    const asked: number[] = [];
+    const onProgress = (_count: number, total: number | null) => total && asked.push(askedTogether(target).length);
+    await planned({ fakes: { source, target }, onProgress });
+    expect(asked).toEqual([2, 3, 3]);
+  });
+
   test('match the existing key of the same name on the target', async () => {
     // A target that holds "k0599" and, as devices do, gives its copy to the first key that is not in the same call as
     // its namesake.

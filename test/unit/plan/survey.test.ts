@@ -50,6 +50,16 @@ it('takes the playbook that works if another one is blocked', () => {
   expect(routeOf(key(), { plans })).toMatchObject({ route: 'move', by: 'b', to: 'new' });
 });
 
+it('needs another plan only while a key that is not public has no route', () => {
+  const planned = new PlannedRoutes('new');
+  const half = key({ class: 'public', locator: { ...key().locator, class: 'public' } });
+  planned.add(plan('a', [], { action: 'block' }));
+  expect(planned.hasRoutes([key(), half])).toBe(false);
+  planned.add(plan('b', [], { action: 'move' }));
+  expect(planned.hasRoutes([key(), half])).toBe(true);
+  expect(planned.hasRoutes([key(), key({ locator: { ...key().locator, id: '02' } })])).toBe(false);
+});
+
 it('says what blocks a key that could leave', () => {
   const plans = [plan('a', ['new is full'], { action: 'move' })];
   const found = routeOf(key({ exportable: true, reason: null }), { plans });
