@@ -4,7 +4,7 @@
  * `elsewhere` that nothing else needs it.
  */
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
-import { type Locator, locatorName } from '../keys/key-record.ts';
+import type { Locator } from '../keys/key-record.ts';
 import type { PlanHead } from './model.ts';
 
 /**
@@ -48,7 +48,6 @@ export class DataStandings {
   /** The runs that have written a result for a file, or put it in place, oldest first. */
   readonly #writers = new Map<string, readonly string[]>();
   readonly #places = new Map<string, FilePlace>();
-  readonly #statements = new Map<string, string>();
 
   /** `paths`: the files under each name that the list has for a key. */
   addList({ inputs }: Pick<PlanHead, 'inputs'>, paths: ReadonlyMap<string, readonly string[]>): void {
@@ -72,21 +71,13 @@ export class DataStandings {
     else if (isFound && this.#places.get(path) !== 'in-place') this.#places.set(path, isCommit ? 'in-place' : 'ready');
   }
 
-  /** Notes what somebody has said about the data of a key. A rollback takes it back. */
-  addStatement({ inputs }: Pick<PlanHead, 'inputs'>, key: Locator, { state, isFound }: ItemResult): void {
-    const { elsewhere } = inputs;
-    if (typeof elsewhere !== 'string' || elsewhere.trim() === '') return;
-    if (state === 'rolled-back') this.#statements.delete(locatorName(key));
-    else if (state === 'migrated' || isFound) this.#statements.set(locatorName(key), elsewhere);
-  }
-
-  dataOf(key: Locator): OldData {
+  filesOf(key: Locator): readonly ListedFile[] {
     const forms = formsOfKey(key);
     const files = new Map<string, ListedFile>();
     for (const { manifest, paths } of this.#lists.values())
       for (const path of forms.flatMap((form) => paths.get(form) ?? []))
         files.set(path, { path, manifest, place: this.#places.get(path) ?? 'old' });
-    return { files: [...files.values()], elsewhere: this.#statements.get(locatorName(key)) ?? null };
+    return [...files.values()];
   }
 
   /**

@@ -12,7 +12,7 @@
 
 import type { Finding } from '../adapters/adapter.ts';
 import { SamePaths } from '../adapters/files/same-path.ts';
-import { addTo } from '../collections/lists-by-key.ts';
+import { groupBy } from '../collections/lists-by-key.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
@@ -146,13 +146,18 @@ function* previewGroups<Item extends Candidate>(candidates: readonly Item[]): Ge
 
 /** Maps each key whose material exists more than once in the plan to all keys with this material. */
 function sameMaterial<Item extends Candidate>(candidates: readonly Item[]): ReadonlyMap<Item, readonly Item[]> {
-  const groups = new Map<string, Item[]>();
+  const locatorOf = ({ source }: Item) => (source.kind === 'key' ? source.record.locator : undefined);
+  // Counting comes first, because a list for each key would need much memory, and most keys are alone.
+  const counts = new Map<string | undefined, number>();
   for (const candidate of candidates) {
-    const locator = candidate.source.kind === 'key' ? candidate.source.record.locator : undefined;
-    if (locator === undefined || locator.fingerprint === null) continue;
-    const material = [locator.fingerprint.method, locator.fingerprint.value, locator.class, locator.type].join('/');
-    addTo(groups, material, candidate);
+    const value = locatorOf(candidate)?.fingerprint?.value;
+    if (value !== undefined) counts.set(value, (counts.get(value) ?? 0) + 1);
   }
+  const repeated = candidates.filter((candidate) => (counts.get(locatorOf(candidate)?.fingerprint?.value) ?? 0) > 1);
+  const groups = groupBy(repeated, (candidate) => {
+    const locator = locatorOf(candidate);
+    return JSON.stringify([locator?.fingerprint, locator?.class, locator?.type]);
+  });
   const shared = [...groups.values()].filter(({ length }) => length > 1);
   return new Map(shared.flatMap((group) => group.map((candidate) => [candidate, group])));
 }
@@ -187,6 +192,7 @@ async function findEarlierCopies(drafts: readonly Draft[], context: PreviewConte
   const isMoving = playbook.each.some((step) => step.spec.role?.kind !== 'replace' && makesCopy(step, playbook));
   if (standings === undefined || !isMoving) return;
   const devices = new Map(arrivalDevices(playbook, context.devices).map((device) => [device.role, device]));
+  // One after the other, because each run has its own salt, and a device uses the latest one to tell namesakes apart.
   for (const draft of drafts) {
     const copy = draft.record === null ? null : await earlierCopy(draft.record, { standings, devices });
     if (copy === null) continue;

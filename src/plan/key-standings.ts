@@ -126,6 +126,8 @@ class KnownKey {
   /** True if the key could read data when a run saw it. A retired key cannot, but its data is still there. */
   isReader = false;
   uses: Uses | undefined;
+  /** See `OldData`. */
+  elsewhere: string | null = null;
 }
 
 export interface LabelledKey {
@@ -208,7 +210,7 @@ export class KeyStandings {
         if (service !== null) noteServiceCopy(key, { run, service }, result);
         else if (work === null && !isReplacing) this.#noteBackup(key, record, stored, source.record);
         noteUses(key, record, stored, isOver);
-        this.#data.addStatement(plan, locator, result);
+        noteStatement(key, plan, result);
         key.isReader ||= canReadData(source.record);
         if (key.arrival === 'replaced') this.#replaced.set(key, { locator, label });
         if (locator.class !== 'public') processed.add(key);
@@ -298,7 +300,7 @@ export class KeyStandings {
   openDataOf(key: Locator): OldData | null {
     const known = this.#find(key);
     if (known?.arrival !== 'replaced' || !known.isReader) return null;
-    const data = this.#data.dataOf(key);
+    const data = { files: this.#data.filesOf(key), elsewhere: known.elsewhere };
     return isDataDone(data) ? null : data;
   }
 
@@ -312,7 +314,7 @@ export class KeyStandings {
    * hex.
    */
   filesOf(key: Locator): readonly string[] {
-    return this.#data.dataOf(key).files.map(({ path }) => path);
+    return this.#data.filesOf(key).map(({ path }) => path);
   }
 
   /**
@@ -355,7 +357,10 @@ export class KeyStandings {
     const { locator: source, kcv: oldKcv } = record;
     const { locator: arrived } = targetOf(stored);
     const serial = plan.devices.find((device) => device.serial !== source.serial)?.serial;
-    const found = isAlreadyThere(stored) && serial !== undefined ? plannedLocator({ ...source, serial }) : undefined;
+    const found =
+      isAlreadyThere(stored) && serial !== undefined
+        ? plannedLocator({ ...source, serial }, key.backup?.locator)
+        : undefined;
     const locator = arrived ?? found;
     if (locator !== undefined) {
       // V8 would describe the form of each object anew if it was made with a spread, which needs more memory than this.
@@ -376,6 +381,13 @@ const targetOf = ({ target }: Pick<RecordedItem, 'target'>): Readonly<{ isReplac
 function noteServiceCopy(key: KnownKey, copy: ServiceCopy, { state, isFound }: ItemResult): void {
   if (isFound || state === 'migrated' || state === 'needs-attention') key.serviceCopy = copy;
   else if (state === 'rolled-back') key.serviceCopy = undefined;
+}
+
+/** Notes what somebody has said about the data of a key. A rollback takes it back. */
+function noteStatement(key: KnownKey, { inputs: { elsewhere } }: PlanHead, { state, isFound }: ItemResult): void {
+  if (typeof elsewhere !== 'string' || elsewhere.trim() === '') return;
+  if (state === 'rolled-back') key.elsewhere = null;
+  else if (state === 'migrated' || isFound) key.elsewhere = elsewhere;
 }
 
 function noteArrival(key: KnownKey, { run, plan }: Run, stored: RecordedItem, { kcv }: KeyRecord): void {

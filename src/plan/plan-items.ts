@@ -1,10 +1,10 @@
 /** Lists the items of a plan: every key that `where` selects, or every file. */
 import { createHash } from 'node:crypto';
-import { locatorDigest, locatorName } from '../keys/key-record.ts';
+import { locatorDigest } from '../keys/key-record.ts';
 import { AMBIGUOUS, type Candidate, type Draft, decideItems, exposesKeys, PREVIEW_ITEMS } from './decide-items.ts';
 import { leftOutWarnings } from './left-out-keys.ts';
 import type { PlanHead, PlanItem } from './model.ts';
-import { itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './sources.ts';
+import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './sources.ts';
 import type { PreviewContext } from './step-preview.ts';
 
 /** `total` is null while the planner finds the keys or files, and their number while it checks them. */
@@ -70,10 +70,11 @@ async function keyCandidates(
       }),
     );
   const device = devices.get(over.from)?.settings.name ?? over.from;
-  const names = new Set(keys.flatMap(({ record }) => (record.class === 'public' ? [] : [locatorName(record.locator)])));
+  // The keys are sorted, so those with the same name are neighbours.
+  const names = keys.filter(({ record }, at) => record.class !== 'public' && !isNamesake(keys[at - 1]?.record, record));
   const serial = devices.get(over.from)?.description.serial;
   return {
-    inventory: serial === undefined ? undefined : { serial, keys: names.size },
+    inventory: serial === undefined ? undefined : { serial, keys: names.length },
     candidates,
     warnings: leftOutWarnings({ device, keys, over, playbook, inputs }),
   };

@@ -110,7 +110,7 @@ export const compareLocators = (a: Locator, b: Locator): number =>
   compare(a.fingerprint?.method ?? '', b.fingerprint?.method ?? '') ||
   compare(a.fingerprint?.value ?? '', b.fingerprint?.value ?? '');
 
-const isNamesake = (neighbour: KeyRecord | undefined, { locator }: KeyRecord): boolean =>
+export const isNamesake = (neighbour: KeyRecord | undefined, { locator }: KeyRecord): boolean =>
   neighbour !== undefined && locatorName(neighbour.locator) === locatorName(locator);
 
 function inventoryQuery(source: BoundDevice, { playbook, devices, salt }: SourceKeysOptions): InventoryQuery {

@@ -94,10 +94,12 @@ async function fingerprintNow(
   { device, role }: BoundDevice,
 ): Promise<Fingerprint | null> {
   const key = { kind: 'key', device: role, locator } as const;
+  const methods = locator.fingerprint === null ? null : [locator.fingerprint.method];
+  const fingerprint = methods && device.fingerprint({ key, salt: new Uint8Array(Buffer.from(salt, 'hex')), methods });
+  // The device needs the salt of that call to find the key among namesakes. Only `read` proves that the key exists.
+  await fingerprint?.catch(() => undefined);
   await device.read(key, { kcv: false });
-  if (locator.fingerprint === null) return null;
-  const methods = [locator.fingerprint.method];
-  return await device.fingerprint({ key, salt: new Uint8Array(Buffer.from(salt, 'hex')), methods });
+  return await fingerprint;
 }
 
 export const isOtherKcv = (a: string | null, b: string | null): boolean => a !== null && b !== null && a !== b;

@@ -3,8 +3,9 @@ import type { BoundDevice } from '../../../src/adapters/adapter.ts';
 import type { KeyRecord, Locator } from '../../../src/keys/key-record.ts';
 import { KeyStandings } from '../../../src/plan/key-standings.ts';
 import type { PlanHead } from '../../../src/plan/model.ts';
-import { judgeRetirement, objection } from '../../../src/plan/standing-checks.ts';
+import { earlierCopy, judgeRetirement, objection } from '../../../src/plan/standing-checks.ts';
 import type { Step } from '../../../src/playbook/model.ts';
+import { makeKey, openBent } from '../../support/pkcs11-devices.ts';
 import { aRecord } from '../../support/report-journal.ts';
 import { recordedRun, standing } from '../../support/standings.ts';
 
@@ -112,4 +113,22 @@ test.each([
 test('a copy on another device is not retired either, if the first key is not in the plan', async () => {
   const objection = await objectionAfter([toService, copied], 'ab', { locator: copy });
   expect(objection).toMatch(/^kms got its material in run r-1/);
+});
+
+test('the copy of a retired key is found beside another key with its name', async () => {
+  const { device } = await openBent({ open: { capabilities: { uniqueIds: false } } });
+  const arrived = await makeKey(device, { label: 'payments-1', id: '0a' });
+  const print = await device.fingerprint({ key: arrived, salt: new Uint8Array(16), methods: ['encrypt-ecb'] });
+  await makeKey(device, { label: 'payments-1', id: '0a' });
+  // The device gets the salt of the new plan.
+  await device.preview('generate-key', [], new Uint8Array(16).fill(1));
+  const standings = new KeyStandings();
+  const target = { device: 'target', locator: { ...arrived.locator, fingerprint: print } };
+  await standings.add(recordedRun('r-1', 'target.unwrap-key', [standing(key, 'migrated', { target })]), true);
+  const bound = { role: 'target', device, settings: { name: 'spare' }, description: await device.describe() };
+  const context = { standings, devices: new Map([['target', bound as unknown as BoundDevice]]) };
+  expect(await earlierCopy({ ...key, locator: { ...key.locator, fingerprint: null } }, context)).toEqual({
+    reason: 'already on spare: run r-1 moved it there',
+    method: 'encrypt-ecb',
+  });
 });
