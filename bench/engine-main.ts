@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { loadAdapters } from '../src/adapters/registry.ts';
+import { limitHeapGrowth } from '../src/cli/heap-growth.ts';
 import { openRunStore } from '../src/journal/run-store.ts';
 import { makePlan } from '../src/plan/make-plan.ts';
 import { usableMechanisms } from '../src/plan/routes.ts';
@@ -14,6 +15,8 @@ import { startRun } from '../src/workflows/engine.ts';
 import { fillSource, openEngineDevices, routeOf } from './engine-devices.ts';
 import type { EngineMessage, EngineReply, EngineRequest } from './engine-messages.ts';
 import { makeSoftHsmTokens } from './softhsm-tokens.ts';
+
+limitHeapGrowth(process.versions.node);
 
 const ADAPTERS = await loadAdapters();
 

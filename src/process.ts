@@ -3,8 +3,8 @@
  * the process. It turns errors into exit codes: each KeyferryError has its own, a signal gives 130, and a bug gives 70
  * and prints its stack.
  */
-import { setFlagsFromString } from 'node:v8';
 import { runCommandLine } from './cli/command-line.ts';
+import { limitHeapGrowth } from './cli/heap-growth.ts';
 import { createInterrupts, INTERRUPTED, Interruption } from './cli/interrupts.ts';
 import { createOutput } from './cli/io.ts';
 import { loadFailure } from './cli/package-files.ts';
@@ -20,10 +20,7 @@ const LAST_OUTPUT_MS = 1_000;
 
 const args = process.argv.slice(2);
 
-// By default, V8 lets the memory grow to four times of what is in use before it collects garbage. This flag makes the
-// factor 1.3. Node.js advises care with flags that are set so late. This one is safe, because V8 only reads it to
-// choose the moment of the next collection (src/heap/heap-controller.cc). Later releases may not know it.
-if (/^2[0-4]\./.test(process.versions.node)) setFlagsFromString('--heap-growing-percent=30');
+limitHeapGrowth(process.versions.node);
 
 // The AWS SDK warns on stderr that its later versions need a newer Node.js. keyferry pins the SDK version, so the
 // warning is useless.

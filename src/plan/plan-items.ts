@@ -33,6 +33,8 @@ export async function planItems(
     if (draft.action === 'move') exposesPlaintext ||= exposesKeys(playbook, planScope, draft.scope);
     const count = items.push(planItem(candidate, draft, items.length));
     if (count % PREVIEW_ITEMS === 0 || count === candidates.length) onProgress(count, candidates.length);
+    // Simulated devices answer without a turn of the event loop, and Ctrl-C needs one.
+    if (count % PREVIEW_ITEMS === 0) await new Promise(setImmediate);
   }
   return { items, warnings, exposesPlaintext, inventory };
 }

@@ -114,7 +114,8 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
           const facts = (await Promise.all(readings)).flatMap((key) => key ?? []);
           for (const key of facts) put(build, key, key.handle);
           if (classes.includes(keyClass)) yield await Promise.all(facts.map((key) => this.#record(key, query)));
-          else await new Promise(setImmediate);
+          // A simulated module answers without a turn of the event loop, and Ctrl-C needs one.
+          await new Promise(setImmediate);
         }
         if (keyClass === 'public') token.index.publishPublicKeys(build);
       }

@@ -2,6 +2,7 @@
  * Reads a journal page by page. Each SQL statement has finished before its page is returned. So no statement is open
  * while the caller works, and the run's owner can commit at any time. All returned data is on disk.
  */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { PlanItem } from '../../plan/model.ts';
 import type { SqliteDatabase, SqliteRow, SqliteStatement, SqliteValue } from '../../storage/sqlite.ts';
 import type { Entry, ItemState } from '../entry.ts';
@@ -99,6 +100,8 @@ export async function* readItems(
       yield storedItem(file.run, row);
     }
     if (page.length < PAGE) return;
+    // The reader may never wait for anything, for example with simulated devices. Ctrl-C must still reach the process.
+    await nextTurn();
   }
 }
 

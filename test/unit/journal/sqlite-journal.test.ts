@@ -169,6 +169,18 @@ describe('entries', () => {
 });
 
 describe('items', () => {
+  it('leave room for signals while a reader that never waits goes through them', async () => {
+    const { journal } = await aJournal(600);
+    let read = 0;
+    let readAtTurn = 0;
+    setImmediate(() => {
+      readAtTurn = read;
+    });
+    for await (const _ of journal.items()) read += 1;
+    expect([readAtTurn, read]).toEqual([256, 600]);
+    await journal.close();
+  });
+
   it('change their state in the same commit as their entry, and keep their result', async () => {
     const { dir, journal } = await aJournal();
     const verification = { method: 'encrypt-ecb', strength: 'strong', result: 'same' } as const;

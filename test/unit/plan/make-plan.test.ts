@@ -81,6 +81,18 @@ describe('the planner', () => {
     expect(seen).toEqual(['250 of null', '500 of null', '600 of null', '256 of 600', '512 of 600', '600 of 600']);
   });
 
+  test('leaves room for signals, although the devices answer at once', async () => {
+    let checked = 0;
+    const checkedAtTurns: number[] = [];
+    const onProgress = (count: number, total: number | null) => {
+      if (total === null) return;
+      checked = count;
+      setImmediate(() => checkedAtTurns.push(checked));
+    };
+    await planned({ source: { keys }, onProgress });
+    expect(checkedAtTurns.slice(0, 2)).toEqual([256, 512]);
+  });
+
   test('refuses a role without a device before it calls any device', async () => {
     const playbook = aPlaybook({ devices: { source: 'x', target: 'x', third: 'x' } });
     await expect(planned({ playbook })).rejects.toMatchObject({ code: 'device-unknown' });
