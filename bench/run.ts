@@ -47,7 +47,7 @@ const CASES: Readonly<Record<string, Case>> = {
       { ...base, keys: isQuick ? 60 : 600, rounds: isQuick ? 1 : 3 },
     );
   },
-  network: (base, { isQuick }) => networkCase({ ...base, keys: isQuick ? 60 : 600, rounds: isQuick ? 1 : 5 }),
+  network: (base, { isQuick }) => networkCase({ ...base, keys: isQuick ? 60 : 600, rounds: isQuick ? 1 : 11 }),
   'other-host': (base, { isQuick }) => otherHostCase({ ...base, keys: isQuick ? 30 : 300, rounds: isQuick ? 1 : 5 }),
   'device-calls': (base, { isQuick }) =>
     deviceCallsCase({ name: 'device-calls', kind: 'aes', goal: 10 }, { ...base, keys: isQuick ? 60 : 200 }),

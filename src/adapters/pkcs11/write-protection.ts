@@ -8,12 +8,18 @@ import { PKCS11_ACTION_SPECS } from './actions/actions.ts';
 import { CKF } from './constants.ts';
 import type { Token } from './token.ts';
 
+/** The logins that may write. A plan asks for every step and every group of keys. */
+const WRITING_LOGINS = new WeakSet<Token['login']>();
+
 /** Some tokens say themselves that they are write-protected. Others only give sessions that can read. */
 async function whyReadOnly(token: Token): Promise<string | null> {
   const remedy =
     'open it with the right to write, or leave out the steps that create, change or delete something there';
   if ((token.info.flags & CKF.WRITE_PROTECTED) !== 0) return `the token of ${token.name} is write-protected; ${remedy}`;
+  const { login } = token;
+  if (WRITING_LOGINS.has(login)) return null;
   const isReadOnly = await token.pool.use((session) => token.module.isReadOnly(session));
+  if (!isReadOnly) WRITING_LOGINS.add(login);
   return isReadOnly ? `the login on ${token.name} may only read; ${remedy}` : null;
 }
 
