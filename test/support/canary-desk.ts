@@ -43,8 +43,9 @@ class ProcessWatch {
   #sample(): void {
     const program = read(`/proc/${this.#root}/cmdline`);
     for (const pid of familyOf(this.#root)) {
-      // A child is a copy of its parent until its own program begins.
-      const isCopy = read(`/proc/${pid}/cmdline`).equals(program);
+      // A child is a copy of its parent until its own program begins. The command line of the root itself can differ
+      // between two reads, because it is empty for a moment while the process starts.
+      const isCopy = pid === this.#root || read(`/proc/${pid}/cmdline`).equals(program);
       for (const file of isCopy ? ['cmdline'] : ['cmdline', 'environ']) {
         const where = `/proc/${pid}/${file}`;
         const bytes = read(where);
