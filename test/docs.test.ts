@@ -169,6 +169,10 @@ describe('the text of the documentation', () => {
     expect(broken).toEqual([]);
   });
 
+  test.each(documents)('has no table that an empty line cuts in two: %s', (path) => {
+    expect(read(path).match(/\n\n\|.*\n(?!\|[-:| ]+\|\n)/g)).toBeNull();
+  });
+
   test.each(documents)('names only source files that exist: %s', (path) => {
     const named = [...read(path).matchAll(/`((?:src|test|scripts)\/[\w./-]+)`/g)].map(([, name = '']) => name);
     expect(named.filter((name) => !existsSync(join(ROOT, name)))).toEqual([]);
