@@ -4,7 +4,7 @@
  */
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { checkPlanDevices, compareInventory, UNCHANGED } from '../plan/compare-inventory.ts';
-import { exposureOf, nounOf, type PlanHead, verbsOf } from '../plan/model.ts';
+import { exposureOf, nounOf, type PlanHead, releaseItems, verbsOf } from '../plan/model.ts';
 import { isPlanFile, readPlanFile } from '../plan/plan-file.ts';
 import { newRunId } from '../storage/run-id.ts';
 import { bindPlaybook, pinnedPlaybook, readPlaybook } from './bound-playbook.ts';
@@ -51,6 +51,7 @@ async function runPlaybook(shell: Shell, file: string, options: CommonOptions & 
     let plan = await planFor(shell, bound, options);
     // From the first claim on, no other run changes these keys, so the second plan is right.
     if (await bound.claimItems(() => plan.items)) {
+      releaseItems(plan);
       plan = await planFor(shell, bound, options);
       await bound.claimItems(() => plan.items);
     }

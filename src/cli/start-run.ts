@@ -2,7 +2,7 @@
 import { relative } from 'node:path';
 import { openRunStore } from '../journal/run-store.ts';
 import type { InventoryComparison } from '../plan/compare-inventory.ts';
-import type { Plan } from '../plan/model.ts';
+import { type Plan, releaseItems } from '../plan/model.ts';
 import { type RunResult, startRun } from '../workflows/engine.ts';
 import type { BoundPlaybook } from './bound-playbook.ts';
 import { type FollowOptions, followRun } from './follow-run.ts';
@@ -17,6 +17,7 @@ export interface ReadyRun extends InventoryComparison {
   readonly plan: Plan;
 }
 
+/** Releases the items of the plan as soon as the journal has them. */
 export async function start(
   shell: Shell,
   ready: ReadyRun,
@@ -26,8 +27,8 @@ export async function start(
 ): Promise<RunResult> {
   const { bound, run, plan, stale, finished } = ready;
   const store = await openRunStore(options.home, {}, options.journal);
-  return await followRun(shell, { options, extra }, (observer) =>
-    startRun({
+  return await followRun(shell, { options, extra }, async (observer) => {
+    const handle = await startRun({
       store,
       version: packageVersion(),
       observer,
@@ -43,6 +44,8 @@ export async function start(
       playbook: bound.playbook,
       stale,
       finished,
-    }),
-  );
+    });
+    releaseItems(plan);
+    return handle;
+  });
 }

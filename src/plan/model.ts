@@ -136,6 +136,14 @@ export interface Plan {
   readonly items: readonly PlanItem[];
 }
 
+/**
+ * Empties the list of items, for a plan whose items nobody reads any more. Functions that wait for a run still refer to
+ * its plan, so the items would stay in memory until the command ends.
+ */
+export function releaseItems(plan: Plan): void {
+  (plan.items as PlanItem[]).length = 0;
+}
+
 export function summaryOf(items: readonly PlanItem[]): PlanSummary {
   const counts = { move: 0, skip: 0, block: 0, duplicate: 0 };
   for (const { action } of items) counts[action] += 1;

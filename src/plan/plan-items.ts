@@ -1,5 +1,6 @@
 /** Lists the items of a plan: every key that `where` selects, or every file. */
 import { createHash } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import { locatorDigest } from '../keys/key-record.ts';
 import { AMBIGUOUS, type Candidate, type Draft, decideItems, exposesKeys, PREVIEW_ITEMS } from './decide-items.ts';
 import { leftOutWarnings } from './left-out-keys.ts';
@@ -31,7 +32,7 @@ export async function planItems(
   const items: PlanItem[] = [];
   for await (const { candidate, draft } of decideItems(candidates, context)) {
     if (draft.action === 'move') exposesPlaintext ||= exposesKeys(playbook, planScope, draft.scope);
-    const count = items.push(planItem(candidate, draft, items.length));
+    const count = items.push(planItem(candidate, draft, items.at(-1)));
     if (count % PREVIEW_ITEMS === 0 || count === candidates.length) onProgress(count, candidates.length);
     // Simulated devices answer without a turn of the event loop, and Ctrl-C needs one.
     if (count % PREVIEW_ITEMS === 0) await new Promise(setImmediate);
@@ -39,8 +40,11 @@ export async function planItems(
   return { items, warnings, exposesPlaintext, inventory };
 }
 
-function planItem({ key, label, source, problem, place }: Candidate, draft: Draft, index: number): PlanItem {
-  const { action, reasons, notes } = draft;
+function planItem({ key, label, source, problem, place }: Candidate, draft: Draft, previous?: PlanItem): PlanItem {
+  const { action, reasons } = draft;
+  const index = previous === undefined ? 0 : previous.index + 1;
+  // Most keys have the same notes as the key before them, so they share that list.
+  const notes = previous !== undefined && isDeepStrictEqual(previous.notes, draft.notes) ? previous.notes : draft.notes;
   const text = reasons.join('; ').replaceAll('.; ', '; ');
   const reason = action === 'block' && problem === undefined && place !== undefined ? `${place}: ${text}` : text;
   return { index, key, label, action, reason: action === 'move' ? null : reason, notes, source };
