@@ -48,6 +48,8 @@ const ALLOWED = new Set([
     'shell',
     'signature-commands',
   ].map((name) => `src/cli/${name}.ts`),
+  // V8 must get its flag before the memory grows.
+  'src/cli/heap-growth.ts',
   // Help folds its lines to the terminal's width.
   'get-east-asian-width',
   'src/cli/terminal/display-width.ts',
