@@ -113,7 +113,7 @@ interface Uses {
   encryptionAt: number;
 }
 
-/** What the runs know about one key. One object for each key needs much less memory than one map for each field. */
+/** Holds all facts about one key, because one map for each fact would need much more memory. */
 class KnownKey {
   arrival: Standing['arrival'] = null;
   successor: ArrivedKey | undefined;
