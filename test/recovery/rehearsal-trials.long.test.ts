@@ -41,7 +41,11 @@ interface Bug {
   readonly file: string;
   /** Pairs of right and wrong code. */
   readonly changes: readonly (readonly [right: string, wrong: string])[];
-  /** Chooses a trial whose faults and kills meet the bug, so that one is enough. */
+  /**
+   * Chooses a trial whose faults and kills meet the bug, so that one is enough. It must meet the bug at any speed of
+   * processor and disk. So it must not depend on a kill after some milliseconds, or on what the journal has written of
+   * other keys.
+   */
   readonly seed: number;
   readonly problem: RegExp;
 }
@@ -66,8 +70,9 @@ const BUGS: readonly Bug[] = [
       ["await run.journal.append({ kind: 'intent'", "const intend = () => run.journal.append({ kind: 'intent'"],
       ['device.perform(run.inTime(request))', 'device.perform(run.inTime(request)).finally(intend)'],
     ],
-    seed: 1,
-    problem: /key-\d+ was reported as already there, and without kills as moved/,
+    // The only kill comes just after the target has stored the first key, which moves alone.
+    seed: 379,
+    problem: /key-0001 was reported as already there, and without kills as moved/,
   },
   {
     name: 'believes without a login that a key is absent',
