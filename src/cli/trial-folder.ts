@@ -2,12 +2,13 @@
  * Creates the folder of one trial: a copy of the rehearsal with faults of its own, and with approvers whose private
  * keys the trial has.
  */
-import { generateKeyPairSync, type KeyObject } from 'node:crypto';
+import type { KeyObject } from 'node:crypto';
 import { cp, mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join, resolve, sep } from 'node:path';
 import type { DeviceDescription, DeviceSettings } from '../adapters/adapter.ts';
 import { loadAdapters } from '../adapters/registry.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { newKeyPair } from '../keys/new-key-pair.ts';
 import type { DevicesFile } from '../playbook/devices-file.ts';
 import { DEVICES_FILE } from './init.ts';
 import { readDevicesFile } from './open-devices.ts';
@@ -60,7 +61,7 @@ export async function createTrialFolder(
   const approvers = new Map<string, KeyObject>();
   const publicKeys: Record<string, unknown> = {};
   for (const name of Object.keys(file.approvers)) {
-    const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+    const { publicKey, privateKey } = newKeyPair({ namedCurve: 'P-256' });
     approvers.set(name, privateKey);
     const path = join(dir, `approver-${name}.pem`);
     await writeFile(path, publicKey.export({ type: 'spki', format: 'pem' }), { mode: 0o600 });

@@ -3,10 +3,11 @@
  * of an EC private key, and some programs delete the public half of a pair. OpenSSL multiplies the points; only the
  * last addition happens here, on public numbers.
  */
-import { createECDH, createHash, createPublicKey, ECDH, generateKeyPairSync, verify } from 'node:crypto';
+import { createECDH, createHash, createPublicKey, ECDH, verify } from 'node:crypto';
 import { contentOf, elementsOf } from '../encoding/der.ts';
 import { CURVE_PARAMETERS, spkiFromPoint } from './curve.ts';
 import type { NamedCurve } from './key-record.ts';
+import { newKeyPair } from './new-key-pair.ts';
 
 /** A signature over the SHA-256 digest of `data`: r and s one after the other. */
 export interface EcdsaSignature {
@@ -30,8 +31,8 @@ const FIELDS = new Map<NamedCurve, Field>();
 function fieldOf(curve: NamedCurve): Field {
   const known = FIELDS.get(curve);
   if (known !== undefined) return known;
-  const named = generateKeyPairSync('ec', { namedCurve: curve }).publicKey;
-  const explicit = generateKeyPairSync('ec', { namedCurve: curve, paramEncoding: 'explicit' }).publicKey;
+  const named = newKeyPair({ namedCurve: curve }).publicKey;
+  const explicit = newKeyPair({ namedCurve: curve, paramEncoding: 'explicit' }).publicKey;
   const [algorithm = new Uint8Array(0)] = elementsOf(explicit.export({ type: 'spki', format: 'der' }));
   const [, parameters = algorithm] = elementsOf(algorithm);
   const [, field = algorithm, , , order = algorithm] = elementsOf(parameters);

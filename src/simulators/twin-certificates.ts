@@ -4,10 +4,11 @@
  * belongs to its pair, so a copy of the real certificate would be refused.
  */
 
-import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject, X509Certificate } from 'node:crypto';
+import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { certificateFields } from '../certificates/certificate-fields.ts';
 import { addTo } from '../collections/lists-by-key.ts';
 import { derElement, elementsOf, TAG } from '../encoding/der.ts';
+import { newKeyPair } from '../keys/new-key-pair.ts';
 import { signedCertificate } from './issue-certificate.ts';
 
 const hexOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
@@ -73,7 +74,7 @@ function asPrivateKey(material: Uint8Array): KeyObject | null {
   }
 }
 
-const newSigner = (): KeyObject => generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey;
+const newSigner = (): KeyObject => newKeyPair({ namedCurve: 'P-256' }).privateKey;
 
 function hasSigned(issuer: Uint8Array, der: Uint8Array): boolean {
   try {

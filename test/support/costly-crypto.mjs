@@ -34,6 +34,23 @@ function numberOf(count, isText) {
   return count < KEYS_OF_PROCESS ? ((Number(command) % COMMANDS) + 2) * KEYS_OF_PROCESS + count : null;
 }
 
+/**
+ * Keys from `generateKeyPairSync` can make Node.js 20 hang (src/keys/new-key-pair.ts), so tests get copies of them.
+ * This hides nothing in keyferry, because the linter forbids that function in `src`.
+ */
+function returningCopies(generate) {
+  const encodings = { private: { format: 'der', type: 'pkcs8' }, public: { format: 'der', type: 'spki' } };
+  const copy = (key, create) =>
+    key instanceof crypto.KeyObject ? create({ key: key.export(encodings[key.type]), ...encodings[key.type] }) : key;
+  return (type, options) => {
+    const { privateKey, publicKey } = generate(type, options);
+    return {
+      privateKey: copy(privateKey, crypto.createPrivateKey),
+      publicKey: copy(publicKey, crypto.createPublicKey),
+    };
+  };
+}
+
 /** `generate` with stored primes for each size. */
 function reusingPrimes(generate) {
   const counts = new Map();
@@ -120,7 +137,7 @@ function keepingResults(scrypt) {
 if (REPLACED in crypto) crypto[REPLACED].command = command;
 else {
   const generateOther = promisify(crypto.generateKeyPair);
-  const generateKeyPairSync = reusingPrimes(crypto.generateKeyPairSync);
+  const generateKeyPairSync = reusingPrimes(returningCopies(crypto.generateKeyPairSync));
   const generateKeyPair = Object.assign(
     () => {
       throw new Error('Use promisify(generateKeyPair): the tests replace only that form.');

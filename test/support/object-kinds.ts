@@ -3,7 +3,7 @@
  * it without keyferry's code, and signatures of private keys are checked by `openssl`.
  */
 import { execFileSync } from 'node:child_process';
-import { createHash, createPrivateKey, generateKeyPairSync, type KeyObject, randomBytes } from 'node:crypto';
+import { createHash, generateKeyPairSync, type KeyObject, randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -102,9 +102,7 @@ export function write(module: PlainModule, session: Handle, object: SecretKind |
     ]);
     return;
   }
-  // Node.js 20 can deadlock if it collects garbage while it exports a key from generateKeyPairSync as JWK.
-  const der = object.privateKey.export({ format: 'der', type: 'pkcs8' });
-  const jwk = createPrivateKey({ key: der, format: 'der', type: 'pkcs8' }).export({ format: 'jwk' });
+  const jwk = object.privateKey.export({ format: 'jwk' });
   const isRsa = jwk.kty === 'RSA';
   const coordinates = Buffer.concat([Buffer.from([4]), number(jwk.x), number(jwk.y)]);
   const header = coordinates.length < 128 ? [4, coordinates.length] : [4, 0x81, coordinates.length];

@@ -9,7 +9,6 @@ import {
   createCipheriv,
   createPublicKey,
   diffieHellman,
-  generateKeyPairSync,
   type KeyObject,
   publicEncrypt,
   randomBytes,
@@ -17,6 +16,7 @@ import {
 } from 'node:crypto';
 import { barePoint, ecFromSpki } from '../../keys/curve.ts';
 import { PROBE_BLOCKS } from '../../keys/fingerprint.ts';
+import { newKeyPair } from '../../keys/new-key-pair.ts';
 import { boolAttribute, ulongAttribute } from './attribute-codec.ts';
 import { CKA, CKK, CKM, CKO, CKR } from './constants.ts';
 import { type Attribute, CryptokiError, type Handle } from './cryptoki.ts';
@@ -88,7 +88,7 @@ const SESSION_KEY_BYTES = 32;
 const byKeyAgreement: Proof = async (token, { type, curve, attributes, handle }, publicKey) => {
   if (attributes.derive !== true || type !== 'ec' || !token.mechanisms.has(CKM.ECDH1_DERIVE)) return null;
   const { namedCurve = '' } = publicKey.asymmetricKeyDetails ?? {};
-  const own = generateKeyPairSync('ec', { namedCurve });
+  const own = newKeyPair({ namedCurve });
   const { point } = ecFromSpki(own.publicKey.export({ type: 'spki', format: 'der' })) ?? {};
   const barePublicKey = curve === undefined || point === undefined ? null : barePoint(curve, point);
   if (barePublicKey === null) return null;

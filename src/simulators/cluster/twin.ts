@@ -3,7 +3,6 @@
  * users have the password of the simulator. Without the vendor's tool, only the keys are known, and one simulated HSM
  * is enough for them.
  */
-import { generateKeyPairSync } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import type {
@@ -13,6 +12,7 @@ import type {
   TwinKey,
   TwinOriginal,
 } from '../../adapters/twin.ts';
+import { newKeyPair } from '../../keys/new-key-pair.ts';
 import { objectLike, PKCS11_TWIN, storeObjects } from '../pkcs11/twin.ts';
 import { seededRandom } from '../planned-faults.ts';
 import { handleOf, stampKey, stampQuorum } from './cluster-keys.ts';
@@ -131,7 +131,7 @@ function ownedObject({ nodes }: ClusterRecord, key: TwinKey, rights: ClusterKeyS
  * a file for `openssl`.
  */
 function newQuorumKey(state: string, name: string): string {
-  const { publicKey, privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
+  const { publicKey, privateKey } = newKeyPair({ modulusLength: 2048 });
   const pem = publicKey.export({ format: 'pem', type: 'spki' }).toString();
   const dir = join(state, QUORUM_KEYS);
   mkdirSync(dir, { recursive: true, mode: 0o700 });

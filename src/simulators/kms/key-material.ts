@@ -7,7 +7,6 @@ import {
   createPrivateKey,
   createPublicKey,
   generateKeyPair,
-  generateKeyPairSync,
   type KeyObject,
   type KeyPairKeyObjectResult,
   randomBytes,
@@ -20,7 +19,7 @@ import { bytesOf, type KeyRecord, type Material } from './key-record.ts';
 import { type KeySpec, type KeySpecRules, materialBytesOf, rulesOf } from './key-specs.ts';
 import { refuse } from './service-error.ts';
 
-const generateRsa = promisify(generateKeyPair);
+const generate = promisify(generateKeyPair);
 
 /**
  * The id of key material. It is not published how the real service derives the id. As in the real service, the id
@@ -48,8 +47,8 @@ export async function generateMaterial(spec: KeySpec, place: Place): Promise<Buf
 
 /** For RSA and EC keys. */
 export async function generatePair({ curve, bits = 2048 }: KeySpecRules): Promise<KeyPairKeyObjectResult> {
-  if (curve === undefined) return await generateRsa('rsa', { modulusLength: bits });
-  return curve === 'ed25519' ? generateKeyPairSync(curve) : generateKeyPairSync('ec', { namedCurve: curve });
+  if (curve === undefined) return await generate('rsa', { modulusLength: bits });
+  return await (curve === 'ed25519' ? generate(curve) : generate('ec', { namedCurve: curve }));
 }
 
 const incorrect = (message: string): never => refuse('IncorrectKeyMaterialException', message);

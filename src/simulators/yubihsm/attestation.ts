@@ -3,10 +3,11 @@
  * the firmware, the serial number and the attested object (docs.yubico.com, YubiHSM OIDs). The root that issued the
  * device's certificate belongs to this simulator, and its private key is not kept.
  */
-import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject, X509Certificate } from 'node:crypto';
+import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { ByteWriter } from '../../adapters/yubihsm/wire/bytes.ts';
 import type { FirmwareVersion } from '../../adapters/yubihsm/wire/frame.ts';
 import { derElement, derInteger, elementsOf, TAG } from '../../encoding/der.ts';
+import { newKeyPair } from '../../keys/new-key-pair.ts';
 import { type Extension, issueCertificate, nameOf, validityOf } from '../issue-certificate.ts';
 import type { DeviceIdentity, StoredObject } from './device-state.ts';
 
@@ -47,7 +48,7 @@ const VALIDITY = validityOf(new Date('2020-01-01T00:00:00Z'), new Date('2049-12-
 
 const bits = (bytes: Uint8Array): Uint8Array => derElement(TAG.BIT_STRING, Uint8Array.of(0), bytes);
 
-const newKey = (): KeyObject => generateKeyPairSync('ec', { namedCurve: 'prime256v1' }).privateKey;
+const newKey = (): KeyObject => newKeyPair({ namedCurve: 'prime256v1' }).privateKey;
 const pkcs8 = (key: KeyObject): Uint8Array => new Uint8Array(key.export({ type: 'pkcs8', format: 'der' }));
 
 export const keyFromPkcs8 = (der: Uint8Array): KeyObject =>

@@ -2,10 +2,11 @@
  * check-usable: lets a KMS key encrypt and decrypt, sign and verify, create and check a MAC, or agree on a secret. This
  * shows that the key works, but not that it matches its source: any key would pass.
  */
-import { createPublicKey, diffieHellman, generateKeyPairSync, randomBytes } from 'node:crypto';
+import { createPublicKey, diffieHellman, randomBytes } from 'node:crypto';
 import type { KeyMetadata, MacAlgorithmSpec, SigningAlgorithmSpec } from '@aws-sdk/client-kms';
 import type { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
+import { newKeyPair } from '../../../keys/new-key-pair.ts';
 import { object, optional } from '../../../schema/shape.ts';
 import { done } from '../../actions/action.ts';
 import { key } from '../../actions/arguments.ts';
@@ -98,7 +99,7 @@ async function agrees(kms: KmsConnection, ref: KeyRef, metadata: KeyMetadata): P
   const kmsPublicKey = createPublicKey({ key: spki, format: 'der', type: 'spki' });
   const namedCurve = kmsPublicKey.asymmetricKeyDetails?.namedCurve;
   if (namedCurve === undefined) throw unknownSpec(kms, ref, metadata);
-  const localPair = generateKeyPairSync('ec', { namedCurve });
+  const localPair = newKeyPair({ namedCurve });
   const request = {
     KeyId,
     KeyAgreementAlgorithm: 'ECDH',
