@@ -33,6 +33,8 @@ export class ObjectIndex {
   #isLoaded = false;
   #version = 0;
   readonly #derived = new Map<unknown, unknown>();
+  /** What `add` has added to the current build. null until somebody asks for it with `since`. */
+  #additions: (readonly [string, Handle])[] | null = null;
 
   /** Increases with every change. Everything that was computed from an earlier version of the index is outdated. */
   get version(): number {
@@ -76,6 +78,7 @@ export class ObjectIndex {
     if (insert(this.#names, name, handle)) this.#count += 1;
     if (object.class === 'public' && this.#publicKeys !== null) insert(this.#publicKeys, object.id, handle);
     this.#noteChange();
+    this.#additions?.push([name, handle]);
     for (const build of this.#builds) build.added.push([name, handle]);
   }
 
@@ -91,6 +94,23 @@ export class ObjectIndex {
     yield* entriesOf(this.#names);
   }
 
+  /**
+   * Returns the entries that were added after `mark` and still exist, and the mark for the next call. Returns all
+   * entries if there is no mark, or if the token was read again since.
+   */
+  since(mark: IndexMark | null): {
+    readonly entries: readonly (readonly [string, Handle])[];
+    readonly mark: IndexMark;
+  } {
+    this.#additions ??= [];
+    const additions = this.#additions;
+    const entries =
+      mark?.additions === additions
+        ? additions.slice(mark.length).filter(([name, handle]) => this.handles(name).includes(handle))
+        : [...this.entries()];
+    return { entries, mark: { additions, length: additions.length } };
+  }
+
   /** Starts to build a new index. `finish` adds the changes that keyferry's own calls have made in the meantime. */
   begin(): IndexBuild {
     const build: IndexBuild = { names: new Map(), added: [], removed: [], count: 0 };
@@ -103,6 +123,7 @@ export class ObjectIndex {
     for (const [name, handle] of build.added) if (insert(build.names, name, handle)) build.count += 1;
     for (const [name, handle] of build.removed) if (withdraw(build.names, name, handle)) build.count -= 1;
     this.#names = build.names;
+    this.#additions = null;
     this.#noteChange();
     this.#count = build.count;
     this.#isLoaded = true;
@@ -137,6 +158,12 @@ export class ObjectIndex {
   abandon(build: IndexBuild): void {
     this.#builds.delete(build);
   }
+}
+
+/** A moment in the life of the index, for `since`. */
+export interface IndexMark {
+  readonly additions: object;
+  readonly length: number;
 }
 
 export interface IndexBuild {

@@ -5,12 +5,11 @@
  */
 import { addTo } from '../../../collections/lists-by-key.ts';
 import { type ClearKey, type ClearMethod, fingerprintClearKey } from '../../../keys/clear-key.ts';
-
 import { isGone } from '../ckr-errors.ts';
 import type { Handle } from '../cryptoki.ts';
 import { fingerprintKey, fingerprintMethods } from '../fingerprints.ts';
 import { isStill } from '../locate.ts';
-import { type ObjectName, parseName } from '../object-index.ts';
+import { type IndexMark, type ObjectName, parseName } from '../object-index.ts';
 import { inBatches, type Token } from '../token.ts';
 
 const METHODS: readonly ClearMethod[] = ['encrypt-ecb', 'decrypt-ecb', 'wrap-kw'];
@@ -38,6 +37,8 @@ class MaterialSearch {
   readonly #owners = new Map<string, { readonly handle: Handle; readonly name: ObjectName }[]>();
   /** For each fingerprint, the first file of the plan that holds this key. */
   readonly #files = new Map<string, string>();
+  /** Everything that the index had at this moment was read. */
+  #mark: IndexMark | null = null;
   #reading: Promise<void> = Promise.resolve();
   /** The login that the handles belong to. */
   #login: Token['login'];
@@ -82,12 +83,15 @@ class MaterialSearch {
     if (this.#login !== this.#token.login) {
       this.#seen.clear();
       this.#owners.clear();
+      this.#mark = null;
       this.#login = this.#token.login;
     }
-    const newEntries = [...this.#token.index.entries()].filter(
+    const { entries, mark } = this.#token.index.since(this.#mark);
+    const newEntries = entries.filter(
       ([name, handle]) => name.startsWith('secret/') && !this.#seen.has(`${handle}/${name}`),
     );
     await inBatches(newEntries, (entry) => this.#readOne(...entry));
+    this.#mark = mark;
   }
 
   async #readOne(name: string, handle: Handle): Promise<void> {

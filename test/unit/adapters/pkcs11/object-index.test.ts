@@ -1,5 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { nameOf, ObjectIndex, type ObjectName, parseName, put } from '../../../../src/adapters/pkcs11/object-index.ts';
+import {
+  type IndexMark,
+  nameOf,
+  ObjectIndex,
+  type ObjectName,
+  parseName,
+  put,
+} from '../../../../src/adapters/pkcs11/object-index.ts';
 
 const named = (id: string, label = '6b'): ObjectName => ({ class: 'secret', type: 'aes', id, label });
 
@@ -32,6 +39,23 @@ describe('the object index', () => {
       expect(index.derived(countOf)).toBe(index.derived(countOf));
     }
     expect(seen).toEqual([1, 2, 1, 1, 0]);
+  });
+
+  it('lists only new objects after a mark, and all objects after the token was read again', () => {
+    const index = new ObjectIndex();
+    const handlesSince = (mark: IndexMark | null) => index.since(mark).entries.map(([, handle]) => handle);
+    index.add(named('01'), 1n);
+    expect(handlesSince(null)).toEqual([1n]);
+    const first = index.since(null).mark;
+    for (const handle of [2n, 3n]) index.add(named('02'), handle);
+    index.remove(named('02'), 2n);
+    const second = index.since(first).mark;
+    expect([handlesSince(first), handlesSince(second)]).toEqual([[3n], []]);
+    const build = index.begin();
+    put(build, named('01'), 1n);
+    put(build, named('04'), 4n);
+    index.finish(build);
+    expect(handlesSince(second)).toEqual([1n, 4n]);
   });
 
   it('includes changes that happen during an enumeration', () => {

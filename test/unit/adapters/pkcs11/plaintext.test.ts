@@ -132,6 +132,17 @@ describe.each([
     expect(await device.preview('import-key', [fresh.args], SALT)).toEqual([[]]);
   });
 
+  it('finds each key that was imported after an earlier search', async () => {
+    const device = await openSimulated(adapter);
+    for (const label of ['first', 'second', 'third']) {
+      const path = keyFile(randomBytes(32));
+      const again = call({ path, label: 'again' });
+      expect((await device.expect(again, null)).already).toBeNull();
+      const { outputs } = await device.perform(call({ path, label }));
+      expect((await device.expect(again, null)).already?.locator).toEqual((outputs.key as KeyRef).locator);
+    }
+  });
+
   it('accepts the first of two equal files, and reports the second as a duplicate', async () => {
     const device = await openSimulated(adapter);
     const bytes = randomBytes(32);
