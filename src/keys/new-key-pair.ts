@@ -1,5 +1,5 @@
 /**
- * Generates a key pair in this process, without waiting for a promise.
+ * Generates an EC or RSA key pair in memory. Use it instead of `generateKeyPairSync`.
  *
  * Node.js 20 can hang for ever if a key from `generateKeyPairSync` is exported as JWK or is asked for its
  * `asymmetricKeyDetails`. It locks the key meanwhile, and a garbage collection that frees the job of the generation
@@ -8,7 +8,6 @@
 // biome-ignore lint/style/noRestrictedImports: The generated keys do not leave this file, only copies do.
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyPairKeyObjectResult } from 'node:crypto';
 
-/** An EC key or an RSA key, in the words of Node.js. */
 type KeyPairOptions =
   | { readonly namedCurve: string; readonly paramEncoding?: 'explicit' }
   | { readonly modulusLength: number };

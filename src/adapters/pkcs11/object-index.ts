@@ -33,7 +33,7 @@ export class ObjectIndex {
   #isLoaded = false;
   #version = 0;
   readonly #derived = new Map<unknown, unknown>();
-  /** What `add` has added to the current build. null until somebody asks for it with `since`. */
+  /** Lists the objects that were added, for `since`. It is null until `since` is called, to save memory. */
   #additions: (readonly [string, Handle])[] | null = null;
 
   /** Increases with every change. Everything that was computed from an earlier version of the index is outdated. */
@@ -96,7 +96,7 @@ export class ObjectIndex {
 
   /**
    * Returns the entries that were added after `mark` and still exist, and the mark for the next call. Returns all
-   * entries if there is no mark, or if the token was read again since.
+   * entries if there is no mark, or if the whole token was read again after it.
    */
   since(mark: IndexMark | null): {
     readonly entries: readonly (readonly [string, Handle])[];
@@ -160,7 +160,7 @@ export class ObjectIndex {
   }
 }
 
-/** A moment in the life of the index, for `since`. */
+/** Remembers which entries `since` has returned already. */
 export interface IndexMark {
   readonly additions: object;
   readonly length: number;

@@ -37,7 +37,7 @@ class MaterialSearch {
   readonly #owners = new Map<string, { readonly handle: Handle; readonly name: ObjectName }[]>();
   /** For each fingerprint, the first file of the plan that holds this key. */
   readonly #files = new Map<string, string>();
-  /** Everything that the index had at this moment was read. */
+  /** All objects up to this mark were read, so the next search begins after it. */
   #mark: IndexMark | null = null;
   #reading: Promise<void> = Promise.resolve();
   /** The login that the handles belong to. */
