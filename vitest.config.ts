@@ -44,7 +44,7 @@ export const shared: ViteUserConfig = {
 
 /** These load SoftHSM into their own process, and SoftHSM reads its configuration once in a process. */
 const WITH_SOFTHSM = ['test/**/*softhsm*.test.ts', 'test/unit/adapters/pkcs11/native/*.test.ts'];
-const NOT_HERE = [...configDefaults.exclude, 'test/**/*.long.test.ts'];
+const NOT_HERE = [...configDefaults.exclude, 'test/**/*.long.test.ts', 'test/**/*.soak.test.ts'];
 
 const oneProcess: ViteUserConfig['test'] = {
   ...shared.test,
@@ -62,7 +62,7 @@ const ownProcess: ViteUserConfig['test'] = {
   exclude: NOT_HERE,
 };
 
-/** What `npm test` runs: everything but the long suites (vitest.long.config.ts). */
+/** What `npm test` runs: everything but the long suites and the soak tests, which have their own configurations. */
 export default defineConfig({
   test: {
     ...once,

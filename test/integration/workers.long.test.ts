@@ -17,6 +17,7 @@ import { newKmsSite } from '../support/kms-route-site.ts';
 import { expectInKms, keysInKms } from '../support/kms-route-witness.ts';
 import { CREDENTIALS } from '../support/kms-service-served.ts';
 import { PostgresServer, type TestDatabase } from '../support/postgres.ts';
+import { sized } from '../support/sizes.ts';
 import { softHsmMigration } from '../support/softhsm-migration.ts';
 import type { SeenKey } from '../support/token-witness.ts';
 
@@ -136,8 +137,8 @@ async function untilLost(database: TestDatabase, { child }: RunningCli): Promise
   while ((await database.query(select, [`process ${child.pid} `]).catch(() => [{}])).length > 0) await sleep(100);
 }
 
-test('several workers move 2,000 keys between SoftHSM tokens', async () => {
-  const count = 2_000;
+test('several workers move keys between SoftHSM tokens', async () => {
+  const count = sized(400, 2_000);
   const migration = softHsmMigration();
   onTestFinished(() => rmSync(migration.dir, { recursive: true, force: true }));
   for (let n = 0; n < count; n += 1)
@@ -157,9 +158,9 @@ test('several workers move 2,000 keys between SoftHSM tokens', async () => {
   expect(names(source.seeFinished())).toEqual(before);
 });
 
-// This takes 20 minutes of CPU time.
-test('several workers move 20,000 keys into KMS', { timeout: 7_200_000 }, async () => {
-  const count = 20_000;
+// At full size, this takes 20 minutes of CPU time.
+test('several workers move keys into KMS', { timeout: 7_200_000 }, async () => {
+  const count = sized(400, 20_000);
   const site = await newKmsSite('classic-to-kms', { aes: count });
   const before = keysOn(site, site.source);
   const close = await serveAccount(site);
