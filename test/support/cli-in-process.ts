@@ -85,7 +85,7 @@ let lastCommand: Promise<unknown> = Promise.resolve();
 export function runCli(
   args: readonly string[],
   { cwd, env, columns }: CliOptions & { readonly columns?: number },
-): Promise<CliResult> {
+): Promise<Said> {
   const result = lastCommand.then(async () => {
     const before = { cwd: process.cwd(), env: { ...process.env } };
     process.chdir(cwd);

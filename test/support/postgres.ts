@@ -56,6 +56,8 @@ export interface TestDatabase {
   /** For `--journal`. `parameters` are added behind a question mark. */
   url(parameters?: Readonly<Record<string, string | number>>): string;
   query(sql: string, values?: readonly unknown[]): Promise<readonly Row[]>;
+  /** Runs a file that `pg_dump` has written. */
+  load(dump: string): Promise<void>;
   /** Repeats the query until it returns a row. The pauses leave the processor to the process that writes the row. */
   untilRow(sql: string): Promise<void>;
   /** The number of rows of every table that is not PostgreSQL's own, by name. */
@@ -117,6 +119,10 @@ export class PostgresServer {
         const url = new URL(`postgres://${OWNER}@127.0.0.1:${this.#port}/${name}`);
         for (const [key, value] of Object.entries(parameters)) url.searchParams.set(key, String(value));
         return url.href;
+      },
+      load: async (dump) => {
+        const connection = ['--host=127.0.0.1', `--port=${this.#port}`, `--username=${OWNER}`, `--dbname=${name}`];
+        await promisify(execFile)(program('psql'), [...connection, '--no-psqlrc', '--set=ON_ERROR_STOP=1', '-f', dump]);
       },
       untilRow: async (sql) => {
         while ((await query(sql)).length === 0) await sleep(POLL_MS);

@@ -1,0 +1,68 @@
+/** A migration that an earlier release has begun can be finished, up to the destruction of the old keys. */
+import { appendFile, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { people } from '../support/approval-people.ts';
+import { atDay } from '../support/playbook-site.ts';
+import { done, openSample, type StoredSample } from '../support/stored-sample.ts';
+
+const KEYS = 4;
+const OPTIONS = ['-i', 'elsewhere=nothing, says Anna', '--yes'];
+const APPROVERS = ['alice', 'bob'];
+
+/** Runs the last two steps of the retirement. Two people approve the destruction after the waiting time. */
+async function destroyOldKeys(sample: StoredSample, args: readonly string[], count: number): Promise<void> {
+  const signers = people();
+  onTestFinished(() => signers.remove());
+  const person = (name: string) => signers.person(name, 'p-256');
+  for (const name of APPROVERS) await writeFile(join(sample.dir, `${name}.pem`), person(name).pem);
+  const approvers = APPROVERS.map((name) => `  ${name}: { public-key: ${name}.pem }\n`);
+  await appendFile(join(sample.dir, 'devices.yaml'), `approvers:\n${approvers.join('')}`);
+
+  expect(await sample.json('run', 'retire-keys-2-stop-decrypting', ...args, ...OPTIONS)).toMatchObject(done(count));
+  await atDay(31, async () => {
+    const { code, stdout, stderr } = await sample.run('run', 'retire-keys-3-destroy', ...args, ...OPTIONS);
+    expect(code, stderr + stdout).toBe(4);
+    const { run, requests } = await sample.json('approval-request');
+    for (const { approver, file } of requests as readonly { approver: string; file: string }[]) {
+      const signature = person(approver).sign(await readFile(join(sample.dir, file), 'utf8'));
+      await writeFile(join(sample.dir, 'signature'), signature);
+      await sample.json('approve', String(run), '--as', approver, '--signature', 'signature');
+    }
+    expect(await sample.json('resume')).toMatchObject(done(count));
+    expect(await sample.json('overview')).toMatchObject({ total: KEYS, counts: { destroyed: count } });
+  });
+}
+
+test.each([
+  ['b476b39f', 'classic', 'cluster'],
+  ['c665038d', 'classic', 'cluster'],
+  ['5f26468d', 'source', 'target'],
+])('a migration of release %s that was killed in its first run', async (release, source, target) => {
+  const sample = await openSample(`${release}/interrupted`);
+  const original = (await sample.keyNames(source)).filter((name) => name.startsWith('payments-'));
+  expect(original).toHaveLength(KEYS);
+  expect(await sample.json('resume')).toMatchObject(done(KEYS));
+  expect((await sample.json('verify')).summary).toMatchObject({ same: KEYS });
+
+  const roles = ['--device', `source=${source}`, '--device', `target=${target}`];
+  expect(await sample.json('run', 'retire-keys-1-stop-encrypting', ...roles, ...OPTIONS)).toMatchObject(done(KEYS));
+  await destroyOldKeys(sample, roles, KEYS);
+  expect(await sample.json('overview')).toMatchObject({ attention: [] });
+  expect(await sample.keys(source)).toEqual([]);
+  expect(await sample.keyNames(target)).toEqual(original);
+});
+
+test('a migration of release 5f26468d with successors, files that are not in place, and a begun retirement', async () => {
+  const sample = await openSample('5f26468d/migration');
+  const onTarget = await sample.keyNames('target');
+  expect(await sample.json('run', 'commit-data', '-i', 'manifest=data/files.csv', '--yes')).toMatchObject(done(2));
+  // The journals name the files of the two replaced keys by the absolute paths of another computer. keyferry cannot see
+  // that these files are in place, so only the two copied keys may be destroyed.
+  await destroyOldKeys(sample, ['-i', 'prefix=payments-moves-'], 2);
+  expect(await sample.keys('source')).toMatchObject([
+    { label: 'payments-stays-0001' },
+    { label: 'payments-stays-0002' },
+  ]);
+  expect(await sample.keyNames('target')).toEqual(onTarget);
+});

@@ -1,0 +1,53 @@
+/** Scripts and playbooks that were written for release 5f26468d still work: entries may be added, but never removed. */
+import { readFileSync } from 'node:fs';
+import { describe, expect, test } from 'vitest';
+import {
+  actionArguments,
+  commandOptions,
+  type Entries,
+  errorCodes,
+  outputFields,
+  playbookInputs,
+} from '../support/surface.ts';
+
+type Section = 'commands' | 'errorCodes' | 'playbooks' | 'actions' | 'json' | 'csv' | 'required';
+const released: Record<Section, Entries> = JSON.parse(
+  readFileSync(new URL('samples/5f26468d/surface.json', import.meta.url), 'utf8'),
+);
+
+/** Lists the names and entries of `all` that `some` lacks. */
+function missing(all: Entries, some: Entries = {}): readonly string[] {
+  return Object.entries(all).flatMap(([name, entries]) => {
+    const present = some[name];
+    if (present === undefined) return [name];
+    return entries.filter((entry) => !present.includes(entry)).map((entry) => `${name}: ${entry}`);
+  });
+}
+
+describe('the surface of release 5f26468d', () => {
+  test.each([
+    ['commands', commandOptions],
+    ['errorCodes', errorCodes],
+    ['playbooks', () => playbookInputs().entries],
+    ['actions', () => actionArguments().entries],
+  ] as const)('has all of its %s', (section, current) => {
+    expect(missing(released[section], current())).toEqual([]);
+  });
+
+  test('has all JSON fields, and all CSV columns in their places', async () => {
+    const { json, csv } = await outputFields({ json: Object.keys(released.json), csv: Object.keys(released.csv) });
+    expect([...missing(released.json, json), ...missing(released.csv, csv)]).toEqual([]);
+  });
+
+  test('requires no further input or argument', () => {
+    const required = Object.entries({ ...playbookInputs().required, ...actionArguments().required });
+    const ofReleased = Object.fromEntries(required.filter(([name]) => name in released.required));
+    expect(Object.keys(ofReleased).sort()).toEqual(Object.keys(released.required).sort());
+    expect(missing(ofReleased, released.required)).toEqual([]);
+  });
+
+  test('is compared so that a removed name or entry is found, and a new one is accepted', () => {
+    const now = { keys: ['--where', '--new'], check: [] };
+    expect(missing({ keys: ['--where', '--no-kcv'], plan: [] }, now)).toEqual(['keys: --no-kcv', 'plan']);
+  });
+});

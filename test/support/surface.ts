@@ -1,0 +1,144 @@
+/** Reads the names that scripts and playbooks rely on, in the form of test/stored/samples/5f26468d/surface.json. */
+import { generateKeyPairSync } from 'node:crypto';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Command, Option } from 'commander';
+import { parse } from 'yaml';
+import { createProgram } from '../../src/cli/command-line.ts';
+import type { Shell } from '../../src/cli/shell.ts';
+import { ERROR_CODES } from '../../src/errors/codes.ts';
+import { REPOSITORY } from './built-cli.ts';
+import { runCli } from './cli-in-process.ts';
+import { aFolder } from './journal-folder.ts';
+import { playbooks } from './playbook-site.ts';
+
+/** The entries of each command, playbook, action or output, by its name. */
+export type Entries = Readonly<Record<string, readonly string[]>>;
+
+const readShipped = (path: string): string => readFileSync(join(REPOSITORY, path), 'utf8');
+
+function entriesOfOption({ short, long, required, argChoices = [] }: Option): readonly string[] {
+  return [
+    required ? `${long} <>` : `${long}`,
+    ...(short === undefined ? [] : [`${short} is ${long}`]),
+    ...argChoices.map((choice) => `${long} ${choice}`),
+  ];
+}
+
+export function commandOptions(): Entries {
+  const program = createProgram({ io: {} } as Shell);
+  const common = program.options.flatMap(entriesOfOption);
+  const below = (parent: Command, path: string): [string, string[]][] =>
+    parent.commands.flatMap((command) => {
+      const name = `${path}${command.name()}`;
+      const own = command.createHelp().visibleOptions(command).flatMap(entriesOfOption);
+      return [[name, [...own, ...common]], ...below(command, `${name} `)];
+    });
+  return { '(every command)': common, ...Object.fromEntries(below(program, '')) };
+}
+
+export function errorCodes(): Entries {
+  const byExit: Record<string, string[]> = {};
+  for (const [code, { exitCode }] of Object.entries(ERROR_CODES)) {
+    // A signal ends the process with 130 (src/process.ts).
+    const name = `exit ${code === 'interrupted' ? 130 : exitCode}`;
+    byExit[name] = [...(byExit[name] ?? []), code];
+  }
+  return byExit;
+}
+
+interface PlaybookFile {
+  readonly devices: object;
+  readonly inputs?: Readonly<Record<string, { type: string; default?: unknown; enum?: readonly unknown[] }>>;
+}
+
+interface Declared {
+  readonly entries: Entries;
+  /** The inputs or arguments that must be given. */
+  readonly required: Entries;
+}
+
+export function playbookInputs(): Declared {
+  const entries: Record<string, string[]> = {};
+  const required: Record<string, string[]> = {};
+  for (const file of playbooks) {
+    const name = file.replace(/\.yaml$/, '');
+    const { devices, inputs = {} } = parse(readShipped(`playbooks/${file}`)) as PlaybookFile;
+    const lines = Object.keys(devices).map((role) => `device ${role}`);
+    const withoutDefault: string[] = [];
+    for (const [input, spec] of Object.entries(inputs)) {
+      lines.push(`input ${input}: ${spec.type}`, ...(spec.enum ?? []).map((value) => `input ${input} may be ${value}`));
+      if (spec.default === undefined) withoutDefault.push(input);
+      else lines.push(`input ${input} default ${JSON.stringify(spec.default)}`);
+    }
+    entries[name] = lines;
+    required[`playbook ${name}`] = withoutDefault;
+  }
+  return { entries, required };
+}
+
+interface Schema {
+  readonly properties?: Readonly<Record<string, Schema>>;
+  readonly required?: readonly string[];
+  readonly anyOf?: readonly Schema[];
+  readonly pattern?: string;
+}
+
+/** An action that several adapters offer has one form of its arguments for each adapter. */
+const formsOf = (schema: Schema): readonly Schema[] => [
+  ...(schema.properties === undefined ? [] : [schema]),
+  ...(schema.anyOf ?? []).flatMap(formsOf),
+];
+
+export function actionArguments(): Declared {
+  const rules: readonly Partial<Record<'if' | 'then', Schema>>[] = JSON.parse(
+    readShipped('schema/playbook.schema.json'),
+  ).$defs.step.allOf;
+  const entries: Record<string, string[]> = {};
+  const required: Record<string, string[]> = {};
+  for (const rule of rules) {
+    const pattern = rule.if?.properties?.do?.pattern;
+    const given = rule.then?.properties?.with;
+    if (pattern === undefined || given === undefined) continue;
+    // The pattern names a built-in role such as `file`, or fits the role of any device.
+    const role = /^\^([a-z]+)\\\./.exec(pattern)?.[1] ?? 'DEVICE';
+    const name = `${role}.${/([a-z0-9-]+)\$$/.exec(pattern)?.[1]}`;
+    const forms = formsOf(given);
+    const names = [...new Set(forms.flatMap(({ properties = {} }) => Object.keys(properties)))];
+    entries[name] = [...(entries[name] ?? []), ...names];
+    required[`action ${name}`] = names.filter((argument) => forms.every((form) => form.required?.includes(argument)));
+  }
+  return { entries, required };
+}
+
+/**
+ * Runs these command lines in their order on two simulated devices. Returns the top-level fields of each JSON output,
+ * and the numbered columns of each CSV output. Only inside of a test.
+ */
+export async function outputFields(lines: Record<'json' | 'csv', readonly string[]>): Promise<Record<string, Entries>> {
+  const cwd = await aFolder();
+  const write = (name: string, text: string | Buffer): void => writeFileSync(join(cwd, name), text, { mode: 0o600 });
+  const device = (name: string): string => `  ${name}: { adapter: pkcs11, driver: simulated, state: ${name} }\n`;
+  write('devices.yaml', `devices:\n${device('source')}${device('target')}`);
+  const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  write('operator.pem', privateKey.export({ type: 'pkcs8', format: 'pem' }));
+  write('operator.pub', publicKey.export({ type: 'spki', format: 'pem' }));
+
+  const run = (line: string) => runCli(line.split(' '), { cwd });
+  const jsonOf = async (line: string): Promise<object> => {
+    if (line === 'an error (in "error")') return JSON.parse((await run('keys nowhere --json')).stderr).error;
+    const { stdout, json } = await run(`${line.replace(' (first line)', '')} --json`);
+    return line.endsWith('(first line)') ? JSON.parse(stdout.split('\n')[0] ?? '') : json;
+  };
+  const json: Record<string, string[]> = {};
+  for (const line of lines.json) json[line] = Object.keys(await jsonOf(line));
+  const csv: Record<string, string[]> = {};
+  for (const line of lines.csv) {
+    const [heading = ''] = (await run(line)).stdout.split('\n');
+    csv[line] = heading
+      .trim()
+      .split(',')
+      .map((column, index) => `${index + 1} ${column}`);
+  }
+  return { json, csv };
+}
