@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { configDefaults, defineConfig, type Plugin, type ViteUserConfig } from 'vitest/config';
+import { FileTimes } from './test/support/file-times.ts';
 
 const SRC = join(import.meta.dirname, 'src/');
 const DIST = join(import.meta.dirname, 'dist/');
@@ -22,7 +23,11 @@ const builtSource: Plugin = {
 };
 
 /** Runs once, whatever tests run. */
-export const once = { globalSetup: 'test/support/global-setup.ts', maxWorkers: 2 };
+export const once: ViteUserConfig['test'] = {
+  globalSetup: 'test/support/global-setup.ts',
+  maxWorkers: 2,
+  ...(process.env.CI === undefined ? {} : { reporters: ['default', new FileTimes()] }),
+};
 
 /** What all test files need. */
 export const shared: ViteUserConfig = {
