@@ -3,30 +3,55 @@ on:
   push:
     branches: [main]
   pull_request:
+  # Every night, and on request, the soak tests run instead of .ci/run.
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ci-${{ github.ref }}
+  # A push must not cancel the soak tests.
+  group: ci-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
   check:
     name: Everything holds (${{ matrix.runner }})
+    if: github.event_name == 'push' || github.event_name == 'pull_request'
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 45
+    timeout-minutes: 75
     strategy:
       fail-fast: false
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    container:
+      # scripts/test-programs.mjs names packages of Debian. Ubuntu 24.04 has the AWS command line and Chromium only as snaps.
+      # 20.19.0 is the oldest Node that keyferry supports. .ci/run installs a current one itself.
+      image: node:20.19.0-bookworm
+      # The tests keep their files in /dev/shm and load modules from there. Docker's own is too small and forbids that.
+      # --init collects the children of killed processes.
+      options: --init --tmpfs /dev/shm:rw,exec,size=8g
     steps:
-      # Both actions come from GitHub itself and are named by major tag; pin them by commit when others are added.
+      # This action comes from GitHub itself and is named by major tag. Pin it by commit when others are added.
       - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20.19.0 # the oldest promised; .ci/run brings a current one itself
-      - name: SoftHSM for the tests
-        run: sudo apt-get update -q && sudo apt-get install -q -y --no-install-recommends softhsm2
-      - name: The same as on every other machine
-        run: bash .ci/run
+      - name: Install the programs for the tests as root
+        run: npm ci && npm run pretest && chown -R node:node .
+      - name: Run all checks without root
+        run: runuser -u node -- bash .ci/run
+
+  soak:
+    name: The soak tests pass
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    container:
+      image: node:20.19.0-bookworm
+      options: --init --tmpfs /dev/shm:rw,exec,size=8g
+    steps:
+      - uses: actions/checkout@v4
+      - name: Install the programs for the tests as root
+        run: npm ci && npm run pretest && chown -R node:node .
+      - name: Run the soak tests without root
+        run: runuser -u node -- npm run test:soak
