@@ -12,7 +12,7 @@ import { isPlanFile } from '../plan/plan-file.ts';
 import { lockedDevices, usableMechanisms } from '../plan/routes.ts';
 import { needsStandings } from '../plan/standing-checks.ts';
 import { bindDevices } from '../playbook/bind-devices.ts';
-import { resolveInputs, type SecretsMode } from '../playbook/inputs.ts';
+import { requireStatements, resolveInputs, type SecretsMode } from '../playbook/inputs.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
 import { loadPlaybook, parsePlaybookDocument } from '../playbook/parse-playbook.ts';
 import { fromJson } from '../playbook/source-tree.ts';
@@ -103,7 +103,8 @@ export async function bindPlaybook(shell: Shell, written: Playbook, bind: BindOp
     secrets: bind.secrets,
     ports: { env: shell.io.env, prompt: (question) => promptSecret(shell.io, shell.interrupts, question) },
   });
-  if (plan !== undefined) requirePlannedInputs(plan, inputs);
+  if (plan === undefined) requireStatements(playbook, inputs);
+  else requirePlannedInputs(plan, inputs);
   const file = await readDevices(shell, options);
   const isAsking = playbook.each.some((step) => needsStandings(step) || step.spec.work === 'commit');
   const standings =

@@ -6,6 +6,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { checkPlanDevices, compareInventory, UNCHANGED } from '../plan/compare-inventory.ts';
 import { exposureOf, nounOf, type PlanHead, releaseItems, verbsOf } from '../plan/model.ts';
 import { isPlanFile, readPlanFile } from '../plan/plan-file.ts';
+import { requireStatements } from '../playbook/inputs.ts';
 import { newRunId } from '../storage/run-id.ts';
 import { bindPlaybook, pinnedPlaybook, readPlaybook } from './bound-playbook.ts';
 import { namedPlaybook } from './package-files.ts';
@@ -71,7 +72,10 @@ async function runPlanFile(shell: Shell, file: string, options: CommonOptions & 
     plan: plan.head,
     ...(options.dryRun ? {} : { run }),
   };
-  const bound = await bindPlaybook(shell, await pinnedPlaybook(plan.head), bind);
+  const playbook = await pinnedPlaybook(plan.head);
+  // Earlier releases wrote plans with placeholders.
+  requireStatements(playbook, plan.head.inputs);
+  const bound = await bindPlaybook(shell, playbook, bind);
   try {
     checkPlanDevices(plan.head, bound.devices);
     await bound.claimItems(() => plan.items);

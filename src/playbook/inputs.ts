@@ -5,6 +5,7 @@
  */
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Secret } from '../keys/secret.ts';
+import { whyNoStatement } from '../keys/statement.ts';
 import { suggestion } from '../schema/nearest.ts';
 import type { InputSpec, Json, Playbook } from './model.ts';
 import { resolveSecret, type SecretPorts } from './resolve-secret.ts';
@@ -86,6 +87,34 @@ export async function resolveInputs(request: InputRequest): Promise<ResolvedInpu
   for (const [name, reference] of secretsMode === 'unused' ? [] : references)
     secrets[name] = await resolveSecret(reference, ports);
   return { inputs, secrets };
+}
+
+/**
+ * Throws `input-invalid` if an input that is the statement of a person still has a placeholder. An empty text passes,
+ * because it claims nothing. A run that has begun is not checked again, so that it can be finished.
+ */
+export function requireStatements(playbook: Playbook, inputs: Readonly<Record<string, Json>>): void {
+  for (const name of statementInputs(playbook)) {
+    const text = inputs[name];
+    const why = typeof text === 'string' && text !== '' ? whyNoStatement(text) : null;
+    if (why === null) continue;
+    throw new KeyferryError('input-invalid', `The input ${name} is no statement, because ${why}; nothing was done.`, {
+      hint: 'Write in your own words what is true, and who says so.',
+    });
+  }
+}
+
+/**
+ * Returns `elsewhere`, which keyferry reads in every playbook, and the inputs that only approvers get to see. An input
+ * that a step also uses, such as a prefix, is a name and can be any text.
+ */
+function statementInputs({ prepare, each, afterEach, finally: last, document }: Playbook): readonly string[] {
+  const signed = [...prepare, ...each, ...afterEach, ...last]
+    .flatMap(({ approval }) => approval?.statement ?? [])
+    .flatMap((part) => (typeof part === 'string' ? [] : part.references))
+    .flatMap((reference) => (reference.kind === 'input' ? [reference.name] : []));
+  const rest = JSON.stringify(document, (field, value: unknown) => (field === 'approval' ? undefined : value));
+  return ['elsewhere', ...signed.filter((name) => !new RegExp(`\\binputs\\.${name}\\b`).test(rest))];
 }
 
 function fallback(

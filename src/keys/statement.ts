@@ -1,0 +1,24 @@
+/**
+ * Tells the statement of a person, such as "no other data needs these keys", from the placeholder that stands for it in
+ * a suggested command or an example. Keys are destroyed on the word of such statements.
+ */
+
+const PLACEHOLDERS: readonly RegExp[] = [
+  // In lower case, these are ordinary words.
+  /(?<!\p{L})(?:NAME|WHO|WHY|REASON|TEXT|VALUE|STATEMENT|DATE|TICKET(?![\s#:-]*\d))(?!\p{L})/u,
+  /(?<!\p{L})(?:todo|tbd|fixme|xxx+|placeholder|change[ _-]?me|your[ _-]name)(?!\p{L})/iu,
+  // Brackets with digits or an address are left alone: "Anna <anna@example.com>", "[CHG-4711]".
+  /<[\p{L} _-]*>|\[[\p{L} _-]*\]|\{[\p{L} _-]*\}/u,
+  /\.{3}|…|\?{3}|_{3}/,
+  // A shell leaves this of "says $WHO" if the variable is not set.
+  /\bsays(?: name)?(?=[\s.]*$)|^\s*name\s*$/i,
+];
+
+/** Returns null if the text can be the statement of a person. Otherwise returns the reason, as a part of a sentence. */
+export function whyNoStatement(text: string): string | null {
+  for (const pattern of PLACEHOLDERS) {
+    const [placeholder] = pattern.exec(text) ?? [];
+    if (placeholder !== undefined) return `it still has the placeholder "${placeholder.trim()}"`;
+  }
+  return /[\p{L}\p{N}]/u.test(text) ? null : 'it has no words';
+}
