@@ -30,6 +30,7 @@ each:
 
 finally:
   - do: file.write-manifest
+    timeout: 24h # files that have changed since an earlier commit are decrypted
     with:
       manifest: "${{ inputs.manifest }}"
       path: "${{ inputs.manifest }}.new"

@@ -3,7 +3,13 @@
  * devices, because the records of the files name them by their serial numbers.
  */
 import type { DeviceSettings } from '../adapters/adapter.ts';
-import { type ReencryptionRecord, readRecord } from '../adapters/files/reencrypted-file.ts';
+import {
+  isUntouched,
+  type ReencryptionRecord,
+  readRecord,
+  resultPath,
+  statIfThere,
+} from '../adapters/files/reencrypted-file.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { itemFiles } from '../plan/sources.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
@@ -76,8 +82,10 @@ async function serialsOfResults(
     const record = recordIfReadable(path);
     if (record === null) continue;
     serials.add(record.result.key.serial);
-    // Without a fingerprint, the content is compared with that of the old file.
-    if (!record.newKey) serials.add(record.original.key.serial);
+    // Without a fingerprint, the content is compared with that of the old file. A file that has changed since its
+    // commit is tried with the old key too.
+    const isRewritten = (await statIfThere(resultPath(path))) === null && !(await isUntouched(path, record.result));
+    if (!record.newKey || isRewritten) serials.add(record.original.key.serial);
   }
   return serials;
 }

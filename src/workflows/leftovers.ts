@@ -1,6 +1,10 @@
 /** Lists the objects that a run could not delete. Each is listed once and stored in the journal. */
 import type { Journal } from '../journal/journal.ts';
+import type { Step } from '../playbook/model.ts';
 import type { Leftover } from './engine.ts';
+
+/** The name under which a clean-up step that has failed is listed. */
+export const failedStep = ({ target, action, id }: Step): string => `${target}.${action} (step ${id})`;
 
 export class LeftoverList {
   readonly #journal: Journal;

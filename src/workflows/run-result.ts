@@ -2,6 +2,7 @@
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { missedCount, missedKeys } from '../plan/missed-keys.ts';
 import type { Leftover, RunResult, RunState } from './engine.ts';
+import { failedStep } from './leftovers.ts';
 import type { RunContext } from './run-context.ts';
 
 export interface RunOutcome {
@@ -19,6 +20,9 @@ async function exitCodeOf(run: RunContext, { state, error }: RunOutcome): Promis
   const codes = new Set<number>();
   if (run.stop.isInterrupted && state !== 'done') codes.add(130);
   if (error !== null) codes.add(error.exitCode);
+  // Without their manifest, applications cannot read the files that the run has replaced or put back.
+  const manifests = run.playbook.finally.filter(({ spec }) => spec.isRewritten === true).map(failedStep);
+  if (run.leftovers.list().some(({ object }) => manifests.includes(object))) codes.add(1);
   const counts = run.journal.counts();
   // After a rollback, the exit code ignores keys that had failed before. Keys that could not be rolled back give exit
   // code 1.

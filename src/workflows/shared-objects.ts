@@ -8,6 +8,7 @@ import type { Step } from '../playbook/model.ts';
 import { isComplete, undoSteps } from './cancel.ts';
 import { readEarlierCalls } from './earlier-calls.ts';
 import { ValueChain } from './expiring-values.ts';
+import { failedStep } from './leftovers.ts';
 import { recallStep } from './recall-steps.ts';
 import { Suspension } from './run.machine.ts';
 import type { RunContext } from './run-context.ts';
@@ -109,6 +110,7 @@ export class SharedObjects {
       if (prepared !== null && wasCompleted && !(step.id in prepared.steps))
         await recallStep(this.#run, step, prepared);
     }
+    this.#forgetFailedManifests();
     const query = { scopes: ['finally'], steps: playbook.finally, item: null } as const;
     const earlierCalls = await readEarlierCalls(this.#run, query);
     const context = newContext({ scope: 'finally', item: null, values: { inputs, steps: this.steps }, earlierCalls });
@@ -120,8 +122,16 @@ export class SharedObjects {
     const { playbook, inputs } = this.#run;
     const steps = playbook.finally.filter(({ spec }) => spec.isRewritten === true);
     if (steps.length === 0) return;
+    this.#forgetFailedManifests();
     const context = newContext({ scope: 'finally', item: null, values: { inputs, steps: {} } });
     await new Sequence({ onFailure: 'go-on', undo: false }, steps).walk(this.#run, context);
+  }
+
+  /** Only the newest attempt to write a manifest counts. */
+  #forgetFailedManifests(): void {
+    const { playbook, leftovers } = this.#run;
+    for (const step of playbook.finally)
+      if (step.spec.isRewritten === true) leftovers.remove(step.target, failedStep(step));
   }
 
   /**

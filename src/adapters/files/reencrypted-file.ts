@@ -10,7 +10,7 @@
  * file stays at `a`.
  */
 import { createHash } from 'node:crypto';
-import { type BigIntStats, createReadStream, statSync } from 'node:fs';
+import { type BigIntStats, createReadStream, readFileSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Fingerprint } from '../../keys/fingerprint.ts';
@@ -26,7 +26,7 @@ export const partPath = (path: string): string => `${resultPath(path)}.keyferry-
 export const recordPartPath = (path: string): string => `${recordPath(path)}.keyferry-part`;
 export const originalPath = (path: string): string => `${path}.original`;
 
-/** Shows whether a file is still the same. The digest decides if the file was copied or restored from a backup. */
+/** Shows whether a file is still the same. The digest decides, and the other fields save reading where they can. */
 export interface FileMark {
   readonly size: number;
   /** In nanoseconds since the epoch. */
@@ -114,14 +114,49 @@ export const markOf = (stats: BigIntStats): Omit<FileMark, 'sha256'> => ({
 export const isSameMark = (a: Omit<FileMark, 'sha256'>, b: Omit<FileMark, 'sha256'>): boolean =>
   a.size === b.size && a.modified === b.modified && a.inode === b.inode;
 
-/** True if the file exists and has the content that the mark describes. */
-export async function isFile(path: string, mark: FileMark): Promise<boolean> {
+/** A file up to this size is read in one call. */
+const SMALL_BYTES = 256 * 1024;
+
+/** Some file systems store times in steps of two seconds. A later write within the same step changes no time. */
+const TIME_STEP_MS = 2000;
+
+/**
+ * The digests of large files by their inode, because a command asks about each file several times. Programs can set the
+ * time of the last write, but not the time of the last change (ctime), which is part of `version`.
+ */
+const DIGESTS = new Map<string, { readonly version: string; readonly sha256: string }>();
+
+/**
+ * True if the file exists and has the content that the mark describes. Size and time do not prove this, because
+ * programs such as rsync set the time. With `isQuick`, they are enough for a large file; use it only if no file is
+ * replaced or deleted because of the answer. Rejects with `file-unreadable`.
+ */
+export async function isFile(path: string, mark: FileMark, { isQuick = false } = {}): Promise<boolean> {
   const stats = await statIfThere(path);
-  if (stats === null || Number(stats.size) !== mark.size) return false;
-  if (isSameMark(markOf(stats), mark)) return true;
+  if (stats === null || !stats.isFile() || Number(stats.size) !== mark.size) return false;
+  try {
+    if (mark.size <= SMALL_BYTES) return createHash('sha256').update(readFileSync(path)).digest('hex') === mark.sha256;
+    return (isQuick && isSameMark(markOf(stats), mark)) || (await digestOfLarge(path, stats)) === mark.sha256;
+  } catch (cause) {
+    const { code } = cause as NodeJS.ErrnoException;
+    if (code === 'ENOENT') return false;
+    throw unreadable(`${path} cannot be read (${code})`, cause);
+  }
+}
+
+/** Returns null if the file was written while it was read. */
+async function digestOfLarge(path: string, stats: BigIntStats): Promise<string | null> {
+  const before = markOf(stats);
+  const version = `${before.size} ${before.modified} ${stats.ctimeNs}`;
+  const known = DIGESTS.get(before.inode);
+  if (known?.version === version) return known.sha256;
+  const isSettled = Date.now() - Number(stats.ctimeMs) > TIME_STEP_MS;
   const hash = createHash('sha256');
   for await (const piece of createReadStream(path)) hash.update(piece as Buffer);
-  return hash.digest('hex') === mark.sha256;
+  if (!(await isUntouched(path, before))) return null;
+  const sha256 = hash.digest('hex');
+  if (isSettled) DIGESTS.set(before.inode, { version, sha256 });
+  return sha256;
 }
 
 /**
@@ -150,8 +185,8 @@ export async function recordInPlace(path: string, record = readRecord(path)): Pr
   return null;
 }
 
-/** Like `isFile`, but reads no content. Both files often have the same size, and reading a large one takes long. */
-async function isUntouched(path: string, mark: FileMark): Promise<boolean> {
+/** True if no other file has taken the place of this one, and its size and time are the same. Reads no content. */
+export async function isUntouched(path: string, mark: Omit<FileMark, 'sha256'>): Promise<boolean> {
   const stats = await statIfThere(path);
   return stats !== null && isSameMark(markOf(stats), mark);
 }

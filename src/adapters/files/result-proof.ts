@@ -139,6 +139,44 @@ async function oldFile(
   return null;
 }
 
+/** Says which key reads a file, and with which IV in hex. */
+interface Reading {
+  readonly key: 'old' | 'new';
+  readonly iv: string;
+}
+
+/**
+ * Tries both keys on a file that has changed since its commit, each with its own IV or with the IV at the beginning of
+ * the file. Returns null if neither key reads it better than the other. A key whose device is not open reads nothing.
+ * CBC cannot show a wrong IV, because it only spoils the first block. Rejects if a device does not answer.
+ */
+export async function tryKeys(path: string, record: ReencryptionRecord, devices: OpenDevices): Promise<Reading | null> {
+  const stats = await statIfThere(path);
+  if (stats === null || !stats.isFile()) return null;
+  const attempt = async (known: ReencryptionRecord['result']) => {
+    const iv = known.isIvInFront === true ? readRegularFile(path, known.iv.length / 2 - 1).toString('hex') : known.iv;
+    const file = encryptedFile(path, { ...known, iv, size: Number(stats.size) }, devices);
+    const certainty = file === null ? null : await certaintyOf(file, record.isDataKey === true).catch(nullForItem);
+    return { iv, certainty: certainty ?? 0 };
+  };
+  const next = await attempt(record.result);
+  if (next.certainty === CERTAIN) return { key: 'new', iv: next.iv };
+  const old = await attempt(record.original);
+  if (old.certainty === next.certainty) return null;
+  return old.certainty > next.certainty ? { key: 'old', iv: old.iv } : { key: 'new', iv: next.iv };
+}
+
+/** A wrong key gives a valid padding in one of 256 cases, so padding alone makes the key only likely. */
+const [LIKELY, CERTAIN] = [1, 2];
+
+/** Rejects if the key does not read the file. Returns null if its device cannot try it. */
+async function certaintyOf(file: EncryptedFile, isDataKey: boolean): Promise<number | null> {
+  const { algorithm } = file.encryption;
+  if (!isDataKey) return !(await digestOf(file)).isRandom || algorithm === 'aes-gcm' ? CERTAIN : LIKELY;
+  if ((await openInside(file, null, '')) === null) return null;
+  return dataKeyAlgorithm(algorithm)?.isAuthenticated === true ? CERTAIN : LIKELY;
+}
+
 /** A key that may decrypt is recognised by that use. So its fingerprint also shows that it can still read the file. */
 const MARK_METHODS: readonly FingerprintMethod[] = ['decrypt-ecb', ...FINGERPRINT_METHODS];
 

@@ -33,8 +33,9 @@ export async function swap({ path, old, oldPath, next, nextPath, unreadable }: S
     throw failed(`${oldPath} already exists and is a different file`, 'Delete it if nobody needs it any more.');
   const isUnreadable = unreadable !== undefined && (await isFile(path, unreadable));
   const isMoved = isKept && (isUnreadable || (await statIfThere(path)) === null);
-  if (!isMoved && !(await isFile(path, old))) throw failed(`${path} has changed since it was re-encrypted`);
   if (!(await isFile(nextPath, next))) throw failed(`${nextPath} is not complete, or has changed`);
+  // Applications write to `path`, so it is compared last.
+  if (!isMoved && !(await isFile(path, old))) throw failed(`${path} has changed since it was re-encrypted`);
   if (!isKept) {
     await link(path, oldPath).catch(async (error: NodeJS.ErrnoException) => {
       if (!['EPERM', 'ENOTSUP', 'EOPNOTSUPP'].includes(error.code ?? '')) throw error;

@@ -23,6 +23,7 @@ import { whyUnreadable } from '../result-proof.ts';
 import { alone, forecastResult } from '../results.ts';
 import { failed, swap } from '../swap.ts';
 import { text } from './arguments.ts';
+import { whyNotRestorable } from './restore.ts';
 
 const resultOf = (path: string, { result: { algorithm, iv } }: ReencryptionRecord): ActionResult =>
   done({ original: originalPath(path), algorithm, iv });
@@ -67,13 +68,17 @@ export const commitFile = fileAction({
       await swap({ path: file, old, oldPath: originalPath(file), next, nextPath: resultPath(file), unreadable });
       return resultOf(file, record);
     }),
-  reconcile: (connection, { args: { path: file } }) =>
+  reconcile: (connection, { args: { path: file }, wasAnswered }) =>
     alone(
       connection,
       file,
       async () => {
         const record = readRecord(file);
-        if (record !== null && (await isCommitted(file, record))) return applied(resultOf(file, record));
+        const isInPlace = record !== null && (await isCommitted(file, record));
+        // A rollback asks about a call that was answered, and needs the old file and the record too.
+        const why = wasAnswered && (isInPlace || record === null) ? await whyNotRestorable(file) : null;
+        if (why !== null) return ambiguous(why);
+        if (isInPlace) return applied(resultOf(file, record));
         if (record !== null && (await statIfThere(resultPath(file))) === null)
           return ambiguous(`${file} has changed since then`);
         // The old file had this name before the call already.

@@ -1,21 +1,24 @@
 /**
- * write-manifest writes a manifest again. Rows of files whose result has taken their place get the new key, algorithm
- * and IV. All others stay as they are. If there is no such file, the old manifest is right, and a new one from earlier
- * is deleted.
+ * write-manifest writes a manifest again, with the keys, algorithms and IVs that its files have now. If no row has to
+ * change, the old manifest is right, and a new one from earlier is deleted.
  */
-import { realpath, rm } from 'node:fs/promises';
-import { dirname, resolve } from 'node:path';
+import { rm } from 'node:fs/promises';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { object, path, required } from '../../../schema/shape.ts';
-import { FileNames } from '../../../storage/file-names.ts';
-import { ABSENT, done } from '../../actions/action.ts';
+import { ABSENT, block, done } from '../../actions/action.ts';
 import { writeArtifact } from '../artifact.ts';
-import { fileAction } from '../connection.ts';
+import { type FilesConnection, fileAction } from '../connection.ts';
+import { currentRows, type ManifestFile } from '../current-rows.ts';
 import { attempt, exists, failure } from '../key-file.ts';
-import { changedManifest, type Manifest, readManifest } from '../manifest.ts';
+import { changedManifest, readManifest } from '../manifest.ts';
 import { folderFindings } from '../paths.ts';
-import { stateOf } from '../reencrypted-file.ts';
+import { alone } from '../results.ts';
 import { text } from './arguments.ts';
+
+/** The number of files that a notice names. */
+const NAMED_FILES = 10;
+
+const FOREIGN = 'already exists and cannot be read as a manifest';
 
 export const writeManifest = fileAction({
   spec: {
@@ -26,30 +29,20 @@ export const writeManifest = fileAction({
     input: object({ manifest: required(path('the old manifest')), path: required(path('the new manifest')) }),
     outputs: { path: text('the new manifest') },
   },
-  preview: (_connection, { path: file }) => (file === undefined ? [] : folderFindings(file)),
-  async perform({ notice }, { args: { manifest: old, path: file } }) {
-    const manifest = readManifest(old);
-    const names = new FileNames();
-    const changes = new Map<number, Readonly<Record<string, string>>>();
-    for (const [index, { values }] of manifest.rows.entries()) {
-      if (values.path === undefined) continue;
-      const listed = await realpath(names.find(resolve(dirname(old), values.path))).catch(() => null);
-      const { state, record } = listed === null ? { state: 'none', record: null } : await stateOf(listed);
-      if (state !== 'committed' || record === null) continue;
-      const { algorithm, iv } = record.result;
-      const { key = '', 'new-key': newKey } = values;
-      changes.set(index, { algorithm, iv, key: newKey ?? key, ...(newKey === undefined ? {} : { 'new-key': '' }) });
-    }
-    if ((await exists(file)) && !listsSameFiles(file, manifest))
-      throw failure(`${file} already exists and does not list the files of ${old}, so it was left as it is`);
-    if (changes.size === 0) {
-      await attempt(file, 'delete', () => rm(file, { force: true }));
-      return done({ path: old });
-    }
-    await writeArtifact({ path: file, bytes: Buffer.from(changedManifest(manifest, changes)), replace: true });
-    notice(`The new keys, algorithms and IVs of the files are in ${file}`);
-    return done({ path: file });
+  async preview(_connection, { path: file }) {
+    if (file === undefined) return [];
+    if ((await earlierManifest(file)) !== 'foreign') return await folderFindings(file);
+    return [block(`${file} ${FOREIGN}, so it cannot get the new IVs; correct it, or give it another name`)];
   },
+  // Runs over different rows of one manifest can end at the same time.
+  perform: (connection, { args: { manifest: old, path: file } }) =>
+    alone(connection, file, async () => {
+      const earlier = await earlierManifest(file);
+      if (earlier !== 'foreign') return done({ path: await write(connection, old, file, earlier) });
+      // The file has appeared since the plan. Files are replaced by now, so their IVs have to be somewhere.
+      const written = await write(connection, old, `${file}.${connection.writtenFiles.run}`, null);
+      throw failure(`${file} ${FOREIGN}, so it was left as it is; the keys and IVs of the files are in ${written}`);
+    }),
   /** The manifest gets its name when it is complete, and writing it again gives the same. */
   reconcile: async () => ABSENT,
   byHand: ({ path: file, manifest }) => [
@@ -57,13 +50,41 @@ export const writeManifest = fileAction({
   ],
 });
 
-/** True for a new manifest from an earlier run. */
-function listsSameFiles(file: string, { rows }: Manifest): boolean {
+/** Returns the path of the manifest that is right now. */
+async function write(
+  { notice, devices }: FilesConnection,
+  old: string,
+  file: string,
+  earlier: ManifestFile | null,
+): Promise<string> {
+  const manifest = readManifest(old);
+  const { rows, changes, unproven } = await currentRows({ path: old, manifest }, earlier, devices);
+  if (changes.size === 0) {
+    // A playbook may write the manifest in its own place.
+    if (file !== old) await attempt(file, 'delete', () => rm(file, { force: true }));
+    return old;
+  }
+  const bytes = Buffer.from(changedManifest({ ...manifest, rows }, changes));
+  await writeArtifact({ path: file, bytes, replace: true });
+  notice(`The new keys, algorithms and IVs of the files are in ${file}`);
+  if (unproven.length > 0) {
+    const more = unproven.length > NAMED_FILES ? ` and ${unproven.length - NAMED_FILES} more` : '';
+    notice(
+      `Check the rows of these files. They keep the key and IV from an earlier commit, which keyferry could not prove again: ${unproven.slice(0, NAMED_FILES).join(', ')}${more}`,
+    );
+  }
+  return file;
+}
+
+/** Returns null if there is no such file, and `foreign` if writing a manifest there would destroy something else. */
+async function earlierManifest(file: string): Promise<ManifestFile | 'foreign' | null> {
+  if (!(await exists(file))) return null;
   try {
-    const others = readManifest(file).rows;
-    return others.length === rows.length && others.every(({ values }, at) => values.path === rows[at]?.values.path);
+    const manifest = readManifest(file);
+    const isList = manifest.rows.length === 0 || manifest.rows.some(({ values }) => values.path !== undefined);
+    return isList ? { path: file, manifest } : 'foreign';
   } catch (error) {
-    if (error instanceof KeyferryError) return false;
+    if (error instanceof KeyferryError) return 'foreign';
     throw error;
   }
 }

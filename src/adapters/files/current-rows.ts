@@ -1,0 +1,183 @@
+/**
+ * Finds out how the files of a manifest are encrypted now. The record beside a file says it as long as the file is the
+ * old one or its result. After the commit, applications write files and people delete records. The new manifest of an
+ * earlier commit may then be the only place that has an IV, so its rows are not dropped without a reason.
+ */
+import { realpath, stat } from 'node:fs/promises';
+import { dirname, resolve } from 'node:path';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { formsOfKey, formsOfName } from '../../keys/key-name.ts';
+import { labelText } from '../../keys/key-record.ts';
+import { FileNames } from '../../storage/file-names.ts';
+import type { FileServices } from './connection.ts';
+import type { Manifest, ManifestRow } from './manifest.ts';
+import {
+  type Encryption,
+  isFile,
+  originalPath,
+  type ReencryptionRecord,
+  readRecord,
+  resultPath,
+  statIfThere,
+} from './reencrypted-file.ts';
+import { fileFailure } from './reencryption.ts';
+import { tryKeys } from './result-proof.ts';
+
+type Cells = ManifestRow['values'];
+type Devices = FileServices['devices'];
+
+export interface CurrentRows {
+  /** The rows of the manifest, and after them those that only the earlier new manifest has. */
+  readonly rows: readonly ManifestRow[];
+  /** Maps the index of a row to its new cells. An empty text empties a cell. */
+  readonly changes: ReadonlyMap<number, Cells>;
+  /** The files that keep the row of an earlier commit, although neither a record nor a key proves it. */
+  readonly unproven: readonly string[];
+}
+
+export interface ManifestFile {
+  readonly path: string;
+  readonly manifest: Manifest;
+}
+
+/** `earlier` is the new manifest that an earlier commit has written. Rejects if a device does not answer. */
+export async function currentRows(
+  list: ManifestFile,
+  earlier: ManifestFile | null,
+  devices: Devices,
+): Promise<CurrentRows> {
+  const names = new FileNames();
+  const pathOf = ({ values }: ManifestRow): Promise<string> => {
+    const listed = resolve(dirname(list.path), values.path ?? '');
+    return realpath(names.find(listed)).catch(() => listed);
+  };
+  const earlierRows = new Map<string, Cells>();
+  for (const row of earlier?.manifest.rows ?? [])
+    if (row.problem === null) earlierRows.set(await pathOf(row), row.values);
+  const times = { list: (await stat(list.path)).mtimeMs, earlier: earlier ? (await stat(earlier.path)).mtimeMs : 0 };
+  const rows = [...list.manifest.rows];
+  const changes = new Map<number, Cells>();
+  const unproven: string[] = [];
+  const look = async (index: number, path: string, row: Cells): Promise<Cells | null> => {
+    const file = { path, row, earlier: earlierRows.get(path), times, devices };
+    const cells = await cellsNow(file, () => unproven.push(row.path ?? path)).catch((cause: unknown) => {
+      // One file that cannot be read must not cost the others their IVs.
+      const error = fileFailure(path, cause);
+      if (!(error instanceof KeyferryError) || error.code !== 'file-unreadable') throw error;
+      return earlierCells(file);
+    });
+    if (cells !== null) changes.set(index, cells);
+    return cells;
+  };
+  const unlisted = new Map(earlierRows);
+  for (const [index, row] of rows.entries()) {
+    if (row.values.path === undefined) continue;
+    const path = await pathOf(row);
+    unlisted.delete(path);
+    await look(index, path, row.values);
+  }
+  for (const [path, values] of unlisted) {
+    const index = rows.push({ place: '', values, problem: null, text: '' }) - 1;
+    changes.set(index, { ...values, ...(await look(index, path, values)) });
+  }
+  return { rows, changes, unproven };
+}
+
+interface ListedFile {
+  readonly path: string;
+  readonly row: Cells;
+  /** The row of the file in the earlier new manifest. */
+  readonly earlier: Cells | undefined;
+  /** When the two manifests were last written, in milliseconds since the epoch. */
+  readonly times: Readonly<Record<'list' | 'earlier', number>>;
+  readonly devices: Devices;
+}
+
+/** Returns null if the row is right as it is. */
+async function cellsNow(file: ListedFile, onUnproven: () => void): Promise<Cells | null> {
+  const { path, row, times } = file;
+  const record = readRecord(path);
+  if (record === null) {
+    // The application has written a file that was never replaced, and somebody has corrected its row since.
+    const modified = Number((await statIfThere(path))?.mtimeMs ?? 0);
+    const isCorrected = Math.min(times.list, modified) > times.earlier;
+    if (isCorrected && (await statIfThere(originalPath(path))) === null) return null;
+    const cells = earlierCells(file);
+    // Either somebody has deleted the record after the commit, or has corrected the row.
+    if (cells !== null && times.list > times.earlier) onUnproven();
+    return cells;
+  }
+  const isWaiting = (await statIfThere(resultPath(path))) !== null;
+  const committed = isWaiting ? record.replaces : record;
+  for (const each of [record, record.replaces])
+    if (each !== undefined && (await isFile(path, each.result, { isQuick: true }))) return newCells(row, each);
+  if (committed === undefined || (await isFile(path, record.original, { isQuick: true }))) return oldCells(row, record);
+  return await rewrittenCells(file, committed, onUnproven);
+}
+
+/** For a file that an application has written since its result took its place. It may have used either key. */
+async function rewrittenCells(
+  file: ListedFile,
+  record: ReencryptionRecord,
+  onUnproven: () => void,
+): Promise<Cells | null> {
+  const { path, row, earlier, times, devices } = file;
+  const { original, result } = record;
+  const isEdited = (cells: Cells | undefined): boolean =>
+    cells !== undefined &&
+    ((result.isIvInFront !== true && cells.iv !== undefined && !hasIv(cells, original) && !hasIv(cells, result)) ||
+      (!isNameOf(cells.key, original) && !isNameOf(cells.key, result)));
+  // Only the application knows an IV that it has chosen itself.
+  const edited = (times.list > times.earlier ? [row, earlier] : [earlier, row]).find(isEdited);
+  if (edited !== undefined) return edited === row ? null : earlierCells(file);
+  const reading = await tryKeys(path, record, devices);
+  const wasCommitted = (await statIfThere(originalPath(path))) !== null || hasIv(earlier ?? row, result);
+  if (reading === null && !wasCommitted) return null;
+  if (reading === null) onUnproven();
+  const cells = reading?.key === 'old' ? oldCells(row, record) : newCells(row, record);
+  // The digest of the manifest belongs to the content from before.
+  const sha256 = earlier?.sha256 === row.sha256 ? '' : (earlier?.sha256 ?? '');
+  return {
+    ...cells,
+    ...(reading === null ? {} : { iv: reading.iv }),
+    ...(row.sha256 === undefined && sha256 === '' ? {} : { sha256 }),
+  };
+}
+
+function newCells(row: Cells, { result }: ReencryptionRecord): Cells {
+  const { algorithm, iv, aad } = result;
+  const newKey = row['new-key'];
+  return {
+    algorithm,
+    iv,
+    key: nameOf(result, newKey ?? row.key),
+    ...(newKey === undefined ? {} : { 'new-key': '' }),
+    ...(aad === '' ? {} : { aad }),
+  };
+}
+
+/** A row describes the result of an old file if it comes from a new manifest, and the commit was rolled back. */
+function oldCells(row: Cells, { original, result }: ReencryptionRecord): Cells | null {
+  const hasNewKey = isNameOf(row.key, result) && !isNameOf(row.key, original);
+  if (!hasNewKey && (!hasIv(row, result) || hasIv(row, original))) return null;
+  const { algorithm, iv } = original;
+  return { algorithm, iv, ...(hasNewKey ? { key: nameOf(original), 'new-key': row.key ?? '' } : {}) };
+}
+
+/** Returns the cells in which the earlier new manifest differs, or null if there are none. */
+function earlierCells({ row, earlier }: ListedFile): Cells | null {
+  if (earlier === undefined) return null;
+  const columns = Object.keys({ ...row, ...earlier }).filter((name) => name !== 'path' && row[name] !== earlier[name]);
+  return columns.length === 0 ? null : Object.fromEntries(columns.map((name) => [name, earlier[name] ?? '']));
+}
+
+const hasIv = ({ iv = '' }: Cells, encryption: Encryption): boolean => iv.toLowerCase() === encryption.iv;
+
+const isNameOf = (name: string | undefined, { key }: Encryption): boolean =>
+  name !== undefined && formsOfName(name).some((form) => formsOfKey(key).includes(form));
+
+/** Keeps the name that the operator has written, if it is a name of this key. */
+const nameOf = (encryption: Encryption, written?: string): string =>
+  written !== undefined && isNameOf(written, encryption)
+    ? written
+    : labelText(encryption.key.label) || encryption.key.id;
