@@ -1,32 +1,22 @@
 /** Prepares a playbook for plan, run, resume and verify: resolves its inputs and opens its devices. */
 import type { BoundDevice } from '../adapters/adapter.ts';
 import type { AdapterRegistry } from '../adapters/registry.ts';
-import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { claimDevices, type DeviceClaims } from '../journal/device-claims.ts';
 import { deviceUses, usedObjects } from '../plan/device-use.ts';
 import { pinnedDocument } from '../plan/digest.ts';
 import { KeyStandings } from '../plan/key-standings.ts';
 import type { PlanHead, PlanItem } from '../plan/model.ts';
-import { isPlanFile } from '../plan/plan-file.ts';
 import { lockedDevices, usableMechanisms } from '../plan/routes.ts';
 import { needsStandings } from '../plan/standing-checks.ts';
 import { bindDevices } from '../playbook/bind-devices.ts';
 import { requireStatements, resolveInputs, type SecretsMode } from '../playbook/inputs.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
-import { loadPlaybook, parsePlaybookDocument } from '../playbook/parse-playbook.ts';
+import { parsePlaybookDocument } from '../playbook/parse-playbook.ts';
 import { fromJson } from '../playbook/source-tree.ts';
 import { rolesOfEarlierRuns } from './earlier-roles.ts';
 import { hasRetiredKeys, standingsIn } from './key-history.ts';
-import {
-  adaptersInFile,
-  adaptersOf,
-  deviceOpener,
-  type OpenedDevices,
-  openDevices,
-  readDevices,
-} from './open-devices.ts';
-import { namedPlaybook } from './package-files.ts';
+import { adaptersOf, deviceOpener, type OpenedDevices, openDevices, readDevices } from './open-devices.ts';
 import { withResultDevices } from './result-devices.ts';
 import { noticeWriter } from './screen.ts';
 import { promptSecret } from './secret-prompt.ts';
@@ -71,16 +61,6 @@ export interface BindOptions {
   readonly run?: string;
   /** True if no other run may change the devices of the keys. Default: the playbook decides. */
   readonly isAlone?: boolean;
-}
-
-/** `name`: a path, or the name of a playbook of the package. */
-export async function readPlaybook(name: string): Promise<Playbook> {
-  const file = namedPlaybook(name);
-  if (await isPlanFile(file))
-    throw new KeyferryError('usage', `${file} is a plan, not a playbook.`, {
-      hint: `See it again: keyferry run ${quoted(file)} --dry-run`,
-    });
-  return loadPlaybook(file, await adaptersInFile(file));
 }
 
 /** Loads the adapters of the devices that the pinned playbook declares. */

@@ -11,6 +11,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { DevicesFile } from '../playbook/devices-file.ts';
 import { buildFolder, fileError, writeWholeFile } from '../storage/write-file.ts';
 import { Interruption } from './interrupts.ts';
+import { folderPlaybooks } from './named-playbook.ts';
 import { readDevices } from './open-devices.ts';
 import { type Original, readOriginals } from './rehearsal-originals.ts';
 import { compareTwins, fillTwins, type Twins } from './rehearsal-twins.ts';
@@ -41,6 +42,7 @@ export async function createRehearsal(
     throw new KeyferryError('usage', `No device in ${options.devices} can be simulated; nothing was written.`, {
       hint: 'Name a devices file with other devices: -d FILE',
     });
+  const playbooks = [...(await folderPlaybooks())].filter(([name]) => name !== DEVICES_FILE);
   const notice = noticeWriter(shell.io, options.json);
   const sayInterrupted = (): Promise<void> => notice(`Interrupted: ${dir} was not written.`);
   const releaseReading = shell.interrupts.onInterrupt(sayInterrupted);
@@ -58,6 +60,7 @@ export async function createRehearsal(
     stop.signal.throwIfAborted();
     // It has only what opening the simulated devices has left.
     await rm(inDraft.home, { recursive: true });
+    for (const [name, bytes] of playbooks) await writeWholeFile(join(draft, name), bytes);
     await writeWholeFile(join(draft, 'README.md'), rehearsalReadme(devices, without));
   });
   const release = shell.interrupts.onInterrupt(async () => {
@@ -73,7 +76,7 @@ export async function createRehearsal(
   } finally {
     release();
   }
-  return { dir, devices, without };
+  return { dir, devices, without, playbooks: playbooks.map(([name]) => name) };
 }
 
 const notEmpty = (dir: string): KeyferryError =>

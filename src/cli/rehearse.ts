@@ -8,13 +8,13 @@ import { dirname, join, resolve, sep } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Playbook } from '../playbook/model.ts';
 import { expandPath } from '../playbook/source-tree.ts';
-import { readPlaybook } from './bound-playbook.ts';
 import { readComparableKeys } from './comparable-keys.ts';
 import { createRehearsal, DEVICES_FILE, type RehearseOptions } from './create-rehearsal.ts';
 import { Interruption } from './interrupts.ts';
+import { readPlaybook, sayUnusedFiles } from './named-playbook.ts';
 import { deviceOpener, openDevices, readDevicesFile } from './open-devices.ts';
 import { namedPlaybook } from './package-files.ts';
-import { createScreen } from './screen.ts';
+import { createScreen, noticeWriter } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
 import { requireSimulated } from './trial-folder.ts';
 import { runTrials, type Trial, type TrialOptions, type TrialsRequest } from './trials.ts';
@@ -39,7 +39,9 @@ export async function rehearse(
   }
   const path = namedPlaybook(playbook);
   if (!existsSync(path)) throw new KeyferryError('file-unreadable', `The playbook ${path} does not exist.`);
-  const { inputs } = await readPlaybook(path);
+  const named = await readPlaybook(playbook);
+  await sayUnusedFiles(named, noticeWriter(shell.io, options.json));
+  const { inputs } = named;
   requireOwnInputs(dir, inputs, options.input);
   if (existsSync(join(dir, DEVICES_FILE))) {
     await requireSimulated(dir);

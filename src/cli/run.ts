@@ -8,7 +8,8 @@ import { exposureOf, nounOf, type PlanHead, releaseItems, verbsOf } from '../pla
 import { isPlanFile, readPlanFile } from '../plan/plan-file.ts';
 import { requireStatements } from '../playbook/inputs.ts';
 import { newRunId } from '../storage/run-id.ts';
-import { bindPlaybook, pinnedPlaybook, readPlaybook } from './bound-playbook.ts';
+import { bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
+import { readPlaybook } from './named-playbook.ts';
 import { namedPlaybook } from './package-files.ts';
 import { changesOnlySimulators, isBlocked, planFor, runPlan } from './plan.ts';
 import { confirm } from './prompt.ts';
@@ -40,14 +41,14 @@ export async function run(shell: Shell, name: string, options: CommonOptions & R
       hint: 'Write the plan first: keyferry plan PLAYBOOK --out FILE',
     });
   }
-  if (options.dryRun && !hasPlan) return await runPlan(shell, file, options);
-  return hasPlan ? await runPlanFile(shell, file, options) : await runPlaybook(shell, file, options);
+  if (options.dryRun && !hasPlan) return await runPlan(shell, name, options);
+  return hasPlan ? await runPlanFile(shell, file, options) : await runPlaybook(shell, name, options);
 }
 
-async function runPlaybook(shell: Shell, file: string, options: CommonOptions & RunOptions): Promise<number> {
+async function runPlaybook(shell: Shell, name: string, options: CommonOptions & RunOptions): Promise<number> {
   const run = newRunId();
   const bind = { options, concurrency: options.concurrency ?? null, run };
-  const bound = await bindPlaybook(shell, await readPlaybook(file), bind);
+  const bound = await bindPlaybook(shell, await readPlaybook(name), bind);
   try {
     let plan = await planFor(shell, bound, options);
     // From the first claim on, no other run changes these keys, so the second plan is right.

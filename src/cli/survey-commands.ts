@@ -2,12 +2,11 @@
  * Writes the command that plans the next step for each group of surveyed keys, with the device names of this folder, to
  * be copied.
  */
-import { existsSync } from 'node:fs';
 import { quoted } from '../encoding/shell-word.ts';
 import { labelBeginnings } from '../plan/left-out-keys.ts';
 import type { SurveyedKey, SurveyRoute } from '../plan/survey.ts';
 import type { InputSpec, Playbook } from '../playbook/model.ts';
-import { readPlaybook } from './bound-playbook.ts';
+import { localCopies, readPlaybook } from './named-playbook.ts';
 
 export interface SurveyCommand {
   /** Says for how many keys the command is, and why. */
@@ -53,7 +52,7 @@ export async function surveyCommands(source: string, keys: readonly SurveyedKey[
 
 async function commandFor({ by, to, labels }: Group, source: string): Promise<string> {
   // The operator may have changed the copy that `init` has written.
-  const file = existsSync(`${by}.yaml`) ? `${by}.yaml` : by;
+  const [file = by] = localCopies(by);
   const playbook = await readPlaybook(file);
   const devices = Object.keys(playbook.devices).flatMap((role) => {
     const name = role === sourceRole(playbook) ? source : to;

@@ -99,6 +99,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     version: options.version,
     createdAt: (options.now?.() ?? new Date()).toISOString(),
     ...(inventory === undefined ? {} : { inventory }),
+    ...(playbook.file === undefined ? {} : { playbookFile: playbook.file }),
   };
   const document = digestDocument(head, playbook.document);
   return { head: { ...head, document, digest: documentDigest(document) }, items };

@@ -1,9 +1,10 @@
 /** The data of a plan: a playbook with its devices, its inputs and the keys that were found. */
 
+import { basename } from 'node:path';
 import type { BoundDevice, Trust } from '../adapters/adapter.ts';
 import type { FileRow } from '../adapters/files/source-files.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
-import type { Json } from '../playbook/model.ts';
+import type { Json, PlaybookFile } from '../playbook/model.ts';
 
 export const PLAN_FORMAT = 1;
 
@@ -129,7 +130,21 @@ export interface PlanHead {
    * releases.
    */
   readonly inventory?: { readonly serial: string; readonly keys: number };
+  /**
+   * Where the playbook was read. The digest covers the playbook itself and not this field. Absent in plans of earlier
+   * releases.
+   */
+  readonly playbookFile?: PlaybookFile;
 }
+
+export const playbookFileText = ({ path, isShipped }: PlaybookFile): string =>
+  isShipped ? `${basename(path)}, which comes with keyferry` : path;
+
+export const unusedFileNotes = (file: PlaybookFile | undefined): readonly string[] =>
+  (file?.unused ?? []).map(
+    (name) =>
+      `${name} in this folder is not used, and differs from the playbook that comes with keyferry; to use it, write its name with the extension`,
+  );
 
 export interface Plan {
   readonly head: PlanHead;

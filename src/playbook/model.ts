@@ -26,6 +26,17 @@ export interface Playbook {
   readonly exposesPlaintext: boolean;
   /** The parsed document as JSON values. The plan's digest covers it. */
   readonly document: Json;
+  /** Absent for the copy of a playbook in a plan. */
+  readonly file?: PlaybookFile;
+}
+
+export interface PlaybookFile {
+  /** Absolute path. */
+  readonly path: string;
+  /** True if the file comes with keyferry. */
+  readonly isShipped: boolean;
+  /** Files in the operator's folder that have the name of this shipped playbook, and other content. */
+  readonly unused: readonly string[];
 }
 
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };

@@ -12,7 +12,9 @@ import {
   type PlanHead,
   type PlanItem,
   type PlanStepLine,
+  playbookFileText,
   sourceFate,
+  unusedFileNotes,
   verbsOf,
 } from '../plan/model.ts';
 import { isAboutOpenData } from '../plan/open-data.ts';
@@ -122,6 +124,7 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
       : [
           `${keys(skip, nounOf(head))} will not be ${verbsOf(head).not}, and ${skip === 1 ? 'stays as it is' : 'stay as they are'}.`,
         ]),
+    ...unusedFileNotes(head.playbookFile).map((note) => `${note}.`),
     ...head.blocks.map((reason) => `The plan is blocked: ${reason}.`),
     ...(head.exposesPlaintext
       ? [
@@ -170,6 +173,7 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
         'The plan',
         facts([
           ['Playbook', [head.playbook]],
+          ...(head.playbookFile === undefined ? [] : [['File', [playbookFileText(head.playbookFile)]] as const]),
           ['Inputs', Object.entries(inputs).map(([name, value]) => `${name}: ${JSON.stringify(value)}`)],
           ['Digest', [head.digest]],
           ['keyferry', [head.version]],

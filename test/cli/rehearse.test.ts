@@ -28,7 +28,7 @@ test('writes a folder with the same keys and other bytes, and says first what it
   const { code, stdout } = await keyferry('rehearse', 'rehearsal');
   expect(code).toBe(0);
   expect(stdout).toMatch(/^A rehearsal cannot know .*\nclassic: 8 keys/);
-  expect(names('rehearsal')).toEqual(['README.md', 'devices.yaml', 'state']);
+  expect(names('rehearsal')).toEqual(['README.md', 'devices.yaml', 'playbook.yaml', 'state']);
   expect(readFileSync(join(site.dir, 'rehearsal/README.md'), 'utf8')).toMatch(/^A rehearsal cannot know /);
   const real = await site.keys('classic');
   const listed = await runCli(['keys', 'classic', '--json'], { cwd: join(site.dir, 'rehearsal') });

@@ -14,7 +14,9 @@ import {
   type PlanHead,
   type PlanItem,
   type PlanStepLine,
+  playbookFileText,
   sourceFate,
+  unusedFileNotes,
   verbsOf,
 } from '../../plan/model.ts';
 import type { Screen } from '../screen.ts';
@@ -57,6 +59,7 @@ function planJson({ head, items }: Plan): object {
   return {
     format: head.format,
     playbook: head.playbook,
+    playbookFile: head.playbookFile ?? null,
     title: head.title,
     digest: head.digest,
     devices: head.devices.map(({ name, adapter, driver, trust, role, serial, label }) => ({
@@ -117,6 +120,7 @@ export class PlanHuman implements PlanView {
     await this.#lines([
       `${styles.bold(`Plan: ${escapeControls(head.title)}`)} ${styles.dim(`(${escapeControls(head.playbook)})`)}`,
       `Digest ${head.digest}`,
+      ...(head.playbookFile === undefined ? [] : [`Playbook ${escapeControls(playbookFileText(head.playbookFile))}`]),
       '',
       ...deviceLines(head.devices, styles),
       ...(head.devices.length === 0 ? [] : ['']),
@@ -247,7 +251,8 @@ function noteLines(head: PlanHead, styles: Styles): string[] {
 
 function closingLines(head: PlanHead, nouns: string, styles: Styles): string[] {
   const { total, move, block } = head.summary;
-  const lines: string[] = [];
+  // These notes are at the end, because the operator has to see them before the question.
+  const lines = unusedFileNotes(head.playbookFile).map((note) => `${styles.yellow('Note:')} ${escapeControls(note)}`);
   if (head.exposesPlaintext)
     lines.push(styles.red(`This playbook exposes ${exposureOf(head)}; run needs --allow-plaintext.`));
   for (const reason of head.blocks) lines.push(`${styles.red('Blocked:')} ${escapeControls(reason)}`);

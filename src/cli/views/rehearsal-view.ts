@@ -23,20 +23,24 @@ export interface Rehearsal {
   readonly devices: readonly RehearsedDevice[];
   /** Names of devices that the folder does not have. */
   readonly without: readonly string[];
+  /** Names of the files that were copied from the operator's folder. */
+  readonly playbooks: readonly string[];
 }
 
 const withoutTwin = (names: readonly string[]): readonly string[] =>
   names.length === 0 ? [] : [`Not simulated, so no playbook can use them here: ${names.join(', ')}`];
 
 export const rehearsalView = (screen: Screen, isJson: boolean) => ({
-  async show({ dir, devices, without }: Rehearsal): Promise<void> {
-    if (isJson) return await screen.json({ limits: REHEARSAL_LIMITS, dir, devices, without });
+  async show({ dir, devices, without, playbooks }: Rehearsal): Promise<void> {
+    if (isJson) return await screen.json({ limits: REHEARSAL_LIMITS, dir, devices, without, playbooks });
     await screen.result(REHEARSAL_LIMITS);
     for (const { name, keys, differences } of devices) {
       await screen.result(`${name}: ${quantity(keys, 'key')} with the names and attributes of the real ones`);
       for (const difference of differences) await screen.result(`  ${escapeControls(difference)}`);
     }
     for (const line of withoutTwin(without)) await screen.result(line);
+    if (playbooks.length > 0)
+      await screen.result(`Playbooks copied from this folder: ${escapeControls(playbooks.join(', '))}`);
     await screen.text(`Next:\n  cd ${quoted(dir)}\n  keyferry devices\n`);
   },
 });

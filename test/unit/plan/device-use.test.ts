@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { BoundDevice } from '../../../src/adapters/adapter.ts';
-import { readPlaybook } from '../../../src/cli/bound-playbook.ts';
+import { readPlaybook } from '../../../src/cli/named-playbook.ts';
 import { deviceUses, usedObjects } from '../../../src/plan/device-use.ts';
 import type { Playbook } from '../../../src/playbook/model.ts';
 import { fakeRecord } from '../../support/fake-device.ts';

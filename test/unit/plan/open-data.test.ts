@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { readPlaybook } from '../../../src/cli/bound-playbook.ts';
+import { readPlaybook } from '../../../src/cli/named-playbook.ts';
 import { packagedPlaybook } from '../../../src/cli/package-files.ts';
 import { KeyStandings } from '../../../src/plan/key-standings.ts';
 import type { PlanItem } from '../../../src/plan/model.ts';
