@@ -6,8 +6,10 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { checkPlanDevices, compareInventory, UNCHANGED } from '../plan/compare-inventory.ts';
 import { exposureOf, nounOf, type PlanHead, releaseItems, verbsOf } from '../plan/model.ts';
 import { isPlanFile, readPlanFile } from '../plan/plan-file.ts';
+import { requireStatements } from '../playbook/inputs.ts';
 import { newRunId } from '../storage/run-id.ts';
-import { bindPlaybook, pinnedPlaybook, readPlaybook } from './bound-playbook.ts';
+import { bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
+import { readPlaybook } from './named-playbook.ts';
 import { namedPlaybook } from './package-files.ts';
 import { changesOnlySimulators, isBlocked, planFor, runPlan } from './plan.ts';
 import { confirm } from './prompt.ts';
@@ -39,14 +41,14 @@ export async function run(shell: Shell, name: string, options: CommonOptions & R
       hint: 'Write the plan first: keyferry plan PLAYBOOK --out FILE',
     });
   }
-  if (options.dryRun && !hasPlan) return await runPlan(shell, file, options);
-  return hasPlan ? await runPlanFile(shell, file, options) : await runPlaybook(shell, file, options);
+  if (options.dryRun && !hasPlan) return await runPlan(shell, name, options);
+  return hasPlan ? await runPlanFile(shell, file, options) : await runPlaybook(shell, name, options);
 }
 
-async function runPlaybook(shell: Shell, file: string, options: CommonOptions & RunOptions): Promise<number> {
+async function runPlaybook(shell: Shell, name: string, options: CommonOptions & RunOptions): Promise<number> {
   const run = newRunId();
   const bind = { options, concurrency: options.concurrency ?? null, run };
-  const bound = await bindPlaybook(shell, await readPlaybook(file), bind);
+  const bound = await bindPlaybook(shell, await readPlaybook(name), bind);
   try {
     let plan = await planFor(shell, bound, options);
     // From the first claim on, no other run changes these keys, so the second plan is right.
@@ -71,7 +73,10 @@ async function runPlanFile(shell: Shell, file: string, options: CommonOptions & 
     plan: plan.head,
     ...(options.dryRun ? {} : { run }),
   };
-  const bound = await bindPlaybook(shell, await pinnedPlaybook(plan.head), bind);
+  const playbook = await pinnedPlaybook(plan.head);
+  // Earlier releases wrote plans with placeholders.
+  requireStatements(playbook, plan.head.inputs);
+  const bound = await bindPlaybook(shell, playbook, bind);
   try {
     checkPlanDevices(plan.head, bound.devices);
     await bound.claimItems(() => plan.items);
