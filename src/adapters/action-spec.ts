@@ -24,6 +24,31 @@ type UndoCall = Readonly<
   Record<'action' | 'argument' | 'output', string> & { with?: Outputs; rollback?: Outputs; late?: Outputs }
 >;
 
+/**
+ * The facts that an action can establish when it finishes. Only these change the ledger. Each is about the key or file
+ * of the item, unless its sentence names something else.
+ */
+export const FACTS = {
+  copy: 'the device has the same key',
+  'service-copy': 'the service has the same key, and may need its material again',
+  'service-material': 'a key of the service has new material, and may need it again',
+  successor: 'a new key takes the place of the old one',
+  'certificate-request': 'the successor waits for its certificate',
+  certificate: 'a key has its certificate',
+  package: 'a file has the wrapped key, for a device that keyferry does not see',
+  packed: 'the folder of a handover or backup has the wrapped key',
+  backup: 'the folder is a backup',
+  opener: 'the key pair of the run opens a folder',
+  trial: 'the wrapped key can be restored',
+  receipt: 'the other site has compared the key',
+  'encryption-off': 'the key can no longer encrypt, wrap or sign',
+  'decryption-off': 'the key can no longer be used',
+  destroyed: 'the key no longer exists',
+  result: 'a re-encrypted version lies beside the file',
+  'result-in-place': 'the re-encrypted version has replaced the file',
+} as const;
+export type Fact = keyof typeof FACTS;
+
 export interface ActionSpec<Input extends ObjectShape = ObjectShape> {
   readonly name: string;
   readonly summary: string;
@@ -56,8 +81,10 @@ export interface ActionSpec<Input extends ObjectShape = ObjectShape> {
    */
   readonly undo?: readonly UndoCall[];
   readonly pointOfNoReturn?: boolean;
-  /** What a plan does with its items if this action does it. Absent: it follows from `role`. */
-  readonly work?: 'reencrypt' | 'commit' | 'pack' | 'confirm' | 'try' | 'rotate';
+  /** There is no default: an action that declares nothing changes nothing in the ledger. */
+  readonly establishes?: Fact;
+  /** True if the action says that its device has a copy or a successor of the key. The gate then asks for proof. */
+  readonly claimsCopy?: true;
   /** True if the action reads the whole content of a file in clear. People then wait for bytes, not for files. */
   readonly readsContent?: true;
   /** True if the action may only run in `after-each`, because steps there are never undone. */

@@ -63,6 +63,11 @@ export interface KeyDevice extends Device {
    * too.
    */
   repeatedKeys(salt: Uint8Array): Promise<readonly (readonly Locator[])[]>;
+  /**
+   * Lists the certificates, the data objects, and the public keys without a private key. With a salt, data objects get
+   * a digest. Absent: the inventory has all objects of the device.
+   */
+  otherObjects?(salt: Uint8Array | null): Promise<readonly OtherObject[]>;
   /** Finds certificates that a key has more than once. Absent: the device stores no certificates. */
   repeatedCertificates?(): Promise<readonly StoredCertificate[]>;
   /**
@@ -101,6 +106,10 @@ export interface KeyDevice extends Device {
    * device itself shows its keys.
    */
   confirmedAt?(key: KeyRef): Promise<number | null>;
+  /** For the same devices: true if a signed receipt says that the other site has the key. */
+  hasReceipt?(key: KeyRef): Promise<boolean>;
+  /** For devices that hold wrapped keys: the public key (SPKI) of the pair that unwraps them. */
+  openingKey?(): Promise<Uint8Array>;
   /**
    * Reads what the device holds besides keys, so that a rehearsal can copy it. Changes nothing and reads no key
    * material. Absent: a rehearsal copies only the keys.
@@ -108,6 +117,22 @@ export interface KeyDevice extends Device {
   surroundings?(): Promise<Surroundings>;
   /** Only simulated devices have this method. It generates sample keys and returns their number. */
   fill?(request: FillRequest): Promise<number>;
+}
+
+/** An object of a device that is neither a secret key nor a half of a key pair. */
+export interface OtherObject {
+  readonly kind: 'certificate' | 'public-key' | 'data';
+  /** In hex. A data object has its application as its id. */
+  readonly id: string;
+  readonly label: string;
+  /** Names the object for people. */
+  readonly name: string;
+  /** The SHA-256 of the content, in hex, or null if it was not read. The salt comes before the content of data. */
+  readonly digest: string | null;
+  /** For certificates: the SHA-256 of the certified public key (SPKI), in hex. */
+  readonly publicKey?: string;
+  /** The ids of the private keys that take the object along when they move. Empty if the object stands alone. */
+  readonly owners: readonly string[];
 }
 
 export interface StoredCertificate {
@@ -148,6 +173,8 @@ export interface Capabilities {
   readonly ciphers?: Readonly<Partial<Record<DataCipherName, number | null>>>;
   /** True if the device refuses a second object with the same id. */
   readonly uniqueIds: boolean;
+  /** True if only the vendor's tool can switch off the uses of a key. */
+  readonly hasFixedUsage?: true;
   readonly sessions: number;
   /** How many more keys fit, or null if the device does not say. */
   readonly capacity: number | null;

@@ -155,6 +155,9 @@ export function readApprovals(journal: Reader, now: number): Approvals {
 export const currentApprovals = ({ records, generation }: Approvals): readonly ApprovalRecord[] =>
   records.filter(({ request }) => request.generation === generation);
 
+/** True if signatures are still missing. An expired request has to be replaced before anyone can sign. */
+export const isUnsigned = ({ state }: ApprovalRecord): boolean => state === 'waiting' || state === 'expired';
+
 export interface RequestOptions {
   readonly journal: Journal;
   readonly generation: number;

@@ -3,20 +3,22 @@ import type { BoundDevice } from '../adapters/adapter.ts';
 import type { AdapterRegistry } from '../adapters/registry.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { claimDevices, type DeviceClaims } from '../journal/device-claims.ts';
+import type { KeyRecord } from '../keys/key-record.ts';
+import { Ledger } from '../ledger/ledger.ts';
 import { deviceUses, usedObjects } from '../plan/device-use.ts';
 import { pinnedDocument } from '../plan/digest.ts';
-import { KeyStandings } from '../plan/key-standings.ts';
+import { needsLedger } from '../plan/gated-steps.ts';
 import type { PlanHead, PlanItem } from '../plan/model.ts';
 import { lockedDevices, usableMechanisms } from '../plan/routes.ts';
-import { needsStandings } from '../plan/standing-checks.ts';
 import { bindDevices } from '../playbook/bind-devices.ts';
 import { requireStatements, resolveInputs, type SecretsMode } from '../playbook/inputs.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
 import { parsePlaybookDocument } from '../playbook/parse-playbook.ts';
 import { fromJson } from '../playbook/source-tree.ts';
 import { rolesOfEarlierRuns } from './earlier-roles.ts';
-import { hasRetiredKeys, standingsIn } from './key-history.ts';
+import { hasRetiredKeys } from './key-history.ts';
 import { adaptersOf, deviceOpener, type OpenedDevices, openDevices, readDevices } from './open-devices.ts';
+import { ledgerIn } from './read-ledger.ts';
 import { withResultDevices } from './result-devices.ts';
 import { noticeWriter } from './screen.ts';
 import { promptSecret } from './secret-prompt.ts';
@@ -30,7 +32,9 @@ export interface BoundPlaybook {
   /** Maps the names of approvers to the SHA-256 of their public keys. */
   readonly approvers: Readonly<Record<string, string>>;
   /** What earlier runs have done. Empty if no step of the playbook depends on it. */
-  readonly standings: KeyStandings;
+  readonly ledger: Ledger;
+  /** All keys of the source device, as the newest plan has read them. `start` records and releases them. */
+  readonly inventory: { keys: readonly KeyRecord[] | null };
   /**
    * Keeps other runs away from these items, and from the objects that the run will create for them. Does nothing if the
    * command moves no keys. Rejects with `target-held` if another run already works on one of them. Resolves with true
@@ -59,7 +63,7 @@ export interface BindOptions {
    * another run needs one of them for itself.
    */
   readonly run?: string;
-  /** True if no other run may change the devices of the keys. Default: the playbook decides. */
+  /** True for a rollback. No other run may change the devices of the keys then. Default: the playbook decides. */
   readonly isAlone?: boolean;
 }
 
@@ -86,9 +90,8 @@ export async function bindPlaybook(shell: Shell, written: Playbook, bind: BindOp
   if (plan === undefined) requireStatements(playbook, inputs);
   else requirePlannedInputs(plan, inputs);
   const file = await readDevices(shell, options);
-  const isAsking = playbook.each.some((step) => needsStandings(step) || step.spec.work === 'commit');
-  const standings =
-    isAsking || (await hasRetiredKeys(options.home)) ? await standingsIn(options.home) : new KeyStandings();
+  const isAsking = bind.isAlone === true || needsLedger(playbook) || (await hasRetiredKeys(options.home));
+  const ledger = isAsking ? await ledgerIn(options.home) : new Ledger();
   const earlier = plan === undefined ? await rolesOfEarlierRuns(shell, playbook, { file, options }) : {};
   const bound = bindDevices({ playbook, file, overrides: { ...earlier, ...planned, ...options.device } });
   const order = Object.keys(file.devices);
@@ -99,13 +102,19 @@ export async function bindPlaybook(shell: Shell, written: Playbook, bind: BindOp
     order,
   });
   const declared = await openDevices(shell, bound, open);
-  const opened = await withResultDevices(shell, declared, { playbook, inputs, known: file.devices, open });
+  const opened = await withResultDevices(shell, declared, {
+    playbook,
+    inputs,
+    known: file.devices,
+    open,
+    isRollback: bind.isAlone === true,
+  });
   const { devices } = opened;
   const claims = await claimUntilClose(shell, { opened, playbook, inputs }, bind);
   const approvers = Object.fromEntries(
     Object.entries(file.approvers).map(([name, approver]) => [name, approver.spkiSha256]),
   );
-  return { playbook, inputs, secretInputs: secrets, devices, approvers, standings, ...claims };
+  return { playbook, inputs, secretInputs: secrets, devices, approvers, ledger, inventory: { keys: null }, ...claims };
 }
 
 interface Claimant extends Pick<BoundPlaybook, 'playbook' | 'inputs'> {

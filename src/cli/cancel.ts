@@ -5,7 +5,7 @@
 import { userInfo } from 'node:os';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { postToInbox } from '../journal/inbox.ts';
-import { verbsOf } from '../plan/model.ts';
+import { verbsOf } from '../plan/work.ts';
 import { isOver } from '../report/run-record.ts';
 import { openHome } from '../storage/home.ts';
 import { continueRun } from './continue-run.ts';

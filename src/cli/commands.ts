@@ -5,7 +5,7 @@
  * all three.
  */
 import { type Command, Option } from 'commander';
-import { assignment, example, listed, optionsOf, type Shell, wholeNumber } from './shell.ts';
+import { assignment, example, listed, optionsOf, type Shell, statement, wholeNumber } from './shell.ts';
 
 /**
  * Wraps a command as a commander action and stores its exit code. Commander passes the arguments, then the command's
@@ -21,6 +21,11 @@ export const execute =
   };
 
 const CONCURRENCY = ['--concurrency <N>', "keys that move at once, instead of the playbook's", wholeNumber] as const;
+const OVERRIDE = [
+  '--override <REASON>',
+  'go on although keys or files may be lost; the journal and the evidence record your reason',
+  statement,
+] as const;
 const planFormat = (): Option =>
   new Option('--format <FORMAT>', 'html: write only the page, to --out FILE or to stdout').choices(['html']);
 const PLAN_PAGE = ['--html <FILE>', 'also write the plan as a page to read, print and sign'] as const;
@@ -165,6 +170,7 @@ export function addLookCommands(program: Command, shell: Shell): void {
     .argument('<PLAYBOOK>', PLAYBOOK_ARGUMENT)
     .option('-o, --out <FILE>', 'write the plan to a file, to be reviewed and run later')
     .option('--force', 'replace the file of --out if it exists', false)
+    .option(...OVERRIDE)
     .option('--no-fingerprint', 'do not use any key; the plan then does not find keys that exist already')
     .option('--items', 'list all items', false)
     .option(...PLAN_PAGE)
@@ -215,6 +221,7 @@ export function addMoveCommands(program: Command, shell: Shell): void {
     .option('--dry-run', 'only plan', false)
     .option('--allow-plaintext', 'allow steps that expose key bytes in clear to this computer', false)
     .option('--skip-blocked', 'leave out the keys that the plan blocks, and move the others', false)
+    .option(...OVERRIDE)
     .option(...CONCURRENCY)
     .option('--wait', 'wait for missing approvals instead of stopping', false)
     .option('--expect-digest <DIGEST>', 'refuse the plan if its digest is different')
@@ -285,12 +292,13 @@ export function addMoveCommands(program: Command, shell: Shell): void {
     .summary('delete what a run created')
     .description(
       'Shows which copies a run created on its devices, asks for confirmation, and deletes them: newest first, and only if nobody has changed ' +
-        'them and their source keys still exist. Everything else stays, with a reason. An interrupted rollback continues with resume.\n' +
+        'them and their source keys still exist and work. Everything else stays, with a reason. An interrupted rollback continues with resume.\n' +
         'Exit code 1 if something stays, 3 if nothing can be deleted.',
     )
     .argument('[RUN]', `${RUN_ARGUMENT}; required with --yes`)
     .option('-y, --yes', 'do not ask', false)
     .option('--dry-run', 'only show what would be deleted', false)
+    .option(...OVERRIDE)
     .option('--items', 'list all keys', false)
     .addHelpText('after', example(`keyferry rollback ${RUN} --dry-run`, `keyferry rollback ${RUN}`))
     .action(
@@ -305,7 +313,7 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .command('overview')
     .summary('show the whole migration on one screen')
     .description(
-      'Shows where all keys are after all runs, what needs attention, and the next command. Reads only the home folder. As a page to read, print and sign: report --all --format html.',
+      'Shows where all objects of the old device are after all runs, what needs attention, and the next command. Reads only the home folder, so only check says whether the device can go. As a page to read, print and sign: report --all --format html.',
     )
     .option('--items', 'list all keys', false)
     .addHelpText('after', example('keyferry overview', 'keyferry overview --items', 'keyferry overview --json'))
@@ -359,6 +367,24 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .action(
       execute(shell, async (command, run: string | undefined) =>
         (await import('./verify.ts')).verify(shell, run, optionsOf(command)),
+      ),
+    );
+  program
+    .command('check')
+    .summary('say whether the old device can go')
+    .description(
+      'Reads the devices as they are now, and compares every object of the old one by material, usage and restrictions. It needs no run, so it ' +
+        'also checks keys that other tools have moved. Runs add what devices cannot show: successors, files and receipts. Changes nothing on ' +
+        'the devices, and records the result.\nExit code 0 only if every object has another way or is left behind by a decision, else 5.',
+    )
+    .argument('<OLD>', 'the name of the old device in the devices file')
+    .argument('<NEW...>', 'the devices that have its keys now')
+    .option('--leave <FILE>', 'a table of the objects that stay behind, with the columns label or id, by and reason')
+    .option('--items', 'list all objects', false)
+    .addHelpText('after', example('keyferry check classic cluster', 'keyferry check classic cluster --leave leave.csv'))
+    .action(
+      execute(shell, async (command, old: string, others: readonly string[]) =>
+        (await import('./check.ts')).check(shell, { old, others }, optionsOf(command)),
       ),
     );
   program

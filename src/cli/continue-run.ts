@@ -104,7 +104,7 @@ export async function takeRun(
         devices: bound.devices,
         secretInputs: bound.secretInputs,
         inputs: bound.inputs,
-        standings: bound.standings,
+        ledger: bound.ledger,
         devicesFile: relative(options.home, options.devices),
         concurrency,
         playbook: bound.playbook,

@@ -1,5 +1,5 @@
 /** The command `overview`: shows the whole migration on one screen. It reads only the home folder. */
-import { overviewIn } from './known-runs.ts';
+import { overviewIn } from './read-ledger.ts';
 import { createScreen } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
 import { overviewView } from './views/overview-view.ts';

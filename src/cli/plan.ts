@@ -44,7 +44,7 @@ export function changesOnlySimulators(head: PlanHead): boolean {
 export async function planFor(
   shell: Shell,
   bound: BoundPlaybook,
-  options: { readonly fingerprint: boolean; readonly json: boolean },
+  options: { readonly fingerprint: boolean; readonly json: boolean; readonly override?: string },
 ): Promise<Plan> {
   const nouns = bound.playbook.over?.kind === 'files' ? 'files' : 'keys';
   const display = await readingDisplay(shell.io, options.json, nouns);
@@ -54,7 +54,11 @@ export async function planFor(
       inputs: bound.inputs,
       devices: bound.devices,
       approvers: bound.approvers,
-      standings: bound.standings,
+      ledger: bound.ledger,
+      override: options.override,
+      onInventory: (keys) => {
+        bound.inventory.keys = keys;
+      },
       fingerprint: options.fingerprint,
       version: packageVersion(),
       onProgress: display.show,

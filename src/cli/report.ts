@@ -10,7 +10,7 @@ import { type RunRecord, readRunRecord } from '../report/run-record.ts';
 import { readRegularFile } from '../storage/read-file.ts';
 import { writeWholeFile } from '../storage/write-file.ts';
 import { findRun } from './find-run.ts';
-import { knownRuns, overviewIn } from './known-runs.ts';
+import { allRunsIn, overviewIn } from './read-ledger.ts';
 import { readRun } from './read-run.ts';
 import { createScreen, resultLines } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
@@ -20,7 +20,7 @@ export type ReportFormat = 'csv' | 'json' | 'html' | 'mapping' | 'env';
 interface Format {
   /** `home`: the folder with the other runs. */
   readonly one: (record: RunRecord, home: string) => AsyncIterable<string>;
-  readonly all: (runs: AllRuns) => AsyncIterable<string>;
+  readonly all: (runs: AllRuns, home: string) => AsyncIterable<string>;
   readonly start: string;
 }
 
@@ -41,7 +41,7 @@ const FORMATS: Readonly<Record<ReportFormat, (isJson: boolean) => Promise<Format
   }),
   html: async () => ({
     one: pageOfRun,
-    all: (await import('../report/all-runs.ts')).allRunsPage,
+    all: pageOfAllRuns,
     start: (await import('../report/page.ts')).PAGE_START,
   }),
   mapping: async (isJson) => {
@@ -61,6 +61,11 @@ const FORMATS: Readonly<Record<ReportFormat, (isJson: boolean) => Promise<Format
 async function* pageOfRun(record: RunRecord, home: string): AsyncIterable<string> {
   const { htmlReport } = await import('../report/html.ts');
   yield* htmlReport(record, { whole: await overviewIn(home) });
+}
+
+async function* pageOfAllRuns(runs: AllRuns, home: string): AsyncIterable<string> {
+  const { allRunsPage } = await import('../report/all-runs.ts');
+  yield* allRunsPage(runs, await overviewIn(home));
 }
 
 async function mappingFormat(write: (mappings: Mappings) => AsyncIterable<string>, start: string): Promise<Format> {
@@ -89,8 +94,8 @@ export async function report(
   if (options.all) {
     if (requestedRun !== undefined)
       throw new KeyferryError('usage', '--all covers every run, so it cannot be combined with the name of a run.');
-    const runs = await knownRuns(options.home, options.format === 'mapping' || options.format === 'env');
-    await write(all(runs), `${runs.records.length} runs`);
+    const runs = await allRunsIn(options.home, options.format === 'mapping' || options.format === 'env');
+    await write(all(runs, options.home), `${runs.records.length} runs`);
     return 0;
   }
   const run = await findRun(options.home, requestedRun);

@@ -4,7 +4,7 @@
  */
 import { FINGERPRINT_METHODS } from '../keys/fingerprint.ts';
 import { type KeyRecord, type Locator, locatorName, readable } from '../keys/key-record.ts';
-import { outcomeWord } from '../plan/model.ts';
+import { outcomeWord } from '../plan/work.ts';
 import { outcomeOf, type RunRecord, readRunRecord, targetOf } from '../report/run-record.ts';
 import type { DeviceKeys } from './end-state.ts';
 import { readRun } from './read-run.ts';

@@ -23,21 +23,29 @@ interface ResultDevices {
   /** All devices of the devices file. */
   readonly known: Readonly<Record<string, DeviceSettings>>;
   readonly open: OpenDevice;
+  /** True if the old files may come back, so that their keys must be seen. */
+  readonly isRollback: boolean;
 }
 
 /** The names that most playbooks use come first, so that usually no other device is opened. */
 const FIRST = ['target', 'source'];
 
-/**
- * Adds the missing devices to those that are open. A device that cannot be opened is named, and the plan then blocks
- * the files that need it.
- */
+/** A device that cannot be opened is named, and the plan then blocks the files that need it. */
 export async function withResultDevices(
   shell: Shell,
   opened: OpenedDevices,
-  { playbook, inputs, known, open }: ResultDevices,
+  { known, open, ...work }: ResultDevices,
 ): Promise<OpenedDevices> {
-  const missing = new Set(await serialsOfResults(playbook, inputs));
+  return await withDevicesBySerial(shell, opened, { serials: await serialsOfResults(work), known, open });
+}
+
+/** Adds the devices of the devices file that have these serial numbers to those that are open. */
+export async function withDevicesBySerial(
+  shell: Shell,
+  opened: OpenedDevices,
+  { serials, known, open }: Pick<ResultDevices, 'known' | 'open'> & { readonly serials: ReadonlySet<string> },
+): Promise<OpenedDevices> {
+  const missing = new Set(serials);
   const devices = new Map(opened.devices);
   for (const { description } of devices.values()) missing.delete(description.serial);
   const all = [opened];
@@ -59,7 +67,7 @@ export async function withResultDevices(
       devices.set(role, { ...device, role });
     } catch (error) {
       if (!(error instanceof KeyferryError)) throw error;
-      await createScreen(shell.io).note(`Device ${name} was not opened, so it cannot prove any file: ${error.message}`);
+      await createScreen(shell.io).note(`Device ${name} was not opened, so it cannot prove anything: ${error.message}`);
     }
   }
   return { devices, close: async () => void (await Promise.allSettled(all.map((each) => each.close()))) };
@@ -69,12 +77,13 @@ export async function withResultDevices(
  * Returns the serial numbers of the devices that prove the results which the playbook puts in place. Their records name
  * them.
  */
-async function serialsOfResults(
-  { each, over }: Playbook,
-  inputs: Readonly<Record<string, unknown>>,
-): Promise<ReadonlySet<string>> {
+async function serialsOfResults({
+  playbook: { each, over },
+  inputs,
+  isRollback,
+}: Pick<ResultDevices, 'playbook' | 'inputs' | 'isRollback'>): Promise<ReadonlySet<string>> {
   const serials = new Set<string>();
-  const isCommitting = each.some(({ spec }) => spec.work === 'commit');
+  const isCommitting = each.some(({ spec }) => spec.establishes === 'result-in-place');
   if (over?.kind !== 'files' || !isCommitting) return serials;
   // The planner reports a manifest or a record that cannot be read.
   const files = await itemFiles(over, { inputs, steps: {} }).then((found) => found.files, ignoreOperatorError);
@@ -85,7 +94,7 @@ async function serialsOfResults(
     // Without a fingerprint, the content is compared with that of the old file. A file that has changed since its
     // commit is tried with the old key too.
     const isRewritten = (await statIfThere(resultPath(path))) === null && !(await isUntouched(path, record.result));
-    if (!record.newKey || isRewritten) serials.add(record.original.key.serial);
+    if (!record.newKey || isRewritten || isRollback) serials.add(record.original.key.serial);
   }
   return serials;
 }

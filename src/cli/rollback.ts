@@ -3,7 +3,7 @@
  * run is unfinished, it is cancelled first.
  */
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { nounOf, verbsOf } from '../plan/model.ts';
+import { nounOf, verbsOf, workOf } from '../plan/work.ts';
 import { isOver } from '../report/run-record.ts';
 import { previewRollback, resumeRun } from '../workflows/engine.ts';
 import { continueRun, takeRun } from './continue-run.ts';
@@ -17,12 +17,13 @@ import { createScreen } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
 import { readingDisplay, withProgress } from './terminal/progress-display.ts';
 import { quantity } from './terminal/quantities.ts';
-import { rollbackKind, rollbackView } from './views/rollback-view.ts';
+import { rollbackView } from './views/rollback-view.ts';
 
 export interface RollbackOptions {
   readonly yes: boolean;
   readonly dryRun: boolean;
   readonly items: boolean;
+  readonly override?: string;
 }
 
 export async function rollback(
@@ -53,11 +54,11 @@ export async function rollback(
     if (!isOver((await recordOf(options.home, run)).state)) return exitCode;
   }
   return await takeRun(shell, options, { run, concurrency: null, isMoving: true, isAlone: true }, async (taken) => {
-    const ready = { ...taken, laterCopies: await laterCopies(options.home, run) };
+    const ready = { ...taken, override: options.override, laterCopies: await laterCopies(options.home, run) };
     const view = rollbackView(createScreen(shell.io), {
       isJson: options.json,
       allItems: options.items,
-      kind: rollbackKind(plan),
+      kind: workOf(plan).undoes,
     });
     const isShown = !options.json || options.dryRun;
     const display = await readingDisplay(shell.io, options.json, `${nounOf(plan)}s`);

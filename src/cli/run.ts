@@ -2,10 +2,12 @@
  * The command `run`: makes a plan, shows it, asks for confirmation and runs it. The operator can also give it a plan
  * file that was reviewed before.
  */
+import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { checkPlanDevices, compareInventory, UNCHANGED } from '../plan/compare-inventory.ts';
-import { exposureOf, nounOf, type PlanHead, releaseItems, verbsOf } from '../plan/model.ts';
+import { type PlanHead, releaseItems } from '../plan/model.ts';
 import { isPlanFile, readPlanFile } from '../plan/plan-file.ts';
+import { exposureOf, nounOf, onlyHereText, verbsOf } from '../plan/work.ts';
 import { requireStatements } from '../playbook/inputs.ts';
 import { newRunId } from '../storage/run-id.ts';
 import { bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
@@ -31,6 +33,7 @@ export interface RunOptions {
   readonly items: boolean;
   readonly out?: string;
   readonly force: boolean;
+  readonly override?: string;
 }
 
 export async function run(shell: Shell, name: string, options: CommonOptions & RunOptions): Promise<number> {
@@ -66,6 +69,7 @@ async function runPlaybook(shell: Shell, name: string, options: CommonOptions & 
 async function runPlanFile(shell: Shell, file: string, options: CommonOptions & RunOptions): Promise<number> {
   const plan = await readPlanFile(file);
   expectDigest(plan.head, options);
+  if (!options.dryRun) requireSameOverride(plan.head, options);
   const run = newRunId();
   const bind = {
     options,
@@ -80,11 +84,26 @@ async function runPlanFile(shell: Shell, file: string, options: CommonOptions & 
   try {
     checkPlanDevices(plan.head, bound.devices);
     await bound.claimItems(() => plan.items);
-    const since = await compareInventory(plan, bound.devices, bound.playbook);
+    const since = await compareInventory(plan, bound.devices, bound.playbook, (keys) => {
+      bound.inventory.keys = keys;
+    });
     return await checkedRun(shell, { bound, run, plan, ...since }, options);
   } finally {
     await bound.close();
   }
+}
+
+/** A plan file never overrides the gate by itself, and the option cannot change a plan that people have reviewed. */
+function requireSameOverride({ override }: PlanHead, options: RunOptions): void {
+  if ((override === undefined) === (options.override === undefined)) return;
+  const isPlanned = override !== undefined;
+  throw new KeyferryError(
+    'usage',
+    `The plan was made ${isPlanned ? 'with' : 'without'} --override; nothing was done.`,
+    {
+      hint: isPlanned ? `To run it, add: --override ${quoted(override)}` : 'Make a new plan with --override.',
+    },
+  );
 }
 
 function expectDigest(head: PlanHead, options: RunOptions): void {
@@ -124,9 +143,13 @@ async function checkedRun(shell: Shell, ready: ReadyRun, options: CommonOptions 
     );
   }
   if (!options.yes)
-    await confirm(shell.io, question(plan.head, ready.stale.size + ready.arrived), {
-      isEnterYes: changesOnlySimulators(plan.head),
-    });
+    await confirm(
+      shell.io,
+      `${onlyHereText(plan.head)} ${question(plan.head, ready.stale.size + ready.arrived)}`.trim(),
+      {
+        isEnterYes: changesOnlySimulators(plan.head),
+      },
+    );
   return (await start(shell, ready, options)).exitCode;
 }
 

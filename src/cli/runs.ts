@@ -6,9 +6,9 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isOver, retryable } from '../report/run-record.ts';
 import { openHome } from '../storage/home.ts';
 import { runsIn } from './find-run.ts';
-import { standingsIn } from './key-history.ts';
 import { showOpenHandovers } from './open-handovers.ts';
 import { confirm } from './prompt.ts';
+import { ledgerIn } from './read-ledger.ts';
 import { recordOf } from './read-run.ts';
 import { createScreen } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
@@ -46,7 +46,7 @@ export async function prune(shell: Shell, options: CommonOptions & PruneOptions)
   const over = (await listedRuns(options.home)).filter(
     ({ record }) => record !== null && isOver(record.state) && !record.isOwned && retryable(record) === 0,
   );
-  const { neededRuns } = await standingsIn(options.home);
+  const { neededRuns } = await ledgerIn(options.home);
   const needed = over.filter(({ run }) => neededRuns.has(run)).length;
   const old = over
     .filter(({ run }) => !neededRuns.has(run))

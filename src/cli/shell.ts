@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';
 import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { whyNoStatement } from '../keys/statement.ts';
 import type { Interrupts } from './interrupts.ts';
 import type { Io } from './io.ts';
 
@@ -39,6 +40,13 @@ export const assignment =
     if (equals < 1) throw new InvalidArgumentError(`Write the value as ${what}.`);
     return { ...earlier, [text.slice(0, equals)]: text.slice(equals + 1) };
   };
+
+/** Refuses a placeholder where a person has to give a reason. */
+export function statement(text: string): string {
+  const why = whyNoStatement(text);
+  if (why !== null) throw new InvalidArgumentError(`Say who has decided this, and why: ${why}.`);
+  return text;
+}
 
 /** The key in `CommonOptions.device` for a device without a role. `console` has no playbook, so it has no roles. */
 const NO_ROLE = '';

@@ -9,6 +9,7 @@ import { type FollowOptions, followRun } from './follow-run.ts';
 import { packageVersion } from './package-files.ts';
 import type { RunOptions } from './run.ts';
 import type { CommonOptions, Shell } from './shell.ts';
+import { takeInventory } from './take-inventory.ts';
 
 export interface ReadyRun extends InventoryComparison {
   readonly bound: BoundPlaybook;
@@ -27,6 +28,7 @@ export async function start(
 ): Promise<RunResult> {
   const { bound, run, plan, stale, finished } = ready;
   const store = await openRunStore(options.home, {}, options.journal);
+  await takeInventory(options.home, bound, plan.head);
   return await followRun(shell, { options, extra }, async (observer) => {
     const handle = await startRun({
       store,
@@ -35,7 +37,7 @@ export async function start(
       devices: bound.devices,
       secretInputs: bound.secretInputs,
       inputs: bound.inputs,
-      standings: bound.standings,
+      ledger: bound.ledger,
       devicesFile: relative(options.home, options.devices),
       concurrency: options.concurrency ?? null,
       wait: options.wait ?? false,

@@ -1,11 +1,11 @@
 /** The command `status`: shows the state of a run. It only reads, because another process may be working on the run. */
 import { setTimeout as wait } from 'node:timers/promises';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { outcomeWord } from '../plan/model.ts';
+import { outcomeWord } from '../plan/work.ts';
 import { isForWorkers, isOver, type RunRecord, readRunRecord } from '../report/run-record.ts';
 import { findRun, shortName } from './find-run.ts';
-import { overviewIn } from './known-runs.ts';
 import type { LivePage } from './live-page.ts';
+import { overviewIn } from './read-ledger.ts';
 import { readRun, recordOf } from './read-run.ts';
 import { createScreen } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';

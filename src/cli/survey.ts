@@ -16,10 +16,10 @@ import { keyRefOf } from '../plan/sources.ts';
 import { type Destination, type Successor, type SurveyRequest, survey as surveyKeys } from '../plan/survey.ts';
 import { resolveInputs } from '../playbook/inputs.ts';
 import { readStarter } from './init.ts';
-import { standingsIn } from './key-history.ts';
 import { readPlaybook } from './named-playbook.ts';
 import { deviceOpener, namedDevice, openDevices, readDevices } from './open-devices.ts';
 import { packagedPlaybook, packageVersion } from './package-files.ts';
+import { ledgerIn } from './read-ledger.ts';
 import { writeReport } from './report.ts';
 import { createScreen } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
@@ -53,7 +53,7 @@ export async function survey(shell: Shell, name: string, options: CommonOptions 
   try {
     const [source, ...targets] = [...devices.values()];
     if (source === undefined) throw new Error(`device "${name}" was opened and is not there`);
-    const standings = await standingsIn(options.home);
+    const ledger = await ledgerIn(options.home);
     const adapters = await loadAdapters((each) => each === source.settings.adapter);
     const keys: KeyRecord[] = [];
     for await (const batch of source.device.inventory({ kcv: false }))
@@ -67,11 +67,11 @@ export async function survey(shell: Shell, name: string, options: CommonOptions 
         name: target.settings.name,
         cloning: cloning ?? null,
         successors: await successorsOn(source, target, { keys, certificates }),
-        ...(await routesTo(source, target, { keys, standings, onProgress: display.show })),
+        ...(await routesTo(source, target, { keys, ledger, onProgress: display.show })),
       });
     }
     display.stop();
-    const surveyed = surveyKeys({ keys, destinations, certificates, standings, now: new Date() });
+    const surveyed = surveyKeys({ keys, destinations, certificates, ledger, now: new Date() });
     const screen = createScreen(shell.io, options.carried);
     const result = { source, targets, keys: surveyed, commands: [] };
     if (options.out !== undefined) {
@@ -97,7 +97,7 @@ export async function survey(shell: Shell, name: string, options: CommonOptions 
 async function routesTo(
   source: BoundDevice,
   target: BoundDevice,
-  { keys, ...planning }: Pick<SurveyRequest, 'keys'> & Pick<MakePlanOptions, 'standings' | 'onProgress'>,
+  { keys, ...planning }: Pick<SurveyRequest, 'keys'> & Pick<MakePlanOptions, 'ledger' | 'onProgress'>,
 ): Promise<Pick<Destination, 'planned' | 'throughFiles'>> {
   const { routes, others } = await readStarter();
   const fitting = [...routes, ...others].filter(({ from, to }) => is(source, from) && is(target, to));

@@ -4,7 +4,8 @@
 
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { checkPlanDevices } from '../plan/compare-inventory.ts';
-import { nounOf, type PlanHead, workInPlace } from '../plan/model.ts';
+import type { PlanHead } from '../plan/model.ts';
+import { nounOf, workOf } from '../plan/work.ts';
 import { verifyRun } from '../workflows/verify-run.ts';
 import { bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
 import { findRun } from './find-run.ts';
@@ -32,9 +33,9 @@ export async function verify(
   return await annotateRun(options.home, run, async (journal, isWritable) => {
     const planned = journal.head().plan as PlanHead;
     const plan = { ...planned, devices: planned.devices.filter(({ role }) => role !== without) };
-    const work = workInPlace(plan);
-    if (work !== null) {
-      throw new KeyferryError('usage', `Run ${run} ${work} keys and moved none, so there is nothing to compare.`, {
+    const { isInPlace, verbs } = workOf(plan);
+    if (isInPlace) {
+      throw new KeyferryError('usage', `Run ${run} ${verbs.not} keys and moved none, so there is nothing to compare.`, {
         hint: `See what it did: keyferry status ${run} --items`,
       });
     }
@@ -56,12 +57,12 @@ export async function verify(
     try {
       checkPlanDevices(plan, bound.devices);
       const screen = createScreen(shell.io);
-      const { playbook, devices, standings } = bound;
+      const { playbook, devices, ledger } = bound;
       const items = verifyRun({
         journal,
         playbook,
         devices,
-        standings,
+        ledger,
         isRecorded: isWritable,
         notice: (text) => void screen.note(text),
       });

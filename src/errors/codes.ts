@@ -137,7 +137,7 @@ export const ERROR_CODES = {
       'Correct the listed errors.',
     ],
     'manifest-invalid': [
-      'The list of files has mistakes that concern all of its rows. The message lists them with line and column.',
+      'A list of files or objects has mistakes that concern all of its rows. The message lists them with line and column.',
       'Correct the listed mistakes.',
     ],
     'input-invalid': ['An input is missing, unknown or of the wrong type.', 'Give it with -i NAME=VALUE.'],

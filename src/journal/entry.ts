@@ -4,6 +4,7 @@
  */
 import type { Expectation, Outputs } from '../adapters/adapter.ts';
 import type { ErrorRecord } from '../errors/keyferry-error.ts';
+import type { Fingerprint } from '../keys/fingerprint.ts';
 
 export type EntryScope = 'prepare' | 'canary' | 'each' | 'after-each' | 'undo' | 'finally';
 
@@ -95,6 +96,13 @@ export type Entry =
       readonly action: string;
       readonly device: string;
       readonly expectation: Expectation | null;
+      /**
+       * Before a use of a key is switched off: the fingerprint that the key and its copy had in common. Afterwards, the
+       * key may not be able to compute it.
+       */
+      readonly compared?: Fingerprint;
+      /** Set if the gate refused the call, and the operator overrode it: the reason of the gate. */
+      readonly overridden?: string;
     }
   | {
       readonly kind: 'outcome';
@@ -146,6 +154,16 @@ export interface VerifiedCounts {
   readonly notCompared: number;
   /** Successors, which have nothing to compare, because their material is new. Absent if there are none. */
   readonly replaced?: number;
+}
+
+/** Name of the `check` entry with the keys that the operator agreed to roll back. Its `detail` is a `RollbackScope`. */
+export const ROLLBACK_CHECK = 'rollback';
+
+export interface RollbackScope {
+  /** Ranges of plan indexes. Each range has its first and its last index. */
+  readonly items: readonly (readonly [number, number])[];
+  /** The reason that the operator gave with `--override`. */
+  readonly override?: string | undefined;
 }
 
 export interface RunEnding {

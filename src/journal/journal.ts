@@ -38,6 +38,10 @@ export function targetKeyOf({ target }: Pick<StoredItem, 'target'>): KeyRef | nu
   return isKeyRef(key) && key.locator !== undefined ? { kind: 'key', device: key.device, locator: key.locator } : null;
 }
 
+/** Says why an item was skipped: the target had it before, or the run left it out. */
+export const isAlreadyThere = ({ item, reason }: Pick<StoredItem, 'item' | 'reason'>): boolean =>
+  item.action === 'duplicate' || reason?.startsWith('already-there: ') === true;
+
 /** Why items were skipped. The sum is `Counts.skipped`. */
 export interface SkippedBy {
   /** The target had the key before the run. */

@@ -33,6 +33,15 @@ export type AttributeName = (typeof ATTRIBUTE_NAMES)[number];
 /** These attributes say how a key may be used. They are copied from the source key to the new key. */
 export const USAGE_ATTRIBUTES = ['encrypt', 'decrypt', 'sign', 'verify', 'wrap', 'unwrap', 'derive'] as const;
 
+export type Usage = (typeof USAGE_ATTRIBUTES)[number];
+
+/** The uses that protect new data, and the uses that read old data. A retirement switches them off in this order. */
+export const ENCRYPTING: readonly Usage[] = ['encrypt', 'wrap', 'sign'];
+export const DECRYPTING: readonly Usage[] = ['decrypt', 'unwrap', 'verify', 'derive'];
+
+export const usesIn = (attributes: KeyAttributes, uses: readonly Usage[] = USAGE_ATTRIBUTES): Usage[] =>
+  uses.filter((name) => attributes[name] === true);
+
 /** An attribute is absent if the device does not have it for this object. */
 export type KeyAttributes = { readonly [name in AttributeName]?: boolean };
 
@@ -215,6 +224,10 @@ export interface KeyRecord {
    * left it out by mistake.
    */
   readonly isUnclear?: true;
+  /** True for the credentials of the device itself, such as an authentication key. No migration has to move them. */
+  readonly isLogin?: true;
+  /** Set if the key cannot be used in spite of its attributes: the state that its device reports, such as `Disabled`. */
+  readonly unusableState?: string;
   readonly exportable: boolean;
   /** Why the key is not exportable, or null if it is. */
   readonly reason: string | null;
@@ -231,6 +244,8 @@ export interface KeyRef {
    * and length from here, even on another device.
    */
   readonly record?: KeyRecord;
+  /** The salt of the locator's fingerprint, in hex. Absent: the salt of the plan. */
+  readonly salt?: string;
 }
 
 export function isKeyRef(value: unknown): value is KeyRef {
@@ -243,3 +258,10 @@ export function isKeyRef(value: unknown): value is KeyRef {
  */
 export const keyKind = ({ type, bits, algorithm }: Pick<KeyRecord, 'type' | 'bits' | 'algorithm'>): string =>
   algorithm ?? (bits === 0 || type === 'des3' ? type : `${type}-${bits}`);
+
+/** False for private keys that only sign. Everybody can check their signatures with the public key. */
+export const canReadData = (keyClass: KeyClass, uses: readonly Usage[]): boolean =>
+  keyClass === 'secret' || uses.some((use) => use === 'decrypt' || use === 'unwrap' || use === 'derive');
+
+/** True if both check values are known, and differ. */
+export const isOtherKcv = (a: string | null, b: string | null): boolean => a !== null && b !== null && a !== b;

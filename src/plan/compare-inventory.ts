@@ -10,6 +10,7 @@ import {
   ATTRIBUTE_NAMES,
   attributeFromKebab,
   isKeyRef,
+  isOtherKcv,
   type KeyRecord,
   type KeyRef,
   kebabName,
@@ -19,11 +20,11 @@ import {
 import { RESTRICTION_NAMES } from '../keys/restrictions.ts';
 import type { Playbook, Scope } from '../playbook/model.ts';
 import { decideItems } from './decide-items.ts';
+import type { MakePlanOptions } from './make-plan.ts';
 import type { Plan, PlanHead, PlanItem } from './model.ts';
 import { routesOf } from './routes.ts';
 import { itemFiles, type OverFiles, type OverKeys, readSourceKeys, type SourceKey } from './sources.ts';
-import { isOtherKcv } from './standing-checks.ts';
-import { type PreviewContext, previewContext } from './step-preview.ts';
+import { type PreviewOptions, previewContext } from './step-preview.ts';
 
 /**
  * Compares the devices that are in use with those of the plan. Throws `plan-devices` with a list of all differences.
@@ -74,11 +75,14 @@ export async function compareInventory(
   plan: Plan,
   devices: ReadonlyMap<string, BoundDevice>,
   playbook: Playbook,
+  onInventory?: (keys: readonly KeyRecord[]) => void,
 ): Promise<InventoryComparison> {
   const { over } = playbook;
   if (over === null) return UNCHANGED;
   const { changes, appeared } =
-    over.kind === 'keys' ? await compareKeys(plan, over, devices, playbook) : await compareFiles(plan, over);
+    over.kind === 'keys'
+      ? await compareKeys(plan, over, { devices, playbook, onInventory })
+      : await compareFiles(plan, over);
   const planned = plan.items.filter(({ action }) => action === 'move');
   // The source key may have changed since it was moved, for example because it was retired. Its copy is still good.
   const unchanged = planned.filter(({ index }) => changes[index]?.isSameKey !== false);
@@ -101,14 +105,14 @@ export async function compareInventory(
 export async function copiesOnTarget(
   head: Pick<PlanHead, 'inputs' | 'salt' | 'fingerprinted'>,
   items: readonly PlanItem[],
-  { devices, playbook, standings }: Pick<PreviewContext, 'devices' | 'playbook' | 'standings'>,
+  { devices, playbook, ledger }: Pick<PreviewOptions, 'devices' | 'playbook' | 'ledger'>,
 ): Promise<ReadonlyMap<number, ArrivedCopy>> {
   const context = previewContext({
     playbook,
     devices,
     salt: saltOf(head),
     routes: routesOf(playbook),
-    standings,
+    ledger,
     planScope: { inputs: head.inputs, steps: {} },
   });
   const keys = items.filter(({ source }) => source.kind === 'key');
@@ -160,11 +164,11 @@ interface Changes {
 async function compareKeys(
   { head, items }: Plan,
   over: OverKeys,
-  devices: ReadonlyMap<string, BoundDevice>,
-  playbook: Playbook,
+  { devices, playbook, onInventory }: Pick<MakePlanOptions, 'devices' | 'playbook' | 'onInventory'>,
 ): Promise<Changes> {
   const salt = saltOf(head);
   const keys = await readSourceKeys(over, { playbook, devices, inputs: head.inputs, salt });
+  onInventory?.(keys.map(({ record }) => record));
   /** Keys that are not matched with an item yet, by their digest. Several copies of one key have the same digest. */
   const unmatched = groupBy(keys, ({ record }) => locatorDigest(record.locator));
   const byName = new Map(keys.map((key) => [locatorName(key.record.locator), key.record]));

@@ -17,11 +17,11 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
+import { gateFindings, noteRefutation } from './gate-findings.ts';
 import type { PlanItem } from './model.ts';
 import { mayRun, previewArguments } from './preview-arguments.ts';
-import { arrivalDevices, isKept, isRouteFixed, makesCopy, routeProblems } from './routes.ts';
+import { isKept, isRouteFixed, makesCopy, routeProblems } from './routes.ts';
 import { adoptOutputs, compareLocators, itemScope, keyScope } from './sources.ts';
-import { earlierCopy, needsStandings, objection } from './standing-checks.ts';
 import { type PreviewContext, previewCalls } from './step-preview.ts';
 import { arrivalNames, clashText, type Places, placesOf, takePlaces } from './target-room.ts';
 import { lengthProblem } from './wrapping-length.ts';
@@ -40,6 +40,8 @@ export interface Draft {
   missing: readonly string[];
   /** Set if the copy on the target was compared with the fingerprint from the run that moved the key. */
   comparedBy?: FingerprintMethod;
+  gate?: PlanItem['gate'];
+  refutes?: PlanItem['refutes'];
 }
 
 export const newDraft = (scope: Scope, record: KeyRecord | null): Draft => ({
@@ -178,6 +180,7 @@ async function previewGroup<Item extends Candidate>(
   const drafts = decisions.flatMap(({ candidate, draft }) => (candidate.problem === undefined ? draft : []));
   await findEarlierCopies(drafts, context);
   await previewItems(drafts, context);
+  await Promise.all(drafts.filter(({ action }) => action === 'skip').map((draft) => noteRefutation(draft, context)));
   return decisions;
 }
 
@@ -187,18 +190,25 @@ function draftOf({ source }: Candidate, { planScope: { inputs }, playbook: { ove
   return newDraft({ inputs, steps: {}, key }, source.record);
 }
 
-async function findEarlierCopies(drafts: readonly Draft[], context: PreviewContext): Promise<void> {
-  const { playbook, standings } = context;
-  const isMoving = playbook.each.some((step) => step.spec.role?.kind !== 'replace' && makesCopy(step, playbook));
-  if (standings === undefined || !isMoving) return;
-  const devices = new Map(arrivalDevices(playbook, context.devices).map((device) => [device.role, device]));
-  // One after the other, because each run has its own salt, and a device uses the latest one to tell namesakes apart.
-  for (const draft of drafts) {
-    const copy = draft.record === null ? null : await earlierCopy(draft.record, { standings, devices });
-    if (copy === null) continue;
-    conclude(draft, 'duplicate', copy.reason);
-    draft.comparedBy = copy.method;
-  }
+/**
+ * Finds the copies of keys that have no fingerprint, for example because they were retired and have no use left. The
+ * fingerprints that earlier runs recorded count then.
+ */
+async function findEarlierCopies(drafts: readonly Draft[], { playbook, gate, salt }: PreviewContext): Promise<void> {
+  const { over, each } = playbook;
+  const isMoving = each.some((step) => step.spec.role?.kind !== 'replace' && makesCopy(step, playbook));
+  if (gate === undefined || salt === null || over?.kind !== 'keys' || !isMoving) return;
+  const findCopy = async (draft: Draft): Promise<void> => {
+    const { record } = draft;
+    const arrival = record?.locator.fingerprint === null ? gate.ledger.find(record)?.arrival : undefined;
+    if (record === null || arrival?.kind !== 'copy') return;
+    const { on, copy } = (await gate.findCopy(over.from, record)) ?? {};
+    if (!on || !copy?.fingerprint) return;
+    const how = arrival.by.run === null ? 'a check found it there' : `run ${arrival.by.run} moved it there`;
+    conclude(draft, 'duplicate', `already on ${on.bound.settings.name}: ${how}`);
+    draft.comparedBy = copy.fingerprint.method;
+  };
+  await Promise.all(drafts.map(findCopy));
 }
 
 async function previewItems(drafts: readonly Draft[], context: PreviewContext): Promise<void> {
@@ -284,9 +294,13 @@ async function previewStep(
   if (findings.length !== calls.length) {
     throw new Error(`${step.target} gave ${findings.length} answers to ${calls.length} previews of ${step.action}`);
   }
-  const objections = await Promise.all(askedDrafts.map((draft) => objectionTo(step, draft, context)));
+  const objections = await Promise.all(
+    askedDrafts.map((draft, at) => gateFindings(step, calls[at] ?? {}, draft, context)),
+  );
   for (const [at, draft] of askedDrafts.entries()) {
-    const stepFindings = [...(objections[at] ?? []), ...(findings[at] ?? [])];
+    // The gate blocks a key also for a step in `after-each`.
+    for (const finding of objections[at] ?? []) decide(draft, finding, step, context.playbook);
+    const stepFindings = findings[at] ?? [];
     const outputs = stepFindings.find((finding) => finding.outputs !== undefined)?.outputs;
     if (outputs !== undefined) {
       const steps = { ...draft.scope.steps, [step.id]: adoptOutputs(outputs, step.target) };
@@ -294,17 +308,6 @@ async function previewStep(
     }
     applyFindings(draft, stepFindings);
   }
-}
-
-/** What earlier runs know about this key and its data. */
-async function objectionTo(
-  step: Step,
-  { record }: Draft,
-  { standings, devices }: PreviewContext,
-): Promise<readonly Finding[]> {
-  if (standings === undefined || record === null || !needsStandings(step)) return [];
-  const reason = await objection(step, record.locator, { standings, devices });
-  return reason === null ? [] : [{ level: 'block', reason }];
 }
 
 function decide(draft: Draft, finding: Finding, step: Step, playbook: Playbook): void {

@@ -75,6 +75,7 @@ export function plannedRecord(record: KeyRecord, handle = ''): KeyRecord {
     attributes: plannedAttributes(record.attributes),
     exportable: record.exportable,
     reason: record.reason,
+    ...(record.isLogin === undefined ? {} : { isLogin: record.isLogin }),
     ...(record.restrictions === undefined ? {} : { restrictions: record.restrictions }),
   };
 }
@@ -92,6 +93,8 @@ export function itemLine(item: PlanItem): string {
     action: item.action,
     reason: item.reason,
     notes: item.notes,
+    gate: item.gate,
+    refutes: item.refutes,
     source:
       item.source.kind === 'key'
         ? { kind: 'key', record: plannedRecord(item.source.record) }
@@ -156,6 +159,7 @@ export function digestDocument(head: HeadWithoutDigest, playbook: Json): Json {
     },
     blocks: head.blocks,
     warnings: head.warnings,
+    override: head.override,
     items: head.itemsHash,
   };
   // Converting to text and back makes a new plan equal to one that was read from a file.

@@ -144,7 +144,7 @@ const COMMITS_PER_SECOND = 200;
  */
 export function fileEstimate(items: readonly PlanItem[], { each }: Playbook): Estimate | null {
   const sizes = items.flatMap(({ action, source }) => (action === 'move' && source.kind === 'file' ? source.size : []));
-  if (each.some(({ spec }) => spec.work === 'commit'))
+  if (each.some(({ spec }) => spec.establishes === 'result-in-place'))
     return { seconds: Math.ceil((10 * sizes.length) / COMMITS_PER_SECOND) / 10, inWords: null };
   if (!each.some(({ spec }) => spec.readsContent === true)) return null;
   const bytes = sizes.reduce((sum, size) => sum + size, 0);

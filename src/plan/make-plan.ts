@@ -1,19 +1,21 @@
 /** Makes a plan: what a run would do with every key, and why. The planner reads devices but never changes them. */
 import { randomBytes } from 'node:crypto';
-import { arrivalOf } from '../adapters/action-spec.ts';
+import type { Fact } from '../adapters/action-spec.ts';
 import type { BoundDevice } from '../adapters/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import type { Json, Playbook, Step, Template } from '../playbook/model.ts';
+import type { KeyRecord } from '../keys/key-record.ts';
+import { Ledger } from '../ledger/ledger.ts';
+import type { Json, Playbook, Scope, Step, Template } from '../playbook/model.ts';
 import { digestDocument, documentDigest, type HeadWithoutDigest, hashItems, planDevice } from './digest.ts';
 import { roomWarnings } from './disk-room.ts';
 import { estimate, fileEstimate } from './estimate.ts';
-import { KeyStandings } from './key-standings.ts';
-import { PLAN_FORMAT, type Plan, type PlanStepLine, summaryOf } from './model.ts';
+import { differencesOf, factOf, isArrivalFact } from './gated-steps.ts';
+import { PLAN_FORMAT, type Plan, type PlanItem, type PlanStepLine, summaryOf } from './model.ts';
 import { openDataWarnings } from './open-data.ts';
-import { deletesOnlyTemporaryObjects, planFindings } from './plan-findings.ts';
+import { planFindings } from './plan-findings.ts';
 import { type PlanProgress, planItems } from './plan-items.ts';
 import { mayRun, templateReferences } from './preview-arguments.ts';
-import { deletesSource, effectivePlaybook, routesOf } from './routes.ts';
+import { deletesOnlyTemporaryObjects, deletesSource, effectivePlaybook, routesOf } from './routes.ts';
 import { previewContext } from './step-preview.ts';
 
 export interface MakePlanOptions {
@@ -28,7 +30,11 @@ export interface MakePlanOptions {
   readonly fingerprint: boolean;
   readonly version: string;
   /** What earlier runs have done. Default: nothing. */
-  readonly standings?: KeyStandings;
+  readonly ledger?: Ledger;
+  /** The reason with which the operator overrides the gate. */
+  readonly override?: string | undefined;
+  /** Gets all keys of the source device, also those that the playbook does not select. */
+  readonly onInventory?: (keys: readonly KeyRecord[]) => void;
   readonly now?: () => Date;
   /** Default: 16 random bytes. */
   readonly salt?: Uint8Array;
@@ -45,22 +51,27 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   }
   const inputs = withoutSecrets(options);
   const salt = options.salt ?? saltOf(devices) ?? randomBytes(16);
+  const { ledger = new Ledger(), override } = options;
   const context = previewContext({
     playbook,
     devices,
     salt: options.fingerprint ? salt : null,
     routes: routesOf(playbook),
-    standings: options.standings ?? new KeyStandings(),
+    ledger,
+    override,
     now: (options.now?.() ?? new Date()).getTime(),
     planScope: { inputs, steps: {} },
   });
   // The inventory comes first, because it reads everything that the previews need to know about the source keys. So
   // each key is read only once.
-  const { items, warnings, exposesPlaintext, inventory } = await planItems(context, options.onProgress);
+  const { items, warnings, exposesPlaintext, inventory, present } = await planItems(context, options.onProgress);
+  if (present !== undefined) options.onInventory?.(present);
+  const having = (gate: PlanItem['gate']): number =>
+    items.filter((item) => item.gate === gate && item.action === 'move').length;
   const findings = await planFindings(context, options.approvers, exposesPlaintext);
   const summary = summaryOf(items);
   const pace = fileEstimate(items, playbook) ?? estimate(summary.move, playbook, { inputs, steps: {} }, devices);
-  const lines = (steps: Playbook['each']) => steps.map((step) => stepLine(step, devices, playbook));
+  const lines = (steps: Playbook['each']) => steps.map((step) => stepLine(step, devices, playbook, inputs));
   const effective = effectivePlaybook(playbook, summary.move > 0);
   const head: HeadWithoutDigest = {
     format: PLAN_FORMAT,
@@ -85,10 +96,13 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     itemsHash: hashItems(items),
     blocks: findings.blocks,
     warnings: [
+      ...(override === undefined
+        ? []
+        : [`the operator overrides the gate for ${having('overridden')} of these keys, and says: ${override}`]),
       ...findings.warnings,
       ...warnings,
       ...(await roomWarnings(items, playbook)),
-      ...openDataWarnings({ playbook, inputs, items }, options.standings ?? new KeyStandings()),
+      ...openDataWarnings({ playbook, inputs, items }, ledger),
       ...(options.fingerprint
         ? []
         : [
@@ -99,6 +113,8 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     version: options.version,
     createdAt: (options.now?.() ?? new Date()).toISOString(),
     ...(inventory === undefined ? {} : { inventory }),
+    ...(override === undefined ? {} : { override }),
+    ...(having('only-here') === 0 ? {} : { onlyHere: having('only-here') }),
     ...(playbook.file === undefined ? {} : { playbookFile: playbook.file }),
   };
   const document = digestDocument(head, playbook.document);
@@ -121,10 +137,13 @@ function withoutSecrets({ inputs, playbook }: MakePlanOptions): Record<string, J
 export function stepLine(
   step: Step,
   devices: ReadonlyMap<string, BoundDevice>,
-  playbook: Pick<Playbook, 'prepare' | 'each'>,
+  playbook: Pick<Playbook, 'prepare' | 'each' | 'afterEach'>,
+  inputs: Scope['inputs'] = {},
 ): PlanStepLine {
   const object = destroyedObjects(step);
+  const establishes = factOf(step, playbook);
   const work = workOf(step, playbook);
+  const differs = isArrivalFact(establishes) ? differencesOf(step, { inputs, steps: {} }) : [];
   return {
     id: step.id,
     do: `${step.target}.${step.action}`,
@@ -133,6 +152,8 @@ export function stepLine(
     device: devices.get(step.target)?.settings.name ?? 'keyferry',
     effect: step.spec.effect,
     pointOfNoReturn: step.spec.pointOfNoReturn === true,
+    establishes,
+    ...(differs.length === 0 ? {} : { differs }),
     ...(work === undefined ? {} : { work }),
     ...(object === null ? {} : { object }),
     ...(step.spec.effect === 'destroy' ? { deletes: deletedKind(step, playbook) } : {}),
@@ -141,13 +162,27 @@ export function stepLine(
   };
 }
 
+const WORKS: Readonly<Partial<Record<Fact, PlanStepLine['work']>>> = {
+  successor: 'replace',
+  certificate: 'certify',
+  'encryption-off': 'retire',
+  'decryption-off': 'retire',
+  result: 'reencrypt',
+  'result-in-place': 'commit',
+  packed: 'pack',
+  trial: 'try',
+  receipt: 'confirm',
+  'service-material': 'rotate',
+};
+
 /** Deleting the item is the work only if nothing else happens to it. Otherwise the run moves it first. */
-function workOf(step: Step, { each }: Pick<Playbook, 'each'>): PlanStepLine['work'] {
-  const kind = step.spec.role?.kind;
-  if (kind === 'replace' || kind === 'certify' || kind === 'retire') return kind;
+function workOf(step: Step, playbook: Pick<Playbook, 'prepare' | 'each' | 'afterEach'>): PlanStepLine['work'] {
+  const { each } = playbook;
+  const { establishes } = step.spec;
+  const work = establishes && WORKS[establishes];
   // A run that brings keys to a device also confirms them.
-  const isArriving = each.some(({ spec }) => arrivalOf(spec) !== null);
-  if (step.spec.work !== undefined && !(step.spec.work === 'confirm' && isArriving)) return step.spec.work;
+  const isArriving = each.some((other) => isArrivalFact(factOf(other, playbook)));
+  if (work !== undefined && !(work === 'confirm' && isArriving)) return work;
   const isOnlyDeleting = each.every(({ spec }) => spec.effect === 'read' || spec.effect === 'destroy');
   return isOnlyDeleting && deletesSource(step) ? 'destroy' : undefined;
 }

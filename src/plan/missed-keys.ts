@@ -2,10 +2,12 @@
  * Finds the keys that a run has left out although its playbook asks for all of them, with `complete` in its policy. A
  * backup does so.
  */
+
+import { isAlreadyThere, type StoredItem } from '../journal/journal.ts';
 import { pinnedDocument } from './digest.ts';
-import { isAlreadyThere, type RecordedItem } from './key-standings.ts';
 import type { PlanHead } from './model.ts';
 
+type RecordedItem = Pick<StoredItem, 'item' | 'state' | 'reason'>;
 type Plan = Partial<Pick<PlanHead, 'document'>>;
 
 /** Playbooks ask for all keys with `complete` in their policy. */

@@ -1,6 +1,7 @@
 /** The data of a plan: a playbook with its devices, its inputs and the keys that were found. */
 
 import { basename } from 'node:path';
+import type { Fact } from '../adapters/action-spec.ts';
 import type { BoundDevice, Trust } from '../adapters/adapter.ts';
 import type { FileRow } from '../adapters/files/source-files.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
@@ -22,6 +23,13 @@ export interface PlanItem {
   readonly reason: string | null;
   /** Information that does not change the action. */
   readonly notes: readonly string[];
+  /**
+   * What the gate said about a key that the run switches off or destroys. proven: it has another way. only-here: it has
+   * none, and the playbook claims none. overridden: the gate refused, and the operator overrode it.
+   */
+  readonly gate?: 'proven' | 'only-here' | 'overridden';
+  /** True if the plan saw that the copy or successor which earlier runs recorded is lost. */
+  readonly refutes?: true;
   readonly source:
     | { readonly kind: 'key'; readonly record: KeyRecord }
     | {
@@ -90,7 +98,21 @@ export interface PlanStepLine {
    * Set if the step does something else with the items than to move them, for example if it generates successors for
    * keys.
    */
-  readonly work?: keyof typeof VERBS;
+  readonly work?:
+    | 'replace'
+    | 'certify'
+    | 'retire'
+    | 'destroy'
+    | 'reencrypt'
+    | 'pack'
+    | 'try'
+    | 'confirm'
+    | 'commit'
+    | 'rotate';
+  /** The fact that the step establishes, or null. Absent in plans of earlier releases: ask `factLines` in facts.ts. */
+  readonly establishes?: Fact | null;
+  /** For steps that create a copy: the uses and restrictions that the playbook changes or may lose on purpose. */
+  readonly differs?: readonly string[];
   /** True if people who have a private key can read the keys. Other steps expose them to this computer. */
   readonly isForPeople?: true;
   /** How many approvers must sign before the step starts. Absent: no approval is needed. */
@@ -135,6 +157,10 @@ export interface PlanHead {
    * releases.
    */
   readonly playbookFile?: PlaybookFile;
+  /** The reason that the operator gave with `--override`. */
+  readonly override?: string;
+  /** How many keys the run destroys that keyferry has not seen on another device. Absent if there are none. */
+  readonly onlyHere?: number;
 }
 
 export const playbookFileText = ({ path, isShipped }: PlaybookFile): string =>
@@ -164,106 +190,3 @@ export function summaryOf(items: readonly PlanItem[]): PlanSummary {
   for (const { action } of items) counts[action] += 1;
   return { total: items.length, ...counts };
 }
-
-const VERBS = {
-  move: { ask: 'Move', will: 'move', not: 'moved', now: 'Moving keys' },
-  replace: { ask: 'Replace', will: 'be replaced', not: 'replaced', now: 'Replacing keys' },
-  certify: { ask: 'Store', will: 'be stored', not: 'stored', now: 'Storing certificates' },
-  retire: { ask: 'Retire', will: 'be retired', not: 'retired', now: 'Retiring keys' },
-  destroy: { ask: 'Destroy', will: 'be destroyed', not: 'destroyed', now: 'Destroying keys' },
-  reencrypt: { ask: 'Re-encrypt', will: 'be re-encrypted', not: 're-encrypted', now: 'Re-encrypting files' },
-  pack: { ask: 'Pack', will: 'be packed', not: 'packed', now: 'Packing keys' },
-  try: { ask: 'Try', will: 'be tried', not: 'tried', now: 'Trying keys' },
-  confirm: { ask: 'Confirm', will: 'be confirmed', not: 'confirmed', now: 'Confirming keys' },
-  commit: { ask: 'Replace', will: 'be replaced', not: 'replaced', now: 'Replacing files' },
-  rotate: { ask: 'Rotate', will: 'be rotated', not: 'rotated', now: 'Rotating keys' },
-} as const;
-
-/** Says whether a run works on keys or on files. */
-export const nounOf = ({ each }: Pick<PlanHead, 'each'>): 'key' | 'file' =>
-  each.some(({ work = 'move' }) => ['reencrypt', 'commit', 'certify'].includes(work)) ? 'file' : 'key';
-
-/**
- * Says what a run does with the items whose action is `move`: in a question (`ask`), after "will", after "not", and
- * while it goes on (`now`).
- */
-export const verbsOf = ({ each }: Pick<PlanHead, 'each'>): Readonly<Record<'ask' | 'will' | 'not' | 'now', string>> =>
-  VERBS[each.find(({ work }) => work !== undefined)?.work ?? 'move'];
-
-/**
- * The word for what a run did with its keys if none of them arrives on another device, or else null. People see it
- * instead of `migrated`.
- */
-export type WorkInPlace = 'retired' | 'destroyed' | 'stored' | 'tried' | 'rotated' | null;
-
-export function workInPlace({ each }: Pick<PlanHead, 'each'>): WorkInPlace {
-  const work = each.find((line) => line.work !== undefined)?.work;
-  const isInPlace =
-    work === 'retire' || work === 'destroy' || work === 'certify' || work === 'try' || work === 'rotate';
-  return isInPlace ? VERBS[work].not : null;
-}
-
-/** True if a plan exposes keys to people who have a private key, and not to this computer. */
-export const isForPeople = ({ prepare }: Pick<PlanHead, 'prepare'>): boolean =>
-  prepare.some((line) => line.isForPeople === true);
-
-export const TO_PEOPLE = 'every key to the people who have the private key';
-export const FOR_PEOPLE = 'The people who have the private key can read every key.';
-
-/** Says which bytes the steps of a plan expose, and to whom. */
-export function exposureOf(head: Pick<PlanHead, 'prepare' | 'each'>): string {
-  if (isForPeople(head)) return TO_PEOPLE;
-  return `${nounOf(head) === 'file' ? 'the content of the files' : 'key bytes'} in clear to this computer`;
-}
-
-/** What people read at the end of a run that has tried keys. */
-export const TRIAL = 'This was a trial. It has left no key on the HSM.';
-
-const DELETION = ['deleted', 'it was no longer there', 'delete everything that the run created'] as const;
-const RESTORATION = ['its usage is on again', 'its usage was on already', 'switch its usage on again'] as const;
-const RETURN = ['the old file is back', 'the old file was back already', 'put the old file back'] as const;
-
-/** Says what a rollback has done with an item: now, earlier, and after "could not". */
-export function undoWords(head: Pick<PlanHead, 'each'>): readonly [now: string, earlier: string, not: string] {
-  const work = workInPlace(head);
-  if (work !== null && work !== 'rotated') return RESTORATION;
-  return head.each.some(({ work }) => work === 'commit') ? RETURN : DELETION;
-}
-
-/**
- * The word for what a run did with its items, or null if it moved keys. People see this word instead of `migrated` and
- * `moved`.
- */
-export const outcomeWord = (head: Pick<PlanHead, 'each'>): string | null =>
-  workInPlace(head) ?? (isPacking(head) || isConfirming(head) || nounOf(head) === 'file' ? verbsOf(head).not : null);
-
-/** True if the run only asks whether the keys have arrived. */
-const isConfirming = ({ each }: Pick<PlanHead, 'each'>): boolean => each.some(({ work }) => work === 'confirm');
-
-/** True if the run wraps keys into a parcel. They have not arrived on any device then. */
-export const isPacking = ({ each }: Pick<PlanHead, 'each'>): boolean => each.some(({ work }) => work === 'pack');
-
-/**
- * Says what happens to the source keys. `text` is null if the plan cannot know it, because a step deletes something
- * else.
- */
-export function sourceFate({ prepare, each, afterEach = [], finally: last }: PlanHead): {
-  readonly isDeleted: boolean;
-  readonly text: string | null;
-} {
-  if (workInPlace({ each }) === 'destroyed') {
-    const loss = 'Nobody can bring them back, and everything that is still encrypted under them is lost.';
-    return { isDeleted: true, text: `THIS DESTROYS THE KEYS FOR EVER. ${loss}` };
-  }
-  if (workInPlace({ each }) === 'rotated')
-    return { isDeleted: false, text: 'The keys keep their ids and all their earlier material.' };
-  const deletions = [...prepare, ...each, ...afterEach, ...last].filter(({ effect }) => effect === 'destroy');
-  const ofSource = deletions.find(({ deletes }) => deletes === 'source');
-  if (ofSource !== undefined) return { isDeleted: true, text: `Step ${ofSource.id} deletes source keys.` };
-  const isOnlyTemporary = deletions.every(({ deletes }) => deletes === 'temporary');
-  return { isDeleted: false, text: isOnlyTemporary ? 'The source keys stay where they are.' : null };
-}
-
-/** For plans without items: says whether no key was chosen, or the playbook only has steps that run once. */
-export const nothingToDo = (plan: Pick<PlanHead, 'each'>): string =>
-  plan.each.length === 0 ? 'no keys, only steps that run once' : `no ${nounOf(plan)}s to ${verbsOf(plan).will}`;

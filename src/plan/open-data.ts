@@ -2,10 +2,11 @@
  * Warns in plans that data may still need keys that were replaced. Their successors cannot read it, because they are
  * new keys.
  */
-import { locatorName } from '../keys/key-record.ts';
+import type { KeyEntry } from '../ledger/entry.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import { isDataDone, type OldData } from '../ledger/listed-files.ts';
+import { statementIn } from '../ledger/run-facts.ts';
 import type { Playbook } from '../playbook/model.ts';
-import { isDataDone, type OldData } from './data-standings.ts';
-import type { KeyStandings, LabelledKey } from './key-standings.ts';
 import type { PlanHead, PlanItem } from './model.ts';
 import { deletesSource } from './routes.ts';
 
@@ -24,8 +25,8 @@ interface PlannedWork {
 }
 
 /** Counts the same keys as the overview will after this run. */
-export function openDataWarnings({ playbook, inputs, items }: PlannedWork, standings: KeyStandings): readonly string[] {
-  if (playbook.each.some(({ spec }) => spec.work === 'commit')) {
+export function openDataWarnings({ playbook, inputs, items }: PlannedWork, ledger: Ledger): readonly string[] {
+  if (playbook.each.some(({ spec }) => spec.establishes === 'result-in-place')) {
     const committed = new Set(
       items.flatMap(({ action, source }) => (action !== 'block' && source.kind === 'file' ? [source.path] : [])),
     );
@@ -33,33 +34,23 @@ export function openDataWarnings({ playbook, inputs, items }: PlannedWork, stand
       elsewhere,
       files: files.map((file) => (committed.has(file.path) ? { ...file, place: 'in-place' } : file)),
     });
-    return warning(openKeys(standings.replacedKeys, standings, afterRun), 'replaced keys after this run');
+    const existing = [...ledger.keys()].filter(({ destroyed }) => destroyed === undefined);
+    return warning(openKeys(existing, ledger, afterRun), 'replaced keys after this run');
   }
   if (!playbook.each.some((step) => step.spec.role?.kind === 'retire' || deletesSource(step))) return [];
-  const { elsewhere } = inputs;
-  const isConfirmed = typeof elsewhere === 'string' && elsewhere.trim() !== '';
-  const retired = items.flatMap(({ action, source, label }) =>
-    source.kind === 'key' && (action === 'move' || action === 'duplicate')
-      ? { locator: source.record.locator, label }
-      : [],
+  const retired = items.flatMap(({ action, source }) =>
+    source.kind === 'key' && (action === 'move' || action === 'duplicate') ? (ledger.find(source.record) ?? []) : [],
   );
-  const afterRun = (data: OldData): OldData => (isConfirmed ? { ...data, elsewhere } : data);
-  return warning(openKeys(retired, standings, afterRun), 'of these keys, which were replaced and not moved');
+  const afterRun = (data: OldData): OldData => ({ ...data, elsewhere: statementIn(inputs) ?? data.elsewhere });
+  return warning(openKeys(new Set(retired), ledger, afterRun), 'of these keys, which were replaced and not moved');
 }
 
 /** Returns the labels of the keys that data may still need after the run. */
-function openKeys(
-  keys: Iterable<LabelledKey>,
-  standings: KeyStandings,
-  afterRun: (data: OldData) => OldData,
-): readonly string[] {
-  const open = new Map<string, string>();
-  for (const { locator, label } of keys) {
-    const data = standings.openDataOf(locator);
-    if (data !== null && !isDataDone(afterRun(data))) open.set(locatorName(locator), label);
-  }
-  return [...open.values()];
-}
+const openKeys = (keys: Iterable<KeyEntry>, ledger: Ledger, afterRun: (data: OldData) => OldData): readonly string[] =>
+  [...keys].flatMap((key) => {
+    const data = ledger.openDataOf(key);
+    return data === null || isDataDone(afterRun(data)) ? [] : [key.label];
+  });
 
 function warning(labels: readonly string[], which: string): readonly string[] {
   if (labels.length === 0) return [];

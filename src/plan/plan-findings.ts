@@ -1,14 +1,14 @@
 /** Finds problems that concern the whole plan instead of single keys: steps, devices, approvers and the canary. */
-import { arrivalOf } from '../adapters/action-spec.ts';
 import type { BoundDevice, Finding } from '../adapters/adapter.ts';
 import { COMPARISON } from '../adapters/files/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
-import { TO_PEOPLE } from './model.ts';
-import { mayRun, previewArguments, templateReferences } from './preview-arguments.ts';
-import { arrivalDevices, isRouteFixed, routeProblems } from './routes.ts';
+import { gateFindings } from './gate-findings.ts';
+import { mayRun, previewArguments } from './preview-arguments.ts';
+import { arrivalDevices, deletesOnlyTemporaryObjects, isRouteFixed, routeProblems } from './routes.ts';
 import { type PreviewContext, previewCalls } from './step-preview.ts';
 import { placesOf, prepareProblems } from './target-room.ts';
+import { TO_PEOPLE } from './work.ts';
 
 export interface PlanFindings {
   readonly blocks: readonly string[];
@@ -54,7 +54,8 @@ async function previewOnce(step: Step, context: PreviewContext): Promise<readonl
       return [];
     }
     const args = previewArguments(step, context.planScope);
-    return (await previewCalls(step, [args], [], context))[0] ?? [];
+    const [findings = []] = await previewCalls(step, [args], [], context);
+    return [...(await gateFindings(step, args, null, context)), ...findings];
   } catch (error) {
     if (error instanceof KeyferryError && error.code === 'argument-invalid') {
       return [{ level: 'block', reason: error.message }];
@@ -114,23 +115,6 @@ function stepWarnings(playbook: Playbook, scope: Scope, exposesPlaintext: boolea
     warnings.push(`no step compares the arrived keys with their source; add ${COMPARISON} to each`);
   }
   return warnings;
-}
-
-/**
- * True if the step only deletes objects that the run creates for itself, such as a wrapping key. A step that runs for
- * every key may only delete what was created for the same key.
- */
-export function deletesOnlyTemporaryObjects(step: Step, playbook: Pick<Playbook, 'prepare' | 'each'>): boolean {
-  const isForKey = step.block === 'each' || step.block === 'after-each';
-  const references = Object.values(step.with).flatMap(templateReferences);
-  return (
-    references.length > 0 &&
-    references.every((reference) => {
-      if (reference.kind !== 'step') return false;
-      const maker = (isForKey ? playbook.each : playbook.prepare).find(({ id }) => id === reference.step);
-      return maker?.spec.effect === 'create' && (!isForKey || arrivalOf(maker.spec) === null);
-    })
-  );
 }
 
 /**

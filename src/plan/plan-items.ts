@@ -1,7 +1,7 @@
 /** Lists the items of a plan: every key that `where` selects, or every file. */
 import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { locatorDigest } from '../keys/key-record.ts';
+import { type KeyRecord, locatorDigest } from '../keys/key-record.ts';
 import { AMBIGUOUS, type Candidate, type Draft, decideItems, exposesKeys, PREVIEW_ITEMS } from './decide-items.ts';
 import { leftOutWarnings } from './left-out-keys.ts';
 import type { PlanHead, PlanItem } from './model.ts';
@@ -16,6 +16,8 @@ interface PlannedItems {
   readonly exposesPlaintext: boolean;
   readonly warnings: readonly string[];
   readonly inventory?: PlanHead['inventory'];
+  /** All keys of the source device, also those that the playbook does not select. */
+  readonly present?: readonly KeyRecord[];
 }
 
 export async function planItems(
@@ -27,7 +29,7 @@ export async function planItems(
   let exposesPlaintext = exposesKeys(playbook, planScope);
   if (over === null) return { items: [], warnings: [], exposesPlaintext };
   const onFound = (count: number): void => onProgress(count, null);
-  const { candidates, warnings, inventory } =
+  const { candidates, warnings, inventory, present } =
     over.kind === 'keys' ? await keyCandidates(context, over, onFound) : await fileCandidates(context, over, onFound);
   const items: PlanItem[] = [];
   for await (const { candidate, draft } of decideItems(candidates, context)) {
@@ -37,7 +39,7 @@ export async function planItems(
     // Simulated devices answer without a turn of the event loop, and Ctrl-C needs one.
     if (count % PREVIEW_ITEMS === 0) await new Promise(setImmediate);
   }
-  return { items, warnings, exposesPlaintext, inventory };
+  return { items, warnings, exposesPlaintext, inventory, present };
 }
 
 function planItem({ key, label, source, problem, place }: Candidate, draft: Draft, previous?: PlanItem): PlanItem {
@@ -47,13 +49,18 @@ function planItem({ key, label, source, problem, place }: Candidate, draft: Draf
   const notes = previous !== undefined && isDeepStrictEqual(previous.notes, draft.notes) ? previous.notes : draft.notes;
   const text = reasons.join('; ').replaceAll('.; ', '; ');
   const reason = action === 'block' && problem === undefined && place !== undefined ? `${place}: ${text}` : text;
-  return { index, key, label, action, reason: action === 'move' ? null : reason, notes, source };
+  const item = { index, key, label, action, reason: action === 'move' ? null : reason, notes, source };
+  const { gate, refutes } = draft;
+  const isAsked = gate !== undefined && (action === 'move' || action === 'duplicate');
+  return isAsked || refutes ? { ...item, ...(isAsked ? { gate } : {}), ...(refutes ? { refutes } : {}) } : item;
 }
 
 interface Candidates {
   readonly candidates: readonly Candidate[];
   readonly warnings: readonly string[];
   readonly inventory?: PlanHead['inventory'];
+  /** All keys of the source device, also those that the playbook does not select. */
+  readonly present?: readonly KeyRecord[];
 }
 
 async function keyCandidates(
@@ -77,10 +84,13 @@ async function keyCandidates(
     );
   const device = devices.get(over.from)?.settings.name ?? over.from;
   // The keys are sorted, so those with the same name are neighbours.
-  const names = keys.filter(({ record }, at) => record.class !== 'public' && !isNamesake(keys[at - 1]?.record, record));
+  const names = keys.filter(
+    ({ record }, at) => record.class !== 'public' && !record.isLogin && !isNamesake(keys[at - 1]?.record, record),
+  );
   const serial = devices.get(over.from)?.description.serial;
   return {
     inventory: serial === undefined ? undefined : { serial, keys: names.length },
+    present: keys.map(({ record }) => record),
     candidates,
     warnings: leftOutWarnings({ device, keys, over, playbook, inputs }),
   };

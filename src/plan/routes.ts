@@ -139,8 +139,25 @@ export const deletesSource = (step: Step): boolean =>
     .flatMap(templateReferences)
     .some(({ kind }) => kind === 'key' || kind === 'item');
 
+/**
+ * True if the step only deletes objects that the run creates for itself, such as a wrapping key. A step that runs for
+ * every key may only delete what was created for the same key.
+ */
+export function deletesOnlyTemporaryObjects(step: Step, playbook: Pick<Playbook, 'prepare' | 'each'>): boolean {
+  const isForKey = step.block === 'each' || step.block === 'after-each';
+  const references = Object.values(step.with).flatMap(templateReferences);
+  return (
+    references.length > 0 &&
+    references.every((reference) => {
+      if (reference.kind !== 'step') return false;
+      const maker = (isForKey ? playbook.each : playbook.prepare).find(({ id }) => id === reference.step);
+      return maker?.spec.effect === 'create' && (!isForKey || arrivalOf(maker.spec) === null);
+    })
+  );
+}
+
 /** False for a temporary key, such as a wrapping key that is deleted for the same item. */
-export const isKept = (step: Step, { each, afterEach }: Playbook): boolean =>
+export const isKept = (step: Step, { each, afterEach }: Pick<Playbook, 'each' | 'afterEach'>): boolean =>
   !isDeletedAgain(step, [...each, ...afterEach]);
 
 /**

@@ -4,12 +4,13 @@ import { withFiles } from '../adapters/files/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { sameFingerprint } from '../keys/fingerprint.ts';
 import { isKeyRef, type KeyRecord } from '../keys/key-record.ts';
+import { Gate } from '../ledger/gate/gate.ts';
+import { judgeRetirement } from '../ledger/gate/waiting-time.ts';
+import { Ledger } from '../ledger/ledger.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import type { Draft } from './decide-items.ts';
-import { KeyStandings } from './key-standings.ts';
 import { arrivalDevices, commonFingerprints, type Route } from './routes.ts';
 import { adoptOutputs } from './sources.ts';
-import { judgeRetirement } from './standing-checks.ts';
 
 type Findings = readonly Finding[];
 
@@ -21,19 +22,27 @@ export interface PreviewContext {
   /** Salt of the fingerprints, or null if the plan has no fingerprints. */
   readonly salt: Uint8Array | null;
   readonly routes: readonly Route[];
-  /** What earlier runs have done. Absent if no step depends on it. */
-  readonly standings?: KeyStandings;
-  /** Milliseconds since the epoch. */
-  readonly now?: number;
+  /** Absent if the steps are previewed only to find copies that exist already. */
+  readonly gate?: Gate | undefined;
+  /** The reason with which the operator overrides the gate. */
+  readonly override?: string | undefined;
   /** Contains only the playbook's inputs. */
   readonly planScope: Scope;
   /** What devices have answered about steps that only read. */
   readonly answers: Map<string, Findings>;
 }
 
-/** Adds the files, which every playbook has. */
-export function previewContext(options: Omit<PreviewContext, 'answers' | 'targets'>): PreviewContext {
-  const { playbook, devices, standings = new KeyStandings(), now = Date.now() } = options;
+export interface PreviewOptions extends Omit<PreviewContext, 'answers' | 'targets' | 'gate'> {
+  /** What earlier runs have done. Without it, the gate is not asked. */
+  readonly ledger?: Ledger | undefined;
+  /** Milliseconds since the epoch. */
+  readonly now?: number;
+}
+
+/** Adds the files, which every playbook has, and the gate. */
+export function previewContext(options: PreviewOptions): PreviewContext {
+  const { playbook, devices, salt, ledger = new Ledger(), now = Date.now() } = options;
+  const gating = { ledger, devices, salt: Buffer.from(salt ?? []).toString('hex'), mayUseKeys: salt !== null };
   const steps = [...playbook.prepare, ...playbook.each];
   const writer = steps.findIndex(({ spec }) => spec.leaves !== undefined);
   const lastReader = steps.findLastIndex(
@@ -41,10 +50,11 @@ export function previewContext(options: Omit<PreviewContext, 'answers' | 'target
   );
   return {
     ...options,
+    gate: options.ledger && new Gate({ ...gating, now: () => now }),
     targets: withFiles({
       devices,
       isWriting: writer < lastReader,
-      judgeRetirement: (key, days) => judgeRetirement(key, { standings, days, now }),
+      judgeRetirement: (key, days) => judgeRetirement(key, { ledger, days, now }),
     }),
     answers: new Map(),
   };

@@ -5,8 +5,8 @@
  */
 import { X509Certificate } from 'node:crypto';
 import type { AdapterSpec } from '../adapters/adapter.ts';
-import { type KeyRecord, locatorName } from '../keys/key-record.ts';
-import { canReadData, type KeyStandings } from './key-standings.ts';
+import { canReadData, type KeyRecord, locatorName, usesIn } from '../keys/key-record.ts';
+import type { Ledger } from '../ledger/ledger.ts';
 import type { PlannedRoutes } from './planned-routes.ts';
 
 /** All routes. Routes that cause work for people come first, because reports list them in this order. */
@@ -67,7 +67,7 @@ export interface SurveyRequest {
   /** Maps the id of a private key to its certificates (PEM). */
   readonly certificates: ReadonlyMap<string, readonly string[]>;
   /** What earlier runs have done. Default: nothing. */
-  readonly standings?: KeyStandings;
+  readonly ledger?: Ledger;
   readonly now: Date;
 }
 
@@ -161,29 +161,34 @@ const OPEN_DATA = 'data may still need the old key: reencrypt-data and commit-da
  * Finds keys about which only earlier runs know something: the key pairs of handovers, and keys with a copy or
  * successor if the survey opens no other device.
  */
-function knownFromRuns({ locator }: KeyRecord, { destinations, standings }: SurveyRequest): Choice | undefined {
-  if (standings?.handovers.owns(locator)) {
+function knownFromRuns(record: KeyRecord, { destinations, ledger }: SurveyRequest): Choice | undefined {
+  if (record.isLogin) return { route: 'nothing', reason: 'logs in to this device, so no other device needs it' };
+  if (ledger?.folders.opensBackup(record.locator))
+    return { route: 'decide', reason: 'opens a backup, which nobody can restore without this device' };
+  if (ledger?.folders.owns(record.locator)) {
     return { route: 'nothing', reason: 'opens the folder of a handover; handover-4-close deletes it' };
   }
-  if (standings === undefined || destinations.length > 0) return undefined;
-  if (standings.isMoved(locator)) return { route: 'nothing', reason: 'has moved, according to earlier runs' };
-  if (standings.successorOf(locator) === undefined) return undefined;
+  const entry = destinations.length > 0 ? undefined : ledger?.find(record);
+  if (entry?.arrival === undefined) return undefined;
+  if (entry.arrival.kind !== 'successor') return { route: 'nothing', reason: 'has moved, according to earlier runs' };
   const reason = 'has a successor, according to earlier runs';
-  return standings.openDataOf(locator) === null
+  return ledger?.openDataOf(entry) === null
     ? { route: 'nothing', reason }
     : { route: 're-encrypt', reason: `${reason}, but ${OPEN_DATA}` };
 }
 
 /** For keys that have a successor already: its certificate and the data of the old key may still be missing. */
-function existingSuccessor(record: KeyRecord, { destinations, standings }: SurveyRequest): Choice | undefined {
+function existingSuccessor(record: KeyRecord, { destinations, ledger }: SurveyRequest): Choice | undefined {
   const { locator } = record;
   for (const { name, successors } of destinations) {
     const successor = successors.get(locatorName(locator));
     const reason = `has a successor on ${name}`;
     if (successor?.state === 'there') {
       // Without a run that replaced the key, nobody knows about its data.
-      const isDone = standings?.successorOf(locator) !== undefined && standings.openDataOf(locator) === null;
-      if (isDone || !canReadData(record)) return { route: 'nothing', reason, to: name };
+      const entry = ledger?.find(record);
+      const isDone = entry?.arrival !== undefined && ledger?.openDataOf(entry) === null;
+      if (isDone || !canReadData(record.class, usesIn(record.attributes)))
+        return { route: 'nothing', reason, to: name };
       return { route: 're-encrypt', reason: `${reason}, but ${OPEN_DATA}`, to: name, by: 'reencrypt-data' };
     }
     if (successor?.state !== 'uncertified') continue;

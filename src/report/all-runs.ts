@@ -6,17 +6,17 @@ import { createHash } from 'node:crypto';
 import { reportHeading, reportLine } from './csv.ts';
 import { deviceTable, KEY_COLUMNS, keyRow } from './html.ts';
 import { itemJson, summaryJson } from './json.ts';
-import { type ListedStanding, ListedStandings } from './listed-standings.ts';
+import { LatestItems } from './latest-items.ts';
 import { type Mapping, type Mappings, mappingsOf } from './mapping.ts';
 import { html, type Markup } from './markup.ts';
-import { overviewOf } from './overview.ts';
+import type { Overview } from './overview.ts';
 import { concernTexts, exceptionsOf, placeShares } from './overview-parts.ts';
 import { attention, count, pageLines, signatureLines, table, time } from './page.ts';
-import { isOver, type RunRecord } from './run-record.ts';
+import { overridesOf, type RunRecord } from './run-record.ts';
 
 /** Collects runs, which must be added from the oldest to the newest. */
 export class AllRuns {
-  readonly known = new ListedStandings();
+  readonly latest = new LatestItems();
   readonly records: RunRecord[] = [];
   /** Messages about runs whose journals cannot be read. */
   readonly unreadable: string[] = [];
@@ -35,10 +35,6 @@ export class AllRuns {
     return { runs: this.records.map(({ run }) => run), keys: this.#mapped.values() };
   }
 
-  get standings(): readonly ListedStanding[] {
-    return this.known.listed;
-  }
-
   /** Reads all keys of the record, so its journal must be open. */
   async add(record: RunRecord): Promise<void> {
     this.records.push(record);
@@ -52,7 +48,7 @@ export class AllRuns {
       }
       return;
     }
-    await this.known.addListed(record, isOver(record.state));
+    await this.latest.add(record);
   }
 }
 
@@ -61,17 +57,17 @@ export class AllRuns {
  */
 export async function* allRunsCsv(all: AllRuns): AsyncIterable<string> {
   yield reportHeading;
-  for (const { run, stored } of all.standings) yield reportLine(run, stored);
+  for (const { run, stored } of all.latest.all) yield reportLine(run, stored);
 }
 
-export async function* allRunsJson({ records, unreadable, standings }: AllRuns): AsyncIterable<string> {
+export async function* allRunsJson({ records, unreadable, latest }: AllRuns): AsyncIterable<string> {
   const listed = records.map((record) => ({
     ...summaryJson(record),
     startedAt: new Date(record.startedAt).toISOString(),
   }));
   yield `{"runs":${JSON.stringify(listed)},"unreadable":${JSON.stringify(unreadable)},"items":[`;
-  for (const [index, { run, stored }] of standings.entries())
-    yield `${JSON.stringify({ run, ...itemJson(stored) })}${index === standings.length - 1 ? '' : ','}`;
+  for (const [index, { run, stored }] of latest.all.entries())
+    yield `${JSON.stringify({ run, ...itemJson(stored) })}${index === latest.all.length - 1 ? '' : ','}`;
   yield ']}';
 }
 
@@ -81,9 +77,11 @@ function devicesOf(records: readonly RunRecord[]): Markup {
   return deviceTable([...devices.values()]);
 }
 
-export async function* allRunsPage(all: AllRuns): AsyncIterable<string> {
-  const { records, standings } = all;
-  const overview = overviewOf(all);
+export async function* allRunsPage(all: AllRuns, overview: Overview): AsyncIterable<string> {
+  const { records, latest } = all;
+  const overrides = records.flatMap((record) =>
+    overridesOf(record).map((text) => `In run ${record.run}, the operator overrode the gate: ${text}`),
+  );
   const list = createHash('sha256');
   for await (const line of allRunsCsv(all)) list.update(`${line}\n`);
   const [first, last] = [records[0], records.at(-1)];
@@ -95,7 +93,7 @@ export async function* allRunsPage(all: AllRuns): AsyncIterable<string> {
     sentence: overview.sentence,
     shares: placeShares(overview),
     sections: [
-      ['What needs attention', attention(concernTexts(overview), [])],
+      ['What needs attention', attention(concernTexts(overview), [...overrides, ...overview.knowledge])],
       ['Keys that did not simply move', exceptionsOf(overview)],
       ['Devices', devicesOf(records)],
       [
@@ -115,9 +113,9 @@ export async function* allRunsPage(all: AllRuns): AsyncIterable<string> {
       ],
     ],
     columns: [...KEY_COLUMNS, 'Run'],
-    keys: standings,
-    rowOf: ({ run, stored, work }) => {
-      const { style, cells } = keyRow(stored, work);
+    keys: latest.all,
+    rowOf: ({ run, stored, word }) => {
+      const { style, cells } = keyRow(stored, word);
       return { style, cells: [...cells, run] };
     },
     closing: [

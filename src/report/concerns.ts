@@ -1,135 +1,95 @@
 /**
- * Finds what people still have to do for a migration, and the commands for it, with the names of this folder's devices.
+ * Finds what people still have to do for a migration. Every object that is only on its old device is part of a concern,
+ * so "nothing" means that the ledger has a fact for each of them.
  */
+import { currentApprovals, isUnsigned } from '../approvals/ledger.ts';
+import { groupBy } from '../collections/lists-by-key.ts';
+import { isOff, type KeyEntry } from '../ledger/entry.ts';
+import type { Opener } from '../ledger/folders.ts';
+import { dayOf, retirementOf } from '../ledger/gate/waiting-time.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import type { FilePlace, ListedFile } from '../ledger/listed-files.ts';
+import { outcomeOf, type Place, type PlacedKey, type Places } from '../ledger/places.ts';
+import type { Concern, KnownRuns } from './overview.ts';
+import { count, keys, time } from './page.ts';
+import { type RunRecord, retryable } from './run-record.ts';
+import {
+  checkOf,
+  devicesOf,
+  type Group,
+  groupsOf,
+  inputOf,
+  isBetweenHsms,
+  NOTHING_ELSE,
+  PARCEL,
+  playbookFor,
+  type Route,
+  routeOf,
+  surveyOf,
+} from './suggested-commands.ts';
 
-import { quoted } from '../encoding/shell-word.ts';
-import type { ListedFile, OldData } from '../plan/data-standings.ts';
-import type { OpenHandover } from '../plan/handovers.ts';
-import type { PlanDevice, PlanStepLine } from '../plan/model.ts';
-import { newestFiles } from './file-states.ts';
-import type { ListedStanding } from './listed-standings.ts';
-import type { Concern, KnownRuns, Place, PlacedKey, Turn } from './overview.ts';
-import { count, keys, labelOf } from './page.ts';
-import { isOver, type RunRecord, retryable, verificationsOf } from './run-record.ts';
+const labelsOf = (placed: readonly PlacedKey[]): readonly string[] => placed.map(({ entry }) => entry.label).sort();
 
-/** The folder of a handover. It stands for the HSM at the other place, and has no keys of its own. */
-const PARCEL = 'parcel';
+/** Returns the first word for one key, and the second for several. */
+const form = (all: { readonly length: number }, one: string, several: string): string =>
+  all.length === 1 ? one : several;
 
-/** The adapters that playbooks for PKCS#11 devices accept, such as those that retire keys. */
-export const PKCS11_ADAPTERS: readonly string[] = ['pkcs11', 'luna-classic', 'cloudhsm', PARCEL];
+/** `rest` follows "3 keys of classic". */
+const about = ({ route, keys: all }: Group, rest: string, command: string | null, turn: Concern['turn']): Concern => ({
+  text: `${keys(all.length)} of ${route.source.name} ${rest}`,
+  keys: labelsOf(all),
+  command,
+  turn,
+});
 
-type NamedDevice = Pick<PlanDevice, 'name' | 'adapter' | 'serial'>;
-
-/** The devices between which a key moves, and the labels that the run selected. */
-interface Way {
-  readonly source: NamedDevice;
-  readonly target: NamedDevice | undefined;
-  readonly prefix: string | undefined;
-}
-
-/** Keys with the same way. One command can process them together. */
-interface Group {
-  readonly way: Way;
-  readonly keys: readonly PlacedKey[];
-}
-
-function wayOf({ standing }: PlacedKey, runs: ReadonlyMap<string, RunRecord>): Way {
-  const { devices = [], inputs = {} } = runs.get(standing.run)?.plan ?? {};
-  const { item } = standing.stored;
-  const serial = item.source.kind === 'key' ? item.source.record.locator.serial : '';
-  const source = devices.find((device) => device.serial === serial) ?? { name: serial, adapter: '', serial };
-  const target = devices.find((device) => device.serial !== serial);
-  return { source, target, prefix: typeof inputs.prefix === 'string' ? inputs.prefix : undefined };
-}
-
-function groupsOf(placed: readonly PlacedKey[], { records }: KnownRuns): readonly Group[] {
-  const runs = new Map(records.map((record) => [record.run, record]));
-  const groups = new Map<string, { way: Way; keys: PlacedKey[] }>();
-  for (const key of placed) {
-    const way = wayOf(key, runs);
-    const name = JSON.stringify([way.source.name, way.target?.name, way.prefix]);
-    const group = groups.get(name) ?? { way, keys: [] };
-    group.keys.push(key);
-    groups.set(name, group);
-  }
-  return [...groups.values()];
-}
-
-const labelsOf = (placed: readonly PlacedKey[]): readonly string[] =>
-  placed.map(({ standing }) => labelOf(standing.stored.item)).sort();
-
-const isBetweenHsms = ({ source, target }: Way): boolean =>
-  source.adapter !== PARCEL &&
-  target !== undefined &&
-  [source, target].every(({ adapter }) => PKCS11_ADAPTERS.includes(adapter));
-
-/**
- * The playbooks that come with keyferry call their devices `source` and `target`, and the folder of a handover
- * `parcel`.
- */
-function devicesOf({ source, target }: Way, receiver: 'target' | 'parcel' = 'target'): string {
-  const roles = [
-    ['source', source.name],
-    [receiver, target?.name ?? receiver],
-  ];
-  return roles.flatMap(([role, name]) => (role === name ? [] : [` --device ${quoted(`${role}=${name}`)}`])).join('');
-}
-
-const inputOf = (name: string, value: string | undefined): string =>
-  value === undefined ? '' : ` -i ${quoted(`${name}=${value}`)}`;
-
-const surveyOf = ({ source, target }: Way): string =>
-  `survey ${quoted(source.name)}${target === undefined || target.adapter === PARCEL ? '' : ` --to ${quoted(target.name)}`}`;
-
-const playbookFor = (name: string, way: Way, more = ''): string =>
-  `${name}${devicesOf(way)}${inputOf('prefix', way.prefix)}${more}`;
-
-const runOf = (playbook: string, way: Way, more?: string): string => `run ${playbookFor(playbook, way, more)}`;
-
-/** The operator replaces NAME. Nobody can confirm this by accident, because the plan shows the sentence. */
-const NOTHING_ELSE = inputOf('elsewhere', 'nothing, says NAME');
-
-export function concernsOf(runs: KnownRuns, placed: readonly PlacedKey[]): readonly Concern[] {
-  const at = (place: Place): readonly Group[] =>
-    groupsOf(
-      placed.filter((key) => key.place === place),
-      runs,
-    );
+export function concernsOf(runs: KnownRuns, places: Places): readonly Concern[] {
+  const { ledger } = runs;
+  const byPlace = groupBy(places.keys, ({ place }) => place);
+  const at = (place: Place, isMeant: (key: PlacedKey) => boolean = () => true): readonly Group[] =>
+    groupsOf((byPlace.get(place) ?? []).filter(isMeant), ledger);
+  const hasFailed = ({ entry }: PlacedKey): boolean => outcomeOf(entry)?.state === 'failed';
+  const isProcessed = ({ entry }: PlacedKey): boolean => entry.outcomes.length > 0;
+  const isLeaving = ({ entry }: PlacedKey): boolean => ledger.devices.get(entry.locator.serial)?.isLeaving === true;
   return [
     ...runs.unreadable.map((text) => ({ text, keys: [], command: null, turn: 'never' as const })),
-    ...runs.records.filter(({ state }) => !isOver(state)).map(unfinishedRun),
+    ...runs.records.filter(({ isOver }) => !isOver).map(unfinishedRun),
+    ...failures(runs, (byPlace.get('needsAttention') ?? []).filter(hasFailed).map(failedKey), 'key'),
     ...failures(
       runs,
-      placed.flatMap(({ place, standing }) => (place === 'needsAttention' ? [standing] : [])),
-      'key',
-    ),
-    ...failures(
-      runs,
-      newestFiles(runs.known).filter(({ state }) => state === 'needs-attention'),
+      [...ledger.files.states].filter(({ state }) => state === 'failed'),
       'file',
     ),
-    ...at('toDo').map(({ way, keys: all }) => ({
-      text: `${keys(all.length)} of ${way.source.name} ${all.length === 1 ? 'is' : 'are'} still to do.`,
-      keys: labelsOf(all),
-      command: surveyOf(way),
-      turn: 'now' as const,
-    })),
+    ...at('needsAttention', (key) => !hasFailed(key)).map((group) => lostKeys(group, ledger)),
+    ...at('toDo', isProcessed).map((group) =>
+      about(group, `${form(group.keys, 'is', 'are')} still to do.`, surveyOf(group.route), 'now'),
+    ),
     ...at('cannotLeave').map(stayingKeys),
-    ...at('leftOut').map(({ way, keys: all }) => ({
-      text: `${keys(all.length)} of ${way.source.name} ${all.length === 1 ? 'was' : 'were'} left out or blocked.`,
-      keys: labelsOf(all),
-      command: surveyOf(way),
-      turn: 'last' as const,
-    })),
+    ...at('leftOut').map((group) =>
+      about(group, `${form(group.keys, 'was', 'were')} left out or blocked.`, surveyOf(group.route), 'last'),
+    ),
+    ...at('uncertified').map(missingCertificates),
     ...at('openData').flatMap((group) => openData(group, runs)),
-    ...unprocessedKeys(runs, placed),
-    ...at('packed').map(({ way, keys: all }) => ({
-      text: `${keys(all.length)} of ${way.source.name} ${all.length === 1 ? 'is' : 'are'} packed for a handover, and no receipt says that ${all.length === 1 ? 'it has' : 'they have'} arrived. When the folder has come back, read its receipts.`,
-      keys: labelsOf(all),
-      command: `run handover-5-accept${devicesOf(way, 'parcel')}`,
-      turn: 'never' as const,
-    })),
-    ...runs.known.handovers.open.map((handover) => ({
+    ...at('retired', ({ arrival }) => arrival === null).map((group) =>
+      about(
+        group,
+        `${form(group.keys, 'is', 'are')} switched off, and no other device has ${form(group.keys, 'it', 'them')}.`,
+        null,
+        'never',
+      ),
+    ),
+    ...unprocessedKeys(places, ledger),
+    ...at('backedUp', isLeaving).map((group) =>
+      about(
+        group,
+        `${form(group.keys, 'is', 'are')} in a backup, but on no other device.`,
+        surveyOf(group.route),
+        'last',
+      ),
+    ),
+    ...otherObjects(places, ledger),
+    ...at('packed').map(packedKeys),
+    ...serviceNeeds(places, ledger),
+    ...ledger.folders.openHandovers.map((handover) => ({
       text: openHandoverText(handover),
       keys: [],
       command: closingOf(handover),
@@ -138,165 +98,230 @@ export function concernsOf(runs: KnownRuns, placed: readonly PlacedKey[]): reado
   ];
 }
 
-export function openHandoverText({ name, since }: OpenHandover): string {
-  const day = new Date(since).toISOString().slice(0, 10);
-  return `The handover ${JSON.stringify(name)} has been open since ${day}, and its folder can still be unpacked here. When all keys have arrived, close it.`;
-}
+export const openHandoverText = ({ name, since }: Opener): string =>
+  `The handover ${JSON.stringify(name)} has been open since ${dayOf(since)}, and its folder can still be unpacked here. When all keys have arrived, close it.`;
 
 /** The arguments of `keyferry` that delete the key pair of the handover. */
-export const closingOf = ({ name }: OpenHandover): string => `run handover-4-close${inputOf('name', name)}`;
+export const closingOf = ({ name }: Opener): string => `run handover-4-close${inputOf('name', name)}`;
 
-const unfinishedRun = ({ run, state, isOwned }: RunRecord): Concern => ({
-  text: isOwned ? `Run ${run} is still at work.` : `Run ${run} is not finished (${state}).`,
-  keys: [],
-  command: isOwned ? `status ${run} --watch` : `resume ${run}`,
-  turn: 'now',
-  run,
-});
+function unfinishedRun(record: RunRecord): Concern {
+  const { run, state, isOwned } = record;
+  const command = isOwned ? `status ${run} --watch` : `resume ${run}`;
+  return {
+    text: isOwned ? `Run ${run} is still at work.` : `Run ${run} is not finished (${state}).`,
+    keys: [],
+    command: currentApprovals(record.approvals).some(isUnsigned) ? `approval-request ${run}` : command,
+    turn: 'now',
+    run,
+  };
+}
 
-function failures({ records }: KnownRuns, failed: readonly ListedStanding[], noun: 'key' | 'file'): readonly Concern[] {
-  return [...new Set(failed.map(({ run }) => run))].map((run) => {
-    const all = failed.filter((standing) => standing.run === run);
+interface Failure {
+  readonly run: string;
+  readonly label: string;
+}
+
+const failedKey = ({ entry }: PlacedKey): Failure => ({ run: outcomeOf(entry)?.by.run ?? '', label: entry.label });
+
+function failures({ records }: KnownRuns, failed: readonly Failure[], noun: 'key' | 'file'): readonly Concern[] {
+  return [...groupBy(failed, ({ run }) => run)].map(([run, all]) => {
     const record = records.find((each) => each.run === run);
-    const canRetry = record !== undefined && isOver(record.state) && retryable(record) > 0;
-    const [is, them] = all.length === 1 ? ['is', 'it'] : ['are', 'them'];
+    const canRetry = record?.isOver === true && retryable(record) > 0;
     return {
-      text: `${keys(all.length, noun)} failed or ${is} missing on the target. Do not rely on ${them}.`,
-      keys: all.map(({ stored }) => labelOf(stored.item)).sort(),
+      text: `${keys(all.length, noun)} failed or ${form(all, 'is', 'are')} missing on the target. Do not rely on ${form(all, 'it', 'them')}.`,
+      keys: all.map(({ label }) => label).sort(),
       command: canRetry ? `retry ${run}` : `status ${run} --items`,
       turn: 'now',
     };
   });
 }
 
-function stayingKeys({ way, keys: all }: Group): Concern {
-  const secrets = all.filter(({ standing: { stored } }) => {
-    const { source } = stored.item;
-    return source.kind === 'key' && source.record.class === 'secret';
-  });
-  const canReplace = isBetweenHsms(way) && way.target?.adapter !== PARCEL && secrets.length === all.length;
+/** A later plan or a check has found that the copy or successor does not hold. */
+function lostKeys(group: Group, ledger: Ledger): Concern {
+  const { route, keys: all } = group;
+  const reason = all.find(({ entry }) => entry.objection !== undefined)?.entry.objection?.reason;
+  const check = ledger.checks.get(route.source.serial);
+  const found =
+    reason === undefined || check === undefined
+      ? ''
+      : ` The check of ${time(check.at)} says about ${form(all, 'it', 'the first')}: ${reason}.`;
+  const rest = `still ${form(all, 'needs', 'need')} this device, although a run has processed ${form(all, 'it', 'them')}.${found}`;
+  return about(group, rest, checkOf(route.source, [route.target]), 'now');
+}
+
+function stayingKeys({ route, keys: all }: Group): Concern {
+  const areSecret = all.every(({ entry }) => entry.locator.class === 'secret');
+  const canReplace = isBetweenHsms(route) && route.target?.adapter !== PARCEL && areSecret;
   const remedy = canReplace ? ' A new key on the target can take the place of each.' : '';
   return {
-    text: `${keys(all.length)} cannot leave ${way.source.name}, and ${all.length === 1 ? 'is' : 'are'} only there.${remedy}`,
+    text: `${keys(all.length)} cannot leave ${route.source.name}, and ${form(all, 'is', 'are')} only there.${remedy}`,
     keys: labelsOf(all),
-    command: canReplace ? runOf('replace-keys', way) : surveyOf(way),
+    command: canReplace ? `run ${playbookFor('replace-keys', route)}` : surveyOf(route),
     turn: canReplace ? 'now' : 'last',
   };
 }
 
+function missingCertificates(group: Group): Concern {
+  const { route, keys: all } = group;
+  const device =
+    route.target === undefined || route.target.name === 'target' ? '' : ` --device target=${route.target.name}`;
+  const rest =
+    `${form(all, 'was', 'were')} replaced, and no run has stored ${form(all, 'the certificate of its successor', 'the certificates of their successors')}. ` +
+    `Send the requests to your certificate authority, and put its answers into the folder certificates. Keep ${route.source.name} until then.`;
+  return about(group, rest, `run store-certificates${device}${inputOf('files', 'certificates/*.pem')}`, 'compared');
+}
+
+function packedKeys(group: Group): Concern {
+  const { route, keys: all } = group;
+  const [is, have] = [form(all, 'is', 'are'), form(all, 'it has', 'they have')];
+  if (route.target?.adapter !== PARCEL)
+    return about(
+      group,
+      `${is} packed into files, and keyferry cannot see whether ${have} arrived anywhere.`,
+      null,
+      'never',
+    );
+  const rest = `${is} packed for a handover, and no receipt says that ${have} arrived. When the folder has come back, read its receipts.`;
+  return about(group, rest, `run handover-5-accept${devicesOf(route, 'parcel')}`, 'never');
+}
+
 /** Keys that no run has selected, for example because their labels begin with another text. */
-function unprocessedKeys({ known, records }: KnownRuns, placed: readonly PlacedKey[]): readonly Concern[] {
-  return [...known.unprocessed].flatMap(([serial, many]) => {
-    const plan = records.findLast(({ plan: { inventory } }) => inventory?.serial === serial)?.plan;
-    const source = plan?.devices.find((device) => device.serial === serial);
-    if (many === 0 || source === undefined || placed.length === 0) return [];
-    const target = plan?.devices.find((device) => device.serial !== serial);
-    const text = `No run has processed ${count(many)} other ${many === 1 ? 'key' : 'keys'} on ${source.name}.`;
-    return [{ text, keys: [], command: surveyOf({ source, target, prefix: undefined }), turn: 'last' }];
+function unprocessedKeys({ keys: placed, unnamed }: Places, ledger: Ledger): readonly Concern[] {
+  const named = groupBy(
+    placed.filter(({ place, entry }) => place === 'toDo' && entry.outcomes.length === 0),
+    ({ entry }) => entry.locator.serial,
+  );
+  return ledger.oldDevices.flatMap(({ device, by }) => {
+    const all = named.get(device.serial) ?? [];
+    const many = all.length + (unnamed.find((each) => each.device.device.serial === device.serial)?.count ?? 0);
+    const text = `No run has processed ${count(many)} other ${many === 1 ? 'key' : 'keys'} on ${device.name}.`;
+    const isFirst = many === placed.length;
+    const first = `${keys(many)} ${many === 1 ? 'is' : 'are'} only on ${device.name}.`;
+    return many === 0
+      ? []
+      : [
+          {
+            text: isFirst ? first : text,
+            keys: labelsOf(all),
+            command: surveyOf(routeOf(by, device.serial)),
+            turn: 'last',
+          },
+        ];
   });
 }
+
+const OBJECT_NOUNS = { certificate: 'certificate', 'public-key': 'public key', data: 'data object' } as const;
+
+function otherObjects({ objects }: Places, ledger: Ledger): readonly Concern[] {
+  return ledger.oldDevices.flatMap(({ device, by, listed }): Concern[] => {
+    const all = objects
+      .filter(({ place, entry }) => place === 'toDo' && entry.serial === device.serial)
+      .map(({ entry }) => entry.object);
+    const command = checkOf(device, by.devices);
+    if (listed?.isComplete === false)
+      return [
+        { text: `${device.name} could not list its certificates and data objects.`, keys: [], command, turn: 'never' },
+      ];
+    const kinds = [...groupBy(all, ({ kind }) => kind)].map(([kind, { length }]) => keys(length, OBJECT_NOUNS[kind]));
+    const text =
+      `No key takes along ${kinds.join(' and ')} on ${device.name}. Copy ${form(all, 'it', 'them')} with the vendor's tool, ` +
+      'or say with --leave who has decided against that.';
+    return all.length === 0 ? [] : [{ text, keys: all.map(({ name }) => name).sort(), command, turn: 'never' }];
+  });
+}
+
+/** A key service gives no material back, and it may need the material again. */
+function serviceNeeds({ keys: placed }: Places, ledger: Ledger): readonly Concern[] {
+  const hasOtherCopy = ({ entry }: PlacedKey): boolean =>
+    entry.arrivals.some(({ kind, state }) => kind === 'copy' && state === 'holds') ||
+    entry.receipt !== undefined ||
+    entry.packings.some(({ state, locator }) => state === 'holds' && ledger.find({ locator })?.trial !== undefined);
+  const needed = placed.filter(
+    (key) => key.place === 'moved' && key.entry.service !== undefined && !key.entry.decision && !hasOtherCopy(key),
+  );
+  return groupsOf(needed, ledger).map((group) => {
+    const { route, keys: all } = group;
+    const rest =
+      `${form(all, 'is', 'are')} on ${route.target?.name}, which needs the material again after a loss or an expiry. ` +
+      `Keep ${route.source.name} until another HSM or a tried backup has ${form(all, 'it', 'them')}.`;
+    return about(group, rest, null, 'never');
+  });
+}
+
+type Stage = 'off' | 'old' | 'ready' | 'unlisted' | 'unconfirmed';
 
 /** Says which step is next for data that was encrypted with replaced keys. */
-function openData({ way, keys: all }: Group, { known }: KnownRuns): readonly Concern[] {
-  const withData = all.flatMap((key): { key: PlacedKey; data: OldData }[] => {
-    const { source } = key.standing.stored.item;
-    const data = source.kind === 'key' ? known.openDataOf(source.record.locator) : null;
-    return data === null ? [] : [{ key, data }];
+function openData({ route, keys: all }: Group, { ledger, manifest = 'files.csv' }: KnownRuns): readonly Concern[] {
+  const filesOf = ({ entry }: PlacedKey): readonly ListedFile[] => ledger.openDataOf(entry)?.files ?? [];
+  const stages = groupBy(all, (key): Stage => {
+    const places = filesOf(key).map(({ place }) => place);
+    const isUnused = retirementOf(key.entry) !== undefined;
+    if (places.includes('old')) return isUnused ? 'off' : 'old';
+    if (places.includes('ready')) return 'ready';
+    return places.length === 0 && !isUnused && !ledger.files.hasLists ? 'unlisted' : 'unconfirmed';
   });
-  const stages: Record<'off' | 'old' | 'ready' | 'unlisted' | 'unconfirmed', typeof withData> = {
-    off: [],
-    old: [],
-    ready: [],
-    unlisted: [],
-    unconfirmed: [],
-  };
-  const retirement = (key: PlacedKey): string | undefined => {
-    const { source } = key.standing.stored.item;
-    return source.kind === 'key' ? known.retirementOf(source.record.locator)?.run : undefined;
-  };
-  for (const each of withData) {
-    const places = each.data.files.map(({ place }) => place);
-    const isOff = retirement(each.key) !== undefined;
-    if (places.includes('old')) stages[isOff ? 'off' : 'old'].push(each);
-    else if (places.includes('ready')) stages.ready.push(each);
-    else stages[places.length === 0 && !isOff ? 'unlisted' : 'unconfirmed'].push(each);
+  return (['off', 'old', 'ready', 'unlisted', 'unconfirmed'] as const).flatMap((stage) => {
+    const placed = stages.get(stage) ?? [];
+    if (placed.length === 0) return [];
+    const files = (place: FilePlace) => placed.flatMap(filesOf).filter((file) => file.place === place);
+    const hasFiles = ({ locator }: KeyEntry): boolean => ledger.files.of(locator).length > 0;
+    const [rest, command] = adviceFor(stage, { route, placed, files, hasFiles, manifest });
+    const text = `${form(placed, 'was', 'were')} replaced${rest} Keep ${route.source.name} until then.`;
+    return [about({ route, keys: placed }, text, command, stage === 'unconfirmed' ? 'compared' : 'now')];
+  });
+}
+
+interface StageKeys {
+  readonly route: Route;
+  readonly placed: readonly PlacedKey[];
+  files(place: FilePlace): readonly ListedFile[];
+  hasFiles(key: KeyEntry): boolean;
+  readonly manifest: string;
+}
+
+function adviceFor(
+  stage: Stage,
+  { route, placed, files, hasFiles, manifest }: StageKeys,
+): readonly [text: string, command: string] {
+  const listOf = (place: FilePlace): string => inputOf('manifest', files(place)[0]?.manifest ?? manifest);
+  const reencrypt = `run reencrypt-data${devicesOf(route)}${listOf('old')} --allow-plaintext`;
+  const oldFiles = keys(files('old').length, 'listed file');
+  switch (stage) {
+    case 'off':
+      return [
+        ` and can no longer decrypt, but only the old ones can read ${oldFiles}. Switch them on again and encrypt these files again.`,
+        `rollback ${placed[0]?.entry.decryption?.by.run}`,
+      ];
+    case 'old':
+      return [`, and only the old ones can read ${oldFiles}. Encrypt them again.`, reencrypt];
+    case 'ready': {
+      const ready = files('ready');
+      return [
+        `, and ${keys(ready.length, 'file')} encrypted again ${form(ready, 'is', 'are')} not in place yet.`,
+        `run commit-data${listOf('ready')}`,
+      ];
+    }
+    case 'unlisted':
+      return [
+        `, and data that was encrypted before needs the old ones. List this data in ${manifest} and encrypt it again, or say that there is none when you retire the keys (-i elsewhere=…).`,
+        reencrypt,
+      ];
+    case 'unconfirmed': {
+      const inPlace = files('in-place');
+      const listed = form(
+        inPlace,
+        'their only listed file is',
+        `all of their ${count(inPlace.length)} listed files are`,
+      );
+      const unlisted = placed.filter(({ entry }) => !hasFiles(entry)).length;
+      const others =
+        unlisted === 0 || inPlace.length === 0 ? '' : ` No list names data of ${count(unlisted)} of these keys.`;
+      const isRetiring = placed.every(({ entry }) => isOff(entry.encryption) || isOff(entry.decryption));
+      const step = isRetiring ? 'retire-keys-2-stop-decrypting' : 'retire-keys-1-stop-encrypting';
+      return [
+        `, and ${inPlace.length === 0 ? 'no list names their data' : `${listed} in place`}.${others} Nobody has said yet that nothing else needs the old ones.`,
+        `run ${playbookFor(step, route, NOTHING_ELSE)}`,
+      ];
+    }
   }
-  const filesOf = (stage: keyof typeof stages, place: ListedFile['place']): readonly ListedFile[] =>
-    stages[stage].flatMap(({ data }) => data.files.filter((file) => file.place === place));
-  const concern = (stage: keyof typeof stages, text: string, command: string): Concern[] => {
-    const turn = stage === 'unconfirmed' ? 'compared' : 'now';
-    const labels = labelsOf(stages[stage].map(({ key }) => key));
-    return labels.length === 0 ? [] : [{ text, keys: labels, command, turn }];
-  };
-  const of = (stage: keyof typeof stages): string =>
-    `${keys(stages[stage].length)} of ${way.source.name} ${stages[stage].length === 1 ? 'was' : 'were'} replaced`;
-  const [old, ready] = [filesOf('old', 'old'), filesOf('ready', 'ready')];
-  const reencrypt = (manifest: string): string =>
-    `run reencrypt-data${devicesOf(way)}${inputOf('manifest', manifest)} --allow-plaintext`;
-  const keep = `Keep ${way.source.name} until then.`;
-  const off = filesOf('off', 'old');
-  const inPlace = filesOf('unconfirmed', 'in-place').length;
-  const [firstOff] = stages.off;
-  const isRetiring = stages.unconfirmed.some(({ key }) => key.standing.state === 'retired');
-  const retire = isRetiring ? 'retire-keys-2-stop-decrypting' : 'retire-keys-1-stop-encrypting';
-  return [
-    ...concern(
-      'off',
-      `${of('off')} and can no longer decrypt, but only the old ones can read ${keys(off.length, 'listed file')}. Switch them on again and encrypt these files again. ${keep}`,
-      `rollback ${firstOff === undefined ? '' : retirement(firstOff.key)}`,
-    ),
-    ...concern(
-      'old',
-      `${of('old')}, and only the old ones can read ${keys(old.length, 'listed file')}. Encrypt them again. ${keep}`,
-      reencrypt(old[0]?.manifest ?? 'files.csv'),
-    ),
-    ...concern(
-      'ready',
-      `${of('ready')}, and ${keys(ready.length, 'file')} encrypted again ${ready.length === 1 ? 'is' : 'are'} not in place yet. ${keep}`,
-      `run commit-data${inputOf('manifest', ready[0]?.manifest ?? 'files.csv')}`,
-    ),
-    ...concern(
-      'unlisted',
-      `${of('unlisted')}, and data that was encrypted before needs the old ones. List this data in files.csv and encrypt it again, or say that there is none when you retire the keys (-i elsewhere=…). ${keep}`,
-      reencrypt('files.csv'),
-    ),
-    ...concern(
-      'unconfirmed',
-      `${of('unconfirmed')}, and ${inPlace === 0 ? 'no list names their data' : `${inPlace === 1 ? 'their only listed file is' : `all of their ${count(inPlace)} listed files are`} in place`}. Nobody has said yet that nothing else needs the old ones. ${keep}`,
-      runOf(retire, way, NOTHING_ELSE),
-    ),
-  ];
-}
-
-/** The newest run that moved keys and that nobody has verified. */
-function unverifiedRun({ records }: KnownRuns, placed: readonly PlacedKey[]): string | null {
-  const moving = records.findLast(({ counts, plan }) => counts.migrated > 0 && plan.each.every(isMoving));
-  const isCompared = moving === undefined || verificationsOf(moving).length > 0;
-  return isCompared || !placed.some(({ place }) => place === 'moved') ? null : moving.run;
-}
-
-const isMoving = ({ work }: PlanStepLine): boolean => work === undefined;
-
-/** Returns the most useful command. Old keys are retired only after somebody has compared the copies. */
-export function nextStep(runs: KnownRuns, placed: readonly PlacedKey[], concerns: readonly Concern[]): string | null {
-  const commandAt = (turn: Turn): string | undefined =>
-    concerns.find((concern) => concern.turn === turn && concern.command !== null)?.command ?? undefined;
-  const urgent = commandAt('now');
-  if (urgent !== undefined) return urgent;
-  const unverified = unverifiedRun(runs, placed);
-  if (unverified !== null) return `verify ${unverified}`;
-  const later = commandAt('compared') ?? commandAt('last');
-  if (later !== undefined) return later;
-  const { known } = runs;
-  const old = placed.filter(({ place }) => ['moved', 'replaced', 'retired'].includes(place));
-  const [group] = groupsOf(old, runs).filter(({ way }) => isBetweenHsms(way));
-  if (group === undefined) return null;
-  const isRetired = ({ standing }: PlacedKey): boolean => {
-    const { source } = standing.stored.item;
-    return source.kind === 'key' && known.retirementOf(source.record.locator) !== undefined;
-  };
-  if (group.keys.some(({ place }) => place !== 'retired')) return runOf('retire-keys-1-stop-encrypting', group.way);
-  if (!group.keys.every(isRetired)) return runOf('retire-keys-2-stop-decrypting', group.way);
-  // The plan says when the waiting time ends and who has to sign. Until then, a run would destroy nothing.
-  return `plan ${playbookFor('retire-keys-3-destroy', group.way, NOTHING_ELSE)}`;
 }

@@ -4,21 +4,14 @@ import { createHash } from 'node:crypto';
 import { VERIFY_CHECK } from '../journal/entry.ts';
 import type { StoredItem } from '../journal/journal.ts';
 import { keyKind, locatorName } from '../keys/key-record.ts';
+import { Ledger } from '../ledger/ledger.ts';
+import { addRun } from '../ledger/run-facts.ts';
 import { isMissed, missedCount } from '../plan/missed-keys.ts';
-import {
-  FOR_PEOPLE,
-  isForPeople,
-  nothingToDo,
-  nounOf,
-  outcomeWord,
-  type PlanHead,
-  TRIAL,
-  workInPlace,
-} from '../plan/model.ts';
+import type { PlanHead } from '../plan/model.ts';
+import { FOR_PEOPLE, isForPeople, nothingToDo, nounOf, outcomeWord, TRIAL, workOf } from '../plan/work.ts';
 import { type Course, courseChart, type Share } from './charts.ts';
 import { csvReport } from './csv.ts';
 import { keyList, PRINTED_KEYS } from './key-list.ts';
-import { ListedStandings } from './listed-standings.ts';
 import { html, type Markup } from './markup.ts';
 import { type Overview, overviewOf } from './overview.ts';
 import { concernTexts, exceptionsOf } from './overview-parts.ts';
@@ -41,6 +34,7 @@ import {
   machineEvents,
   nothingLeft,
   outcomeOf,
+  overridesOf,
   type RunRecord,
   targetOf,
   verificationsOf,
@@ -127,15 +121,15 @@ function sentence(record: RunRecord): string {
   const idle = state === 'done' && missedCount(plan, skippedBy) === 0 ? nothingLeft(record) : null;
   if (idle !== null) return idle;
   const word = outcomeWord(plan);
-  const noun = nounOf(plan);
+  const { noun, undoes } = workOf(plan);
   const bad = counts.failed + counts.needsAttention + missedCount(plan, skippedBy);
   const { replaced = 0 } = counts;
   if (state === 'rolled-back') {
     const stay = counts.migrated + replaced + counts.needsAttention;
     const left = stay === 0 ? '' : `, and ${keys(stay)} ${stay === 1 ? 'stays' : 'stay'} on the target`;
     if (noun === 'file')
-      return `The run was rolled back: ${keys(counts.rolledBack ?? 0, noun)} ${plan.each.some(({ work }) => work === 'commit') ? 'have their old content again' : 'lost their results'}${stay === 0 ? '' : `, and ${keys(stay, noun)} stay as they are`}.`;
-    if (word !== null)
+      return `The run was rolled back: ${keys(counts.rolledBack ?? 0, noun)} ${undoes === 'files' ? 'have their old content again' : 'lost their results'}${stay === 0 ? '' : `, and ${keys(stay, noun)} stay as they are`}.`;
+    if (undoes === 'usage')
       return `The run was rolled back: ${keys(counts.rolledBack ?? 0)} can be used again as before${stay === 0 ? '' : `, and ${keys(stay)} cannot`}.`;
     return `The run was rolled back: the copies of ${keys(counts.rolledBack ?? 0)} were deleted${left}.`;
   }
@@ -182,6 +176,7 @@ function attentionOf(record: RunRecord, { failed }: KeyFacts, whole: Overview | 
       ({ device, object, reason }) =>
         `${device === 'file' ? 'Still there' : `Still on ${device}`}: ${object} (${reason}).`,
     ),
+    ...overridesOf(record).map((text) => `The operator overrode the gate, and said: ${text}`),
     ...(whole === null ? [] : concernTexts(whole, record.run)),
   ];
   const notes = [
@@ -272,12 +267,12 @@ function verifiedOf(record: RunRecord, { compared }: KeyFacts): Markup {
     count(different),
     count(notCompared + replaced),
   ]);
-  const work = workInPlace(record.plan);
-  if (work === 'tried' || work === 'rotated')
-    return html`<p>${work === 'tried' ? `${TRIAL} ` : ''}${count(compared)} of ${keys(record.counts.migrated)} had the same material as their sources.</p>`;
+  const { kind, isComparable } = workOf(record.plan);
+  if (kind === 'try' || kind === 'rotate')
+    return html`<p>${kind === 'try' ? `${TRIAL} ` : ''}${count(compared)} of ${keys(record.counts.migrated)} had the same material as their sources.</p>`;
   const { counts, skippedBy } = record;
   const hasCopies = counts.migrated + counts.needsAttention + skippedBy.alreadyThere > 0;
-  if (work !== null || (rows.length === 0 && !hasCopies))
+  if (!isComparable || (rows.length === 0 && !hasCopies))
     return html`<p>No key was moved, so there is nothing to compare.</p>`;
   const arrived =
     compared === 0
@@ -320,9 +315,9 @@ export const sharesOf = ({
 
 /** What a run says about its keys if nobody knows the other runs. */
 async function overviewOfRun(record: RunRecord): Promise<Overview> {
-  const known = new ListedStandings();
-  await known.addListed(record, isOver(record.state));
-  return overviewOf({ known, records: [record], unreadable: [] });
+  const ledger = new Ledger();
+  await addRun(ledger, record);
+  return overviewOf({ ledger, records: [record], unreadable: [] });
 }
 
 export interface HtmlOptions {

@@ -98,6 +98,7 @@ export async function* jsonReport(record: RunRecord): AsyncIterable<string> {
       inputs: plan.inputs,
       summary: plan.summary,
       exposesPlaintext: plan.exposesPlaintext,
+      override: plan.override,
       createdAt: plan.createdAt,
     },
     approvals: record.approvals.records.map(({ request, state, approvers }) => {

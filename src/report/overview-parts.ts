@@ -1,10 +1,10 @@
-/** The parts of HTML pages that show an overview. All pages that people sign use them. */
-import { keyKind, locatorName } from '../keys/key-record.ts';
+/** The parts of HTML pages that show an overview, and its rows. All pages that people sign use them. */
+import { locatorDigest, locatorName } from '../keys/key-record.ts';
+import { outcomeOf, type Place, type PlacedKey } from '../ledger/places.ts';
 import type { Share } from './charts.ts';
 import { keyList } from './key-list.ts';
 import { type Content, html, type Markup } from './markup.ts';
-import { type Overview, PLACES, type Place, type PlacedKey } from './overview.ts';
-import { labelOf } from './page.ts';
+import { type Overview, PLACES } from './overview.ts';
 
 export const placeShares = ({ counts }: Overview): readonly Share[] =>
   (Object.keys(PLACES) as Place[]).map((place) => ({ ...PLACES[place], count: counts[place] }));
@@ -17,22 +17,57 @@ export const concernTexts = ({ concerns }: Overview, own?: string): readonly Con
     .filter(({ run }) => run === undefined || run !== own)
     .map(({ text, command }) => (command === null ? text : html`${text} Next: <code>keyferry ${command}</code>`));
 
-const isException = ({ place, standing }: PlacedKey): boolean => place !== 'moved' && standing.arrival !== 'moved';
+/** One object of an old device, as lists show it. */
+export interface PlaceRow {
+  /** For a key: its id in the plan of its run. Null for other objects. */
+  readonly key: string | null;
+  readonly label: string;
+  readonly kind: string;
+  readonly id: string;
+  readonly place: Place;
+  readonly reason: string | null;
+  /** The newest run that has processed it. */
+  readonly run: string | null;
+}
 
-/** Names every key that did not simply move. `isListed`: only these keys, by their `locatorName`. */
-export function exceptionsOf({ keys: placed }: Overview, isListed: (name: string) => boolean = () => true): Markup {
-  const exceptions = placed.filter((key) => {
-    const { source } = key.standing.stored.item;
-    return isException(key) && source.kind === 'key' && isListed(locatorName(source.record.locator));
-  });
-  const listed = exceptions.map(({ place, standing: { run, stored } }) => {
-    const { item, reason, error } = stored;
-    const record = item.source.kind === 'key' ? item.source.record : null;
-    const why = (reason ?? error?.message ?? '').replace(/^(already-there|blocked): /, '');
-    return {
-      group: why === '' ? PLACES[place].name : `${PLACES[place].name} (${why})`,
-      cells: [labelOf(item), record === null ? '' : keyKind(record), record?.id ?? '', run],
-    };
+function keyRow({ entry, place }: PlacedKey): PlaceRow {
+  const { label, kind, locator, decision, objection } = entry;
+  const outcome = outcomeOf(entry);
+  const reason =
+    place === 'leftBehind' ? `${decision?.by}: ${decision?.reason}` : (outcome?.reason ?? objection?.reason ?? null);
+  return {
+    key: outcome?.item ?? locatorDigest(locator),
+    label,
+    kind,
+    id: locator.id,
+    place,
+    reason,
+    run: outcome?.by.run ?? null,
+  };
+}
+
+function* objectRows({ places }: Overview): Iterable<PlaceRow> {
+  for (const { entry, place } of places.objects) {
+    const { object, decision } = entry;
+    const reason = decision === undefined ? null : `${decision.by}: ${decision.reason}`;
+    yield { key: null, label: object.name, kind: object.kind, id: object.id, place, reason, run: null };
+  }
+}
+
+export function* placeRows(overview: Overview): Iterable<PlaceRow> {
+  for (const key of overview.places.keys) yield keyRow(key);
+  yield* objectRows(overview);
+}
+
+/** Names every object that did not simply move. `isListed`: only these keys, by their `locatorName`. */
+export function exceptionsOf(overview: Overview, isListed?: (name: string) => boolean): Markup {
+  const isException = ({ place, arrival, entry }: PlacedKey): boolean =>
+    (arrival !== 'moved' || place === 'needsAttention') && (isListed?.(locatorName(entry.locator)) ?? true);
+  const objects = isListed === undefined ? [...objectRows(overview)].filter(({ place }) => place !== 'moved') : [];
+  const listed = [...overview.places.keys.filter(isException).map(keyRow), ...objects].map((row) => {
+    const { name } = PLACES[row.place];
+    const why = (row.reason ?? '').replace(/^(already-there|blocked): /, '');
+    return { group: why === '' ? name : `${name} (${why})`, cells: [row.label, row.kind, row.id, row.run ?? ''] };
   });
   return keyList(['Label', 'Type', 'Id', 'Run'], listed) || html`<p>None.</p>`;
 }

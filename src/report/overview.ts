@@ -1,33 +1,33 @@
 /**
- * Says how far a whole migration is, over all runs of a home folder: how many keys are where, what needs attention, and
- * which command comes next. All screens and pages take these facts from here, so that they agree.
+ * Shows the ledger as the state of a whole migration: how many objects are where, what needs attention, and which
+ * command comes next. All screens and pages take these facts from here, so that they agree.
  */
-import { locatorName } from '../keys/key-record.ts';
-import { concernsOf, nextStep } from './concerns.ts';
-import { fileSentences } from './file-states.ts';
-import type { ListedStanding, ListedStandings } from './listed-standings.ts';
-import { count, keys } from './page.ts';
+import { isOff } from '../ledger/entry.ts';
+import { DAY_MS, dayOf, retirementOf } from '../ledger/gate/waiting-time.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import { type Place, type Places, placesIn } from '../ledger/places.ts';
+import { concernsOf } from './concerns.ts';
+import { nextStep } from './next-step.ts';
+import { count, keys, time } from './page.ts';
 import type { RunRecord } from './run-record.ts';
+import { checkOf } from './suggested-commands.ts';
 
-/** Where a key can be, with the words for people and the colour of the bar. Every key counts for exactly one place. */
-export const PLACES = {
+/** The words for people and the colour of the bar, for each place. */
+export const PLACES: Readonly<Record<Place, { readonly name: string; readonly style: string }>> = {
   moved: { name: 'moved', style: 'moved' },
   openData: { name: 'replaced, old key may be needed', style: 'to-do' },
+  uncertified: { name: 'replaced, certificate missing', style: 'to-do' },
   replaced: { name: 'replaced', style: 'replaced' },
-  retired: { name: 'retired', style: 'already-there' },
+  retired: { name: 'switched off', style: 'already-there' },
   destroyed: { name: 'destroyed', style: 'rolled-back' },
-  packed: { name: 'packed for a handover', style: 'left-out' },
+  packed: { name: 'packed, arrival not confirmed', style: 'left-out' },
+  backedUp: { name: 'backed up', style: 'left-out' },
+  leftBehind: { name: 'left behind by a decision', style: 'already-there' },
   cannotLeave: { name: 'cannot leave', style: 'cannot-leave' },
   leftOut: { name: 'left out', style: 'left-out' },
-  toDo: { name: 'to do', style: 'to-do' },
+  toDo: { name: 'only on the old device', style: 'to-do' },
   needsAttention: { name: 'failed or missing', style: 'failed' },
-} as const;
-export type Place = keyof typeof PLACES;
-
-export interface PlacedKey {
-  readonly standing: ListedStanding;
-  readonly place: Place;
-}
+};
 
 /**
  * now: before everything else. compared: as soon as somebody has compared the copies. last: if nothing else is left,
@@ -39,7 +39,7 @@ export type Turn = 'now' | 'compared' | 'last' | 'never';
 export interface Concern {
   /** Full sentences. */
   readonly text: string;
-  /** The labels of the keys. */
+  /** The labels of the keys, or the names of other objects. */
   readonly keys: readonly string[];
   /** The arguments of `keyferry` that help, or null. */
   readonly command: string | null;
@@ -50,105 +50,109 @@ export interface Concern {
 }
 
 export interface Overview {
+  /** The number of objects on the old devices, with those that runs have destroyed. */
   readonly total: number;
   readonly counts: Readonly<Record<Place, number>>;
   readonly sentence: string;
+  /** Says how old the facts are, and what the last check has found. No overview clears a device. */
+  readonly knowledge: readonly string[];
   readonly concerns: readonly Concern[];
   /** The arguments of `keyferry` for the next step, or null if nothing is left that keyferry can do now. */
   readonly next: string | null;
-  readonly keys: readonly PlacedKey[];
+  readonly places: Places;
   /** The number of runs that this overview knows. */
   readonly runs: number;
 }
 
 export interface KnownRuns {
-  readonly known: ListedStandings;
+  readonly ledger: Ledger;
   /** Oldest first. */
   readonly records: readonly RunRecord[];
-  /** Messages about runs whose journals cannot be read. */
+  /** Messages about runs and records that cannot be read. */
   readonly unreadable: readonly string[];
+  /** A list of files that lies in the operator's folder, and that no run has read yet. */
+  readonly manifest?: string | undefined;
 }
 
 export function overviewOf(runs: KnownRuns): Overview {
-  const placed = placedKeys(runs.known);
-  const counted = onePlaceEach(placed);
-  const counts = Object.fromEntries(
-    Object.keys(PLACES).map((name) => [name, counted.filter(({ place }) => place === name).length]),
-  ) as Record<Place, number>;
-  const concerns = concernsOf(runs, placed);
+  const places = placesIn(runs.ledger);
+  const counts = Object.fromEntries(Object.keys(PLACES).map((name) => [name, 0])) as Record<Place, number>;
+  for (const placed of [places.keys, places.objects]) for (const { place } of placed) counts[place] += 1;
+  for (const unnamed of places.unnamed) counts.toDo += unnamed.count;
+  const total = Object.values(counts).reduce((sum, many) => sum + many, 0);
+  const concerns = concernsOf(runs, places);
   return {
-    total: counted.length,
+    total,
     counts,
-    sentence: sentenceOf(counted, runs.known),
+    sentence:
+      [...keySentences(places, total, counts), ...fileSentences(runs.ledger)].join(' ') ||
+      'No run has moved a key yet.',
+    knowledge: knowledgeOf(runs.ledger),
     concerns,
-    next: nextStep(runs, placed, concerns),
-    keys: placed,
+    next: nextStep(runs, places, concerns),
+    places,
     runs: runs.records.length,
   };
 }
 
-/**
- * Leaves out public keys, because they travel with their private keys, and the key pairs of handovers, which stay on
- * their HSM until they are deleted.
- */
-function placedKeys(known: ListedStandings): readonly PlacedKey[] {
-  return known.listed.flatMap((standing) => {
-    const { source } = standing.stored.item;
-    if (source.kind !== 'key' || source.record.class === 'public') return [];
-    if (known.handovers.owns(source.record.locator)) return [];
-    return [{ standing, place: placeOf(standing, known) }];
-  });
-}
+/** The default of retire-keys-3-destroy. */
+const WAITING_DAYS = 30;
 
-/** If a key went to several devices, the first of these places counts. */
-const RANKS: readonly Place[] = [
-  ...(['destroyed', 'needsAttention', 'openData', 'retired', 'moved', 'replaced', 'packed'] as const),
-  ...(['toDo', 'leftOut', 'cannotLeave'] as const),
-];
-
-function onePlaceEach(placed: readonly PlacedKey[]): readonly PlacedKey[] {
-  const keys = new Map<string, PlacedKey>();
-  for (const key of placed) {
-    const { source } = key.standing.stored.item;
-    if (source.kind !== 'key') continue;
-    const name = locatorName(source.record.locator);
-    const known = keys.get(name);
-    if (known === undefined || RANKS.indexOf(key.place) < RANKS.indexOf(known.place)) keys.set(name, key);
-  }
-  return [...keys.values()];
-}
-
-function placeOf({ state, arrival, stored }: ListedStanding, known: ListedStandings): Place {
-  const { source } = stored.item;
-  if (source.kind !== 'key') throw new Error('only keys have a place');
-  if (state === 'destroyed') return 'destroyed';
-  if (state === 'needs-attention') return 'needsAttention';
-  // A retired key whose data is open still needs attention. Nobody may rely on the word "retired" then.
-  if (arrival === 'replaced' && known.openDataOf(source.record.locator) !== null) return 'openData';
-  if (state === 'retired') return 'retired';
-  if (state === 'packed') return 'packed';
-  if (arrival !== null) return arrival;
-  if (state !== 'stays') return 'toDo';
-  return source.record.exportable ? 'leftOut' : 'cannotLeave';
-}
-
-function sentenceOf(placed: readonly PlacedKey[], known: ListedStandings): string {
-  const having = (arrival: 'moved' | 'replaced'): number =>
-    placed.filter(({ standing, place }) => standing.arrival === arrival && place !== 'needsAttention').length;
-  const [moved, replaced] = [having('moved'), having('replaced')];
-  const open = placed.filter(({ place }) => place === 'openData').length;
-  const destroyed = placed.filter(({ place }) => place === 'destroyed').length;
-  const others = [...known.unprocessed.values()].reduce((sum, many) => sum + many, 0);
-  const files = fileSentences(known);
-  if (placed.length === 0) return files.join(' ') || 'No run has processed a key yet.';
+function keySentences(places: Places, total: number, counts: Overview['counts']): readonly string[] {
+  if (total === 0) return [];
+  const good = places.keys.filter(({ place }) => place !== 'needsAttention');
+  const having = (arrival: 'moved' | 'replaced'): number => good.filter((key) => key.arrival === arrival).length;
+  const moved = having('moved') + places.objects.filter(({ place }) => place === 'moved').length;
+  const existing = good.map(({ entry }) => entry).filter(({ destroyed }) => destroyed === undefined);
+  const halfRetired = existing.filter(({ encryption, decryption }) => isOff(encryption) && !isOff(decryption)).length;
+  const unused = existing.flatMap((entry) => retirementOf(entry)?.at ?? []);
+  const day = dayOf(unused.reduce((last, at) => Math.max(last, at), 0) + WAITING_DAYS * DAY_MS);
+  const sentence = (many: number, one: string, several: string): readonly string[] =>
+    many === 0 ? [] : [(many === 1 ? one : several).replace('#', count(many))];
   return [
-    `${count(moved)} of ${keys(placed.length)} ${moved === 1 ? 'is' : 'are'} on the target.`,
-    replaced > 0 && `${count(replaced)} ${replaced === 1 ? 'has a successor' : 'have successors'} there.`,
-    open > 0 && `Data may still need ${count(open)} old ${open === 1 ? 'key' : 'keys'}.`,
-    others > 0 && `No run has processed ${count(others)} other ${others === 1 ? 'key' : 'keys'}.`,
-    destroyed > 0 && `${count(destroyed)} old ${destroyed === 1 ? 'key was' : 'keys were'} destroyed.`,
-    ...files,
-  ]
-    .filter((sentence) => sentence !== false)
-    .join(' ');
+    `${count(moved)} of ${keys(total, places.objects.length === 0 ? 'key' : 'object')} ${moved === 1 ? 'is' : 'are'} on the target.`,
+    ...sentence(having('replaced'), '# has a successor there.', '# have successors there.'),
+    ...sentence(counts.openData, 'Data may still need # old key.', 'Data may still need # old keys.'),
+    ...sentence(counts.backedUp, '# is in a backup.', '# are in a backup.'),
+    ...sentence(
+      halfRetired,
+      '# old key no longer encrypts (step 1 of 3).',
+      '# old keys no longer encrypt (step 1 of 3).',
+    ),
+    ...sentence(
+      unused.length,
+      `# old key is unused (step 2 of 3), and its ${WAITING_DAYS} days of waiting end on ${day}.`,
+      `# old keys are unused (step 2 of 3), and their ${WAITING_DAYS} days of waiting end on ${day}.`,
+    ),
+    ...sentence(counts.destroyed, '# old key was destroyed.', '# old keys were destroyed.'),
+  ];
+}
+
+function fileSentences({ files }: Ledger): readonly string[] {
+  const all = [...files.states];
+  const [data, others] = [all.filter(({ place }) => place !== null), all.filter(({ place }) => place === null)];
+  const inPlace = data.filter(({ place, state }) => place === 'in-place' && state !== 'failed').length;
+  const done = others.filter(({ state }) => state === 'done').length;
+  const sentence = (many: number, of: number, what: string): readonly string[] =>
+    of === 0 ? [] : [`${count(many)} of ${keys(of, 'file')} ${many === 1 ? 'is' : 'are'} ${what}.`];
+  return [...sentence(inPlace, data.length, 'encrypted again and in place'), ...sentence(done, others.length, 'done')];
+}
+
+function knowledgeOf(ledger: Ledger): readonly string[] {
+  const checks = ledger.oldDevices
+    .filter(({ isLeaving }) => isLeaving)
+    .flatMap(({ device, by }) => {
+      const check = ledger.checks.get(device.serial);
+      const command = checkOf(device, (check?.by ?? by).devices);
+      const only = `Only a check says whether ${device.name} can go${command === null ? '.' : `: keyferry ${command}`}`;
+      if (check === undefined) return [only];
+      const open = `${count(check.open)} of ${keys(check.total, 'object')}`;
+      return [
+        `The check of ${time(check.at)} found ${check.open === 0 ? 'no object' : open} for which ${device.name} was needed.`,
+        only,
+      ];
+    });
+  return ledger.knownAt === 0
+    ? checks
+    : [`keyferry has recorded nothing since ${time(ledger.knownAt)}, and has read no device for this.`, ...checks];
 }

@@ -4,20 +4,15 @@
  */
 import { keyKind } from '../keys/key-record.ts';
 import {
-  FOR_PEOPLE,
-  isForPeople,
-  nothingToDo,
-  nounOf,
   type Plan,
   type PlanHead,
   type PlanItem,
   type PlanStepLine,
   playbookFileText,
-  sourceFate,
   unusedFileNotes,
-  verbsOf,
 } from '../plan/model.ts';
 import { isAboutOpenData } from '../plan/open-data.ts';
+import { FOR_PEOPLE, isForPeople, nothingToDo, nounOf, sourceFate, verbsOf } from '../plan/work.ts';
 import { simulatedNote } from './html.ts';
 import { keyList, PRINTED_KEYS } from './key-list.ts';
 import { html, type Markup } from './markup.ts';

@@ -8,16 +8,17 @@ import {
   type Entry,
   type EntryScope,
   type ItemState,
+  ROLLBACK_CHECK,
+  type RollbackScope,
   VERIFY_CHECK,
   type VerifiedCounts,
 } from '../journal/entry.ts';
-import type { Counts, Journal, SkippedBy, StoredItem } from '../journal/journal.ts';
+import { type Counts, isAlreadyThere, type Journal, type SkippedBy, type StoredItem } from '../journal/journal.ts';
 import type { Ownership } from '../journal/owned-run.ts';
 import { clockError } from '../journal/shared-work.ts';
 import { isKeyRef, labelText } from '../keys/key-record.ts';
-import { type HandoverKey, opensHandover } from '../plan/handovers.ts';
-import { isAlreadyThere } from '../plan/key-standings.ts';
-import { nounOf, type PlanDevice, type PlanHead } from '../plan/model.ts';
+import type { PlanDevice, PlanHead } from '../plan/model.ts';
+import { nounOf, workOf } from '../plan/work.ts';
 
 /** An object that the run created on a device. */
 export interface RecordedObject {
@@ -70,6 +71,8 @@ export interface RunRecord {
   readonly run: string;
   /** The phase from the journal. If the process was killed during a run, the state is `paused`. */
   readonly state: string;
+  /** False if the run can still be resumed or cancelled. */
+  readonly isOver: boolean;
   /** True as soon as `keyferry rollback` has begun to delete what the run created. */
   readonly isRollback: boolean;
   /** Why the run is in this state, or null if the journal does not say. */
@@ -103,11 +106,8 @@ export interface RunRecord {
   readonly checks: readonly RecordedCheck[];
   /** Streams the keys in plan order. Works as long as the journal is open. */
   items(states?: readonly ItemState[]): AsyncIterable<StoredItem>;
-  /**
-   * Returns null if the run has not opened a handover, or has deleted its key pair again. Works as long as the journal
-   * is open.
-   */
-  handoverKey(): HandoverKey | null;
+  /** Works as long as the journal is open. */
+  readonly entries: Journal['entries'];
   /**
    * Returns the texts that the steps of an item have returned, by the name of the output, such as `alias`. Works as
    * long as the journal is open.
@@ -136,7 +136,7 @@ export function nothingLeft({
   const { migrated, replaced = 0, rolledBack = 0, failed, needsAttention, pending, total } = counts;
   const hasWorked = migrated + replaced + rolledBack + failed + needsAttention + pending > 0;
   if (hasWorked || skippedBy.alreadyThere === 0) return null;
-  const isMoving = plan.each.every(({ work }) => work === undefined);
+  const isMoving = workOf(plan).kind === 'move';
   const there = `${skippedBy.alreadyThere.toLocaleString('en-US')} of ${total.toLocaleString('en-US')} ${nounOf(plan)}s`;
   return `Nothing was left to do: ${there} ${isMoving ? 'are on the target already' : 'were done before'}.`;
 }
@@ -267,19 +267,9 @@ export function readRunRecord(journal: Journal, ownership: Ownership): RunRecord
     checks,
     items: (states) => journal.items(states),
     textsOf: (item) => outputTexts(journal, item),
-    handoverKey: () =>
-      ['cancelled', 'rolled-back'].includes(state) ? null : generatedKey(journal, plan, startedAt ?? 0),
+    entries: (filter) => journal.entries(filter),
+    isOver: isOver(state),
   };
-}
-
-/** Returns the private key with which a run has opened a handover, or null. */
-function generatedKey(journal: Journal, plan: PlanHead, since: number): HandoverKey | null {
-  if (!opensHandover(plan)) return null;
-  for (const { entry } of journal.entries({ kinds: ['outcome'], scopes: ['prepare'] })) {
-    const key = entry.kind === 'outcome' ? entry.outputs?.private_key : undefined;
-    if (isKeyRef(key)) return { locator: key.locator, since };
-  }
-  return null;
 }
 
 const OUTDATED = 'the database with its journal cannot be reached, so this is only what this machine knew last';
@@ -339,6 +329,12 @@ function outputTexts(journal: Journal, item: number): Record<string, string> {
   }
   return texts;
 }
+
+/** Returns the reasons with which operators have overridden the gate, in the run and in its rollbacks. */
+export const overridesOf = ({ plan, checks }: Pick<RunRecord, 'plan' | 'checks'>): readonly string[] =>
+  [plan, ...checks.filter(({ name }) => name === ROLLBACK_CHECK).map(({ detail }) => detail as RollbackScope)].flatMap(
+    ({ override }) => override ?? [],
+  );
 
 export interface RecordedVerification extends VerifiedCounts {
   readonly at: number;

@@ -72,10 +72,7 @@ async function begunItems(run: RunContext): Promise<readonly PlanItem[]> {
   return items;
 }
 
-/**
- * Returns null if the source key can no longer be read. The objects that were created for this item can still be
- * deleted.
- */
+/** Returns null if the source key can no longer be read. The gate then keeps a copy that has arrived. */
 async function sourceOf(run: RunContext, { source }: PlanItem): Promise<SourceKey | null> {
   try {
     return source.kind === 'key' ? await readSource(run, source.record) : null;

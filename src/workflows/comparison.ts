@@ -1,10 +1,11 @@
 /** Compares an arrived key with its source by the strongest method that both devices support. */
-import { randomBytes } from 'node:crypto';
-import type { BoundDevice, ChallengeKind, Outputs } from '../adapters/adapter.ts';
+
+import type { BoundDevice, Outputs } from '../adapters/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Verification } from '../journal/entry.ts';
 import { FINGERPRINT_METHODS, type Fingerprint, type FingerprintMethod, sameFingerprint } from '../keys/fingerprint.ts';
 import { isKeyRef, type KeyRef } from '../keys/key-record.ts';
+import { crossCompare } from '../ledger/gate/material.ts';
 import type { Step } from '../playbook/model.ts';
 import type { RunContext } from './run-context.ts';
 import { boundDevice } from './run-devices.ts';
@@ -44,12 +45,11 @@ export async function compareKeys(
     const arrived = await target.device.fingerprint({ key: comparison.target, salt, methods: [method], byUse: true });
     if (arrived !== null) return verdict(method, 'strong', sameFingerprint(sourceFingerprint, arrived));
   }
-  for (const kind of ['encrypt', 'wrap'] as const) {
-    const forward = await crossChallenge(kind, source, comparison.source, target, comparison.target);
-    if (forward !== null) return verdict(`cross-${kind}`, 'strong', forward);
-    const backward = await crossChallenge(kind, target, comparison.target, source, comparison.source);
-    if (backward !== null) return verdict(`cross-${kind}`, 'strong', backward);
-  }
+  const crossed = await crossCompare(
+    { bound: source, key: comparison.source },
+    { bound: target, key: comparison.target },
+  );
+  if (crossed !== null) return verdict(`cross-${crossed.kind}`, 'strong', crossed.isSame);
   // The two keys cannot be compared, but the device can still use the new key once. If that key is incomplete, this
   // call rejects.
   await fingerprintOf(target, comparison.target, FINGERPRINT_METHODS);
@@ -120,18 +120,4 @@ export const verdict = (method: string, strength: Verification['strength'], isSa
 function methodOrder(fingerprint: Fingerprint | null): readonly FingerprintMethod[] {
   if (fingerprint === null) return FINGERPRINT_METHODS;
   return [fingerprint.method, ...FINGERPRINT_METHODS.filter((method) => method !== fingerprint.method)];
-}
-
-/** Returns null if one of the two devices does not support this challenge. */
-async function crossChallenge(
-  kind: ChallengeKind,
-  maker: BoundDevice,
-  makerKey: KeyRef,
-  answerer: BoundDevice,
-  answererKey: KeyRef,
-): Promise<boolean | null> {
-  const data = randomBytes(kind === 'encrypt' ? 32 : 16);
-  const challenge = await maker.device.challenge({ key: makerKey, kind, data });
-  if (challenge === null) return null;
-  return answerer.device.answer({ key: answererKey, kind, challenge, data });
 }

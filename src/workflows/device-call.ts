@@ -18,6 +18,7 @@ import { isKept, makesCopy } from '../plan/routes.ts';
 import { adoptOutputs } from '../plan/sources.ts';
 import type { Step } from '../playbook/model.ts';
 import type { Creation } from './late-calls.ts';
+import type { Passage } from './pass-gate.ts';
 import { attemptOf } from './retry.ts';
 import { suspensionOf } from './run.machine.ts';
 import type { RunContext } from './run-context.ts';
@@ -32,7 +33,7 @@ export async function changeDevice(
   run: RunContext,
   step: Step,
   context: SequenceContext,
-  args: ActionCall['args'],
+  { args, passage }: { readonly args: ActionCall['args']; readonly passage: Passage },
 ): Promise<SequenceEvent> {
   const { device } = boundDevice(run.targets, step.target);
   const source = sourceFingerprint(run, step, context);
@@ -52,7 +53,7 @@ export async function changeDevice(
     step: step.id,
     attempt: attemptOf(step, context),
   };
-  await run.journal.append({ kind: 'intent', call, action: step.action, device: step.target, expectation });
+  await run.journal.append({ kind: 'intent', call, action: step.action, device: step.target, expectation, ...passage });
   const request = requestFor(run, step, context, { args, expectation });
   const creation: Creation = { step, item: context.item, request, source, outputs: null };
   if (run.owned.sharedWork !== undefined && step.spec.effect === 'create') run.creations.set(context.item, creation);

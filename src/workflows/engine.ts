@@ -4,8 +4,8 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { RunEnding } from '../journal/entry.ts';
 import type { Counts, Journal, SkippedBy, StoredItem } from '../journal/journal.ts';
 import type { OwnedRun, RunStore } from '../journal/owned-run.ts';
+import type { Ledger } from '../ledger/ledger.ts';
 import { type ArrivedCopy, checkPlanDevices } from '../plan/compare-inventory.ts';
-import type { KeyStandings } from '../plan/key-standings.ts';
 import type { Plan, PlanHead, PlanItem } from '../plan/model.ts';
 import type { Playbook } from '../playbook/model.ts';
 import type { CallClock } from './clock.ts';
@@ -103,9 +103,11 @@ export interface RunOptions {
   /** Default: the system clock. */
   readonly clock?: CallClock;
   /** What earlier runs have done. Default: nothing. */
-  readonly standings?: KeyStandings;
+  readonly ledger?: Ledger;
   /** Only for a rollback. It keeps these keys. */
   readonly laterCopies?: LaterCopies;
+  /** Only for a new rollback: the reason with which the operator overrides the gate. */
+  readonly override?: string | undefined;
   /**
    * True if another run has worked on this item since the run began. Asked only if a process ended while it worked on
    * the item.
@@ -191,7 +193,7 @@ export async function resumeRun(options: ResumeOptions): Promise<RunHandle> {
     }
     if (mode === 'rollback') {
       requireEnd(journal, last);
-      await recordRollback(journal, options.rollback ?? []);
+      await recordRollback(journal, options.rollback ?? [], options.override);
       const run = new RunContext(options, owned, { generation: last.generation, isResumed: true });
       return begin(run, { state: 'rolled-back', error: null });
     }

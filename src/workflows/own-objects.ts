@@ -4,11 +4,12 @@
  * objects on the devices even if the journal does not list them. This happens after an older copy of the home folder
  * was restored, or after a power failure that lost the newest entries.
  */
-import { createHash } from 'node:crypto';
+
 import type { Mark } from '../adapters/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { CANARY_ITEM } from '../journal/entry.ts';
 import { carriesMark, isKeyRef, type KeyRef, locatorName } from '../keys/key-record.ts';
+import { markText } from '../keys/run-mark.ts';
 import { isTemplateKnown, namedSteps, templateReferences } from '../plan/preview-arguments.ts';
 import type { Scope, Step } from '../playbook/model.ts';
 import { allOf } from './all-of.ts';
@@ -31,15 +32,10 @@ type Removal = NonNullable<Step['spec']['undo']>[number];
  */
 const REMOVAL = 'own object';
 
-const MARK_DIGITS = 12;
-
 const markOf = (run: string, purpose: Purpose): Mark => ({
-  text: createHash('sha256').update(`keyferry ${purpose} ${run}`).digest('hex').slice(0, MARK_DIGITS),
+  text: markText(run, purpose),
   isTemporary: purpose !== 'result',
 });
-
-/** The mark of the keys that a run creates once and deletes at its end. */
-export const markOfRun = (run: string): string => markOf(run, 'run').text;
 
 interface MarkedObject {
   readonly role: string;

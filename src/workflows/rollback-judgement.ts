@@ -1,23 +1,26 @@
 /**
  * Decides what a rollback does with the objects of one key. An object is deleted only if the journal proves that this
- * run created it, if it has not changed since, and if the source key still has the same material. Everything else
- * stays, with a reason.
+ * run created it, if it has not changed since, and if the gate lets it go. Everything else stays, with a reason.
  */
 import { arrivalOf, isUndoable } from '../adapters/action-spec.ts';
 import type { Expectation, Outputs } from '../adapters/adapter.ts';
 import { FILES } from '../adapters/files/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import type { CallId } from '../journal/entry.ts';
+import type { CallId, Verification } from '../journal/entry.ts';
 import type { StoredItem } from '../journal/journal.ts';
-import { isKeyRef, locatorName } from '../keys/key-record.ts';
-import { type PlanItem, workInPlace } from '../plan/model.ts';
-import { previewArguments } from '../plan/preview-arguments.ts';
+import { isKeyRef, type KeyRecord, type KeyRef, locatorName } from '../keys/key-record.ts';
+import { hasMaterial } from '../ledger/gate/material.ts';
+import type { PlanItem } from '../plan/model.ts';
+import { isTemplateKnown, namedSteps, previewArguments } from '../plan/preview-arguments.ts';
 import { isKept } from '../plan/routes.ts';
+import { adoptOutputs } from '../plan/sources.ts';
+import { workOf } from '../plan/work.ts';
 import type { Scope, Step } from '../playbook/model.ts';
 import { compareKeys } from './comparison.ts';
 import { keysIn, requireDeletable, secretKeys } from './deletable-keys.ts';
 import { requestFor, sourceFingerprint } from './device-call.ts';
 import { settleUndo } from './earlier-calls.ts';
+import { whyResultsStay } from './pass-gate.ts';
 import { patiently } from './retry.ts';
 import type { RollbackItem, RollbackObject } from './rollback.ts';
 import { suspensionOf } from './run.machine.ts';
@@ -45,10 +48,12 @@ interface Judgement {
   readonly creations: readonly RecordedCall[];
 }
 
-interface JudgeOptions {
+export interface JudgeOptions {
   readonly prepared: Scope['steps'];
   /** True while planning. Calls without an answer are then not settled, because settling writes to the journal. */
   readonly isPlan: boolean;
+  /** The reason with which the operator overrides the gate. */
+  readonly override?: string | undefined;
 }
 
 /**
@@ -68,21 +73,24 @@ export async function judgeItem(run: RunContext, stored: StoredItem, options: Ju
   if (recorded.length === 0 && unclear === null && !isDeleted) return null;
   let source: SourceKey | null = null;
   let creations: readonly RecordedCall[] = recorded;
+  let overridden: string | null = null;
   const final = whyFinal(run.playbook, new Set(calls.map(({ step }) => step.id)));
   let stays = unclear ?? final ?? reasonToStay(run, item, recorded);
-  const newContextFor = (key: SourceKey | null): SequenceContext => {
-    const context = itemContext(run, item, { source: key, prepared: options.prepared });
-    for (const { step, outputs } of calls) context.steps[step.id] = outputs;
-    return context;
-  };
+  const steps: Record<string, Outputs> = Object.fromEntries(calls.map(({ step, outputs }) => [step.id, outputs]));
+  const newContext = (): SequenceContext =>
+    itemContext(run, item, { source, prepared: { ...options.prepared, ...steps } });
   try {
     if (stays === null && !isDeleted) {
-      if (recorded.some(({ step }) => step.target !== FILES)) source = await sourceOf(run, item);
-      const context = newContextFor(source);
+      Object.assign(steps, await findKeysAgain(run, recorded, newContext()));
+      const objection = await whyResultsStay(run, item, recorded, { context: newContext(), isRollback: true });
+      if (objection !== null && options.override === undefined) throw new KeyferryError('data-at-risk', objection);
+      overridden = objection;
+      if (item.source.kind === 'key' && overridden === null) source = await sourceOf(run, item.source.record);
+      const context = newContext();
       if (!recorded.some(({ isCutOff }) => isCutOff)) {
         creations = await remaining(run, context, recorded);
         await requireDeletable(run, item, creations);
-        if (source !== null) await requireCopies(run, context, { item, source, calls, creations });
+        await requireCopies(run, context, { item, source, calls, creations });
       }
     }
   } catch (error) {
@@ -93,15 +101,41 @@ export async function judgeItem(run: RunContext, stored: StoredItem, options: Ju
   }
   const objects = creations.toReversed().flatMap(({ step, outputs }) => objectsOf(step, outputs));
   const { index, key, label } = item;
-  return { item: { index, key, label, objects, stays }, context: newContextFor(source), creations };
+  const more = overridden === null || stays !== null ? {} : { overridden };
+  return { item: { index, key, label, objects, stays, ...more }, context: newContext(), creations };
+}
+
+/**
+ * The journal has no outputs of steps that only read. So the steps that have found a key for these calls run again,
+ * such as the one that finds the pair of a folder. A key that no longer exists is left out.
+ */
+async function findKeysAgain(
+  run: RunContext,
+  calls: readonly RecordedCall[],
+  { values }: SequenceContext,
+): Promise<Scope['steps']> {
+  const named = new Set(calls.flatMap(({ step }) => (step.target === FILES ? [] : namedSteps(step))));
+  const found: Record<string, Outputs> = {};
+  for (const step of [...run.playbook.prepare, ...run.playbook.each]) {
+    const isFinding =
+      step.spec.effect === 'read' && Object.values(step.spec.outputs).some(({ type }) => type === 'key');
+    if (!isFinding || !named.has(step.id) || !Object.values(step.with).every((each) => isTemplateKnown(each, values)))
+      continue;
+    const call = { action: step.action, args: previewArguments(step, values), salt: run.salt };
+    try {
+      const { outputs } = await patiently(run.clock, () => boundDevice(run.targets, step.target).device.perform(call));
+      found[step.id] = adoptOutputs(outputs, step.target);
+    } catch (error) {
+      if (!(error instanceof KeyferryError) || error.code !== 'key-not-found') throw error;
+    }
+  }
+  return found;
 }
 
 function reasonToStay(run: RunContext, { source }: PlanItem, creations: readonly RecordedCall[]): string | null {
   const { laterCopies } = run;
-  const name = source.kind === 'key' && workInPlace(run.plan) !== null ? locatorName(source.record.locator) : '';
+  const name = source.kind === 'key' && workOf(run.plan).isInPlace ? locatorName(source.record.locator) : '';
   if (laterCopies.has(name)) return `run ${laterCopies.get(name)} retired this key further; roll back that run first`;
-  if (creations.some(({ step }) => step.spec.role?.kind === 'replace'))
-    return 'this successor is the only copy of its key, and data may be encrypted under it; if nobody uses it, delete it by hand';
   const [later] = keysIn(creations).flatMap(({ locator }) => laterCopies.get(locatorName(locator)) ?? []);
   return later === undefined ? null : `run ${later} has moved this key to the same place later`;
 }
@@ -167,19 +201,13 @@ async function recordedCalls(
   return { calls: [...calls.values()], unclear };
 }
 
-/**
- * Rejects if the source key no longer exists or has other material. The copy may then be the only one. Files have no
- * source key.
- */
-async function sourceOf(run: RunContext, { source }: PlanItem): Promise<SourceKey> {
-  if (source.kind !== 'key') throw new KeyferryError('key-not-found', 'it came from a file that may no longer exist');
+/** Rejects if the key no longer exists or has other material. */
+async function sourceOf(run: RunContext, record: KeyRecord): Promise<SourceKey> {
   try {
-    return await readSource(run, source.record);
+    return await readSource(run, record);
   } catch (error) {
     if (!(error instanceof KeyferryError) || error.code !== 'key-not-found') throw error;
-    const danger = 'its source key no longer exists, so this may be the only copy';
-    const message = workInPlace(run.plan) === null ? danger : 'it no longer exists';
-    throw new KeyferryError('key-not-found', message, { device: error.device, cause: error });
+    throw new KeyferryError('key-not-found', 'it no longer exists', { device: error.device, cause: error });
   }
 }
 
@@ -226,7 +254,9 @@ const isSame = (before: unknown, now: unknown): boolean =>
     ? locatorName(before.locator) === locatorName(now.locator)
     : JSON.stringify(before) === JSON.stringify(now);
 
-type Copies = Readonly<Record<'calls' | 'creations', readonly RecordedCall[]> & { item: PlanItem; source: SourceKey }>;
+type Copies = Readonly<
+  Record<'calls' | 'creations', readonly RecordedCall[]> & { item: PlanItem; source: SourceKey | null }
+>;
 
 /** Rejects unless every secret key among the objects is a copy of the source key. */
 async function requireCopies(run: RunContext, context: SequenceContext, copies: Copies): Promise<void> {
@@ -239,8 +269,7 @@ async function requireCopies(run: RunContext, context: SequenceContext, copies: 
     // New material is a copy of nothing. Its key does not use it yet.
     if (call.step.spec.role?.kind === 'renew') proven.add(locatorName(target.locator));
     if (proven.has(locatorName(target.locator))) continue;
-    const comparison = { source: source.ref, target, sourceFingerprint: source.fingerprint, mayBeWeak: false };
-    const { result } = await compareKeys(run, comparison);
+    const result = await comparisonOf(run, source, target);
     if (result === 'different')
       throw new KeyferryError('key-stale', `its key material on ${target.device} is different now`);
     if (result === 'same') proven.add(locatorName(target.locator));
@@ -256,4 +285,21 @@ async function requireCopies(run: RunContext, context: SequenceContext, copies: 
   if (unproven === undefined) return;
   const message = `nothing proves that the key on ${unproven.device} is a copy of its source`;
   throw new KeyferryError('key-stale', message);
+}
+
+/** If the source cannot be compared, for example because its folder hides the fingerprint, the journal's record counts. */
+async function comparisonOf(
+  run: RunContext,
+  source: SourceKey | null,
+  target: KeyRef,
+): Promise<Verification['result']> {
+  const comparison = source && { source: source.ref, target, sourceFingerprint: source.fingerprint, mayBeWeak: false };
+  const result = comparison === null ? 'not-compared' : (await compareKeys(run, comparison)).result;
+  const { fingerprint } = target.locator;
+  if (result !== 'not-compared' || fingerprint === null) return result;
+  const isSame = await hasMaterial(boundDevice(run.devices, target.device), target.locator, {
+    fingerprint,
+    salt: run.plan.salt,
+  });
+  return isSame === null ? result : isSame ? 'same' : 'different';
 }

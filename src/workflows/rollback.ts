@@ -4,17 +4,17 @@
  * (rollback-judgement.ts), and never touches a key that the plan did not list.
  */
 import type { Outputs } from '../adapters/adapter.ts';
-import type { ItemState } from '../journal/entry.ts';
+import { type ItemState, ROLLBACK_CHECK, type RollbackScope } from '../journal/entry.ts';
 import type { Journal, StoredItem } from '../journal/journal.ts';
 import { locatorName } from '../keys/key-record.ts';
-import { undoWords } from '../plan/model.ts';
 import { isDeletedAgain } from '../plan/routes.ts';
+import { undoWords } from '../plan/work.ts';
 import type { Scope, Step } from '../playbook/model.ts';
 import { allOf } from './all-of.ts';
-import { judgeItem, objectsOf } from './rollback-judgement.ts';
+import { type JudgeOptions, judgeItem, objectsOf } from './rollback-judgement.ts';
 import { Suspension } from './run.machine.ts';
 import type { RunContext } from './run-context.ts';
-import { undo } from './undo.ts';
+import { undoAll } from './undo.ts';
 
 /** An object that the run created and that is still on a device. */
 export interface RollbackObject {
@@ -33,14 +33,8 @@ export interface RollbackItem {
   readonly objects: readonly RollbackObject[];
   /** Why the objects stay, or null if they are deleted. */
   readonly stays: string | null;
-}
-
-/** Name of the `check` entry with the keys that the operator agreed to roll back. Its `detail` is a `RollbackScope`. */
-const ROLLBACK_CHECK = 'rollback';
-
-interface RollbackScope {
-  /** Ranges of plan indexes. Each range has its first and its last index. */
-  readonly items: readonly (readonly [number, number])[];
+  /** Set if the gate refuses, and the operator overrides it: the reason of the gate. */
+  readonly overridden?: string;
 }
 
 /** Only items in these states can have objects on a device. */
@@ -57,7 +51,9 @@ export async function* planRollback(run: RunContext): AsyncIterable<RollbackItem
   const prepared = preparedOutputs(run);
   yield* resultsOfPrepare(run, prepared);
   for await (const batch of batches(run)) {
-    const judged = await allOf(batch.map((stored) => judgeItem(run, stored, { prepared, isPlan: true })));
+    const judged = await allOf(
+      batch.map((stored) => judgeItem(run, stored, { prepared, isPlan: true, override: run.options.override })),
+    );
     for (const each of judged) if (each !== null) yield each.item;
   }
 }
@@ -66,37 +62,39 @@ export async function* planRollback(run: RunContext): AsyncIterable<RollbackItem
  * Records which keys the operator agreed to roll back. Other keys are never touched, even if the rollback continues
  * after a crash.
  */
-export async function recordRollback(journal: Journal, items: readonly number[]): Promise<void> {
+export async function recordRollback(journal: Journal, items: readonly number[], override?: string): Promise<void> {
   const groups: [number, number][] = [];
   for (const index of [...items].sort((a, b) => a - b)) {
     const last = groups.at(-1);
     if (last !== undefined && index === last[1] + 1) last[1] = index;
     else groups.push([index, index]);
   }
-  await journal.append({ kind: 'check', name: ROLLBACK_CHECK, result: 'passed', detail: { items: groups } });
+  await journal.append({ kind: 'check', name: ROLLBACK_CHECK, result: 'passed', detail: { items: groups, override } });
 }
 
 /**
  * Deletes the objects of all recorded keys that still pass the checks. Rejects with Suspension if the run has to stop.
  */
 export async function rollBack(run: RunContext): Promise<void> {
-  const agreedItems = recordedScope(run.journal);
+  const { agreedItems, override } = recordedScope(run.journal);
   const prepared = preparedOutputs(run);
   for await (const batch of batches(run)) {
     const agreed = batch.filter(({ item }) => agreedItems.has(item.index));
-    await allOf(agreed.map((stored) => rollBackItem(run, stored, prepared)));
+    await allOf(agreed.map((stored) => rollBackItem(run, stored, { prepared, override, isPlan: false })));
     if (run.stop.isInterrupted) throw new Suspension('stopped', null);
   }
   await run.journal.flush();
 }
 
-function recordedScope(journal: Journal): ReadonlySet<number> {
+function recordedScope(
+  journal: Journal,
+): Pick<RollbackScope, 'override'> & { readonly agreedItems: ReadonlySet<number> } {
   let scope: RollbackScope = { items: [] };
   for (const { entry } of journal.entries({ kinds: ['check'] }))
     if (entry.kind === 'check' && entry.name === ROLLBACK_CHECK) scope = entry.detail as RollbackScope;
   const indexes = new Set<number>();
   for (const [first, last] of scope.items) for (let index = first; index <= last; index += 1) indexes.add(index);
-  return indexes;
+  return { agreedItems: indexes, override: scope.override };
 }
 
 /**
@@ -118,9 +116,9 @@ async function* batches(run: RunContext): AsyncIterable<readonly StoredItem[]> {
   if (batch.size > 0) yield [...batch.values()];
 }
 
-async function rollBackItem(run: RunContext, stored: StoredItem, prepared: Scope['steps']): Promise<void> {
+async function rollBackItem(run: RunContext, stored: StoredItem, options: JudgeOptions): Promise<void> {
   if (run.stop.isInterrupted) return;
-  const judged = await judgeItem(run, stored, { prepared, isPlan: false });
+  const judged = await judgeItem(run, stored, options);
   if (judged === null) return;
   const { context, item, creations } = judged;
   const { index } = stored.item;
@@ -132,13 +130,16 @@ async function rollBackItem(run: RunContext, stored: StoredItem, prepared: Scope
     return;
   }
   context.createdObjects.push(...creations.map(({ step, outputs }) => ({ step: forRollback(step), outputs })));
-  const isUndone = (await undo(run, context)) === 'undone';
+  const isUndone = (await undoAll(run, context)) === 'undone';
+  const overridden = item.overridden === undefined ? '' : `; OVERRIDDEN: ${item.overridden}`;
   const [undone, before, failed] = undoWords(run.plan);
   await run.journal.append({
     kind: 'item',
     item: index,
     state: isUndone ? 'rolled-back' : 'needs-attention',
-    reason: isUndone ? `rolled back: ${item.objects.length > 0 ? undone : before}` : `the rollback could not ${failed}`,
+    reason: isUndone
+      ? `rolled back: ${item.objects.length > 0 ? undone : before}${overridden}`
+      : `the rollback could not ${failed}`,
     target: isUndone ? null : stored.target,
     verification: null,
     error: null,

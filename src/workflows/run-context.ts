@@ -8,9 +8,10 @@ import { withFiles } from '../adapters/files/adapter.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { OwnedRun } from '../journal/owned-run.ts';
 import { clockError } from '../journal/shared-work.ts';
-import { KeyStandings } from '../plan/key-standings.ts';
+import { Gate } from '../ledger/gate/gate.ts';
+import { judgeRetirement } from '../ledger/gate/waiting-time.ts';
+import { Ledger } from '../ledger/ledger.ts';
 import type { PlanHead } from '../plan/model.ts';
-import { judgeRetirement } from '../plan/standing-checks.ts';
 import type { Playbook } from '../playbook/model.ts';
 import { ApprovalGate } from './approval-gate.ts';
 import { type CallClock, systemClock } from './clock.ts';
@@ -50,7 +51,7 @@ export class RunContext {
   readonly generation: number;
   readonly concurrency: number;
   readonly laterCopies: LaterCopies;
-  readonly standings: KeyStandings;
+  readonly gate: Gate;
   readonly contestedKeys: ContestedKeys;
   /** False in the process that started the run. */
   readonly isResumed: boolean;
@@ -97,7 +98,8 @@ export class RunContext {
     this.generation = generation;
     this.concurrency = options.concurrency ?? options.playbook.policy.concurrency;
     this.laterCopies = options.laterCopies ?? new Map();
-    this.standings = options.standings ?? new KeyStandings();
+    const { ledger = new Ledger() } = options;
+    this.gate = new Gate({ ledger, devices: options.devices, salt: this.plan.salt, now: () => this.clock.now() });
     this.targets = withFiles({
       devices: options.devices,
       writtenFiles: new WrittenFiles(journal),
@@ -106,7 +108,7 @@ export class RunContext {
       requireRunning: () => {
         if (this.stop.isInterrupted) throw new Suspension('stopped', null);
       },
-      judgeRetirement: (key, days) => judgeRetirement(key, { standings: this.standings, days, now: this.clock.now() }),
+      judgeRetirement: (key, days) => judgeRetirement(key, { ledger, days, now: this.clock.now() }),
     });
     this.isResumed = isResumed;
     this.isHelper = isHelper;

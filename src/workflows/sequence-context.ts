@@ -19,6 +19,8 @@ import { boundDevice } from './run-devices.ts';
 export interface SequenceContext {
   readonly scope: EntryScope;
   readonly item: number | null;
+  /** The item as the plan has it. Null for the canary, and for steps that run once. */
+  readonly planned: PlanItem | null;
   /** Everything that the expressions of the playbook can refer to. Contains `steps`. */
   readonly values: Scope;
   /** Maps the ids of the steps that have run to their outputs. */
@@ -81,7 +83,7 @@ export interface CreatedObject {
 }
 
 type ContextSeed = Pick<SequenceContext, 'scope' | 'item'> &
-  Partial<Pick<SequenceContext, 'source' | 'earlierCalls' | 'chain'>> & {
+  Partial<Pick<SequenceContext, 'planned' | 'source' | 'earlierCalls' | 'chain'>> & {
     /** Inputs, outputs of other blocks, and the key or file of the item. */
     readonly values: Scope;
   };
@@ -91,6 +93,7 @@ export function newContext({ source = null, earlierCalls = new Map(), chain = NO
   const context: SequenceContext = {
     scope: seed.scope,
     item: seed.item,
+    planned: seed.planned ?? null,
     values: { ...seed.values, steps },
     steps,
     source,
@@ -117,14 +120,16 @@ export function newContext({ source = null, earlierCalls = new Map(), chain = NO
 /** `prepared`: the outputs of the `prepare` block. */
 export function itemContext(
   run: RunContext,
-  { index, source }: Pick<PlanItem, 'index' | 'source'>,
+  planned: PlanItem,
   { prepared, ...seed }: Omit<ContextSeed, 'scope' | 'item' | 'values'> & { readonly prepared: Scope['steps'] },
 ): SequenceContext {
+  const { index, source } = planned;
   const subject =
     source.kind === 'key' ? { key: keyScope(source.record, sourceRole(run.playbook)) } : { item: itemScope(source) };
   return newContext({
     scope: 'each',
     item: index,
+    planned,
     values: { inputs: run.inputs, steps: prepared, ...subject },
     ...seed,
   });

@@ -3,19 +3,20 @@
  *
  * 1. approval-gate.ts waits for people who have to approve the step.
  * 2. quotas.ts waits until the device accepts another call.
- * 3. device-call.ts writes the intent, calls the device and writes the outcome. A call that only reads needs neither.
- * 4. timeout.ts limits the time for the answer. settle-call.ts finds out what happened if none came.
- * 5. `judgeFailure` decides what an error means for the key. retry.ts says when a refused call is repeated.
+ * 3. pass-gate.ts asks the gate before a key is destroyed or switched off.
+ * 4. device-call.ts writes the intent, calls the device and writes the outcome. A call that only reads needs neither.
+ * 5. timeout.ts limits the time for the answer. settle-call.ts finds out what happened if none came.
+ * 6. `judgeFailure` decides what an error means for the key. retry.ts says when a refused call is repeated.
  */
 import type { ErrorCode } from '../errors/codes.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { namedSteps, previewArguments, templateReferences, templateValue } from '../plan/preview-arguments.ts';
 import { adoptOutputs } from '../plan/sources.ts';
-import { needsStandings, objection } from '../plan/standing-checks.ts';
 import type { Step } from '../playbook/model.ts';
 import { sameKey } from './comparison.ts';
 import { changeDevice } from './device-call.ts';
 import { hasExpired, isFromOldValues, lacksInput, objectToReplace, renew, ValueChain } from './expiring-values.ts';
+import { passGate } from './pass-gate.ts';
 import { attemptOf, attemptsOf, scheduleRetry } from './retry.ts';
 import { Suspension, suspensionOf } from './run.machine.ts';
 import type { RunContext } from './run-context.ts';
@@ -123,8 +124,8 @@ async function runStep(run: RunContext, step: Step, context: SequenceContext): P
     await run.limiter.acquire(step.spec, bound.description);
     if (run.stop.isInterrupted) throw new Suspension('stopped', null);
     if (hasExpired(args, run.clock.now()) && renew(step, context)) return 'step.renew';
-    if (needsStandings(step)) await requireNoObjection(run, step, context);
-    if (step.spec.effect !== 'read') return await changeDevice(run, step, context, args);
+    if (step.spec.effect !== 'read')
+      return await changeDevice(run, step, context, { args, passage: await passGate(run, step, context, args) });
     const reading = bound.device.perform({ action: step.action, args, salt: run.salt });
     const { outputs, violations } = await withTimeout(step, reading);
     if (violations.length > 0) throw violationError(step, violations, 'not-applied');
@@ -132,13 +133,6 @@ async function runStep(run: RunContext, step: Step, context: SequenceContext): P
   } catch (error) {
     return await judgeFailure(run, step, context, error);
   }
-}
-
-/** The plan asked the same, but devices and files may have changed since, and `keyferry retry` makes no plan. */
-async function requireNoObjection(run: RunContext, step: Step, { source }: SequenceContext): Promise<void> {
-  const { record, locator } = source?.ref ?? {};
-  const reason = locator === undefined ? null : await objection(step, locator, run);
-  if (reason !== null) throw new KeyferryError('data-at-risk', `${record?.label}: ${reason}. Nothing was changed.`);
 }
 
 async function judgeFailure(

@@ -4,9 +4,9 @@
  */
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { carriesMark, isKeyRef, type KeyRef, labelText } from '../keys/key-record.ts';
+import { markOfRun } from '../keys/run-mark.ts';
 import { isDeletedAgain } from '../plan/routes.ts';
 import { allOf } from './all-of.ts';
-import { markOfRun } from './own-objects.ts';
 import { patiently } from './retry.ts';
 import type { RunContext } from './run-context.ts';
 import { boundDevice } from './run-devices.ts';

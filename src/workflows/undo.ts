@@ -9,6 +9,7 @@ import { isKeyRef, labelText } from '../keys/key-record.ts';
 import { isKept } from '../plan/routes.ts';
 import { adoptOutputs } from '../plan/sources.ts';
 import type { Playbook, Step } from '../playbook/model.ts';
+import { whyResultsStay } from './pass-gate.ts';
 import { BACKOFF, backoffMs, patiently, TRANSIENT_ATTEMPTS } from './retry.ts';
 import { suspensionOf } from './run.machine.ts';
 import type { RunContext } from './run-context.ts';
@@ -16,12 +17,30 @@ import { boundDevice, requireDevices, requireDevicesAfter } from './run-devices.
 import type { SequenceEvent } from './sequence.machine.ts';
 import type { CreatedObject, SequenceContext } from './sequence-context.ts';
 
-export async function undo(
-  run: RunContext,
-  context: SequenceContext,
-): Promise<Extract<SequenceEvent, 'undone' | 'undo.failed'>> {
-  const final = whyFinal(run.playbook, new Set(Object.keys(context.steps)));
-  if (final !== null) return await keepInUse(run, context, final);
+type Undoing = Extract<SequenceEvent, 'undone' | 'undo.failed'>;
+
+export async function undo(run: RunContext, context: SequenceContext): Promise<Undoing> {
+  const final = whyFinal(run.playbook, new Set(Object.keys(context.steps))) ?? (await whyCopyStays(run, context));
+  return final === null ? await undoAll(run, context) : await keepInUse(run, context, final);
+}
+
+/** The source key may have been deleted or replaced since the copy was made, even by an earlier step. */
+async function whyCopyStays(run: RunContext, context: SequenceContext): Promise<string | null> {
+  const { planned, createdObjects } = context;
+  if (planned === null) return null;
+  try {
+    const reason = await whyResultsStay(run, planned, createdObjects, { context, isRollback: false });
+    return reason === null ? null : `its copy stays, because ${reason}`;
+  } catch (error) {
+    if (!(error instanceof KeyferryError)) throw error;
+    if (error.scope === 'run') throw suspensionOf(error);
+    await requireDevicesAfter(error, run);
+    return `its copy stays, because its source key cannot be read: ${error.message}`;
+  }
+}
+
+/** Call this only for objects that have passed the gate. */
+export async function undoAll(run: RunContext, context: SequenceContext): Promise<Undoing> {
   let isClean = true;
   for (const object of context.createdObjects.toReversed()) {
     // If new material could not be taken back from a key service, the HSM has the only copy of it.

@@ -7,8 +7,8 @@ import { VERIFY_CHECK, type Verification, type VerifiedCounts } from '../journal
 import { type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { FINGERPRINT_METHODS, type Fingerprint, sameFingerprint } from '../keys/fingerprint.ts';
 import type { Locator } from '../keys/key-record.ts';
+import type { Ledger } from '../ledger/ledger.ts';
 import { type ArrivedCopy, copiesOnTarget } from '../plan/compare-inventory.ts';
-import type { KeyStandings } from '../plan/key-standings.ts';
 import type { PlanHead } from '../plan/model.ts';
 import { keyRefOf } from '../plan/sources.ts';
 import { systemClock } from './clock.ts';
@@ -29,7 +29,7 @@ export interface VerifiedItem {
 
 type VerifyOptions = Pick<RunContext, 'journal' | 'playbook' | 'devices'> & {
   /** What earlier runs have done. Default: nothing. */
-  readonly standings?: KeyStandings;
+  readonly ledger?: Ledger;
   /** False if another process owns the run, because only the owner may write to the journal. */
   readonly isRecorded: boolean;
   /** Shows one line of text to the operator. */
@@ -100,14 +100,14 @@ const isEarlierCopy = ({ item, target }: StoredItem): boolean =>
 type EarlierCopy = ArrivedCopy | null;
 
 async function earlierCopies(
-  { playbook, devices, standings }: VerifyOptions,
+  { playbook, devices, ledger }: VerifyOptions,
   batch: readonly StoredItem[],
   plan: PlanHead,
 ): Promise<ReadonlyMap<number, EarlierCopy>> {
   const { over } = playbook;
   const items = batch.filter(isEarlierCopy).map(({ item }) => item);
   if (items.length === 0 || over?.kind !== 'keys' || !devices.has(over.from)) return new Map();
-  const copies = await copiesOnTarget(plan, items, { devices, playbook, standings }).catch((error: unknown) => {
+  const copies = await copiesOnTarget(plan, items, { devices, playbook, ledger }).catch((error: unknown) => {
     // An auditor may be allowed to use keys, but not to list them. These keys then count as not comparable.
     if (error instanceof KeyferryError && error.code === 'permission-missing') return null;
     throw error;
@@ -184,7 +184,10 @@ async function verifyItem(options: VerifyOptions, stored: StoredItem, salt: Uint
   if (source.kind === 'file' && target !== null) {
     return { key, label, ...(await compareRecorded(options, { ...target, salt }, target.locator.fingerprint)) };
   }
-  if (source.kind === 'file' && options.playbook.each.some(({ spec }) => spec.work !== undefined))
+  if (
+    source.kind === 'file' &&
+    options.playbook.each.some(({ spec }) => spec.establishes === 'result' || spec.establishes === 'result-in-place')
+  )
     return { key, label, ...(await compareResult(options, source.path)) };
   if (source.kind !== 'key' || target === null || options.playbook.over?.kind !== 'keys') {
     return { key, label, verification: null, error: null };

@@ -94,6 +94,7 @@ export const UNWRAP_KEY = {
   name: 'unwrap-key',
   summary: 'Create a key from a wrapped key, inside the device',
   ...CREATES_KEY,
+  establishes: 'copy',
   role: { kind: 'unwrap', wrapped: 'wrapped-key', unwrappingKey: 'unwrapping-key', like: 'like', key: 'key' },
 } as const;
 
@@ -111,6 +112,7 @@ export const IMPORT_KEY = {
     },
   },
   undo: CREATES_KEY.undo,
+  establishes: 'copy',
   role: { kind: 'import', like: 'like', key: 'key', method: 'method' },
 } as const;
 

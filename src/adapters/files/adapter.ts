@@ -57,9 +57,6 @@ export const BUILT_INS: Readonly<Record<string, Readonly<Record<string, ActionSp
   [FILES]: specsOf(tableOf(FILE_ACTIONS)),
 };
 
-/** The action that shows the fingerprint of a new key pair, to which another place will send keys. */
-export const OPENING = `${FILES}.${showAddress.spec.name}`;
-
 /** The action that compares two keys, as playbooks write it. */
 export const COMPARISON = `verify.${SAME_KEY.name}`;
 

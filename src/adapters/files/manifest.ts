@@ -8,6 +8,7 @@ import { hexDigits } from '../../encoding/hex.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { Problems, summarise } from '../../errors/problems.ts';
 import { suggestion } from '../../schema/nearest.ts';
+import { type Cell, type CsvRecord, csvRecords, SEPARATOR_LINE } from '../../storage/csv.ts';
 import { readNamedFile } from '../../storage/read-file.ts';
 import { decodeText, stripByteOrderMark } from '../../storage/text.ts';
 
@@ -63,12 +64,6 @@ export function changedManifest(
 const csvCell = (text: string, separator: string): string =>
   /["\r\n]/.test(text) || text.includes(separator) ? `"${text.replaceAll('"', '""')}"` : text;
 
-interface Cell {
-  readonly text: string;
-  readonly line: number;
-  readonly column: number;
-}
-
 /** Throws `file-unreadable`, or `manifest-invalid` if a mistake concerns the whole list. */
 export function readManifest(path: string): Manifest {
   const bytes = readNamedFile(path, 'The manifest', MAX_BYTES);
@@ -87,8 +82,7 @@ export function readManifest(path: string): Manifest {
 }
 
 function readCsv(text: string, file: string, problems: Problems): Manifest {
-  // In many countries, spreadsheets separate cells with semicolons. Some of them say so in a first line: `sep=;`.
-  const [announcement = '', announced] = /^sep=([,;|\t])(?:\r\n?|\n)/.exec(text) ?? [];
+  const [announcement = '', announced] = SEPARATOR_LINE.exec(text) ?? [];
   const separator = announced ?? /^[^\r\n]*?([,;\t])/.exec(text)?.[1] ?? ',';
   const records = csvRecords(text, announcement.length, separator, { file, problems });
   const heading = records.next().value;
@@ -126,58 +120,6 @@ function readCsv(text: string, file: string, problems: Problems): Manifest {
   const rows: ManifestRow[] = [];
   for (const record of records) rows.push(rowFrom(record));
   return { format: 'csv', columns, heading: announcement + (heading?.text ?? ''), separator, rows };
-}
-
-interface CsvRecord {
-  readonly cells: readonly Cell[];
-  readonly text: string;
-  /** False for the last row if no line end follows it. */
-  readonly isEnded: boolean;
-}
-
-/**
- * Yields the cells of each line that is not empty. `from` is the offset of the second line if the first one is no part
- * of the table. A line end inside quotes belongs to the cell. Spaces at its ends do not: nobody sees them in a
- * spreadsheet. JSON lines can name a file that has them.
- */
-function* csvRecords(
-  text: string,
-  from: number,
-  separator: string,
-  { file, problems }: { readonly file: string; readonly problems: Problems },
-): Generator<CsvRecord, undefined, undefined> {
-  // A cell and what follows it: a separator, the end of the line, or the end of the text.
-  const cell = new RegExp(
-    ` *"([^"]*(?:""[^"]*)*)" *(S|\\r\\n?|\\n|$)|([^"S\\r\\n]*)(S|\\r\\n?|\\n|$)`.replaceAll('S', `\\${separator}`),
-    'y',
-  );
-  let cells: Cell[] = [];
-  let line = from === 0 ? 1 : 2;
-  let [at, start, lineStart] = [from, from, from];
-  while (at < text.length || cells.length > 0) {
-    cell.lastIndex = at;
-    const match = cell.exec(text);
-    const column = at - lineStart + 1;
-    if (match === null) {
-      problems.add({ file, line, column }, 'the quotes in this cell do not match', 'write a quote inside quotes twice');
-      return undefined;
-    }
-    const [whole, quoted, quotedEnd, plain = '', end = quotedEnd ?? ''] = match;
-    cells.push({ text: (quoted?.replaceAll('""', '"') ?? plain).trim(), line, column });
-    if (quoted !== undefined || end !== separator) {
-      for (const { index, 0: lineEnd } of whole.matchAll(/\r\n?|\n/g)) {
-        line += 1;
-        lineStart = at + index + lineEnd.length;
-      }
-    }
-    at += whole.length;
-    if (end === separator) continue;
-    if (cells.some((each) => each.text !== ''))
-      yield { cells, text: text.slice(start, at - end.length), isEnded: end !== '' };
-    cells = [];
-    start = at;
-  }
-  return undefined;
 }
 
 function readJsonLines(text: string, file: string): Manifest {

@@ -151,14 +151,7 @@ interface Reading {
  * CBC cannot show a wrong IV, because it only spoils the first block. Rejects if a device does not answer.
  */
 export async function tryKeys(path: string, record: ReencryptionRecord, devices: OpenDevices): Promise<Reading | null> {
-  const stats = await statIfThere(path);
-  if (stats === null || !stats.isFile()) return null;
-  const attempt = async (known: ReencryptionRecord['result']) => {
-    const iv = known.isIvInFront === true ? readRegularFile(path, known.iv.length / 2 - 1).toString('hex') : known.iv;
-    const file = encryptedFile(path, { ...known, iv, size: Number(stats.size) }, devices);
-    const certainty = file === null ? null : await certaintyOf(file, record.isDataKey === true).catch(nullForItem);
-    return { iv, certainty: certainty ?? 0 };
-  };
+  const attempt = (encryption: ReencryptionRecord['result']) => tryKey(path, { encryption, record, devices });
   const next = await attempt(record.result);
   if (next.certainty === CERTAIN) return { key: 'new', iv: next.iv };
   const old = await attempt(record.original);
@@ -166,15 +159,42 @@ export async function tryKeys(path: string, record: ReencryptionRecord, devices:
   return old.certainty > next.certainty ? { key: 'old', iv: old.iv } : { key: 'new', iv: next.iv };
 }
 
+interface Attempt {
+  readonly encryption: ReencryptionRecord['result'];
+  readonly record: ReencryptionRecord;
+  readonly devices: OpenDevices;
+  /** The SHA-256 that the content or the data key has according to a manifest, in hex. */
+  readonly sha256?: string | undefined;
+}
+
+/** Tries one key on a file as it is now. `certainty` is 0 if the key does not read the file, or cannot be tried. */
+export async function tryKey(
+  path: string,
+  { encryption, record, devices, sha256 = '' }: Attempt,
+): Promise<{ readonly iv: string; readonly certainty: number }> {
+  const stats = await statIfThere(path);
+  if (stats === null || !stats.isFile()) return { iv: encryption.iv, certainty: 0 };
+  const iv =
+    encryption.isIvInFront === true
+      ? readRegularFile(path, encryption.iv.length / 2 - 1).toString('hex')
+      : encryption.iv;
+  const file = encryptedFile(path, { ...encryption, iv, size: Number(stats.size) }, devices);
+  const certainty = file && (await certaintyOf(file, record.isDataKey === true, sha256).catch(nullForItem));
+  return { iv, certainty: certainty ?? 0 };
+}
+
 /** A wrong key gives a valid padding in one of 256 cases, so padding alone makes the key only likely. */
-const [LIKELY, CERTAIN] = [1, 2];
+export const [LIKELY, CERTAIN] = [1, 2];
 
 /** Rejects if the key does not read the file. Returns null if its device cannot try it. */
-async function certaintyOf(file: EncryptedFile, isDataKey: boolean): Promise<number | null> {
+async function certaintyOf(file: EncryptedFile, isDataKey: boolean, sha256: string): Promise<number | null> {
   const { algorithm } = file.encryption;
-  if (!isDataKey) return !(await digestOf(file)).isRandom || algorithm === 'aes-gcm' ? CERTAIN : LIKELY;
-  if ((await openInside(file, null, '')) === null) return null;
-  return dataKeyAlgorithm(algorithm)?.isAuthenticated === true ? CERTAIN : LIKELY;
+  if (!isDataKey) {
+    const content = await digestOf(file);
+    return !content.isRandom || algorithm === 'aes-gcm' || content.sha256 === sha256.toLowerCase() ? CERTAIN : LIKELY;
+  }
+  if ((await openInside(file, null, sha256)) === null) return null;
+  return dataKeyAlgorithm(algorithm)?.isAuthenticated === true || sha256 !== '' ? CERTAIN : LIKELY;
 }
 
 /** A key that may decrypt is recognised by that use. So its fingerprint also shows that it can still read the file. */

@@ -22,7 +22,7 @@ import { whyUnreadable } from './result-proof.ts';
 
 export const RESULT = {
   effect: 'create',
-  work: 'reencrypt',
+  establishes: 'result',
   role: { kind: 'prove', method: 'proof', strength: 'strength' },
   undo: [{ action: 'discard', argument: 'path', output: 'path' }],
   outputs: {

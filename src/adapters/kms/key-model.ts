@@ -228,6 +228,7 @@ export function recordOf(serial: string, metadata: KeyMetadata, tags: Tags): Key
     curve,
     kcv: null,
     attributes: attributesOf(metadata),
+    ...(metadata.KeyState === 'Enabled' ? {} : { unusableState: metadata.KeyState ?? 'unknown' }),
     exportable: false,
     reason: whyNotExportable(metadata),
   };

@@ -21,7 +21,7 @@ import type {
   OpenContext,
 } from '../adapter.ts';
 import { PARCEL_ACTIONS } from './actions/actions.ts';
-import { confirmedAt } from './actions/receipts.ts';
+import { confirmedAt, hasReceipt } from './actions/receipts.ts';
 import { PACKING_MECHANISMS } from './p11wrap-form.ts';
 import { Parcel } from './parcel.ts';
 
@@ -151,6 +151,14 @@ class ParcelDevice extends ActingDevice<Parcel> implements KeyDevice {
 
   async confirmedAt(key: KeyRef): Promise<number | null> {
     return confirmedAt(this.#parcel, key);
+  }
+
+  async hasReceipt(key: KeyRef): Promise<boolean> {
+    return hasReceipt(this.#parcel, key);
+  }
+
+  async openingKey(): Promise<Uint8Array> {
+    return this.#parcel.spki;
   }
 
   async close(): Promise<void> {}

@@ -26,6 +26,7 @@ import type {
   InventoryQuery,
   KeyDevice,
   Mark,
+  OtherObject,
   StoredCertificate,
 } from '../adapter.ts';
 import type { Surroundings } from '../twin.ts';
@@ -41,6 +42,7 @@ import type { KeyFacts } from './key-facts.ts';
 import { recordOf } from './key-record.ts';
 import { inWords, locate } from './locate.ts';
 import { parseName, put } from './object-index.ts';
+import { otherObjects } from './other-objects.ts';
 import { isPair } from './pair-proof.ts';
 import { spkiOf } from './public-half.ts';
 import { ENUMERATION_BATCH, type Token } from './token.ts';
@@ -148,7 +150,7 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
   async fingerprint(request: FingerprintRequest): Promise<Fingerprint | null> {
     const token = this.#token;
     const { key, salt, methods } = request;
-    this.keepSalt(salt);
+    if (key.salt === undefined) this.keepSalt(salt);
     return await token.guard(
       'reading',
       () => `fingerprint the ${inWords(key.locator)}`,
@@ -208,6 +210,10 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
     return await this.#token.guard('reading', 'look for repeated certificates', () =>
       repeatedCertificates(this.#token),
     );
+  }
+
+  async otherObjects(salt: Uint8Array | null): Promise<readonly OtherObject[]> {
+    return await this.#token.guard('reading', 'read the objects besides keys', () => otherObjects(this.#token, salt));
   }
 
   async surroundings(): Promise<Surroundings> {

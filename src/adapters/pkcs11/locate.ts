@@ -92,9 +92,10 @@ async function chooseByFingerprint(
   const ambiguous = (why: string) =>
     token.fail('key-ambiguous', `${handles.length} objects have the name ${inWords(locator)} and ${why}.`);
   if (locator.fingerprint === null) throw ambiguous('cannot be told apart, because the key has no fingerprint');
-  if (token.salt === null) throw ambiguous('cannot be told apart without the fingerprints of a plan');
+  const salt = key.salt === undefined ? token.salt : bytesOf(key.salt);
+  if (salt === null) throw ambiguous('cannot be told apart without the fingerprints of a plan');
   if (purpose === 'change') for (const handle of handles) token.fingerprints.delete(handle);
-  const same = await withFingerprint(token, locator, handles, locator.fingerprint, token.salt);
+  const same = await withFingerprint(token, locator, handles, locator.fingerprint, salt);
   const [only] = same;
   if (only === undefined)
     throw token.fail('key-not-found', `no ${inWords(locator)} on the device has the key's fingerprint.`);

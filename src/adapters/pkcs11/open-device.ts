@@ -188,6 +188,7 @@ function capabilitiesOf(options: OpenPkcs11Options, token: Token): Capabilities 
     ),
     ciphers: dataCiphers(token),
     uniqueIds: token.uniqueIds,
+    ...(token.profile.canSetAttributes ? {} : { hasFixedUsage: true }),
     sessions: token.pool.limit,
     capacity: null,
     settle: token.settle,

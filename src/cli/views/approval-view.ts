@@ -1,4 +1,5 @@
 /** Shows approvals: what the run waits for, who has signed, when the request expires, and what to do next. */
+import { isUnsigned } from '../../approvals/ledger.ts';
 import { type ApprovalRecord, expiryText } from '../../approvals/statement.ts';
 
 import type { PlanHead } from '../../plan/model.ts';
@@ -17,9 +18,6 @@ export interface WrittenStatement {
 }
 
 type PlanSteps = Pick<PlanHead, 'prepare' | 'each' | 'afterEach' | 'finally' | 'approvers'>;
-
-/** True if signatures are still missing. An expired request has to be replaced before anyone can sign. */
-export const isUnsigned = ({ state }: ApprovalRecord): boolean => state === 'waiting' || state === 'expired';
 
 /** Returns the approvers who have not signed yet. */
 export function mayStillSign({ approvers }: ApprovalRecord, plan: Pick<PlanHead, 'approvers'>): string[] {

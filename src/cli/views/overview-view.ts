@@ -2,14 +2,15 @@
  * Shows how far a whole migration is: a bar, the number of keys in each place, what needs attention, and the next
  * command.
  */
-import { keyKind } from '../../keys/key-record.ts';
-import { type Concern, type Overview, PLACES, type Place } from '../../report/overview.ts';
+import type { Place } from '../../ledger/places.ts';
+import { type Concern, type Overview, PLACES } from '../../report/overview.ts';
+import { placeRows } from '../../report/overview-parts.ts';
 import { resultLines, type Screen } from '../screen.ts';
 import { escapeControls, folded } from '../terminal/display-width.ts';
 import { count, quantity } from '../terminal/quantities.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { type Paint, tableLines } from '../terminal/table.ts';
-import { LABEL, labelOfItem, paintedCell } from './item-table.ts';
+import { LABEL, paintedCell } from './item-table.ts';
 
 export interface OverviewView {
   show(overview: Overview): Promise<void>;
@@ -35,20 +36,18 @@ export class OverviewJson implements OverviewView {
     this.#options = options;
   }
 
-  async show({ total, counts, sentence, concerns, next, runs, keys }: Overview): Promise<void> {
+  async show(overview: Overview): Promise<void> {
+    const { total, counts, sentence, knowledge, concerns, next, runs } = overview;
     const full = (command: string | null): string | null =>
       command === null ? null : `keyferry ${command}${this.#options.carried}`;
-    const items = keys.map(({ place, standing: { run, stored } }) => ({
-      key: stored.item.key,
-      label: stored.item.label,
-      place,
-      run,
-    }));
+    const rows = this.#options.items ? [...placeRows(overview)] : [];
+    const items = rows.map(({ key, label, place, run, kind }) => ({ key, label, place, run, kind }));
     await this.#screen.json({
       runs,
       total,
       counts,
       sentence,
+      knowledge,
       attention: concerns.map(({ text, keys: labels, command }) => ({ text, keys: labels, command: full(command) })),
       next: full(next),
       ...(this.#options.items ? { items } : {}),
@@ -63,6 +62,9 @@ const LOOKS: Readonly<Record<Place, readonly [symbol: string, style: Exclude<key
   moved: ['█', 'green'],
   replaced: ['▓', 'green'],
   openData: ['▒', 'yellow'],
+  uncertified: ['▒', 'yellow'],
+  backedUp: ['○', 'green'],
+  leftBehind: ['·', 'cyan'],
   retired: ['■', 'cyan'],
   destroyed: ['·', 'dim'],
   packed: ['○', 'cyan'],
@@ -87,8 +89,10 @@ export class OverviewHuman implements OverviewView {
 
   async show(overview: Overview): Promise<void> {
     const { styles, width } = this.#screen;
-    const { counts, concerns, next, runs, sentence, total } = overview;
-    await this.#screen.result(`${styles.bold(sentence)} ${styles.dim(`(after ${quantity(runs, 'run')})`)}`);
+    const { counts, concerns, knowledge, next, runs, sentence, total } = overview;
+    await this.#screen.result(
+      `${styles.bold(escapeControls(sentence))} ${styles.dim(`(after ${quantity(runs, 'run')})`)}`,
+    );
     if (total > 0) {
       await resultLines(this.#screen, [
         '',
@@ -105,6 +109,8 @@ export class OverviewHuman implements OverviewView {
     await this.#screen.result(styles.bold('What needs attention:'));
     if (concerns.length === 0) await this.#screen.result('  Nothing.');
     for (const concern of concerns) await this.#concern(concern, next);
+    if (knowledge.length > 0) await this.#screen.text('\n');
+    for (const line of knowledge) await this.#screen.result(styles.dim(escapeControls(line)));
     if (next === null) return;
     await this.#screen.text('\n');
     await this.#screen.next(escapeControls(next));
@@ -123,17 +129,11 @@ export class OverviewHuman implements OverviewView {
     ]);
   }
 
-  async #items({ keys }: Overview): Promise<void> {
+  async #items(overview: Overview): Promise<void> {
     const { styles, width } = this.#screen;
-    const rows = keys.map(({ place, standing: { run, stored } }) => {
-      const { source } = stored.item;
+    const rows = [...placeRows(overview)].map(({ label, kind, place, run }) => {
       const paint: Paint = styles[LOOKS[place][1]];
-      return [
-        labelOfItem(stored.item),
-        source.kind === 'key' ? keyKind(source.record) : '',
-        paintedCell(PLACES[place].name, paint),
-        run,
-      ];
+      return [label, kind, paintedCell(PLACES[place].name, paint), run ?? '-'];
     });
     const columns = [LABEL, { title: 'TYPE' }, { title: 'WHERE' }, { title: 'RUN' }];
     await resultLines(this.#screen, tableLines(rows, { columns, styles, width }));

@@ -6,19 +6,15 @@ import { keyKind } from '../../keys/key-record.ts';
 import { pinnedDocument } from '../../plan/digest.ts';
 import { asksForAll } from '../../plan/missed-keys.ts';
 import {
-  exposureOf,
-  nothingToDo,
-  nounOf,
   type Plan,
   type PlanDevice,
   type PlanHead,
   type PlanItem,
   type PlanStepLine,
   playbookFileText,
-  sourceFate,
   unusedFileNotes,
-  verbsOf,
 } from '../../plan/model.ts';
+import { exposureOf, nothingToDo, nounOf, sourceFate, verbsOf } from '../../plan/work.ts';
 import type { Screen } from '../screen.ts';
 import { resultLines } from '../screen.ts';
 import { escapeControls } from '../terminal/display-width.ts';

@@ -1,5 +1,4 @@
 /** Shows what `keyferry rollback` will delete, what stays, and why. */
-import { nounOf, type PlanHead, workInPlace } from '../../plan/model.ts';
 import type { RollbackItem } from '../../workflows/rollback.ts';
 import { resultLines, type Screen } from '../screen.ts';
 import { count, quantity } from '../terminal/quantities.ts';
@@ -47,14 +46,6 @@ interface ViewOptions {
   readonly kind: keyof typeof KINDS;
 }
 
-/** Returns what a rollback of a run with these steps does. */
-export function rollbackKind(head: Pick<PlanHead, 'each'>): keyof typeof KINDS {
-  const work = workInPlace(head);
-  if (work !== null && work !== 'rotated') return 'usage';
-  if (nounOf(head) === 'key') return 'copies';
-  return head.each.some(({ work }) => work === 'commit') ? 'files' : 'results';
-}
-
 export const rollbackView = (screen: Screen, options: ViewOptions): RollbackView =>
   options.isJson ? new RollbackJson(screen, options) : new RollbackHuman(screen, options);
 
@@ -86,8 +77,15 @@ class RollbackJson implements RollbackView {
       for await (const item of items) {
         if (previous !== null) yield `${previous},`;
         tally.add(item);
-        const { key, label, objects, stays } = item;
-        previous = JSON.stringify({ key, label, action: stays === null ? undo : 'stay', reason: stays, objects });
+        const { key, label, objects, stays, overridden } = item;
+        previous = JSON.stringify({
+          key,
+          label,
+          action: stays === null ? undo : 'stay',
+          reason: stays,
+          objects,
+          overridden,
+        });
       }
       if (previous !== null) yield previous;
       yield `],"summary":${JSON.stringify({ delete: tally.keys.length, stay: tally.staying })}}`;
@@ -126,8 +124,9 @@ class RollbackHuman implements RollbackView {
     const leaving: (readonly Cell[])[] = [];
     for await (const item of items) {
       tally.add(item);
-      const { label, objects, stays } = item;
-      const what = objects.map(({ device, object }) => `${device}: ${object}`).join('; ') || before;
+      const { label, objects, stays, overridden } = item;
+      const names = objects.map(({ device, object }) => `${device}: ${object}`).join('; ') || before;
+      const what = overridden === undefined ? names : `OVERRIDDEN: ${overridden}; ${names}`;
       if (stays !== null && staying.length < this.#limit)
         staying.push([label, paintedCell(stayed, styles.yellow), stays]);
       if (stays === null && leaving.length < this.#limit)

@@ -1,7 +1,7 @@
 /** Shows the progress of a run and its result. */
 
 import { missedCount } from '../../plan/missed-keys.ts';
-import { nothingToDo, nounOf, outcomeWord, TRIAL, verbsOf, workInPlace } from '../../plan/model.ts';
+import { nothingToDo, nounOf, outcomeWord, TRIAL, verbsOf, workOf } from '../../plan/work.ts';
 import { summaryJson } from '../../report/json.ts';
 import { HELD, isOver, nothingLeft, retryable } from '../../report/run-record.ts';
 import type { RunObserver, RunResult } from '../../workflows/engine.ts';
@@ -87,7 +87,7 @@ function resultText(result: RunResult, { styles }: Screen): string[] {
   const lines = [
     `${word} ${isOver(state) && missed === 0 ? 'in' : 'after'} ${duration(result.seconds)}: ${countsText(result, styles)}  ${styles.dim(`run ${run}`)}`,
   ];
-  const trial = workInPlace(plan) === 'tried' ? [TRIAL] : [];
+  const trial = workOf(plan).kind === 'try' ? [TRIAL] : [];
   const idle = state === 'done' && missed === 0 ? nothingLeft(result) : null;
   return [
     ...lines,
@@ -152,7 +152,7 @@ function nextCommands(result: RunResult, run: string): string[] {
   if (counts.failed + counts.needsAttention > 0) next.push(`status ${run} --items`);
   if (!isOver(state) || counts.total === 0) return next;
   if (retryable(result) > 0) return [...next, `retry ${run}`];
-  if (counts.migrated > 0 && workInPlace(result.plan) === null) next.push(`verify ${run}`);
+  if (counts.migrated > 0 && workOf(result.plan).isComparable) next.push(`verify ${run}`);
   if (counts.replaced !== undefined) next.push(`report ${run} --format mapping`);
   const { cannotLeave, leftOut } = result.skippedBy;
   const isWholeOpen = counts.replaced !== undefined || cannotLeave + leftOut > 0;

@@ -1,11 +1,11 @@
 /** Shows the state of a run. */
 
-import { currentApprovals } from '../../approvals/ledger.ts';
+import { currentApprovals, isUnsigned } from '../../approvals/ledger.ts';
 import type { ApprovalRecord } from '../../approvals/statement.ts';
 import type { StoredItem } from '../../journal/journal.ts';
 import { keyKind } from '../../keys/key-record.ts';
 import { missedCount, missedKeys } from '../../plan/missed-keys.ts';
-import { nounOf, verbsOf, workInPlace } from '../../plan/model.ts';
+import { nounOf, verbsOf, workOf } from '../../plan/work.ts';
 import { itemJson, summaryJson } from '../../report/json.ts';
 import type { Overview } from '../../report/overview.ts';
 import {
@@ -25,7 +25,7 @@ import type { ProgressDisplay } from '../terminal/progress-display.ts';
 import { count, dateTime, duration, quantity } from '../terminal/quantities.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';
-import { approvalJson, approvalLine, isUnsigned } from './approval-view.ts';
+import { approvalJson, approvalLine } from './approval-view.ts';
 import { LABEL, labelOfItem, paintedCell, REASON_COLUMN } from './item-table.ts';
 import { countsText, leftoverLines, reportCommand } from './run-view.ts';
 
@@ -262,6 +262,6 @@ function nextCommand(
   if (retryable(record) > 0) return `retry ${run}`;
   if (record.counts.total === 0) return null;
   const isVerified =
-    workInPlace(record.plan) !== null || record.counts.migrated === 0 || verificationsOf(record).length > 0;
+    !workOf(record.plan).isComparable || record.counts.migrated === 0 || verificationsOf(record).length > 0;
   return isVerified ? reportCommand(run) : `verify ${run}`;
 }

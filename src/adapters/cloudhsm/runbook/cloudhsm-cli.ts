@@ -3,8 +3,14 @@
  * cli-keys.ts creates and moves keys. The lines name keys by a filter and users by name, so nobody has to copy handles
  * or ids.
  */
-import { type AttributeName, attributeFromKebab, type KeyAttributes, kebabName } from '../../../keys/key-record.ts';
-import { DECRYPTING, ENCRYPTING } from '../../pkcs11/actions/key-usage.ts';
+import {
+  type AttributeName,
+  attributeFromKebab,
+  DECRYPTING,
+  ENCRYPTING,
+  type KeyAttributes,
+  kebabName,
+} from '../../../keys/key-record.ts';
 import { keyOf, numberOf, outputsOf, textOf } from '../../pkcs11/runbook/outputs.ts';
 import { isTypeable, nameInBlank, typed } from '../../pkcs11/runbook/typed-line.ts';
 import {

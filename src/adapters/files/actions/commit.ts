@@ -36,7 +36,7 @@ export const commitFile = fileAction({
     name: 'commit',
     summary: 'Replace a file by its result of file.reencrypt. The old file stays as NAME.original',
     effect: 'create',
-    work: 'commit',
+    establishes: 'result-in-place',
     undo: [{ action: 'restore', argument: 'path', output: 'original' }],
     input: object({
       path: required(path('the file')),

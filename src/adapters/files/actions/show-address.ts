@@ -18,6 +18,7 @@ export const showAddress = fileAction({
     summary:
       'Show the fingerprint of a public key, if its private key was generated in a device and can never leave it',
     effect: 'read',
+    establishes: 'opener',
     input: object({
       'public-key': artifact(isPublicKey, 'The public key'),
       'private-key': key('The private key'),

@@ -83,6 +83,7 @@ export const writePackage = fileAction({
     summary: 'Write a wrapped key as another cloud imports it, and next to it the command that uploads it',
     effect: 'change',
     unique: ['path', 'name'],
+    establishes: 'package',
     leaves: 'path',
     input,
     outputs: { path: text('the package'), name: text('the name of the new key') },

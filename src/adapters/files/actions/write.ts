@@ -19,6 +19,7 @@ export const writeFile = fileAction({
       'Write a public key or a wrapped key to a file. A file that another run or person has written stays as it is',
     effect: 'change',
     unique: ['path'],
+    establishes: 'package',
     leaves: 'path',
     input: object({
       path: required(path('the file to write')),

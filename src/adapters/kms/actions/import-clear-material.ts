@@ -116,6 +116,7 @@ export const importClearMaterial = kmsAction({
     deviceCalls: { DescribeKey: 1, ImportKeyMaterial: 1 },
     // The material is wrapped before it is sent, so the role is `unwrap`. The action does not compare the new key with
     // its source.
+    establishes: 'service-copy',
     role: { kind: 'unwrap', wrapped: 'material', unwrappingKey: 'parameters', like: 'like', key: 'key' },
   },
   async preview(kms, args) {

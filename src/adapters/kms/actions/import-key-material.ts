@@ -282,6 +282,7 @@ export const importKeyMaterial = kmsAction({
     }),
     outputs: IMPORT_OUTPUTS,
     deviceCalls: { DescribeKey: 2, ImportKeyMaterial: 1 },
+    establishes: 'service-copy',
     role: { kind: 'unwrap', wrapped: 'wrapped-key', unwrappingKey: 'parameters', like: 'like', key: 'key' },
   },
   preview: previewImport,

@@ -40,7 +40,7 @@ export const rotateKey = kmsAction({
     outputs: {},
     deviceCalls: { DescribeKey: 2, ListKeyRotations: 1, RotateKeyOnDemand: 1 },
     pointOfNoReturn: true,
-    work: 'rotate',
+    establishes: 'service-material',
   },
   async preview(kms, { key: ref, 'key-material-id': id }) {
     if (ref === undefined || id === undefined) return [];

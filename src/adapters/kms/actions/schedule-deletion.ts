@@ -85,6 +85,7 @@ export const scheduleDeletion = kmsAction({
     }),
     outputs: { deletion_date: { type: 'string', lifetime: 'permanent', description: 'Date of the deletion' } },
     deviceCalls: { ScheduleKeyDeletion: 1 },
+    establishes: 'destroyed',
     pointOfNoReturn: true,
   },
   async preview(kms, { key: ref, 'unused-days': unusedDays }) {

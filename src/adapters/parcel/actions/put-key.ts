@@ -103,7 +103,7 @@ export const putKey = parcelAction({
     name: 'put-key',
     summary: 'Write a wrapped key to a file of the parcel',
     effect: 'create',
-    work: 'pack',
+    establishes: 'packed',
     input,
     outputs: { key: { type: 'key', lifetime: 'permanent', description: 'The key in the parcel' } },
     undo: [{ action: 'remove-key', argument: 'key', output: 'key' }],
@@ -150,6 +150,7 @@ export const removeKey = parcelAction({
     effect: 'destroy',
     input: object({ key: key('The key in the parcel') }),
     outputs: {},
+    establishes: 'destroyed',
     pointOfNoReturn: true,
   },
   async perform(parcel, { args }) {

@@ -17,7 +17,7 @@ export const confirmKey = parcelAction({
     name: 'confirm-key',
     summary: 'Write a receipt: the key is on the device, and was compared with its file',
     effect: 'change',
-    work: 'confirm',
+    establishes: 'receipt',
     input: object({ key: key('The key in the parcel'), arrived: key('The same key on the device') }),
     outputs: { receipt: { type: 'string', lifetime: 'permanent', description: 'The file with the receipt' } },
   },
@@ -51,6 +51,8 @@ function problemOf(parcel: Parcel, old: KeyRef): string | null {
   return receiptFor(parcel, packed) === null ? 'no receipt with the signature of a person in signed-by' : null;
 }
 
+export const hasReceipt = (parcel: Parcel, old: KeyRef): boolean => problemOf(parcel, old) === null;
+
 const nameOf = ({ locator }: KeyRef): string => `"${labelText(locator.label) ?? locator.label}"`;
 
 const receiptCheck = (name: 'read-receipt' | 'require-successor', summary: string, more: object) =>
@@ -60,6 +62,7 @@ const receiptCheck = (name: 'read-receipt' | 'require-successor', summary: strin
       summary,
       effect: 'read',
       role: { kind: 'check' },
+      claimsCopy: true,
       ...more,
       input: object({
         like: key('The old key'),
@@ -84,7 +87,7 @@ const receiptCheck = (name: 'read-receipt' | 'require-successor', summary: strin
   });
 
 export const readReceipt = receiptCheck('read-receipt', 'Check that the other place has confirmed a key', {
-  work: 'confirm',
+  establishes: 'receipt',
 });
 
 export const requireSuccessor = receiptCheck(

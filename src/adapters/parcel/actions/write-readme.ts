@@ -21,6 +21,7 @@ export const writeReadme = parcelAction({
     name: 'write-readme',
     summary: 'Write README.txt, which says how to open the keys without keyferry',
     effect: 'change',
+    establishes: 'backup',
     input: object({
       custodians: withDefault(
         { kind: 'boolean', description: 'true: people have the private key, so the text has the commands for them' },

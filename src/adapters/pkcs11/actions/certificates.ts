@@ -10,7 +10,7 @@ import type { KeyRef } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
 import { ABSENT, applied, done, note } from '../../actions/action.ts';
 import { artifact, key } from '../../actions/arguments.ts';
-import type { ActionResult, Violation } from '../../adapter.ts';
+import type { ActionResult, OtherObject, Violation } from '../../adapter.ts';
 import {
   allCertificates,
   certificatesUnderOtherIds,
@@ -23,7 +23,7 @@ import {
   issuersOnToken,
 } from '../certificates.ts';
 import { inWords, locate } from '../locate.ts';
-import { loneObjects } from '../lone-objects.ts';
+import { otherObjects } from '../other-objects.ts';
 import { findSpki } from '../public-half.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 
@@ -94,15 +94,23 @@ export const reportCertificates = pkcs11Action({
     outputs: {},
   },
   preview: (token) =>
-    token.guard('reading', 'read the objects without a private key', async () =>
-      (await loneObjects(token)).map(({ kind, names }) => {
+    token.guard('reading', 'read the objects without a private key', async () => {
+      const lone = (await otherObjects(token, null)).filter(({ owners }) => owners.length === 0);
+      return Object.entries(LONE_KINDS).flatMap(([kind, words]) => {
+        const names = lone.filter((object) => object.kind === kind).map(({ name }) => name);
         const others = names.length > MOST_NAMES ? ` and ${names.length - MOST_NAMES} more` : '';
-        const which = `${kind} stay on ${token.name}: ${names.slice(0, MOST_NAMES).join(', ')}${others}`;
-        return note(`${which}. Copy them if your applications need them`);
-      }),
-    ),
+        const which = `${words} stay on ${token.name}: ${names.slice(0, MOST_NAMES).join(', ')}${others}`;
+        return names.length === 0 ? [] : [note(`${which}. Copy them if your applications need them`)];
+      });
+    }),
   perform: async () => done({}),
 });
+
+const LONE_KINDS: Readonly<Record<OtherObject['kind'], string>> = {
+  certificate: 'certificates without a private key',
+  'public-key': 'public keys without a private key',
+  data: 'data objects',
+};
 
 /** The maximum number of objects of a kind that a plan lists by name, because a device may hold very many. */
 const MOST_NAMES = 5;

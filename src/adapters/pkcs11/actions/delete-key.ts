@@ -15,6 +15,7 @@ export const deleteKey = pkcs11Action({
     effect: 'destroy',
     input: object({ key: key('The key to destroy') }),
     outputs: {},
+    establishes: 'destroyed',
     pointOfNoReturn: true,
   },
   async perform(token, { args: { key } }) {

@@ -143,6 +143,7 @@ export const generateSuccessorPair = pkcs11Creation({
       { action: 'delete-key', argument: 'key', output: 'private_key' },
       { action: 'delete-key', argument: 'key', output: 'public_key' },
     ],
+    establishes: 'successor',
     role: { kind: 'replace', like: 'like', key: 'private_key' },
   },
   async preview(token, { like, 'modulus-bits': bits = 2048, curve = 'P-256', ...more }) {

@@ -147,6 +147,7 @@ export const generateSuccessor = pkcs11Creation({
     summary: 'Generate a new key that replaces a key which cannot leave its device',
     input,
     ...CREATES_KEY,
+    establishes: 'successor',
     role: { kind: 'replace', like: 'like', key: 'key' },
   },
   previewAll: (token, calls) =>

@@ -4,7 +4,15 @@
  * the same uses on again. What was on before comes from the plan, so a crash between the call and its journal entry
  * loses nothing.
  */
-import { type KeyAttributes, type KeyRef, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
+import {
+  DECRYPTING,
+  ENCRYPTING,
+  type KeyAttributes,
+  type KeyRef,
+  USAGE_ATTRIBUTES,
+  type Usage,
+  usesIn,
+} from '../../../keys/key-record.ts';
 import { type ArgsOf, object, required } from '../../../schema/shape.ts';
 import { ABSENT, ambiguous, applied, block, done, note } from '../../actions/action.ts';
 import { key } from '../../actions/arguments.ts';
@@ -14,16 +22,8 @@ import type { Handle } from '../cryptoki.ts';
 import { findByName, findInIndex, inWords, locate, lookRepeatedly } from '../locate.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 
-type Usage = (typeof USAGE_ATTRIBUTES)[number];
-
-export const ENCRYPTING: readonly Usage[] = ['encrypt', 'wrap', 'sign'];
-export const DECRYPTING: readonly Usage[] = ['decrypt', 'unwrap', 'verify', 'derive'];
-
 /** `encrypt, wrap and sign` */
 const inList = (uses: readonly Usage[]): string => uses.join(', ').replace(/, (?=\w+$)/, ' and ');
-
-const usesIn = (attributes: KeyAttributes, uses: readonly Usage[]): Usage[] =>
-  uses.filter((name) => attributes[name] === true);
 
 const stopped = object({
   object: required({ kind: 'string' }),
@@ -78,12 +78,13 @@ async function usesNow(
 interface Stop {
   readonly name: string;
   readonly summary: string;
+  readonly establishes: 'encryption-off' | 'decryption-off';
   readonly uses: readonly Usage[];
   /** Uses that must be off before. */
   readonly before: readonly Usage[];
 }
 
-function stopUsing({ name, summary, uses, before }: Stop) {
+function stopUsing({ name, summary, establishes, uses, before }: Stop) {
   const plannedUses = ({ record }: KeyRef): Usage[] => usesIn(record?.attributes ?? {}, uses);
 
   const result = (token: Token, ref: KeyRef, still: readonly Usage[]): ActionResult => {
@@ -108,6 +109,7 @@ function stopUsing({ name, summary, uses, before }: Stop) {
         },
       },
       undo: [{ action: 'restore-usage', argument: 'usage', output: 'usage' }],
+      establishes,
       role: { kind: 'retire', key: 'key' },
     },
     preview(token, { key: ref }): readonly Finding[] {
@@ -167,6 +169,7 @@ function stopUsing({ name, summary, uses, before }: Stop) {
 export const stopEncrypting = stopUsing({
   name: 'stop-encrypting',
   summary: 'Switch off encrypting, wrapping and signing with a key. A rollback switches them on again',
+  establishes: 'encryption-off',
   uses: ENCRYPTING,
   before: [],
 });
@@ -174,6 +177,7 @@ export const stopEncrypting = stopUsing({
 export const stopDecrypting = stopUsing({
   name: 'stop-decrypting',
   summary: 'Switch off decrypting, unwrapping, verifying and deriving with a key. A rollback switches them on again',
+  establishes: 'decryption-off',
   uses: DECRYPTING,
   before: ENCRYPTING,
 });

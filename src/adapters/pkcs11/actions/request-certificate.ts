@@ -146,6 +146,7 @@ export const requestCertificate = pkcs11Action({
     summary: 'Write a certificate signing request, signed by the key inside the device',
     // The device stays as it is. But the request is a lasting result of the run, so the journal says where it is.
     effect: 'change',
+    establishes: 'certificate-request',
     unique: ['path'],
     input,
     outputs: { request: { type: 'string', lifetime: 'permanent', description: 'The path of the request' } },

@@ -105,6 +105,7 @@ export const requireSuccessor = pkcs11Action({
     input,
     outputs: { key: { type: 'key', lifetime: 'run', description: 'The copy or successor' } },
     role: { kind: 'check' },
+    claimsCopy: true,
   },
   previewAll: (token, calls, salt) =>
     token.guard('reading', 'look for successors', async () => {

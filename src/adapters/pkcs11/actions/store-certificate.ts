@@ -134,6 +134,7 @@ export const storeCertificate = pkcs11Action({
     name: 'store-certificate',
     summary: 'Store a certificate beside the private key that it belongs to',
     effect: 'create',
+    establishes: 'certificate',
     role: { kind: 'certify' },
     input: object({
       path: required(

@@ -78,7 +78,7 @@ export const tryKey = pkcs11Action({
     name: 'try-key',
     summary: 'Unwrap a key for a moment, compare it with its source and destroy it. The device never stores it',
     effect: 'read',
-    work: 'try',
+    establishes: 'trial',
     role: { kind: 'prove', method: 'method', strength: 'strength' },
     input,
     outputs: {

@@ -3,7 +3,13 @@
  * standard's names for mechanisms and attributes (OASIS PKCS#11 3.1). It does not describe key presses, because they
  * differ between tools.
  */
-import { ATTRIBUTE_NAMES, attributeFromKebab, type KeyAttributes } from '../../../keys/key-record.ts';
+import {
+  ATTRIBUTE_NAMES,
+  attributeFromKebab,
+  DECRYPTING,
+  ENCRYPTING,
+  type KeyAttributes,
+} from '../../../keys/key-record.ts';
 import { WRAP_MECHANISMS, type WrapMechanism } from '../../../keys/wrap-mechanism.ts';
 import {
   isRunbookKey,
@@ -14,7 +20,6 @@ import {
   type RunbookWriter,
   words,
 } from '../../runbook.ts';
-import { DECRYPTING, ENCRYPTING } from '../actions/key-usage.ts';
 import { arrivingAttributes, fileOf, generatedAttributes, keyOf, numberOf, outputsOf, textOf } from './outputs.ts';
 
 const ckaName = (name: string): string => `CKA_${name.replaceAll(/([A-Z])/g, '_$1').toUpperCase()}`;

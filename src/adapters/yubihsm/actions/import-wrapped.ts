@@ -119,6 +119,7 @@ function importingAction(name: string, summary: string, mechanism: 'aes-ccm-yubi
       }),
       outputs: { key: { type: 'key', lifetime: 'permanent', description: 'The new object' } },
       undo: [{ action: 'delete-key', argument: 'key', output: 'key' }],
+      establishes: 'copy',
       role: { kind: 'unwrap', wrapped: 'wrapped-key', unwrappingKey: 'unwrapping-key', like: 'like', key: 'key' },
     },
     async previewAll(hsm, calls, salt) {

@@ -293,6 +293,7 @@ export function recordOf(
     curve: kind.curve,
     kcv,
     attributes: attributesOf(object),
+    ...(info.type === OBJECT_TYPE['authentication-key'] ? { isLogin: true } : {}),
     exportable: reason === null,
     reason,
   };

@@ -5,13 +5,13 @@
  */
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import type { Locator } from '../keys/key-record.ts';
-import type { PlanHead } from './model.ts';
+import type { PlanHead } from '../plan/model.ts';
 
 /**
  * old: only the old key can read the file. ready: its result lies beside it. in-place: applications read it with the
  * new key.
  */
-type FilePlace = 'old' | 'ready' | 'in-place';
+export type FilePlace = 'old' | 'ready' | 'in-place';
 
 export interface ListedFile {
   readonly path: string;
@@ -30,24 +30,37 @@ export interface OldData {
 export const isDataDone = ({ files, elsewhere }: OldData): boolean =>
   elsewhere !== null && files.every(({ place }) => place === 'in-place');
 
+/** The newest state of a file that was an item of a run. */
+export interface FileState {
+  readonly run: string;
+  /** Milliseconds since the epoch. */
+  readonly at: number;
+  readonly label: string;
+  /** Null for a file from which a key or certificate came. */
+  readonly place: FilePlace | null;
+  readonly state: 'done' | 'open' | 'failed';
+}
+
 interface FileList {
   readonly manifest: string | null;
   /** The paths under each form of a key's name. */
   readonly paths: ReadonlyMap<string, readonly string[]>;
 }
 
-interface ItemResult {
-  readonly state: string;
-  /** True if the run found the key or file as it should be, and did nothing. */
-  readonly isFound: boolean;
-}
-
-export class DataStandings {
+export class ListedFiles {
   /** A later run over the same list replaces what earlier runs have read there. */
   readonly #lists = new Map<string, FileList>();
   /** The runs that have written a result for a file, or put it in place, oldest first. */
   readonly #writers = new Map<string, readonly string[]>();
-  readonly #places = new Map<string, FilePlace>();
+  readonly #states = new Map<string, FileState>();
+
+  get states(): Iterable<FileState> {
+    return this.#states.values();
+  }
+
+  get runs(): ReadonlySet<string> {
+    return new Set([...this.#states.values()].map(({ run }) => run));
+  }
 
   /** `paths`: the files under each name that the list has for a key. */
   addList({ inputs }: Pick<PlanHead, 'inputs'>, paths: ReadonlyMap<string, readonly string[]>): void {
@@ -58,26 +71,32 @@ export class DataStandings {
     });
   }
 
-  addFile(
-    { run, plan }: { readonly run: string; readonly plan: Pick<PlanHead, 'each'> },
-    path: string,
-    { state, isFound }: ItemResult,
-  ): void {
-    const others = (this.#writers.get(path) ?? []).filter((writer) => writer !== run);
-    this.#writers.set(path, state === 'migrated' ? [...others, run] : others);
-    const isCommit = plan.each.some(({ work }) => work === 'commit');
-    if (state === 'rolled-back') this.#places.set(path, isCommit ? 'ready' : 'old');
-    else if (state === 'migrated') this.#places.set(path, isCommit ? 'in-place' : 'ready');
-    else if (isFound && this.#places.get(path) !== 'in-place') this.#places.set(path, isCommit ? 'in-place' : 'ready');
+  stateOf(path: string): FileState | undefined {
+    return this.#states.get(path);
   }
 
-  filesOf(key: Locator): readonly ListedFile[] {
+  note(path: string, state: FileState): void {
+    if ((this.#states.get(path)?.at ?? 0) <= state.at) this.#states.set(path, state);
+  }
+
+  noteWriter(path: string, run: string): void {
+    this.#writers.set(path, [...(this.#writers.get(path) ?? []), run]);
+  }
+
+  /** The files that the newest lists name as encrypted with this key, by its label or by its id in hex. */
+  of(key: Locator): readonly ListedFile[] {
+    if (this.#lists.size === 0) return [];
     const forms = formsOfKey(key);
     const files = new Map<string, ListedFile>();
     for (const { manifest, paths } of this.#lists.values())
       for (const path of forms.flatMap((form) => paths.get(form) ?? []))
-        files.set(path, { path, manifest, place: this.#places.get(path) ?? 'old' });
+        files.set(path, { path, manifest, place: this.#states.get(path)?.place ?? 'old' });
     return [...files.values()];
+  }
+
+  /** True if any run has read a list of files. */
+  get hasLists(): boolean {
+    return this.#lists.size > 0;
   }
 
   /**

@@ -1,0 +1,60 @@
+/**
+ * Tries keys on files that no record vouches for: a file that an application has written since its commit, and an old
+ * file that a rollback would make the only version. Nothing is assumed about which key wrote a file.
+ */
+import { realpathSync, statSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import type { FileServices } from './connection.ts';
+import { type ManifestRow, readManifest } from './manifest.ts';
+import { isFile, originalPath, type ReencryptionRecord } from './reencrypted-file.ts';
+import { CERTAIN, LIKELY, tryKey } from './result-proof.ts';
+
+type Devices = FileServices['devices'];
+type Rows = ReadonlyMap<string, ManifestRow['values']>;
+
+/** Returns null if the new key certainly reads the file. Otherwise returns the end of a sentence about the file. */
+export async function whyChangedUnreadable(
+  path: string,
+  record: ReencryptionRecord,
+  { devices, manifest }: { readonly devices: Devices; readonly manifest: string | null },
+): Promise<string | null> {
+  const { result, original } = record;
+  if ((await tryKey(path, { encryption: result, record, devices })).certainty === CERTAIN) return null;
+  // Only the application knows an IV that it has chosen itself, so its owners write it into a manifest.
+  for (const list of manifest === null ? [] : [`${manifest}.new`, manifest]) {
+    const row = rowsOf(list).get(path);
+    if (row === undefined) continue;
+    const encryption = { ...result, iv: row.iv?.toLowerCase() ?? result.iv, aad: row.aad?.toLowerCase() ?? result.aad };
+    if ((await tryKey(path, { encryption, record, devices, sha256: row.sha256 })).certainty === CERTAIN) return null;
+  }
+  if ((await tryKey(path, { encryption: original, record, devices })).certainty === CERTAIN)
+    return 'it was written with the old key after its commit; run reencrypt-data and commit-data again';
+  const list = manifest === null ? 'the new manifest' : `${manifest}.new`;
+  return `it has changed since its commit, and nothing proves that the new key reads it; write its IV and SHA-256 into ${list}, or take it off the list and run reencrypt-data again`;
+}
+
+/** Thousands of files share a manifest, so it is read again only when it has changed. */
+const MANIFESTS = new Map<string, { readonly version: string; readonly rows: Rows }>();
+
+function rowsOf(list: string): Rows {
+  const stats = statSync(list, { bigint: true, throwIfNoEntry: false });
+  if (stats === undefined) return new Map();
+  const version = `${stats.size} ${stats.ctimeNs}`;
+  const known = MANIFESTS.get(list);
+  if (known?.version === version) return known.rows;
+  const rows = new Map<string, ManifestRow['values']>();
+  for (const { values, problem } of readManifest(list).rows) {
+    const path = resolve(dirname(list), values.path ?? '');
+    if (problem === null && statSync(path, { throwIfNoEntry: false }) !== undefined)
+      rows.set(realpathSync(path), values);
+  }
+  MANIFESTS.set(list, { version, rows });
+  return rows;
+}
+
+/** True if the old key reads the old file as surely as it did when the file was encrypted again. */
+export async function readsOriginal(path: string, record: ReencryptionRecord, devices: Devices): Promise<boolean> {
+  const place = (await isFile(originalPath(path), record.original)) ? originalPath(path) : path;
+  const { certainty } = await tryKey(place, { encryption: record.original, record, devices });
+  return certainty >= (record.proof === 'none' || record.proof === 'sha256' ? LIKELY : CERTAIN);
+}

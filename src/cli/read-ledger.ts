@@ -1,0 +1,87 @@
+/** Reads the ledger of a state directory. Everything that speaks about the whole migration begins here. */
+import { existsSync, readdirSync } from 'node:fs';
+import { dirname, join, relative, resolve } from 'node:path';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { Ledger } from '../ledger/ledger.ts';
+import { addRecord } from '../ledger/record-facts.ts';
+import { readRecord, recordPaths, type StoredRecord } from '../ledger/records.ts';
+import { addRun } from '../ledger/run-facts.ts';
+import { AllRuns } from '../report/all-runs.ts';
+import { type KnownRuns, type Overview, overviewOf } from '../report/overview.ts';
+import { type RunRecord, readRunRecord } from '../report/run-record.ts';
+import { findRun, runsIn } from './find-run.ts';
+import { readRun } from './read-run.ts';
+
+/** Calls `use` for every run, oldest first. Returns the errors of the runs that cannot be read, by their ids. */
+export async function forEachRun(
+  home: string,
+  use: (record: RunRecord) => Promise<void>,
+): Promise<ReadonlyMap<string, KeyferryError>> {
+  const errors = new Map<string, KeyferryError>();
+  for (const run of (await runsIn(home)).toReversed()) {
+    try {
+      await readRun(home, run, (journal, isOwned) => use(readRunRecord(journal, isOwned)));
+    } catch (error) {
+      if (!(error instanceof KeyferryError)) throw error;
+      errors.set(run, error);
+    }
+  }
+  return errors;
+}
+
+const unreadableRuns = (errors: ReadonlyMap<string, KeyferryError>): string[] =>
+  [...errors].map(([run, { message }]) => `Run ${run} cannot be read, and its keys are missing here: ${message}`);
+
+export async function knownRuns(home: string): Promise<KnownRuns> {
+  const ledger = new Ledger();
+  const records: RunRecord[] = [];
+  const errors = await forEachRun(home, async (record) => {
+    records.push(record);
+    await addRun(ledger, record);
+  });
+  ledger.unreadable.push(...errors.keys());
+  const unreadable = unreadableRuns(errors);
+  const noteUnreadable = (error: unknown): undefined => {
+    if (!(error instanceof KeyferryError)) throw error;
+    unreadable.push(`${error.message}. ${error.hint ?? ''}`.trim());
+  };
+  const stored: StoredRecord[] = [];
+  for (const path of await recordPaths(home))
+    stored.push(...[(await readRecord(path).catch(noteUnreadable)) ?? []].flat());
+  for (const record of stored.sort((a, b) => a.head.at - b.head.at))
+    await addRecord(ledger, record).catch(noteUnreadable);
+  return { ledger, records, unreadable };
+}
+
+export const ledgerIn = async (home: string): Promise<Ledger> => (await knownRuns(home)).ledger;
+
+/** Rejects with `run-unknown` if there is neither a run nor a check. */
+export async function overviewIn(home: string): Promise<Overview> {
+  const known = await knownRuns(home);
+  if (known.records.length + known.unreadable.length + known.ledger.checks.size === 0) await findRun(home);
+  return overviewOf({ ...known, manifest: known.ledger.files.hasLists ? undefined : manifestBeside(home) });
+}
+
+const MANIFEST = 'files.csv';
+
+/** Finds the list of files that people have prepared in the folder of the migration, or in one of its folders. */
+function manifestBeside(home: string): string | undefined {
+  const folder = dirname(resolve(home));
+  try {
+    const folders = readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isDirectory());
+    const paths = ['.', ...folders.map(({ name }) => name)].map((name) => join(folder, name, MANIFEST));
+    const [found, ...others] = paths.filter((path) => existsSync(path));
+    return found === undefined || others.length > 0 ? undefined : relative('.', found);
+  } catch {
+    // The overview then suggests the usual name.
+    return undefined;
+  }
+}
+
+/** Runs that cannot be read are named in `unreadable`. Rejects with `run-unknown` if there are no runs. */
+export async function allRunsIn(home: string, isMapping = false): Promise<AllRuns> {
+  await findRun(home);
+  const all = new AllRuns(isMapping);
+  all.unreadable.push(...unreadableRuns(await forEachRun(home, (record) => all.add(record))));
+  return all;
+}

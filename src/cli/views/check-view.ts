@@ -1,0 +1,95 @@
+/** Shows the result of `keyferry check`. */
+import type { CheckReport, CheckRow } from '../../report/check-report.ts';
+import { resultLines, type Screen } from '../screen.ts';
+import { escapeControls } from '../terminal/display-width.ts';
+import { count } from '../terminal/quantities.ts';
+import { tableLines } from '../terminal/table.ts';
+import { LABEL, REASON_COLUMN } from './item-table.ts';
+
+export interface CheckView {
+  /** `unusedRows`: the rows of `--leave` that name no object of the device. */
+  show(report: CheckReport, unusedRows: readonly string[]): Promise<void>;
+}
+
+interface ViewOptions {
+  readonly json: boolean;
+  /** True to list every object. Otherwise only those that still need the old device are listed. */
+  readonly items: boolean;
+}
+
+export const checkView = (screen: Screen, { json, items }: ViewOptions): CheckView => ({
+  show: (report, unusedRows) => {
+    const rows = report.groups.flatMap((group) => (items || !group.mayGo ? group.rows : []));
+    return json
+      ? showJson(screen, report, { rows, unusedRows })
+      : showText(screen, report, { rows, unusedRows, items });
+  },
+});
+
+interface Listed {
+  readonly rows: readonly CheckRow[];
+  readonly unusedRows: readonly string[];
+}
+
+async function showJson(screen: Screen, report: CheckReport, { rows, unusedRows }: Listed): Promise<void> {
+  const { head, canGo, sentence, open, groups, problems } = report;
+  const summary = {
+    old: head.device.name,
+    new: head.others.map(({ name }) => name),
+    simulated: head.simulated ?? [],
+    checkedAt: new Date(head.at).toISOString(),
+    ...{ canGo, sentence, total: head.total, open, problems, unusedRows },
+    counts: Object.fromEntries(groups.map((group) => [group.name, group.rows.length])),
+  };
+  await screen.json({ ...summary, items: rows });
+}
+
+/** Number of objects that are shown without `--items`. */
+const SHOWN = 20;
+
+async function showText(
+  screen: Screen,
+  report: CheckReport,
+  listed: Listed & Pick<ViewOptions, 'items'>,
+): Promise<void> {
+  const { styles, width } = screen;
+  const { head, canGo, sentence, groups, problems } = report;
+  const { rows, unusedRows, items } = listed;
+  await screen.result((canGo ? styles.green : styles.red)(escapeControls(sentence)));
+  const { simulated = [] } = head;
+  if (simulated.length > 0)
+    await screen.result(
+      styles.yellow(
+        `${escapeControls(simulated.join(' and '))} ${simulated.length === 1 ? 'is' : 'are'} simulated, so this says nothing about real devices.`,
+      ),
+    );
+  const lines = groups.map(
+    ({ words, mayGo, rows: { length } }) =>
+      `${count(length).padStart(9)}  ${(mayGo ? styles.green : styles.red)(escapeControls(words))}`,
+  );
+  if (lines.length > 0) await resultLines(screen, ['', ...lines, '']);
+  const shown = items ? rows : rows.slice(0, SHOWN);
+  const cells = shown.map(({ label, id, kind, reason, decision }) => [
+    label,
+    id || '-',
+    kind,
+    decision === null ? reason : `left behind by ${decision.by}: ${decision.reason}`,
+  ]);
+  const columns = [LABEL, { title: 'ID', shrinkTo: 9, cut: 'middle' } as const, { title: 'TYPE' }, REASON_COLUMN];
+  await resultLines(screen, tableLines(cells, { columns, styles, width }));
+  if (rows.length > shown.length)
+    await screen.result(styles.dim(`… and ${count(rows.length - shown.length)} more; --items shows all`));
+  for (const problem of problems) await screen.result(styles.red(escapeControls(problem)));
+  if (unusedRows.length > 0) {
+    const more = unusedRows.length > SHOWN ? `, and ${count(unusedRows.length - SHOWN)} more` : '';
+    await screen.note(
+      escapeControls(
+        `These rows name no object of ${head.device.name}: ${unusedRows.slice(0, SHOWN).join(', ')}${more}`,
+      ),
+    );
+  }
+  if (report.open > 0)
+    await screen.result(
+      'Move or replace these objects, or list them in a file for --leave, with who has decided that and why.',
+    );
+}

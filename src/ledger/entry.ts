@@ -1,0 +1,251 @@
+/**
+ * Holds the facts about one object of a device. Every fact has a time, because a rollback, a retry or `verify` can
+ * change an old run after newer runs have ended. The newest fact counts.
+ */
+import type { OtherObject } from '../adapters/adapter.ts';
+import type { Fingerprint } from '../keys/fingerprint.ts';
+import {
+  isOtherKcv,
+  type KeyRecord,
+  keyKind,
+  type Locator,
+  labelText,
+  shownLabel,
+  USAGE_ATTRIBUTES,
+  type Usage,
+  usesIn,
+} from '../keys/key-record.ts';
+import type { PlanDevice } from '../plan/model.ts';
+
+export type NamedDevice = Pick<PlanDevice, 'name' | 'adapter' | 'serial'>;
+
+/** A run or a check. All facts that it has established share this object. */
+export interface Witness {
+  /** Null for a check. */
+  readonly run: string | null;
+  /** The salt of its fingerprints, in hex. */
+  readonly salt: string;
+  readonly devices: readonly NamedDevice[];
+  /** The beginning of the labels that the run selected. */
+  readonly prefix?: string;
+  /** The uses and restrictions that its copies may lack on purpose. */
+  readonly differs: readonly string[];
+  /** True if the playbook accepted keys that cannot be compared, with `verify: weak`. */
+  readonly isWeak: boolean;
+}
+
+export interface Dated {
+  readonly by: Witness;
+  /** Milliseconds since the epoch. */
+  readonly at: number;
+}
+
+/** A fingerprint of the old key, with the salt of its witness. */
+export interface Mark extends Dated {
+  readonly fingerprint: Fingerprint;
+}
+
+/** A key on another device: the copy of the old key, or its successor. */
+export interface Arrival extends Dated {
+  readonly kind: 'copy' | 'service-copy' | 'successor';
+  /** Has the fingerprint of the new key, if the witness could compute one. */
+  readonly locator: Locator;
+  /** The fingerprint that the old key had then. */
+  readonly source: Fingerprint | null;
+  /** True if the witness compared the material by a strong method. */
+  readonly isCompared: boolean;
+  /** lost: somebody saw that the key is missing, different or unusable. deleted: a rollback deleted it. */
+  readonly state: 'holds' | 'lost' | 'deleted';
+}
+
+/** The run that switched off a group of uses, or found it switched off. */
+export interface SwitchOff extends Dated {
+  /** found: the uses were off already. restored: they are on again. */
+  readonly state: 'off' | 'found' | 'restored';
+  /** False if the run can still be resumed or cancelled. */
+  readonly isOver: boolean;
+}
+
+/** How the newest run between some devices ended for the key. */
+export interface Outcome extends Dated {
+  /** The id of the item in the plan. */
+  readonly item: string;
+  readonly state: 'done' | 'open' | 'left-out' | 'failed';
+  readonly reason: string | null;
+}
+
+/** A named person leaves the object behind. */
+export interface Decision {
+  readonly by: string;
+  readonly reason: string;
+}
+
+/** What the ledger keeps about a key that was seen on its device. */
+export interface KeyView {
+  readonly locator: Locator;
+  /** For example `aes-256`. */
+  readonly kind: string;
+  readonly kcv: string | null;
+  readonly exportable: boolean;
+  readonly uses: readonly Usage[];
+  readonly isLogin?: true | undefined;
+}
+
+export const viewOf = (record: KeyRecord): KeyView => ({
+  locator: record.locator,
+  kind: keyKind(record),
+  kcv: record.kcv,
+  exportable: record.exportable,
+  uses: usesIn(record.attributes),
+  isLogin: record.isLogin,
+});
+
+/** Thousands of keys have the same few uses, so each list is kept in memory only once. */
+const SHARED_USES = new Map<string, readonly Usage[]>();
+
+function sharedUses(...lists: readonly (readonly Usage[])[]): readonly Usage[] {
+  const uses = USAGE_ATTRIBUTES.filter((use) => lists.some((list) => list.includes(use)));
+  const shared = SHARED_USES.get(uses.join()) ?? uses;
+  SHARED_USES.set(uses.join(), shared);
+  return shared;
+}
+
+export const newer = <Known extends Dated>(known: Known | undefined, next: Known): Known =>
+  known === undefined || next.at >= known.at ? next : known;
+
+export const isOff = (step: SwitchOff | undefined): step is SwitchOff =>
+  step !== undefined && step.state !== 'restored';
+
+const NONE: readonly never[] = [];
+
+export class KeyEntry {
+  readonly locator: Locator;
+  kind = '';
+  kcv: string | null = null;
+  exportable = false;
+  /** True for the credentials of the device, which nobody has to move. */
+  isLogin = false;
+  /** The uses that the key had before its retirement began. */
+  uses: readonly Usage[] = NONE;
+  /** When somebody last saw the key on its device. */
+  seenAt = Number.NEGATIVE_INFINITY;
+  /** Undefined if no inventory says whether the key has a certificate. */
+  isCertified: boolean | undefined;
+  /** The newest fingerprint of the key. */
+  mark: Mark | undefined;
+  /** The fingerprint that the key and its copy had in common before a use was switched off. */
+  compared: Mark | undefined;
+  /** One for each other device. */
+  arrivals: readonly Arrival[] = NONE;
+  /** One for each set of devices. */
+  outcomes: readonly Outcome[] = NONE;
+  /** The folders that have the wrapped key. Their locators have the serial numbers of the folders. */
+  packings: readonly Arrival[] = NONE;
+  /** A file for a device that keyferry does not see has the wrapped key. */
+  packaged: Dated | undefined;
+  receipt: Dated | undefined;
+  /** For a key in a folder: the run that has tried or restored it, on the device with the key pair. */
+  trial: Dated | undefined;
+  /** A key service got the material of this key. */
+  service: (Dated & { readonly name: string }) | undefined;
+  certificate: (Dated & { readonly isMissing: boolean }) | undefined;
+  encryption: SwitchOff | undefined;
+  decryption: SwitchOff | undefined;
+  destroyed: Dated | undefined;
+  /** What somebody has said about all data that no list names. */
+  statement: (Dated & { readonly text: string | null }) | undefined;
+  /** `fingerprint`: that of the key about which the person has decided, with the salt of the check. */
+  decision: (Decision & { readonly fingerprint: Fingerprint | null }) | undefined;
+  /** Why the newest check did not clear the key. A run that finishes the key later takes it back. */
+  objection: (Dated & { readonly reason: string }) | undefined;
+
+  constructor(locator: Locator) {
+    this.locator = locator;
+  }
+
+  get label(): string {
+    const text = labelText(this.locator.label);
+    return shownLabel({ label: text ?? this.locator.label, labelIsHex: text === undefined });
+  }
+
+  get isSwitchedOff(): boolean {
+    return isOff(this.encryption) || isOff(this.decryption);
+  }
+
+  /** The newest copy that holds, or else the newest successor. */
+  get arrival(): Arrival | undefined {
+    const holding = this.arrivals.filter(({ state }) => state === 'holds').sort((a, b) => b.at - a.at);
+    return holding.find(({ kind }) => kind !== 'successor') ?? holding[0];
+  }
+
+  /** The newest successor, also if it is lost. */
+  get successor(): Arrival | undefined {
+    const successors = this.arrivals.filter(({ kind, state }) => kind === 'successor' && state !== 'deleted');
+    return successors.sort((a, b) => b.at - a.at)[0];
+  }
+
+  /** True if the facts cannot be about this key, because another key had its name then. */
+  isOther({ kcv }: Pick<KeyView, 'kcv'>): boolean {
+    return isOtherKcv(this.kcv, kcv);
+  }
+
+  /** `isRetiring`: somebody may have switched off uses by hand just before. */
+  see(view: KeyView, { by, at }: Dated, isRetiring = false): void {
+    const { fingerprint } = view.locator;
+    if (fingerprint !== null) this.mark = newer(this.mark, { by, at, fingerprint });
+    if (at < this.seenAt) return;
+    this.seenAt = at;
+    this.kind = view.kind;
+    this.kcv = view.kcv ?? this.kcv;
+    this.exportable = view.exportable;
+    this.isLogin = view.isLogin === true;
+    this.uses = sharedUses(view.uses, isRetiring || this.isSwitchedOff ? this.uses : NONE);
+    if (this.destroyed !== undefined && this.destroyed.at < at) this.destroyed = undefined;
+  }
+
+  arrive(arrival: Arrival): void {
+    this.arrivals = withArrival(this.arrivals, arrival);
+  }
+
+  pack(packing: Arrival): void {
+    this.packings = withArrival(this.packings, packing);
+  }
+
+  /** Records that the copies and successors on these devices no longer hold. */
+  lose(devices: readonly Pick<NamedDevice, 'serial'>[], at: number, state: 'lost' | 'deleted' = 'lost'): void {
+    const changed = (arrival: Arrival): Arrival =>
+      arrival.at <= at && arrival.state !== 'deleted' && devices.some(({ serial }) => serial === arrival.locator.serial)
+        ? { ...arrival, at, state }
+        : arrival;
+    if (this.arrivals.length > 0) this.arrivals = this.arrivals.map(changed);
+    if (this.packings.length > 0) this.packings = this.packings.map(changed);
+  }
+
+  end(outcome: Outcome): void {
+    const serials = ({ by }: Outcome): string =>
+      by.devices
+        .map(({ serial }) => serial)
+        .sort()
+        .join();
+    const earlier = this.outcomes.find((each) => serials(each) === serials(outcome));
+    if (earlier !== undefined && earlier.at > outcome.at) return;
+    this.outcomes = [...this.outcomes.filter((each) => each !== earlier), outcome];
+    if (outcome.state === 'done' && this.objection !== undefined && this.objection.at <= outcome.at)
+      this.objection = undefined;
+  }
+}
+
+function withArrival(arrivals: readonly Arrival[], next: Arrival): readonly Arrival[] {
+  const earlier = arrivals.find(({ locator }) => locator.serial === next.locator.serial);
+  if (earlier === undefined) return [...arrivals, next];
+  return earlier.at > next.at ? arrivals : arrivals.map((each) => (each === earlier ? next : each));
+}
+
+/** A certificate, a public key or a data object that no key takes along. */
+export interface ObjectEntry {
+  readonly serial: string;
+  readonly object: Omit<OtherObject, 'owners'>;
+  /** The check that found the same object on another device. */
+  copy?: Dated;
+  decision?: Decision;
+}

@@ -1,0 +1,119 @@
+/** Says what depends on a key that is about to go, and has no other way: files, a key service, or a folder. */
+import { existsSync } from 'node:fs';
+import type { BoundDevice } from '../../adapters/adapter.ts';
+import { whyChangedUnreadable } from '../../adapters/files/changed-file.ts';
+import {
+  isFile,
+  originalPath,
+  readRecord,
+  resultPath,
+  stateOf,
+  statIfThere,
+} from '../../adapters/files/reencrypted-file.ts';
+import { whyUnreadable } from '../../adapters/files/result-proof.ts';
+import { type Locator, labelText, locatorName } from '../../keys/key-record.ts';
+import type { Ledger } from '../ledger.ts';
+import type { ListedFile } from '../listed-files.ts';
+import type { OldKey } from './old-key.ts';
+
+export interface Scene {
+  readonly ledger: Ledger;
+  /** Maps roles to open devices. */
+  readonly devices: ReadonlyMap<string, BoundDevice>;
+}
+
+/** Looks for a listed file that cannot be read without this key. Returns the end of a sentence about the key. */
+export async function whyFilesNeed(key: Locator, { ledger, devices }: Scene): Promise<string | null> {
+  for (const file of ledger.files.of(key)) {
+    const reason = await whyNeeded(file, key, devices);
+    if (reason !== null) return `${file.path} still needs it: ${reason}`;
+  }
+  return null;
+}
+
+/** Returns null if another key, which is on its device now, can read the file. */
+async function whyNeeded(
+  { path, manifest }: ListedFile,
+  key: Locator,
+  devices: Scene['devices'],
+): Promise<string | null> {
+  const { state, record } = await stateOf(path);
+  const advice = 'run reencrypt-data and commit-data, or take it off the list and run reencrypt-data again';
+  if (record === null) return `it has not been encrypted again; ${advice}`;
+  if (locatorName(record.result.key) === locatorName(key)) return 'it is encrypted with this key';
+  if (state === 'ready') return 'its result is not in its place yet; run commit-data first';
+  if (state === 'committed') return await whyUnreadable(path, devices);
+  const isUncommitted = (await statIfThere(resultPath(path))) !== null || (await isFile(path, record.original));
+  if (isUncommitted) return `its result is not complete; ${advice}`;
+  if ((await statIfThere(path)) === null)
+    return (await statIfThere(originalPath(path))) === null ? null : `only ${originalPath(path)} is left of it`;
+  return await whyChangedUnreadable(path, record, { devices, manifest });
+}
+
+/** Returns null unless files were encrypted with a successor that is lost. `loss` says how it is lost. */
+export async function whySuccessorIsNeeded(
+  key: Locator,
+  loss: string,
+  { ledger, devices }: Scene,
+): Promise<string | null> {
+  const files: string[] = [];
+  for (const { path } of ledger.files.of(key))
+    if (readRecord(path) !== null && (await whyUnreadable(path, devices)) !== null) files.push(path);
+  if (files.length === 0) return null;
+  const which = files.length === 1 ? `${files[0]} is` : `${files.length} files are (the first: ${files[0]})`;
+  const runs = ledger.files.writersOf(files).map((run) => `keyferry rollback ${run}`);
+  const otherwise = runs.length === 0 ? '' : `; if there is none, take the results back with: ${runs.join(', then ')}`;
+  return `${loss}, and ${which} encrypted with it; restore that key from a backup of its device${otherwise}`;
+}
+
+/** Call this only for a key without another copy. Returns null if no service may need its material again. */
+export async function whyServiceNeeds(old: OldKey, ledger: Ledger): Promise<string | null> {
+  const service = ledger.serviceOf(old.record);
+  if (service === undefined || (await hasTriedBackup(old, ledger))) return null;
+  return serviceNeed(service.name, `run ${service.by.run}`);
+}
+
+export const serviceNeed = (name: string, run: string): string =>
+  `${name} got its material in ${run}, and may need it again: after a loss or an expiry, the key on ${name} works only when the same material is ` +
+  'imported again; copy this key to the target of the plan first, for example with hsm-to-hsm';
+
+/** The backup must be on this computer, and the pair that opens it must be on another device than the key. */
+async function hasTriedBackup(old: OldKey, ledger: Ledger): Promise<boolean> {
+  const { serial } = old.record.locator;
+  for (const packing of old.entry?.packings ?? []) {
+    const folder = ledger.folders.get(packing.locator.serial);
+    const trial = ledger.find({ locator: packing.locator })?.trial;
+    if (packing.state !== 'holds' || !folder?.isBackup || trial === undefined || trial.at < packing.at) continue;
+    const isOpenedElsewhere =
+      trial.by.devices.every((device) => device.serial !== serial) && !ledger.folders.isClosed(folder);
+    if (isOpenedElsewhere && existsSync(folder.path) && (await old.wasSourceOf(packing)) === true) return true;
+  }
+  return false;
+}
+
+export function whyBackupNeeds(key: Locator, { folders }: Ledger): string | null {
+  if (!folders.opensBackup(key)) return null;
+  const paths = folders.openedBy(key).flatMap(({ isBackup, path }) => (isBackup ? [` in ${path}`] : []));
+  return `it opens the backup${paths[0] ?? ' for which it was generated'}, which nobody can restore without it`;
+}
+
+/** The warning names at most this many keys. */
+const NAMED = 5;
+
+/** Returns a warning with the keys that are in the folder of this pair and have not arrived, or null. */
+export function notArrived(key: Locator, ledger: Ledger): string | null {
+  const serials = new Set(ledger.folders.openedBy(key).map(({ serial }) => serial));
+  if (serials.size === 0) return null;
+  const missing = new Set<string>();
+  for (const entry of ledger.keys()) {
+    const packed = entry.packings.filter(({ state }) => state === 'holds').map(({ locator }) => locator);
+    for (const locator of [entry.locator, ...packed].filter(({ serial }) => serials.has(serial)))
+      if (locator.class !== 'public' && ledger.find({ locator })?.arrival === undefined)
+        missing.add(labelText(locator.label) || locator.id);
+  }
+  if (missing.size === 0) return null;
+  const names = `${[...missing].slice(0, NAMED).join(', ')}${missing.size > NAMED ? ', …' : ''}`;
+  const many =
+    missing.size === 1 ? '1 key of its folder has' : `${missing.size.toLocaleString('en-US')} keys of its folder have`;
+  return `${many} not arrived, and nobody can unpack the folder afterwards: ${names}`;
+}

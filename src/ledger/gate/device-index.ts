@@ -1,0 +1,102 @@
+/**
+ * Finds the keys of a device that may be the copy of a key, by name or by material. Each list is read once, when it is
+ * first needed. It only suggests keys: the gate reads each of them again before it relies on one.
+ */
+import type { BoundDevice, OtherObject } from '../../adapters/adapter.ts';
+import { addTo, groupBy } from '../../collections/lists-by-key.ts';
+import type { Locator } from '../../keys/key-record.ts';
+import { spkiSha256 } from '../../keys/public-key.ts';
+import { plannedLocator } from '../../plan/digest.ts';
+import { type Material, refOn, saltBytes } from './material.ts';
+
+type Keys = ReadonlyMap<string, readonly Locator[]>;
+
+/** If more keys share a label, it is no name. */
+const MAX_SHARING = 4;
+
+const labelName = ({ class: keyClass, label }: Locator): string => `${keyClass}/${label}`;
+const fullName = (key: Locator): string => `${labelName(key)}/${key.id}`;
+
+interface Certificates {
+  readonly byOwner: ReadonlyMap<string, readonly OtherObject[]>;
+  readonly digests: ReadonlySet<string | null>;
+  readonly publicKeys: ReadonlySet<string | undefined>;
+}
+
+export class DeviceIndex {
+  readonly bound: BoundDevice;
+  readonly #lists = new Map<string, Promise<unknown>>();
+
+  constructor(bound: BoundDevice) {
+    this.bound = bound;
+  }
+
+  /** Returns the keys with the class, label and id of `key`. If there are none, the label is enough. */
+  async namesakes(key: Locator): Promise<readonly Locator[]> {
+    const { byName, byLabel } = await this.#once('names', async () => {
+      const keys: Locator[] = [];
+      for await (const batch of this.bound.device.inventory({ classes: ['secret', 'private'], kcv: false }))
+        keys.push(...batch.map(({ locator }) => plannedLocator(locator)));
+      return { byName: groupBy(keys, fullName), byLabel: groupBy(keys, labelName) };
+    });
+    const labelled = key.label === '' ? [] : (byLabel.get(labelName(key)) ?? []);
+    const named = key.label === '' && key.id === '' ? undefined : byName.get(fullName(key));
+    return named ?? (labelled.length > MAX_SHARING ? [] : labelled);
+  }
+
+  /** Returns the keys with this material, under any name. */
+  async withMaterial({ fingerprint, salt }: Material): Promise<readonly Locator[]> {
+    const keys = await this.#once(`${fingerprint.method}/${salt}`, async (): Promise<Keys> => {
+      const found = new Map<string, Locator[]>();
+      const query = { salt: saltBytes(salt), methods: [fingerprint.method] };
+      for await (const batch of this.bound.device.inventory({
+        classes: ['secret', 'private'],
+        kcv: false,
+        fingerprint: query,
+      }))
+        for (const { locator } of batch)
+          if (locator.fingerprint !== null) addTo(found, locator.fingerprint.value, plannedLocator(locator));
+      return found;
+    });
+    return keys.get(fingerprint.value) ?? [];
+  }
+
+  /** Returns the certificates that the private key takes along: its own, and those of their issuers. */
+  async certificatesOf(key: Locator): Promise<readonly OtherObject[]> {
+    return key.class === 'private' ? ((await this.#certificates()).byOwner.get(key.id) ?? []) : [];
+  }
+
+  async hasCertificate({ digest }: OtherObject): Promise<boolean> {
+    return (await this.#certificates()).digests.has(digest);
+  }
+
+  /** True if a certificate has the public key of this private key. */
+  async isCertified(key: Locator, material?: Material): Promise<boolean> {
+    const { publicKeys } = await this.#certificates();
+    return (
+      publicKeys.size > 0 &&
+      publicKeys.has(spkiSha256(await this.bound.device.publicKey(refOn(this.bound, key, material))))
+    );
+  }
+
+  #certificates(): Promise<Certificates> {
+    return this.#once('certificates', async () => {
+      const all = ((await this.bound.device.otherObjects?.(null)) ?? []).filter(({ kind }) => kind === 'certificate');
+      const byOwner = new Map<string, OtherObject[]>();
+      for (const certificate of all) for (const owner of certificate.owners) addTo(byOwner, owner, certificate);
+      const digests = new Set(all.map(({ digest }) => digest));
+      return { byOwner, digests, publicKeys: new Set(all.map(({ publicKey }) => publicKey)) };
+    });
+  }
+
+  /** A list that could not be read is read again for the next key. */
+  #once<List>(name: string, read: () => Promise<List>): Promise<List> {
+    let list = this.#lists.get(name) as Promise<List> | undefined;
+    if (list === undefined) {
+      list = read();
+      this.#lists.set(name, list);
+      list.catch(() => this.#lists.delete(name));
+    }
+    return list;
+  }
+}

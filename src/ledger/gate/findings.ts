@@ -1,0 +1,47 @@
+/** The closed set of answers to the question whether an object has another way than its old device. */
+import type { Decision } from '../entry.ts';
+
+interface Properties {
+  /** For the lines of `keyferry check`. NEW stands for the new devices, and OLD for the old one. */
+  readonly words: string;
+  readonly mayGo?: true;
+  /** True if the finding shows that a recorded copy or successor does not hold. */
+  readonly refutes?: true;
+  /** True if the successor was seen. */
+  readonly hasSuccessor?: true;
+  /** True if a recorded decision lets a run destroy the key, because nothing shows that its material would be lost. */
+  readonly isDecidable?: true;
+}
+
+const TABLE = {
+  same: { words: 'the same on NEW', mayGo: true },
+  replaced: { words: 'replaced; all listed files read with the new keys', mayGo: true, hasSuccessor: true },
+  confirmed: { words: 'confirmed by a recent receipt', mayGo: true },
+  accepted: { words: 'cannot be compared; the run accepted that with verify: weak', mayGo: true },
+  'other-key': { words: 'ANOTHER KEY with this name on NEW', refutes: true },
+  'lost-use': { words: 'the copy on NEW cannot do all that the old key can', refutes: true, isDecidable: true },
+  'lost-restriction': { words: 'the copy on NEW lacks a restriction', isDecidable: true },
+  'lost-certificate': { words: 'same key on NEW, certificate missing' },
+  'not-comparable': { words: 'cannot be compared with the key on NEW', isDecidable: true },
+  simulated: { words: 'only on a simulated device' },
+  'lost-successor': { words: 'replaced, but the successor is lost', refutes: true },
+  uncertified: { words: 'replaced, certificate missing', hasSuccessor: true },
+  'open-data': { words: 'replaced, but data may still need the old key', hasSuccessor: true },
+  unconfirmed: { words: 'packed, without a recent receipt' },
+  'service-need': { words: 'a key service may need the material again' },
+  'opens-backup': { words: 'opens a backup' },
+  'only-here': { words: 'only on OLD', refutes: true },
+  unreadable: { words: 'could not be read' },
+} as const satisfies Readonly<Record<string, Properties>>;
+
+export type Finding = keyof typeof TABLE;
+export const FINDINGS: Readonly<Record<Finding, Properties>> = TABLE;
+
+/** True if the object does not keep its device from going. */
+export const isCleared = ({
+  finding,
+  decision,
+}: {
+  readonly finding: Finding;
+  readonly decision?: Decision;
+}): boolean => FINDINGS[finding].mayGo === true || decision !== undefined;

@@ -1,0 +1,299 @@
+/**
+ * The gate stands before everything that cannot be undone, in plans, runs, rollbacks and `keyferry check`. It asks what
+ * depends on the thing that is about to go, and whether each of them has another way, seen just now.
+ *
+ * | about to go | needs |
+ * |---|---|
+ * | a use of a key | its copy, receipt or successor, if the playbook claims one |
+ * | a key | the same, and no listed file, key service or backup that needs it |
+ * | a successor that is generated again | no file under the lost one |
+ * | a copy, in a rollback or after a failure | its source, usable and with the same material |
+ * | a version of a file, in a rollback | the key that reads the other version |
+ *
+ * All answers are the end of a sentence about the key or file. A call that fails is no answer, so its error is thrown.
+ */
+import type { BoundDevice } from '../../adapters/adapter.ts';
+import { readsOriginal } from '../../adapters/files/changed-file.ts';
+import { readRecord } from '../../adapters/files/reencrypted-file.ts';
+import { canReadData, isOtherKcv, type KeyRecord, type KeyRef, type Locator, usesIn } from '../../keys/key-record.ts';
+import type { Ledger } from '../ledger.ts';
+import {
+  notArrived,
+  type Scene,
+  serviceNeed,
+  whyBackupNeeds,
+  whyFilesNeed,
+  whyServiceNeeds,
+  whySuccessorIsNeeded,
+} from './dependents.ts';
+import { DeviceIndex } from './device-index.ts';
+import { FINDINGS, type Finding } from './findings.ts';
+import { hasMaterial, readIfThere, refOn } from './material.ts';
+import { OldKey } from './old-key.ts';
+import { type FreshArrival, findWay, isPretence, pretenceOf, type Way, whyLost } from './other-ways.ts';
+import { DAY_MS } from './waiting-time.ts';
+
+/** A receipt says nothing about today if it is older than this. */
+const RECEIPT_DAYS = 30;
+
+const NO_STATEMENT =
+  'its successor cannot read its data, and nobody has said that no other data needs it; say so with -i elsewhere=… when you retire it';
+
+export interface GateOptions extends Scene {
+  /** The salt of the plan or check, in hex. */
+  readonly salt: string;
+  /** False if no key may be used. The gate then answers from the ledger, and the run asks again. */
+  readonly mayUseKeys?: boolean;
+  /** Returns milliseconds since the epoch. */
+  readonly now: () => number;
+}
+
+export interface KeyQuestion {
+  /** The role of its device. */
+  readonly device: string;
+  /** The key as it was read a moment ago. A fingerprint must have the salt of the gate. */
+  readonly record: KeyRecord;
+  /** device: the certificates of the key go too. */
+  readonly loss: 'use' | 'key' | 'device';
+  /** True if somebody relies on a copy or successor, so that the key must have one. */
+  readonly isClaimed: boolean;
+  /** What the operator says about all data that no list names. */
+  readonly statement?: string | undefined;
+  readonly fresh?: FreshArrival | undefined;
+}
+
+export interface Verdict extends Way {
+  readonly isBlocked: boolean;
+  /** True if the ledger has a copy or successor on these devices that does not hold. */
+  readonly refutes: boolean;
+  /** A warning that does not block. */
+  readonly warning: string | null;
+}
+
+export interface CopyQuestion {
+  /** The role of the device of the source key. */
+  readonly device: string;
+  /** The source key as the plan of the copy has seen it. */
+  readonly planned: KeyRecord;
+  /** False if the source may be switched off, because the same rollback switches it on again. */
+  readonly needsUses: boolean;
+  /** The key that has unwrapped the copy, if it may still exist. */
+  readonly opener?: KeyRef | undefined;
+}
+
+export class Gate {
+  readonly ledger: Ledger;
+  readonly #options: GateOptions;
+  readonly #indexes = new Map<string, DeviceIndex>();
+
+  constructor(options: GateOptions) {
+    this.ledger = options.ledger;
+    this.#options = options;
+    for (const bound of options.devices.values())
+      if (!this.#indexes.has(bound.description.serial))
+        this.#indexes.set(bound.description.serial, new DeviceIndex(bound));
+  }
+
+  async judgeKey(question: KeyQuestion): Promise<Verdict> {
+    const { record, loss, isClaimed } = question;
+    const { ledger } = this;
+    const own = this.#indexOf(question.device);
+    const old = new OldKey(own.bound, record, ledger.find(record), this.#options.salt);
+    const way = await this.#way(old, own, question);
+    const isRecorded = old.entry?.arrivals.some(
+      ({ state, locator }) => state === 'holds' && this.#indexes.has(locator.serial),
+    );
+    const refutes = isRecorded === true && FINDINGS[way.finding].refutes === true;
+    const warning = loss === 'use' ? null : notArrived(record.locator, ledger);
+    const need = await this.#need(old, way, question);
+    if (need !== null) return { ...way, ...need, isBlocked: true, refutes, warning };
+    const { mayGo, isDecidable } = FINDINGS[way.finding];
+    const isDecided = isDecidable === true && old.entry?.decision !== undefined;
+    const isAsked = isClaimed && this.#options.mayUseKeys !== false;
+    return { ...way, isBlocked: isAsked && !mayGo && !isDecided, refutes, warning };
+  }
+
+  /** Returns the usable copy of a key on the other devices, or null. */
+  async findCopy(device: string, record: KeyRecord): Promise<Way | null> {
+    const own = this.#indexOf(device);
+    const old = new OldKey(own.bound, record, this.ledger.find(record), this.#options.salt);
+    const way = await findWay({ old, others: this.#others(own) });
+    return way.copy === undefined ? null : way;
+  }
+
+  /**
+   * For a plan whose run first brings the key to the device `to`, and then destroys it or switches it off. Returns what
+   * will speak against that although the key arrives, or null.
+   */
+  judgeArrival(question: KeyQuestion, kind: FreshArrival['kind'], to: string): string | null {
+    const { record, loss, statement } = question;
+    const [own, target] = [this.#indexOf(question.device).bound, this.#indexOf(to).bound];
+    if (isPretence(own, target)) return pretenceOf(target);
+    if (kind === 'service-copy') return serviceNeed(target.settings.name, 'this run');
+    if (kind === 'copy' || loss === 'use' || !canReadData(record.class, usesIn(record.attributes))) return null;
+    const [file] = this.ledger.files.of(record.locator);
+    return file === undefined ? (statement === undefined ? NO_STATEMENT : null) : `${file.path} still needs it`;
+  }
+
+  /** Returns null if the key may get a new successor. */
+  async judgeSuccessor(record: KeyRecord): Promise<string | null> {
+    const successor = this.ledger.find(record)?.successor;
+    const holder = successor && this.#indexes.get(successor.locator.serial);
+    const loss = successor && holder ? await whyLost(holder.bound, successor) : null;
+    return loss === null ? null : await whySuccessorIsNeeded(record.locator, loss, this.#options);
+  }
+
+  /** Returns null if the copy of this key may be deleted. */
+  async judgeCopy({ device, planned, needsUses, opener }: CopyQuestion): Promise<string | null> {
+    const { bound } = this.#indexOf(device);
+    const { fingerprint } = planned.locator;
+    const material = fingerprint === null ? undefined : { fingerprint, salt: this.#options.salt };
+    const source = await readIfThere(bound, refOn(bound, planned.locator, material), planned.kcv !== null);
+    if (source === null) return 'its source key no longer exists, so this may be the only copy';
+    const off = usesIn(planned.attributes).filter((use) => source.attributes[use] === false);
+    if (needsUses && off.length > 0) {
+      const { decryption, encryption } = this.ledger.find(planned) ?? {};
+      const runs = [decryption, encryption].flatMap((step) =>
+        step?.state === 'off' ? [`keyferry rollback ${step.by.run}`] : [],
+      );
+      const remedy = runs.length === 0 ? '' : `; switch it on again first: ${runs.join(', then ')}`;
+      return `its source key can no longer ${off.join(', ')}, so applications need the copy${remedy}`;
+    }
+    const isSame = material === undefined ? null : await hasMaterial(bound, planned.locator, material);
+    if (
+      isSame === false ||
+      isOtherKcv(planned.kcv, source.kcv) ||
+      (isSame === null && material !== undefined && off.length === 0)
+    )
+      return `the key "${planned.label}" on ${bound.settings.name} has different key material than when the plan was made`;
+    return await this.#whyClosed(bound, opener);
+  }
+
+  /** Returns null if the re-encrypted version of the file may be deleted, or replaced by the old one. */
+  async judgeFile(path: string): Promise<string | null> {
+    const record = readRecord(path);
+    if (record === null) return null;
+    const { key } = record.original;
+    const holder = this.#indexes.get(key.serial)?.bound;
+    if (holder === undefined)
+      return `no open device has the serial number of its old key, ${key.serial}, so nothing shows that the old file can still be read`;
+    const now = await readIfThere(holder, refOn(holder, { ...key, fingerprint: null }), true);
+    const name = `its old key on ${holder.settings.name}`;
+    if (now === null) return `${name} no longer exists, so nobody could read the old file`;
+    const entry = this.ledger.find({ locator: key });
+    if (usesIn(now.attributes, ['decrypt', 'unwrap']).length === 0) {
+      const remedy =
+        entry?.decryption?.state === 'off'
+          ? `; switch it on again first: keyferry rollback ${entry.decryption.by.run}`
+          : '';
+      return `${name} can no longer decrypt, so nobody could read the old file${remedy}`;
+    }
+    // The fingerprint from the run that replaced the key saves decrypting the file.
+    const { successor } = entry ?? {};
+    const old = new OldKey(holder, now, entry, this.#options.salt);
+    if (successor !== undefined && (await old.wasSourceOf(successor)) === true) return null;
+    return (await readsOriginal(path, record, this.#options.devices))
+      ? null
+      : `nothing proves that ${name} reads the old file`;
+  }
+
+  #indexOf(role: string): DeviceIndex {
+    const index = this.#indexes.get(this.#options.devices.get(role)?.description.serial ?? '');
+    if (index === undefined) throw new Error(`the gate has no device ${role}`);
+    return index;
+  }
+
+  #others(own: DeviceIndex): readonly DeviceIndex[] {
+    return [...this.#indexes.values()].filter((index) => index !== own);
+  }
+
+  async #way(old: OldKey, own: DeviceIndex, { loss, fresh }: KeyQuestion): Promise<Way> {
+    const others = this.#others(own);
+    if (this.#options.mayUseKeys === false) return recordedWay(old, others);
+    const confirmedSince = loss === 'use' ? undefined : this.#options.now() - RECEIPT_DAYS * DAY_MS;
+    const way = await findWay({ old, others, fresh, confirmedSince });
+    const { on, finding } = way;
+    if (on === undefined || (finding !== 'replaced' && (finding !== 'same' || loss !== 'device'))) return way;
+    const certificates = await own.certificatesOf(old.record.locator);
+    if (finding === 'same') {
+      for (const certificate of certificates)
+        if (!(await on.hasCertificate(certificate)))
+          return {
+            ...way,
+            finding: 'lost-certificate',
+            reason: `${on.bound.settings.name} lacks its certificate ${certificate.name}`,
+          };
+      return way;
+    }
+    const successor =
+      fresh ?? old.entry?.arrivals.find(({ locator }) => locator.serial === on.bound.description.serial);
+    if (certificates.length === 0 || successor === undefined || (await on.isCertified(successor.locator))) return way;
+    return { finding: 'uncertified', reason: `its successor on ${on.bound.settings.name} has no certificate yet` };
+  }
+
+  /** Returns what depends on the key although no way leads to its material. This blocks without a claim too. */
+  async #need(old: OldKey, way: Way, question: KeyQuestion): Promise<Pick<Way, 'finding' | 'reason'> | null> {
+    const { locator } = old.record;
+    const as = (finding: Finding, reason: string | null) => (reason === null ? null : { finding, reason });
+    const hasCopy =
+      way.copy !== undefined || ['same', 'confirmed', 'accepted', 'lost-restriction'].includes(way.finding);
+    if (hasCopy && way.isService !== true) return null;
+    const isGoing = question.loss !== 'use';
+    const backup = isGoing ? (whyBackupNeeds(locator, this.ledger) ?? this.#whyBackupFile(locator)) : null;
+    if (backup !== null) return as('opens-backup', backup);
+    if (this.#options.mayUseKeys !== false) {
+      const loss =
+        way.finding === 'lost-successor' ? await whySuccessorIsNeeded(locator, way.reason, this.#options) : null;
+      if (loss !== null) return as('lost-successor', loss);
+    }
+    const isImported = question.fresh?.kind === 'service-copy' && way.on !== undefined;
+    const imported = isImported ? serviceNeed(way.on.bound.settings.name, 'this run') : null;
+    const need = as('service-need', imported ?? (await whyServiceNeeds(old, this.ledger)));
+    if (need !== null || !isGoing || hasCopy || this.#options.mayUseKeys === false) return need;
+    const files = await whyFilesNeed(locator, this.#options);
+    if (files !== null) return as(way.finding === 'replaced' ? 'open-data' : way.finding, files);
+    return way.finding === 'replaced' && question.isClaimed ? as('open-data', this.#whyUnlisted(old, question)) : null;
+  }
+
+  #whyBackupFile({ serial }: Locator): string | null {
+    return this.ledger.folders.get(serial)?.isBackup
+      ? 'its file is part of a backup, from which keyferry deletes nothing'
+      : null;
+  }
+
+  /** Data that no list names can exist anywhere, so only a person can say that nothing else needs a replaced key. */
+  #whyUnlisted({ record, uses, entry, bound }: OldKey, { statement }: KeyQuestion): string | null {
+    if (!canReadData(record.class, uses)) return null;
+    if ((statement ?? entry?.statement?.text ?? null) === null) return NO_STATEMENT;
+    const [hidden] = this.ledger.unreadable;
+    if (hidden !== undefined)
+      return `run ${hidden} cannot be read, and may know files that still need it; see keyferry status ${hidden}`;
+    const isSwitchedByOthers = entry?.encryption?.state === 'found' || entry?.decryption?.state === 'found';
+    if (
+      !isSwitchedByOthers ||
+      bound.description.capabilities.hasFixedUsage ||
+      this.ledger.files.of(record.locator).length > 0
+    )
+      return null;
+    return 'no run in this state directory has switched it off, so the directory may be outdated and lack the list of its files; use the current directory, or give the list to reencrypt-data';
+  }
+
+  /** A file that nobody can open is no source. */
+  async #whyClosed(folder: BoundDevice, opener: KeyRef | undefined): Promise<string | null> {
+    const needed = await folder.device.openingKey?.();
+    if (needed === undefined) return null;
+    const holder = opener && this.#options.devices.get(opener.device);
+    const isThere = opener && holder && (await readIfThere(holder, opener)) !== null;
+    if (isThere && Buffer.compare(await holder.device.publicKey(opener), needed) === 0) return null;
+    return `the key pair that opens ${folder.settings.name} no longer exists, so this may be the only copy`;
+  }
+}
+
+/** Says what the ledger knows, without asking a device. */
+function recordedWay({ entry }: OldKey, others: readonly DeviceIndex[]): Way {
+  const isOpen = (serial: string): boolean => others.some(({ bound }) => bound.description.serial === serial);
+  const arrival = entry?.arrivals.find(({ state, locator }) => state === 'holds' && isOpen(locator.serial));
+  if (arrival === undefined) return { finding: 'not-comparable', reason: 'no run has recorded a copy' };
+  const finding = arrival.kind === 'successor' ? 'replaced' : 'same';
+  return { finding, reason: `run ${arrival.by.run} has recorded its copy`, isService: arrival.kind === 'service-copy' };
+}

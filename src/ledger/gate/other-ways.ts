@@ -1,0 +1,265 @@
+/**
+ * Looks for another way to an old key on the devices that are open: a usable copy, a receipt from another site, or a
+ * successor. Every key that it relies on is read just now.
+ */
+import type { BoundDevice } from '../../adapters/adapter.ts';
+import { type KeyRecord, type Locator, locatorName, type Usage, usesIn } from '../../keys/key-record.ts';
+import { namesOf } from '../../keys/restrictions.ts';
+import type { Arrival } from '../entry.ts';
+import type { DeviceIndex } from './device-index.ts';
+import { FINDINGS, type Finding } from './findings.ts';
+import { hasCode, hasMaterial, type Material, readIfThere, refOn, saltBytes } from './material.ts';
+import type { Match, OldKey } from './old-key.ts';
+
+export interface Way {
+  readonly finding: Finding;
+  /** The end of a sentence about the old key. */
+  readonly reason: string;
+  /** The device on which the copy, the successor or the receipt is. */
+  readonly on?: DeviceIndex;
+  /** The copy, if it is usable and has the same material. Its fingerprint is the one that was compared. */
+  readonly copy?: Locator;
+  /** The salt of that fingerprint, in hex. */
+  readonly salt?: string;
+  /** True if a key service has the copy, which gives no material back. */
+  readonly isService?: boolean;
+}
+
+/** A copy or successor that the run has created for the key a moment ago. The ledger does not know it yet. */
+export type FreshArrival = Pick<Arrival, 'by' | 'kind' | 'locator' | 'source' | 'isCompared'>;
+
+type Known = FreshArrival & Partial<Pick<Arrival, 'at' | 'state'>>;
+
+export interface WaySearch {
+  readonly old: OldKey;
+  readonly others: readonly DeviceIndex[];
+  readonly fresh?: FreshArrival | undefined;
+  /** If set, a receipt counts only if it is newer than this time, in milliseconds since the epoch. */
+  readonly confirmedSince?: number | undefined;
+}
+
+/** If no way leads to the key, the first of these findings says most about the reason. */
+const TELLING: readonly Finding[] = [
+  'uncertified',
+  'lost-restriction',
+  'lost-use',
+  'lost-successor',
+  'simulated',
+  'unconfirmed',
+  'other-key',
+  'not-comparable',
+];
+
+export async function findWay(search: WaySearch): Promise<Way> {
+  const { old, others } = search;
+  const ways: Way[] = [];
+  for (const index of others) {
+    const way = await wayOn(index, search);
+    if (way === null) continue;
+    if (isPretence(old.bound, index.bound) && FINDINGS[way.finding].mayGo)
+      ways.push({ finding: 'simulated', reason: pretenceOf(index.bound) });
+    else ways.push({ ...way, on: index });
+    if (ways.at(-1)?.finding === 'same' && way.isService !== true) break;
+  }
+  const good = ways.filter(({ finding }) => FINDINGS[finding].mayGo);
+  const names = others.map(({ bound }) => bound.settings.name).join(' or ');
+  const none = others.length === 0 ? 'keyferry sees no other device' : `no key on ${names} has its material`;
+  return (
+    good.find(({ finding, isService }) => finding !== 'replaced' && isService !== true) ??
+    good[0] ??
+    mostTelling(ways) ?? { finding: 'only-here', reason: none }
+  );
+}
+
+export const isPretence = (old: BoundDevice, other: BoundDevice): boolean =>
+  other.description.trust === 'simulated' && old.description.trust !== 'simulated';
+
+export const pretenceOf = ({ settings }: BoundDevice): string =>
+  `${settings.name} is simulated, so its key proves nothing for a real one`;
+
+const mostTelling = (ways: readonly Way[]): Way | undefined =>
+  TELLING.flatMap((finding) => ways.filter((way) => way.finding === finding))[0];
+
+async function wayOn(index: DeviceIndex, search: WaySearch): Promise<Way | null> {
+  const { old, fresh } = search;
+  const { serial } = index.bound.description;
+  if (index.bound.device.hasReceipt !== undefined) return await receiptOn(index.bound, search);
+  const recorded = old.entry?.arrivals.find(({ locator, state }) => locator.serial === serial && state !== 'deleted');
+  const known: Known | undefined = fresh?.locator.serial === serial ? fresh : recorded;
+  if (known?.kind !== 'successor') return await copyOn(index, old, known);
+  const successor = await successorOn(index, old, known);
+  if (successor.finding !== 'lost-successor') return successor;
+  const copy = await copyOn(index, old, undefined);
+  return copy?.finding === 'same' ? copy : successor;
+}
+
+/** The key that a run has recorded comes first, because it needs no list of the device. */
+async function* candidatesOn(index: DeviceIndex, old: OldKey, known: Known | undefined): AsyncIterable<Locator> {
+  if (known !== undefined) yield known.locator;
+  yield* await index.namesakes(old.record.locator);
+  for await (const material of old.materials(index.bound)) yield* await index.withMaterial(material);
+  for (const mark of old.isSwitchedOff ? [old.entry?.compared ?? old.entry?.mark ?? []].flat() : [])
+    yield* await index.withMaterial({ fingerprint: mark.fingerprint, salt: mark.by.salt });
+}
+
+async function copyOn(index: DeviceIndex, old: OldKey, known: Known | undefined): Promise<Way | null> {
+  const tried = new Set<string>();
+  const ways: Way[] = [];
+  for await (const candidate of candidatesOn(index, old, known)) {
+    if (tried.has(locatorName(candidate)) || candidate.class !== old.record.class) continue;
+    tried.add(locatorName(candidate));
+    const isKnown = known !== undefined && locatorName(known.locator) === locatorName(candidate);
+    const way = await judgeCandidate(index.bound, old, candidate, { known, isKnown });
+    if (way !== null && FINDINGS[way.finding].mayGo) return way;
+    if (way !== null) ways.push(way);
+  }
+  return mostTelling(ways) ?? null;
+}
+
+/** `isKnown`: the candidate has the name of the copy that a run has recorded. Returns null if there is no such key. */
+async function judgeCandidate(
+  holder: BoundDevice,
+  old: OldKey,
+  candidate: Locator,
+  { known, isKnown }: { readonly known: Known | undefined; readonly isKnown: boolean },
+): Promise<Way | null> {
+  const { name } = holder.settings;
+  const match: Match = await old.compare(holder, candidate);
+  const material = match?.isSame ? match.material : undefined;
+  const key = refOn(holder, { ...candidate, fingerprint: null }, material);
+  const copy = await readIfThere(holder, key).catch((error: unknown) => {
+    // Several keys have the name, and none of them has the material.
+    if (match?.isSame === false && hasCode(error, 'key-ambiguous')) return undefined;
+    throw error;
+  });
+  if (copy === null) return null;
+  if (match?.isSame === false || copy === undefined)
+    return { finding: 'other-key', reason: `the key with its name on ${name} has other material` };
+  const isService = known?.kind === 'service-copy';
+  const weakness = weaknessOf(copy, { uses: old.uses, restrictions: old.record.restrictions }, known);
+  if (weakness !== null) return { finding: weakness.finding, reason: `its copy on ${name} ${weakness.reason}` };
+  if (match !== null)
+    return { finding: 'same', reason: `the same key is on ${name}`, copy: key.locator, salt: key.salt, isService };
+  const wasSource = isKnown && known !== undefined && known.state !== 'lost' ? await old.wasSourceOf(known) : undefined;
+  if (wasSource === false)
+    return { finding: 'other-key', reason: `it has other material than the key that was copied to ${name}` };
+  const run = `run ${known?.by.run}${known?.at === undefined ? '' : ` on ${new Date(known.at).toISOString().slice(0, 10)}`}`;
+  // A service lets nobody compare some keys later, but it also lets nobody change their material.
+  if (wasSource !== undefined && isService && known?.isCompared)
+    return {
+      finding: 'same',
+      reason: `${run} compared it with the key on ${name}, which still exists`,
+      copy: key.locator,
+      isService,
+    };
+  if (wasSource !== undefined && known?.by.isWeak)
+    return { finding: 'accepted', reason: `it cannot be compared, and ${run} accepted that`, isService };
+  return { finding: 'not-comparable', reason: `nothing can compare it with the key with its name on ${name}` };
+}
+
+interface Expected extends Pick<KeyRecord, 'restrictions'> {
+  readonly uses: readonly Usage[];
+}
+
+/**
+ * Says what a copy or successor lacks, as the end of a sentence about it. Differences that the plan of its run has
+ * named do not count. A key service gives each key one purpose, so its uses always differ.
+ */
+export function weaknessOf(
+  copy: KeyRecord,
+  { uses, restrictions = {} }: Expected,
+  known: (Pick<Arrival, 'kind'> & { readonly by: Pick<Arrival['by'], 'differs'> }) | undefined,
+): Pick<Way, 'finding' | 'reason'> | null {
+  const named = known?.by.differs ?? [];
+  if (copy.unusableState !== undefined)
+    return { finding: 'lost-use', reason: `cannot be used (${copy.unusableState})` };
+  const compared = known?.kind === 'service-copy' ? [] : uses;
+  const lost = compared.filter((use) => copy.attributes[use] === false && !named.includes(use));
+  if (lost.length > 0) return { finding: 'lost-use', reason: `cannot ${lost.join(', ')}` };
+  const dropped = namesOf(restrictions).filter(
+    (each) => copy.restrictions?.[each] !== restrictions[each] && !named.includes(each),
+  );
+  return dropped.length === 0
+    ? null
+    : { finding: 'lost-restriction', reason: `lacks the restriction ${dropped.join(', ')}` };
+}
+
+/** Returns null if the successor is on its device with the material that its run has recorded. */
+export async function whyLost(holder: BoundDevice, { by, locator }: Known): Promise<string | null> {
+  const { name } = holder.settings;
+  const material = materialOfSuccessor({ by, locator });
+  const isSame = material === undefined ? null : await hasMaterial(holder, locator, material);
+  if (isSame === true) return null;
+  // Two runs may both have created a successor. Then the run reports the copies, and neither is lost.
+  const found = await readIfThere(holder, refOn(holder, { ...locator, fingerprint: null })).catch((error: unknown) => {
+    if (hasCode(error, 'key-ambiguous')) return undefined;
+    throw error;
+  });
+  if (found === null) return `its successor from run ${by.run} no longer exists on ${name}`;
+  return isSame === false ? `the key with its name on ${name} is not the successor from run ${by.run}` : null;
+}
+
+const materialOfSuccessor = ({ by, locator: { fingerprint } }: Pick<Known, 'by' | 'locator'>): Material | undefined =>
+  fingerprint === null ? undefined : { fingerprint, salt: by.salt };
+
+async function successorOn(index: DeviceIndex, old: OldKey, known: Known): Promise<Way> {
+  const holder = index.bound;
+  const { name } = holder.settings;
+  const loss = await whyLost(holder, known);
+  if (loss !== null) return { finding: 'lost-successor', reason: loss };
+  if (known.state !== undefined && (await old.wasSourceOf(known)) === false)
+    return {
+      finding: 'lost-successor',
+      reason: `it has other material than the key that run ${known.by.run} replaced`,
+    };
+  const successor = await holder.device.read(refOn(holder, known.locator, materialOfSuccessor(known)), { kcv: false });
+  // A successor may have another type, which knows other uses.
+  const needed = old.uses.filter((use) => use === 'decrypt' || use === 'sign');
+  const weakness = weaknessOf(successor, { uses: successor.type === old.record.type ? needed : [] }, known);
+  if (weakness !== null || usesIn(successor.attributes).length === 0)
+    return { finding: 'lost-successor', reason: `its successor on ${name} ${weakness?.reason ?? 'has no use left'}` };
+  return { finding: 'replaced', reason: `its successor is on ${name}` };
+}
+
+async function receiptOn(folder: BoundDevice, { old, confirmedSince }: WaySearch): Promise<Way | null> {
+  const { device, settings, description } = folder;
+  const key = refOn(old.bound, old.record.locator);
+  const askedAt = (await device.confirmedAt?.(key)) ?? null;
+  if (askedAt === null) return null;
+  if (!(await device.hasReceipt?.(key)))
+    return { finding: 'unconfirmed', reason: `${settings.name} has no signed receipt for it` };
+  const packing = old.entry?.packings.find(
+    ({ locator, state }) => locator.serial === description.serial && state === 'holds',
+  );
+  const isSame = await isPacked(folder, old, packing);
+  if (isSame === false)
+    return { finding: 'other-key', reason: `the receipt in ${settings.name} is for another key with its name` };
+  if (isSame === null)
+    return {
+      finding: 'not-comparable',
+      reason: `nothing shows that the receipt in ${settings.name} is for the material that it has now`,
+    };
+  if (confirmedSince === undefined || Math.max(askedAt, packing?.at ?? 0) >= confirmedSince)
+    return { finding: 'confirmed', reason: `${settings.name} has a receipt for it` };
+  const day = new Date(confirmedSince).toISOString().slice(0, 10);
+  return {
+    finding: 'unconfirmed',
+    reason: `nobody was asked since ${day} whether its copy still exists; ask with handover-6-ask`,
+  };
+}
+
+/** The folder shows no fingerprint of a secret that people can guess. Then only the run that packed the key knows it. */
+async function isPacked(folder: BoundDevice, old: OldKey, packing: Arrival | undefined): Promise<boolean | null> {
+  const { salt = '', serial, capabilities } = folder.description;
+  const key = refOn(folder, { ...old.record.locator, serial });
+  const shown = await folder.device
+    .fingerprint({ key, salt: saltBytes(salt), methods: capabilities.fingerprints })
+    .catch((error: unknown) => {
+      // The folder has several versions of the key.
+      if (hasCode(error, 'key-ambiguous') || hasCode(error, 'key-not-found')) return null;
+      throw error;
+    });
+  const by = packing?.by ?? { run: null, salt, devices: [], differs: [], isWeak: false };
+  const source = shown ?? packing?.source ?? null;
+  return source === null ? null : await old.wasSourceOf({ by, source });
+}

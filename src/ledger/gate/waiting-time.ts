@@ -1,0 +1,55 @@
+/**
+ * Decides whether a retired key has been unused for long enough. PKCS#11 objects have no time of change, so the waiting
+ * time is counted from the run that switched off decryption.
+ */
+import type { RetirementVerdict } from '../../adapters/files/connection.ts';
+import { type KeyRecord, usesIn } from '../../keys/key-record.ts';
+import { isOff, type KeyEntry, type SwitchOff } from '../entry.ts';
+import type { Ledger } from '../ledger.ts';
+
+export const DAY_MS = 86_400_000;
+
+export const dayOf = (at: number): string => new Date(at).toISOString().slice(0, 10);
+
+/** Undefined if no run has switched off the decryption of the key, or if that was rolled back. */
+export function retirementOf({
+  encryption,
+  decryption,
+}: Pick<KeyEntry, 'encryption' | 'decryption'>): SwitchOff | undefined {
+  if (!isOff(decryption)) return undefined;
+  // If the clock was wrong and a key stopped encrypting after it stopped decrypting, the later time counts.
+  return { ...decryption, at: Math.max(decryption.at, encryption?.state === 'off' ? encryption.at : 0) };
+}
+
+export interface WaitingTime {
+  readonly ledger: Ledger;
+  readonly days: number;
+  /** Milliseconds since the epoch. */
+  readonly now: number;
+}
+
+/** The key itself must still be without any use. `reason` is the end of a sentence about the key. */
+export function judgeRetirement(record: KeyRecord, { ledger, days, now }: WaitingTime): RetirementVerdict {
+  const refuse = (reason: string, end = 0) => ({ isReady: false, reason, end });
+  const uses = usesIn(record.attributes);
+  if (uses.length > 0) return refuse(`can still ${uses.join(', ')}; run stop-encrypting and stop-decrypting first`);
+  const entry = ledger.find(record);
+  const retirement = entry && retirementOf(entry);
+  if (retirement === undefined)
+    return refuse(
+      'no run in this home folder has retired it; use the home folder of the run that did, or run stop-decrypting here, which starts the waiting time today',
+    );
+  const { at, isOver } = retirement;
+  const { run } = retirement.by;
+  const [hidden] = ledger.unreadable;
+  if (hidden !== undefined)
+    return refuse(`run ${hidden} cannot be read, and may know files that still need it; see keyferry status ${hidden}`);
+  if (!isOver) return refuse(`run ${run}, which retires it, has not ended; resume or cancel that run first`);
+  if (at > now)
+    return refuse(`run ${run} retired it on ${dayOf(at)}, which is in the future; correct the clock of this computer`);
+  const since = `unused since ${dayOf(at)} (run ${run})`;
+  const end = at + days * DAY_MS;
+  return now < end
+    ? refuse(`${since}, and may be destroyed after ${new Date(end).toISOString().slice(0, 16)}Z`, end)
+    : { isReady: true, reason: since, end };
+}

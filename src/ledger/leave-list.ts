@@ -1,0 +1,128 @@
+/**
+ * Reads the file of `check --leave`: a table of the objects that stay behind, with who has decided that and why. The
+ * file is CSV as people and spreadsheets save it. Rows above the heading and other columns are ignored.
+ */
+
+import { addTo } from '../collections/lists-by-key.ts';
+import { hexDigits } from '../encoding/hex.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { Problems, summarise } from '../errors/problems.ts';
+import { formsOfKey, formsOfName } from '../keys/key-name.ts';
+import { whyNoStatement } from '../keys/statement.ts';
+import { type CsvRecord, csvRecords, SEPARATOR_LINE } from '../storage/csv.ts';
+import { readNamedFile } from '../storage/read-file.ts';
+import { decodeText, stripByteOrderMark } from '../storage/text.ts';
+import type { Decision } from './entry.ts';
+
+/** Enough for 100,000 objects with long reasons. */
+const MAX_BYTES = 64 * 1024 * 1024;
+
+/** The heading is looked for in this many rows. */
+const HEADING_ROWS = 20;
+
+/** Each column with the titles that people give it. */
+const TITLES = {
+  label: ['label', 'name', 'key', 'object'],
+  id: ['id'],
+  by: ['by', 'decided by', 'who', 'owner'],
+  reason: ['reason', 'why'],
+} as const;
+type Columns = Readonly<Record<keyof typeof TITLES, number>>;
+
+interface Row extends Decision {
+  /** For example `leave.csv:12`. */
+  readonly place: string;
+  readonly label: string;
+  /** In lower-case hex. */
+  readonly id: string;
+}
+
+export class LeaveList {
+  /** Maps the first form of a name to its rows. */
+  readonly #rows = new Map<string, Row[]>();
+  readonly #unused = new Set<Row>();
+
+  constructor(rows: readonly Row[]) {
+    for (const row of rows) {
+      addTo(this.#rows, row.label === '' ? `id ${row.id}` : (formsOfName(row.label)[0] ?? ''), row);
+      this.#unused.add(row);
+    }
+  }
+
+  /** Names the rows that `find` has not returned. */
+  get unused(): readonly string[] {
+    return [...this.#unused].map(({ place, label, id }) => `${place} (${label || `id ${id}`})`);
+  }
+
+  /** `label` and `id` are hex. An object without both is listed under its name. A row with both must match both. */
+  find(object: { readonly label: string; readonly id: string; readonly name?: string }): Decision | undefined {
+    const forms = [...formsOfKey(object), ...(object.label === '' && object.name ? formsOfName(object.name) : [])];
+    const rows = forms.flatMap((form) => this.#rows.get(form) ?? []).filter(({ id }) => id === '' || id === object.id);
+    for (const row of rows) this.#unused.delete(row);
+    return rows[0] && { by: rows[0].by, reason: rows[0].reason };
+  }
+}
+
+/** Throws `file-unreadable`, or `manifest-invalid` with the line and column of every mistake. */
+export function readLeaveList(file: string): LeaveList {
+  const problems = new Problems();
+  const bytes = readNamedFile(file, 'The list of --leave', MAX_BYTES);
+  const text = stripByteOrderMark(decodeText(bytes, file, problems, MAX_BYTES) ?? '');
+  const rows = problems.count === 0 ? rowsIn(text, file, problems) : [];
+  if (problems.count === 0) return new LeaveList(rows);
+  const diagnostics = problems.list();
+  const hint = 'Correct the list, then check again. Nothing was recorded.';
+  throw new KeyferryError('manifest-invalid', summarise(`The list ${file}`, diagnostics), { diagnostics, hint });
+}
+
+function rowsIn(text: string, file: string, problems: Problems): readonly Row[] {
+  const [announcement = '', announced] = SEPARATOR_LINE.exec(text) ?? [];
+  for (const separator of announced === undefined ? [',', ';', '\t', '|'] : [announced]) {
+    const recordsWith = (found: Problems) =>
+      csvRecords(text, announcement.length, separator, { file, problems: found });
+    if (skipToHeading(recordsWith(new Problems())) === null) continue;
+    const records = recordsWith(problems);
+    const columns = skipToHeading(records);
+    return columns === null ? [] : [...records].map((record) => rowOf(record, columns, { file, problems }));
+  }
+  const hint = 'begin the table with a line such as: label,by,reason';
+  problems.add({ file, line: 1, column: 1 }, 'no heading has the columns label or id, by and reason', hint);
+  return [];
+}
+
+function skipToHeading(records: Iterator<CsvRecord, undefined>): Columns | null {
+  for (let row = 0; row < HEADING_ROWS; row += 1) {
+    const titles = records.next().value?.cells.map(({ text }) => text.toLowerCase().replaceAll(/[\s_-]+/g, ' '));
+    if (titles === undefined) break;
+    const find = (names: readonly string[]): number =>
+      names.map((name) => titles.indexOf(name)).find((at) => at >= 0) ?? -1;
+    const columns = {
+      label: find(TITLES.label),
+      id: find(TITLES.id),
+      by: find(TITLES.by),
+      reason: find(TITLES.reason),
+    };
+    if (Math.max(columns.label, columns.id) >= 0 && columns.by >= 0 && columns.reason >= 0) return columns;
+  }
+  return null;
+}
+
+function rowOf(
+  { cells }: CsvRecord,
+  columns: Columns,
+  { file, problems }: { readonly file: string; readonly problems: Problems },
+): Row {
+  const line = cells[0]?.line ?? 1;
+  const cell = (name: keyof Columns) => cells[columns[name]] ?? { text: '', line, column: 1 };
+  const refuse = (name: keyof Columns, message: string): void =>
+    problems.add({ file, line: cell(name).line, column: cell(name).column }, message);
+  const [label, id] = [cell('label').text, hexDigits(cell('id').text)?.toLowerCase() ?? ''];
+  if (cell('id').text !== '' && (id === '' || id.length % 2 === 1))
+    refuse('id', 'the id is not bytes in hex; a spreadsheet may have turned it into a number');
+  else if (label === '' && id === '') refuse('label', 'the row names no object');
+  for (const name of ['by', 'reason'] as const) {
+    const why = whyNoStatement(cell(name).text);
+    if (why !== null) refuse(name, `the column ${name} is no decision: ${why}`);
+  }
+  return { place: `${file}:${line}`, label, id, by: cell('by').text, reason: cell('reason').text };
+}

@@ -1,0 +1,206 @@
+/**
+ * The ledger knows where each object of the old devices stands, and what proves it. Every object begins as "only on the
+ * old device", and only a fact changes that. Facts come from runs (run-facts.ts), and from inventories and checks
+ * (records.ts). Screens and pages are views of the ledger, and the gate reads it.
+ */
+import { withoutBackupMark } from '../keys/backup-mark.ts';
+import { canReadData, carriesMark, type Locator, locatorName } from '../keys/key-record.ts';
+import { type Dated, KeyEntry, type KeyView, type NamedDevice, type ObjectEntry, type Witness } from './entry.ts';
+import { Folders } from './folders.ts';
+import { isDataDone, ListedFiles, type OldData } from './listed-files.ts';
+
+/** A device whose keys runs or checks have read. */
+export interface ReadDevice {
+  readonly device: NamedDevice;
+  /** True if keys were taken from it for good, or if it was checked. A backup or an export of public keys is not. */
+  isLeaving: boolean;
+  /** The newest run or check that has read it, among those for which `isLeaving` is true if there are any. */
+  by: Witness;
+  /** The newest inventory with names. */
+  listed?: Dated & { readonly isComplete: boolean };
+  /** The newest plan that has counted its keys. Earlier releases and other machines leave no names. */
+  counted?: Dated & { readonly keys: number };
+}
+
+export interface CheckSummary extends Dated {
+  readonly device: NamedDevice;
+  readonly others: readonly NamedDevice[];
+  readonly total: number;
+  /** The number of objects for which the device was still needed. */
+  readonly open: number;
+}
+
+export class Ledger {
+  /** Runs whose journals cannot be read. What they did is not known here. */
+  readonly unreadable: string[] = [];
+  readonly folders = new Folders();
+  readonly files = new ListedFiles();
+  readonly devices = new Map<string, ReadDevice>();
+  /** Maps `objectName` to the entry. */
+  readonly objects = new Map<string, ObjectEntry>();
+  /** The newest check of each device. */
+  readonly checks = new Map<string, CheckSummary>();
+  /** Runs that have changed keys or files, or that know since when a key is unused. */
+  readonly lastingRuns = new Set<string>();
+  /** The marks of the keys that runs create for themselves. */
+  readonly runMarks: string[] = [];
+  /** When the newest fact was established, in milliseconds since the epoch. */
+  knownAt = 0;
+  /** True if a service has got the material of any key. */
+  hasServices = false;
+  /** Maps `locatorName` to the first key with this name. */
+  readonly #keys = new Map<string, KeyEntry>();
+  /** The other keys of names that several keys have. */
+  readonly #namesakes = new Map<string, KeyEntry[]>();
+  #origins: ReadonlyMap<string, KeyEntry> | undefined;
+
+  /** Returns the facts about a key, or undefined if there are none, or if they are about another key with its name. */
+  find({ locator, kcv = null }: { readonly locator: Locator; readonly kcv?: string | null }): KeyEntry | undefined {
+    return this.#named(locator).find((entry) => !entry.isOther({ kcv }));
+  }
+
+  /** For facts about a key that the witness has not read. */
+  entryOf(locator: Locator): KeyEntry {
+    return this.#named(locator)[0] ?? this.#add(locator);
+  }
+
+  /**
+   * Returns the entry of a key that was seen at this time. `taken`: the entries of the keys with the same name that the
+   * witness has seen before this one. Returns undefined if another key has got the name since.
+   */
+  seen(view: KeyView, at: number, taken: readonly KeyEntry[] = []): KeyEntry | undefined {
+    const free = this.#named(view.locator).filter((entry) => !taken.includes(entry));
+    const entry = free.find((each) => !each.isOther(view));
+    if (entry !== undefined) return entry;
+    const [other, ...more] = free;
+    if (other === undefined || more.length > 0 || taken.length > 0) return this.#add(view.locator);
+    if (other.seenAt > at) return undefined;
+    this.#keys.delete(locatorName(withoutBackupMark(view.locator)));
+    return this.#add(view.locator);
+  }
+
+  *keys(): Iterable<KeyEntry> {
+    yield* this.#keys.values();
+    for (const namesakes of this.#namesakes.values()) yield* namesakes;
+  }
+
+  noteDevice(device: NamedDevice, by: Witness, isLeaving: boolean): ReadDevice {
+    const known = this.devices.get(device.serial) ?? { device, by, isLeaving };
+    if (isLeaving || !known.isLeaving) Object.assign(known, { by, isLeaving });
+    this.devices.set(device.serial, known);
+    return known;
+  }
+
+  /**
+   * The devices that the migration leaves. A folder is one only for the site that unpacks it. If keys have left no
+   * device yet, all devices count that runs have read.
+   */
+  get oldDevices(): readonly ReadDevice[] {
+    const read = [...this.devices.values()].filter(({ device }) => !this.folders.isPackedHere(device.serial));
+    const leaving = read.filter(({ isLeaving }) => isLeaving);
+    return leaving.length > 0 ? leaving : read;
+  }
+
+  /** False for keys that nobody has to move: public halves, the temporary keys of runs, and the pairs of handovers. */
+  isCounted(key: Locator): boolean {
+    if (key.class === 'public' || this.isTemporary(key)) return false;
+    return (
+      !this.folders.owns(key) || (this.folders.opensBackup(key) && this.devices.get(key.serial)?.isLeaving === true)
+    );
+  }
+
+  isTemporary(object: Pick<Locator, 'id' | 'label'>): boolean {
+    // Searching each of 100,000 labels for the marks of all runs would take seconds.
+    if (!object.label.includes('20')) return this.runMarks.some((mark) => object.id.startsWith(mark));
+    return carriesMark(object, ...this.runMarks);
+  }
+
+  /** The key from which this one was copied, or which was packed into this file. Ask only after all facts are added. */
+  originOf(key: Locator): KeyEntry | undefined {
+    this.#origins ??= new Map(
+      [...this.keys()].flatMap((entry) =>
+        [...entry.arrivals, ...entry.packings].flatMap(({ kind, state, locator }): [string, KeyEntry][] =>
+          kind === 'copy' && state !== 'deleted' ? [[locatorName(locator), entry]] : [],
+        ),
+      ),
+    );
+    return this.#origins.get(locatorName(key));
+  }
+
+  /** Undefined if no service has the material of this key, or of a key from which it was copied. */
+  serviceOf(key: Pick<KeyView, 'locator' | 'kcv'>): KeyEntry['service'] {
+    const own = this.find(key)?.service;
+    if (own !== undefined || !this.hasServices) return own;
+    // A key that was copied back to its first device is a copy of its own copy.
+    const seen = new Set<KeyEntry>();
+    for (
+      let from = this.originOf(key.locator);
+      from !== undefined && !seen.has(from);
+      from = this.originOf(from.locator)
+    ) {
+      if (from.service !== undefined) return from.service;
+      seen.add(from);
+    }
+    return undefined;
+  }
+
+  /**
+   * Returns the data that may still need this replaced key, or null if none does: the key has a copy or reads no data,
+   * or all listed files are in place and somebody has said that nothing else needs it.
+   */
+  openDataOf(entry: KeyEntry | undefined): OldData | null {
+    if (entry?.arrival?.kind !== 'successor' || !canReadData(entry.locator.class, entry.uses)) return null;
+    const data = { files: this.files.of(entry.locator), elsewhere: entry.statement?.text ?? null };
+    return isDataDone(data) ? null : data;
+  }
+
+  /** The runs without which the ledger would say something else. */
+  get neededRuns(): ReadonlySet<string> {
+    const runs = new Set([...this.lastingRuns, ...this.files.runs]);
+    const add = (fact: Pick<Dated, 'by'> | undefined): unknown => fact?.by.run && runs.add(fact.by.run);
+    for (const device of this.devices.values()) [device, device.counted].forEach(add);
+    for (const key of this.keys())
+      [...key.arrivals, ...key.packings, ...key.outcomes, key.packaged, key.receipt, key.trial].forEach(add);
+    return runs;
+  }
+
+  #named(locator: Locator): readonly KeyEntry[] {
+    const name = locatorName(withoutBackupMark(locator));
+    const first = this.#keys.get(name);
+    return first === undefined ? [] : [first, ...(this.#namesakes.get(name) ?? [])];
+  }
+
+  #add(locator: Locator): KeyEntry {
+    const name = locatorName(withoutBackupMark(locator));
+    const entry = new KeyEntry(locator);
+    if (this.#keys.has(name)) this.#namesakes.set(name, [...(this.#namesakes.get(name) ?? []), entry]);
+    else this.#keys.set(name, entry);
+    return entry;
+  }
+}
+
+/** Finds the entries of the keys that one witness has seen. It gets keys with the same name one after the other. */
+export class Sightings {
+  readonly #ledger: Ledger;
+  #name = '';
+  #taken: { readonly entry: KeyEntry; readonly material: string | undefined }[] = [];
+
+  constructor(ledger: Ledger) {
+    this.#ledger = ledger;
+  }
+
+  /** Returns undefined for a second copy of the same key, and for a key that another one has replaced since. */
+  entryOf(view: KeyView, at: number): KeyEntry | undefined {
+    const name = locatorName(view.locator);
+    if (name !== this.#name) [this.#name, this.#taken] = [name, []];
+    const material = view.locator.fingerprint?.value;
+    if (material !== undefined && this.#taken.some((key) => key.material === material)) return undefined;
+    const entry = this.#ledger.seen(
+      view,
+      at,
+      this.#taken.map((key) => key.entry),
+    );
+    if (entry !== undefined) this.#taken.push({ entry, material });
+    return entry;
+  }
+}

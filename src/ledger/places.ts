@@ -1,0 +1,115 @@
+/**
+ * Gives every object of the old devices exactly one place, from the facts of the ledger. All screens and pages count
+ * these places, so they have one total.
+ */
+import { isOff, type KeyEntry, type ObjectEntry, type Outcome } from './entry.ts';
+import type { Ledger, ReadDevice } from './ledger.ts';
+
+export type Place =
+  | 'moved'
+  | 'openData'
+  | 'uncertified'
+  | 'replaced'
+  | 'retired'
+  | 'destroyed'
+  | 'packed'
+  | 'backedUp'
+  | 'leftBehind'
+  | 'cannotLeave'
+  | 'leftOut'
+  | 'toDo'
+  | 'needsAttention';
+
+export interface PlacedKey {
+  readonly entry: KeyEntry;
+  readonly place: Place;
+  /** Says whether the key or a successor is on another device. Retiring the old key does not change this. */
+  readonly arrival: 'moved' | 'replaced' | null;
+}
+
+export interface PlacedObject {
+  readonly entry: ObjectEntry;
+  readonly place: Extract<Place, 'moved' | 'leftBehind' | 'toDo'>;
+}
+
+export interface Places {
+  readonly keys: readonly PlacedKey[];
+  readonly objects: readonly PlacedObject[];
+  /** The keys that a plan has counted and no inventory names. */
+  readonly unnamed: readonly { readonly device: ReadDevice; readonly count: number }[];
+}
+
+export function placesIn(ledger: Ledger): Places {
+  const old = new Map(ledger.oldDevices.map((device) => [device.device.serial, device]));
+  const named = new Map<string, number>();
+  const keys: PlacedKey[] = [];
+  for (const entry of ledger.keys()) {
+    const { locator, destroyed, seenAt } = entry;
+    const device = old.get(locator.serial);
+    if (device === undefined) {
+      if (destroyed !== undefined && ledger.isCounted(locator)) keys.push(placed(entry, ledger));
+      continue;
+    }
+    const wasCounted =
+      locator.class !== 'public' &&
+      !entry.isLogin &&
+      (destroyed === undefined || destroyed.at > (device.counted?.at ?? 0));
+    if (wasCounted) named.set(locator.serial, (named.get(locator.serial) ?? 0) + 1);
+    // Somebody has deleted the key, and no fact makes it part of the migration.
+    const isGone = seenAt < (device.listed?.at ?? 0) && destroyed === undefined && entry.arrivals.length === 0;
+    if (!isGone && !entry.isLogin && ledger.isCounted(locator)) keys.push(placed(entry, ledger));
+  }
+  const objects = [...ledger.objects.values()]
+    .filter(({ serial, object }) => old.has(serial) && !ledger.isTemporary(object))
+    .map((entry): PlacedObject => ({ entry, place: entry.copy ? 'moved' : entry.decision ? 'leftBehind' : 'toDo' }));
+  const unnamed = [...old.values()].flatMap((device) => {
+    const { counted, listed } = device;
+    const count =
+      counted === undefined || (listed?.at ?? 0) >= counted.at
+        ? 0
+        : counted.keys - (named.get(device.device.serial) ?? 0);
+    return count > 0 ? [{ device, count }] : [];
+  });
+  return { keys, objects, unnamed };
+}
+
+/** How the newest run has ended for the key. */
+export const outcomeOf = ({ outcomes }: KeyEntry): Outcome | undefined =>
+  outcomes.find(({ state }) => state === 'failed') ?? outcomes.toSorted((a, b) => b.at - a.at)[0];
+
+function placed(entry: KeyEntry, ledger: Ledger): PlacedKey {
+  const kind = entry.arrival?.kind ?? (hasArrivedByFolder(entry, ledger) ? 'copy' : undefined);
+  const arrival = kind === undefined ? null : kind === 'successor' ? 'replaced' : 'moved';
+  return { entry, arrival, place: placeOf(entry, arrival, ledger) };
+}
+
+/** The other site has signed a receipt, or a run of this state directory has unpacked the key. */
+function hasArrivedByFolder({ receipt, packings, locator }: KeyEntry, ledger: Ledger): boolean {
+  // At the site that unpacks, a receipt says only what the copy has said before.
+  if (receipt !== undefined && ledger.folders.get(locator.serial) === undefined) return true;
+  return packings.some((packing) => {
+    const unpacked = packing.state === 'holds' ? ledger.find({ locator: packing.locator })?.arrival : undefined;
+    return unpacked !== undefined && unpacked.at >= packing.at && unpacked.locator.serial !== locator.serial;
+  });
+}
+
+function placeOf(entry: KeyEntry, arrival: PlacedKey['arrival'], ledger: Ledger): Place {
+  const outcome = outcomeOf(entry);
+  const isLost = arrival === null && entry.arrivals.some(({ state }) => state === 'lost');
+  if (entry.destroyed !== undefined) return isLost && outcome?.state === 'failed' ? 'needsAttention' : 'destroyed';
+  if (entry.decision !== undefined && arrival !== 'moved') return 'leftBehind';
+  if (outcome?.state === 'failed' || (isLost && outcome?.state !== 'open')) return 'needsAttention';
+  // Nobody may rely on the word "retired" while something is open.
+  if (arrival === 'replaced' && entry.isCertified !== false && entry.certificate?.isMissing) return 'uncertified';
+  if (ledger.openDataOf(entry) !== null) return 'openData';
+  if (arrival !== null && entry.objection !== undefined) return 'needsAttention';
+  if (isOff(entry.encryption) || isOff(entry.decryption)) return 'retired';
+  if (arrival !== null) return arrival;
+  const packings = entry.packings.filter(({ state }) => state === 'holds');
+  const isBackup = ({ locator }: (typeof packings)[number]): boolean =>
+    ledger.folders.get(locator.serial)?.isBackup === true;
+  if (entry.packaged !== undefined || !packings.every(isBackup)) return 'packed';
+  if (packings.length > 0) return 'backedUp';
+  if (outcome?.state !== 'left-out') return 'toDo';
+  return entry.exportable ? 'leftOut' : 'cannotLeave';
+}

@@ -1,0 +1,80 @@
+/** Turns an inventory or the result of a check into facts of the ledger. Add them after the runs, oldest first. */
+import type { OtherObject } from '../adapters/adapter.ts';
+import { plannedLocator } from '../plan/digest.ts';
+import { type Dated, type KeyEntry, type KeyView, newer, type ObjectEntry, type Witness } from './entry.ts';
+import { FINDINGS, isCleared } from './gate/findings.ts';
+import { type Ledger, Sightings } from './ledger.ts';
+import type { CheckResult, StoredRecord } from './records.ts';
+
+/** The digest of a data object has a salt, so it names nothing. */
+export const objectName = (serial: string, { kind, id, label, digest }: Omit<OtherObject, 'owners'>): string =>
+  [serial, kind, id, label, kind === 'data' ? '' : digest].join('/');
+
+export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): Promise<void> {
+  const { kind, at, device, others, salt, isComplete, total } = head;
+  const by: Witness = { run: null, salt, devices: [device, ...others], differs: [], isWeak: false };
+  const fact = { by, at };
+  const known = ledger.devices.get(device.serial);
+  const read = kind === 'check' && known?.isLeaving !== true ? ledger.noteDevice(device, by, true) : known;
+  if (read === undefined) return;
+  const sightings = new Sightings(ledger);
+  const objects = new Map<string, ObjectEntry>();
+  let open = 0;
+  for await (const line of lines()) {
+    const { result } = line;
+    if (result !== undefined && !isCleared(result)) open += 1;
+    if ('other' in line) {
+      let name = objectName(device.serial, line.other);
+      while (objects.has(name)) name += '+';
+      const earlier = result === undefined ? ledger.objects.get(name) : undefined;
+      const copy = result?.finding === 'same' ? fact : earlier?.copy;
+      objects.set(name, {
+        serial: device.serial,
+        object: line.other,
+        copy,
+        decision: result?.decision ?? earlier?.decision,
+      });
+      continue;
+    }
+    const view = { ...line.key, locator: plannedLocator(line.key.locator) };
+    const entry = sightings.entryOf(view, at);
+    if (entry === undefined) continue;
+    entry.see(view, fact, kind === 'check');
+    if (isComplete) entry.isCertified = line.isCertified;
+    if (result !== undefined) addResult(entry, view, result, fact);
+  }
+  if (isComplete)
+    for (const [name, { serial }] of ledger.objects) if (serial === device.serial) ledger.objects.delete(name);
+  for (const [name, entry] of objects) ledger.objects.set(name, entry);
+  read.listed = { ...fact, isComplete };
+  ledger.knownAt = Math.max(ledger.knownAt, at);
+  if (kind === 'check') ledger.checks.set(device.serial, { ...fact, device, others, total, open });
+}
+
+function addResult(entry: KeyEntry, view: KeyView, result: CheckResult, fact: Dated): void {
+  const { finding, reason, copy, decision } = result;
+  const { by, at } = fact;
+  entry.decision = decision && { ...decision, fingerprint: view.locator.fingerprint };
+  if (FINDINGS[finding].refutes) entry.lose(by.devices, at);
+  const earlier = entry.arrivals.find(({ locator }) => locator.serial === copy?.serial);
+  if (copy !== undefined) {
+    const { fingerprint } = copy;
+    const locator = plannedLocator(copy, view.locator);
+    const found = { ...fact, kind: 'copy', locator, source: fingerprint, isCompared: true } as const;
+    // The run that created the copy knows which differences were meant.
+    entry.arrive({ ...(earlier?.by.run && earlier.state !== 'deleted' ? earlier : found), at, state: 'holds' });
+    if (fingerprint !== null) entry.compared = newer(entry.compared, { ...fact, fingerprint });
+  }
+  const { successor } = entry;
+  if (successor !== undefined && FINDINGS[finding].hasSuccessor) {
+    entry.arrive({ ...successor, at, state: 'holds' });
+    entry.certificate = newer(entry.certificate, { ...fact, isMissing: finding === 'uncertified' });
+  }
+  if (finding === 'confirmed') entry.receipt = newer(entry.receipt, fact);
+  if (FINDINGS[finding].mayGo)
+    entry.outcomes = entry.outcomes.map((each) =>
+      each.state === 'failed' && each.at <= at ? { ...each, state: 'done', reason: null } : each,
+    );
+  const isDoneSince = entry.outcomes.some((outcome) => outcome.state === 'done' && outcome.at > at);
+  entry.objection = isCleared(result) || isDoneSince ? undefined : { ...fact, reason };
+}

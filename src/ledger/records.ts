@@ -1,0 +1,136 @@
+/**
+ * Stores what keyferry has seen on a whole device: the inventory that a run took, and the result of a check. The state
+ * directory has the newest of each for every device, in `ledger/`. The first line of a file is its head, and each
+ * further line is one object, both as JSON.
+ */
+import { createHash } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { OtherObject } from '../adapters/adapter.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import type { Locator } from '../keys/key-record.ts';
+import { createPrivateFolder, fileError, pathExists, writeWholeFile } from '../storage/write-file.ts';
+import type { Decision, KeyView, NamedDevice } from './entry.ts';
+import type { Finding } from './gate/findings.ts';
+
+const FORMAT = 1;
+const FOLDER = 'ledger';
+const NAME = /^(?:inventory|check)-[0-9a-f]{16}\.jsonl$/;
+
+export interface RecordHead {
+  readonly kind: 'inventory' | 'check';
+  /** Milliseconds since the epoch. */
+  readonly at: number;
+  readonly device: NamedDevice;
+  /** For a check: the devices with which it has compared. */
+  readonly others: readonly NamedDevice[];
+  /** The salt of the fingerprints, in hex. */
+  readonly salt: string;
+  /** False if the device could not list its objects besides keys. */
+  readonly isComplete: boolean;
+  /** The number of lines after the head. */
+  readonly total: number;
+  /** For a check: the names of the devices that are simulated. */
+  readonly simulated?: readonly string[];
+}
+
+export type ListedObject =
+  | { readonly key: KeyView; readonly isCertified: boolean }
+  | { readonly other: Omit<OtherObject, 'owners'> };
+
+/** What a check has found for one object. */
+export interface CheckResult {
+  readonly finding: Finding;
+  readonly reason: string;
+  /** The same key on another device, with the fingerprint that both have. */
+  readonly copy?: Locator;
+  readonly decision?: Decision;
+}
+
+export type RecordLine = ListedObject & { readonly result?: CheckResult };
+
+export interface StoredRecord {
+  readonly head: RecordHead;
+  lines(): AsyncIterable<RecordLine>;
+}
+
+/** Lines are written in blocks of this many characters, because a write for each line would be slow. */
+const BLOCK_CHARACTERS = 65_536;
+
+/** Replaces the earlier record of this kind for the device, in one step. */
+export async function writeRecord(home: string, head: RecordHead, lines: Iterable<RecordLine>): Promise<void> {
+  const folder = join(home, FOLDER);
+  const name = createHash('sha256').update(head.device.serial).digest('hex').slice(0, 16);
+  function* blocks(): Iterable<string> {
+    let text = `${JSON.stringify({ format: FORMAT, ...head })}\n`;
+    for (const line of lines) {
+      text += `${JSON.stringify(line)}\n`;
+      if (text.length < BLOCK_CHARACTERS) continue;
+      yield text;
+      text = '';
+    }
+    yield text;
+  }
+  try {
+    await createPrivateFolder(folder).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== 'EEXIST') throw error;
+    });
+    await writeWholeFile(join(folder, `${head.kind}-${name}.jsonl`), blocks());
+  } catch (error) {
+    throw fileError(error, `The ${head.kind} of ${head.device.name} cannot be written to ${folder}`);
+  }
+}
+
+/** Returns the paths of all records in the state directory. */
+export async function recordPaths(home: string): Promise<readonly string[]> {
+  const folder = join(home, FOLDER);
+  const names = (await pathExists(folder)) ? await readdir(folder) : [];
+  return names.filter((name) => NAME.test(name)).map((name) => join(folder, name));
+}
+
+/** Rejects with `journal-damaged` or `journal-newer`. `lines` does so too. */
+export async function readRecord(path: string): Promise<StoredRecord> {
+  for await (const first of valuesIn(path)) {
+    const head = first as RecordHead & { readonly format?: unknown };
+    if (typeof head.format === 'number' && head.format > FORMAT)
+      throw new KeyferryError('journal-newer', `${path} was written by a newer version of keyferry`);
+    if (head.format !== FORMAT || typeof head.device?.serial !== 'string' || !Array.isArray(head.others)) break;
+    return { head, lines: () => linesOf(path, head) };
+  }
+  throw damaged(path, 'its first line is not the head of a record');
+}
+
+async function* linesOf(path: string, { total }: RecordHead): AsyncIterable<RecordLine> {
+  let count = -1;
+  for await (const value of valuesIn(path)) {
+    count += 1;
+    if (count === 0) continue;
+    const { key, other } = value as { readonly key?: Partial<KeyView>; readonly other?: object };
+    if (other === undefined && (key?.locator === undefined || key.uses === undefined))
+      throw damaged(path, `line ${count + 1} is not an object`);
+    yield value as RecordLine;
+  }
+  if (count !== total) throw damaged(path, `it has ${count} of ${total} objects`);
+}
+
+/** Does not use node:readline, because that also ends lines at U+2028, which can be part of a name. */
+async function* valuesIn(path: string): AsyncIterable<object> {
+  let rest = '';
+  try {
+    for await (const block of createReadStream(path, 'utf8')) {
+      const lines = `${rest}${block}`.split('\n');
+      rest = lines.pop() ?? '';
+      for (const line of lines) yield Object(JSON.parse(line));
+    }
+  } catch (error) {
+    throw error instanceof SyntaxError
+      ? damaged(path, 'a line is not JSON')
+      : fileError(error, `${path} cannot be read`);
+  }
+}
+
+const damaged = (path: string, how: string): KeyferryError =>
+  new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
+    hint: 'Delete this file. The next run or check writes it again.',
+  });

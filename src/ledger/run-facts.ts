@@ -1,0 +1,444 @@
+/**
+ * Turns the journal of a run into facts of the ledger. An item establishes only the facts that its steps declare, and
+ * only if it has finished. So a run that declares nothing changes nothing.
+ */
+import type { Fact } from '../adapters/action-spec.ts';
+import { addTo } from '../collections/lists-by-key.ts';
+import { isAlreadyThere, type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
+import type { Fingerprint } from '../keys/fingerprint.ts';
+import { isKeyRef, type KeyRecord, type Locator } from '../keys/key-record.ts';
+import { markText } from '../keys/run-mark.ts';
+import { whyNoStatement } from '../keys/statement.ts';
+import { pinnedDocument, plannedLocator } from '../plan/digest.ts';
+import { factLines, namedDifferences } from '../plan/facts.ts';
+import type { PlanDevice, PlanHead, PlanStepLine } from '../plan/model.ts';
+import { workOf } from '../plan/work.ts';
+import {
+  type Arrival,
+  type Dated,
+  isOff,
+  type KeyEntry,
+  newer,
+  type Outcome,
+  type SwitchOff,
+  viewOf,
+  type Witness,
+} from './entry.ts';
+import { type Ledger, Sightings } from './ledger.ts';
+import type { FilePlace } from './listed-files.ts';
+
+export interface RecordedRun extends Pick<Journal, 'run' | 'items' | 'entries'> {
+  readonly plan: PlanHead;
+  /** The phase of the run. */
+  readonly state: string;
+  /** False if the run can still be resumed or cancelled. */
+  readonly isOver: boolean;
+  readonly isRollback: boolean;
+  /** Milliseconds since the epoch. */
+  readonly startedAt: number;
+}
+
+/** Runs must be added from the oldest to the newest. The items are not kept, because they would double the memory. */
+export async function addRun(ledger: Ledger, record: RecordedRun): Promise<void> {
+  const facts = new RunFacts(ledger, record);
+  for await (const stored of record.items()) facts.addItem(stored);
+  facts.finish();
+}
+
+/** Adds only what a run says about folders and their key pairs, without reading most of its items. */
+export async function addFolders(ledger: Ledger, record: RecordedRun): Promise<void> {
+  const facts = new RunFacts(ledger, record);
+  if (workOf(record.plan).kind === 'destroy' && ledger.folders.openHandovers.length > 0)
+    for await (const stored of record.items(['migrated'])) facts.addItem(stored);
+}
+
+export const witnessOf = (run: string, plan: PlanHead): Witness => ({
+  run,
+  salt: plan.salt,
+  devices: plan.devices,
+  prefix: typeof plan.inputs.prefix === 'string' ? plan.inputs.prefix : undefined,
+  differs: namedDifferences(plan),
+  isWeak: (pinnedDocument(plan) as { readonly verify?: unknown } | null)?.verify === 'weak',
+});
+
+/** Returns what the operator says about all data that no list names. Earlier releases accepted placeholders. */
+export const statementIn = ({ elsewhere }: Readonly<Record<string, unknown>>): string | undefined =>
+  typeof elsewhere === 'string' && whyNoStatement(elsewhere) === null ? elsewhere : undefined;
+
+const ARRIVALS = ['successor', 'service-copy', 'copy'] as const;
+const SWITCHES = { 'encryption-off': 'encryption', 'decryption-off': 'decryption' } as const;
+
+/** Later plans need runs with these facts even if they found everything done. */
+const LASTING: readonly Fact[] = ['encryption-off', 'decryption-off', 'successor', 'result', 'result-in-place'];
+
+/** done: the run has finished the item. found: it had nothing to do, because the result was there. */
+type Ending = 'done' | 'found' | 'failed' | 'rolled-back' | 'left-out' | 'pending';
+
+function endingOf(stored: StoredItem): Ending {
+  const { state } = stored;
+  if (state === 'migrated' || state === 'replaced') return 'done';
+  if (state === 'failed' || state === 'needs-attention') return 'failed';
+  if (state !== 'skipped') return state;
+  return isAlreadyThere(stored) ? 'found' : 'left-out';
+}
+
+interface KeyItem {
+  readonly entry: KeyEntry;
+  readonly stored: StoredItem;
+  readonly record: KeyRecord;
+  readonly ending: Ending;
+  readonly fact: Dated;
+}
+
+class RunFacts {
+  readonly #ledger: Ledger;
+  readonly #record: RecordedRun;
+  readonly #by: Witness;
+  readonly #sightings: Sightings;
+  readonly #plannedAt: number;
+  /** The steps for each item, by the fact that they establish. */
+  readonly #lines = new Map<Fact, readonly PlanStepLine[]>();
+  /** Maps the index of an item to the time at which its key was destroyed. */
+  readonly #destroyed = new Map<number | null, number>();
+  readonly #compared = new Map<number | null, Fingerprint>();
+  /** The files under each name that the manifest has for a key. */
+  readonly #list = new Map<string, string[]>();
+  readonly #statement: string | undefined;
+
+  constructor(ledger: Ledger, record: RecordedRun) {
+    const { run, plan } = record;
+    this.#ledger = ledger;
+    this.#record = record;
+    this.#sightings = new Sightings(ledger);
+    // A plan file can be older than its run.
+    this.#plannedAt = Math.min(Date.parse(plan.createdAt), record.startedAt);
+    this.#statement = statementIn(plan.inputs);
+    this.#by = witnessOf(run, plan);
+    ledger.runMarks.push(markText(run, 'run'), markText(run, 'item'));
+    ledger.knownAt = Math.max(ledger.knownAt, record.startedAt);
+    if (LASTING.some((fact) => this.#has(fact))) ledger.lastingRuns.add(run);
+    this.#addFolders();
+    this.#addResultsOfPrepare();
+    this.#readCalls();
+  }
+
+  addItem(stored: StoredItem): void {
+    const { source } = stored.item;
+    const ending = endingOf(stored);
+    const { run, startedAt, isRollback } = this.#record;
+    // A rollback writes the items that stay again, but it has not proven them again.
+    const at = stored.at === null || (isRollback && ending === 'done') ? startedAt : stored.at;
+    this.#ledger.knownAt = Math.max(this.#ledger.knownAt, stored.at ?? 0);
+    if (ending === 'done' && !this.#has('packed') && !this.#has('trial')) this.#ledger.lastingRuns.add(run);
+    if (source.kind === 'file') this.#addFile(stored, source, ending, at);
+    else if (this.#has('service-material')) this.#noteService(targetKeyOf(stored)?.locator, { by: this.#by, at });
+    else this.#addKey(stored, source.record, ending, { by: this.#by, at });
+  }
+
+  finish(): void {
+    const { plan } = this.#record;
+    if (this.#list.size > 0) this.#ledger.files.addList(plan, this.#list);
+    const { inventory } = plan;
+    const device = plan.devices.find(({ serial }) => serial === inventory?.serial);
+    if (inventory === undefined || device === undefined || !this.#countsKeys(device)) return;
+    const known = this.#ledger.noteDevice(device, this.#by, this.#isLeaving(device));
+    known.counted = newer(known.counted, { by: this.#by, at: this.#plannedAt, keys: inventory.keys });
+  }
+
+  #linesOf(fact: Fact): readonly PlanStepLine[] {
+    const { each, afterEach = [] } = this.#record.plan;
+    const lines = this.#lines.get(fact) ?? [...factLines(each, fact), ...factLines(afterEach, fact)];
+    this.#lines.set(fact, lines);
+    return lines;
+  }
+
+  #has(fact: Fact): boolean {
+    return this.#linesOf(fact).length > 0;
+  }
+
+  #devicesOf(lines: readonly PlanStepLine[]): readonly PlanDevice[] {
+    return this.#record.plan.devices.filter(({ name }) => lines.some(({ device }) => device === name));
+  }
+
+  /** A run that only destroys keys or rotates them does not say that the other keys of the device should leave it. */
+  #countsKeys({ serial }: PlanDevice): boolean {
+    const { kind } = workOf(this.#record.plan);
+    return !['destroy', 'rotate', 'try'].includes(kind) || this.#ledger.devices.has(serial);
+  }
+
+  #isLeaving({ serial }: PlanDevice): boolean {
+    const { kind } = workOf(this.#record.plan);
+    const isBackup = this.#devicesOf(this.#linesOf('packed')).some(
+      (to) => this.#ledger.folders.get(to.serial)?.isBackup,
+    );
+    if (kind === 'try' || isBackup || kind === 'other') return false;
+    return kind !== 'destroy' || this.#ledger.devices.get(serial)?.isLeaving === true;
+  }
+
+  #addFolders(): void {
+    const { folders } = this.#ledger;
+    const { plan } = this.#record;
+    for (const device of this.#devicesOf(this.#linesOf('packed'))) folders.note(device).isPackedHere = true;
+    for (const device of this.#devicesOf(factLines([...plan.prepare, ...plan.finally], 'backup')))
+      folders.note(device).isBackup = true;
+    const [opening] = this.#devicesOf([...this.#linesOf('copy'), ...this.#linesOf('trial')]);
+    const source = plan.devices.find(({ serial, driver }) => serial === plan.inventory?.serial && driver === 'folder');
+    const { name } = plan.inputs;
+    if (source === undefined || opening === undefined || typeof name !== 'string') return;
+    if (plan.summary.move + plan.summary.duplicate === 0) return;
+    const folder = folders.note(source);
+    folders.noteOpening(folder, opening.serial, name);
+    // Only a handover is answered with receipts.
+    folder.isBackup ||= !this.#has('receipt');
+  }
+
+  /** Steps that run once can generate the pair of a folder, or a key whose material they give to a service. */
+  #addResultsOfPrepare(): void {
+    const { run, plan, state, startedAt, entries } = this.#record;
+    const isOpening = factLines(plan.prepare, 'opener').length > 0;
+    const [service] = this.#devicesOf(factLines(plan.prepare, 'service-copy'));
+    if ((!isOpening && service === undefined) || state === 'cancelled') return;
+    for (const { entry } of entries({ kinds: ['outcome'], scopes: ['prepare'] })) {
+      for (const key of Object.values((entry.kind === 'outcome' && entry.outputs) || {}).filter(isKeyRef)) {
+        const { locator } = key;
+        this.#ledger.lastingRuns.add(run);
+        const path = typeof plan.inputs.folder === 'string' ? plan.inputs.folder : null;
+        if (isOpening && locator.class === 'private')
+          this.#ledger.folders.addOpener({ run, locator, path, since: startedAt });
+        if (service !== undefined && locator.class === 'secret' && locator.serial !== service.serial)
+          this.#noteService(locator, { by: this.#by, at: startedAt }, service.name);
+      }
+    }
+  }
+
+  /** Some facts follow from a single call, however its item has ended. */
+  #readCalls(): void {
+    const { entries } = this.#record;
+    const ids = (...facts: readonly Fact[]): string[] =>
+      facts.flatMap((fact) => this.#linesOf(fact).map(({ id }) => id));
+    const scopes = ['each', 'after-each'] as const;
+    for (const { entry } of entries({ kinds: ['intent'], scopes, steps: ids('encryption-off', 'decryption-off') }))
+      if (entry.kind === 'intent' && entry.compared !== undefined) this.#compared.set(entry.call.item, entry.compared);
+    for (const { entry, at } of entries({ kinds: ['outcome'], scopes, steps: ids('destroyed') }))
+      if (entry.kind === 'outcome' && entry.result === 'applied') this.#destroyed.set(entry.call.item, at);
+    const certified = new Map<string, number>();
+    for (const { entry, at } of entries({ kinds: ['outcome'], scopes, steps: ids('certificate') })) {
+      const { id } = ((entry.kind === 'outcome' && entry.outputs?.imported) || {}) as { readonly id?: string };
+      for (const { serial } of this.#devicesOf(this.#linesOf('certificate'))) certified.set(`${serial}/${id}`, at);
+    }
+    if (certified.size === 0) return;
+    for (const key of this.#ledger.keys()) {
+      const { serial, id } = key.successor?.locator ?? {};
+      const at = certified.get(`${serial}/${id}`);
+      if (at !== undefined) key.certificate = newer(key.certificate, { by: this.#by, at, isMissing: false });
+    }
+  }
+
+  #noteService(
+    key: Locator | undefined,
+    fact: Dated,
+    name = this.#devicesOf(this.#linesOf('service-material'))[0]?.name,
+  ): void {
+    if (key === undefined) return;
+    const entry = this.#ledger.entryOf(key);
+    entry.service = { ...fact, name: name ?? 'the key service' };
+    // The run has generated the key, so it has seen it.
+    entry.seenAt = Math.max(entry.seenAt, fact.at);
+    this.#ledger.hasServices = true;
+  }
+
+  #addFile(
+    stored: StoredItem,
+    source: Extract<StoredItem['item']['source'], { kind: 'file' }>,
+    ending: Ending,
+    at: number,
+  ): void {
+    const { files } = this.#ledger;
+    const { run, plan } = this.#record;
+    const { path, row } = source;
+    if (workOf(plan).kind === 'other') return;
+    const [isCommit, isData] = [this.#has('result-in-place'), this.#has('result') || this.#has('result-in-place')];
+    if (isData && row !== undefined) addTo(this.#list, row.values.key ?? '', path);
+    if (isData && ending === 'done') files.noteWriter(path, run);
+    const earlier = files.stateOf(path);
+    if (earlier !== undefined && (ending === 'pending' || ending === 'left-out')) return;
+    const before = earlier?.place ?? 'old';
+    const reached: FilePlace = isCommit || (ending === 'found' && before === 'in-place') ? 'in-place' : 'ready';
+    const undone: FilePlace = isCommit ? 'ready' : 'old';
+    const isDone = ending === 'done' || ending === 'found';
+    const place = isDone ? reached : ending === 'rolled-back' ? undone : before;
+    const state = isDone ? 'done' : ending === 'failed' ? 'failed' : 'open';
+    files.note(path, { run, at, label: stored.item.label, place: isData ? place : null, state });
+  }
+
+  #addKey(stored: StoredItem, record: KeyRecord, ending: Ending, fact: Dated): void {
+    const view = { ...viewOf(record), locator: plannedLocator(record.locator) };
+    const entry = this.#sightings.entryOf(view, this.#plannedAt);
+    if (entry === undefined) return;
+    const { plan } = this.#record;
+    const { kind } = workOf(plan);
+    entry.see(view, { by: this.#by, at: this.#plannedAt }, kind === 'retire');
+    const device = plan.devices.find(({ serial }) => serial === record.locator.serial);
+    // Plans of earlier releases have no inventory.
+    if (plan.inventory === undefined && device !== undefined && this.#countsKeys(device))
+      this.#ledger.noteDevice(device, this.#by, this.#isLeaving(device));
+    const item = { entry, stored, record, ending, fact };
+    if (stored.item.refutes) entry.lose(plan.devices, this.#plannedAt);
+    this.#addArrival(item);
+    this.#addFiles(item);
+    this.#addRetirement(item);
+    if (this.#saysHowItEnded(item)) {
+      const state = OUTCOMES[ending];
+      const reason = state === 'done' ? null : (stored.reason ?? stored.error?.message ?? null);
+      entry.end({ by: fact.by, at: fact.at, item: stored.item.key, state, reason });
+    }
+  }
+
+  /** A run that never reached the key, or that left it out, does not hide how an earlier run has ended. */
+  #saysHowItEnded({ entry, ending }: KeyItem): boolean {
+    const { kind } = workOf(this.#record.plan);
+    if (kind === 'other') return false;
+    if (ending === 'done' || ending === 'found' || ending === 'failed') return true;
+    const hasFailed = entry.outcomes.some(({ state }) => state === 'failed');
+    const isBringing = kind === 'move' || kind === 'replace' || kind === 'pack' || kind === 'package';
+    if (ending === 'rolled-back') return isBringing || hasFailed;
+    return isBringing && !hasFailed && (ending === 'left-out' || entry.outcomes.length === 0);
+  }
+
+  #addArrival({ entry, stored, record, ending, fact }: KeyItem): void {
+    const kind = ARRIVALS.find((each) => this.#has(each));
+    if (kind === undefined) return;
+    const { serial } = record.locator;
+    const targets = this.#devicesOf(ARRIVALS.flatMap((each) => this.#linesOf(each))).filter(
+      (to) => to.serial !== serial,
+    );
+    // The plan has looked for a copy, and has found none that is complete.
+    if (
+      stored.item.action === 'move' &&
+      ending !== 'found' &&
+      (record.locator.fingerprint !== null || kind === 'successor')
+    )
+      entry.lose(targets, this.#plannedAt);
+    // The rollback is newer than its run, so later runs that found the copy must not bring it back.
+    if (ending === 'rolled-back')
+      for (const to of targets)
+        entry.arrive({
+          ...fact,
+          kind,
+          locator: { ...entry.locator, serial: to.serial },
+          source: null,
+          isCompared: false,
+          state: 'deleted',
+        });
+    const arrived = targetKeyOf(stored)?.locator;
+    const target = targets.find((to) => arrived === undefined || to.serial === arrived.serial);
+    if (target === undefined) return;
+    const isService = this.#linesOf('service-copy').some(({ device }) => device === target.name);
+    const isLost = ending === 'failed' && stored.wasMigrated;
+    // Material may have reached the service although the item needs attention.
+    if (isService && (ending === 'done' || ending === 'found' || stored.state === 'needs-attention')) {
+      if (entry.service === undefined || ending !== 'found') entry.service = { ...fact, name: target.name };
+      this.#ledger.hasServices = true;
+    } else if (ending === 'rolled-back' && entry.service?.name === target.name) entry.service = undefined;
+    if (ending !== 'found' && !isLost && (ending !== 'done' || arrived === undefined)) return;
+    const earlier = entry.arrivals.find(({ locator }) => locator.serial === target.serial);
+    const isReplaced =
+      arrived === undefined ? kind === 'successor' : (stored.target as { isReplaced?: true }).isReplaced;
+    // The run that created the key knows more about it. A successor is found only by its name, so it is not proven again.
+    if (ending === 'found' && earlier?.state === 'holds' && (earlier.kind === 'successor') === (isReplaced === true)) {
+      if (!isReplaced) entry.arrive({ ...earlier, at: fact.at });
+      return;
+    }
+    const { fingerprint } = entry.mark?.by === this.#by ? entry.mark : { fingerprint: null };
+    const { result, strength } = stored.verification ?? {};
+    entry.arrive({
+      by: fact.by,
+      at: fact.at,
+      kind: isReplaced ? 'successor' : isService ? 'service-copy' : 'copy',
+      // A copy that the plan found has the material of its source, and usually its name.
+      locator: plannedLocator(
+        arrived ?? {
+          ...record.locator,
+          serial: target.serial,
+          fingerprint: isReplaced ? null : fingerprint,
+          uniqueId: undefined,
+        },
+        entry.locator,
+      ),
+      source: fingerprint,
+      isCompared: ending === 'found' ? !isReplaced : result === 'same' && strength === 'strong',
+      state: isLost ? 'lost' : 'holds',
+    });
+    if (isReplaced && ending === 'done' && this.#has('certificate-request'))
+      entry.certificate = newer(entry.certificate, { ...fact, isMissing: true });
+  }
+
+  /** Adds the facts about files that hold the key: packages, folders, and the receipts and trials for them. */
+  #addFiles({ entry, stored, record, ending, fact }: KeyItem): void {
+    const isDone = ending === 'done' || ending === 'found';
+    if (isDone && this.#has('package')) entry.packaged = fact;
+    if (isDone && this.#has('receipt')) entry.receipt = fact;
+    if (isDone && this.#has('trial')) entry.trial = fact;
+    if (ending === 'failed' && this.#has('trial')) entry.trial = undefined;
+    // The receipt that an earlier run has read is no longer there, or does not count for this key.
+    if (ending === 'left-out' && this.#has('receipt') && entry.receipt !== undefined && entry.receipt.at <= fact.at)
+      entry.receipt = undefined;
+    const [folder] = this.#devicesOf(this.#linesOf('packed'));
+    if (folder === undefined) return;
+    if (ending === 'rolled-back' || stored.wasMigrated) entry.lose([folder], fact.at, 'deleted');
+    if (!isDone) return;
+    if (
+      ending === 'done' &&
+      entry.receipt !== undefined &&
+      entry.receipt.at < fact.at &&
+      !this.#ledger.folders.get(folder.serial)?.isBackup
+    )
+      entry.receipt = undefined;
+    const earlier = entry.packings.find(({ locator, state }) => locator.serial === folder.serial && state === 'holds');
+    if (ending === 'found' && earlier !== undefined) return;
+    const locator = plannedLocator({ ...record.locator, serial: folder.serial, uniqueId: undefined }, entry.locator);
+    const packing: Arrival = {
+      ...fact,
+      kind: 'copy',
+      locator,
+      source: locator.fingerprint,
+      isCompared: false,
+      state: 'holds',
+    };
+    entry.pack(packing);
+  }
+
+  #addRetirement({ entry, stored, ending, fact }: KeyItem): void {
+    const { index, gate } = stored.item;
+    const isDone = ending === 'done' || ending === 'found';
+    const destroyedAt = this.#destroyed.get(index);
+    if (destroyedAt !== undefined) {
+      entry.destroyed = { by: fact.by, at: destroyedAt };
+      this.#ledger.folders.noteDestroyed(entry.locator);
+      this.#ledger.lastingRuns.add(this.#record.run);
+    }
+    if (this.#statement !== undefined && (isDone || ending === 'rolled-back'))
+      entry.statement = newer(entry.statement, { ...fact, text: isDone ? this.#statement : null });
+    // The gate accepts a successor only with its certificate.
+    if (gate === 'proven' && entry.certificate?.isMissing)
+      entry.certificate = newer(entry.certificate, { by: fact.by, at: this.#plannedAt, isMissing: false });
+    const fingerprint = this.#compared.get(index);
+    if (fingerprint !== undefined) entry.compared = newer(entry.compared, { ...fact, fingerprint });
+    for (const [name, field] of Object.entries(SWITCHES)) {
+      if (!this.#has(name as Fact) || (!isDone && ending !== 'rolled-back')) continue;
+      // An earlier run knows since when the uses are off.
+      if (ending === 'found' && isOff(entry[field])) continue;
+      const state: SwitchOff['state'] = ending === 'done' ? 'off' : ending === 'found' ? 'found' : 'restored';
+      entry[field] = newer(entry[field], { by: fact.by, at: stored.at ?? fact.at, state, isOver: this.#record.isOver });
+    }
+  }
+}
+
+const OUTCOMES: Readonly<Record<Ending, Outcome['state']>> = {
+  done: 'done',
+  found: 'done',
+  failed: 'failed',
+  'left-out': 'left-out',
+  'rolled-back': 'open',
+  pending: 'open',
+};

@@ -1,0 +1,106 @@
+/** Asks the gate while a plan is made, so that the run has no surprise. */
+import type { Finding } from '../adapters/adapter.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { isKeyRef, type KeyRecord, locatorName } from '../keys/key-record.ts';
+import { FINDINGS } from '../ledger/gate/findings.ts';
+import type { Gate } from '../ledger/gate/gate.ts';
+import type { Step } from '../playbook/model.ts';
+import type { Draft } from './decide-items.ts';
+import { factOf, isArrivalFact, isGated, lossOf, questionOf, stepsBefore } from './gated-steps.ts';
+import type { PreviewContext } from './step-preview.ts';
+
+type Arguments = Readonly<Record<string, unknown>>;
+
+/** `draft` is null for a step that runs once. Notes in the draft what the gate has said about its key. */
+export async function gateFindings(
+  step: Step,
+  args: Arguments,
+  draft: Draft | null,
+  context: PreviewContext,
+): Promise<readonly Finding[]> {
+  const { gate, playbook, override } = context;
+  if (gate === undefined || !isGated(step, playbook)) return [];
+  const notes: string[] = [];
+  const reason = await objectionTo(step, args, { draft, gate, context, notes }).catch(unreadable);
+  const findings = notes.map((note): Finding => ({ level: 'note', reason: note }));
+  if (reason === null) return findings;
+  if (override === undefined) return [...findings, { level: 'block', reason }];
+  if (draft !== null) draft.gate = 'overridden';
+  return [...findings, { level: 'note', reason: `OVERRIDDEN: ${reason}` }];
+}
+
+function unreadable(error: unknown): string {
+  if (!(error instanceof KeyferryError) || error.scope !== 'item') throw error;
+  return `nothing shows that it may go: ${error.message.replace(/\.$/, '')}`;
+}
+
+interface Asking {
+  readonly draft: Draft | null;
+  readonly gate: Gate;
+  readonly context: PreviewContext;
+  readonly notes: string[];
+}
+
+async function objectionTo(step: Step, args: Arguments, asking: Asking): Promise<string | null> {
+  const { draft, gate, context } = asking;
+  const record = draft?.record ?? null;
+  const loss = lossOf(step, context.playbook);
+  if (loss === null) return record === null ? null : await gate.judgeSuccessor(record);
+  for (const key of Object.values(args).filter(isKeyRef)) {
+    if (key.locator.class === 'public') continue;
+    if (draft !== null && record !== null && locatorName(key.locator) === locatorName(record.locator)) {
+      const reason = await objectionToItem(step, { ...asking, draft, record }, loss);
+      if (reason !== null) return reason;
+      continue;
+    }
+    const other = await context.devices.get(step.target)?.device.read(key, { kcv: false });
+    const verdict = other && (await gate.judgeKey({ device: step.target, record: other, loss, isClaimed: false }));
+    if (verdict?.isBlocked) return `the key "${other?.label}" stays: ${verdict.reason}`;
+  }
+  return null;
+}
+
+async function objectionToItem(
+  step: Step,
+  {
+    draft,
+    record,
+    gate,
+    context: { playbook, salt },
+    notes,
+  }: Asking & { readonly draft: Draft; readonly record: KeyRecord },
+  loss: 'use' | 'key' | 'device',
+): Promise<string | null> {
+  const question = { ...questionOf(step, playbook, draft.scope), record, loss };
+  // The copy does not exist yet, so only the run can look at it.
+  const arrivals = stepsBefore(step, playbook, draft.scope).flatMap((earlier) => {
+    const fact = factOf(earlier, playbook);
+    return isArrivalFact(fact) && draft.there === null ? [gate.judgeArrival(question, fact, earlier.target)] : [];
+  });
+  if (arrivals.length > 0) return arrivals.includes(null) ? null : (arrivals[0] ?? null);
+  const { finding, reason, isBlocked, refutes, warning } = await gate.judgeKey(question);
+  if (refutes) draft.refutes = true;
+  if (warning !== null) notes.push(warning);
+  if (isBlocked) return reason;
+  if (FINDINGS[finding].mayGo) {
+    if (salt !== null) draft.gate ??= 'proven';
+    if (finding === 'accepted') notes.push(reason);
+  } else if (!question.isClaimed) {
+    // Nobody needs a warning that the pair of a handover has no copy.
+    if (loss === 'key' && !gate.ledger.folders.owns(record.locator)) draft.gate = 'only-here';
+    if (draft.gate === 'only-here') notes.push(`exists nowhere else: ${reason}`);
+  }
+  return null;
+}
+
+/**
+ * A check of the playbook can leave a key out before the gate is asked, because its copy is missing. The ledger has to
+ * learn that too.
+ */
+export async function noteRefutation(draft: Draft, { gate, playbook }: PreviewContext): Promise<void> {
+  const { record } = draft;
+  const step = playbook.each.find((each) => lossOf(each, playbook) !== null);
+  if (record === null || step === undefined || gate?.ledger.find(record)?.arrival === undefined) return;
+  const verdict = await gate.judgeKey({ device: step.target, record, loss: 'use', isClaimed: false }).catch(unreadable);
+  if (typeof verdict !== 'string' && verdict.refutes) draft.refutes = true;
+}

@@ -1,0 +1,74 @@
+/**
+ * Says which fact a step establishes in its playbook, and which steps have to pass the gate. Plans and runs ask the gate
+ * through this file, so both ask the same question.
+ */
+import type { Fact } from '../adapters/action-spec.ts';
+import { FILES } from '../adapters/files/adapter.ts';
+import type { KeyQuestion } from '../ledger/gate/gate.ts';
+import type { FreshArrival } from '../ledger/gate/other-ways.ts';
+import { statementIn } from '../ledger/run-facts.ts';
+import type { Playbook, Scope, Step } from '../playbook/model.ts';
+import { isTemplateKnown, mayRun, namedSteps, templateReferences, templateValue } from './preview-arguments.ts';
+import { deletesOnlyTemporaryObjects, deletesSource, isKept } from './routes.ts';
+
+type Steps = Pick<Playbook, 'prepare' | 'each' | 'afterEach'>;
+
+const usesKey = ({ with: args }: Step): boolean =>
+  Object.values(args).some((template) => templateReferences(template).some(({ kind }) => kind === 'key'));
+
+/** The fact of an action counts only if the step is about the item, and not about a key that the run needs for itself. */
+export function factOf(step: Step, playbook: Steps): Fact | null {
+  const { establishes = null } = step.spec;
+  if (establishes === 'destroyed') return deletesSource(step) ? establishes : null;
+  if (establishes === 'copy') return isKept(step, playbook) ? establishes : null;
+  if (establishes !== 'package') return establishes;
+  const wraps = playbook.each.filter((other) => other.spec.role?.kind === 'wrap' && usesKey(other));
+  return wraps.some(({ id }) => namedSteps(step).includes(id)) ? establishes : null;
+}
+
+/** Returns the uses and restrictions that the step changes or may lose on purpose. */
+export function differencesOf({ with: { attributes, 'allow-lost': allowed } }: Step, scope: Scope): readonly string[] {
+  const literal = attributes?.kind === 'literal' ? attributes.value : undefined;
+  const changed = Object.keys(attributes?.kind === 'map' ? attributes.entries : (literal ?? {}));
+  const lost = allowed !== undefined && isTemplateKnown(allowed, scope) ? String(templateValue(allowed, scope)) : '';
+  return [...changed, ...lost.split(/, */).filter((name) => name !== '')];
+}
+
+export const isArrivalFact = (fact: Fact | null): fact is FreshArrival['kind'] =>
+  fact === 'copy' || fact === 'service-copy' || fact === 'successor';
+
+/** Returns what the step takes away from a key, or null if it need not pass the gate for that. */
+export function lossOf(step: Step, playbook: Steps): KeyQuestion['loss'] | null {
+  const { establishes, effect, role } = step.spec;
+  if (establishes === 'encryption-off' || establishes === 'decryption-off' || role?.kind === 'retire') return 'use';
+  return effect === 'destroy' && step.target !== FILES && !deletesOnlyTemporaryObjects(step, playbook) ? 'key' : null;
+}
+
+export const isGated = (step: Step, playbook: Steps): boolean =>
+  step.spec.establishes === 'successor' || lossOf(step, playbook) !== null;
+
+/** True if the plan or the run of this playbook depends on what earlier runs have done. */
+export const needsLedger = (playbook: Playbook): boolean =>
+  [...playbook.prepare, ...playbook.each, ...playbook.afterEach, ...playbook.finally].some(
+    (step) => isGated(step, playbook) || step.spec.asksRuns === true || step.spec.establishes === 'result-in-place',
+  );
+
+/** Returns the steps that may run for the item before this one. */
+export function stepsBefore(step: Step, { each, afterEach }: Steps, scope: Scope): readonly Step[] {
+  const steps = [...each, ...afterEach];
+  return steps.slice(0, Math.max(0, steps.indexOf(step))).filter((earlier) => mayRun(earlier, scope));
+}
+
+/** The question about the key of the item. A playbook claims a copy if an earlier step creates, compares or asks for one. */
+export function questionOf(
+  step: Step,
+  playbook: Steps,
+  scope: Scope,
+): Pick<KeyQuestion, 'device' | 'isClaimed' | 'statement'> {
+  const claims = (earlier: Step): boolean =>
+    earlier.spec.claimsCopy === true ||
+    earlier.spec.role?.kind === 'compare' ||
+    isArrivalFact(factOf(earlier, playbook));
+  const isClaimed = stepsBefore(step, playbook, scope).some(claims);
+  return { device: step.target, isClaimed, statement: statementIn(scope.inputs) };
+}

@@ -1,0 +1,91 @@
+/** Sums up the result of `keyferry check`, for its screen and for the evidence of a whole migration. */
+import { groupBy } from '../collections/lists-by-key.ts';
+import { labelText, shownLabel } from '../keys/key-record.ts';
+import type { Decision } from '../ledger/entry.ts';
+import { FINDINGS, type Finding, isCleared } from '../ledger/gate/findings.ts';
+import type { CheckResult, ListedObject, RecordHead } from '../ledger/records.ts';
+import { count, keys } from './page.ts';
+
+export interface CheckRow {
+  readonly label: string;
+  readonly id: string;
+  /** For example `aes-256` or `certificate`. */
+  readonly kind: string;
+  readonly finding: Finding;
+  readonly reason: string;
+  readonly decision: Decision | null;
+  /** True if the object has another way, or is left behind by a decision. */
+  readonly mayGo: boolean;
+}
+
+/** The objects with one finding, or those that are left behind. */
+export interface CheckGroup {
+  readonly name: Finding | 'left-behind';
+  readonly words: string;
+  readonly mayGo: boolean;
+  readonly rows: readonly CheckRow[];
+}
+
+export interface CheckReport {
+  readonly head: RecordHead;
+  readonly canGo: boolean;
+  readonly sentence: string;
+  /** The number of objects for which the old device is still needed. */
+  readonly open: number;
+  readonly groups: readonly CheckGroup[];
+  /** Sentences about what keeps the device from going besides its objects. */
+  readonly problems: readonly string[];
+}
+
+interface Checked {
+  readonly head: RecordHead;
+  readonly objects: readonly (ListedObject & { readonly result: CheckResult })[];
+}
+
+/** `unreadableRuns` may know files or services that need a key, so nothing clears a device while there are any. */
+export function checkReport({ head, objects }: Checked, unreadableRuns: readonly string[]): CheckReport {
+  const { name: old } = head.device;
+  const others = head.others.map(({ name }) => name).join(' or ');
+  const rows = groupBy(objects.map(rowOf), ({ finding, decision }) => (decision === null ? finding : 'left-behind'));
+  const names = [...(Object.keys(FINDINGS) as Finding[]), 'left-behind' as const];
+  const groups = names
+    .map((name): CheckGroup => {
+      const { words, mayGo = false } =
+        name === 'left-behind' ? { words: 'left behind by a decision', mayGo: true } : FINDINGS[name];
+      return {
+        name,
+        words: words.replace(/\b(?:OLD|NEW)\b/, (device) => (device === 'OLD' ? old : others)),
+        mayGo,
+        rows: rows.get(name) ?? [],
+      };
+    })
+    .filter((group) => group.rows.length > 0)
+    .sort((a, b) => Number(b.mayGo) - Number(a.mayGo));
+  const open = groups.reduce((sum, group) => sum + (group.mayGo ? 0 : group.rows.length), 0);
+  const problems = unreadableRuns.map((run) => `Run ${run} cannot be read, and may know something that needs ${old}.`);
+  const canGo = open === 0 && problems.length === 0;
+  return { head, canGo, sentence: sentenceOf(head, open, canGo), open, groups, problems };
+}
+
+function sentenceOf({ device: { name }, total }: RecordHead, open: number, canGo: boolean): string {
+  if (open > 0) return `${name} cannot go yet: it is still needed for ${count(open)} of ${keys(total, 'object')}.`;
+  if (!canGo) return `${name} cannot go yet.`;
+  return total === 0
+    ? `${name} can go: it shows no object to this login.`
+    : `${name} can go: none of its ${keys(total, 'object')} needs it.`;
+}
+
+function rowOf(object: Checked['objects'][number]): CheckRow {
+  const { finding, reason, decision = null } = object.result;
+  const verdict = { finding, reason, decision, mayGo: isCleared(object.result) };
+  const { label, id } = 'key' in object ? object.key.locator : object.other;
+  const text = labelText(label);
+  const shown = shownLabel({ label: text ?? label, labelIsHex: text === undefined });
+  if ('key' in object) return { label: shown, id, kind: object.key.kind, ...verdict };
+  return {
+    label: shown || object.other.name,
+    id: object.other.kind === 'data' ? '' : id,
+    kind: object.other.kind,
+    ...verdict,
+  };
+}
