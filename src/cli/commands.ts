@@ -208,7 +208,8 @@ export function addMoveCommands(program: Command, shell: Shell): void {
     .summary('make a plan, ask for confirmation, and run the plan')
     .description(
       'Makes a plan, shows it, asks for confirmation, and runs it. A plan file is checked against its digest and the devices, then run as it was ' +
-        'reviewed.\nSafe to interrupt at any time: after one Ctrl-C the running calls finish, after two it stops at once. resume continues the run.',
+        'reviewed.\nSafe to interrupt at any time: after one Ctrl-C the running calls finish, after two it stops at once. resume continues the run.\n' +
+        'If an unfinished run works on the same keys, run names it and offers to resume it. With --yes, it names it and starts a new run.',
     )
     .argument('<PLAYBOOK|PLANFILE>', `${PLAYBOOK_ARGUMENT}, or a file that plan --out wrote`)
     .option('-y, --yes', 'do not ask', false)
@@ -241,7 +242,10 @@ export function addMoveCommands(program: Command, shell: Shell): void {
     .description(
       'Continues a run that was interrupted, paused or killed. First it asks the devices about calls without an answer, so no key is moved twice.',
     )
-    .argument('[RUN]', 'a run, the beginning of its name, or latest; by default the latest unfinished one')
+    .argument(
+      '[RUN]',
+      'a run, the beginning of its name, or latest; by default the latest unfinished one. If there are several, keyferry asks at a terminal',
+    )
     .option(...CONCURRENCY)
     .option('--wait', 'wait for missing approvals instead of stopping', false)
     .addHelpText('after', example('keyferry resume', `keyferry resume ${RUN}`))

@@ -1,6 +1,6 @@
 /** Finds the run that an operator means: by its id, by the beginning of its id, or as the latest one. */
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { isOver } from '../report/run-record.ts';
+import { isOver, type RunRecord } from '../report/run-record.ts';
 import { openHome } from '../storage/home.ts';
 import { recordOf } from './read-run.ts';
 
@@ -41,20 +41,26 @@ export async function shortName(home: string, run: string): Promise<string> {
 }
 
 /**
- * Returns the latest run that is not finished. Runs that cannot be read are skipped with a message. If no other run is
- * unfinished, rejects with the error of the latest run that cannot be read, or with `run-unknown`.
+ * Returns the runs that are not finished, newest first. Runs that cannot be read are skipped with a message. If no
+ * other run is unfinished, rejects with the error of the latest run that cannot be read, or with `run-unknown`.
  */
-export async function latestUnfinished(home: string, say: (text: string) => Promise<void>): Promise<string> {
+export async function unfinishedRuns(
+  home: string,
+  say: (text: string) => Promise<void>,
+): Promise<readonly [RunRecord, ...RunRecord[]]> {
+  const records: RunRecord[] = [];
   let unreadable: KeyferryError | null = null;
   for (const run of await runsIn(home)) {
     try {
-      if (!isOver((await recordOf(home, run)).state)) return run;
+      const record = await recordOf(home, run);
+      if (!isOver(record.state)) records.push(record);
     } catch (error) {
       if (!(error instanceof KeyferryError)) throw error;
       unreadable ??= error;
       await say(`Run ${run} cannot be read (${error.code}) and was skipped.`);
     }
   }
-  if (unreadable !== null) throw unreadable;
-  throw new KeyferryError('run-unknown', `No run in ${home} is unfinished.`);
+  const [latest, ...others] = records;
+  if (latest !== undefined) return [latest, ...others];
+  throw unreadable ?? new KeyferryError('run-unknown', `No run in ${home} is unfinished.`);
 }

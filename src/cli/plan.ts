@@ -15,6 +15,7 @@ import { writeReport } from './report.ts';
 import { createScreen, resultLines, type Screen } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
 import { readingDisplay } from './terminal/progress-display.ts';
+import { showUnfinishedRuns } from './unfinished-runs.ts';
 import { planView } from './views/plan-view.ts';
 
 export interface PlanOptions {
@@ -81,6 +82,7 @@ export async function runPlan(shell: Shell, file: string, options: CommonOptions
     if (options.out !== undefined && !options.json)
       await screen.note(`Plan written to ${options.out}. Run it with: keyferry run ${quoted(options.out)}`);
     await writePage(screen, plan, options.html);
+    await showUnfinishedRuns(shell, plan, options);
     if (!options.json) {
       await showOtherRoutes(screen, plan, bound);
       await showOpenHandovers(screen, options.home);

@@ -23,11 +23,16 @@ export async function confirm(
       `"${question}" needs an answer, but there is no terminal; nothing was changed.`,
     );
   }
-  const typed = (await answerTo(io, `${question} ${isEnterYes ? '[Y/n]' : '[y/N]'} `)) ?? 'no';
-  if (/^y(es)?$/i.test(typed) || (isEnterYes && typed === '')) return;
+  if (await agrees(io, question, isEnterYes)) return;
   throw new KeyferryError('confirmation-required', 'The answer was not yes; nothing was changed.', {
     hint: 'To continue, answer y or pass --yes.',
   });
+}
+
+/** For questions after which the command goes on with either answer. Needs a terminal. */
+export async function agrees(io: Io, question: string, isEnterYes: boolean): Promise<boolean> {
+  const typed = (await answerTo(io, `${question} ${isEnterYes ? '[Y/n]' : '[y/N]'} `)) ?? 'no';
+  return /^y(es)?$/i.test(typed) || (isEnterYes && typed === '');
 }
 
 /**

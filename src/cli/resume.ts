@@ -3,8 +3,11 @@
  * its devices. Then `resumeRun` in src/workflows/engine.ts decides where the run continues.
  */
 import { continueRun } from './continue-run.ts';
-import { findRun, latestUnfinished } from './find-run.ts';
+import { findRun, unfinishedRuns } from './find-run.ts';
+import { canAsk, choose } from './prompt.ts';
+import { noticeWriter } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
+import { runInWords } from './unfinished-runs.ts';
 
 export interface ResumeCommandOptions {
   readonly concurrency?: number;
@@ -16,14 +19,29 @@ export async function resume(
   requestedRun: string | undefined,
   options: CommonOptions & ResumeCommandOptions,
 ): Promise<number> {
-  const say = (text: string): Promise<void> => (options.json ? Promise.resolve() : shell.io.stderr.write(`${text}\n`));
-  const run =
-    requestedRun === undefined ? await latestUnfinished(options.home, say) : await findRun(options.home, requestedRun);
-  if (requestedRun === undefined) await say(`Resuming run ${run}, the latest unfinished one.`);
+  const run = requestedRun === undefined ? await chooseRun(shell, options) : await findRun(options.home, requestedRun);
   return await continueRun(shell, options, {
     run,
     mode: 'resume',
     concurrency: options.concurrency ?? null,
     wait: options.wait,
   });
+}
+
+/** With several unfinished runs, the operator chooses. Scripts get the latest one, and a notice about the others. */
+async function chooseRun({ io }: Shell, { home, json }: CommonOptions): Promise<string> {
+  const say = (text: string): Promise<void> => (json ? Promise.resolve() : io.stderr.write(`${text}\n`));
+  const [latest, ...others] = await unfinishedRuns(home, say);
+  if (others.length > 0 && canAsk(io) && !json) {
+    const choiceOf = (record: typeof latest) => ({ run: record.run, title: runInWords(record) });
+    const question = `${others.length + 1} runs are unfinished. Which one do you want to resume?`;
+    return (await choose(io, question, [choiceOf(latest), ...others.map(choiceOf)])).run;
+  }
+  await say(`Resuming run ${latest.run}, the latest unfinished one.`);
+  for (const other of others)
+    await noticeWriter(
+      io,
+      json,
+    )(`Run ${runInWords(other)} is unfinished too. To resume it, add its id to the command.`);
+  return latest.run;
 }

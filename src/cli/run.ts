@@ -3,20 +3,23 @@
  * file that was reviewed before.
  */
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { checkPlanDevices, compareInventory, UNCHANGED } from '../plan/compare-inventory.ts';
-import { exposureOf, nounOf, type PlanHead, releaseItems, verbsOf } from '../plan/model.ts';
+import { checkPlanDevices, compareInventory, remainingPlan, UNCHANGED } from '../plan/compare-inventory.ts';
+import { exposureOf, nounOf, type PlanHead, releaseItems, verbsOf, workInPlace } from '../plan/model.ts';
 import { isPlanFile, readPlanFile } from '../plan/plan-file.ts';
 import { requireStatements } from '../playbook/inputs.ts';
+import type { RunRecord } from '../report/run-record.ts';
 import { newRunId } from '../storage/run-id.ts';
 import { bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
+import { continueRun } from './continue-run.ts';
 import { readPlaybook } from './named-playbook.ts';
 import { namedPlaybook } from './package-files.ts';
 import { changesOnlySimulators, isBlocked, planFor, runPlan } from './plan.ts';
-import { confirm } from './prompt.ts';
+import { agrees, canAsk, confirm } from './prompt.ts';
 import { createScreen } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
 import { type ReadyRun, start } from './start-run.ts';
 import { escapeControls } from './terminal/display-width.ts';
+import { showUnfinishedRuns } from './unfinished-runs.ts';
 import { planView } from './views/plan-view.ts';
 
 export interface RunOptions {
@@ -33,6 +36,9 @@ export interface RunOptions {
   readonly force: boolean;
 }
 
+/** The exit code, or the unfinished run that the operator wants to resume instead of starting a new one. */
+type Outcome = number | RunRecord;
+
 export async function run(shell: Shell, name: string, options: CommonOptions & RunOptions): Promise<number> {
   const file = namedPlaybook(name);
   const hasPlan = await isPlanFile(file);
@@ -42,10 +48,20 @@ export async function run(shell: Shell, name: string, options: CommonOptions & R
     });
   }
   if (options.dryRun && !hasPlan) return await runPlan(shell, name, options);
-  return hasPlan ? await runPlanFile(shell, file, options) : await runPlaybook(shell, name, options);
+  const outcome = hasPlan ? await runPlanFile(shell, file, options) : await runPlaybook(shell, name, options);
+  if (typeof outcome === 'number') return outcome;
+  // The unfinished run has its own devices and inputs. It needs only its secrets again, which no run stores.
+  const { inputs } = await pinnedPlaybook(outcome.plan);
+  const input = Object.fromEntries(Object.entries(options.input).filter(([each]) => inputs[each]?.type === 'secret'));
+  const { concurrency = null, wait } = options;
+  return await continueRun(
+    shell,
+    { ...options, input, device: {} },
+    { run: outcome.run, mode: 'resume', concurrency, wait },
+  );
 }
 
-async function runPlaybook(shell: Shell, name: string, options: CommonOptions & RunOptions): Promise<number> {
+async function runPlaybook(shell: Shell, name: string, options: CommonOptions & RunOptions): Promise<Outcome> {
   const run = newRunId();
   const bind = { options, concurrency: options.concurrency ?? null, run };
   const bound = await bindPlaybook(shell, await readPlaybook(name), bind);
@@ -63,7 +79,7 @@ async function runPlaybook(shell: Shell, name: string, options: CommonOptions & 
   }
 }
 
-async function runPlanFile(shell: Shell, file: string, options: CommonOptions & RunOptions): Promise<number> {
+async function runPlanFile(shell: Shell, file: string, options: CommonOptions & RunOptions): Promise<Outcome> {
   const plan = await readPlanFile(file);
   expectDigest(plan.head, options);
   const run = newRunId();
@@ -99,23 +115,35 @@ function expectDigest(head: PlanHead, options: RunOptions): void {
 }
 
 /** Shows the plan, checks that the options allow it, asks for confirmation and starts the run. */
-async function checkedRun(shell: Shell, ready: ReadyRun, options: CommonOptions & RunOptions): Promise<number> {
+async function checkedRun(shell: Shell, ready: ReadyRun, options: CommonOptions & RunOptions): Promise<Outcome> {
   const { plan } = ready;
   const screen = createScreen(shell.io);
   expectDigest(plan.head, options);
   if (!options.json || options.dryRun)
-    await planView(screen, { isJson: options.json, allItems: options.items }).show(plan);
+    await planView(screen, { isJson: options.json, allItems: options.items }).show(
+      options.json ? plan : remainingPlan(plan, ready),
+    );
   if (!options.json) {
     if (ready.stale.size > 0)
       await screen.note(
         `${ready.stale.size} planned ${nounOf(plan.head)}s have changed or disappeared; they will fail, and the others will ${verbsOf(plan.head).will}.`,
       );
-    if (ready.arrived > 0)
-      await screen.note(`${ready.arrived} of the ${plan.head.summary.move} keys are already on the target.`);
+    if (ready.arrived.size > 0)
+      await screen.note(
+        `${ready.arrived.size} of the ${plan.head.summary.move} keys ${workInPlace(plan.head) === null ? 'are already on the target' : 'were done before'}.`,
+      );
     for (const label of ready.appeared)
       await screen.note(`New since the plan, so not ${verbsOf(plan.head).not}: ${escapeControls(label)}`);
   }
+  const unfinished = await showUnfinishedRuns(shell, plan, options);
   if (options.dryRun) return isBlocked(plan.head) ? 3 : 0;
+  for (const record of options.yes || !canAsk(shell.io) ? [] : unfinished) {
+    // --expect-digest allows one plan only.
+    const isAllowed = options.expectDigest === undefined || record.plan.digest === plan.head.digest;
+    if (record.isOwned || record.isRollback || !isAllowed) continue;
+    const offer = `Resume run ${record.run} instead of starting a new one?`;
+    if (await agrees(shell.io, offer, changesOnlySimulators(record.plan))) return record;
+  }
   refuseBlocked(plan.head, options);
   if (plan.head.exposesPlaintext && !options.allowPlaintext) {
     throw new KeyferryError(
@@ -124,7 +152,7 @@ async function checkedRun(shell: Shell, ready: ReadyRun, options: CommonOptions 
     );
   }
   if (!options.yes)
-    await confirm(shell.io, question(plan.head, ready.stale.size + ready.arrived), {
+    await confirm(shell.io, question(plan.head, ready.stale.size + ready.arrived.size), {
       isEnterYes: changesOnlySimulators(plan.head),
     });
   return (await start(shell, ready, options)).exitCode;

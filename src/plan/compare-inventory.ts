@@ -19,7 +19,7 @@ import {
 import { RESTRICTION_NAMES } from '../keys/restrictions.ts';
 import type { Playbook, Scope } from '../playbook/model.ts';
 import { decideItems } from './decide-items.ts';
-import type { Plan, PlanHead, PlanItem } from './model.ts';
+import { type Plan, type PlanHead, type PlanItem, summaryOf, workInPlace } from './model.ts';
 import { routesOf } from './routes.ts';
 import { itemFiles, type OverFiles, type OverKeys, readSourceKeys, type SourceKey } from './sources.ts';
 import { isOtherKcv } from './standing-checks.ts';
@@ -55,16 +55,19 @@ export interface InventoryComparison {
   readonly stale: ReadonlyMap<number, string>;
   /** Labels of keys, or paths of files, that the playbook selects now but the plan does not contain. */
   readonly appeared: readonly string[];
-  /**
-   * The number of keys that should move and that the target has already, for example because the plan was run before.
-   */
-  readonly arrived: number;
+  /** The indexes of keys that should move and that the target has already, for example from an earlier run. */
+  readonly arrived: ReadonlySet<number>;
   /** Maps keys to their copies on the target. The run has nothing left to do with these keys. */
   readonly finished: ReadonlyMap<number, ArrivedCopy>;
 }
 
 /** For plans that were just made. */
-export const UNCHANGED: InventoryComparison = { stale: new Map(), appeared: [], arrived: 0, finished: new Map() };
+export const UNCHANGED: InventoryComparison = {
+  stale: new Map(),
+  appeared: [],
+  arrived: new Set(),
+  finished: new Map(),
+};
 
 /**
  * Compares the devices with the plan. Changes nothing. `playbook` is the one that the plan contains. Rejects if the
@@ -91,7 +94,24 @@ export async function compareInventory(
     const change = changes[index] ?? null;
     return change === null || finished.has(index) ? [] : [[index, change.text]];
   });
-  return { stale: new Map(stale), appeared, arrived: copies.size, finished };
+  return { stale: new Map(stale), appeared, arrived: new Set(copies.keys()), finished };
+}
+
+/** Returns what is left of a stored plan, to show it. The run itself gets the plan as it was reviewed. */
+export function remainingPlan(plan: Plan, { stale, arrived }: InventoryComparison): Plan {
+  if (stale.size + arrived.size === 0) return plan;
+  const { head } = plan;
+  const done = workInPlace(head) === null ? 'already on the target' : 'done since the plan was made';
+  const items = plan.items.map((item): PlanItem => {
+    if (arrived.has(item.index)) return { ...item, action: 'duplicate', reason: done };
+    const change = stale.get(item.index);
+    return change === undefined
+      ? item
+      : { ...item, action: 'skip', reason: `changed since the plan was made: ${change}` };
+  });
+  const summary = summaryOf(items);
+  const estimateSeconds = Math.ceil((head.estimateSeconds * summary.move) / head.summary.move);
+  return { head: { ...head, summary, estimateSeconds }, items };
 }
 
 /**

@@ -39,6 +39,8 @@ export interface CliOptions {
   readonly isElsewhere?: boolean;
   /** Gives the process a terminal of its own. Its whole output is then in `stdout`. */
   readonly hasTerminal?: boolean;
+  /** For a process with a terminal: each answer is typed when its question appears, in this order. */
+  readonly answers?: readonly (readonly [question: string, answer: string])[];
 }
 
 /** Python can create a terminal, and Node.js cannot. */
@@ -85,15 +87,17 @@ export function startCli(args: readonly string[], options: CliOptions): RunningC
   const child = spawn(command[0] ?? '', command.slice(1), {
     cwd: options.cwd,
     env: { ...process.env, NO_COLOR: '1', ...options.env },
-    stdio: ['ignore', 'pipe', 'pipe'],
+    stdio: [options.answers === undefined ? 'ignore' : 'pipe', 'pipe', 'pipe'],
   });
+  const answers = [...(options.answers ?? [])];
   const timer = setTimeout(() => child.kill('SIGKILL'), LONGEST_MS);
   let stdout = '';
   let stderr = '';
-  child.stdout.setEncoding('utf8').on('data', (text: string) => {
+  child.stdout?.setEncoding('utf8').on('data', (text: string) => {
     stdout += text;
+    if (answers[0] !== undefined && stdout.includes(answers[0][0])) child.stdin?.write(`${answers.shift()?.[1]}\n`);
   });
-  child.stderr.setEncoding('utf8').on('data', (text: string) => {
+  child.stderr?.setEncoding('utf8').on('data', (text: string) => {
     stderr += text;
   });
   const result = new Promise<CliResult>((resolve, reject) => {

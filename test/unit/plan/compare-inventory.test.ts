@@ -44,9 +44,9 @@ describe('changes of the source since the plan', () => {
       'target',
       fakeDevice({ role: 'target', findings: { 'unwrap-key': hasArrived } }).bound,
     );
-    expect(await compareInventory(made.plan, made.devices, aPlaybook())).toMatchObject({ arrived: 0 });
+    expect(await compareInventory(made.plan, made.devices, aPlaybook())).toMatchObject({ arrived: new Set() });
     const since = await compareInventory(made.plan, devices, aPlaybook());
-    expect(since.arrived).toBe(1);
+    expect(since.arrived.size).toBe(1);
     expect([...since.finished.keys()].map((index) => made.items[index]?.label)).toEqual(['b']);
   });
 
