@@ -2,6 +2,7 @@
  * The command `approval-request`: writes the files that approvers have to sign. It replaces expired requests with new
  * ones.
  */
+import { isUnsigned } from '../approvals/ledger.ts';
 import { join, resolve } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { currentApprovals, readApprovals, requestApproval } from '../approvals/ledger.ts';
@@ -17,7 +18,7 @@ import { findRun } from './find-run.ts';
 import { readRun, recordOf } from './read-run.ts';
 import { createScreen } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
-import { ApprovalView, isUnsigned, mayStillSign, type WrittenStatement } from './views/approval-view.ts';
+import { ApprovalView, mayStillSign, type WrittenStatement } from './views/approval-view.ts';
 
 export interface ApprovalRequestOptions {
   readonly as?: string;

@@ -2,12 +2,12 @@
  * Signs in a trial for the approvers of a playbook. Nobody is asked: the trial has given them keys of its own
  * (trial-folder.ts).
  */
+import { isUnsigned } from '../approvals/ledger.ts';
 import { createPublicKey, type KeyObject, sign } from 'node:crypto';
 import { currentApprovals, readApprovals, recordApproval } from '../approvals/ledger.ts';
 import { approverKey } from '../approvals/signature.ts';
 import { statementText } from '../approvals/statement.ts';
 import { annotateRun } from './read-run.ts';
-import { isUnsigned } from './views/approval-view.ts';
 
 /** Returns false if the run waits for no signature that an approver could give. */
 export async function signRequests(
