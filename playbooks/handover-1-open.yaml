@@ -22,6 +22,7 @@ devices:
 inputs:
   name: { type: string, minimum: 1, description: "a name for this handover; the key pair gets it as its label" }
   folder: { type: path, description: "the folder that will be carried to the other place" }
+  purpose: { type: string, enum: [handover, backup], default: handover, description: "backup: marks the key pair on the HSM, because it must stay as long as the backup" }
 
 prepare:
   - do: file.check-folder
@@ -29,7 +30,7 @@ prepare:
   # Nobody can export the private key. It stays on this HSM until handover-4-close.
   - id: pair
     do: target.generate-rsa-key-pair
-    with: { purpose: wrapping, label: "${{ inputs.name }}", modulus-bits: 3072 }
+    with: { purpose: wrapping, label: "${{ inputs.name }}", modulus-bits: 3072, opens-backup: "${{ inputs.purpose == 'backup' }}" }
   - id: public
     do: target.export-public-key
     with: { key: "${{ steps.pair.public_key }}" }

@@ -15,6 +15,7 @@ devices:
 
 inputs:
   name: { type: string, minimum: 1, description: "the name of the handover, as in step 1" }
+  without: { type: string, default: "", description: "files of HMAC keys and generic secrets that are not unpacked, such as an older version, with commas between them" }
   extractable: { type: boolean, default: false, description: "with false, the new keys can never be exported again" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date" }
   allow_undeletable: { type: boolean, default: false, description: "also creates keys that nobody can delete" }
@@ -33,6 +34,11 @@ prepare:
     with: { public-key: "${{ steps.public.pem }}" }
 
 each:
+  # If such a key was replaced and packed again, the folder has both versions. The HSM could not tell them apart when they arrive.
+  - when: key.class == "secret" && key.type != "aes" && key.type != "des3"
+    do: parcel.check-version
+    with: { key: "${{ key }}", without: "${{ inputs.without }}" }
+    otherwise: skip
   - id: pair
     do: target.find-key
     with: { name: "${{ inputs.name }}" }
@@ -74,6 +80,7 @@ finally:
   - do: parcel.write-list
 
 policy:
+  not-empty: true
   concurrency: 64
   ramp: [1, 10, 100%]
   stop-when: failed > 10 || failed_share > 0.05

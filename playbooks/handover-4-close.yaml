@@ -4,6 +4,8 @@
 # Run it as soon as all keys have arrived, and also if the folder never came back. A backup of this HSM from the time of the handover still
 # contains the key pair: whoever restores it can open the folder again. So delete the copies of the folder too.
 #
+# If the devices file has the folder of this key pair, the plan names the keys that have not arrived, and blocks if the folder is a backup.
+#
 #   keyferry run playbooks/handover-4-close.yaml -i name=berlin-2026
 keyferry: 1
 playbook: handover-4-close

@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
 # Answers the question of handover-6-ask: looks for each key of the folder on this HSM, compares it, and writes a new receipt. Changes no key.
+# A key that cannot be compared gets no receipt. After handover-4-close, use the home folder in which handover-3-unpack ran.
 #
 #   keyferry run playbooks/handover-7-answer.yaml -d playbooks/devices.handover.yaml
 keyferry: 1
@@ -19,10 +20,17 @@ each:
     do: target.require-successor
     with: { like: "${{ key }}" }
     otherwise: skip
-  # After handover-4-close, nobody can open the fingerprints of secrets that may be passwords. Their names have to be enough.
   - when: key.class == "private" || key.type == "aes" || key.type == "des3"
     do: verify.same-key
     with: { source: "${{ key }}", target: "${{ steps.copy.key }}" }
+  # Other secrets may be passwords, so the folder has their fingerprints only sealed. The home folder has recorded them when they arrived.
+  - id: packed
+    when: key.class == "secret" && key.type != "aes" && key.type != "des3"
+    do: parcel.take-key
+    with: { key: "${{ key }}" }
+  - when: key.class == "secret" && key.type != "aes" && key.type != "des3"
+    do: target.compare-sealed
+    with: { key: "${{ steps.copy.key }}", like: "${{ key }}", fingerprint: "${{ steps.packed.fingerprint }}" }
   - do: parcel.confirm-key
     with: { key: "${{ key }}", arrived: "${{ steps.copy.key }}" }
 

@@ -40,6 +40,12 @@ each:
       mechanism: "${{ key.class == 'secret' && key.bits <= 2032 ? 'rsa-oaep-sha1' : 'rsa-aes-kwp-sha1' }}"
       like: "${{ key }}"
 
+# A pair from handover-1-open without purpose=backup gets the mark of a backup now. It is the end of its id.
+finally:
+  - do: target.mark-backup-pair
+    with: { key: "${{ steps.pair.key }}" }
+
 policy:
+  not-empty: true
   complete: true
   concurrency: 16

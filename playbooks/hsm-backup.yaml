@@ -3,7 +3,7 @@
 # Backs up the keys of a PKCS#11 HSM into a folder: one file for each key, wrapped under the public key to.pem. Only its owner can open them.
 #
 # 1. Choose the owner. A spare HSM is safer, because then no person can read a key. On the computer of the spare HSM, type:
-#      keyferry run handover-1-open -i name=backup-2026 -i folder=backup
+#      keyferry run handover-1-open -i name=backup-2026 -i folder=backup -i purpose=backup
 #    Or custodians keep the private key, for example on a stick in a safe. The last command shows the fingerprint:
 #      openssl genrsa -aes256 -out custodians.pem 3072
 #      openssl rsa -in custodians.pem -pubout -out backup/to.pem
@@ -85,6 +85,7 @@ finally:
     with: { key: "${{ steps.wrapper.key }}" }
 
 policy:
+  not-empty: true
   complete: true
   concurrency: 16
   ramp: [1, 10, 100%]

@@ -78,7 +78,13 @@ each:
     do: target.import-certificates
     with: { certificates: "${{ steps.packed.certificates }}", like: "${{ key }}" }
 
+# A pair from handover-1-open without purpose=backup gets the mark of a backup now. It is the end of its id.
+finally:
+  - do: target.mark-backup-pair
+    with: { key: "${{ steps.opener.key }}" }
+
 policy:
+  not-empty: true
   concurrency: 16
   ramp: [1, 10, 100%]
   stop-when: failed > 10 || failed_share > 0.05

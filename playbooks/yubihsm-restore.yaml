@@ -42,4 +42,5 @@ finally:
     with: { only-new: true }
 
 policy:
+  not-empty: true
   concurrency: 1 # the device runs one command at a time

@@ -101,6 +101,8 @@ export interface KeyDevice extends Device {
    * device itself shows its keys.
    */
   confirmedAt?(key: KeyRef): Promise<number | null>;
+  /** Only for folders with wrapped keys. */
+  folder?(): Promise<FolderFacts>;
   /**
    * Reads what the device holds besides keys, so that a rehearsal can copy it. Changes nothing and reads no key
    * material. Absent: a rehearsal copies only the keys.
@@ -108,6 +110,13 @@ export interface KeyDevice extends Device {
   surroundings?(): Promise<Surroundings>;
   /** Only simulated devices have this method. It generates sample keys and returns their number. */
   fill?(request: FillRequest): Promise<number>;
+}
+
+export interface FolderFacts {
+  /** The public key of the pair that opens the folder (SPKI). */
+  readonly spki: Uint8Array;
+  /** False for a handover. */
+  readonly isBackup: boolean;
 }
 
 export interface StoredCertificate {
@@ -134,6 +143,8 @@ export interface DeviceDescription {
   readonly capabilities: Capabilities;
   /** Set if the device knows fingerprints with one salt only, in hex. A plan with this device uses it. */
   readonly salt?: string;
+  /** True if keys with the same name and without a fingerprint are versions, which their `uniqueId` tells apart. */
+  readonly keepsVersions?: true;
   /** Only for a device on another host: the destination of ssh, and the versions there. */
   readonly host?: { readonly name: string; readonly keyferry: string; readonly node: string };
 }
@@ -409,6 +420,11 @@ export interface OpenContext {
    * it may use any.
    */
   readonly wrapMechanisms?: readonly string[] | undefined;
+  /**
+   * Returns the source keys that the runs of the home folder have packed last for the device with this serial number,
+   * with their fingerprints under this salt (hex). Absent: the journals are on another host.
+   */
+  packedKeys?(serial: string, salt: string): Promise<readonly Locator[]>;
   /** Shows a sentence to the operator while the device is opened. */
   notice?(text: string): void;
 }

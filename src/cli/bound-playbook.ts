@@ -9,6 +9,7 @@ import { pinnedDocument } from '../plan/digest.ts';
 import { KeyStandings } from '../plan/key-standings.ts';
 import type { PlanHead, PlanItem } from '../plan/model.ts';
 import { isPlanFile } from '../plan/plan-file.ts';
+import type { PlanFindings } from '../plan/plan-findings.ts';
 import { lockedDevices, usableMechanisms } from '../plan/routes.ts';
 import { needsStandings } from '../plan/standing-checks.ts';
 import { bindDevices } from '../playbook/bind-devices.ts';
@@ -17,6 +18,7 @@ import type { Json, Playbook } from '../playbook/model.ts';
 import { loadPlaybook, parsePlaybookDocument } from '../playbook/parse-playbook.ts';
 import { fromJson } from '../playbook/source-tree.ts';
 import { rolesOfEarlierRuns } from './earlier-roles.ts';
+import { folderFindings } from './folder-checks.ts';
 import { hasRetiredKeys, standingsIn } from './key-history.ts';
 import {
   adaptersInFile,
@@ -41,6 +43,8 @@ export interface BoundPlaybook {
   readonly approvers: Readonly<Record<string, string>>;
   /** What earlier runs have done. Empty if no step of the playbook depends on it. */
   readonly standings: KeyStandings;
+  /** Looks at the folders and key pairs that the plan concerns, although its playbook does not name them. */
+  lookAround(items: readonly PlanItem[]): Promise<PlanFindings>;
   /**
    * Keeps other runs away from these items, and from the objects that the run will create for them. Does nothing if the
    * command moves no keys. Rejects with `target-held` if another run already works on one of them. Resolves with true
@@ -124,7 +128,9 @@ export async function bindPlaybook(shell: Shell, written: Playbook, bind: BindOp
   const approvers = Object.fromEntries(
     Object.entries(file.approvers).map(([name, approver]) => [name, approver.spkiSha256]),
   );
-  return { playbook, inputs, secretInputs: secrets, devices, approvers, standings, ...claims };
+  const lookAround = (items: readonly PlanItem[]) =>
+    folderFindings({ shell, home: options.home, playbook, devices, known: file.devices, open }, items);
+  return { playbook, inputs, secretInputs: secrets, devices, approvers, standings, lookAround, ...claims };
 }
 
 interface Claimant extends Pick<BoundPlaybook, 'playbook' | 'inputs'> {

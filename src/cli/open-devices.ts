@@ -120,6 +120,7 @@ export async function deviceOpener(shell: Shell, request: OpenOptions): Promise<
       sessions,
       wrapMechanisms,
       notice,
+      packedKeys: async (serial, salt) => (await import('./folder-history.ts')).packedKeys(options.home, serial, salt),
       secret: async (setting) => {
         const reference = secretSettingOf(settings, setting);
         if ('prompt' in reference) await awaitTurn(settings.name);

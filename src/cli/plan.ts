@@ -54,6 +54,7 @@ export async function planFor(
       devices: bound.devices,
       approvers: bound.approvers,
       standings: bound.standings,
+      lookAround: bound.lookAround,
       fingerprint: options.fingerprint,
       version: packageVersion(),
       onProgress: display.show,

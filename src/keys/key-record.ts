@@ -119,7 +119,10 @@ export interface Locator {
   /** Label bytes, lower-case hex. */
   readonly label: string;
   readonly fingerprint: Fingerprint | null;
-  /** CKA_UNIQUE_ID in hex, from devices that have it. It tells copies with the same name and material apart. */
+  /**
+   * CKA_UNIQUE_ID in hex, from devices that have it. It tells copies with the same name and material apart. In a
+   * parcel, it stands for the file of a key that shows no fingerprint.
+   */
   readonly uniqueId?: string;
 }
 

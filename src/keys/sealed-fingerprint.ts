@@ -12,6 +12,10 @@ export interface SealedFingerprint {
   readonly method: FingerprintMethod;
   /** The 32 bytes of the fingerprint, under RSA-OAEP with SHA-1. */
   readonly bytes: Uint8Array;
+  /** The public key that has sealed it (SPKI). Set when the fingerprint is taken from a parcel. */
+  readonly sealedFor?: Uint8Array;
+  /** The fingerprint itself, if the home folder has recorded it when the key was packed or compared. */
+  readonly recorded?: Fingerprint;
 }
 
 export const SEALING = 'rsa-oaep-sha1';

@@ -19,7 +19,7 @@ import type { KeyRecord } from '../keys/key-record.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import type { PlanItem } from './model.ts';
 import { mayRun, previewArguments } from './preview-arguments.ts';
-import { arrivalDevices, isKept, isRouteFixed, makesCopy, routeProblems } from './routes.ts';
+import { arrivalDevices, isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './routes.ts';
 import { adoptOutputs, compareLocators, itemScope, keyScope } from './sources.ts';
 import { earlierCopy, needsStandings, objection } from './standing-checks.ts';
 import { type PreviewContext, previewCalls } from './step-preview.ts';
@@ -240,6 +240,7 @@ export async function previewEach(
     const notDone = `${step.target}.${step.action} has not been done`;
     await previewStep(step, drafts.filter(isOpen), context, (draft, findings) => {
       for (const finding of findings) if (isOpen(draft)) decide(draft, finding, step, context.playbook);
+      if (confirmsUncompared(step, draft, context.playbook)) block(draft, UNCOMPARED);
       if (makesCopy(step, context.playbook) && !findings.some(({ level }) => level === 'duplicate')) {
         draft.missing = [...draft.missing, notDone];
       }
@@ -251,6 +252,15 @@ export async function previewEach(
     else addOnce(draft.notes, `${draft.there}; this run finishes it: ${draft.missing.join(', ')}`);
   }
 }
+
+const UNCOMPARED =
+  'it gets no receipt, because no earlier step compares its material; use the playbook that comes with this keyferry';
+
+const confirmsUncompared = (step: Step, { scope }: Draft, { each }: Playbook): boolean =>
+  writesReceipt(step) &&
+  !each
+    .slice(0, each.indexOf(step))
+    .some((earlier) => ['compare', 'prove'].includes(earlier.spec.role?.kind ?? '') && mayRun(earlier, scope));
 
 const isKeyMaking = ({ spec }: Step): boolean =>
   spec.effect === 'create' && Object.values(spec.outputs).some(({ type }) => type === 'key');

@@ -8,9 +8,10 @@ import { digestDocument, documentDigest, type HeadWithoutDigest, hashItems, plan
 import { roomWarnings } from './disk-room.ts';
 import { estimate, fileEstimate } from './estimate.ts';
 import { KeyStandings } from './key-standings.ts';
-import { PLAN_FORMAT, type Plan, type PlanStepLine, summaryOf } from './model.ts';
+import { emptyPlanBlocks } from './missed-keys.ts';
+import { PLAN_FORMAT, type Plan, type PlanItem, type PlanStepLine, summaryOf } from './model.ts';
 import { openDataWarnings } from './open-data.ts';
-import { deletesOnlyTemporaryObjects, planFindings } from './plan-findings.ts';
+import { deletesOnlyTemporaryObjects, type PlanFindings, planFindings } from './plan-findings.ts';
 import { type PlanProgress, planItems } from './plan-items.ts';
 import { mayRun, templateReferences } from './preview-arguments.ts';
 import { deletesSource, effectivePlaybook, routesOf } from './routes.ts';
@@ -29,6 +30,8 @@ export interface MakePlanOptions {
   readonly version: string;
   /** What earlier runs have done. Default: nothing. */
   readonly standings?: KeyStandings;
+  /** Looks at devices that the playbook does not name. Default: nothing. */
+  readonly lookAround?: (items: readonly PlanItem[]) => Promise<PlanFindings>;
   readonly now?: () => Date;
   /** Default: 16 random bytes. */
   readonly salt?: Uint8Array;
@@ -58,9 +61,11 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   // each key is read only once.
   const { items, warnings, exposesPlaintext, inventory } = await planItems(context, options.onProgress);
   const findings = await planFindings(context, options.approvers, exposesPlaintext);
+  const around = await options.lookAround?.(items);
   const summary = summaryOf(items);
   const pace = fileEstimate(items, playbook) ?? estimate(summary.move, playbook, { inputs, steps: {} }, devices);
   const lines = (steps: Playbook['each']) => steps.map((step) => stepLine(step, devices, playbook));
+  const each = lines(playbook.each);
   const effective = effectivePlaybook(playbook, summary.move > 0);
   const head: HeadWithoutDigest = {
     format: PLAN_FORMAT,
@@ -75,7 +80,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     summary,
     prepare: lines(effective.prepare.filter((step) => mayRun(step, context.planScope))),
     canary: effective.canary === null ? null : stepLine(effective.canary, devices, playbook),
-    each: lines(playbook.each),
+    each,
     afterEach: lines(playbook.afterEach),
     finally: lines(effective.finally),
     exposesPlaintext,
@@ -83,8 +88,9 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     salt: Buffer.from(salt).toString('hex'),
     fingerprinted: options.fingerprint,
     itemsHash: hashItems(items),
-    blocks: findings.blocks,
+    blocks: [...findings.blocks, ...(around?.blocks ?? []), ...emptyPlanBlocks(playbook, { summary, each })],
     warnings: [
+      ...(around?.warnings ?? []),
       ...findings.warnings,
       ...warnings,
       ...(await roomWarnings(items, playbook)),

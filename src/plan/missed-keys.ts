@@ -1,18 +1,19 @@
 /**
  * Finds the keys that a run has left out although its playbook asks for all of them, with `complete` in its policy. A
- * backup does so.
+ * backup does so. With `not-empty`, a playbook asks for at least one.
  */
+import type { Playbook } from '../playbook/model.ts';
 import { pinnedDocument } from './digest.ts';
 import { isAlreadyThere, type RecordedItem } from './key-standings.ts';
-import type { PlanHead } from './model.ts';
+import { nounOf, type PlanHead, verbsOf } from './model.ts';
 
 type Plan = Partial<Pick<PlanHead, 'document'>>;
 
+const hasPolicy = (playbook: unknown, name: 'complete' | 'not-empty'): boolean =>
+  (playbook as { readonly policy?: Readonly<Record<string, unknown>> | null } | null)?.policy?.[name] === true;
+
 /** Playbooks ask for all keys with `complete` in their policy. */
-export function asksForAll({ document = null }: Plan): boolean {
-  const playbook = pinnedDocument({ document }) as { readonly policy?: { readonly complete?: unknown } | null } | null;
-  return playbook?.policy?.complete === true;
-}
+export const asksForAll = ({ document = null }: Plan): boolean => hasPolicy(pinnedDocument({ document }), 'complete');
 
 /** A key that was there already is not missed. */
 export const missedCount = (plan: Plan, skippedBy: Readonly<Record<'cannotLeave' | 'leftOut', number>>): number =>
@@ -31,4 +32,15 @@ export async function missedKeys<Item extends RecordedItem>(
   if (limit === 0 || !asksForAll(plan)) return missed;
   for await (const stored of skipped) if (isMissed(plan, stored) && missed.push(stored) === limit) break;
   return missed;
+}
+
+/** Returns why a plan must not run at all. A run that asks for all keys names those that it leaves out, and fails. */
+export function emptyPlanBlocks({ document }: Playbook, plan: Pick<PlanHead, 'summary' | 'each'>): readonly string[] {
+  const { total, move, duplicate } = plan.summary;
+  if (!hasPolicy(document, 'not-empty') || move + duplicate > 0) return [];
+  const [noun, { will }] = [nounOf(plan), verbsOf(plan)];
+  if (total === 0) return [`no ${noun} was found, so none would ${will}; check the inputs and the devices file`];
+  return hasPolicy(document, 'complete')
+    ? []
+    : [`no ${noun} would ${will}, and none is there already; keyferry plan shows the reason for each`];
 }

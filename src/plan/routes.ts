@@ -139,6 +139,9 @@ export const deletesSource = (step: Step): boolean =>
     .flatMap(templateReferences)
     .some(({ kind }) => kind === 'key' || kind === 'item');
 
+/** True if the step tells another place that a key has arrived. That place may then destroy its own key. */
+export const writesReceipt = ({ spec }: Step): boolean => spec.work === 'confirm' && spec.effect === 'change';
+
 /** False for a temporary key, such as a wrapping key that is deleted for the same item. */
 export const isKept = (step: Step, { each, afterEach }: Playbook): boolean =>
   !isDeletedAgain(step, [...each, ...afterEach]);

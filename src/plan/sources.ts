@@ -92,6 +92,7 @@ export async function readSourceKeys(over: OverKeys, options: SourceKeysOptions)
     isUnclear: unclear.has(record),
     isAmbiguous:
       record.locator.fingerprint === null &&
+      (source.description.keepsVersions !== true || record.locator.uniqueId === undefined) &&
       [records[index - 1], records[index + 1]].some((neighbour) => isNamesake(neighbour, record)),
   }));
 }

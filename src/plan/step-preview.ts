@@ -7,7 +7,7 @@ import { isKeyRef, type KeyRecord } from '../keys/key-record.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import type { Draft } from './decide-items.ts';
 import { KeyStandings } from './key-standings.ts';
-import { arrivalDevices, commonFingerprints, type Route } from './routes.ts';
+import { arrivalDevices, commonFingerprints, type Route, writesReceipt } from './routes.ts';
 import { adoptOutputs } from './sources.ts';
 import { judgeRetirement } from './standing-checks.ts';
 
@@ -144,6 +144,8 @@ function findingsIfNotComparable(draft: Draft, context: PreviewContext): readonl
           'its device does not show which public key belongs to it',
           'give exactly one public key or certificate there the same id, ',
         ];
+  if (context.playbook.each.some(writesReceipt))
+    return [{ level: 'block', reason: `the key could not be compared, so it gets no receipt: ${why}` }];
   if (context.playbook.verify === 'weak') {
     return [
       {

@@ -148,6 +148,10 @@ const policy: ObjectShape = {
       kind: 'boolean',
       description: 'true: if the run leaves out a key, it names the key at its end, and the exit code is 1',
     }),
+    'not-empty': optional({
+      kind: 'boolean',
+      description: 'true: the plan blocks if it finds no key or file. Keys that are on the target already count',
+    }),
   },
 };
 

@@ -4,7 +4,7 @@ import type { BoundDevice, ChallengeKind, Outputs } from '../adapters/adapter.ts
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Verification } from '../journal/entry.ts';
 import { FINGERPRINT_METHODS, type Fingerprint, type FingerprintMethod, sameFingerprint } from '../keys/fingerprint.ts';
-import { isKeyRef, type KeyRef } from '../keys/key-record.ts';
+import { isKeyRef, type KeyRef, locatorName } from '../keys/key-record.ts';
 import type { Step } from '../playbook/model.ts';
 import type { RunContext } from './run-context.ts';
 import { boundDevice } from './run-devices.ts';
@@ -109,6 +109,19 @@ export function recordProof(
   if (strength !== 'strong' && context.verification !== null) return;
   const result = strength === 'none' ? 'not-compared' : 'same';
   context.verification = { method: String(outputs[role.method]), strength, result };
+  if (isKeyRef(outputs.key)) addFingerprint(outputs.key, context);
+}
+
+/**
+ * A key that came from a file may have no fingerprint before it is compared. Later steps and the journal get the
+ * fingerprint with the key, so that they mean this material and not only its name.
+ */
+function addFingerprint({ locator }: KeyRef, context: SequenceContext): void {
+  const lacksIt = (key: unknown): key is KeyRef =>
+    isKeyRef(key) && key.locator.fingerprint === null && locatorName(key.locator) === locatorName(locator);
+  if (lacksIt(context.target)) context.target = { ...context.target, locator };
+  for (const [step, outputs] of Object.entries(context.steps))
+    if (lacksIt(outputs.key)) context.steps[step] = { ...outputs, key: { ...outputs.key, locator } };
 }
 
 export const verdict = (method: string, strength: Verification['strength'], isSame: boolean): Verification => ({

@@ -16,6 +16,7 @@ import type {
   DeviceDescription,
   DeviceSettings,
   FingerprintRequest,
+  FolderFacts,
   InventoryQuery,
   KeyDevice,
   OpenContext,
@@ -39,6 +40,7 @@ export async function openParcel(
     signingKey: await signingKey(values, context),
     home: context.home,
   });
+  await parcel.recall(async () => (await context.packedKeys?.(parcel.serial, parcel.salts.fingerprint)) ?? []);
   return new ParcelDevice(parcel, {
     name,
     adapter,
@@ -61,6 +63,7 @@ export async function openParcel(
       rates: {},
     },
     salt: parcel.salts.fingerprint,
+    keepsVersions: true,
   });
 }
 
@@ -106,7 +109,7 @@ class ParcelDevice extends ActingDevice<Parcel> implements KeyDevice {
   }
 
   async *inventory({ classes, fingerprint }: InventoryQuery): AsyncIterable<readonly KeyRecord[]> {
-    const isKnown = fingerprint !== undefined && this.#isOwnSalt(fingerprint.salt);
+    const isKnown = fingerprint !== undefined && this.#parcel.isOwnSalt(fingerprint.salt);
     const records = this.#parcel.packed(true).map(({ record }) => record);
     yield records
       .filter((record) => classes?.includes(record.class) ?? true)
@@ -124,8 +127,11 @@ class ParcelDevice extends ActingDevice<Parcel> implements KeyDevice {
   }
 
   async repeatedKeys(salt: Uint8Array): Promise<readonly (readonly Locator[])[]> {
-    const isKnown = this.#isOwnSalt(salt);
-    const records = this.#parcel.packed(true).map(({ record }) => record);
+    const isKnown = this.#parcel.isOwnSalt(salt);
+    // Files without a fingerprint are versions of a key, which a folder keeps on purpose.
+    const records = this.#parcel
+      .packed(true)
+      .flatMap(({ record }) => (record.locator.fingerprint === null ? [] : record));
     return await groupRepeated(records, async ({ locator }) => (isKnown ? locator.fingerprint : null));
   }
 
@@ -137,8 +143,10 @@ class ParcelDevice extends ActingDevice<Parcel> implements KeyDevice {
   }
 
   async fingerprint({ key, salt, methods }: FingerprintRequest): Promise<Fingerprint | null> {
-    const { fingerprint } = this.#parcel.intact(key).record.locator;
-    return fingerprint !== null && methods.includes(fingerprint.method) && this.#isOwnSalt(salt) ? fingerprint : null;
+    const fingerprint = this.#parcel.fingerprintIn(this.#parcel.intact(key));
+    return fingerprint !== null && methods.includes(fingerprint.method) && this.#parcel.isOwnSalt(salt)
+      ? fingerprint
+      : null;
   }
 
   async challenge(): Promise<null> {
@@ -153,9 +161,9 @@ class ParcelDevice extends ActingDevice<Parcel> implements KeyDevice {
     return confirmedAt(this.#parcel, key);
   }
 
-  async close(): Promise<void> {}
-
-  #isOwnSalt(salt: Uint8Array): boolean {
-    return Buffer.from(salt).toString('hex') === this.#parcel.salts.fingerprint;
+  async folder(): Promise<FolderFacts> {
+    return { spki: this.#parcel.spki, isBackup: this.#parcel.isBackup };
   }
+
+  async close(): Promise<void> {}
 }

@@ -1,11 +1,35 @@
 /**
- * Remembers in the home folder which files of a parcel this side has written. Lists name only these, so that nobody
- * signs what others have put into the folder.
+ * Remembers in the home folder what this side knows about the files of a parcel:
+ * - Which files it has written. Lists name only these, so that nobody signs what others have put into the folder.
+ * - The fingerprints of secrets that people can guess. The folder has them only sealed, so neither the side that packs
+ *   nor a side that has closed the handover could compare such a key with its file.
  */
-import { appendFileSync, readFileSync } from 'node:fs';
+import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { addTo } from '../../collections/lists-by-key.ts';
+import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
 import { createPrivateFile, fileError } from '../../storage/write-file.ts';
+
+async function append(path: string, lines: readonly string[]): Promise<void> {
+  try {
+    await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+    createPrivateFile(path);
+    // A killed process can leave a part of the last line, so each entry begins with a line end.
+    appendFileSync(path, `\n${lines.join('\n')}\n`);
+  } catch (error) {
+    throw fileError(error, `${path} cannot be written`);
+  }
+}
+
+function textOf(path: string): string {
+  try {
+    return readFileSync(path, 'latin1');
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return '';
+    throw fileError(error, `${path} cannot be read`);
+  }
+}
 
 export class OwnFiles {
   readonly #path: string;
@@ -16,29 +40,61 @@ export class OwnFiles {
   }
 
   /** Called before the file is written. */
-  async add(name: string, sha256: string): Promise<void> {
-    try {
-      await mkdir(dirname(this.#path), { recursive: true, mode: 0o700 });
-      createPrivateFile(this.#path);
-      // A killed process can leave a part of the last line, so each entry begins with a line end.
-      appendFileSync(this.#path, `\n${sha256}  ${name}\n`);
-    } catch (error) {
-      throw fileError(error, `${this.#path} cannot be written`);
-    }
+  add(name: string, sha256: string): Promise<void> {
+    return append(this.#path, [`${sha256}  ${name}`]);
   }
 
   /** Maps names to the SHA-256 of their newest content. */
   all(): ReadonlyMap<string, string> {
-    let text: string;
-    try {
-      text = readFileSync(this.#path, 'latin1');
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return new Map();
-      throw fileError(error, `${this.#path} cannot be read`);
-    }
+    const rows = [...textOf(this.#path).matchAll(/^([0-9a-f]{64}) {2}(\S+)$/gm)];
+    return new Map(rows.map(([, sha256 = '', name = '']) => [name, sha256]));
+  }
+}
 
-    return new Map(
-      [...text.matchAll(/^([0-9a-f]{64}) {2}(\S+)$/gm)].map(([, sha256 = '', name = '']) => [name, sha256]),
+/** The fingerprint of the key in one content of a file, with the salt of the parcel. */
+export interface KnownFingerprint {
+  readonly file: string;
+  readonly sha256: string;
+  readonly fingerprint: Fingerprint;
+}
+
+export class KnownFingerprints {
+  readonly #path: string;
+  #byFile: Map<string, KnownFingerprint[]> | undefined;
+
+  /** `parcel`: the serial number of the parcel. */
+  constructor(home: string, parcel: string) {
+    this.#path = join(home, 'parcels', `${parcel}.fingerprints.txt`);
+  }
+
+  /** False until the first call of `add`, also if that call adds nothing. */
+  get exists(): boolean {
+    return existsSync(this.#path);
+  }
+
+  async add(entries: readonly KnownFingerprint[]): Promise<void> {
+    const byFile = this.#read();
+    await append(
+      this.#path,
+      entries.map(({ file, sha256, fingerprint: { method, value } }) => `${sha256}  ${file}  ${method} ${value}`),
     );
+    for (const entry of entries) addTo(byFile, entry.file, entry);
+  }
+
+  /** A file can have had several contents, for example on two sticks with the same `to.pem`. */
+  of(file: string): readonly KnownFingerprint[] {
+    return this.#read().get(file) ?? [];
+  }
+
+  #read(): Map<string, KnownFingerprint[]> {
+    if (this.#byFile !== undefined) return this.#byFile;
+    const byFile = new Map<string, KnownFingerprint[]>();
+    const rows = textOf(this.#path).matchAll(/^([0-9a-f]{64}) {2}(.+) {2}(\S+) ([0-9a-f]{64})$/gm);
+    for (const [, sha256 = '', file = '', name, value = ''] of rows) {
+      const method = FINGERPRINT_METHODS.find((each) => each === name);
+      if (method !== undefined) addTo(byFile, file, { file, sha256, fingerprint: { method, value } });
+    }
+    this.#byFile = byFile;
+    return byFile;
   }
 }

@@ -4,20 +4,22 @@
  * playbooks, a parcel is a device that holds the packed keys.
  */
 import { createHash, createPublicKey, type KeyObject, sign } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ErrorCode } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { ADDRESS_FILE } from '../../keys/address-fingerprint.ts';
-import { fingerprintOf } from '../../keys/fingerprint.ts';
+import { type Fingerprint, fingerprintOf, sameFingerprint } from '../../keys/fingerprint.ts';
 import { type KeyRecord, type KeyRef, type Locator, labelHex, labelText, locatorName } from '../../keys/key-record.ts';
 import { rsaFromSpki, spkiFromPem, spkiSha256 } from '../../keys/public-key.ts';
 import { pemFrom, readNamedFile } from '../../storage/read-file.ts';
 import { fileError, writeWholeFile } from '../../storage/write-file.ts';
 import type { ActingConnection } from '../actions/acting-device.ts';
 import { Contents, KEY_FILE, newList, sha256Of, signatureOf } from './contents.ts';
-import { type PackedKey, readKeyFile, writeKeyFile } from './key-file.ts';
-import { OwnFiles } from './own-files.ts';
+import { isGuessable, keyFileName, type PackedKey, readKeyFile, writeKeyFile } from './key-file.ts';
+import { KnownFingerprints, OwnFiles } from './own-files.ts';
+import { isBackupReadme, README_FILE } from './readme.ts';
 
 export interface ParcelSettings {
   readonly name: string;
@@ -58,7 +60,10 @@ export class Parcel implements ActingConnection {
   readonly canSign: boolean;
   readonly #settings: ParcelSettings;
   readonly #own: OwnFiles;
+  readonly #known: KnownFingerprints;
   #index: Index | undefined;
+  /** The lists as they were when the index was made. */
+  #lists: Contents | undefined;
   #receipts: Contents | undefined;
 
   /** Throws `file-unreadable` or `argument-invalid` if the folder has no usable `to.pem`. */
@@ -72,12 +77,25 @@ export class Parcel implements ActingConnection {
     this.spki = readAddress(settings.folder);
     this.serial = `parcel-${derive('serial', this.spki)}`;
     this.#own = new OwnFiles(settings.home, this.serial);
+    this.#known = new KnownFingerprints(settings.home, this.serial);
     this.salts = { fingerprint: derive('salt', this.spki) };
   }
 
   /** The length of what wraps under the key in `to.pem`. */
   get wrappingBytes(): number {
     return rsaFromSpki(this.spki).modulus.length;
+  }
+
+  /** Only backups have the file that explains them to people. A CD may have changed the case of its name. */
+  get isBackup(): boolean {
+    return [README_FILE, README_FILE.toLowerCase(), README_FILE.toUpperCase()].some((name) => {
+      const path = join(this.folder, name);
+      return existsSync(path) && isBackupReadme(readNamedFile(path).toString('latin1'));
+    });
+  }
+
+  isOwnSalt(salt: Uint8Array | undefined): boolean {
+    return salt !== undefined && Buffer.from(salt).toString('hex') === this.salts.fingerprint;
   }
 
   /** Throws if the folder is gone or has another `to.pem`, for example because somebody changed the stick. */
@@ -118,6 +136,58 @@ export class Parcel implements ActingConnection {
     return this.#read(false).byName.get(locatorName(locator)) ?? [];
   }
 
+  /** The fingerprint that the file shows, or else the one that this side saw when it packed or compared the key. */
+  fingerprintIn({ file, sha256, record }: Packed): Fingerprint | null {
+    return (
+      record.locator.fingerprint ?? this.#known.of(file).find((each) => each.sha256 === sha256)?.fingerprint ?? null
+    );
+  }
+
+  /** Records in the home folder that the file holds the key with this fingerprint. */
+  remember({ file, sha256 }: Pick<Packed, 'file' | 'sha256'>, fingerprint: Fingerprint): Promise<void> {
+    return this.#known.add([{ file, sha256, fingerprint }]);
+  }
+
+  /**
+   * Earlier releases have the fingerprints of guessable secrets only in their journals, so this takes them from there,
+   * once. These releases wrote each such secret to the first file name, and replaced that file in every run.
+   */
+  async recall(packedKeys: () => Promise<readonly Locator[]>): Promise<void> {
+    const written = this.#known.exists ? new Map<string, string>() : this.#own.all();
+    if (written.size === 0) return;
+    const entries = (await packedKeys()).filter(isGuessable).flatMap((locator) => {
+      const { fingerprint } = locator;
+      const nameOf = (copy: number): string => keyFileName({ ...locator, serial: this.serial }, copy);
+      const file = nameOf(1);
+      // With a second version, the newest run says nothing about the first file.
+      const sha256 = written.has(nameOf(2)) ? undefined : written.get(file);
+      return sha256 === undefined || fingerprint === null ? [] : [{ file, sha256, fingerprint }];
+    });
+    await this.#known.add(entries);
+  }
+
+  /** Returns the name of the file for a key. No file with other material has this name, or is listed under it. */
+  fileFor(key: Locator): string {
+    const locator = { ...key, serial: this.serial };
+    // This name follows from the material, so a file that has it is a damaged or unlisted copy of the same key.
+    if (locator.fingerprint !== null && !isGuessable(locator)) return keyFileName(locator);
+    for (let copy = 1; ; copy += 1) {
+      const file = keyFileName(locator, copy);
+      const packed = this.in(file);
+      if (packed === undefined ? !existsSync(join(this.folder, file)) : this.#wasWrittenFor(packed, key)) return file;
+    }
+  }
+
+  /** A file that is lost or cannot be read has no SHA-256. Then the lists say which content it had. */
+  #wasWrittenFor({ file, sha256 }: Packed, { fingerprint }: Locator): boolean {
+    const isListed = (content: string): boolean =>
+      ['signed', 'listed'].includes(this.#lists?.standingOf(file, content) ?? '');
+    return this.#known
+      .of(file)
+      .filter((each) => sameFingerprint(each.fingerprint, fingerprint))
+      .some((each) => (sha256 === '' ? isListed(each.sha256) : each.sha256 === sha256));
+  }
+
   #read(isFresh: boolean): Index {
     if (!isFresh && this.#index !== undefined) return this.#index;
     const contents = this.contents();
@@ -127,6 +197,7 @@ export class Parcel implements ActingConnection {
       if (name.endsWith(KEY_FILE))
         add(index, this.#unreadable(name, '', 'its file is missing, although a list names it'));
     this.#index = index;
+    this.#lists = contents;
     return index;
   }
 
@@ -144,7 +215,12 @@ export class Parcel implements ActingConnection {
     // Its content may say that it is another key. Then nobody would miss the one that was here.
     if (contents.standingOf(name, sha256) === 'changed')
       return this.#unreadable(name, sha256, `${name} was changed after it was packed`);
-    return { file: name, sha256, record: recordOf(key, this), problem: this.#problemOf(contents, name, sha256, key) };
+    return {
+      file: name,
+      sha256,
+      record: recordOf(key, name, this),
+      problem: this.#problemOf(contents, name, sha256, key),
+    };
   }
 
   #problemOf(contents: Contents, name: string, sha256: string, { address }: PackedKey): string | null {
@@ -188,7 +264,9 @@ export class Parcel implements ActingConnection {
   /** Throws `key-not-found` or `key-ambiguous`. */
   find({ locator }: KeyRef): Packed {
     const fingerprint = JSON.stringify(locator.fingerprint);
-    const named = this.namesakes(locator);
+    const named = this.namesakes(locator).filter(
+      ({ record }) => locator.uniqueId === undefined || record.locator.uniqueId === locator.uniqueId,
+    );
     const same = named.filter(({ record }) => JSON.stringify(record.locator.fingerprint) === fingerprint);
     const found = same.length > 0 ? same : named;
     // Two carriers can bring the same key. Then one intact file is enough.
@@ -216,11 +294,12 @@ export class Parcel implements ActingConnection {
     return readKeyFile(bytes, file);
   }
 
-  /** Writes the file of a key, and replaces an older one of this name. */
-  async pack(file: string, key: PackedKey): Promise<KeyRef> {
+  /** Writes the file of a key. `fingerprint` is for the home folder, if the file must not show it. */
+  async pack(file: string, key: PackedKey, fingerprint: Fingerprint | null): Promise<KeyRef> {
     const text = writeKeyFile(key);
+    const packed = { file, sha256: sha256Of(text), record: recordOf(key, file, this), problem: null };
+    if (fingerprint !== null) await this.remember(packed, fingerprint);
     await this.write(file, text);
-    const packed = { file, sha256: sha256Of(text), record: recordOf(key, this), problem: null };
     add(this.#read(false), packed);
     return { kind: 'key', device: this.name, locator: packed.record.locator };
   }
@@ -322,13 +401,17 @@ function readAddress(folder: string): Uint8Array {
   }
 }
 
-function recordOf({ class: keyClass, key, fingerprint, publicKey, kcv }: PackedKey, parcel: Parcel): KeyRecord {
+function recordOf(packed: PackedKey, file: string, parcel: Parcel): KeyRecord {
+  const { class: keyClass, key, publicKey, kcv } = packed;
   const { label, id, type, ...rest } = key;
   const text = labelText(label);
   const salt = new Uint8Array(Buffer.from(parcel.salts.fingerprint, 'hex'));
   const ofHalf = publicKey === null ? null : fingerprintOf('public-key', salt, spkiFromPem(publicKey.pem));
+  const fingerprint = packed.fingerprint ?? ofHalf;
+  // Without a fingerprint, only their files tell two versions of a key apart.
+  const version = fingerprint === null ? { uniqueId: sha256Of(file).slice(0, 32) } : {};
   return {
-    locator: { serial: parcel.serial, class: keyClass, type, id, label, fingerprint: fingerprint ?? ofHalf },
+    locator: { serial: parcel.serial, class: keyClass, type, id, label, fingerprint, ...version },
     handle: '',
     label: text ?? label,
     labelIsHex: text === undefined,

@@ -6,8 +6,13 @@ import { ALGORITHMS, type PackingMechanism } from './p11wrap-form.ts';
 
 export const README_FILE = 'README.txt';
 
+const HEADING = 'WHAT THIS FOLDER IS';
+
+/** False for a README.txt that people have written themselves. */
+export const isBackupReadme = (text: string): boolean => text.includes(HEADING);
+
 const WHAT = `\
-WHAT THIS FOLDER IS
+${HEADING}
 
 Each file that ends in .wrap holds one key of an HSM (hardware security module). The key is encrypted. Only the private key that belongs to the
 public key in to.pem can open it. Keep the other files too: the lists (list-*.txt) show whether a key file was lost or changed.

@@ -23,6 +23,8 @@ export interface Target {
   readonly label: string;
   /** undefined if keyferry chooses the id. The id is the marker then. */
   readonly id: string | undefined;
+  /** The end of an id that keyferry chooses, in hex. */
+  readonly idEnd?: string;
   /** True if an object that has this name already counts as the result of the call, whatever its material is. */
   readonly isOnlyOne?: true;
 }
@@ -41,11 +43,13 @@ export const nameFor = ({ classes: [first], type, label, id }: Identified<Target
   label,
 });
 
+const newId = ({ idEnd = '' }: Target): string => randomBytes(16).toString('hex') + idEnd;
+
 async function forecast(token: Token, target: Target, source: Source): Promise<Forecast> {
   await token.ensureIndexed();
   const { id } = target;
   if (id === undefined) {
-    return { expectation: { kind: 'marker', id: randomBytes(16).toString('hex') }, already: null };
+    return { expectation: { kind: 'marker', id: newId(target) }, already: null };
   }
   const name = nameFor({ ...target, id });
   const handles = token.index.handles(nameOf(name));
@@ -92,7 +96,7 @@ export const pkcs11Creation = creationsBy<Token, Target, Created['handles'], Cre
   forecast,
   identify: (_token, target, { expectation }) => ({
     ...target,
-    id: target.id ?? markerOf(expectation) ?? randomBytes(16).toString('hex'),
+    id: target.id ?? markerOf(expectation) ?? newId(target),
   }),
   created: (token, target, handles) => remember(token, namesOf(target), handles),
   async search(token, { expectation, wasAnswered }, target, source) {

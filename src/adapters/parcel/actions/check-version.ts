@@ -30,7 +30,7 @@ function findingFor(parcel: Parcel, key: KeyRef, without: string): Finding | nul
   if (versions.length < 2) return null;
   const files = versions.map((each) => inWords(parcel, each)).join(' and ');
   return block(
-    `the backup has ${versions.length} versions of this key: ${files}; name the files to leave out with -i without=FILE`,
+    `the ${parcel.isBackup ? 'backup' : 'folder'} has ${versions.length} versions of this key: ${files}; name the files to leave out with -i without=FILE`,
   );
 }
 

@@ -1,11 +1,14 @@
 /**
  * check-contents says in the plan whose signature the files of a parcel have, and whether the device has the private
- * key for them. write-list names the files that this side has written, with its signature if the devices file has a
- * signing key.
+ * key for them. It blocks if the folder has no key. write-list names the files that this side has written, with its
+ * signature if the devices file has a signing key.
  */
+import { readdirSync } from 'node:fs';
 import { isPublicKey, spkiFromPem } from '../../../keys/public-key.ts';
 import { object, optional } from '../../../schema/shape.ts';
 import { ABSENT, applied, block, done, note } from '../../actions/action.ts';
+import type { Finding } from '../../adapter.ts';
+import { KEY_FILE } from '../contents.ts';
 import type { Parcel } from '../parcel.ts';
 import { parcelAction } from './parcel-action.ts';
 
@@ -13,6 +16,22 @@ const isFor = ({ spki }: Parcel, pem: string): boolean => Buffer.compare(spki, s
 
 const notFor = ({ folder }: Parcel): string =>
   `${folder} was packed for another key pair; choose the name of its handover, or the right folder`;
+
+/** ISO 9660 shortens the ending of a key file, writes it in capitals, and may add a version. */
+const RENAMED = /^[^.].*\.wrap?(;\d+)?$/i;
+
+/** Blocks a folder without keys, and names the files that would be overlooked because of their names. */
+function fileFindings(parcel: Parcel): readonly Finding[] {
+  const { folder } = parcel;
+  const renamed = readdirSync(folder).filter((name) => RENAMED.test(name) && !name.endsWith(KEY_FILE));
+  const [first] = renamed.sort();
+  const files = renamed.length === 1 ? `${first} is` : `${first} and ${renamed.length - 1} more files are`;
+  const overlooked = `${files} not read, because the names of key files end in ${KEY_FILE}; use a copy of the folder that has kept its long names`;
+  if (first !== undefined) return [block(`in ${folder}, ${overlooked}`)];
+  return parcel.packed().length > 0
+    ? []
+    : [block(`${folder} has no file of a key (*${KEY_FILE}); choose the right folder`)];
+}
 
 export const checkContents = parcelAction({
   spec: {
@@ -38,7 +57,8 @@ export const checkContents = parcelAction({
             `nobody's signature is asked for, and whoever had the folder could have added or renamed keys; add signed-by to ${parcel.name} in the devices file`,
           ),
         ];
-    return publicKey === undefined || isFor(parcel, publicKey.pem) ? unsigned : [block(notFor(parcel))];
+    if (publicKey !== undefined && !isFor(parcel, publicKey.pem)) return [block(notFor(parcel))];
+    return [...fileFindings(parcel), ...unsigned];
   },
   async perform(parcel, { args: { 'public-key': publicKey } }) {
     if (publicKey !== undefined && !isFor(parcel, publicKey.pem))

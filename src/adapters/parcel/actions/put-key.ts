@@ -1,16 +1,17 @@
 /**
  * put-key writes the file of a wrapped key. remove-key undoes this. A key that is in the parcel already, with the same
- * fingerprint, is not packed again.
+ * fingerprint, is not packed again. Other material under the same name gets another file.
  */
 import { isCertificates } from '../../../certificates/certificates.ts';
+import { sameFingerprint } from '../../../keys/fingerprint.ts';
 import { type KeyRef, type Locator, labelText } from '../../../keys/key-record.ts';
 import { isPublicKey, spkiSha256 } from '../../../keys/public-key.ts';
 import { sealFingerprint } from '../../../keys/sealed-fingerprint.ts';
 import { isWrappedKey, type WrappedKey } from '../../../keys/wrapped-key.ts';
 import { type ArgsOf, object, optional } from '../../../schema/shape.ts';
-import { ABSENT, applied, done } from '../../actions/action.ts';
+import { ABSENT, applied, done, note } from '../../actions/action.ts';
 import { artifact, key } from '../../actions/arguments.ts';
-import { isGuessable, keyFileName, type PackedKey } from '../key-file.ts';
+import { isGuessable, type PackedKey } from '../key-file.ts';
 import { isPackingMechanism } from '../p11wrap-form.ts';
 import type { Packed, Parcel } from '../parcel.ts';
 import { parcelAction } from './parcel-action.ts';
@@ -32,16 +33,28 @@ const input = object({
   }),
 });
 
-/**
- * Returns the same key in the parcel. Nobody can say whether a secret that may be a password is still the same, so it
- * is packed again.
- */
-function sameIn(parcel: Parcel, { locator }: KeyRef): Packed | undefined {
-  if (locator.fingerprint === null || isGuessable(locator)) return undefined;
-  const fingerprint = JSON.stringify(locator.fingerprint);
-  return parcel
-    .namesakes({ ...locator, serial: parcel.serial })
-    .find(({ record, problem }) => problem === null && JSON.stringify(record.locator.fingerprint) === fingerprint);
+const versionsOf = (parcel: Parcel, { locator }: KeyRef): readonly Packed[] =>
+  parcel.namesakes({ ...locator, serial: parcel.serial }).filter(({ problem }) => problem === null);
+
+/** Returns the same key in the parcel. The check value decides only for a key that has no fingerprint. */
+function sameIn(parcel: Parcel, like: KeyRef): Packed | undefined {
+  const { fingerprint } = like.locator;
+  const kcv = like.record?.kcv ?? null;
+  return versionsOf(parcel, like).find((packed) =>
+    fingerprint === null
+      ? kcv !== null && kcv === packed.record.kcv
+      : sameFingerprint(fingerprint, parcel.fingerprintIn(packed)),
+  );
+}
+
+/** Says why a key gets another file although the parcel has its name, or returns null if it has not. */
+function whyAnotherFile(parcel: Parcel, like: KeyRef): string | null {
+  const versions = versionsOf(parcel, like);
+  if (versions.length === 0) return null;
+  const method = like.locator.fingerprint?.method;
+  return versions.every((packed) => method !== undefined && parcel.fingerprintIn(packed)?.method === method)
+    ? `${parcel.name} has another key with this name, whose file stays`
+    : `${parcel.name} has a key with this name that cannot be compared from this home folder, so its file stays and this key gets another`;
 }
 
 const refTo = (parcel: Parcel, { record }: Packed): KeyRef => ({
@@ -50,13 +63,11 @@ const refTo = (parcel: Parcel, { record }: Packed): KeyRef => ({
   locator: record.locator,
 });
 
-const fileOf = (parcel: Parcel, locator: Locator): string => keyFileName({ ...locator, serial: parcel.serial });
-
 /**
  * The journal stores the file with the digest of its old content, which shows after a crash whether the file is new.
  */
 const expected = (parcel: Parcel, locator: Locator): string => {
-  const file = fileOf(parcel, locator);
+  const file = parcel.fileFor(locator);
   return `${file} ${parcel.in(file)?.sha256 ?? ''}`;
 };
 
@@ -110,8 +121,12 @@ export const putKey = parcelAction({
     role: { kind: 'pack', wrapped: 'wrapped-key', like: 'like', key: 'key' },
   },
   preview(parcel, { like }) {
-    const there = like === undefined ? undefined : sameIn(parcel, like);
-    if (there === undefined) return [];
+    if (like === undefined) return [];
+    const there = sameIn(parcel, like);
+    if (there === undefined) {
+      const reason = whyAnotherFile(parcel, like);
+      return reason === null ? [] : [note(reason)];
+    }
     return [
       {
         level: 'duplicate',
@@ -130,9 +145,10 @@ export const putKey = parcelAction({
     };
   },
   async perform(parcel, { args, salt }) {
-    const isOwnSalt = salt !== undefined && Buffer.from(salt).toString('hex') === parcel.salts.fingerprint;
-    const key = packedKey(parcel, args, isOwnSalt);
-    return done({ key: await parcel.pack(fileOf(parcel, args.like.locator), key) });
+    const { locator } = args.like;
+    const key = packedKey(parcel, args, parcel.isOwnSalt(salt));
+    const hidden = key.sealed === null ? null : locator.fingerprint;
+    return done({ key: await parcel.pack(parcel.fileFor(locator), key, hidden) });
   },
   async reconcile(parcel, { args: { like }, expectation }) {
     const [file, before] = expectation?.kind === 'named' ? expectation.name.split(' ') : [];
@@ -142,6 +158,16 @@ export const putKey = parcelAction({
       : applied(done({ key: refTo(parcel, now) }));
   },
 });
+
+/** False if the parcel has only other versions of the key. */
+const isPacked = (parcel: Parcel, { locator }: KeyRef): boolean =>
+  parcel
+    .namesakes(locator)
+    .some(({ record: { locator: own } }) =>
+      locator.fingerprint === null
+        ? own.fingerprint === null && (locator.uniqueId ?? own.uniqueId) === own.uniqueId
+        : sameFingerprint(locator.fingerprint, own.fingerprint),
+    );
 
 export const removeKey = parcelAction({
   spec: {
@@ -153,11 +179,14 @@ export const removeKey = parcelAction({
     pointOfNoReturn: true,
   },
   async perform(parcel, { args }) {
-    await parcel.remove(parcel.find(args.key).file);
+    const { file } = parcel.find(args.key);
+    if (!isPacked(parcel, args.key))
+      throw parcel.fail('key-not-found', `${file} holds another version of the key, so it was not deleted.`);
+    await parcel.remove(file);
     return done({});
   },
   async reconcile(parcel, { args }) {
     parcel.packed(true);
-    return parcel.namesakes(args.key.locator).length === 0 ? applied(done({})) : ABSENT;
+    return isPacked(parcel, args.key) ? ABSENT : applied(done({}));
   },
 });

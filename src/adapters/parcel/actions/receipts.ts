@@ -1,16 +1,22 @@
 /**
  * confirm-key writes a receipt for a key that the target has. At the source, read-receipt checks it, and
  * require-successor lets the retirement of old keys go on. ask puts a question into the folder. Before an old key is
- * destroyed, a receipt has to answer it.
+ * destroyed, a receipt has to answer it. A receipt is about the material in one file, and never about a name.
  */
 import { isCertificates } from '../../../certificates/certificates.ts';
-import { type KeyRef, type Locator, labelText } from '../../../keys/key-record.ts';
+import { type FingerprintMethod, sameFingerprint } from '../../../keys/fingerprint.ts';
+import { type AttributeName, type KeyRef, labelText } from '../../../keys/key-record.ts';
 import { object, optional } from '../../../schema/shape.ts';
-import { ABSENT, done } from '../../actions/action.ts';
+import { ABSENT, block, done } from '../../actions/action.ts';
 import { key } from '../../actions/arguments.ts';
 import type { Packed, Parcel } from '../parcel.ts';
 import { ask, askedQuestion, receiptFor, writeReceipt } from '../receipts.ts';
 import { parcelAction } from './parcel-action.ts';
+
+const NO_FINGERPRINT = 'it gets no receipt, because its file has no fingerprint to compare it with; pack it again';
+
+const hasFingerprint = (parcel: Parcel, key: KeyRef): boolean =>
+  parcel.intact(key).record.locator.fingerprint !== null || parcel.open(key).sealed !== null;
 
 export const confirmKey = parcelAction({
   spec: {
@@ -21,30 +27,68 @@ export const confirmKey = parcelAction({
     input: object({ key: key('The key in the parcel'), arrived: key('The same key on the device') }),
     outputs: { receipt: { type: 'string', lifetime: 'permanent', description: 'The file with the receipt' } },
   },
-  async perform(parcel, { args }) {
-    const receipt = await writeReceipt(parcel, parcel.intact(args.key), args.arrived.locator.serial);
-    return done({ receipt });
+  preview(parcel, { key }) {
+    // The step that reads a damaged file reports it.
+    if (key === undefined || parcel.find(key).problem !== null) return [];
+    return hasFingerprint(parcel, key) ? [] : [block(NO_FINGERPRINT)];
+  },
+  async perform(parcel, { args: { key, arrived }, salt }) {
+    const packed = parcel.intact(key);
+    const expected = parcel.fingerprintIn(packed);
+    const compared = parcel.isOwnSalt(salt) ? arrived.locator.fingerprint : null;
+    if (!hasFingerprint(parcel, key)) throw parcel.fail('capability-missing', `${nameOf(key)}: ${NO_FINGERPRINT}.`);
+    // compare-sealed gives its fingerprint to a key whose file shows none.
+    if (packed.record.locator.fingerprint === null && compared === null)
+      throw parcel.fail('capability-missing', `${nameOf(key)} gets no receipt, because no step has compared it.`);
+    if (compared !== null && expected?.method === compared.method && !sameFingerprint(expected, compared))
+      throw parcel.fail('verification-failed', `${nameOf(key)} gets no receipt, because its file holds another key.`);
+    if (compared !== null && expected === null) await parcel.remember(packed, compared);
+    return done({ receipt: await writeReceipt(parcel, packed, arrived.locator.serial) });
   },
   /** An older receipt can be there, which does not answer the question. A second one does no harm. */
   reconcile: async () => ABSENT,
 });
 
+/** The use that a key needs for a fingerprint. The other methods work with retired keys too. */
+const NEEDED_USE: Readonly<Partial<Record<FingerprintMethod, AttributeName>>> = {
+  'encrypt-ecb': 'encrypt',
+  'decrypt-ecb': 'decrypt',
+  mac: 'sign',
+  'wrap-kw': 'wrap',
+};
+
 /**
- * Finds the file of a key that is on another device. Two keys with the same name are told apart by their fingerprint.
+ * Says whether the file holds the material that the old key has now, or returns null if nothing can show it. The
+ * retirement switches off the use that computed the packed fingerprint. Then the check value decides. If the device
+ * shows none, the step that switched off the use was the last one that could compare the key.
  */
-function fileOf(parcel: Parcel, { locator }: KeyRef): Packed | undefined {
-  const named = parcel.namesakes({ ...locator, serial: parcel.serial });
-  const isOther = (other: Locator): boolean =>
-    locator.fingerprint !== null &&
-    other.fingerprint?.method === locator.fingerprint.method &&
-    other.fingerprint.value !== locator.fingerprint.value;
-  return named.find(({ record }) => !isOther(record.locator));
+function holds(parcel: Parcel, packed: Packed, { locator, record }: KeyRef): boolean | null {
+  const fingerprint = parcel.fingerprintIn(packed);
+  if (fingerprint === null) return null;
+  if (fingerprint.method === locator.fingerprint?.method) return sameFingerprint(fingerprint, locator.fingerprint);
+  const { bits, kcv } = packed.record;
+  if (record !== undefined && record.bits !== bits) return false;
+  if (kcv !== null && (record?.kcv ?? null) !== null) return record?.kcv === kcv;
+  const use = NEEDED_USE[fingerprint.method];
+  return use !== undefined && record?.attributes[use] !== true ? true : null;
+}
+
+/** Finds the file with the material of a key that is on another device, or says why there is none. */
+function fileOf(parcel: Parcel, old: KeyRef): Packed | string {
+  const { folder } = parcel;
+  const named = parcel.namesakes({ ...old.locator, serial: parcel.serial });
+  if (named.length === 0) return `no file of this key in ${folder}`;
+  const [first, ...others] = named.filter((packed) => holds(parcel, packed, old) === true);
+  if (first !== undefined) return others.find((packed) => receiptFor(parcel, packed) !== null) ?? first;
+  return named.every((packed) => holds(parcel, packed, old) === false)
+    ? `no file of this key in ${folder}: the key that was packed under its name has other material; pack it again`
+    : `it cannot be compared with its file in ${folder}, so no receipt counts for it; use the home folder that packed it, or pack it again`;
 }
 
 /** Says why the receipt of this key does not count, or returns null if it does. */
 function problemOf(parcel: Parcel, old: KeyRef): string | null {
   const packed = fileOf(parcel, old);
-  if (packed === undefined) return `no file of this key in ${parcel.folder}`;
+  if (typeof packed === 'string') return packed;
   if (packed.problem !== null) return `its file in ${parcel.folder} does not count: ${packed.problem}`;
   if (!parcel.hasSigners)
     return `receipts count only with a signature; add signed-by to ${parcel.name} in the devices file`;
@@ -111,11 +155,11 @@ export const askAgain = parcelAction({
 
 /**
  * Returns the time at which the question was asked that the receipt for this key answers. 0: the receipt answers none
- * of this side. Null: the key is not in the parcel.
+ * of this side. Null: no file of the parcel has the material of the key.
  */
 export function confirmedAt(parcel: Parcel, old: KeyRef): number | null {
   const packed = fileOf(parcel, old);
-  if (packed === undefined) return null;
+  if (typeof packed === 'string') return null;
   const question = askedQuestion(parcel);
   const receipt = receiptFor(parcel, packed);
   return question !== null && receipt?.answers === question.number ? question.askedAt : 0;

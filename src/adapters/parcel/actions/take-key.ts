@@ -5,20 +5,26 @@
 
 import type { Certificates } from '../../../certificates/certificates.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { usageOf } from '../../../keys/key-record.ts';
+import { type KeyRef, usageOf } from '../../../keys/key-record.ts';
+import type { SealedFingerprint } from '../../../keys/sealed-fingerprint.ts';
 import { object } from '../../../schema/shape.ts';
 import { block, done } from '../../actions/action.ts';
 import { key } from '../../actions/arguments.ts';
 import type { Outputs } from '../../adapter.ts';
 import type { PackedKey } from '../key-file.ts';
+import type { Parcel } from '../parcel.ts';
 import { parcelAction } from './parcel-action.ts';
 
 /** The plan knows everything except the wrapped bytes, which it does not need. */
-const companions = ({ publicKey, certificates, issuers, sealed }: PackedKey): Outputs => ({
-  ...(publicKey === null ? {} : { public_key: publicKey }),
-  ...(sealed === null ? {} : { fingerprint: sealed }),
-  certificates: { kind: 'certificates', certificates, issuers } satisfies Certificates,
-});
+function companions(parcel: Parcel, key: KeyRef, { publicKey, certificates, issuers, sealed }: PackedKey): Outputs {
+  const recorded = parcel.fingerprintIn(parcel.intact(key));
+  const context = { sealedFor: parcel.spki, ...(recorded === null ? {} : { recorded }) };
+  return {
+    ...(publicKey === null ? {} : { public_key: publicKey }),
+    ...(sealed === null ? {} : { fingerprint: { ...sealed, ...context } satisfies SealedFingerprint }),
+    certificates: { kind: 'certificates', certificates, issuers } satisfies Certificates,
+  };
+}
 
 export const takeKey = parcelAction({
   spec: {
@@ -40,7 +46,7 @@ export const takeKey = parcelAction({
   preview(parcel, args) {
     if (args.key === undefined) return [];
     try {
-      return [{ level: 'note', reason: '', outputs: companions(parcel.open(args.key)) }];
+      return [{ level: 'note', reason: '', outputs: companions(parcel, args.key, parcel.open(args.key)) }];
     } catch (error) {
       if (!(error instanceof KeyferryError)) throw error;
       return [block(error.message.replace(`${parcel.name}: `, '').replace(/\.$/, ''))];
@@ -52,6 +58,9 @@ export const takeKey = parcelAction({
     const proof = publicKey ?? sealed ?? undefined;
     const { type, bits, attributes, restrictions, curve } = key;
     const payload = { class: keyClass, type, bits, usage: usageOf(attributes), restrictions, curve };
-    return done({ wrapped: { kind: 'wrapped-key', mechanism, bytes: wrapped, payload, proof }, ...companions(packed) });
+    return done({
+      wrapped: { kind: 'wrapped-key', mechanism, bytes: wrapped, payload, proof },
+      ...companions(parcel, args.key, packed),
+    });
   },
 });

@@ -20,6 +20,7 @@ import { importKey } from './import-key.ts';
 import { importPublicHalf } from './import-public-half.ts';
 import { importPublicKey } from './import-public-key.ts';
 import { restoreUsage, stopDecrypting, stopEncrypting } from './key-usage.ts';
+import { markBackupPair } from './mark-backup-pair.ts';
 import { requestCertificate } from './request-certificate.ts';
 import { requireAttribute } from './require-attribute.ts';
 import { requireSuccessor } from './require-successor.ts';
@@ -61,6 +62,7 @@ export const PKCS11_ACTIONS = tableOf<Token>([
   unwrapKey,
   tryKey,
   compareSealed,
+  markBackupPair,
   checkRewrap,
   rewrapKey,
   deleteKey,

@@ -4,6 +4,7 @@
  */
 import { addTo } from '../../../collections/lists-by-key.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { opensBackup, withoutBackupMark } from '../../../keys/backup-mark.ts';
 import { formsOfKey, formsOfName } from '../../../keys/key-name.ts';
 import { labelHex } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
@@ -18,7 +19,9 @@ function keysByName(index: ObjectIndex): ReadonlyMap<string, readonly ObjectName
   for (const [text] of index.entries()) {
     const name = parseName(text);
     if (name.class === 'public') continue;
-    for (const form of formsOfKey(name)) addTo(keys, form, name);
+    // Scripts may name the pair of a backup by the id that it had before it was marked.
+    const forms = opensBackup(name) ? [...formsOfKey(name), `id ${withoutBackupMark(name).id}`] : formsOfKey(name);
+    for (const form of forms) addTo(keys, form, name);
   }
   return keys;
 }

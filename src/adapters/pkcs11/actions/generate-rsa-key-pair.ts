@@ -1,5 +1,5 @@
 /** generate-rsa-key-pair generates an RSA key pair for wrapping or for signing. */
-import { object, required, withDefault } from '../../../schema/shape.ts';
+import { object, optional, required, withDefault } from '../../../schema/shape.ts';
 import { extractablePair, id, label } from '../../actions/arguments.ts';
 import { keyPairAction, rsaKind } from './key-pair.ts';
 
@@ -19,6 +19,10 @@ export const generateRsaKeyPair = keyPairAction({
     ),
     id,
     extractable: extractablePair,
+    'opens-backup': optional({
+      kind: 'boolean',
+      description: 'true: the end of the id says that the pair opens a backup',
+    }),
   }),
   type: 'rsa',
   request: ({ 'modulus-bits': bits, ...common }) => ({ ...common, kind: rsaKind(bits) }),

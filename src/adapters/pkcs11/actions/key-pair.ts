@@ -6,6 +6,7 @@
  */
 
 import type { ErrorCode } from '../../../errors/codes.ts';
+import { BACKUP_MARK } from '../../../keys/backup-mark.ts';
 import { CURVE_PARAMETERS, parametersOf } from '../../../keys/curve.ts';
 import {
   type AttributeName,
@@ -145,6 +146,7 @@ interface PairRequest {
   readonly label: string;
   readonly id?: string;
   readonly extractable: boolean;
+  readonly 'opens-backup'?: boolean;
 }
 
 interface PairAction<Input extends ObjectShape> {
@@ -240,8 +242,15 @@ export function keyPairAction<Input extends ObjectShape>(action: PairAction<Inpu
       });
     },
     target(_token, args) {
-      const { label, id } = action.request(args);
-      return { classes: ['public', 'private'], type, label: labelHex(label), id: id?.toLowerCase() };
+      const { label, id, 'opens-backup': opensBackup } = action.request(args);
+      const idEnd = opensBackup === true ? BACKUP_MARK : '';
+      return {
+        classes: ['public', 'private'],
+        type,
+        label: labelHex(label),
+        id: id && id.toLowerCase() + idEnd,
+        idEnd,
+      };
     },
     async create(token, { args }, { id }) {
       const request = action.request(args);

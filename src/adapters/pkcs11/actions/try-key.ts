@@ -19,7 +19,7 @@ import { isPair } from '../pair-proof.ts';
 import { differences, templateOf } from '../template.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 import { unwrap } from '../unwrap.ts';
-import { isSameAsSealed } from './compare-sealed.ts';
+import { matchSealed } from './compare-sealed.ts';
 import { useOnce } from './rewrap-key.ts';
 import { arrivingAttributes, mechanismFor, unwrapBlocks } from './unwrap-key.ts';
 import { wrappingFacts } from './wrap-key.ts';
@@ -44,8 +44,8 @@ async function compare(
 ): Promise<string | null | false> {
   if (proof?.kind === 'sealed-fingerprint') {
     const sealed = { fingerprint: proof, 'unwrapping-key': unwrappingKey };
-    const isSame = await isSameAsSealed(token, arrived.handle, sealed, salt);
-    return isSame && proof.method;
+    const match = await matchSealed(token, arrived.handle, sealed, salt);
+    return match ? match.method : match;
   }
   if (proof?.kind === 'public-key') {
     const isSame = await isPair(token, arrived, spkiFromPem(proof.pem));
