@@ -42,8 +42,12 @@ each:
 
 # A pair from handover-1-open without purpose=backup gets the mark of a backup now. It is the end of its id.
 finally:
+  # A run that is resumed here no longer knows the key from the steps above.
+  - id: unmarked
+    do: target.find-key
+    with: { name: "${{ inputs.name }}" }
   - do: target.mark-backup-pair
-    with: { key: "${{ steps.pair.key }}" }
+    with: { key: "${{ steps.unmarked.key }}" }
 
 policy:
   not-empty: true

@@ -113,8 +113,8 @@ test('each place types one command, and all keys arrive as if the HSMs had been 
   expect(await counts('london', ...pack)).toMatchObject({ total: 5, migrated: 5 });
   const text = readdirSync(folder).map((name) => readFileSync(join(folder, name), 'utf8'));
   expect(text.join('')).not.toContain(fingerprint);
-  // Nobody can say whether a secret that may be a password has changed, so it is packed again.
-  expect(await counts('london', ...pack)).toMatchObject({ migrated: 1, skipped: 4 });
+  // The home folder knows that the secret which may be a password has not changed.
+  expect(await counts('london', ...pack)).toMatchObject({ migrated: 0, skipped: 5 });
 
   const unpack = ['handover-3-unpack', '-i', 'name=berlin-2026'];
   expect(await counts('berlin', ...unpack)).toMatchObject({ total: 5, migrated: 5 });

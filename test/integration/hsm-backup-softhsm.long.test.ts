@@ -105,13 +105,13 @@ describe('a backup for a spare HSM', () => {
       '--yes',
       '--json',
     );
-    // Nobody can tell whether the MAC key is still the same, because its fingerprint may not be in the folder.
+    // The file of the MAC key shows no fingerprint, but the home folder has recorded it.
     expect(lastJson(again)).toMatchObject({
       complete: false,
-      summary: { migrated: 1, skippedBy: { alreadyThere: 4 } },
+      summary: { migrated: 0, skippedBy: { alreadyThere: 5 } },
     });
     const added = readdirSync(site.folder).filter((name) => !names.includes(name));
-    expect(added).toEqual([expect.stringMatching(/^list-/)]);
+    expect(added).toEqual([]);
   });
 
   test('is tried on the spare HSM, where nothing stays', async () => {
