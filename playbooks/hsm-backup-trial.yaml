@@ -40,6 +40,16 @@ each:
       mechanism: "${{ key.class == 'secret' && key.bits <= 2032 ? 'rsa-oaep-sha1' : 'rsa-aes-kwp-sha1' }}"
       like: "${{ key }}"
 
+# A pair from handover-1-open without purpose=backup gets the mark of a backup now. It is the end of its id.
+finally:
+  # A run that is resumed here no longer knows the key from the steps above.
+  - id: unmarked
+    do: target.find-key
+    with: { name: "${{ inputs.name }}" }
+  - do: target.mark-backup-pair
+    with: { key: "${{ steps.unmarked.key }}" }
+
 policy:
+  not-empty: true
   complete: true
   concurrency: 16

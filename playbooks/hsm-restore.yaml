@@ -78,7 +78,17 @@ each:
     do: target.import-certificates
     with: { certificates: "${{ steps.packed.certificates }}", like: "${{ key }}" }
 
+# A pair from handover-1-open without purpose=backup gets the mark of a backup now. It is the end of its id.
+finally:
+  # A run that is resumed here no longer knows the key from the steps above.
+  - id: unmarked
+    do: target.find-key
+    with: { name: "${{ inputs.name }}" }
+  - do: target.mark-backup-pair
+    with: { key: "${{ steps.unmarked.key }}" }
+
 policy:
+  not-empty: true
   concurrency: 16
   ramp: [1, 10, 100%]
   stop-when: failed > 10 || failed_share > 0.05

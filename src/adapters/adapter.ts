@@ -108,8 +108,8 @@ export interface KeyDevice extends Device {
   confirmedAt?(key: KeyRef): Promise<number | null>;
   /** For the same devices: true if a signed receipt says that the other site has the key. */
   hasReceipt?(key: KeyRef): Promise<boolean>;
-  /** For devices that hold wrapped keys: the public key (SPKI) of the pair that unwraps them. */
-  openingKey?(): Promise<Uint8Array>;
+  /** Only for folders with wrapped keys. */
+  folder?(): Promise<FolderFacts>;
   /**
    * Reads what the device holds besides keys, so that a rehearsal can copy it. Changes nothing and reads no key
    * material. Absent: a rehearsal copies only the keys.
@@ -133,6 +133,13 @@ export interface OtherObject {
   readonly publicKey?: string;
   /** The ids of the private keys that take the object along when they move. Empty if the object stands alone. */
   readonly owners: readonly string[];
+}
+
+export interface FolderFacts {
+  /** The public key of the pair that opens the folder (SPKI). */
+  readonly spki: Uint8Array;
+  /** False for a handover. */
+  readonly isBackup: boolean;
 }
 
 export interface StoredCertificate {
@@ -159,6 +166,8 @@ export interface DeviceDescription {
   readonly capabilities: Capabilities;
   /** Set if the device knows fingerprints with one salt only, in hex. A plan with this device uses it. */
   readonly salt?: string;
+  /** True if keys with the same name and without a fingerprint are versions, which their `uniqueId` tells apart. */
+  readonly keepsVersions?: true;
   /** Only for a device on another host: the destination of ssh, and the versions there. */
   readonly host?: { readonly name: string; readonly keyferry: string; readonly node: string };
 }
@@ -436,6 +445,11 @@ export interface OpenContext {
    * it may use any.
    */
   readonly wrapMechanisms?: readonly string[] | undefined;
+  /**
+   * Returns the source keys that the runs of the home folder have packed last for the device with this serial number,
+   * with their fingerprints under this salt (hex). Absent: the journals are on another host.
+   */
+  packedKeys?(serial: string, salt: string): Promise<readonly Locator[]>;
   /** Shows a sentence to the operator while the device is opened. */
   notice?(text: string): void;
 }

@@ -2,10 +2,10 @@
  * The command `approval-request`: writes the files that approvers have to sign. It replaces expired requests with new
  * ones.
  */
-import { isUnsigned } from '../approvals/ledger.ts';
+
 import { join, resolve } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
-import { currentApprovals, readApprovals, requestApproval } from '../approvals/ledger.ts';
+import { currentApprovals, isUnsigned, readApprovals, requestApproval } from '../approvals/ledger.ts';
 import { type ApprovalRecord, writeStatement } from '../approvals/statement.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { openRunStore } from '../journal/run-store.ts';

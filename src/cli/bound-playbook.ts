@@ -4,11 +4,13 @@ import type { AdapterRegistry } from '../adapters/registry.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { claimDevices, type DeviceClaims } from '../journal/device-claims.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
+import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import { deviceUses, usedObjects } from '../plan/device-use.ts';
 import { pinnedDocument } from '../plan/digest.ts';
 import { needsLedger } from '../plan/gated-steps.ts';
 import type { PlanHead, PlanItem } from '../plan/model.ts';
+import type { PlanFindings } from '../plan/plan-findings.ts';
 import { lockedDevices, usableMechanisms } from '../plan/routes.ts';
 import { bindDevices } from '../playbook/bind-devices.ts';
 import { requireStatements, resolveInputs, type SecretsMode } from '../playbook/inputs.ts';
@@ -16,6 +18,7 @@ import type { Json, Playbook } from '../playbook/model.ts';
 import { parsePlaybookDocument } from '../playbook/parse-playbook.ts';
 import { fromJson } from '../playbook/source-tree.ts';
 import { rolesOfEarlierRuns } from './earlier-roles.ts';
+import { folderOpener, pairFindings } from './folder-checks.ts';
 import { hasRetiredKeys } from './key-history.ts';
 import { adaptersOf, deviceOpener, type OpenedDevices, openDevices, readDevices } from './open-devices.ts';
 import { ledgerIn } from './read-ledger.ts';
@@ -35,6 +38,9 @@ export interface BoundPlaybook {
   readonly ledger: Ledger;
   /** All keys of the source device, as the newest plan has read them. `start` records and releases them. */
   readonly inventory: { keys: readonly KeyRecord[] | null };
+  readonly openFolders: OpenFolders;
+  /** Looks for the key pair of a folder into which the playbook packs keys. The playbook does not name its device. */
+  lookAround(): Promise<PlanFindings>;
   /**
    * Keeps other runs away from these items, and from the objects that the run will create for them. Does nothing if the
    * command moves no keys. Rejects with `target-held` if another run already works on one of them. Resolves with true
@@ -114,7 +120,19 @@ export async function bindPlaybook(shell: Shell, written: Playbook, bind: BindOp
   const approvers = Object.fromEntries(
     Object.entries(file.approvers).map(([name, approver]) => [name, approver.spkiSha256]),
   );
-  return { playbook, inputs, secretInputs: secrets, devices, approvers, ledger, inventory: { keys: null }, ...claims };
+  const around = { shell, home: options.home, devices, known: file.devices, open };
+  const folders = { openFolders: folderOpener(around), lookAround: () => pairFindings(playbook, around) };
+  return {
+    playbook,
+    inputs,
+    secretInputs: secrets,
+    devices,
+    approvers,
+    ledger,
+    inventory: { keys: null },
+    ...folders,
+    ...claims,
+  };
 }
 
 interface Claimant extends Pick<BoundPlaybook, 'playbook' | 'inputs'> {

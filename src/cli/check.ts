@@ -6,6 +6,7 @@ import type { Ledger } from '../ledger/ledger.ts';
 import { writeRecord } from '../ledger/records.ts';
 import { checkReport } from '../report/check-report.ts';
 import { checkDevice } from '../workflows/check-device.ts';
+import { folderOpener } from './folder-checks.ts';
 import { deviceOpener, namedDevice, openDevices, readDevices } from './open-devices.ts';
 import { ledgerIn } from './read-ledger.ts';
 import { withDevicesBySerial } from './result-devices.ts';
@@ -40,9 +41,16 @@ export async function check(
     opened = await withDevicesBySerial(shell, opened, { serials: sparesOf(old, ledger), known: file.devices, open });
     const spares = [...opened.devices.values()].filter(({ role }) => !settings.has(role));
     const display = await readingDisplay(shell.io, options.json, 'keys');
-    const checked = await checkDevice({ old, others, spares, ledger, leave, onProgress: display.show }).finally(
-      display.stop,
-    );
+    const openFolders = folderOpener({ shell, known: file.devices, open });
+    const checked = await checkDevice({
+      openFolders,
+      old,
+      others,
+      spares,
+      ledger,
+      leave,
+      onProgress: display.show,
+    }).finally(display.stop);
     await writeRecord(options.home, checked.head, checked.objects);
     const screen = createScreen(shell.io, options.carried);
     const report = checkReport(checked, ledger.unreadable);

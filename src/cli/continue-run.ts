@@ -105,6 +105,7 @@ export async function takeRun(
         secretInputs: bound.secretInputs,
         inputs: bound.inputs,
         ledger: bound.ledger,
+        openFolders: bound.openFolders,
         devicesFile: relative(options.home, options.devices),
         concurrency,
         playbook: bound.playbook,

@@ -60,6 +60,8 @@ export async function planFor(
       onInventory: (keys) => {
         bound.inventory.keys = keys;
       },
+      openFolders: bound.openFolders,
+      lookAround: bound.lookAround,
       fingerprint: options.fingerprint,
       version: packageVersion(),
       onProgress: display.show,

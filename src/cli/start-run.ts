@@ -38,6 +38,7 @@ export async function start(
       secretInputs: bound.secretInputs,
       inputs: bound.inputs,
       ledger: bound.ledger,
+      openFolders: bound.openFolders,
       devicesFile: relative(options.home, options.devices),
       concurrency: options.concurrency ?? null,
       wait: options.wait ?? false,

@@ -2,9 +2,9 @@
  * Signs in a trial for the approvers of a playbook. Nobody is asked: the trial has given them keys of its own
  * (trial-folder.ts).
  */
-import { isUnsigned } from '../approvals/ledger.ts';
+
 import { createPublicKey, type KeyObject, sign } from 'node:crypto';
-import { currentApprovals, readApprovals, recordApproval } from '../approvals/ledger.ts';
+import { currentApprovals, isUnsigned, readApprovals, recordApproval } from '../approvals/ledger.ts';
 import { approverKey } from '../approvals/signature.ts';
 import { statementText } from '../approvals/statement.ts';
 import { annotateRun } from './read-run.ts';

@@ -6,7 +6,7 @@ import { canonicalJson } from '../encoding/canonical-json.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { locatorName } from '../keys/key-record.ts';
 import { pinnedDocument } from '../plan/digest.ts';
-import { type Plan, type PlanHead, type PlanItem } from '../plan/model.ts';
+import type { Plan, PlanHead, PlanItem } from '../plan/model.ts';
 import { nounOf } from '../plan/work.ts';
 import { isOver, type RunRecord, readRunRecord } from '../report/run-record.ts';
 import { runsIn } from './find-run.ts';

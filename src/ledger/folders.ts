@@ -15,7 +15,12 @@ export interface Opener {
   readonly path: string | null;
   /** Milliseconds since the epoch. */
   readonly since: number;
-  isDestroyed: boolean;
+  /** The name of its device in the devices file. */
+  readonly device: string;
+  /** The SHA-256 of its public key (SPKI), in hex. */
+  readonly publicKey: string;
+  /** The run that has destroyed the key, or null. */
+  destroyedBy: string | null;
 }
 
 export interface Folder {
@@ -39,25 +44,32 @@ export class Folders {
   /** The handovers whose key pair is still on the HSM, oldest first. */
   get openHandovers(): readonly (Opener & { readonly isUnpacked: boolean })[] {
     return [...this.#openers.values()]
-      .filter(({ isDestroyed, locator }) => !isDestroyed && !this.opensBackup(locator))
+      .filter(({ destroyedBy, locator }) => destroyedBy === null && !this.opensBackup(locator))
       .map((opener) => ({
         ...opener,
         isUnpacked: this.openedBy(opener.locator).some(({ openedBy }) => openedBy.size > 0),
       }));
   }
 
-  addOpener(opener: Pick<Opener, 'run' | 'locator' | 'path' | 'since'>): void {
+  addOpener(opener: Omit<Opener, 'name'>): void {
     const { locator } = opener;
     this.#openers.set(locatorName(withoutBackupMark(locator)), {
       ...opener,
       name: nameOf(locator),
-      isDestroyed: false,
     });
   }
 
-  noteDestroyed(key: Locator): void {
+  openerWith(publicKey: string): Opener | undefined {
+    return [...this.#openers.values()].find((opener) => opener.publicKey === publicKey);
+  }
+
+  get hasOpeners(): boolean {
+    return this.#openers.size > 0;
+  }
+
+  noteDestroyed(key: Locator, run: string): void {
     const opener = this.#opener(key);
-    if (opener !== undefined) opener.isDestroyed = true;
+    if (opener !== undefined) opener.destroyedBy = run;
   }
 
   /** `device`: the folder as a device of a plan. Its label is its path. */
@@ -108,7 +120,7 @@ export class Folders {
   /** True if a run has destroyed the pair of the folder. */
   isClosed(folder: Folder): boolean {
     const openers = [...this.#openers.values()].filter(({ locator }) => this.openedBy(locator).includes(folder));
-    return openers.length > 0 && openers.every(({ isDestroyed }) => isDestroyed);
+    return openers.length > 0 && openers.every(({ destroyedBy }) => destroyedBy !== null);
   }
 
   #opener(key: Locator): Opener | undefined {

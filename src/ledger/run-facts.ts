@@ -48,7 +48,7 @@ export async function addRun(ledger: Ledger, record: RecordedRun): Promise<void>
 /** Adds only what a run says about folders and their key pairs, without reading most of its items. */
 export async function addFolders(ledger: Ledger, record: RecordedRun): Promise<void> {
   const facts = new RunFacts(ledger, record);
-  if (workOf(record.plan).kind === 'destroy' && ledger.folders.openHandovers.length > 0)
+  if (workOf(record.plan).kind === 'destroy' && ledger.folders.hasOpeners)
     for await (const stored of record.items(['migrated'])) facts.addItem(stored);
 }
 
@@ -197,16 +197,32 @@ class RunFacts {
     const { run, plan, state, startedAt, entries } = this.#record;
     const isOpening = factLines(plan.prepare, 'opener').length > 0;
     const [service] = this.#devicesOf(factLines(plan.prepare, 'service-copy'));
-    if ((!isOpening && service === undefined) || state === 'cancelled') return;
+    if (!isOpening && service === undefined) return;
+    // A cancelled run deletes what it has created.
+    const destroyedBy = state === 'cancelled' ? run : null;
+    const path = typeof plan.inputs.folder === 'string' ? plan.inputs.folder : null;
     for (const { entry } of entries({ kinds: ['outcome'], scopes: ['prepare'] })) {
-      for (const key of Object.values((entry.kind === 'outcome' && entry.outputs) || {}).filter(isKeyRef)) {
-        const { locator } = key;
-        this.#ledger.lastingRuns.add(run);
-        const path = typeof plan.inputs.folder === 'string' ? plan.inputs.folder : null;
-        if (isOpening && locator.class === 'private')
-          this.#ledger.folders.addOpener({ run, locator, path, since: startedAt });
-        if (service !== undefined && locator.class === 'secret' && locator.serial !== service.serial)
+      const outputs = (entry.kind === 'outcome' && entry.outputs) || {};
+      for (const { locator } of Object.values(outputs).filter(isKeyRef)) {
+        const device = plan.devices.find(({ serial }) => serial === locator.serial)?.name ?? '';
+        const opener = {
+          run,
+          locator,
+          device,
+          path,
+          since: startedAt,
+          publicKey: String(outputs.spki_sha256),
+          destroyedBy,
+        };
+        if (isOpening && locator.class === 'private') this.#ledger.folders.addOpener(opener);
+        if (
+          service !== undefined &&
+          destroyedBy === null &&
+          locator.class === 'secret' &&
+          locator.serial !== service.serial
+        )
           this.#noteService(locator, { by: this.#by, at: startedAt }, service.name);
+        if (destroyedBy === null) this.#ledger.lastingRuns.add(run);
       }
     }
   }
@@ -414,7 +430,7 @@ class RunFacts {
     const destroyedAt = this.#destroyed.get(index);
     if (destroyedAt !== undefined) {
       entry.destroyed = { by: fact.by, at: destroyedAt };
-      this.#ledger.folders.noteDestroyed(entry.locator);
+      this.#ledger.folders.noteDestroyed(entry.locator, this.#record.run);
       this.#ledger.lastingRuns.add(this.#record.run);
     }
     if (this.#statement !== undefined && (isDone || ending === 'rolled-back'))

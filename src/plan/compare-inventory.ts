@@ -22,10 +22,10 @@ import type { Playbook, Scope } from '../playbook/model.ts';
 import { decideItems } from './decide-items.ts';
 import type { MakePlanOptions } from './make-plan.ts';
 import { type Plan, type PlanHead, type PlanItem, summaryOf } from './model.ts';
-import { workOf } from './work.ts';
 import { routesOf } from './routes.ts';
 import { itemFiles, type OverFiles, type OverKeys, readSourceKeys, type SourceKey } from './sources.ts';
 import { type PreviewOptions, previewContext } from './step-preview.ts';
+import { workOf } from './work.ts';
 
 /**
  * Compares the devices that are in use with those of the plan. Throws `plan-devices` with a list of all differences.

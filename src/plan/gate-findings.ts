@@ -78,9 +78,9 @@ async function objectionToItem(
     return isArrivalFact(fact) && draft.there === null ? [gate.judgeArrival(question, fact, earlier.target)] : [];
   });
   if (arrivals.length > 0) return arrivals.includes(null) ? null : (arrivals[0] ?? null);
-  const { finding, reason, isBlocked, refutes, warning } = await gate.judgeKey(question);
+  const { finding, reason, isBlocked, refutes, warnings } = await gate.judgeKey(question);
   if (refutes) draft.refutes = true;
-  if (warning !== null) notes.push(warning);
+  notes.push(...warnings);
   if (isBlocked) return reason;
   if (FINDINGS[finding].mayGo) {
     if (salt !== null) draft.gate ??= 'proven';

@@ -4,15 +4,17 @@ import type { Fact } from '../adapters/action-spec.ts';
 import type { BoundDevice } from '../adapters/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
+import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import type { Json, Playbook, Scope, Step, Template } from '../playbook/model.ts';
 import { digestDocument, documentDigest, type HeadWithoutDigest, hashItems, planDevice } from './digest.ts';
 import { roomWarnings } from './disk-room.ts';
 import { estimate, fileEstimate } from './estimate.ts';
 import { differencesOf, factOf, isArrivalFact } from './gated-steps.ts';
+import { emptyPlanBlocks } from './missed-keys.ts';
 import { PLAN_FORMAT, type Plan, type PlanItem, type PlanStepLine, summaryOf } from './model.ts';
 import { openDataWarnings } from './open-data.ts';
-import { planFindings } from './plan-findings.ts';
+import { type PlanFindings, planFindings } from './plan-findings.ts';
 import { type PlanProgress, planItems } from './plan-items.ts';
 import { mayRun, templateReferences } from './preview-arguments.ts';
 import { deletesOnlyTemporaryObjects, deletesSource, effectivePlaybook, routesOf } from './routes.ts';
@@ -35,6 +37,9 @@ export interface MakePlanOptions {
   readonly override?: string | undefined;
   /** Gets all keys of the source device, also those that the playbook does not select. */
   readonly onInventory?: (keys: readonly KeyRecord[]) => void;
+  readonly openFolders?: OpenFolders;
+  /** Looks at devices that the playbook does not name. Default: nothing. */
+  readonly lookAround?: () => Promise<PlanFindings>;
   readonly now?: () => Date;
   /** Default: 16 random bytes. */
   readonly salt?: Uint8Array;
@@ -59,6 +64,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     routes: routesOf(playbook),
     ledger,
     override,
+    openFolders: options.openFolders,
     now: (options.now?.() ?? new Date()).getTime(),
     planScope: { inputs, steps: {} },
   });
@@ -69,9 +75,11 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const having = (gate: PlanItem['gate']): number =>
     items.filter((item) => item.gate === gate && item.action === 'move').length;
   const findings = await planFindings(context, options.approvers, exposesPlaintext);
+  const around = await options.lookAround?.();
   const summary = summaryOf(items);
   const pace = fileEstimate(items, playbook) ?? estimate(summary.move, playbook, { inputs, steps: {} }, devices);
   const lines = (steps: Playbook['each']) => steps.map((step) => stepLine(step, devices, playbook, inputs));
+  const each = lines(playbook.each);
   const effective = effectivePlaybook(playbook, summary.move > 0);
   const head: HeadWithoutDigest = {
     format: PLAN_FORMAT,
@@ -86,7 +94,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     summary,
     prepare: lines(effective.prepare.filter((step) => mayRun(step, context.planScope))),
     canary: effective.canary === null ? null : stepLine(effective.canary, devices, playbook),
-    each: lines(playbook.each),
+    each,
     afterEach: lines(playbook.afterEach),
     finally: lines(effective.finally),
     exposesPlaintext,
@@ -94,11 +102,12 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     salt: Buffer.from(salt).toString('hex'),
     fingerprinted: options.fingerprint,
     itemsHash: hashItems(items),
-    blocks: findings.blocks,
+    blocks: [...findings.blocks, ...(around?.blocks ?? []), ...emptyPlanBlocks(playbook, { summary, each })],
     warnings: [
       ...(override === undefined
         ? []
         : [`the operator overrides the gate for ${having('overridden')} of these keys, and says: ${override}`]),
+      ...(around?.warnings ?? []),
       ...findings.warnings,
       ...warnings,
       ...(await roomWarnings(items, playbook)),

@@ -155,6 +155,8 @@ export function deletesOnlyTemporaryObjects(step: Step, playbook: Pick<Playbook,
     })
   );
 }
+/** True if the step tells another place that a key has arrived. That place may then destroy its own key. */
+export const writesReceipt = ({ spec }: Step): boolean => spec.establishes === 'receipt' && spec.effect === 'change';
 
 /** False for a temporary key, such as a wrapping key that is deleted for the same item. */
 export const isKept = (step: Step, { each, afterEach }: Pick<Playbook, 'each' | 'afterEach'>): boolean =>

@@ -4,12 +4,13 @@ import { withFiles } from '../adapters/files/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { sameFingerprint } from '../keys/fingerprint.ts';
 import { isKeyRef, type KeyRecord } from '../keys/key-record.ts';
+import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
 import { Gate } from '../ledger/gate/gate.ts';
 import { judgeRetirement } from '../ledger/gate/waiting-time.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import type { Draft } from './decide-items.ts';
-import { arrivalDevices, commonFingerprints, type Route } from './routes.ts';
+import { arrivalDevices, commonFingerprints, type Route, writesReceipt } from './routes.ts';
 import { adoptOutputs } from './sources.ts';
 
 type Findings = readonly Finding[];
@@ -35,6 +36,7 @@ export interface PreviewContext {
 export interface PreviewOptions extends Omit<PreviewContext, 'answers' | 'targets' | 'gate'> {
   /** What earlier runs have done. Without it, the gate is not asked. */
   readonly ledger?: Ledger | undefined;
+  readonly openFolders?: OpenFolders | undefined;
   /** Milliseconds since the epoch. */
   readonly now?: number;
 }
@@ -50,7 +52,7 @@ export function previewContext(options: PreviewOptions): PreviewContext {
   );
   return {
     ...options,
-    gate: options.ledger && new Gate({ ...gating, now: () => now }),
+    gate: options.ledger && new Gate({ ...gating, openFolders: options.openFolders, now: () => now }),
     targets: withFiles({
       devices,
       isWriting: writer < lastReader,
@@ -154,6 +156,8 @@ function findingsIfNotComparable(draft: Draft, context: PreviewContext): readonl
           'its device does not show which public key belongs to it',
           'give exactly one public key or certificate there the same id, ',
         ];
+  if (context.playbook.each.some(writesReceipt))
+    return [{ level: 'block', reason: `the key could not be compared, so it gets no receipt: ${why}` }];
   if (context.playbook.verify === 'weak') {
     return [
       {

@@ -9,6 +9,7 @@ import { FINGERPRINT_METHODS } from '../keys/fingerprint.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import { type Decision, viewOf } from '../ledger/entry.ts';
 import { FINDINGS } from '../ledger/gate/findings.ts';
+import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
 import { Gate } from '../ledger/gate/gate.ts';
 import { saltBytes } from '../ledger/gate/material.ts';
 import { isPretence, pretenceOf } from '../ledger/gate/other-ways.ts';
@@ -28,6 +29,7 @@ export interface CheckOptions {
   /** Devices that may have a second copy of a key whose material a key service needs. They count for nothing else. */
   readonly spares: readonly BoundDevice[];
   readonly ledger: Ledger;
+  readonly openFolders?: OpenFolders;
   /** Without a list, the decisions of the last check still count. */
   readonly leave: LeaveList | null;
   /** `total` is null while the keys are read. */
@@ -100,9 +102,15 @@ class Check {
   readonly #gateWithSpares: Gate;
 
   constructor(options: CheckOptions, salt: string, clock: CallClock) {
-    const { old, others, spares, ledger } = options;
+    const { old, others, spares, ledger, openFolders } = options;
     const gateOver = (devices: readonly BoundDevice[]): Gate =>
-      new Gate({ ledger, salt, devices: new Map(devices.map((bound) => [bound.role, bound])), now: () => clock.now() });
+      new Gate({
+        ledger,
+        openFolders,
+        salt,
+        devices: new Map(devices.map((bound) => [bound.role, bound])),
+        now: () => clock.now(),
+      });
     this.#options = options;
     this.#salt = salt;
     this.#clock = clock;

@@ -4,6 +4,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { RunEnding } from '../journal/entry.ts';
 import type { Counts, Journal, SkippedBy, StoredItem } from '../journal/journal.ts';
 import type { OwnedRun, RunStore } from '../journal/owned-run.ts';
+import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { type ArrivedCopy, checkPlanDevices } from '../plan/compare-inventory.ts';
 import type { Plan, PlanHead, PlanItem } from '../plan/model.ts';
@@ -104,6 +105,7 @@ export interface RunOptions {
   readonly clock?: CallClock;
   /** What earlier runs have done. Default: nothing. */
   readonly ledger?: Ledger;
+  readonly openFolders?: OpenFolders;
   /** Only for a rollback. It keeps these keys. */
   readonly laterCopies?: LaterCopies;
   /** Only for a new rollback: the reason with which the operator overrides the gate. */

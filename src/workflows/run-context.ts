@@ -98,8 +98,8 @@ export class RunContext {
     this.generation = generation;
     this.concurrency = options.concurrency ?? options.playbook.policy.concurrency;
     this.laterCopies = options.laterCopies ?? new Map();
-    const { ledger = new Ledger() } = options;
-    this.gate = new Gate({ ledger, devices: options.devices, salt: this.plan.salt, now: () => this.clock.now() });
+    const { ledger = new Ledger(), devices, openFolders } = options;
+    this.gate = new Gate({ ledger, devices, openFolders, salt: this.plan.salt, now: () => this.clock.now() });
     this.targets = withFiles({
       devices: options.devices,
       writtenFiles: new WrittenFiles(journal),

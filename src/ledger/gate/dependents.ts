@@ -1,4 +1,4 @@
-/** Says what depends on a key that is about to go, and has no other way: files, a key service, or a folder. */
+/** Says what depends on a key that is about to go, and has no other way: files, or a key service. */
 import { existsSync } from 'node:fs';
 import type { BoundDevice } from '../../adapters/adapter.ts';
 import { whyChangedUnreadable } from '../../adapters/files/changed-file.ts';
@@ -11,7 +11,7 @@ import {
   statIfThere,
 } from '../../adapters/files/reencrypted-file.ts';
 import { whyUnreadable } from '../../adapters/files/result-proof.ts';
-import { type Locator, labelText, locatorName } from '../../keys/key-record.ts';
+import { type Locator, locatorName } from '../../keys/key-record.ts';
 import type { Ledger } from '../ledger.ts';
 import type { ListedFile } from '../listed-files.ts';
 import type { OldKey } from './old-key.ts';
@@ -89,31 +89,4 @@ async function hasTriedBackup(old: OldKey, ledger: Ledger): Promise<boolean> {
     if (isOpenedElsewhere && existsSync(folder.path) && (await old.wasSourceOf(packing)) === true) return true;
   }
   return false;
-}
-
-export function whyBackupNeeds(key: Locator, { folders }: Ledger): string | null {
-  if (!folders.opensBackup(key)) return null;
-  const paths = folders.openedBy(key).flatMap(({ isBackup, path }) => (isBackup ? [` in ${path}`] : []));
-  return `it opens the backup${paths[0] ?? ' for which it was generated'}, which nobody can restore without it`;
-}
-
-/** The warning names at most this many keys. */
-const NAMED = 5;
-
-/** Returns a warning with the keys that are in the folder of this pair and have not arrived, or null. */
-export function notArrived(key: Locator, ledger: Ledger): string | null {
-  const serials = new Set(ledger.folders.openedBy(key).map(({ serial }) => serial));
-  if (serials.size === 0) return null;
-  const missing = new Set<string>();
-  for (const entry of ledger.keys()) {
-    const packed = entry.packings.filter(({ state }) => state === 'holds').map(({ locator }) => locator);
-    for (const locator of [entry.locator, ...packed].filter(({ serial }) => serials.has(serial)))
-      if (locator.class !== 'public' && ledger.find({ locator })?.arrival === undefined)
-        missing.add(labelText(locator.label) || locator.id);
-  }
-  if (missing.size === 0) return null;
-  const names = `${[...missing].slice(0, NAMED).join(', ')}${missing.size > NAMED ? ', …' : ''}`;
-  const many =
-    missing.size === 1 ? '1 key of its folder has' : `${missing.size.toLocaleString('en-US')} keys of its folder have`;
-  return `${many} not arrived, and nobody can unpack the folder afterwards: ${names}`;
 }

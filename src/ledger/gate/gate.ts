@@ -15,19 +15,12 @@
 import type { BoundDevice } from '../../adapters/adapter.ts';
 import { readsOriginal } from '../../adapters/files/changed-file.ts';
 import { readRecord } from '../../adapters/files/reencrypted-file.ts';
-import { canReadData, isOtherKcv, type KeyRecord, type KeyRef, type Locator, usesIn } from '../../keys/key-record.ts';
+import { canReadData, isOtherKcv, type KeyRecord, type KeyRef, usesIn } from '../../keys/key-record.ts';
 import type { Ledger } from '../ledger.ts';
-import {
-  notArrived,
-  type Scene,
-  serviceNeed,
-  whyBackupNeeds,
-  whyFilesNeed,
-  whyServiceNeeds,
-  whySuccessorIsNeeded,
-} from './dependents.ts';
+import { type Scene, serviceNeed, whyFilesNeed, whyServiceNeeds, whySuccessorIsNeeded } from './dependents.ts';
 import { DeviceIndex } from './device-index.ts';
 import { FINDINGS, type Finding } from './findings.ts';
+import { NO_NEEDS, type OpenFolders, pairNeeds } from './folder-pairs.ts';
 import { hasMaterial, readIfThere, refOn } from './material.ts';
 import { OldKey } from './old-key.ts';
 import { type FreshArrival, findWay, isPretence, pretenceOf, type Way, whyLost } from './other-ways.ts';
@@ -44,6 +37,7 @@ export interface GateOptions extends Scene {
   readonly salt: string;
   /** False if no key may be used. The gate then answers from the ledger, and the run asks again. */
   readonly mayUseKeys?: boolean;
+  readonly openFolders?: OpenFolders | undefined;
   /** Returns milliseconds since the epoch. */
   readonly now: () => number;
 }
@@ -66,8 +60,8 @@ export interface Verdict extends Way {
   readonly isBlocked: boolean;
   /** True if the ledger has a copy or successor on these devices that does not hold. */
   readonly refutes: boolean;
-  /** A warning that does not block. */
-  readonly warning: string | null;
+  /** They do not block. */
+  readonly warnings: readonly string[];
 }
 
 export interface CopyQuestion {
@@ -104,13 +98,15 @@ export class Gate {
       ({ state, locator }) => state === 'holds' && this.#indexes.has(locator.serial),
     );
     const refutes = isRecorded === true && FINDINGS[way.finding].refutes === true;
-    const warning = loss === 'use' ? null : notArrived(record.locator, ledger);
-    const need = await this.#need(old, way, question);
-    if (need !== null) return { ...way, ...need, isBlocked: true, refutes, warning };
+    const { backup, warnings } =
+      loss === 'use' || hasCopy(way) ? NO_NEEDS : await pairNeeds(own.bound, record, this.#options);
+    const need =
+      backup === null ? await this.#need(old, way, question) : ({ finding: 'opens-backup', reason: backup } as const);
+    if (need !== null) return { ...way, ...need, isBlocked: true, refutes, warnings };
     const { mayGo, isDecidable } = FINDINGS[way.finding];
     const isDecided = isDecidable === true && old.entry?.decision !== undefined;
     const isAsked = isClaimed && this.#options.mayUseKeys !== false;
-    return { ...way, isBlocked: isAsked && !mayGo && !isDecided, refutes, warning };
+    return { ...way, isBlocked: isAsked && !mayGo && !isDecided, refutes, warnings };
   }
 
   /** Returns the usable copy of a key on the other devices, or null. */
@@ -235,12 +231,10 @@ export class Gate {
   async #need(old: OldKey, way: Way, question: KeyQuestion): Promise<Pick<Way, 'finding' | 'reason'> | null> {
     const { locator } = old.record;
     const as = (finding: Finding, reason: string | null) => (reason === null ? null : { finding, reason });
-    const hasCopy =
-      way.copy !== undefined || ['same', 'confirmed', 'accepted', 'lost-restriction'].includes(way.finding);
-    if (hasCopy && way.isService !== true) return null;
+    if (hasCopy(way) && way.isService !== true) return null;
     const isGoing = question.loss !== 'use';
-    const backup = isGoing ? (whyBackupNeeds(locator, this.ledger) ?? this.#whyBackupFile(locator)) : null;
-    if (backup !== null) return as('opens-backup', backup);
+    if (isGoing && this.ledger.folders.get(locator.serial)?.isBackup)
+      return as('opens-backup', 'its file is part of a backup, from which keyferry deletes nothing');
     if (this.#options.mayUseKeys !== false) {
       const loss =
         way.finding === 'lost-successor' ? await whySuccessorIsNeeded(locator, way.reason, this.#options) : null;
@@ -249,16 +243,10 @@ export class Gate {
     const isImported = question.fresh?.kind === 'service-copy' && way.on !== undefined;
     const imported = isImported ? serviceNeed(way.on.bound.settings.name, 'this run') : null;
     const need = as('service-need', imported ?? (await whyServiceNeeds(old, this.ledger)));
-    if (need !== null || !isGoing || hasCopy || this.#options.mayUseKeys === false) return need;
+    if (need !== null || !isGoing || hasCopy(way) || this.#options.mayUseKeys === false) return need;
     const files = await whyFilesNeed(locator, this.#options);
     if (files !== null) return as(way.finding === 'replaced' ? 'open-data' : way.finding, files);
     return way.finding === 'replaced' && question.isClaimed ? as('open-data', this.#whyUnlisted(old, question)) : null;
-  }
-
-  #whyBackupFile({ serial }: Locator): string | null {
-    return this.ledger.folders.get(serial)?.isBackup
-      ? 'its file is part of a backup, from which keyferry deletes nothing'
-      : null;
   }
 
   /** Data that no list names can exist anywhere, so only a person can say that nothing else needs a replaced key. */
@@ -280,7 +268,7 @@ export class Gate {
 
   /** A file that nobody can open is no source. */
   async #whyClosed(folder: BoundDevice, opener: KeyRef | undefined): Promise<string | null> {
-    const needed = await folder.device.openingKey?.();
+    const needed = (await folder.device.folder?.())?.spki;
     if (needed === undefined) return null;
     const holder = opener && this.#options.devices.get(opener.device);
     const isThere = opener && holder && (await readIfThere(holder, opener)) !== null;
@@ -288,6 +276,10 @@ export class Gate {
     return `the key pair that opens ${folder.settings.name} no longer exists, so this may be the only copy`;
   }
 }
+
+/** True if the material of the key is somewhere else, whatever else is wrong there. */
+const hasCopy = ({ finding, copy }: Way): boolean =>
+  copy !== undefined || ['same', 'confirmed', 'accepted', 'lost-restriction'].includes(finding);
 
 /** Says what the ledger knows, without asking a device. */
 function recordedWay({ entry }: OldKey, others: readonly DeviceIndex[]): Way {

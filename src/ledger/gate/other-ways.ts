@@ -223,7 +223,7 @@ async function successorOn(index: DeviceIndex, old: OldKey, known: Known): Promi
 
 async function receiptOn(folder: BoundDevice, { old, confirmedSince }: WaySearch): Promise<Way | null> {
   const { device, settings, description } = folder;
-  const key = refOn(old.bound, old.record.locator);
+  const key = { ...refOn(old.bound, old.record.locator), record: old.record };
   const askedAt = (await device.confirmedAt?.(key)) ?? null;
   if (askedAt === null) return null;
   if (!(await device.hasReceipt?.(key)))

@@ -1,0 +1,128 @@
+/**
+ * Says what depends on a key that may open a folder: a backup, or the keys of a handover that have not arrived. The mark
+ * on the device, the runs and the folders of the devices file can each show that the key opens a backup.
+ */
+import type { BoundDevice, FolderFacts } from '../../adapters/adapter.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts';
+import { type KeyRecord, type Locator, locatorName, readable, shownLabel } from '../../keys/key-record.ts';
+import type { Ledger } from '../ledger.ts';
+import { refOn, saltBytes } from './material.ts';
+
+/** Calls `look` for every folder of the devices file. Returns the messages of those that could not be read. */
+export type OpenFolders = (look: (folder: BoundDevice) => Promise<void>) => Promise<readonly string[]>;
+
+export interface PairNeeds {
+  /** Why the key must stay, as the end of a sentence about it, or null. */
+  readonly backup: string | null;
+  readonly warnings: readonly string[];
+}
+
+export const NO_NEEDS: PairNeeds = { backup: null, warnings: [] };
+
+export async function pairNeeds(
+  holder: BoundDevice,
+  key: KeyRecord,
+  { ledger, openFolders }: { readonly ledger: Ledger; readonly openFolders?: OpenFolders | undefined },
+): Promise<PairNeeds> {
+  const { folders } = ledger;
+  const backups = folders.openedBy(key.locator).flatMap(({ isBackup, path }) => (isBackup ? [path] : []));
+  const warnings: string[] = [];
+  let isSeen = false;
+  const look = async (folder: BoundDevice): Promise<void> => {
+    const facts = await folder.device.folder?.();
+    if (facts === undefined || !(await opens(holder, key, facts))) return;
+    isSeen = true;
+    if (facts.isBackup) backups.push(folder.description.label);
+    else warnings.push(...(await arrivalWarnings(folder, holder)));
+  };
+  // The pair of a folder can do nothing but unwrap.
+  const isPossible = canOpenFolders(key) && key.attributes.sign !== true;
+  const failures = isPossible ? ((await openFolders?.(look)) ?? []) : [];
+  const [path] = backups;
+  if (path !== undefined || folders.opensBackup(key.locator)) {
+    const which = path === undefined ? 'it opens a backup' : `${path} is a backup`;
+    return {
+      backup: `${which}, and nobody can open it without this key pair; keep the pair as long as the backup`,
+      warnings: [],
+    };
+  }
+  if (isSeen) return { backup: null, warnings };
+  const doubts = failures.map(
+    (message) => `keyferry could not see whether keys in a folder still need this key pair: ${message}`,
+  );
+  return { backup: null, warnings: [...recordedWarnings(key.locator, ledger), ...doubts] };
+}
+
+export const canOpenFolders = (key: KeyRecord): boolean =>
+  key.class === 'private' && key.type === 'rsa' && key.attributes.unwrap === true;
+
+/** A label is no proof, so the public keys are compared. */
+export const opens = async (holder: BoundDevice, key: KeyRecord, { spki }: FolderFacts): Promise<boolean> =>
+  Buffer.compare(await holder.device.publicKey(refOn(holder, key.locator)), spki) === 0;
+
+export async function keysOn({ device }: BoundDevice): Promise<readonly KeyRecord[]> {
+  const keys: KeyRecord[] = [];
+  for await (const batch of device.inventory({ classes: ['secret', 'private'], kcv: false }))
+    for (const key of batch) keys.push(key);
+  return keys;
+}
+
+/** For a folder that is no longer here: names the keys that runs have seen in it, and have not brought to the device. */
+function recordedWarnings(key: Locator, ledger: Ledger): readonly string[] {
+  const serials = new Set(ledger.folders.openedBy(key).map(({ serial }) => serial));
+  const missing = new Set<string>();
+  for (const entry of serials.size === 0 ? [] : ledger.keys()) {
+    const packed = entry.packings.filter(({ state }) => state === 'holds').map(({ locator }) => locator);
+    for (const locator of [entry.locator, ...packed].filter(({ serial }) => serials.has(serial)))
+      if (ledger.find({ locator })?.arrival === undefined) missing.add(entry.label);
+  }
+  const many = `${missing.size} ${missing.size === 1 ? 'key' : 'keys'}`;
+  return missing.size === 0
+    ? []
+    : [`${many} of its folder did not arrive, and cannot be unpacked without this key pair: ${inWords([...missing])}`];
+}
+
+/** A warning names at most this many keys. */
+const NAMED_KEYS = 20;
+
+function inWords(keys: readonly string[]): string {
+  const names = keys.slice(0, NAMED_KEYS).map(readable);
+  return names.join(', ') + (keys.length > NAMED_KEYS ? ` and ${keys.length - NAMED_KEYS} more` : '');
+}
+
+/** Compares each key of the folder with the key that has its name on the device now. */
+async function arrivalWarnings(folder: BoundDevice, holder: BoundDevice): Promise<readonly string[]> {
+  const { serial } = holder.description;
+  const salt = saltBytes(folder.description.salt ?? '');
+  const names = new Set((await keysOn(holder)).map(({ locator }) => locatorName(locator)));
+  const arrivalOf = async (key: KeyRecord): Promise<'same' | 'missing' | 'uncompared'> => {
+    if (!names.has(locatorName({ ...key.locator, serial }))) return 'missing';
+    const request = { key: refOn(folder, key.locator), salt, methods: FINGERPRINT_METHODS };
+    const fingerprint = await folder.device.fingerprint(request);
+    if (fingerprint === null) return 'uncompared';
+    const { uniqueId: _file, ...name } = key.locator;
+    const copy = { kind: 'key', device: holder.role, locator: { ...name, serial, fingerprint } } as const;
+    const arrived = await holder.device.fingerprint({ key: copy, salt, methods: [fingerprint.method] });
+    if (arrived === null) return 'uncompared';
+    return sameFingerprint(arrived, fingerprint) ? 'same' : 'missing';
+  };
+  const keys: Record<'same' | 'missing' | 'uncompared', KeyRecord[]> = { same: [], missing: [], uncompared: [] };
+  for (const key of await keysOn(folder)) {
+    const arrival = await arrivalOf(key).catch((error: unknown) => {
+      if (!(error instanceof KeyferryError) || error.scope === 'run') throw error;
+      return error.code === 'key-not-found' ? 'missing' : 'uncompared';
+    });
+    keys[arrival].push(key);
+  }
+  const { missing, uncompared } = keys;
+  const of = ({ length }: readonly KeyRecord[]): string =>
+    `${length} ${length === 1 ? 'key' : 'keys'} of ${folder.description.label}`;
+  const { name } = holder.settings;
+  return [
+    missing.length > 0 &&
+      `${of(missing)} did not arrive on ${name}, and cannot be unpacked without this key pair: ${inWords(missing.map(shownLabel))}; run handover-3-unpack first`,
+    uncompared.length > 0 &&
+      `${of(uncompared)} cannot be compared on ${name}, and can get no receipt without this key pair: ${inWords(uncompared.map(shownLabel))}; run handover-7-answer first`,
+  ].filter((warning) => warning !== false);
+}
