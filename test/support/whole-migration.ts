@@ -26,6 +26,9 @@ export interface Job {
   readonly staying: number;
 }
 
+/** The operator puts a name into the statement that the overview suggests. */
+const signed = (command: string | null): string | null => command?.replace('says NAME', 'says Anna') ?? null;
+
 export class WholeMigration {
   readonly dir = mkdtempSync(join(tmpdir(), 'keyferry-whole-'));
   readonly #job: Job;
@@ -65,7 +68,7 @@ export class WholeMigration {
 
   /** Runs the command that the overview suggests. `changed`: maps words of the command to what the operator types. */
   async follow(next: string | null, changed: Readonly<Record<string, string>> = {}): Promise<string> {
-    const [program, command = '', ...args] = wordsOf(next).map((word) => changed[word] ?? word);
+    const [program, command = '', ...args] = wordsOf(signed(next)).map((word) => changed[word] ?? word);
     expect(program).toBe('keyferry');
     if (command !== 'run') return await this.keyferry(command, ...args);
     const planned = await this.#readPlan(args.filter((word) => word !== '--allow-plaintext'));
@@ -227,7 +230,7 @@ export async function playWholeMigration(job: Job): Promise<void> {
     await migration.follow(seen.next);
     seen = await migration.look();
     expect(seen.next).toContain('run retire-keys-1-stop-encrypting');
-    await migration.follow(seen.next, { 'elsewhere=nothing, says NAME': 'elsewhere=nothing, says Anna' });
+    await migration.follow(seen.next);
     seen = await migration.look();
     expect(seen.counts).toMatchObject({ retired: keys, openData: 0 });
     expect(seen.attention).toEqual([]);
@@ -245,7 +248,7 @@ export async function playWholeMigration(job: Job): Promise<void> {
     }
 
     await atDay(31, async () => {
-      await migration.destroy(seen.next);
+      await migration.destroy(signed(seen.next));
       seen = await migration.look();
       expect(seen).toMatchObject({ counts: { destroyed: keys, retired: 0 }, attention: [], next: null });
     });
