@@ -3,6 +3,7 @@ import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { configDefaults, defineConfig, type Plugin, type ViteUserConfig } from 'vitest/config';
 import { FileTimes } from './test/support/file-times.ts';
+import { SlowestFirst } from './test/support/slowest-first.ts';
 
 const SRC = join(import.meta.dirname, 'src/');
 const DIST = join(import.meta.dirname, 'dist/');
@@ -26,6 +27,7 @@ const builtSource: Plugin = {
 export const once: ViteUserConfig['test'] = {
   globalSetup: 'test/support/global-setup.ts',
   maxWorkers: 2,
+  sequence: { sequencer: SlowestFirst },
   ...(process.env.CI === undefined ? {} : { reporters: ['default', new FileTimes()] }),
 };
 

@@ -1,9 +1,10 @@
 /** Starts several processes at the same time that move the same keys to one SoftHSM token. */
 import { beforeAll, expect, test } from 'vitest';
 import { type CliOptions, lastJson, type RunningCli, startCli, untilStopped } from '../support/built-cli.ts';
+import { sized } from '../support/sizes.ts';
 import { type SoftHsmMigration, softHsmMigration } from '../support/softhsm-migration.ts';
 
-const COUNT = 54;
+const COUNT = sized(18, 54);
 let migration: SoftHsmMigration;
 beforeAll(() => {
   migration = softHsmMigration();

@@ -19,6 +19,7 @@ import { statusOfEnded, withoutEmptyObjects } from '../support/killed-runs.ts';
 import { aPair, aSecret, type PairKind, type SecretKind, type Seen, see, write } from '../support/object-kinds.ts';
 import { KEY, PlainModule } from '../support/plain-module.ts';
 import { keyName, simulatedMigration } from '../support/simulated-migration.ts';
+import { sized } from '../support/sizes.ts';
 import { makeSoftHsmToken, type SoftHsmToken } from '../support/softhsm.ts';
 import { descendantsOf, SshHosts } from '../support/sshd.ts';
 
@@ -27,6 +28,8 @@ const PIN = 'pin-48151623';
 const VICTIMS = ['ssh', 'device host', 'engine'] as const;
 /** A process stops after so many entries of its journal, and again after as many more. */
 const ENTRIES = 12;
+/** With this many kills, each kind of process dies once for each host. */
+const FEWEST_KILLS = VICTIMS.length * HOSTS.length;
 
 const dir = mkdtempSync(join(tmpdir(), 'keyferry-hosts-'));
 const command = installCli(dir);
@@ -114,10 +117,11 @@ async function simulatedHosts(count: number) {
   return { at: { cwd: migration.dir, env: { PATH: hosts.path } }, namesOn };
 }
 
-test('a migration to CloudHSM moves each of 60 simulated keys once, although 20 processes are killed', async () => {
-  const { at, namesOn } = await simulatedHosts(60);
+test('a migration to CloudHSM moves each simulated key once, although processes are killed', async () => {
+  const count = sized(30, 60);
+  const { at, namesOn } = await simulatedHosts(count);
   const before = await namesOn('classic');
-  await runKilling(['run', 'playbook.yaml', '-d', 'remote.yaml', '--yes'], 60, 20, at);
+  await runKilling(['run', 'playbook.yaml', '-d', 'remote.yaml', '--yes'], count, sized(FEWEST_KILLS, 20), at);
   expect(await namesOn('classic')).toEqual(before);
   expect(await namesOn('cluster')).toEqual(before);
   rmSync(at.cwd, { recursive: true, force: true });
@@ -171,7 +175,7 @@ test.each([
   ['old', 'new'],
   ['new', 'old'],
 ] as const)(
-  'keys, key pairs and certificates move from %s to %s once, although 10 processes are killed',
+  'keys, key pairs and certificates move from %s to %s once, although processes are killed',
   async (from, to) => {
     const device = (name: string, host: string) =>
       `{ adapter: pkcs11, driver: pkcs11, host: operator@${host}, command: ${command}, module: ${tokens.old.module}, token: ${name}, pin: { env: PIN } }`;
@@ -194,7 +198,12 @@ test.each([
 
     const roles = ['--device', `source=${from}`, '--device', `target=${to}`];
     const at = { cwd: dir, env: { PATH: hosts.path, PIN } };
-    await runKilling(['run', 'hsm-to-hsm.yaml', ...roles, '-i', `prefix=${prefix}`, '--yes'], made.length, 10, at);
+    await runKilling(
+      ['run', 'hsm-to-hsm.yaml', ...roles, '-i', `prefix=${prefix}`, '--yes'],
+      made.length,
+      sized(FEWEST_KILLS, 10),
+      at,
+    );
     const texts = (seen: readonly Seen[]) => seen.map((object) => JSON.stringify(object)).sort();
     expect(texts(lookAt(from))).toEqual(texts(source));
     expect(texts(lookAt(to))).toEqual(texts(target));

@@ -14,6 +14,7 @@ import { expectInKms } from '../support/kms-route-witness.ts';
 import { CREDENTIALS, type Gate, openGate, serveBuiltKms } from '../support/kms-service-served.ts';
 import { PostgresServer, type TestDatabase } from '../support/postgres.ts';
 import { COUNT, finishForDead, restartDuringRun, restoreDuringRun, sharedSite } from '../support/shared-site.ts';
+import { sized } from '../support/sizes.ts';
 import { type SoftHsmMigration, softHsmMigration } from '../support/softhsm-migration.ts';
 import type { SeenKey } from '../support/token-witness.ts';
 
@@ -21,6 +22,9 @@ const RUN = ['run', 'playbook.yaml', '--yes'];
 /** A process that is killed or stopped keeps its run for one second. */
 const SHORT = { keyferry_lease: 1 };
 const LONG = { keyferry_lease: 3_600 };
+const SOFTHSM_KEYS = sized(40, 60);
+/** The served KMS generates a wrapping key for each import, which takes most of the time. */
+const KMS_KEYS = sized(20, 60);
 
 let server: PostgresServer;
 let database: TestDatabase;
@@ -57,7 +61,7 @@ async function loseRun(at: CliOptions, { run, count, signals, onStart, onTaken }
   const first = start(run, 'first', SHORT, signals);
   onStart?.(first);
   await untilStopped(first);
-  const stop = [{ signal: 'SIGSTOP', kind: 'item', nth: 30 }] as const;
+  const stop = [{ signal: 'SIGSTOP', kind: 'item', nth: count / 2 }] as const;
   const second = await untilTaken(() => start(['resume'], 'second', LONG, stop));
   // The server may still be writing what the second process sent before it stopped, so only the entries of the first
   // one are counted.
@@ -128,34 +132,35 @@ describe('a migration between SoftHSM tokens', () => {
     };
   }
 
-  test('moves each of 400 keys once, although three computers are killed nine times', async () => {
-    const expectMoved = fill('many-', 400);
+  test('moves each key once, although three computers are killed again and again', async () => {
+    const count = sized(100, 400);
+    const expectMoved = fill('many-', count);
     const { dir: cwd, env } = migration;
     const shared = { url: database.url(SHORT), homes: ['first', 'first', 'second', 'second', 'third'] };
     const run = [...RUN, '-i', 'prefix=many-'];
-    const status = await runKilling({ cwd, env, run, shared, kills: 9, seed: 20261221, concurrency: 4 });
-    expect(withoutEmptyObjects(status)).toMatchObject(done(400));
+    const status = await runKilling({ cwd, env, run, shared, kills: sized(5, 9), seed: 20261221, concurrency: 4 });
+    expect(withoutEmptyObjects(status)).toMatchObject(done(count));
     expectMoved();
   });
 
   test.each(MOMENTS)('creates no key twice if a process is stopped $moment', async ({ isStored }) => {
     const prefix = `stopped-${isStored}-`;
-    const expectMoved = fill(prefix, 60);
+    const expectMoved = fill(prefix, SOFTHSM_KEYS);
     const at = { cwd: migration.dir, env: migration.env };
     const signals = [{ signal: 'SIGSTOP', kind: 'intent', action: 'unwrap-key', nth: 20, isStored }] as const;
-    await loseRun(at, { count: 60, run: [...RUN, '-i', `prefix=${prefix}`], signals });
+    await loseRun(at, { count: SOFTHSM_KEYS, run: [...RUN, '-i', `prefix=${prefix}`], signals });
     expectMoved();
   });
 });
 
 describe('a migration into KMS', () => {
-  /** A simulated HSM with 60 keys and a served KMS. `expectMoved` stops KMS. */
+  /** A simulated HSM with keys and a served KMS. `expectMoved` stops KMS. */
   async function aSite(): Promise<{
     readonly at: CliOptions;
     readonly gate: Gate;
     expectMoved(deleted?: number | 'any'): Promise<void>;
   }> {
-    const site = await newKmsSite('classic-to-kms', { aes: 60 });
+    const site = await newKmsSite('classic-to-kms', { aes: KMS_KEYS });
     const before = keysOn(site, site.source);
     const kms = await serveBuiltKms(['--state', 'account'], { cwd: site.dir });
     const gate = await openGate(kms);
@@ -176,18 +181,18 @@ describe('a migration into KMS', () => {
     };
   }
 
-  test('moves each of 60 keys once with its alias, although three computers are killed seven times', async () => {
+  test('moves each key once with its alias, although three computers are killed again and again', async () => {
     const { at, expectMoved } = await aSite();
     const shared = { url: database.url(SHORT), homes: ['first', 'first', 'second', 'third'] };
-    const status = await runKilling({ ...at, run: RUN, shared, kills: 7, seed: 20261221, concurrency: 4 });
-    expect(status).toMatchObject(done(60));
+    const status = await runKilling({ ...at, run: RUN, shared, kills: sized(4, 7), seed: 20261221, concurrency: 4 });
+    expect(status).toMatchObject(done(KMS_KEYS));
     await expectMoved();
   });
 
   test.each(MOMENTS)('creates no key twice if a process is stopped $moment', async ({ isStored }) => {
     const { at, expectMoved } = await aSite();
     const signals = [{ signal: 'SIGSTOP', kind: 'intent', action: 'create-key', nth: 10, isStored }] as const;
-    await loseRun(at, { count: 60, run: RUN, signals });
+    await loseRun(at, { count: KMS_KEYS, run: RUN, signals });
     // Other calls were on their way to KMS when the process stopped. It schedules the deletion of keys that came too
     // late.
     await expectMoved('any');
@@ -207,7 +212,7 @@ describe('a migration into KMS', () => {
         });
       };
     };
-    await loseRun(at, { count: 60, run: RUN, onStart, onTaken: () => release() });
+    await loseRun(at, { count: KMS_KEYS, run: RUN, onStart, onTaken: () => release() });
     await expectMoved(1);
   });
 });

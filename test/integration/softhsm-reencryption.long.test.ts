@@ -1,5 +1,5 @@
 /**
- * Much data on SoftHSM, encrypted again by runs that are killed again and again: a thousand files, and one of 2 GiB.
+ * Much data on SoftHSM, encrypted again by runs that are killed again and again: at full size, a thousand files and one of 2 GiB.
  * Afterwards every file decrypts to its old content with the new key. Node and openssl check that, with keys that the
  * test knows.
  */
@@ -14,10 +14,12 @@ import { runCli } from '../support/cli-in-process.ts';
 import { DataDesk } from '../support/data-desk.ts';
 import type { Algorithm } from '../support/encrypted-files.ts';
 import { runKilling } from '../support/killed-runs.ts';
+import { sized } from '../support/sizes.ts';
 
 const ALGORITHMS: readonly Algorithm[] = ['aes-cbc', 'aes-gcm', 'des3-cbc'];
-const FILES = 1000;
-const GIB = 1024 ** 3;
+const FILES = sized(120, 1000);
+/** Even the small size does not fit into the memory that a process may use. */
+const LARGE_MIB = sized(256, 2048);
 const MOST_MEGABYTES = 200;
 let desk: DataDesk;
 const at = () => ({ cwd: desk.dir, env: desk.env });
@@ -37,7 +39,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(desk.dir, { recursive: true, force: true }));
 
-it('none of a thousand files is lost or half written if the run is killed at 17 moments', async () => {
+it('no file is lost or half written if the run is killed again and again', async () => {
   const random = seededRandom(11);
   for (let index = 0; index < FILES; index += 1) {
     // From 1 KiB to 8 MiB. Most files are small.
@@ -46,7 +48,13 @@ it('none of a thousand files is lost or half written if the run is killed at 17 
   }
   desk.writeManifest('small.csv');
   const before = desk.originals();
-  const status = await runKilling({ ...at(), run: reencrypt('small.csv'), concurrency: 4, kills: 17, seed: 5 });
+  const status = await runKilling({
+    ...at(),
+    run: reencrypt('small.csv'),
+    concurrency: 4,
+    kills: sized(5, 17),
+    seed: 5,
+  });
   expect(status).toMatchObject({ state: 'done', summary: { total: FILES, migrated: FILES } });
   expect(desk.originals()).toEqual(before);
   expect(desk.named('keyferry-part')).toEqual([]);
@@ -55,12 +63,14 @@ it('none of a thousand files is lost or half written if the run is killed at 17 
   expect(desk.wrongFiles('small.csv.new')).toEqual([]);
 });
 
-it('a file of 2 GiB needs at most 200 MB of memory in each process, and survives 3 kills', async () => {
+it('a large file needs at most 200 MB of memory in each process, and survives 3 kills', async () => {
   desk.clear();
-  desk.addLarge('large', 2 * GIB + 5);
+  desk.addLarge('large', LARGE_MIB * 1024 ** 2 + 5);
   desk.writeManifest('large.csv');
   for (const kill of [1, 2, 3]) {
-    const signals = [{ signal: 'SIGKILL', nth: 1, kind: 'intent', action: 'reencrypt', afterMs: 1500 * kill }] as const;
+    const signals = [
+      { signal: 'SIGKILL', nth: 1, kind: 'intent', action: 'reencrypt', afterMs: sized(50, 1500) * kill },
+    ] as const;
     const args = kill === 1 ? reencrypt('large.csv') : ['resume'];
     expect((await startCli([...args, '--json'], { ...at(), signals }).result).signal).toBe('SIGKILL');
   }

@@ -21,6 +21,7 @@ import {
   twoClusters,
 } from '../support/playbook-site.ts';
 import { endOf, printsIn, tracesIn } from '../support/run-end.ts';
+import { sized } from '../support/sizes.ts';
 
 /**
  * With one key at a time, each entry of the journal has a commit of its own, and no file changes while the folder is
@@ -28,6 +29,8 @@ import { endOf, printsIn, tracesIn } from '../support/run-end.ts';
  */
 const ONE_KEY = ['--concurrency', '1'];
 const ONE_BY_ONE = ['--yes', ...ONE_KEY];
+/** One resume in this many is killed too, at one of its writes. */
+const SECOND_KILL_EVERY = sized(13, 4);
 
 it('every playbook has a row in PLAYBOOK_RUNS', () => {
   expect(Object.keys(PLAYBOOK_RUNS).sort()).toEqual([...playbooks].sort());
@@ -50,8 +53,7 @@ describe.each(Object.entries(PLAYBOOK_RUNS))('%s', (playbook, { prepare, args = 
     const resume = () => site.finish(['resume', ...ONE_KEY, ...secrets], secrets);
     for (const [index, image] of images.entries()) {
       restore(site, image);
-      // Every fourth resume is killed too, at one of its writes.
-      const nth = index % 4 === 0 ? 1 + ((index * 7919) % 20) : 0;
+      const nth = index % SECOND_KILL_EVERY === 0 ? 1 + ((index * 7919) % 20) : 0;
       const second = await filmed(site, resume, nth);
       expect(await endOf(site, known), `killed ${image.name}`).toEqual(expected);
       for (const again of second) {

@@ -12,6 +12,7 @@ import { journalOf, mainPlaybook, resume, run } from '../support/engine-harness.
 import type { ModuleOptions } from '../support/engine-modules.ts';
 import { type Modules, runOn } from '../support/engine-runs.ts';
 import { keysOn, newSite, type Role } from '../support/engine-site.ts';
+import { sized } from '../support/sizes.ts';
 
 /** The main playbook with short deadlines and delays, so that a test can wait for them. */
 function impatient(): Playbook {
@@ -141,7 +142,7 @@ describe('a run during a storm of faults', () => {
     };
   };
 
-  it.each([1, 2, 3, 4, 5, 6])('waits for devices that are often busy (seed %i)', async (seed) => {
+  it.each(sized([1, 2], [1, 2, 3, 4, 5, 6]))('waits for devices that are often busy (seed %i)', async (seed) => {
     const { site, before, result } = await runOn(
       { classic: busy(seed, 0.015), cluster: busy(seed + 100, 0.015) },
       { playbook: impatient() },

@@ -12,11 +12,13 @@ import { runKilling, withoutEmptyObjects } from '../support/killed-runs.ts';
 import { aPair, see, write } from '../support/object-kinds.ts';
 import { PlainModule } from '../support/plain-module.ts';
 import { copyHome, keyName, type SimulatedMigration, simulatedMigration } from '../support/simulated-migration.ts';
+import { sized } from '../support/sizes.ts';
 import { SOFTHSM_MODULE } from '../support/softhsm.ts';
 import { SOURCE_PIN, type SoftHsmMigration, softHsmMigration, TARGET_PIN } from '../support/softhsm-migration.ts';
 import type { SeenKey } from '../support/token-witness.ts';
 
 const RUN = ['run', 'playbook.yaml', '--yes'];
+const KILLS = sized(4, 10);
 
 async function expectWhole(migration: SimulatedMigration, count: number): Promise<void> {
   const source = (await migration.keys('classic')).filter((key) => key.class === 'secret');
@@ -45,34 +47,36 @@ describe('a run that is killed with kill -9', () => {
   });
   afterAll(() => rmSync(softHsm.dir, { recursive: true, force: true }));
 
-  it('moves each of 200 keys between simulators once, despite 10 kills', async () => {
-    const migration = await simulatedMigration({ count: 200 });
+  it('moves each key between simulators once, despite many kills', async () => {
+    const count = sized(80, 200);
+    const migration = await simulatedMigration({ count });
     folders.push(migration.dir);
-    const status = await runKilling({ cwd: migration.dir, run: RUN, kills: 10, seed: 20261122, concurrency: 4 });
+    const status = await runKilling({ cwd: migration.dir, run: RUN, kills: KILLS, seed: 20261122, concurrency: 4 });
     expect(status).toMatchObject({
       state: 'done',
-      summary: { total: 200, failed: 0, pending: 0, needsAttention: 0 },
+      summary: { total: count, failed: 0, pending: 0, needsAttention: 0 },
       leftovers: [],
     });
-    await expectWhole(migration, 200);
+    await expectWhole(migration, count);
     await expectChain(migration.dir, String(status.run));
   });
 
   it.each([
     { verify: 'strong', seed: 4711 },
     { verify: 'weak', seed: 815 },
-  ])('moves every key to SoftHSM once, despite 10 kills (verify: $verify)', async ({ verify, seed }) => {
+  ])('moves every key to SoftHSM once, despite many kills (verify: $verify)', async ({ verify, seed }) => {
+    const count = sized(60, 150);
     const { dir, env, source, reopen } = softHsm;
     rmSync(join(dir, '.keyferry'), { recursive: true, force: true });
     const playbook = readFileSync(join(REPOSITORY, 'playbooks/classic-to-cloudhsm.yaml'), 'utf8');
     writeFileSync(join(dir, 'playbook.yaml'), `${playbook.replace('payments-', `${verify}-`)}\nverify: ${verify}\n`);
-    for (let n = 0; n < 150; n += 1)
+    for (let n = 0; n < count; n += 1)
       source.make({ type: 'aes', label: `${verify}-${n % 50}`, id: Buffer.from([seed & 255, n >> 8, n & 255]) });
     const before = source.see();
-    const status = await runKilling({ cwd: dir, env, run: RUN, kills: 10, seed, concurrency: 4 });
+    const status = await runKilling({ cwd: dir, env, run: RUN, kills: KILLS, seed, concurrency: 4 });
     expect(withoutEmptyObjects(status)).toMatchObject({
       state: 'done',
-      summary: { total: 150, migrated: 150, failed: 0, pending: 0, needsAttention: 0 },
+      summary: { total: count, migrated: count, failed: 0, pending: 0, needsAttention: 0 },
       leftovers: [],
     });
     // The witness uses each key, and also sees objects that are incomplete.
@@ -83,7 +87,8 @@ describe('a run that is killed with kill -9', () => {
     await expectChain(dir, String(status.run));
   });
 
-  it('moves every key pair to SoftHSM once, despite 12 kills', async () => {
+  it('moves every key pair to SoftHSM once, despite many kills', async () => {
+    const count = sized(40, 100);
     const { dir, env } = softHsm;
     rmSync(join(dir, '.keyferry'), { recursive: true, force: true });
     const playbook = readFileSync(join(REPOSITORY, 'playbooks/hsm-to-hsm.yaml'), 'utf8');
@@ -94,14 +99,14 @@ describe('a run that is killed with kill -9', () => {
     writeFileSync(join(dir, 'devices.yaml'), renamed, { mode: 0o600 });
     const module = PlainModule.load(SOFTHSM_MODULE);
     const source = module.open('old-hsm', SOURCE_PIN);
-    const pairs = Array.from({ length: 100 }, (_, n) =>
+    const pairs = Array.from({ length: count }, (_, n) =>
       aPair(`pair-${n}`, 'P-256', { certificates: n % 10 === 0 ? 1 : 0 }),
     );
     for (const pair of pairs) write(module, source, pair);
-    const status = await runKilling({ cwd: dir, env, run: RUN, kills: 12, seed: 1517, concurrency: 2 });
+    const status = await runKilling({ cwd: dir, env, run: RUN, kills: sized(4, 12), seed: 1517, concurrency: 2 });
     expect(withoutEmptyObjects(status)).toMatchObject({
       state: 'done',
-      summary: { total: 100, migrated: 100, failed: 0, pending: 0, needsAttention: 0 },
+      summary: { total: count, migrated: count, failed: 0, pending: 0, needsAttention: 0 },
       leftovers: [],
     });
     expect(see(module, module.open('new-hsm', TARGET_PIN), pairs, 'pair-')).toEqual(

@@ -17,6 +17,9 @@ import { writeKmsDevices, writeKmsPlaybook } from '../support/kms-route-files.ts
 import { resumeKmsRoute, runKmsRoute } from '../support/kms-route-runs.ts';
 import { kmsPlaybook, newKmsSite } from '../support/kms-route-site.ts';
 import { expectInKms, expectKmsMigrated, keysInKms, printOfSource } from '../support/kms-route-witness.ts';
+import { sized } from '../support/sizes.ts';
+
+const MANY = sized(60, 200);
 
 const CHANGING = ['CreateKey', 'ImportKeyMaterial', 'CreateAlias', 'UpdateAlias', 'ScheduleKeyDeletion'] as const;
 
@@ -59,14 +62,14 @@ describe('proofs whose replies are lost', () => {
 });
 
 describe.each([
-  ['classic-to-kms', { aes: 12 }, { aes: 200 }],
+  ['classic-to-kms', { aes: 12 }, { aes: MANY }],
   [
     'cloudhsm-to-kms',
     { aes: 6, pairs: ['rsa', 'P-256', 'P-384'] },
-    { aes: 196, pairs: ['rsa', 'P-256', 'P-384', 'P-521'] },
+    { aes: MANY - 4, pairs: ['rsa', 'P-256', 'P-384', 'P-521'] },
   ],
 ] as const)('%s in a storm', (route, few, many) => {
-  it.each([1, 2])('moves every key once (seed %i)', async (seed) => {
+  it.each(sized([1], [1, 2]))('moves every key once (seed %i)', async (seed) => {
     const site = await newKmsSite(route, few);
     const before = keysOn(site, site.source);
     const account = { faults: { seed, faults: STORM }, settleReads: 5 };
@@ -77,7 +80,7 @@ describe.each([
     expect(unknown.length).toBeGreaterThan(0);
   });
 
-  it('moves 200 keys once, killed five times', async () => {
+  it('moves many keys once, killed five times', async () => {
     const site = await newKmsSite(route, many);
     const before = keysOn(site, site.source);
     writeKmsDevices(site, { faults: STORM, seed: 20261122 });
@@ -86,7 +89,7 @@ describe.each([
     const status = await runKilling({ cwd: site.dir, run, home: 'home', concurrency: 32, kills: 5, seed: 20261122 });
     expect(status).toMatchObject({
       state: 'done',
-      summary: { total: 200, migrated: 200, failed: 0, pending: 0, needsAttention: 0 },
+      summary: { total: MANY, migrated: MANY, failed: 0, pending: 0, needsAttention: 0 },
       leftovers: [],
     });
     await expectInKms(site, before);
@@ -95,8 +98,8 @@ describe.each([
 });
 
 describe('a run that was killed and never resumed', () => {
-  it('is finished from another home folder: each of 200 keys has one KMS key with its alias', async () => {
-    const site = await newKmsSite('classic-to-kms', { aes: 200 });
+  it('is finished from another home folder: each key has one KMS key with its alias', async () => {
+    const site = await newKmsSite('classic-to-kms', { aes: MANY });
     const before = keysOn(site, site.source);
     writeKmsDevices(site);
     writeKmsPlaybook(site);
@@ -112,15 +115,15 @@ describe('a run that was killed and never resumed', () => {
     const second = await runCli(['run', 'playbook.yaml', '--yes', '--json', '--home', 'another'], at);
     expect(second.code, second.stderr).toBe(0);
     const { summary, leftovers } = lastJson(second) as { summary: Counts; leftovers: readonly { object: string }[] };
-    expect(summary).toMatchObject({ total: 200, failed: 0, pending: 0, needsAttention: 0 });
+    expect(summary).toMatchObject({ total: MANY, failed: 0, pending: 0, needsAttention: 0 });
     expect(leftovers).toHaveLength(strays.length);
     for (const { object } of leftovers) expect(object).toContain('kms-import');
     const found = await keysInKms(site.state('account'));
-    expect(found.map(({ state, aliases }) => `${state} ${aliases.length}`)).toEqual(Array(200).fill('Enabled 1'));
+    expect(found.map(({ state, aliases }) => `${state} ${aliases.length}`)).toEqual(Array(MANY).fill('Enabled 1'));
     expect(found.map(({ print }) => print).sort()).toEqual(before.map(printOfSource).sort());
 
     const plan = lastJson(await runCli(['plan', 'playbook.yaml', '--json', '--home', 'third'], at));
-    expect(plan.summary).toMatchObject({ total: 200, duplicate: 200 });
+    expect(plan.summary).toMatchObject({ total: MANY, duplicate: MANY });
   });
 });
 

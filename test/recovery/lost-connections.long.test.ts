@@ -11,14 +11,15 @@ import { openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
 import { REPOSITORY } from '../support/built-cli.ts';
 import { disconnectingModule } from '../support/canary-module.ts';
 import { runKilling } from '../support/killed-runs.ts';
+import { sized } from '../support/sizes.ts';
 import { SOFTHSM_MODULE } from '../support/softhsm.ts';
 import { type SoftHsmMigration, softHsmMigration } from '../support/softhsm-migration.ts';
 import { isEmpty, type SeenKey } from '../support/token-witness.ts';
 
-const KEYS = 450;
-const KILLS = 60;
-const LOSSES = 20;
-/** keyferry starts more than sixty times, which takes minutes, and much longer on a loaded machine. */
+const KEYS = sized(120, 450);
+const KILLS = sized(12, 60);
+const LOSSES = sized(5, 20);
+/** At full size, keyferry starts more than sixty times, which takes minutes, and much longer on a loaded machine. */
 const LIMIT_MS = 3_600_000;
 
 /**
@@ -55,7 +56,7 @@ describe('a run that is killed while its HSM loses connections', () => {
     site = softHsmMigration();
     const { dir } = site;
     losses = join(dir, 'losses');
-    // Every fifth key loses the connection for all others too, so a few of 450 keys would use up their attempts.
+    // Every fifth key loses the connection for all others too, so a few keys would use up their attempts.
     const playbook = readFileSync(join(REPOSITORY, 'playbooks/hsm-to-hsm.yaml'), 'utf8');
     const patient = playbook.replace(
       /^ {2}- id: secret$/m,

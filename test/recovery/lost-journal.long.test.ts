@@ -8,10 +8,11 @@ import { afterEach, expect, it } from 'vitest';
 import { seededRandom } from '../../src/simulators/planned-faults.ts';
 import { startCli, untilStopped } from '../support/built-cli.ts';
 import { statusOfEnded, withoutEmptyObjects } from '../support/killed-runs.ts';
+import { sized } from '../support/sizes.ts';
 import { type SoftHsmMigration, softHsmMigration } from '../support/softhsm-migration.ts';
 import type { SeenKey } from '../support/token-witness.ts';
 
-const KILLS = 15;
+const KILLS = sized(6, 15);
 const KEYS_PER_RUN = 15;
 
 /** The newest run that has a journal. */
@@ -36,7 +37,7 @@ afterEach(() => {
   if (migration !== undefined) rmSync(migration.dir, { recursive: true, force: true });
 });
 
-it('a run moves every key once and leaves no key of its own on either token, despite 15 kills', async () => {
+it('a run moves every key once and leaves no key of its own on either token, despite many kills', async () => {
   migration = softHsmMigration();
   const { dir, env, source } = migration;
   const text = readFileSync(join(dir, 'playbook.yaml'), 'utf8');

@@ -5,13 +5,19 @@
 import { expect, test } from 'vitest';
 import { playbooks } from '../support/playbook-site.ts';
 import { rehearsePlaybook } from '../support/playbook-trials.ts';
+import { sized } from '../support/sizes.ts';
 
-const TRIALS = 3;
+const TRIALS = sized(1, 3);
+/**
+ * The first trial of this seed has two kills, both at changes and not after some time. So a single trial is killed at
+ * any speed, even if its first command only asks for approvals.
+ */
+const SEED = 14;
 /** The officers of a cluster sign outside of keyferry, so no trial can finish the run. */
 const FOR_OFFICERS = 'quorum-create-user.yaml';
 
 test.each(playbooks.filter((name) => name !== FOR_OFFICERS))('%s', async (playbook) => {
-  const done = await rehearsePlaybook(playbook, TRIALS);
+  const done = await rehearsePlaybook(playbook, TRIALS, SEED);
   expect(done).toMatchObject({ code: 0, trials: 1 + TRIALS, problems: [] });
   expect(done.kills).toBeGreaterThan(0);
 });

@@ -10,6 +10,7 @@ import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { REPOSITORY } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
 import { rehearsePlaybook } from '../support/playbook-trials.ts';
+import { sized } from '../support/sizes.ts';
 
 vi.setConfig({ testTimeout: 1_800_000, hookTimeout: 60_000 });
 
@@ -24,7 +25,7 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(dir, { recursive: true }));
 
-const MANY = 50;
+const MANY = sized(3, 50);
 
 test.each(['hsm-to-hsm.yaml', 'classic-to-cloudhsm.yaml'])(
   'every key is in its place after many kills and faults: %s',

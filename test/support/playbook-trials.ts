@@ -14,14 +14,23 @@ interface PlaybookTrials {
 }
 
 /** Only inside of a test. */
-export async function rehearsePlaybook(playbook: string, trials: number): Promise<PlaybookTrials> {
+export async function rehearsePlaybook(playbook: string, trials: number, seed = 1): Promise<PlaybookTrials> {
   const run = PLAYBOOK_RUNS[playbook];
   if (run === undefined) throw new Error(`${playbook} has no row in PLAYBOOK_RUNS`);
   const site = new PlaybookSite();
   const prepared = await run.prepare(site);
   const args = Array.isArray(prepared) ? prepared : (run.args ?? []);
   if (site.devices !== 'devices.yaml') copyFileSync(join(site.dir, site.devices), join(site.dir, 'devices.yaml'));
-  const options = ['--trials', String(trials), '--faults', '--json', ...args, ...(run.secrets ?? [])];
+  const options = [
+    '--trials',
+    String(trials),
+    '--seed',
+    String(seed),
+    '--faults',
+    '--json',
+    ...args,
+    ...(run.secrets ?? []),
+  ];
   const done = await site.keyferry('rehearse', '.', playbook, ...options);
   const results = (lastJson(done).trials ?? []) as readonly { kills: number; problems: readonly string[] }[];
   return {

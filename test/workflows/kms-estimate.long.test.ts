@@ -10,6 +10,7 @@ import { changed, planOf, runPlan } from '../support/engine-harness.ts';
 import { keysOn } from '../support/engine-site.ts';
 import { type KmsSite, kmsPlaybook, newKmsSite, openKmsRoute } from '../support/kms-route-site.ts';
 import { expectInKms } from '../support/kms-route-witness.ts';
+import { sized } from '../support/sizes.ts';
 
 interface VirtualClock extends CallClock {
   /** Returns the same devices, but the clock stands still during each of their calls. */
@@ -103,14 +104,18 @@ async function measure(site: KmsSite, edit?: (text: string) => string): Promise<
 
 const withoutProof = (text: string): string => changed(text, 'default: re-import', 'default: functional');
 
-it('the estimate for 1,000 keys is right within a tenth, and names the quota that limits the run', async () => {
-  const site = await newKmsSite('classic-to-kms', { aes: 1000 });
+it('the estimate for many keys is right within a tenth, and names the quota that limits the run', async () => {
+  const { count, warning } = sized(
+    { count: 150, warning: '150 keys: at least 10 minutes' },
+    { count: 1000, warning: '1,000 keys: at least 67 minutes' },
+  );
+  const site = await newKmsSite('classic-to-kms', { aes: count });
   const before = keysOn(site, site.source);
   const { estimate, seconds, warnings } = await measure(site, withoutProof);
   // KMS allows one GetParametersForImport in four seconds.
-  expect(estimate).toBeGreaterThanOrEqual(4000);
+  expect(estimate).toBeGreaterThanOrEqual(count * 4);
   expect(Math.abs(seconds - estimate) / estimate).toBeLessThan(0.1);
-  expect(warnings.join('\n')).toMatch(/1,000 keys: at least 67 minutes, limited by GetParametersForImport/);
+  expect(warnings.join('\n')).toContain(`${warning}, limited by GetParametersForImport`);
   await expectInKms(site, before);
 });
 
