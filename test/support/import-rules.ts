@@ -49,6 +49,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
       'hosting',
       'approvals',
       'workflows',
+      'ledger',
       'plan',
       'plan-model',
       'playbook',
@@ -68,12 +69,16 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'who agreed is settled without a run or a device, so that others can check it too',
   },
   workflows: {
-    may: ['files', 'approvals', 'plan', 'plan-model', 'playbook', 'journal-port', 'adapter-port', ...BASE],
+    may: ['files', 'approvals', 'plan', 'ledger', 'plan-model', 'playbook', 'journal-port', 'adapter-port', ...BASE],
     reason: 'the engine knows devices and the journal as ports only, so that it runs over fakes and over other stores',
   },
   plan: {
-    may: ['files', 'plan-model', 'playbook', 'adapter-port', ...BASE],
+    may: ['files', 'ledger', 'plan-model', 'journal-port', 'playbook', 'adapter-port', ...BASE],
     reason: 'a plan is data made from reads; it must not know how it will be run or stored in a journal',
+  },
+  ledger: {
+    may: ['files', 'plan-model', 'journal-port', 'adapter-port', ...BASE],
+    reason: 'plans, runs and reports all ask the ledger and its gate, so it may know none of them',
   },
   'plan-model': {
     may: ['files', 'playbook', 'adapter-port', ...BASE],
@@ -84,7 +89,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'a playbook is checked before any device is open, from declarations alone',
   },
   report: {
-    may: ['approvals', 'plan', 'plan-model', 'journal', 'journal-port', 'adapter-port', ...BASE],
+    may: ['approvals', 'plan', 'ledger', 'plan-model', 'journal', 'journal-port', 'adapter-port', ...BASE],
     reason: 'a report is made from what was recorded, never from a live engine or device',
   },
   simulators: {
@@ -173,12 +178,15 @@ const JOURNAL_PORTS = [
   'src/journal/shared-work.ts',
 ];
 
+/** The data of a plan, and what follows from it without a playbook or a device. */
+const PLAN_MODEL = ['model', 'digest', 'facts', 'work'].map((name) => `src/plan/${name}.ts`);
+
 export function layerOf(path: string): string | null {
   if (path === 'src/main.ts' || path === 'src/process.ts') return 'main';
   if (ADAPTER_PORTS.includes(path)) return 'adapter-port';
   if (path === 'src/adapters/registry.ts') return 'adapter-registry';
   if (JOURNAL_PORTS.includes(path)) return 'journal-port';
-  if (path === 'src/plan/model.ts') return 'plan-model';
+  if (PLAN_MODEL.includes(path)) return 'plan-model';
   if (path.startsWith('src/adapters/pkcs11/')) return 'pkcs11';
   const room = Object.keys(ROOMS).find((each) => path.startsWith(each));
   if (room !== undefined) return ROOMS[room] ?? null;

@@ -62,6 +62,7 @@ export const ACTIONS = {
   unwrap: anAction('unwrap-key', 'create', {
     input: takes('wrapped-key', 'unwrapping-key', 'like', 'id'),
     outputs: { key: keyOutput },
+    establishes: 'copy',
     role: { kind: 'unwrap', wrapped: 'wrapped-key', unwrappingKey: 'unwrapping-key', like: 'like', key: 'key' },
   }),
   same: anAction('same-key', 'read', { role: { kind: 'compare', source: 'source', target: 'target' } }),

@@ -98,7 +98,8 @@ const ACTIONS: Readonly<Record<string, ActionSpec>> = Object.fromEntries(
           ...RESTRICTION_ARGUMENTS,
         }),
         outputs: { key: out('key') },
-        role: { kind: 'unwrap', wrapped: 'wrapped-key', unwrappingKey: 'unwrapping-key', like: 'like', key: 'key' },
+        establishes: 'copy',
+    role: { kind: 'unwrap', wrapped: 'wrapped-key', unwrappingKey: 'unwrapping-key', like: 'like', key: 'key' },
       },
       {
         name: 'delete-key',

@@ -36,6 +36,7 @@ const SPECS = {
   import: anAction('import-key-material', 'change', {
     input: takes('key', 'wrapped-key', 'parameters', 'like'),
     outputs: { key },
+    establishes: 'copy',
     role: { kind: 'unwrap', wrapped: 'wrapped-key', unwrappingKey: 'parameters', like: 'like', key: 'key' },
   }),
   confirm: anAction('check-usable', 'read', {
