@@ -86,7 +86,10 @@ describe('the architecture', () => {
       new RegExp(`\\b${whole.replace('.', '\\.')}(?![\\w(-])`),
       ...(action.includes('-') ? [new RegExp(`['"\`]${action}['"\`]`)] : []),
     ]);
-    const others = [...files].filter(([path]) => !path.startsWith('src/adapters/files/'));
+    // Plans of earlier releases record no facts, so their converter has to know the names.
+    const others = [...files].filter(
+      ([path]) => !path.startsWith('src/adapters/files/') && path !== 'src/plan/facts.ts',
+    );
     expect(
       others.flatMap(([path, text]) =>
         patterns.flatMap((name) => name.exec(text)?.map((hit) => `${path}: ${hit}`) ?? []),

@@ -58,6 +58,8 @@ const ALLOWED = new Set([
   'src/encoding/shell-word.ts',
   'src/errors/codes.ts',
   'src/errors/keyferry-error.ts',
+  // Refuses a placeholder as the value of an option.
+  'src/keys/statement.ts',
   'src/schema/nearest.ts',
   'src/simulators/consoles/editions.ts',
   'src/simulators/consoles/tools.ts',

@@ -2,7 +2,7 @@
  * docs/actions: the actions of each adapter, from their declarations. README.md has the index and the values that
  * several actions take.
  */
-import type { ActionSpec } from '../../src/adapters/action-spec.ts';
+import { type ActionSpec, FACTS } from '../../src/adapters/action-spec.ts';
 import type { Adapter } from '../../src/adapters/adapter.ts';
 import { BUILT_INS } from '../../src/adapters/files/adapter.ts';
 import type { Field, Shape } from '../../src/schema/shape.ts';
@@ -132,6 +132,7 @@ function actionText(name: string, action: ActionSpec, common: Common, sections: 
 const factsOf = (action: ActionSpec): string[] =>
   [
     `Effect: ${action.effect}.`,
+    action.establishes === undefined ? '' : `Tells the [ledger](../proof.md#the-ledger): ${FACTS[action.establishes]}.`,
     action.role?.kind === 'check' ? 'Check.' : '',
     action.exposes === undefined ? '' : `**Exposes keys${action.isForPeople === true ? ' to people' : ''}.**`,
     action.pointOfNoReturn === true ? '**Cannot be undone.**' : '',

@@ -50,12 +50,12 @@ async function lookAt<T>(
 export const folderOpener =
   (context: Pick<FolderContext, 'shell' | 'known' | 'open'>): OpenFolders =>
   async (look) => {
-    const failures: string[] = [];
+    const failures: [string, string][] = [];
     for (const settings of Object.values(context.known).filter(({ adapter }) => adapter === 'parcel')) {
       // Nothing is signed here, so nobody has to type the passphrase of the signing key.
       const { 'signing-key': _key, passphrase: _passphrase, ...values } = settings.values;
       const failure = await lookAt({ ...settings, values }, context, look);
-      if (failure instanceof KeyferryError) failures.push(failure.message);
+      if (failure instanceof KeyferryError) failures.push([settings.name, failure.message]);
     }
     return failures;
   };

@@ -1,4 +1,4 @@
-/** Records all objects of the source device when a run starts, so that the ledger also knows those that no run selects. */
+/** Records all objects of the source device when a run starts, so that the ledger knows those that no run selects. */
 import type { BoundDevice } from '../adapters/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { viewOf } from '../ledger/entry.ts';

@@ -229,7 +229,7 @@ export interface KeyRecord {
   readonly isUnclear?: true;
   /** True for the credentials of the device itself, such as an authentication key. No migration has to move them. */
   readonly isLogin?: true;
-  /** Set if the key cannot be used in spite of its attributes: the state that its device reports, such as `Disabled`. */
+  /** Set if the key cannot be used in spite of its attributes: the state that its device reports. */
   readonly unusableState?: string;
   readonly exportable: boolean;
   /** Why the key is not exportable, or null if it is. */

@@ -30,7 +30,7 @@ export interface Folder {
   isBackup: boolean;
   /** True if a run of this state directory has packed keys into the folder. */
   isPackedHere: boolean;
-  /** The labels of the pairs with which runs have unpacked or tried keys, each after the serial number of its device. */
+  /** The pairs with which runs have unpacked or tried keys, as `pairName` names them. */
   readonly openedBy: Set<string>;
 }
 

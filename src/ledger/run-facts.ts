@@ -360,7 +360,7 @@ class RunFacts {
     const earlier = entry.arrivals.find(({ locator }) => locator.serial === target.serial);
     const isReplaced =
       arrived === undefined ? kind === 'successor' : (stored.target as { isReplaced?: true }).isReplaced;
-    // The run that created the key knows more about it. A successor is found only by its name, so it is not proven again.
+    // The run that created the key knows more about it. A successor is found only by its name, which proves nothing.
     if (ending === 'found' && earlier?.state === 'holds' && (earlier.kind === 'successor') === (isReplaced === true)) {
       if (!isReplaced) entry.arrive({ ...earlier, at: fact.at });
       return;

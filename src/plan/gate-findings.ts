@@ -47,7 +47,7 @@ async function objectionTo(step: Step, args: Arguments, asking: Asking): Promise
   const loss = lossOf(step, context.playbook);
   if (loss === null) return record === null ? null : await gate.judgeSuccessor(record);
   for (const key of Object.values(args).filter(isKeyRef)) {
-    if (key.locator.class === 'public') continue;
+    if (key.locator.class === 'public' && loss === 'use') continue;
     if (draft !== null && record !== null && locatorName(key.locator) === locatorName(record.locator)) {
       const reason = await objectionToItem(step, { ...asking, draft, record }, loss);
       if (reason !== null) return reason;
@@ -66,7 +66,7 @@ async function objectionToItem(
     draft,
     record,
     gate,
-    context: { playbook, salt },
+    context: { playbook, salt, warnings: warned = new Set() },
     notes,
   }: Asking & { readonly draft: Draft; readonly record: KeyRecord },
   loss: 'use' | 'key' | 'device',
@@ -80,7 +80,7 @@ async function objectionToItem(
   if (arrivals.length > 0) return arrivals.includes(null) ? null : (arrivals[0] ?? null);
   const { finding, reason, isBlocked, refutes, warnings } = await gate.judgeKey(question);
   if (refutes) draft.refutes = true;
-  notes.push(...warnings);
+  for (const warning of warnings) warned.add(warning);
   if (isBlocked) return reason;
   if (FINDINGS[finding].mayGo) {
     if (salt !== null) draft.gate ??= 'proven';

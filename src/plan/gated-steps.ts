@@ -1,6 +1,6 @@
 /**
- * Says which fact a step establishes in its playbook, and which steps have to pass the gate. Plans and runs ask the gate
- * through this file, so both ask the same question.
+ * Says which fact a step establishes in its playbook, and which steps have to pass the gate. Plans and runs both use
+ * this file, so they ask the gate the same question.
  */
 import type { Fact } from '../adapters/action-spec.ts';
 import { FILES } from '../adapters/files/adapter.ts';
@@ -16,7 +16,7 @@ type Steps = Pick<Playbook, 'prepare' | 'each' | 'afterEach'>;
 const usesKey = ({ with: args }: Step): boolean =>
   Object.values(args).some((template) => templateReferences(template).some(({ kind }) => kind === 'key'));
 
-/** The fact of an action counts only if the step is about the item, and not about a key that the run needs for itself. */
+/** The fact of an action counts only if the step is about the item, and not about a temporary key of the run. */
 export function factOf(step: Step, playbook: Steps): Fact | null {
   const { establishes = null } = step.spec;
   if (establishes === 'destroyed') return deletesSource(step) ? establishes : null;
@@ -59,7 +59,7 @@ export function stepsBefore(step: Step, { each, afterEach }: Steps, scope: Scope
   return steps.slice(0, Math.max(0, steps.indexOf(step))).filter((earlier) => mayRun(earlier, scope));
 }
 
-/** The question about the key of the item. A playbook claims a copy if an earlier step creates, compares or asks for one. */
+/** A playbook claims a copy of the item's key if an earlier step creates one, compares one or asks for one. */
 export function questionOf(
   step: Step,
   playbook: Steps,

@@ -57,6 +57,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const inputs = withoutSecrets(options);
   const salt = options.salt ?? saltOf(devices) ?? randomBytes(16);
   const { ledger = new Ledger(), override } = options;
+  const gateWarnings = new Set<string>();
   const context = previewContext({
     playbook,
     devices,
@@ -65,6 +66,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     ledger,
     override,
     openFolders: options.openFolders,
+    warnings: gateWarnings,
     now: (options.now?.() ?? new Date()).getTime(),
     planScope: { inputs, steps: {} },
   });
@@ -107,6 +109,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
       ...(override === undefined
         ? []
         : [`the operator overrides the gate for ${having('overridden')} of these keys, and says: ${override}`]),
+      ...gateWarnings,
       ...(around?.warnings ?? []),
       ...findings.warnings,
       ...warnings,

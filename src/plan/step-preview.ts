@@ -27,6 +27,8 @@ export interface PreviewContext {
   readonly gate?: Gate | undefined;
   /** The reason with which the operator overrides the gate. */
   readonly override?: string | undefined;
+  /** Gets the warnings of the gate. */
+  readonly warnings?: Set<string>;
   /** Contains only the playbook's inputs. */
   readonly planScope: Scope;
   /** What devices have answered about steps that only read. */

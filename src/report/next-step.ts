@@ -1,4 +1,4 @@
-/** Chooses the one command that brings a migration furthest. Old keys are retired only after their copies were compared. */
+/** Chooses the next command of a migration. Old keys are retired only after their copies were compared. */
 import { isOff } from '../ledger/entry.ts';
 import type { PlacedKey, Places } from '../ledger/places.ts';
 import type { Concern, KnownRuns, Turn } from './overview.ts';

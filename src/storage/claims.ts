@@ -131,7 +131,7 @@ const timeOf = (folder: string): bigint => statSync(folder, { bigint: true }).mt
  * The folder forgets claims after a while, and /run/lock when the computer restarts.
  */
 export function earlierClaims({ path }: ClaimFolder, own: string, since: number): (text: string) => boolean {
-  const claims = [...claimsIn(path)].map(({ others }) => others);
+  const claims = [...claimsIn(path, false)].map(({ others }) => others);
   const later = claims.filter((others) => others.modifiedAt >= since && !others.has(own));
   return (text) => later.some((others) => others.has(text));
 }
@@ -157,25 +157,27 @@ const REMEMBERED_MS = 30 * 86_400_000;
 const READABLE_BY_ALL = 0o004;
 const contentOf = (lock: string): string => lock.replace(/\.db$/, '.claim');
 
+/** Without the lock of the folder, a claim may be half written. So it counts as held, and is not touched. */
 function* claimsIn(
   path: string,
+  hasFolderLock = true,
 ): Iterable<{ readonly lock: string; readonly pid: number; readonly others: ReadClaim }> {
   for (const name of readdirSync(path)) {
     const [, pid] = CLAIM.exec(name) ?? [];
     const lock = join(path, name);
-    const others = pid === undefined ? null : readClaim(lock);
+    const others = pid === undefined ? null : readClaim(lock, hasFolderLock);
     if (others !== null) yield { lock, pid: Number(pid), others };
   }
 }
 
 /** Returns null if there is no complete claim. */
-function readClaim(lock: string): ReadClaim | null {
+function readClaim(lock: string, hasFolderLock: boolean): ReadClaim | null {
   const stats = lstatSync(lock, { throwIfNoEntry: false });
   // Other accounts can put anything here. A named pipe would stop this process.
   if (!stats?.isFile()) return null;
   // The process of another account was killed before its claim was complete.
   if (stats.uid !== process.getuid?.() && (stats.mode & READABLE_BY_ALL) === 0) return null;
-  const isHeld = isLocked(lock);
+  const isHeld = !hasFolderLock || isLocked(lock);
   let content: Buffer;
   try {
     content = readRegularFile(contentOf(lock), MAX_BYTES);

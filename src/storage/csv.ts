@@ -1,4 +1,4 @@
-/** Splits CSV (RFC 4180) into rows and cells, as people and spreadsheets save it. Every cell knows its line and column. */
+/** Splits CSV (RFC 4180) into rows and cells, as people and spreadsheets save it. Every cell knows its place. */
 import type { Problems } from '../errors/problems.ts';
 
 /** In many countries, spreadsheets separate cells with semicolons. Some of them say so in a first line: `sep=;`. */

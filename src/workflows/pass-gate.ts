@@ -44,7 +44,7 @@ export async function passGate(
   }
   let passage: Passage = {};
   for (const key of Object.values(args).filter(isKeyRef)) {
-    if (key.locator.class === 'public') continue;
+    if (key.locator.class === 'public' && loss === 'use') continue;
     const record = await readNow(run, step, key);
     const isItem = item !== null && locatorName(item.locator) === locatorName(key.locator);
     const question = questionOf(step, run.playbook, context.values);

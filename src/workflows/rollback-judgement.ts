@@ -7,7 +7,7 @@ import type { Expectation, Outputs } from '../adapters/adapter.ts';
 import { FILES } from '../adapters/files/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { CallId, Verification } from '../journal/entry.ts';
-import type { StoredItem } from '../journal/journal.ts';
+import { type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { isKeyRef, type KeyRecord, type KeyRef, locatorName } from '../keys/key-record.ts';
 import { hasMaterial } from '../ledger/gate/material.ts';
 import type { PlanItem } from '../plan/model.ts';
@@ -90,7 +90,7 @@ export async function judgeItem(run: RunContext, stored: StoredItem, options: Ju
       if (!recorded.some(({ isCutOff }) => isCutOff)) {
         creations = await remaining(run, context, recorded);
         await requireDeletable(run, item, creations);
-        await requireCopies(run, context, { item, source, calls, creations });
+        await requireCopies(run, context, { stored, source, calls, creations });
       }
     }
   } catch (error) {
@@ -255,12 +255,15 @@ const isSame = (before: unknown, now: unknown): boolean =>
     : JSON.stringify(before) === JSON.stringify(now);
 
 type Copies = Readonly<
-  Record<'calls' | 'creations', readonly RecordedCall[]> & { item: PlanItem; source: SourceKey | null }
+  Record<'calls' | 'creations', readonly RecordedCall[]> & { stored: StoredItem; source: SourceKey | null }
 >;
 
 /** Rejects unless every secret key among the objects is a copy of the source key. */
 async function requireCopies(run: RunContext, context: SequenceContext, copies: Copies): Promise<void> {
-  const { item, source, calls, creations } = copies;
+  const { stored, source, calls, creations } = copies;
+  const { item } = stored;
+  // The item has the fingerprint of a key that was compared only after it had arrived.
+  const recorded = targetKeyOf(stored);
   const proven = new Set<string>();
   for (const call of calls) {
     const arrival = arrivalOf(call.step.spec);
@@ -269,7 +272,7 @@ async function requireCopies(run: RunContext, context: SequenceContext, copies: 
     // New material is a copy of nothing. Its key does not use it yet.
     if (call.step.spec.role?.kind === 'renew') proven.add(locatorName(target.locator));
     if (proven.has(locatorName(target.locator))) continue;
-    const result = await comparisonOf(run, source, target);
+    const result = await comparisonOf(run, source, recorded !== null && isSame(recorded, target) ? recorded : target);
     if (result === 'different')
       throw new KeyferryError('key-stale', `its key material on ${target.device} is different now`);
     if (result === 'same') proven.add(locatorName(target.locator));
@@ -287,7 +290,7 @@ async function requireCopies(run: RunContext, context: SequenceContext, copies: 
   throw new KeyferryError('key-stale', message);
 }
 
-/** If the source cannot be compared, for example because its folder hides the fingerprint, the journal's record counts. */
+/** If the source cannot be compared, for example because its folder hides the fingerprint, the journal counts. */
 async function comparisonOf(
   run: RunContext,
   source: SourceKey | null,

@@ -88,6 +88,24 @@ describe.each(['devices-file', 'simulated-devices'])('the page docs/%s.md', (pag
   });
 });
 
+describe('the page docs/proof.md', () => {
+  const page = partOf('docs/proof.md', '## The check', '## The gate');
+  const textOf = (name: string): string => readFences(page).find(({ language }) => language === name)?.text ?? name;
+  const folder = 'proof';
+
+  beforeAll(() => {
+    mkdirSync(join(home, folder));
+    writeFileSync(join(home, folder, 'leave.csv'), `${textOf('csv')}\n`);
+  });
+
+  test.each(readShellCommands(page))('%s', async (command) => {
+    const isOpen = command === 'keyferry check source target';
+    const { said } = await follow(command, folder, isOpen ? 5 : 0);
+    if (isOpen) expect(said).toContain(textOf('text'));
+    if (command === 'keyferry overview') expect(said).toMatch(/2 +. left behind.*What needs attention:\s+Nothing/s);
+  });
+});
+
 describe('the example in docs/playbooks.md', () => {
   const example = partOf('docs/playbooks.md', '# Playbooks', '## Fields');
   const folder = 'example';

@@ -120,7 +120,7 @@ test('a backup blocks if its key pair was deleted, by hand or by a run', async (
   for (const name of readdirSync(site.folder)) rmSync(join(site.folder, name));
   await site.open('source');
   expect(await blocks()).toBe('');
-  await site.summaryAt('source', ...CLOSE);
+  await site.summaryAt('source', ...CLOSE, '--override', 'Anna gives this backup up');
   site.editDevices(/ {2}target: .*\n/, '');
   expect(await blocks()).toMatch(/^run \S+ has deleted the key pair "pair"/);
 });
@@ -137,8 +137,9 @@ test('a backup goes on with a warning if the device of its key pair cannot be op
 
 test('the pair of a backup is not deleted, also if it has no mark', async () => {
   const site = await backedUp('aes');
-  const { code, stderr } = await site.runAt('other', ...CLOSE);
-  expect([code, stderr]).toEqual([3, expect.stringMatching(/is a\s+backup, and nobody can open it/)]);
+  const blocked = { action: 'block', reason: expect.stringMatching(/is a backup, and nobody can open it/) };
+  expect(await site.planAt('other', ...CLOSE)).toMatchObject({ code: 3, items: [blocked, blocked] });
+  await site.runAt('other', ...CLOSE, '--skip-blocked');
   expect((await pairOn(site)).map(opensBackup)).toEqual([false, false]);
 });
 

@@ -9,11 +9,13 @@ import { type Entry, VERIFY_CHECK } from '../../src/journal/entry.ts';
 import { readable } from '../../src/keys/key-record.ts';
 import { AllRuns, allRunsPage } from '../../src/report/all-runs.ts';
 import { htmlReport } from '../../src/report/html.ts';
+import { overviewOf } from '../../src/report/overview.ts';
 import { planPage } from '../../src/report/plan-page.ts';
 import { type RunRecord, readRunRecord } from '../../src/report/run-record.ts';
 import { type SurveyedDevice, surveyPage } from '../../src/report/survey-page.ts';
 import { type Browser, startBrowser } from '../support/browser.ts';
 import { anItem, collect } from '../support/journal-fixtures.ts';
+import { ledgerAfter, recordedRun } from '../support/ledger-runs.ts';
 import { aPlanHead, aPlanItem, aRecord, aReportJournal } from '../support/report-journal.ts';
 
 const KEYS = 10_000;
@@ -173,7 +175,14 @@ describe('pages with long labels, with text in other scripts and with line break
     const all = new AllRuns();
     await all.add(readRunRecord(journal, false));
     await journal.close();
-    return allRunsPage(all);
+    const ledger = await ledgerAfter(
+      recordedRun(
+        1,
+        'copy',
+        all.latest.all.map(({ stored }) => stored),
+      ),
+    );
+    return allRunsPage(all, overviewOf({ ledger, records: all.records, unreadable: [] }));
   }
   const survey: SurveyedDevice = {
     device: {

@@ -1,5 +1,6 @@
 /**
- * Much data on SoftHSM, encrypted again by runs that are killed again and again: at full size, a thousand files and one of 2 GiB.
+ * Much data on SoftHSM, encrypted again by runs that are killed again and again. At full size, these are a
+ * thousand files and one of 2 GiB.
  * Afterwards every file decrypts to its old content with the new key. Node and openssl check that, with keys that the
  * test knows.
  */

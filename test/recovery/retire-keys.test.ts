@@ -197,6 +197,7 @@ it('a key is not destroyed while a listed file needs it', async () => {
   ]);
   await site.json('run', 'commit-data.yaml', '--yes', '-i', 'manifest=files.csv');
   expect(await reasons()).toEqual([null, null]);
-  site.write('invoice.bin', 'An application has written this file with the new key.');
-  expect(await reasons()).toEqual([null, null]);
+  // Nothing is assumed about a file that has changed since its commit.
+  site.write('invoice.bin', 'Nobody knows which key has written this file.');
+  expect(await reasons()).toEqual([expect.stringMatching(/nothing proves that the new key reads it/), null]);
 });

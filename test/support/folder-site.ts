@@ -85,7 +85,7 @@ export class FolderSite extends PlaybookSite {
     this.write('change.yaml', `keyferry: 1\nplaybook: change\ndevices: { hsm: pkcs11 }\n${steps}\n`);
     this.write(devices, `devices:\n  hsm: { adapter: pkcs11, driver: simulated, state: state/${place} }\n`);
     this.devices = devices;
-    await this.summaryAt('application', 'change.yaml');
+    await this.summaryAt('application', 'change.yaml', '--override', 'an application asks no gate');
     this.devices = 'devices.yaml';
   }
 

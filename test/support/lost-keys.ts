@@ -1,5 +1,5 @@
 /**
- * Two new keys disappear after files were encrypted under them, and somebody with another home folder generates others
+ * Somebody with another home folder deletes two new keys after files were encrypted under them, and generates others
  * with their names.
  */
 import { expect } from 'vitest';
@@ -16,7 +16,7 @@ const LOSE = `keyferry: 1\nplaybook: lose\ntitle: Lose keys\ndevices: { target: 
 /** For a site of `filesToReencrypt`. `files` gets the values of the keys that are on the device afterwards. */
 export async function loseKeys(site: PlaybookSite, files: EncryptedFiles): Promise<void> {
   site.write('lose.yaml', LOSE);
-  await site.json('run', 'lose.yaml', '--yes');
+  await site.json('run', 'lose.yaml', '--yes', '--home', 'elsewhere');
   const { summary } = await site.json('run', 'replace-keys.yaml', '--yes', '--home', 'elsewhere');
   expect(summary).toMatchObject({ replaced: 2 });
   for (const [label, values] of filesUnder(site).keys) files.keys.set(label, values);

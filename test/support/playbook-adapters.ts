@@ -99,7 +99,7 @@ const ACTIONS: Readonly<Record<string, ActionSpec>> = Object.fromEntries(
         }),
         outputs: { key: out('key') },
         establishes: 'copy',
-    role: { kind: 'unwrap', wrapped: 'wrapped-key', unwrappingKey: 'unwrapping-key', like: 'like', key: 'key' },
+        role: { kind: 'unwrap', wrapped: 'wrapped-key', unwrappingKey: 'unwrapping-key', like: 'like', key: 'key' },
       },
       {
         name: 'delete-key',

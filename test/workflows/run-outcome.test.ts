@@ -35,6 +35,7 @@ async function ended({
     id: journal.run,
     journal,
     plan: { each: [] },
+    playbook: { finally: [] },
     leftovers: { list: () => [] },
     ownObjects: { isSomethingLeft },
     stop: { isInterrupted },

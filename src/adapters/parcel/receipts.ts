@@ -38,7 +38,7 @@ const FORM =
 const receiptText = ({ file, sha256, device, at, answers }: Receipt): string =>
   `keyferry-receipt-v1\nfile: ${file}\nsha256: ${sha256}\ndevice: ${device}\nat: ${new Date(at).toISOString()}\n${answers === null ? '' : `answers: ${answers}\n`}`;
 
-const receiptName = ({ file }: Pick<Packed, 'file'>): string => `${file.slice(0, -KEY_FILE.length)}${RECEIPT}`;
+export const receiptName = ({ file }: Pick<Packed, 'file'>): string => `${file.slice(0, -KEY_FILE.length)}${RECEIPT}`;
 
 /** Serial numbers come from devices, so they could contain anything. */
 const oneLine = (text: string): string => JSON.stringify(text).slice(1, -1);

@@ -12,6 +12,7 @@ import {
 } from '../../adapters/files/reencrypted-file.ts';
 import { whyUnreadable } from '../../adapters/files/result-proof.ts';
 import { type Locator, locatorName } from '../../keys/key-record.ts';
+import { isOff } from '../entry.ts';
 import type { Ledger } from '../ledger.ts';
 import type { ListedFile } from '../listed-files.ts';
 import type { OldKey } from './old-key.ts';
@@ -23,9 +24,9 @@ export interface Scene {
 }
 
 /** Looks for a listed file that cannot be read without this key. Returns the end of a sentence about the key. */
-export async function whyFilesNeed(key: Locator, { ledger, devices }: Scene): Promise<string | null> {
-  for (const file of ledger.files.of(key)) {
-    const reason = await whyNeeded(file, key, devices);
+export async function whyFilesNeed(key: Locator, scene: Scene): Promise<string | null> {
+  for (const file of scene.ledger.files.of(key)) {
+    const reason = await whyNeeded(file, key, scene);
     if (reason !== null) return `${file.path} still needs it: ${reason}`;
   }
   return null;
@@ -35,12 +36,17 @@ export async function whyFilesNeed(key: Locator, { ledger, devices }: Scene): Pr
 async function whyNeeded(
   { path, manifest }: ListedFile,
   key: Locator,
-  devices: Scene['devices'],
+  { ledger, devices }: Scene,
 ): Promise<string | null> {
   const { state, record } = await stateOf(path);
   const advice = 'run reencrypt-data and commit-data, or take it off the list and run reencrypt-data again';
   if (record === null) return `it has not been encrypted again; ${advice}`;
-  if (locatorName(record.result.key) === locatorName(key)) return 'it is encrypted with this key';
+  if (locatorName(record.result.key) === locatorName(key)) {
+    // The old version is another way, as long as it has the same content and its key works.
+    const { destroyed, decryption } = ledger.find({ locator: record.original.key }) ?? {};
+    const isOld = await isFile(state === 'committed' ? originalPath(path) : path, record.original);
+    return isOld && destroyed === undefined && !isOff(decryption) ? null : 'it is encrypted with this key';
+  }
   if (state === 'ready') return 'its result is not in its place yet; run commit-data first';
   if (state === 'committed') return await whyUnreadable(path, devices);
   const isUncommitted = (await statIfThere(resultPath(path))) !== null || (await isFile(path, record.original));

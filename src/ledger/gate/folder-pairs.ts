@@ -1,6 +1,6 @@
 /**
- * Says what depends on a key that may open a folder: a backup, or the keys of a handover that have not arrived. The mark
- * on the device, the runs and the folders of the devices file can each show that the key opens a backup.
+ * Says what depends on a key that may open a folder: a backup, or the keys of a handover that have not arrived. The
+ * mark on the device, the runs and the folders of the devices file can each show that the key opens a backup.
  */
 import type { BoundDevice, FolderFacts } from '../../adapters/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -9,8 +9,10 @@ import { type KeyRecord, type Locator, locatorName, readable, shownLabel } from 
 import type { Ledger } from '../ledger.ts';
 import { refOn, saltBytes } from './material.ts';
 
-/** Calls `look` for every folder of the devices file. Returns the messages of those that could not be read. */
-export type OpenFolders = (look: (folder: BoundDevice) => Promise<void>) => Promise<readonly string[]>;
+/** Calls `look` for every folder of the devices file. Returns the names of unreadable ones, with why. */
+export type OpenFolders = (
+  look: (folder: BoundDevice) => Promise<void>,
+) => Promise<readonly (readonly [name: string, why: string])[]>;
 
 export interface PairNeeds {
   /** Why the key must stay, as the end of a sentence about it, or null. */
@@ -25,8 +27,10 @@ export async function pairNeeds(
   key: KeyRecord,
   { ledger, openFolders }: { readonly ledger: Ledger; readonly openFolders?: OpenFolders | undefined },
 ): Promise<PairNeeds> {
+  if (key.class === 'secret') return NO_NEEDS;
   const { folders } = ledger;
-  const backups = folders.openedBy(key.locator).flatMap(({ isBackup, path }) => (isBackup ? [path] : []));
+  const locator = { ...key.locator, class: 'private' } as const;
+  const backups = folders.openedBy(locator).flatMap(({ isBackup, path }) => (isBackup ? [path] : []));
   const warnings: string[] = [];
   let isSeen = false;
   const look = async (folder: BoundDevice): Promise<void> => {
@@ -34,13 +38,14 @@ export async function pairNeeds(
     if (facts === undefined || !(await opens(holder, key, facts))) return;
     isSeen = true;
     if (facts.isBackup) backups.push(folder.description.label);
-    else warnings.push(...(await arrivalWarnings(folder, holder)));
+    else if (key.class === 'private') warnings.push(...(await arrivalWarnings(folder, holder)));
   };
-  // The pair of a folder can do nothing but unwrap.
-  const isPossible = canOpenFolders(key) && key.attributes.sign !== true;
+  // The pair of a folder can do nothing but wrap and unwrap.
+  const { wrap, sign, verify } = key.attributes;
+  const isPossible = (canOpenFolders(key) || (key.type === 'rsa' && wrap === true)) && sign !== true && verify !== true;
   const failures = isPossible ? ((await openFolders?.(look)) ?? []) : [];
   const [path] = backups;
-  if (path !== undefined || folders.opensBackup(key.locator)) {
+  if (path !== undefined || folders.opensBackup(locator)) {
     const which = path === undefined ? 'it opens a backup' : `${path} is a backup`;
     return {
       backup: `${which}, and nobody can open it without this key pair; keep the pair as long as the backup`,
@@ -49,7 +54,7 @@ export async function pairNeeds(
   }
   if (isSeen) return { backup: null, warnings };
   const doubts = failures.map(
-    (message) => `keyferry could not see whether keys in a folder still need this key pair: ${message}`,
+    ([name, why]) => `keyferry could not see whether keys in ${name} still need this key pair: ${why}`,
   );
   return { backup: null, warnings: [...recordedWarnings(key.locator, ledger), ...doubts] };
 }
@@ -68,7 +73,7 @@ export async function keysOn({ device }: BoundDevice): Promise<readonly KeyRecor
   return keys;
 }
 
-/** For a folder that is no longer here: names the keys that runs have seen in it, and have not brought to the device. */
+/** For a folder that is no longer here: names the keys that runs have seen in it and have not unpacked. */
 function recordedWarnings(key: Locator, ledger: Ledger): readonly string[] {
   const serials = new Set(ledger.folders.openedBy(key).map(({ serial }) => serial));
   const missing = new Set<string>();

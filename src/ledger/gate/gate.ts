@@ -92,6 +92,7 @@ export class Gate {
     const { record, loss, isClaimed } = question;
     const { ledger } = this;
     const own = this.#indexOf(question.device);
+    if (record.class === 'public') return await this.#judgePublicKey(own.bound, question);
     const old = new OldKey(own.bound, record, ledger.find(record), this.#options.salt);
     const way = await this.#way(old, own, question);
     const isRecorded = old.entry?.arrivals.some(
@@ -191,6 +192,14 @@ export class Gate {
     return (await readsOriginal(path, record, this.#options.devices))
       ? null
       : `nothing proves that ${name} reads the old file`;
+  }
+
+  /** A public key holds no secret. But programs find the pair of a backup by it. */
+  async #judgePublicKey(holder: BoundDevice, { record, loss }: KeyQuestion): Promise<Verdict> {
+    const { backup } = loss === 'use' ? NO_NEEDS : await pairNeeds(holder, record, this.#options);
+    const way: Way =
+      backup === null ? { finding: 'same', reason: 'it is public' } : { finding: 'opens-backup', reason: backup };
+    return { ...way, isBlocked: backup !== null, refutes: false, warnings: [] };
   }
 
   #indexOf(role: string): DeviceIndex {

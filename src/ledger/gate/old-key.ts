@@ -120,7 +120,7 @@ export class OldKey {
     return entry.mark === undefined || (await this.#has(materialOf(entry.mark))) !== false;
   }
 
-  /** Yields the recorded fingerprints of the key, newest first. A record counts only for the key that it was made of. */
+  /** Yields the recorded fingerprints of the key, newest first. Leaves out those of an earlier key with its name. */
   async *#records({ description }: BoundDevice): AsyncIterable<Material> {
     const { entry } = this;
     if (entry === undefined || !(await this.#isAsRecorded())) return;

@@ -213,9 +213,9 @@ async function successorOn(index: DeviceIndex, old: OldKey, known: Known): Promi
       reason: `it has other material than the key that run ${known.by.run} replaced`,
     };
   const successor = await holder.device.read(refOn(holder, known.locator, materialOfSuccessor(known)), { kcv: false });
-  // A successor may have another type, which knows other uses.
-  const needed = old.uses.filter((use) => use === 'decrypt' || use === 'sign');
-  const weakness = weaknessOf(successor, { uses: successor.type === old.record.type ? needed : [] }, known);
+  // A successor may have another type, which knows other uses. So only the main use of the old key is compared.
+  const main = old.uses.find((use) => use === 'decrypt') ?? old.uses.find((use) => use === 'sign');
+  const weakness = weaknessOf(successor, { uses: main === undefined ? [] : [main] }, known);
   if (weakness !== null || usesIn(successor.attributes).length === 0)
     return { finding: 'lost-successor', reason: `its successor on ${name} ${weakness?.reason ?? 'has no use left'}` };
   return { finding: 'replaced', reason: `its successor is on ${name}` };
@@ -248,7 +248,7 @@ async function receiptOn(folder: BoundDevice, { old, confirmedSince }: WaySearch
   };
 }
 
-/** The folder shows no fingerprint of a secret that people can guess. Then only the run that packed the key knows it. */
+/** The folder shows no fingerprint of a secret that people can guess. Then only the run that packed it knows one. */
 async function isPacked(folder: BoundDevice, old: OldKey, packing: Arrival | undefined): Promise<boolean | null> {
   const { salt = '', serial, capabilities } = folder.description;
   const key = refOn(folder, { ...old.record.locator, serial });

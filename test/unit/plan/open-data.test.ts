@@ -2,11 +2,10 @@ import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { readPlaybook } from '../../../src/cli/named-playbook.ts';
 import { packagedPlaybook } from '../../../src/cli/package-files.ts';
-import { KeyStandings } from '../../../src/plan/key-standings.ts';
 import type { PlanItem } from '../../../src/plan/model.ts';
 import { openDataWarnings } from '../../../src/plan/open-data.ts';
+import { arrived, ledgerAfter, listedFile, recordedRun, stored } from '../../support/ledger-runs.ts';
 import { aRecord } from '../../support/report-journal.ts';
-import { listedFile, recordedRun, standing } from '../../support/standings.ts';
 
 const KEYS = ['moved', 'listed', 'unlisted'].map((label) => aRecord(label, { attributes: { decrypt: true } }));
 const planned = (items: readonly { readonly item: PlanItem }[], action: PlanItem['action'] = 'move') =>
@@ -27,26 +26,36 @@ async function warningsOf(
   items: readonly PlanItem[],
   { elsewhere = '', said = '', inPlace = [] }: Situation = {},
 ): Promise<string> {
-  const standings = new KeyStandings();
-  const [moved, ...others] = KEYS.map((key) => standing(key, 'migrated'));
-  const replaced = others.map((each) => ({ ...each, state: 'replaced' }));
+  const others = KEYS.slice(1);
   const inputs = { manifest: '/data/files.csv' };
-  for (const run of [
-    recordedRun('r-1', 'target.unwrap-key', moved === undefined ? [] : [moved]),
-    recordedRun('r-2', 'target.generate-successor', replaced),
-    recordedRun('r-3', 'file.reencrypt', FILES, { inputs }),
-    recordedRun('r-4', 'file.commit', inPlace, { inputs }),
-    recordedRun('r-5', 'source.stop-encrypting', others, { inputs: { elsewhere: said } }),
-  ])
-    await standings.add(run, true);
+  const ledger = await ledgerAfter(
+    recordedRun(
+      1,
+      'copy',
+      KEYS.slice(0, 1).map((key) => arrived(key)),
+    ),
+    recordedRun(
+      2,
+      'successor',
+      others.map((key) => arrived(key, 'replaced')),
+    ),
+    recordedRun(3, 'result', FILES, { inputs }),
+    recordedRun(4, 'result-in-place', inPlace, { inputs }),
+    recordedRun(
+      5,
+      'encryption-off',
+      others.map((key) => stored(key, 'migrated')),
+      { inputs: { elsewhere: said } },
+    ),
+  );
   const { each } = await readPlaybook(fileURLToPath(packagedPlaybook(`${playbook}.yaml`)));
-  return openDataWarnings({ playbook: { each }, inputs: { elsewhere }, items }, standings).join();
+  return openDataWarnings({ playbook: { each }, inputs: { elsewhere }, items }, ledger).join();
 }
 
 const RETIREMENT = ['retire-keys-1-stop-encrypting', 'retire-keys-2-stop-decrypting', 'retire-keys-3-destroy'];
 
 test.each(RETIREMENT)('%s names the replaced keys whose data is open', async (playbook) => {
-  const keys = KEYS.map((key) => standing(key, 'pending'));
+  const keys = KEYS.map((key) => stored(key, 'pending'));
   const both = /^data may still need 2 of these keys, which .* \(listed, unlisted\); .*: keyferry overview$/;
   expect(await warningsOf(playbook, planned(keys))).toMatch(both);
   // The keys may be retired already, and their data is still open.
@@ -67,5 +76,5 @@ test('commit-data names the keys that data may need after the run', async () => 
 });
 
 test('a plan that only moves keys has no such warning', async () => {
-  expect(await warningsOf('hsm-to-hsm', planned(KEYS.map((key) => standing(key, 'pending'))))).toBe('');
+  expect(await warningsOf('hsm-to-hsm', planned(KEYS.map((key) => stored(key, 'pending'))))).toBe('');
 });

@@ -267,6 +267,7 @@ describe('the head of a plan', () => {
         summary: 'delete-key of the test',
         device: 'source',
         effect: 'destroy',
+        establishes: null,
         pointOfNoReturn: true,
       },
     ]);

@@ -4,11 +4,10 @@
  */
 import { expect, it } from 'vitest';
 import { type KeyRecord, locatorName } from '../../../src/keys/key-record.ts';
-import { KeyStandings } from '../../../src/plan/key-standings.ts';
 import type { Plan, PlanItem } from '../../../src/plan/model.ts';
 import { PlannedRoutes } from '../../../src/plan/planned-routes.ts';
 import { type Destination, type Successor, survey } from '../../../src/plan/survey.ts';
-import { recordedRun, standing } from '../../support/standings.ts';
+import { arrived, ledgerAfter, recordedRun } from '../../support/ledger-runs.ts';
 
 const key = (more: Partial<KeyRecord> = {}): KeyRecord => ({
   locator: { serial: '1', class: 'secret', type: 'aes', id: '01', label: '61', fingerprint: null },
@@ -146,15 +145,16 @@ it.each([
 });
 
 it.each([
-  ['target.unwrap-key', 'migrated', 'nothing', 'has moved, according to earlier runs'],
-  ['target.generate-successor', 'replaced', 're-encrypt', /^has a successor, .*, but data may still need the old key/],
-])('knows the keys that a run has processed, also without a destination (%s)', async (action, state, route, reason) => {
-  const target = { isReplaced: state === 'replaced', locator: key().locator };
-  const standings = new KeyStandings();
-  await standings.add(recordedRun('r-1', action, [standing(key(), state, { target })]), true);
-  const [found] = survey({ keys: [key()], destinations: [], certificates: new Map(), standings, now: new Date() });
-  expect(found).toMatchObject({ route, reason: expect.stringMatching(reason) });
-});
+  ['copy', 'migrated', 'nothing', 'has moved, according to earlier runs'],
+  ['successor', 'replaced', 're-encrypt', /^has a successor, .*, but data may still need the old key/],
+] as const)(
+  'knows the keys that a run has processed, also without a destination (%s)',
+  async (fact, state, route, reason) => {
+    const ledger = await ledgerAfter(recordedRun(1, fact, [arrived(key(), state)]));
+    const [found] = survey({ keys: [key()], destinations: [], certificates: new Map(), ledger, now: new Date() });
+    expect(found).toMatchObject({ route, reason: expect.stringMatching(reason) });
+  },
+);
 
 it.each([
   { type: 'aes', bits: 256 },
@@ -163,4 +163,8 @@ it.each([
   { type: 'other', class: 'private' },
 ] as const)('does not say that a quantum computer breaks %j', (more) => {
   expect(routeOf(key(more))?.concerns).toEqual([]);
+});
+
+it('says that nobody has to move the credentials of the device', () => {
+  expect(routeOf(key({ type: 'other', isLogin: true }))).toMatchObject({ route: 'nothing' });
 });

@@ -1,8 +1,10 @@
 import { expect, test } from 'vitest';
 import type { Entry } from '../../../src/journal/entry.ts';
 import { AllRuns, allRunsCsv, allRunsJson, allRunsPage } from '../../../src/report/all-runs.ts';
+import { overviewOf } from '../../../src/report/overview.ts';
 import { readRunRecord } from '../../../src/report/run-record.ts';
 import { anItem, collect } from '../../support/journal-fixtures.ts';
+import { arrived, ledgerAfter, recordedRun, stored } from '../../support/ledger-runs.ts';
 import { aPlanItem, aRecord, aReportJournal } from '../../support/report-journal.ts';
 import { openPage } from '../../support/report-page.ts';
 
@@ -44,8 +46,12 @@ test('the report on all runs takes the state of each key from the last run that 
   expect(json.items.map(({ run }: { run: string }) => run)).toEqual(rows.map(([run]) => run));
   expect(json).toMatchObject({ runs: [{ run: 'first' }, { run: 'second' }], unreadable: [expect.any(String)] });
 
-  const page = (await collect(allRunsPage(all))).join('\n');
-  expect(page).toContain('<h1>2 of 5 keys are on the target.</h1>');
+  const ledger = await ledgerAfter(
+    recordedRun(1, 'copy', [arrived(aRecord('arrived')), stored(aRecord('new'), 'pending')]),
+  );
+  const overview = overviewOf({ ledger, records: [], unreadable: all.unreadable });
+  const page = (await collect(allRunsPage(all, overview))).join('\n');
+  expect(page).toContain('<h1>1 of 2 keys is on the target.</h1>');
   expect(page).toContain('Run third cannot be read.');
   expect(openPage(page).rows()[2]?.slice(0, 3)).toEqual(['lost', 'aes-256', 'needs attention']);
 });

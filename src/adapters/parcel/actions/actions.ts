@@ -4,7 +4,7 @@ import { checkAddress, checkCustodiansAddress, readAddress } from './address.ts'
 import { checkVersion } from './check-version.ts';
 import { checkContents, writeList } from './contents.ts';
 import { putKey, removeKey } from './put-key.ts';
-import { askAgain, confirmKey, readReceipt, requireSuccessor } from './receipts.ts';
+import { askAgain, confirmKey, readReceipt, requireSuccessor, withdrawReceipt } from './receipts.ts';
 import { takeKey } from './take-key.ts';
 import { writeReadme } from './write-readme.ts';
 
@@ -20,6 +20,7 @@ export const PARCEL_ACTIONS = tableOf([
   writeList,
   writeReadme,
   confirmKey,
+  withdrawReceipt,
   readReceipt,
   requireSuccessor,
   askAgain,

@@ -1,16 +1,19 @@
 /**
- * confirm-key writes a receipt for a key that the target has. At the source, read-receipt checks it, and
- * require-successor lets the retirement of old keys go on. ask puts a question into the folder. Before an old key is
- * destroyed, a receipt has to answer it. A receipt is about the material in one file, and never about a name.
+ * confirm-key writes a receipt for a key that the target has, and a rollback withdraws it. At the source, read-receipt
+ * checks it, and require-successor lets the retirement of old keys go on. ask puts a question into the folder. Before
+ * an old key is destroyed, a receipt has to answer it. A receipt is about the material in one file, never about a name.
  */
+import { join } from 'node:path';
 import { isCertificates } from '../../../certificates/certificates.ts';
 import { type FingerprintMethod, sameFingerprint } from '../../../keys/fingerprint.ts';
 import { type AttributeName, type KeyRef, labelText } from '../../../keys/key-record.ts';
-import { object, optional } from '../../../schema/shape.ts';
-import { ABSENT, block, done } from '../../actions/action.ts';
+import { object, optional, required } from '../../../schema/shape.ts';
+import { pathExists } from '../../../storage/write-file.ts';
+import { ABSENT, applied, block, done } from '../../actions/action.ts';
 import { key } from '../../actions/arguments.ts';
+import { RECEIPT } from '../contents.ts';
 import type { Packed, Parcel } from '../parcel.ts';
-import { ask, askedQuestion, receiptFor, writeReceipt } from '../receipts.ts';
+import { ask, askedQuestion, receiptFor, receiptName, writeReceipt } from '../receipts.ts';
 import { parcelAction } from './parcel-action.ts';
 
 const NO_FINGERPRINT = 'it gets no receipt, because its file has no fingerprint to compare it with; pack it again';
@@ -26,6 +29,7 @@ export const confirmKey = parcelAction({
     establishes: 'receipt',
     input: object({ key: key('The key in the parcel'), arrived: key('The same key on the device') }),
     outputs: { receipt: { type: 'string', lifetime: 'permanent', description: 'The file with the receipt' } },
+    undo: [{ action: 'withdraw-receipt', argument: 'receipt', output: 'receipt' }],
   },
   preview(parcel, { key }) {
     // The step that reads a damaged file reports it.
@@ -45,8 +49,34 @@ export const confirmKey = parcelAction({
     if (compared !== null && expected === null) await parcel.remember(packed, compared);
     return done({ receipt: await writeReceipt(parcel, packed, arrived.locator.serial) });
   },
-  /** An older receipt can be there, which does not answer the question. A second one does no harm. */
-  reconcile: async () => ABSENT,
+  /** After a lost answer, the receipt may be an older one that answers no question. A second one does no harm. */
+  async reconcile(parcel, { args, wasAnswered }) {
+    const receipt = wasAnswered && args.key !== undefined ? receiptName(parcel.find(args.key)) : null;
+    return receipt !== null && (await isIn(parcel, receipt)) ? applied(done({ receipt })) : ABSENT;
+  },
+});
+
+const isIn = ({ folder }: Parcel, file: string): Promise<boolean> => pathExists(join(folder, file));
+
+export const withdrawReceipt = parcelAction({
+  spec: {
+    name: 'withdraw-receipt',
+    summary: 'Delete a receipt from the parcel, because its key is deleted again',
+    effect: 'destroy',
+    input: object({
+      receipt: required({
+        kind: 'string',
+        pattern: `^[^/]+${RECEIPT.replaceAll('.', '\\.')}$`,
+        description: 'The output receipt of confirm-key',
+      }),
+    }),
+    outputs: {},
+  },
+  async perform(parcel, { args }) {
+    await parcel.remove(args.receipt);
+    return done({});
+  },
+  reconcile: async (parcel, { args }) => ((await isIn(parcel, args.receipt)) ? ABSENT : applied(done({}))),
 });
 
 /** The use that a key needs for a fingerprint. The other methods work with retired keys too. */

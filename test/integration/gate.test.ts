@@ -1,0 +1,190 @@
+/** What the gate refuses and what it lets through, in playbooks that people write themselves and in rollbacks. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { FolderSite, type SecretType } from '../support/folder-site.ts';
+
+const TYPES: readonly SecretType[] = ['aes', 'generic-secret'];
+const HOME = ['--home', 'home-own'];
+const OVERRIDE = ['--override', 'Anna has a copy in the safe'];
+const KEY = '"${{ key }}"';
+const DELETE = `{ do: source.delete-key, with: { key: ${KEY} } }`;
+const CLAIM = `{ do: target.require-successor, with: { like: ${KEY} } }`;
+const [STEP_1, STEP_2] = ['retire-keys-1-stop-encrypting', 'retire-keys-2-stop-decrypting'];
+const ALL = ['-i', 'prefix='];
+
+function playbook(site: FolderSite, ...steps: readonly string[]): string {
+  const head = 'keyferry: 1\nplaybook: own\ndevices: { source: pkcs11, target: pkcs11 }\nkeys: { from: source }\n';
+  site.write('own.yaml', `${head}each: [${steps.join(', ')}]\n`);
+  return 'own.yaml';
+}
+
+async function moved(type: SecretType = 'aes'): Promise<{ site: FolderSite; run: string }> {
+  const site = new FolderSite();
+  await site.generate('source', type);
+  const { run } = await site.json('run', 'hsm-to-hsm', '--yes', ...HOME);
+  return { site, run: String(run) };
+}
+
+const reasonIn = async (site: FolderSite, ...args: string[]) => (await site.planAt('own', ...args)).items[0]?.reason;
+const labelsOn = async (site: FolderSite, device: string) => (await site.keys(device)).map(({ label }) => label);
+
+test('a plain deletion says how many keys exist nowhere else, and goes on', async () => {
+  const { site } = await moved();
+  const own = playbook(site, DELETE);
+  expect((await site.keyferry('plan', own, ...HOME)).stdout).not.toContain('nowhere else');
+  await site.replace('target', 'aes');
+  expect((await site.keyferry('plan', own, ...HOME)).stdout).toMatch(/1 key exists\s+nowhere else/);
+  expect(await site.summaryAt('own', own)).toMatchObject({ migrated: 1 });
+  expect((await site.json('overview', ...HOME)).sentence).toBe(
+    '0 of 1 key are on the target. 1 old key was destroyed.',
+  );
+});
+
+test('a plan that saw a copy destroys nothing after the copy is lost', async () => {
+  const { site } = await moved();
+  await site.json('plan', playbook(site, DELETE), '--out', 'own.plan', ...HOME);
+  await site.delete('target', 'payments');
+  expect((await site.runAt('own', 'own.plan')).code).toBe(1);
+  expect(await labelsOn(site, 'source')).toEqual(['payments']);
+});
+
+test.each(TYPES)('a namesake of the type %s is no copy, on either device, also after the retirement', async (type) => {
+  for (const [device, steps] of [
+    ['source', []],
+    ['target', []],
+    ['target', [STEP_1, STEP_2]],
+  ] as const) {
+    const { site } = await moved(type);
+    for (const step of steps) await site.summaryAt('own', step, ...ALL);
+    const own = playbook(site, CLAIM, DELETE);
+    expect(await reasonIn(site, own)).toBeNull();
+    await site.replace(device, type);
+    expect(await reasonIn(site, own)).toBe('the key with its name on target has other material');
+  }
+});
+
+test('a key that another home folder has moved is compared when it is switched off, and the value is kept', async () => {
+  const { site } = await moved('generic-secret');
+  for (const step of [STEP_1, STEP_2]) await site.summaryAt('other', step, ...ALL, '--no-fingerprint');
+  const own = playbook(site, CLAIM, DELETE);
+  expect((await site.planAt('other', own)).items).toMatchObject([{ action: 'move' }]);
+  await site.replace('target', 'generic-secret');
+  expect((await site.planAt('other', own)).items).toMatchObject([{ action: 'block' }]);
+});
+
+test('a run that finds a copy missing takes it out of the ledger, until the key has moved again', async () => {
+  const { site } = await moved();
+  await site.delete('target', 'payments');
+  expect(await site.summaryAt('own', STEP_1, ...ALL)).toMatchObject({ skipped: 1 });
+  expect((await site.json('overview', ...HOME)).counts).toMatchObject({ moved: 0, needsAttention: 1 });
+  await site.summaryAt('own', 'hsm-to-hsm');
+  expect(await site.json('overview', ...HOME)).toMatchObject({ counts: { moved: 1 }, attention: [] });
+});
+
+test('an override destroys the key, and the report records the reason', async () => {
+  const { site } = await moved();
+  await site.replace('target', 'aes');
+  const own = playbook(site, CLAIM, DELETE);
+  expect((await site.runAt('own', own)).code).toBe(3);
+  expect((await site.runAt('own', own, '--override', 'says NAME')).code).toBe(2);
+  await site.json('plan', own, ...OVERRIDE, '--out', 'own.plan', ...HOME);
+  expect((await site.runAt('own', 'own.plan')).stderr).toContain('The plan was made with --override');
+  expect(await site.summaryAt('own', 'own.plan', ...OVERRIDE)).toMatchObject({ migrated: 1 });
+  expect(await labelsOn(site, 'source')).toEqual([]);
+  expect((await site.keyferry('report', '--format', 'html', ...HOME)).stdout).toContain('has a copy in the safe');
+});
+
+test('an override covers only the keys that the plan has marked', async () => {
+  const { site } = await moved();
+  await site.json('plan', playbook(site, CLAIM, DELETE), ...OVERRIDE, '--out', 'own.plan', ...HOME);
+  await site.replace('target', 'aes');
+  expect((await site.runAt('own', 'own.plan', ...OVERRIDE)).code).toBe(1);
+  expect(await labelsOn(site, 'source')).toEqual(['payments']);
+});
+
+test('a step that fails after the source key is deleted leaves the copy', async () => {
+  const site = new FolderSite();
+  await site.generate('source', 'aes');
+  site.write(
+    'own.yaml',
+    `keyferry: 1
+playbook: own
+devices: { source: pkcs11, target: pkcs11 }
+keys: { from: source }
+prepare:
+  - { id: pair, do: target.generate-rsa-key-pair, with: { purpose: wrapping, label: transit, modulus-bits: 2048 } }
+  - { id: public, do: target.export-public-key, with: { key: "\${{ steps.pair.public_key }}" } }
+  - { id: wrapper, do: source.import-public-key, with: { public-key: "\${{ steps.public.pem }}", label: transit, purpose: wrapping } }
+each:
+  - { id: wrapped, do: source.wrap-key, with: { key: ${KEY}, wrapping-key: "\${{ steps.wrapper.key }}", mechanism: rsa-oaep-sha1 } }
+  - id: copy
+    do: target.unwrap-key
+    with: { wrapped-key: "\${{ steps.wrapped.data }}", unwrapping-key: "\${{ steps.pair.private_key }}", like: ${KEY} }
+  - ${DELETE}
+  - { do: target.require-attribute, with: { key: "\${{ steps.copy.key }}", name: extractable, value: true } }
+`,
+  );
+  const { code, stdout } = await site.runAt('own', 'own.yaml', '--json');
+  expect([code, stdout]).toEqual([1, expect.stringContaining('"needsAttention":1')]);
+  expect(await labelsOn(site, 'source')).not.toContain('payments');
+  expect(await labelsOn(site, 'target')).toContain('payments');
+});
+
+test.each(TYPES)('a copy of the type %s is rolled back only after its retirement is', async (type) => {
+  const { site, run } = await moved(type);
+  const { run: retirement } = await site.json('run', STEP_1, ...ALL, '--yes', ...HOME);
+  const refused = await site.keyferry('rollback', run, '--dry-run', '--json', ...HOME);
+  expect([refused.code, refused.stdout]).toEqual([3, expect.stringContaining(`keyferry rollback ${retirement}`)]);
+  await site.json('rollback', String(retirement), '--yes', ...HOME);
+  await site.json('rollback', run, '--yes', ...HOME);
+  expect(await labelsOn(site, 'target')).toEqual([]);
+  expect((await site.json('overview', ...HOME)).counts).toMatchObject({ moved: 0, toDo: 1 });
+});
+
+test('an override rolls back the last copy, and the report records the reason', async () => {
+  const { site, run } = await moved();
+  await site.delete('source', 'payments');
+  expect((await site.keyferry('rollback', run, '--yes', ...HOME)).code).toBe(3);
+  await site.json('rollback', run, '--yes', ...OVERRIDE, ...HOME);
+  expect(await labelsOn(site, 'target')).toEqual([]);
+  expect((await site.keyferry('report', '--format', 'html', ...HOME)).stdout).toContain('has a copy in the safe');
+});
+
+const FROM_FOLDERS = TYPES.flatMap((type) => [
+  [type, 'handover-2-pack', 'handover-3-unpack'] as const,
+  [type, 'hsm-backup', 'hsm-restore'] as const,
+]);
+
+test.each(FROM_FOLDERS)(
+  'a key of the type %s from %s is rolled back while its folder can be opened',
+  async (type, pack, unpack) => {
+    const site = new FolderSite();
+    await site.generate('source', type);
+    await site.open('own');
+    await site.summaryAt('source', pack, ...site.address);
+    const unpacked = async () => String((await site.json('run', unpack, '-i', 'name=pair', '--yes', ...HOME)).run);
+    await site.json('rollback', await unpacked(), '--yes', ...HOME);
+    expect(await labelsOn(site, 'target')).not.toContain('payments');
+    expect(site.files('.receipt.txt')).toEqual({});
+
+    const run = await unpacked();
+    await site.delete('target', 'pair');
+    const stays = async () => (await site.keyferry('rollback', run, '--dry-run', '--json', ...HOME)).stdout;
+    expect(await stays()).toContain('the key pair that opens parcel no longer exists');
+    // Another pair with the same name opens nothing.
+    site.write('again/README.txt', '');
+    await site.summaryAt('other', 'handover-1-open', '-i', 'name=pair', '-i', 'folder=again');
+    expect(await stays()).toContain('the key pair that opens parcel no longer exists');
+  },
+);
+
+test('the overview never advises closing a backup, and the runs protect its pair when the folder is away', async () => {
+  const site = new FolderSite();
+  await site.generate('source', 'aes');
+  await site.open('own');
+  await site.summaryAt('own', 'hsm-backup', ...site.address);
+  expect(await site.json('overview', ...HOME)).toMatchObject({ counts: { backedUp: 1 }, attention: [], next: null });
+  rmSync(join(site.folder, 'to.pem'));
+  expect((await site.planAt('own', 'handover-4-close', '-i', 'name=pair')).code).toBe(3);
+});
