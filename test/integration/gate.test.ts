@@ -1,5 +1,5 @@
 /** What the gate refuses and what it lets through, in playbooks that people write themselves and in rollbacks. */
-import { rmSync } from 'node:fs';
+import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { FolderSite, type SecretType } from '../support/folder-site.ts';
@@ -173,7 +173,7 @@ test.each(FROM_FOLDERS)(
     const stays = async () => (await site.keyferry('rollback', run, '--dry-run', '--json', ...HOME)).stdout;
     expect(await stays()).toContain('the key pair that opens parcel no longer exists');
     // Another pair with the same name opens nothing.
-    site.write('again/README.txt', '');
+    mkdirSync(join(site.dir, 'again'));
     await site.summaryAt('other', 'handover-1-open', '-i', 'name=pair', '-i', 'folder=again');
     expect(await stays()).toContain('the key pair that opens parcel no longer exists');
   },
