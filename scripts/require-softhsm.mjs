@@ -4,7 +4,7 @@
  * a test run without SoftHSM would prove nothing about real PKCS#11 modules.
  */
 import { spawnSync } from 'node:child_process';
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { describeMissing, describeNativePackage, findModule, findTool } from './softhsm-places.mjs';
@@ -12,7 +12,8 @@ import { describeProgram, PROGRAMS } from './test-programs.mjs';
 
 const INSTALLER = fileURLToPath(new URL('install-package.sh', import.meta.url));
 const say = (lines) => process.stderr.write(`${lines.join('\n')}\n`);
-const isFile = (path) => statSync(path, { throwIfNoEntry: false })?.isFile() === true;
+// PATH may name a folder that this account cannot enter, and statSync alone would throw there.
+const isFile = (path) => existsSync(path) && statSync(path).isFile();
 const look = () => ({ module: findModule(process.env, isFile), tool: findTool(process.env, isFile) });
 
 /** `service` is what the package would start. */
