@@ -5,7 +5,7 @@ on:
   pull_request:
   # Every night, and on request, the soak tests run instead of .ci/run.
   schedule:
-    - cron: '17 2 * * *'
+    - cron: "17 2 * * *"
   workflow_dispatch:
 
 permissions:
