@@ -2,7 +2,7 @@
  * Plays other hosts for tests. Each host is a real ssh server of its own on a loopback port, with a home folder and an
  * environment of its own. It lets in only the account that runs the tests.
  */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import {
@@ -93,7 +93,16 @@ export class SshHosts {
 
   /** The processes that commands from other hosts have started on this host. */
   commands(host: string): number[] {
-    return this.connections(host).flatMap((pid) => descendantsOf(pid));
+    return this.#processes(host).filter((pid) => !isSshd(pid));
+  }
+
+  /** For accounts other than root, sshd serves each connection with two processes, and the child has the socket. */
+  #servers(host: string): number[] {
+    return this.#processes(host).filter(isSshd);
+  }
+
+  #processes(host: string): number[] {
+    return descendantsOf(this.#listener(host).child.pid);
   }
 
   /**
@@ -101,7 +110,7 @@ export class SshHosts {
    * keep running.
    */
   freeze(host: string): void {
-    for (const pid of this.connections(host)) send(pid, 'SIGSTOP');
+    for (const pid of this.#servers(host)) send(pid, 'SIGSTOP');
   }
 
   /** The bytes that wait in front of frozen connections (Linux only). */
@@ -112,12 +121,12 @@ export class SshHosts {
   }
 
   thaw(host: string): void {
-    for (const pid of this.connections(host)) send(pid, 'SIGCONT');
+    for (const pid of this.#servers(host)) send(pid, 'SIGCONT');
   }
 
   /** Ends the open connections. New ones are possible. */
   cut(host: string): void {
-    for (const pid of this.connections(host)) send(pid, 'SIGKILL');
+    for (const pid of this.#servers(host)) send(pid, 'SIGKILL');
   }
 
   /** Ends the server with all commands that it has started, like a host that is switched off. */
@@ -241,6 +250,11 @@ function childrenOf(parent: number | undefined, all = parentsAndChildren()): num
 function parentsAndChildren(): readonly (readonly number[])[] {
   const rows = execFileSync('ps', ['-A', '-o', 'ppid=,pid='], { encoding: 'utf8' }).trim().split('\n');
   return rows.map((row) => row.trim().split(/\s+/).map(Number));
+}
+
+/** From OpenSSH 9.8 on, the processes of a connection are named `sshd-session`. */
+function isSshd(pid: number): boolean {
+  return spawnSync('ps', ['-o', 'comm=', '-p', String(pid)], { encoding: 'utf8' }).stdout.includes('sshd');
 }
 
 function send(pid: number, signal: NodeJS.Signals): void {
