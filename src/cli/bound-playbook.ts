@@ -71,6 +71,8 @@ export interface BindOptions {
   readonly run?: string;
   /** True for a rollback. No other run may change the devices of the keys then. Default: the playbook decides. */
   readonly isAlone?: boolean;
+  /** Set if the command has read the ledger already. */
+  readonly ledger?: Ledger | undefined;
 }
 
 /** Loads the adapters of the devices that the pinned playbook declares. */
@@ -96,8 +98,8 @@ export async function bindPlaybook(shell: Shell, written: Playbook, bind: BindOp
   if (plan === undefined) requireStatements(playbook, inputs);
   else requirePlannedInputs(plan, inputs);
   const file = await readDevices(shell, options);
-  const isAsking = bind.isAlone === true || needsLedger(playbook) || (await hasRetiredKeys(options.home));
-  const ledger = isAsking ? await ledgerIn(options.home) : new Ledger();
+  const isAsking = async () => bind.isAlone === true || needsLedger(playbook) || (await hasRetiredKeys(options.home));
+  const ledger = bind.ledger ?? ((await isAsking()) ? await ledgerIn(options.home) : new Ledger());
   const earlier = plan === undefined ? await rolesOfEarlierRuns(shell, playbook, { file, options }) : {};
   const bound = bindDevices({ playbook, file, overrides: { ...earlier, ...planned, ...options.device } });
   const order = Object.keys(file.devices);

@@ -361,13 +361,20 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .command('verify')
     .summary('compare every key on the target with its source again')
     .description(
-      'Compares every key that a run moved, or found on the target, with its source again. Changes nothing on the devices, and records the ' +
-        'result for status and report. ' +
-        'Missing and different keys then need attention, and retry moves them again. Exit code 5 if there are such keys.',
+      'Compares every key that a run moved, or found on the target, with its source again: its material, its usage and its restrictions. ' +
+        'Changes nothing on the devices, and records the result for status and report. ' +
+        'Keys that fail then need attention, and retry moves missing keys again. Exit code 5 if a key fails.',
     )
-    .argument('[RUN]', RUN_ARGUMENT)
+    .argument(
+      '[RUN]',
+      'a run, the beginning of its name, or latest; by default the newest run with something to compare',
+    )
+    .option('--all', 'compare the keys and re-encrypted files of all runs, each once', false)
     .option('--without <ROLE>', 'do not open this device, because it no longer exists; compare with the plan instead')
-    .addHelpText('after', example(`keyferry verify ${RUN}`, `keyferry verify ${RUN} --without classic`))
+    .addHelpText(
+      'after',
+      example('keyferry verify --all', `keyferry verify ${RUN}`, `keyferry verify ${RUN} --without classic`),
+    )
     .action(
       execute(shell, async (command, run: string | undefined) =>
         (await import('./verify.ts')).verify(shell, run, optionsOf(command)),

@@ -126,8 +126,14 @@ export async function deviceOpener(shell: Shell, request: OpenOptions): Promise<
         if ('prompt' in reference) await awaitTurn(settings.name);
         return await resolveSecret(reference, {
           env: shell.io.env,
-          prompt: (question) =>
-            promptSecret(shell.io, shell.interrupts, `${question} (${setting} of ${settings.name})`),
+          prompt: async (question) => {
+            const label = `${question} (${setting} of ${settings.name})`;
+            // Two devices files can have different devices with one name.
+            const place = `${options.devices}\n${label}`;
+            const secret = shell.typedSecrets?.get(place) ?? (await promptSecret(shell.io, shell.interrupts, label));
+            shell.typedSecrets?.set(place, secret);
+            return secret;
+          },
         }).catch((error: unknown) => {
           throw withDeviceName(error, settings, setting);
         });

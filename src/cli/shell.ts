@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';
 import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import type { Secret } from '../keys/secret.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 import type { Interrupts } from './interrupts.ts';
 import type { Io } from './io.ts';
@@ -14,6 +15,8 @@ export interface Shell {
   readonly interrupts: Interrupts;
   /** The exit code of the process. The command sets it. */
   exitCode: number;
+  /** Set by a command that opens devices several times. It keeps typed secrets, so that each is asked for once. */
+  readonly typedSecrets?: Map<string, Secret>;
 }
 
 export interface CommonOptions {

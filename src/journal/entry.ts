@@ -145,7 +145,9 @@ export const VERIFY_CHECK = 'verify';
 
 export interface VerifiedCounts {
   readonly same: number;
-  /** Keys that differ from their source or no longer exist. */
+  /** The keys among `same` that were compared with a recorded fingerprint, not with a source. Absent if there are none. */
+  readonly byRecord?: number;
+  /** Keys that differ from their source, have lost a use, or no longer exist. */
   readonly different: number;
   /**
    * Keys that keyferry cannot compare: the playbook says `verify: weak`, or the device itself compared the key during

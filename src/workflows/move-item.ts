@@ -15,6 +15,7 @@ import { boundDevice, requireDevicesAfter } from './run-devices.ts';
 import type { Verdict } from './sequence.machine.ts';
 import { itemContext, readSource, type SequenceContext } from './sequence-context.ts';
 import { Sequence } from './step-runner.ts';
+import { keepLastingFailure } from './verify-run.ts';
 
 const STATES: Readonly<Record<Verdict, ItemState>> = {
   done: 'migrated',
@@ -27,6 +28,8 @@ export interface ItemEnd {
   /** `pending`: this machine could not move the item, and leaves it to the owner of the run. */
   readonly state: ItemState;
   readonly error: KeyferryError | null;
+  /** Set if a retry has run no step, because the item still has a fault that only people can correct. */
+  readonly isUntouched?: true;
 }
 
 /**
@@ -51,6 +54,8 @@ export function itemMover(run: RunContext, prepared: Scope['steps']): MoveItem {
       itemContext(run, item, { source, prepared, earlierCalls, chain: sequence.chain });
     let context: SequenceContext;
     try {
+      const lasting = run.generation > 1 && earlierCalls.size === 0 ? await keepLastingFailure(run, item) : null;
+      if (lasting !== null) return { state: 'needs-attention', error: lasting, isUntouched: true };
       context = contextFor(item.source.kind === 'key' ? await readSource(run, item.source.record) : null);
     } catch (error) {
       if (!(error instanceof KeyferryError)) throw error;

@@ -47,6 +47,8 @@ export class Mover {
   #badInARow = 0;
   /** The number of failed items in the whole run, when the previous item of this machine ended. */
   #failed: number;
+  /** Items that a retry has left untouched. They say nothing about the route, so they do not stop the run. */
+  #untouched = 0;
 
   constructor(run: RunContext, moveItem: MoveItem, onFinished: (item: PlanItem) => void) {
     this.#run = run;
@@ -175,6 +177,10 @@ export class Mover {
   }
 
   #judge(end: ItemEnd, isFirst: boolean): void {
+    if (end.isUntouched) {
+      this.#untouched += 1;
+      return;
+    }
     const isBad = end.state === 'failed' || end.state === 'needs-attention' || end.state === 'pending';
     this.#badInARow = isBad ? this.#badInARow + 1 : 0;
     if (this.#run.isHelper) {
@@ -189,7 +195,7 @@ export class Mover {
       this.#stop ??= new Suspension('stopped', new KeyferryError('run-stopped', why));
     }
     const condition = this.#run.playbook.policy.stopWhen;
-    const stopping = stopCounts(counts);
+    const stopping = stopCounts({ ...counts, needsAttention: counts.needsAttention - this.#untouched });
     // Only new failures count, so that a resumed run can go on. They can also come from other machines.
     const isWorse = stopping.failed > this.#failed;
     this.#failed = stopping.failed;

@@ -1,18 +1,44 @@
 /** Shows the result of `keyferry verify`. */
+import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { VerifiedCounts } from '../../journal/entry.ts';
 import { countVerdict, NONE_VERIFIED, type VerifiedItem, verdictOf } from '../../workflows/verify-run.ts';
 import { resultLines, type Screen } from '../screen.ts';
-
+import { escapeControls } from '../terminal/display-width.ts';
 import { count, quantity } from '../terminal/quantities.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { tableLines } from '../terminal/table.ts';
 import { LABEL, paintedCell, REASON_COLUMN } from './item-table.ts';
 
+type Noun = 'key' | 'file';
+
 export interface VerifyView {
-  show(run: string, items: AsyncIterable<VerifiedItem>): Promise<VerifiedCounts>;
+  /** `otherRuns`: the runs with keys or files that were not compared. */
+  show(run: string, items: AsyncIterable<VerifiedItem>, otherRuns?: readonly string[]): Promise<VerifiedCounts>;
 }
 
-export function verifyView(screen: Screen, isJson: boolean, noun: 'key' | 'file' = 'key'): VerifyView {
+/** A run whose keys were not compared to the end. */
+export interface UnverifiedRun {
+  readonly run: string;
+  readonly error: KeyferryError;
+}
+
+/** Shows the result of `verify --all`. */
+export interface VerifyAllView {
+  add(run: string, items: AsyncIterable<VerifiedItem>, noun: Noun): Promise<void>;
+  /** Returns the sum of all runs. */
+  end(unverified: readonly UnverifiedRun[]): Promise<VerifiedCounts>;
+}
+
+export const verifyAllView = (screen: Screen, isJson: boolean): VerifyAllView =>
+  isJson ? new VerifyAllJson(screen) : new VerifyAllHuman(screen);
+
+function sumOf(one: VerifiedCounts, other: VerifiedCounts): VerifiedCounts {
+  const sum = { ...one };
+  for (const name of Object.keys(other) as (keyof VerifiedCounts)[]) sum[name] = (one[name] ?? 0) + (other[name] ?? 0);
+  return sum;
+}
+
+export function verifyView(screen: Screen, isJson: boolean, noun: Noun = 'key'): VerifyView {
   return isJson ? new VerifyJson(screen) : new VerifyHuman(screen, noun);
 }
 
@@ -36,7 +62,11 @@ export class VerifyJson implements VerifyView {
     this.#screen = screen;
   }
 
-  async show(run: string, items: AsyncIterable<VerifiedItem>): Promise<VerifiedCounts> {
+  async show(
+    run: string,
+    items: AsyncIterable<VerifiedItem>,
+    otherRuns: readonly string[] = [],
+  ): Promise<VerifiedCounts> {
     let counts = NONE_VERIFIED;
     async function* lines(): AsyncIterable<string> {
       yield `{"run":${JSON.stringify(run)},"items":[`;
@@ -44,14 +74,44 @@ export class VerifyJson implements VerifyView {
       for await (const item of items) {
         if (previous !== null) yield `${previous},`;
         counts = countVerdict(counts, item);
-        const { key, label, verification, error, isReplaced } = item;
-        previous = JSON.stringify({ key, label, verification, error: error?.toRecord() ?? null, isReplaced });
+        const { key, label, verification, error, isReplaced, isByRecord } = item;
+        previous = JSON.stringify({
+          key,
+          label,
+          verification,
+          error: error?.toRecord() ?? null,
+          isReplaced,
+          isByRecord,
+        });
       }
       if (previous !== null) yield previous;
-      yield `],"summary":${JSON.stringify(counts)}}`;
+      yield `],${JSON.stringify({ summary: counts, otherRuns: otherRuns.length === 0 ? undefined : otherRuns }).slice(1)}`;
     }
     await resultLines(this.#screen, lines());
     return counts;
+  }
+}
+
+/** Each element of `runs` is the document of `verify RUN`. */
+class VerifyAllJson implements VerifyAllView {
+  readonly #screen: Screen;
+  #counts: VerifiedCounts | null = null;
+
+  constructor(screen: Screen) {
+    this.#screen = screen;
+  }
+
+  async add(run: string, items: AsyncIterable<VerifiedItem>): Promise<void> {
+    await this.#screen.text(this.#counts === null ? '{"runs":[' : ',');
+    this.#counts = sumOf(this.#counts ?? NONE_VERIFIED, await new VerifyJson(this.#screen).show(run, items));
+  }
+
+  async end(runs: readonly UnverifiedRun[]): Promise<VerifiedCounts> {
+    const summary = this.#counts ?? NONE_VERIFIED;
+    const unverified = runs.map(({ run, error }) => ({ run, error: error.toRecord() }));
+    const start = this.#counts === null ? '{"runs":[' : '';
+    await this.#screen.text(`${start}],${JSON.stringify({ unverified, summary }).slice(1)}\n`);
+    return summary;
   }
 }
 
@@ -60,52 +120,115 @@ const SHOWN = 40;
 
 export class VerifyHuman implements VerifyView {
   readonly #screen: Screen;
-  readonly #noun: 'key' | 'file';
+  readonly #noun: Noun;
 
-  constructor(screen: Screen, noun: 'key' | 'file') {
+  constructor(screen: Screen, noun: Noun) {
     this.#screen = screen;
     this.#noun = noun;
   }
 
-  async show(run: string, items: AsyncIterable<VerifiedItem>): Promise<VerifiedCounts> {
-    const { styles, width } = this.#screen;
+  async show(
+    run: string,
+    items: AsyncIterable<VerifiedItem>,
+    otherRuns: readonly string[] = [],
+  ): Promise<VerifiedCounts> {
+    const screen = this.#screen;
+    const { styles } = screen;
     const first: VerifiedItem[] = [];
     const counts = await countVerified(items, (item) => {
       if (first.length < SHOWN) first.push(item);
     });
-    const rows = first.map(({ label, verification, error }) => [
-      label,
-      paintedCell(verification?.result ?? 'not compared', styles.red),
-      error?.message ?? '',
-    ]);
-    const columns = [LABEL, { title: 'RESULT' }, REASON_COLUMN];
-    await resultLines(this.#screen, tableLines(rows, { columns, styles, width }));
-    if (counts.different > SHOWN)
-      await this.#screen.result(styles.dim(`… and ${count(counts.different - SHOWN)} more; --json lists all`));
-    await this.#screen.result(`${verdict(counts, styles, this.#noun)}  ${styles.dim(`run ${run}`)}`);
+    await showFailures(screen, first, counts.different);
+    await screen.result(`${verdict(counts, styles, this.#noun)}  ${styles.dim(`run ${run}`)}`);
+    if (otherRuns.length === 0) return counts;
+    const others = quantity(otherRuns.length, 'other run has', 'other runs have');
+    await screen.result(styles.yellow(`${others} keys or files that were not compared.`));
+    await screen.next('verify --all', 'compare them too');
     return counts;
   }
 }
 
-function verdict(
-  { same, different, notCompared, replaced = 0 }: VerifiedCounts,
-  styles: Styles,
-  noun: 'key' | 'file' = 'key',
-): string {
-  if (different > 0) {
-    const total = quantity(same + different + notCompared + replaced, noun);
-    return styles.red(
-      `${count(different)} of ${total} are missing, differ from their sources, or exist twice. Do not use them.`,
+type Failure = VerifiedItem & { readonly run?: string };
+
+class VerifyAllHuman implements VerifyAllView {
+  readonly #screen: Screen;
+  readonly #first: Failure[] = [];
+  readonly #counts = new Map<Noun, VerifiedCounts>();
+  #runs = 0;
+
+  constructor(screen: Screen) {
+    this.#screen = screen;
+  }
+
+  async add(run: string, items: AsyncIterable<VerifiedItem>, noun: Noun): Promise<void> {
+    const counts = await countVerified(items, (item) => {
+      if (this.#first.length < SHOWN) this.#first.push({ ...item, run });
+    });
+    this.#counts.set(noun, sumOf(this.#counts.get(noun) ?? NONE_VERIFIED, counts));
+    this.#runs += 1;
+  }
+
+  async end(unverified: readonly UnverifiedRun[]): Promise<VerifiedCounts> {
+    const screen = this.#screen;
+    const { styles } = screen;
+    const sum = [...this.#counts.values()].reduce(sumOf, NONE_VERIFIED);
+    await showFailures(screen, this.#first, sum.different);
+    const verdicts = [...this.#counts].flatMap(([noun, counts]) =>
+      totalOf(counts) === 0 ? [] : verdict(counts, styles, noun),
     );
+    if (verdicts.length > 0) await screen.result(`${verdicts.join(' ')}  ${styles.dim(quantity(this.#runs, 'run'))}`);
+    else if (unverified.length === 0)
+      await screen.result('No run has brought a key or file to a target, so there is nothing to compare.');
+    for (const { run, error } of unverified)
+      await screen.result(styles.red(escapeControls(`Run ${run} was not verified: ${error.message}`)));
+    for (const hint of new Set(unverified.flatMap(({ error }) => error.hint ?? [])))
+      await screen.result(escapeControls(hint));
+    return sum;
+  }
+}
+
+async function showFailures(screen: Screen, first: readonly Failure[], total: number): Promise<void> {
+  const { styles, width } = screen;
+  const rows = first.map(({ label, verification, error, run }) => [
+    label,
+    paintedCell(verification?.result.replace('same', 'same material') ?? 'not compared', styles.red),
+    ...(run === undefined ? [] : [run]),
+    error?.message ?? '',
+  ]);
+  const columns = [
+    LABEL,
+    { title: 'RESULT' },
+    ...(first[0]?.run === undefined ? [] : [{ title: 'RUN' }]),
+    REASON_COLUMN,
+  ];
+  await resultLines(screen, tableLines(rows, { columns, styles, width }));
+  if (total > SHOWN) await screen.result(styles.dim(`… and ${count(total - SHOWN)} more; --json lists all`));
+}
+
+const totalOf = ({ same, different, notCompared, replaced = 0 }: VerifiedCounts): number =>
+  same + different + notCompared + replaced;
+
+function verdict(counts: VerifiedCounts, styles: Styles, noun: Noun): string {
+  const { same, different, notCompared, replaced = 0, byRecord = 0 } = counts;
+  if (different > 0) {
+    const faults = `are missing, differ from their sources, ${noun === 'key' ? 'have lost a use or restriction, ' : ''}or exist twice`;
+    return styles.red(`${count(different)} of ${quantity(totalOf(counts), noun)} ${faults}. Do not use them.`);
   }
   if (replaced > 0) {
     const successors = `${quantity(replaced, 'key has', 'keys have')} a successor on the target. A successor has new material, so there is nothing to compare.`;
-    return same + notCompared === 0 ? successors : `${verdict({ same, different, notCompared }, styles)} ${successors}`;
+    return same + notCompared === 0 ? successors : `${verdict({ ...counts, replaced: 0 }, styles, noun)} ${successors}`;
   }
   if (same + notCompared === 0) return `No ${noun} of this run has arrived, so there is nothing to compare.`;
-  const sources = noun === 'key' ? 'their sources' : 'the old ones';
-  const compared = `${quantity(same, noun)} compared again: all match ${sources}.`;
-  if (notCompared === 0) return styles.green(compared);
+  const compared = styles.green(`${quantity(same, noun)} compared again: ${matches(same, byRecord, noun)}.`);
+  if (notCompared === 0) return compared;
   const rest = `${quantity(notCompared, noun)} cannot be compared from outside the device. The report says what the run proved about them.`;
-  return same === 0 ? rest : `${styles.green(compared)} ${rest}`;
+  return same === 0 ? rest : `${compared} ${rest}`;
+}
+
+function matches(same: number, byRecord: number, noun: Noun): string {
+  if (byRecord === 0) return `all match ${noun === 'key' ? 'their sources' : 'the old ones'}`;
+  const recorded = 'the fingerprints that the run recorded';
+  return byRecord === same
+    ? `all match ${recorded}`
+    : `${count(same - byRecord)} with their sources and ${count(byRecord)} with ${recorded}, and none differs`;
 }

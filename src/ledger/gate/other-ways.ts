@@ -184,6 +184,12 @@ export function weaknessOf(
     : { finding: 'lost-restriction', reason: `lacks the restriction ${dropped.join(', ')}` };
 }
 
+/** A successor must decrypt and sign as the old key does. But a pair of another type, such as EC, cannot decrypt. */
+export function expectedOfSuccessor(successor: KeyRecord, old: KeyRecord, uses: readonly Usage[]): Expected {
+  const canDecrypt = successor.class === 'secret' || successor.type === old.type;
+  return { uses: uses.filter((use) => use === 'sign' || (use === 'decrypt' && canDecrypt)) };
+}
+
 /** Returns null if the successor is on its device with the material that its run has recorded. */
 export async function whyLost(holder: BoundDevice, { by, locator }: Known): Promise<string | null> {
   const { name } = holder.settings;
@@ -213,9 +219,7 @@ async function successorOn(index: DeviceIndex, old: OldKey, known: Known): Promi
       reason: `it has other material than the key that run ${known.by.run} replaced`,
     };
   const successor = await holder.device.read(refOn(holder, known.locator, materialOfSuccessor(known)), { kcv: false });
-  // A successor may have another type, which knows other uses.
-  const needed = old.uses.filter((use) => use === 'decrypt' || use === 'sign');
-  const weakness = weaknessOf(successor, { uses: successor.type === old.record.type ? needed : [] }, known);
+  const weakness = weaknessOf(successor, expectedOfSuccessor(successor, old.record, old.uses), known);
   if (weakness !== null || usesIn(successor.attributes).length === 0)
     return { finding: 'lost-successor', reason: `its successor on ${name} ${weakness?.reason ?? 'has no use left'}` };
   return { finding: 'replaced', reason: `its successor is on ${name}` };
