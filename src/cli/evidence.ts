@@ -1,28 +1,48 @@
 /**
- * The command `evidence`: writes a signed folder about a run for an auditor, and checks such a folder. It needs no
- * device.
+ * The command `evidence`: writes a signed folder about a run or a whole migration for an auditor, and checks such a
+ * folder. It needs no device.
  */
 import { createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 'node:crypto';
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join, resolve, sep } from 'node:path';
 import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import type { Journal } from '../journal/journal.ts';
 import { lockRun } from '../journal/run-lock.ts';
+import { refreshRun } from '../journal/run-store.ts';
+import { openJournal } from '../journal/sqlite/sqlite-journal.ts';
 import type { Secret } from '../keys/secret.ts';
 import { EVIDENCE_CURVES, keyProblem, MAX_SIGNATURE_BYTES, signatureBytes } from '../keys/signing-key.ts';
 import { secretReference } from '../playbook/inputs.ts';
 import { resolveSecret } from '../playbook/resolve-secret.ts';
-import { evidenceFiles, type JournalProof, LIST, SIGNATURE, timeStampRequest } from '../report/evidence.ts';
+import { AllRuns } from '../report/all-runs.ts';
+import {
+  type JournalProof,
+  LIST,
+  runFiles,
+  SIGNATURE,
+  type Subject,
+  subjectOfRun,
+  timeStampRequest,
+  withList,
+} from '../report/evidence.ts';
 import { checkEvidence } from '../report/evidence-check.ts';
-import { isOver, readRunRecord } from '../report/run-record.ts';
+import {
+  type MigrationState,
+  migrationFiles,
+  type OpenRun,
+  stateOf,
+  subjectOfMigration,
+} from '../report/evidence-of-migration.ts';
+import { isOver, type RunRecord, readRunRecord } from '../report/run-record.ts';
 import { openHome } from '../storage/home.ts';
 import { pemFrom, readNamedFile, readRegularFile } from '../storage/read-file.ts';
 import { requireTrustworthy } from '../storage/trusted-file.ts';
 import { type NewFile, writeWholeFile, writeWholeFolder } from '../storage/write-file.ts';
-import { findRun } from './find-run.ts';
+import { findRun, runsIn } from './find-run.ts';
 import { Interruption } from './interrupts.ts';
 import { canAsk } from './prompt.ts';
-import { overviewIn } from './read-ledger.ts';
+import { knownRuns, overviewIn } from './read-ledger.ts';
 import { readRun } from './read-run.ts';
 import { createScreen } from './screen.ts';
 import { promptSecret } from './secret-prompt.ts';
@@ -31,6 +51,7 @@ import { escapeControls } from './terminal/display-width.ts';
 import { quantity } from './terminal/quantities.ts';
 
 export interface EvidenceOptions {
+  readonly all?: boolean;
   readonly key?: string;
   readonly passphrase?: string;
   readonly out?: string;
@@ -45,28 +66,34 @@ export async function evidence(
 ): Promise<number> {
   const { key: keyFile, out, signature, timeStamp } = options;
   if (keyFile === undefined || out === undefined) throw missing(out === undefined ? '--out <FOLDER>' : '--key <FILE>');
+  if (options.all && requestedRun !== undefined)
+    throw new KeyferryError('usage', '--all covers every run, so it cannot be combined with the name of a run.');
   const key = await readKey(shell, keyFile, options.passphrase);
-  const run = await findRun(options.home, requestedRun);
+  const run = options.all ? null : await findRun(options.home, requestedRun);
   const folder = resolve(out);
   if (signature !== undefined) await addSignature(signature, { folder, run, key });
-  else await writeEvidence(shell, { home: options.home, folder, run, key, timeStamp });
+  const assignment = { home: options.home, folder, run, key, timeStamp };
+  const state = signature === undefined ? await writeEvidence(shell, assignment) : null;
   const isSigned = key.type === 'private' || signature !== undefined;
   const screen = createScreen(shell.io, options.carried);
   if (options.json) {
-    await screen.json({ run, folder, isSigned });
+    await screen.json({ run, folder, isSigned, ...state });
     return 0;
   }
+  for (const line of state?.checks ?? []) await screen.result(escapeControls(line));
+  for (const line of [...(state?.warnings ?? []), ...(state?.overrides ?? [])])
+    await screen.result(screen.styles.yellow(escapeControls(line)));
   const shownOut = escapeControls(out);
   if (isSigned) {
     const isPublic = key.type === 'public' ? '-pubin ' : '';
-    await screen.result(`Evidence of run ${run} is in ${shownOut}, signed.`);
+    await screen.result(`Evidence of ${nameOf(run)} is in ${shownOut}, signed.`);
     await screen.result('Give the auditor your public key too, but not together with the folder:');
     await screen.text(`  openssl pkey ${isPublic}-in ${quoted(keyFile)} -pubout -out operator.pub\n`);
     await screen.next(`evidence verify ${quoted(out)} --key operator.pub`);
   } else {
-    await screen.result(`Evidence of run ${run} is in ${shownOut}. It is not signed yet.`);
+    await screen.result(`Evidence of ${nameOf(run)} is in ${shownOut}. It is not signed yet.`);
     await screen.result(`Sign ${shownOut}/${LIST} with the private key: SHA-256 with RSA (PKCS #1 v1.5) or ECDSA.`);
-    await screen.next(`evidence ${run} --key ${quoted(keyFile)} --out ${quoted(out)} --signature FILE`);
+    await screen.next(`evidence ${run ?? '--all'} --key ${quoted(keyFile)} --out ${quoted(out)} --signature FILE`);
   }
   if (timeStamp !== undefined)
     await screen.result(
@@ -78,40 +105,88 @@ export async function evidence(
 interface Assignment {
   /** Absolute path. */
   readonly folder: string;
-  readonly run: string;
+  /** Null for the whole migration. */
+  readonly run: string | null;
   readonly key: KeyObject;
 }
+
+const nameOf = (run: string | null): string => (run === null ? 'the whole migration' : `run ${run}`);
 
 async function writeEvidence(
   shell: Shell,
   { home, folder, run, key, timeStamp }: Assignment & { readonly home: string; readonly timeStamp?: string },
-): Promise<void> {
+): Promise<MigrationState | null> {
   requireUnused(folder, timeStamp);
-  // Nobody may change the journal while it is read. If a process works on the run, this rejects with `run-held`.
-  // This comes first, because the lock would make the run look as if it were still at work.
-  const whole = await overviewIn(home);
-  const lock = await lockRun(await (await openHome(home)).runDir(run), run);
+  const write = (files: AsyncIterable<NewFile>, subject: Subject): Promise<void> =>
+    writeFolder(shell, folder, withSignature(withList(files, subject, Date.now()), key));
   try {
-    await readRun(home, run, async (journal) => {
-      const record = readRunRecord(journal, false);
-      if (!isOver(record.state))
-        throw new KeyferryError('run-unfinished', `Run ${run} is not finished (${record.state}). Nothing was written.`);
-      const { entries, head } = await journal.verifyChain();
-      const proof = { run, plan: record.plan.digest, entries, hash: head };
-      await writeFolder(shell, folder, withSignature(evidenceFiles(record, proof, Date.now(), whole), key));
-    });
-    if (timeStamp === undefined) return;
+    const state = run === null ? await writeMigration(home, write) : await writeRun(home, run, write);
+    if (timeStamp === undefined) return state;
     const request = timeStampRequest(readRegularFile(join(folder, LIST)));
     await writeWholeFile(timeStamp, request, { replace: false, mode: 0o644 });
+    return state;
   } catch (error) {
     if (error instanceof KeyferryError || !(error instanceof Error) || !('code' in error)) throw error;
     throw new KeyferryError('output-unwritable', `The evidence cannot be written: ${error.message}`, {
       hint: 'Choose another folder with --out, or free some space.',
       cause: error,
     });
-  } finally {
-    lock.release();
   }
+}
+
+type Write = (files: AsyncIterable<NewFile>, subject: Subject) => Promise<void>;
+
+async function writeRun(home: string, run: string, write: Write): Promise<null> {
+  // This comes first, because the lock would make the run look as if it were still at work.
+  const whole = await overviewIn(home);
+  const { record, proof, close } = await openFinishedRun(home, run);
+  await write(runFiles(record, proof, whole), subjectOfRun(proof)).finally(close);
+  return null;
+}
+
+/** Nobody can change the journal until `close` is called. Rejects with `run-held` if a process works on the run. */
+async function openFinishedRun(home: string, run: string): Promise<OpenRun> {
+  const dir = await (await openHome(home)).runDir(run);
+  await refreshRun(dir, run);
+  const lock = await lockRun(dir, run);
+  let journal: Journal | undefined;
+  const close = async (): Promise<void> => {
+    try {
+      await journal?.close();
+    } finally {
+      lock.release();
+    }
+  };
+  try {
+    journal = await openJournal({ dir, run, readOnly: true });
+    const record = readRunRecord(journal, false);
+    requireFinished(record);
+    const { entries, head } = await journal.verifyChain();
+    return { record, proof: { run, plan: record.plan.digest, entries, hash: head }, close };
+  } catch (error) {
+    await close();
+    throw error;
+  }
+}
+
+function requireFinished({ run, state }: RunRecord): void {
+  if (!isOver(state))
+    throw new KeyferryError('run-unfinished', `Run ${run} is not finished (${state}). Nothing was written.`);
+}
+
+async function writeMigration(home: string, write: Write): Promise<MigrationState> {
+  const all = new AllRuns();
+  const known = await knownRuns(home, (record) => all.add(record));
+  if (known.unreadable.length > 0)
+    throw new KeyferryError('journal-damaged', `${known.unreadable.join(' ')} Nothing was written.`, {
+      hint: 'Restore what cannot be read from a backup of the state directory, or write the evidence of single runs.',
+    });
+  if (known.records.length + known.ledger.checks.size === 0) await findRun(home);
+  known.records.forEach(requireFinished);
+  const state = stateOf(known);
+  const openRun = (run: string): Promise<OpenRun> => openFinishedRun(home, run);
+  await write(migrationFiles({ home, known, all, state, openRun }), subjectOfMigration(state));
+  return state;
 }
 
 /**
@@ -170,9 +245,9 @@ async function addSignature(file: string, { folder, run, key }: Assignment): Pro
       hint: `VERIFY.txt in that folder says how a witness adds a signature.`,
     });
   const bytes = opensslSignature(readNamedFile(join(folder, LIST)), signature, key);
-  const { proof } = await checkEvidence(folder, key, bytes);
-  if (proof.run !== run)
-    throw new KeyferryError('usage', `${folder} is the evidence of run ${proof.run}, not of run ${run}.`);
+  const checked = await checkEvidence(folder, key, bytes);
+  if (checked.run !== run)
+    throw new KeyferryError('usage', `${folder} is the evidence of ${nameOf(checked.run)}, not of ${nameOf(run)}.`);
   await writeWholeFile(join(folder, SIGNATURE), bytes, { replace: false });
 }
 
@@ -200,18 +275,26 @@ export async function verifyEvidence(
 ): Promise<number> {
   if (options.key === undefined) throw missing('--key <FILE>');
   const checked = await checkEvidence(folder, readPublicKey(options.key));
-  const { proof, files, approvals, signature, others } = checked;
-  if (options.withJournal) await compareJournal(options.home, proof);
+  const { run, proofs, files, approvals, signature, others } = checked;
+  for (const proof of options.withJournal ? proofs : []) await compareJournal(options.home, proof);
+  const runs = proofs.map((proof) => proof.run);
+  const isWhole = run === null;
+  const laterRuns =
+    isWhole && options.withJournal ? (await runsIn(options.home)).filter((id) => !runs.includes(id)) : undefined;
   const screen = createScreen(shell.io);
   if (options.json) {
-    await screen.json({ run: proof.run, signature, files, approvals, others });
+    await screen.json({ run, signature, files, approvals, others, ...(isWhole ? { runs, laterRuns } : {}) });
     return 0;
   }
   const signed = approvals === 0 ? '' : `, with ${quantity(approvals, 'valid approval')}`;
   await screen.result(
-    `${screen.styles.green('Valid:')} the owner of the key signed all ${files} files about run ${proof.run}${signed}.`,
+    `${screen.styles.green('Valid:')} the owner of the key signed all ${files} files about ${nameOf(run)}${signed}.`,
   );
-  if (options.withJournal) await screen.result('The journal in the home folder matches the evidence.');
+  if (options.withJournal)
+    await screen.result(
+      `The ${isWhole ? 'journals in the state directory match' : 'journal in the home folder matches'} the evidence.`,
+    );
+  if (laterRuns?.length) await screen.result(`These runs are not in the evidence: ${laterRuns.join(', ')}.`);
   if (others.length > 0)
     await screen.result(`Not checked with this key: ${others.join(', ')}. VERIFY.txt says how to check them.`);
   return 0;

@@ -32,12 +32,14 @@ export async function forEachRun(
 const unreadableRuns = (errors: ReadonlyMap<string, KeyferryError>): string[] =>
   [...errors].map(([run, { message }]) => `Run ${run} cannot be read, and its keys are missing here: ${message}`);
 
-export async function knownRuns(home: string): Promise<KnownRuns> {
+/** `use` gets each run while its journal is open. */
+export async function knownRuns(home: string, use?: (record: RunRecord) => Promise<void>): Promise<KnownRuns> {
   const ledger = new Ledger();
   const records: RunRecord[] = [];
   const errors = await forEachRun(home, async (record) => {
     records.push(record);
     await addRun(ledger, record);
+    await use?.(record);
   });
   ledger.unreadable.push(...errors.keys());
   const unreadable = unreadableRuns(errors);

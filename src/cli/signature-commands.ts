@@ -42,12 +42,13 @@ export function addSignatureCommands(program: Command, shell: Shell): void {
     );
   const evidence = program
     .command('evidence')
-    .summary('write a signed folder about a run for an auditor')
+    .summary('write a signed folder about a run or the whole migration for an auditor')
     .description(
       'Writes a folder that proves the result of a finished run to an auditor, and signs the list of its files. VERIFY.txt in the folder says ' +
         'how to check it with openssl. For a private key in an HSM, give the public key with --key: the command then says what the HSM has to sign.',
     )
     .argument('[RUN]', RUN_ARGUMENT)
+    .option('--all', 'cover the whole migration: every run, the overview and the last check of each old device', false)
     .option('--key <FILE>', 'your private key (PEM, RSA or EC), or the public key if an HSM has the private one')
     .option('-o, --out <FOLDER>', 'the new folder')
     .option('--passphrase <WHERE>', 'where keyferry finds the passphrase of the key: env:VAR, file:PATH or prompt')
@@ -57,6 +58,7 @@ export function addSignatureCommands(program: Command, shell: Shell): void {
       'after',
       example(
         `keyferry evidence ${RUN} --key operator.pem --out evidence`,
+        'keyferry evidence --all --key operator.pem --out evidence',
         'keyferry evidence verify evidence --key operator.pub',
       ),
     )
@@ -74,7 +76,7 @@ export function addSignatureCommands(program: Command, shell: Shell): void {
     )
     .argument('<FOLDER>', 'the folder with the evidence')
     .option('--key <FILE>', "the signer's public key (PEM). Get it from the signer, not from the folder")
-    .option('--with-journal', 'also compare with the journal of the run in the home folder', false)
+    .option('--with-journal', 'also compare with the journal of each run in the state directory', false)
     .addHelpText('after', example('keyferry evidence verify evidence --key operator.pub'))
     .action(
       execute(shell, async (command, folder: string) =>

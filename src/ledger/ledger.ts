@@ -25,6 +25,8 @@ export interface ReadDevice {
 export interface CheckSummary extends Dated {
   readonly device: NamedDevice;
   readonly others: readonly NamedDevice[];
+  /** The names of the devices that are simulated. */
+  readonly simulated: readonly string[];
   readonly total: number;
   /** The number of objects for which the device was still needed. */
   readonly open: number;

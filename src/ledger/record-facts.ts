@@ -11,7 +11,7 @@ export const objectName = (serial: string, { kind, id, label, digest }: Omit<Oth
   [serial, kind, id, label, kind === 'data' ? '' : digest].join('/');
 
 export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): Promise<void> {
-  const { kind, at, device, others, salt, isComplete, total } = head;
+  const { kind, at, device, others, salt, isComplete, total, simulated = [] } = head;
   const by: Witness = { run: null, salt, devices: [device, ...others], differs: [], isWeak: false };
   const fact = { by, at };
   const known = ledger.devices.get(device.serial);
@@ -48,7 +48,7 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
   for (const [name, entry] of objects) ledger.objects.set(name, entry);
   read.listed = { ...fact, isComplete };
   ledger.knownAt = Math.max(ledger.knownAt, at);
-  if (kind === 'check') ledger.checks.set(device.serial, { ...fact, device, others, total, open });
+  if (kind === 'check') ledger.checks.set(device.serial, { ...fact, device, others, simulated, total, open });
 }
 
 function addResult(entry: KeyEntry, view: KeyView, result: CheckResult, fact: Dated): void {

@@ -77,11 +77,19 @@ function devicesOf(records: readonly RunRecord[]): Markup {
   return deviceTable([...devices.values()]);
 }
 
-export async function* allRunsPage(all: AllRuns, overview: Overview): AsyncIterable<string> {
-  const { records, latest } = all;
-  const overrides = records.flatMap((record) =>
+export const overrideSentences = (records: readonly RunRecord[]): readonly string[] =>
+  records.flatMap((record) =>
     overridesOf(record).map((text) => `In run ${record.run}, the operator overrode the gate: ${text}`),
   );
+
+/** `warnings`: more sentences about what needs attention. */
+export async function* allRunsPage(
+  all: AllRuns,
+  overview: Overview,
+  warnings: readonly string[] = [],
+): AsyncIterable<string> {
+  const { records, latest } = all;
+  const overrides = overrideSentences(records);
   const list = createHash('sha256');
   for await (const line of allRunsCsv(all)) list.update(`${line}\n`);
   const [first, last] = [records[0], records.at(-1)];
@@ -93,7 +101,10 @@ export async function* allRunsPage(all: AllRuns, overview: Overview): AsyncItera
     sentence: overview.sentence,
     shares: placeShares(overview),
     sections: [
-      ['What needs attention', attention(concernTexts(overview), [...overrides, ...overview.knowledge])],
+      [
+        'What needs attention',
+        attention([...warnings, ...concernTexts(overview)], [...overrides, ...overview.knowledge]),
+      ],
       ['Keys that did not simply move', exceptionsOf(overview)],
       ['Devices', devicesOf(records)],
       [

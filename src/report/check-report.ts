@@ -67,6 +67,16 @@ export function checkReport({ head, objects }: Checked, unreadableRuns: readonly
   return { head, canGo, sentence: sentenceOf(head, open, canGo), open, groups, problems };
 }
 
+/** The summary in `check --json` and in the evidence. It has neither the salt nor a fingerprint. */
+export const checkJson = ({ head, canGo, sentence, open, groups, problems }: CheckReport) => ({
+  old: head.device.name,
+  new: head.others.map(({ name }) => name),
+  simulated: head.simulated ?? [],
+  checkedAt: new Date(head.at).toISOString(),
+  ...{ canGo, sentence, total: head.total, open, problems },
+  counts: Object.fromEntries(groups.map((group) => [group.name, group.rows.length])),
+});
+
 function sentenceOf({ device: { name }, total }: RecordHead, open: number, canGo: boolean): string {
   if (open > 0) return `${name} cannot go yet: it is still needed for ${count(open)} of ${keys(total, 'object')}.`;
   if (!canGo) return `${name} cannot go yet.`;

@@ -5,14 +5,17 @@
 import { createHash, createPublicKey, type KeyObject, verify } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { readdir } from 'node:fs/promises';
-import { join, relative } from 'node:path';
+import { basename, join, relative } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isSignatureOf } from '../keys/signing-key.ts';
 import { readRegularFile } from '../storage/read-file.ts';
-import { type JournalProof, LIST, PROOF, parseProof, SIGNATURE } from './evidence.ts';
+import { foldersOf, type JournalProof, LIST, OVERVIEW, PROOF, parseProof, SIGNATURE, STATEMENT } from './evidence.ts';
 
 export interface CheckedEvidence {
-  readonly proof: JournalProof;
+  /** The id of the run, or null for the evidence of a whole migration. */
+  readonly run: string | null;
+  /** One for each run. */
+  readonly proofs: readonly JournalProof[];
   /** Number of files in the signed list. */
   readonly files: number;
   /** Number of approvers' signatures. */
@@ -29,8 +32,7 @@ export interface CheckedEvidence {
  */
 const OUTSIDE_LIST = /^SHA256SUMS\.(?:(?:[\w-]+\.)?sig|tsr)$/;
 /** A line of the list. The pattern allows only file names that stay inside the folder. */
-const LINE = /^([0-9a-f]{64}) {2}((?:approvals\/)?\w[\w.-]*)$/;
-const STATEMENT = /^approvals\/.*\.txt$/;
+const LINE = /^([0-9a-f]{64}) {2}((?:\w[\w.-]*\/)*\w[\w.-]*)$/;
 /** An error message names at most this many files. */
 const SHOWN = 10;
 
@@ -56,30 +58,35 @@ export async function checkEvidence(
   if (sums === null) throw altered(folder, [`${LIST} has an unknown format`]);
   const problems = await differences(folder, sums, files);
   if (problems.length > 0) throw altered(folder, problems);
-  const proof = parseProof(readRegularFile(join(folder, PROOF)).toString('latin1'));
-  if (proof === null) throw altered(folder, [`${PROOF} has an unknown format`]);
+  /** Maps the folder of each run to its proof. */
+  const proofs = new Map<string | undefined, JournalProof>();
+  for (const name of [...sums.keys()].filter((each) => basename(each) === PROOF)) {
+    const proof = parseProof(readRegularFile(join(folder, name)).toString('latin1'));
+    if (proof === null) throw altered(folder, [`${name} has an unknown format`]);
+    proofs.set(name.slice(0, -PROOF.length), proof);
+  }
   const statements = [...sums.keys()].filter((name) => STATEMENT.test(name));
-  const invalid = statements.filter((name) => !isApproval(join(folder, name), proof));
+  const invalid = statements.filter((name) => !isApproval(join(folder, name), proofs.get(STATEMENT.exec(name)?.[1])));
   if (invalid.length > 0)
     throw altered(
       folder,
       invalid.map((name) => `${name} is not a signed approval of this run`),
     );
   const others = outside.filter((name) => name !== signature);
-  return { proof, files: sums.size, approvals: statements.length, signature, others };
+  const run = proofs.get('')?.run ?? null;
+  return { run, proofs: [...proofs.values()], files: sums.size, approvals: statements.length, signature, others };
 }
 
 /**
- * Returns the names of all files. A link or an unexpected folder gets a slash at its end, so that it never counts as
- * one of the files that were signed.
+ * Returns the names of all files. A folder gets one slash at its end. A link gets two, so that it never counts as
+ * one of the files or folders that were signed.
  */
 async function filesIn(folder: string): Promise<readonly string[]> {
   try {
     const entries = await readdir(folder, { recursive: true, withFileTypes: true });
-    return entries.flatMap((entry) => {
+    return entries.map((entry) => {
       const name = relative(folder, join(entry.parentPath, entry.name));
-      if (entry.isFile()) return [name];
-      return entry.isDirectory() && name === 'approvals' ? [] : [`${name}/`];
+      return entry.isFile() ? name : `${name}${entry.isDirectory() ? '/' : '//'}`;
     });
   } catch (error) {
     if (!(error instanceof Error)) throw error;
@@ -104,7 +111,7 @@ function parseList(text: string): ReadonlyMap<string, string> | null {
     if (sum === undefined || name === undefined) return null;
     sums.set(name, sum);
   }
-  return sums.has(PROOF) ? sums : null;
+  return sums.has(PROOF) || sums.has(OVERVIEW) ? sums : null;
 }
 
 async function differences(
@@ -112,9 +119,10 @@ async function differences(
   sums: ReadonlyMap<string, string>,
   files: readonly string[],
 ): Promise<string[]> {
+  const folders = new Set([...foldersOf(sums.keys())].map((name) => `${name}/`));
   const problems = files
-    .filter((name) => !sums.has(name) && name !== LIST && !OUTSIDE_LIST.test(name))
-    .map((name) => `${name} was added`);
+    .filter((name) => !sums.has(name) && !folders.has(name) && name !== LIST && !OUTSIDE_LIST.test(name))
+    .map((name) => `${name.replace('//', '/')} was added`);
   for (const [name, sum] of sums) {
     if (!files.includes(name)) problems.push(`${name} is missing`);
     else if ((await sha256Of(join(folder, name))) !== sum) problems.push(`${name} was changed`);
@@ -128,7 +136,9 @@ async function sha256Of(path: string): Promise<string> {
   return hash.digest('hex');
 }
 
-function isApproval(path: string, { run, plan }: JournalProof): boolean {
+function isApproval(path: string, proof: JournalProof | undefined): boolean {
+  if (proof === undefined) return false;
+  const { run, plan } = proof;
   const read = (end: string): Buffer => readRegularFile(path.replace(/txt$/, end));
   const text = read('txt').toString('latin1');
   if (!text.includes(`\nrun: ${run}\n`) || !text.includes(`\nplan: ${plan}\n`)) return false;

@@ -1,7 +1,7 @@
 /**
  * Creates the evidence of a run: a folder with the record, the approvals, and a list of all files. The operator signs
  * this list. VERIFY.txt tells an auditor how to check the folder without keyferry. evidence-check.ts does the same
- * checks.
+ * checks. The evidence of a whole migration (evidence-of-migration.ts) has the files of each run in `runs/RUN/`.
  */
 import { createHash } from 'node:crypto';
 import { statementText } from '../approvals/statement.ts';
@@ -42,35 +42,65 @@ export function parseProof(text: string): JournalProof | null {
   return { run, plan, entries: Number(entries), hash };
 }
 
-/**
- * Yields all files of the folder except the signature. The list is the last one. `now` is in milliseconds since the
- * epoch. `whole`: see `HtmlOptions`.
- */
-export async function* evidenceFiles(
-  record: RunRecord,
-  proof: JournalProof,
-  now: number,
-  whole?: Overview,
-): AsyncIterable<NewFile> {
-  const approvals = approvalFiles(record);
-  const names = ['VERIFY.txt', 'record.json', 'report.html', PROOF, ...approvals.map(({ name }) => name)];
-  let list = '';
-  const listed = (name: string, content: string | Uint8Array): NewFile => {
-    list += `${createHash('sha256').update(content).digest('hex')}  ${name}\n`;
-    return { name, content };
-  };
-  yield listed('VERIFY.txt', guide(proof, names, now));
-  yield listed('record.json', await bytesOf(jsonReport(record)));
-  yield listed('report.html', await bytesOf(htmlReport(record, { whole })));
-  yield listed(PROOF, proofText(proof));
-  for (const { name, content } of approvals) yield listed(name, content);
-  yield { name: LIST, content: list };
+/** The folder with one folder for each run, in the evidence of a whole migration. */
+export const RUNS = 'runs';
+/** Only the evidence of a whole migration has this file. */
+export const OVERVIEW = 'overview.json';
+
+/** Yields the files of one run. `whole`: see `HtmlOptions`. Without it, the run gets no page. */
+export async function* runFiles(record: RunRecord, proof: JournalProof, whole?: Overview): AsyncIterable<NewFile> {
+  yield { name: 'record.json', content: await bytesOf(jsonReport(record)) };
+  if (whole !== undefined) yield { name: 'report.html', content: await bytesOf(htmlReport(record, { whole })) };
+  yield { name: PROOF, content: proofText(proof) };
+  yield* approvalFiles(record);
 }
+
+/** The parts of VERIFY.txt that differ between the evidence of a run and of a whole migration. */
+export interface Subject {
+  /** Says what the folder shows. */
+  readonly opening: string;
+  /** Says where the statements of approvers are, and what they must name. */
+  readonly approvals: string;
+  readonly noApprovals: string;
+  /** Says where the hashes of the journals are. */
+  readonly journal: string;
+}
+
+export const subjectOfRun = ({ run, plan }: JournalProof): Subject => ({
+  opening: `This folder shows the result of the keyferry run ${run}.
+report.html is for reading, and record.json has all details.`,
+  approvals: `Each .txt file in the folder "approvals" is a statement that an approver signed.
+It must name the run ${run} and the plan
+${plan}.`,
+  noApprovals: 'Nobody: the playbook needed no approval.',
+  journal: `${PROOF} has the hash of the last entry in the journal of the run.`,
+});
+
+/** Yields the files, then VERIFY.txt, and at last the list of them all. `now` is in milliseconds since the epoch. */
+export async function* withList(files: AsyncIterable<NewFile>, subject: Subject, now: number): AsyncIterable<NewFile> {
+  const sums = new Map<string, string>();
+  const listed = (file: NewFile): NewFile => {
+    sums.set(file.name, createHash('sha256').update(file.content).digest('hex'));
+    return file;
+  };
+  for await (const file of files) yield listed(file);
+  yield listed({ name: GUIDE, content: guide(subject, [GUIDE, ...sums.keys()], now) });
+  yield { name: LIST, content: [...sums].map(([name, sum]) => `${sum}  ${name}\n`).join('') };
+}
+
+const GUIDE = 'VERIFY.txt';
+
+/** Matches the name of a statement that an approver has signed. The group is the folder of its run. */
+export const STATEMENT = /^(.*)approvals\/.*\.txt$/;
+
+/** Returns the folders that contain these files, at any depth. */
+export const foldersOf = (names: Iterable<string>): ReadonlySet<string> =>
+  new Set([...names].flatMap((name) => [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index))));
 
 /** Lines become bytes in blocks of this many characters, because the lines of 100,000 keys need much more memory. */
 const BLOCK_CHARACTERS = 65_536;
 
-async function bytesOf(lines: AsyncIterable<string>): Promise<Uint8Array> {
+export async function bytesOf(lines: AsyncIterable<string>): Promise<Uint8Array> {
   const blocks: Uint8Array[] = [];
   let text = '';
   for await (const line of lines) {
@@ -111,20 +141,18 @@ export const timeStampRequest = (list: string | Uint8Array): Uint8Array =>
   Buffer.from(`${REQUEST_START}${createHash('sha256').update(list).digest('hex')}${REQUEST_END}`, 'hex');
 
 /** Returns the text of VERIFY.txt. Tests execute its indented lines. */
-function guide({ run, plan }: JournalProof, names: readonly string[], now: number): string {
-  const statements = names.filter((name) => /^approvals\/.*\.txt$/.test(name)).map((name) => name.slice(0, -4));
-  const expected = [...names, ...(statements.length === 0 ? [] : ['approvals']), LIST, SIGNATURE].map(
-    (name) => `! -path ./${name}`,
-  );
+function guide(subject: Subject, names: readonly string[], now: number): string {
+  const statements = names.filter((name) => STATEMENT.test(name)).map((name) => name.slice(0, -4));
+  const expected = [...names, ...foldersOf(names), LIST, SIGNATURE].map((name) => `! -path ./${name}`);
   const approvals = statements.map(
     (name) => `openssl dgst -sha256 -verify ${name}.pem -signature ${name}.sig ${name}.txt`,
   );
   return `How to check this evidence
 
-This folder shows the result of the keyferry run ${run}.
-report.html is for reading, and record.json has all details. Check the folder
-before you rely on it. You do not need keyferry: open a terminal in this
-folder, and enter the indented commands.
+${subject.opening}
+
+Check the folder before you rely on it. You do not need keyferry: open a
+terminal in this folder, and enter the indented commands.
 
 
 1. Who signed it?
@@ -157,10 +185,8 @@ This must print nothing, except the files that section 6 describes.
 
 ${
   approvals.length === 0
-    ? 'Nobody: the playbook needed no approval.'
-    : `Each .txt file in the folder "approvals" is a statement that an approver signed.
-It must name the run ${run} and the plan
-${plan}.
+    ? subject.noApprovals
+    : `${subject.approvals}
 
     ${approvals.join('\n    ')}
 
@@ -171,8 +197,9 @@ their public keys.`
 
 5. Does the result come from the original journal?
 
-${PROOF} has the hash of the last entry in the journal of the run. This hash
-depends on all entries. The operator, who has the journal, can compare it with:
+${subject.journal}
+This hash depends on all entries. The operator, who has the journal, can
+compare it with:
 keyferry evidence verify FOLDER --key operator.pub --with-journal
 
 

@@ -71,3 +71,25 @@ export function exceptionsOf(overview: Overview, isListed?: (name: string) => bo
   });
   return keyList(['Label', 'Type', 'Id', 'Run'], listed) || html`<p>None.</p>`;
 }
+
+/** The document of `overview --json`. `carried`: the options that suggested commands repeat. */
+export function overviewJson(
+  overview: Overview,
+  options: { readonly items: boolean; readonly carried: string },
+): object {
+  const { total, counts, sentence, knowledge, concerns, next, runs } = overview;
+  const full = (command: string | null): string | null =>
+    command === null ? null : `keyferry ${command}${options.carried}`;
+  const rows = options.items ? [...placeRows(overview)] : [];
+  const items = rows.map(({ key, label, place, run, kind }) => ({ key, label, place, run, kind }));
+  return {
+    runs,
+    total,
+    counts,
+    sentence,
+    knowledge,
+    attention: concerns.map(({ text, keys: labels, command }) => ({ text, keys: labels, command: full(command) })),
+    next: full(next),
+    ...(options.items ? { items } : {}),
+  };
+}

@@ -1,5 +1,5 @@
 /** Shows the result of `keyferry check`. */
-import type { CheckReport, CheckRow } from '../../report/check-report.ts';
+import { type CheckReport, type CheckRow, checkJson } from '../../report/check-report.ts';
 import { resultLines, type Screen } from '../screen.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { count } from '../terminal/quantities.ts';
@@ -21,7 +21,7 @@ export const checkView = (screen: Screen, { json, items }: ViewOptions): CheckVi
   show: (report, unusedRows) => {
     const rows = report.groups.flatMap((group) => (items || !group.mayGo ? group.rows : []));
     return json
-      ? showJson(screen, report, { rows, unusedRows })
+      ? screen.json({ ...checkJson(report), unusedRows, items: rows })
       : showText(screen, report, { rows, unusedRows, items });
   },
 });
@@ -29,19 +29,6 @@ export const checkView = (screen: Screen, { json, items }: ViewOptions): CheckVi
 interface Listed {
   readonly rows: readonly CheckRow[];
   readonly unusedRows: readonly string[];
-}
-
-async function showJson(screen: Screen, report: CheckReport, { rows, unusedRows }: Listed): Promise<void> {
-  const { head, canGo, sentence, open, groups, problems } = report;
-  const summary = {
-    old: head.device.name,
-    new: head.others.map(({ name }) => name),
-    simulated: head.simulated ?? [],
-    checkedAt: new Date(head.at).toISOString(),
-    ...{ canGo, sentence, total: head.total, open, problems, unusedRows },
-    counts: Object.fromEntries(groups.map((group) => [group.name, group.rows.length])),
-  };
-  await screen.json({ ...summary, items: rows });
 }
 
 /** Number of objects that are shown without `--items`. */

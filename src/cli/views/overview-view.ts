@@ -4,7 +4,7 @@
  */
 import type { Place } from '../../ledger/places.ts';
 import { type Concern, type Overview, PLACES } from '../../report/overview.ts';
-import { placeRows } from '../../report/overview-parts.ts';
+import { overviewJson, placeRows } from '../../report/overview-parts.ts';
 import { resultLines, type Screen } from '../screen.ts';
 import { escapeControls, folded } from '../terminal/display-width.ts';
 import { count, quantity } from '../terminal/quantities.ts';
@@ -37,21 +37,7 @@ export class OverviewJson implements OverviewView {
   }
 
   async show(overview: Overview): Promise<void> {
-    const { total, counts, sentence, knowledge, concerns, next, runs } = overview;
-    const full = (command: string | null): string | null =>
-      command === null ? null : `keyferry ${command}${this.#options.carried}`;
-    const rows = this.#options.items ? [...placeRows(overview)] : [];
-    const items = rows.map(({ key, label, place, run, kind }) => ({ key, label, place, run, kind }));
-    await this.#screen.json({
-      runs,
-      total,
-      counts,
-      sentence,
-      knowledge,
-      attention: concerns.map(({ text, keys: labels, command }) => ({ text, keys: labels, command: full(command) })),
-      next: full(next),
-      ...(this.#options.items ? { items } : {}),
-    });
+    await this.#screen.json(overviewJson(overview, this.#options));
   }
 }
 

@@ -1,0 +1,137 @@
+/**
+ * Creates the files for the evidence of a whole migration: the overview, the last check of each old device, and the
+ * files of every run. It also says plainly what the checks do not prove.
+ */
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import type { CheckSummary } from '../ledger/ledger.ts';
+import { readRecord, recordPaths } from '../ledger/records.ts';
+import type { NewFile } from '../storage/write-file.ts';
+import { type AllRuns, allRunsCsv, allRunsPage, overrideSentences } from './all-runs.ts';
+import { checkJson, checkReport } from './check-report.ts';
+import { bytesOf, type JournalProof, OVERVIEW, PROOF, RUNS, runFiles, type Subject } from './evidence.ts';
+import { type KnownRuns, overviewOf } from './overview.ts';
+import { overviewJson } from './overview-parts.ts';
+import { count, keys, time } from './page.ts';
+import { type RunRecord, verificationsOf } from './run-record.ts';
+
+/** Sentences for the screen, for VERIFY.txt and for the JSON record. */
+export interface MigrationState {
+  /** The checks that found no object for which their device was needed. */
+  readonly checks: readonly string[];
+  /** A check is missing, outdated or simulated, or it has found objects that need their device. */
+  readonly warnings: readonly string[];
+  readonly overrides: readonly string[];
+}
+
+export function stateOf({ ledger, records }: KnownRuns): MigrationState {
+  const checks: string[] = [];
+  const warnings: string[] = [];
+  for (const { device, isLeaving } of ledger.oldDevices)
+    if (isLeaving && !ledger.checks.has(device.serial))
+      warnings.push(`No check of ${device.name} is recorded, so nothing here shows that it can go.`);
+  if (ledger.checks.size + warnings.length === 0)
+    warnings.push('No check is recorded, so nothing here shows that a device can go.');
+  for (const check of ledger.checks.values()) {
+    const { device, at, open, total, simulated } = check;
+    const found = open === 0 ? 'no object' : `${count(open)} of ${keys(total, 'object')}`;
+    (open === 0 ? checks : warnings).push(
+      `The check of ${time(at)} found ${found} for which ${device.name} was needed.`,
+    );
+    if (simulated.length > 0)
+      warnings.push(`The check of ${device.name} has read simulated devices: ${simulated.join(', ')}.`);
+    const later = runsAfter(check, records);
+    if (later.length > 0)
+      warnings.push(
+        `The check of ${device.name} is outdated, because these runs have worked since: ${later.join(', ')}.`,
+      );
+  }
+  return { checks, warnings, overrides: overrideSentences(records) };
+}
+
+/** A retry or a rollback continues an old run. `verify` counts only if it has found a fault. */
+const runsAfter = ({ at }: CheckSummary, records: readonly RunRecord[]): readonly string[] =>
+  records.flatMap((record) => {
+    const times = [...record.sessions, ...record.helpers].map(({ startedAt, endedAt }) => endedAt ?? startedAt);
+    const faults = verificationsOf(record).flatMap((verified) => (verified.hasPassed ? [] : verified.at));
+    return [record.startedAt, ...times, ...faults].some((each) => each > at) ? record.run : [];
+  });
+
+/** The items of `record` can be read until `close` is called. */
+export interface OpenRun {
+  readonly record: RunRecord;
+  readonly proof: JournalProof;
+  close(): Promise<void>;
+}
+
+interface Migration {
+  readonly home: string;
+  readonly known: KnownRuns;
+  readonly all: AllRuns;
+  readonly state: MigrationState;
+  readonly openRun: (run: string) => Promise<OpenRun>;
+}
+
+/** Opens one run after the other, so that only one record is in memory. */
+export async function* migrationFiles({ home, known, all, state, openRun }: Migration): AsyncIterable<NewFile> {
+  const overview = overviewOf(known);
+  yield { name: 'report.html', content: await bytesOf(allRunsPage(all, overview, state.warnings)) };
+  // The page names the SHA-256 of this list.
+  yield { name: 'keys.csv', content: await bytesOf(allRunsCsv(all)) };
+  yield jsonFile(OVERVIEW, { ...overviewJson(overview, { items: true, carried: '' }), ...state });
+  yield* checkFiles(home, known);
+  for (const seen of known.records) {
+    const { record, proof, close } = await openRun(seen.run);
+    try {
+      if (record.sessions.length !== seen.sessions.length || record.checks.length !== seen.checks.length)
+        throw changedMeanwhile(`Run ${seen.run}`);
+      for await (const { name, content } of runFiles(record, proof))
+        yield { name: `${RUNS}/${seen.run}/${name}`, content };
+    } finally {
+      await close();
+    }
+  }
+}
+
+const changedMeanwhile = (what: string): KeyferryError =>
+  new KeyferryError('run-held', `${what} has changed while keyferry read it. Nothing was written.`, {
+    hint: 'Write the evidence again when no other command is running.',
+  });
+
+const jsonFile = (name: string, value: object): NewFile => ({ name, content: `${JSON.stringify(value)}\n` });
+
+/** The stored record of a check has a salt and fingerprints, so the folder gets only its report. */
+async function* checkFiles(home: string, { ledger, records }: KnownRuns): AsyncIterable<NewFile> {
+  let number = 0;
+  for (const path of await recordPaths(home)) {
+    const { head, lines } = await readRecord(path);
+    if (head.kind !== 'check') continue;
+    const check = ledger.checks.get(head.device.serial);
+    if (check?.at !== head.at) throw changedMeanwhile(`The check of ${head.device.name}`);
+    const objects = [];
+    for await (const { result, ...object } of lines()) if (result !== undefined) objects.push({ ...object, result });
+    const report = checkReport({ head, objects }, ledger.unreadable);
+    number += 1;
+    yield jsonFile(`checks/${number}-${head.device.name.replace(/[^\w.-]/g, '_')}.json`, {
+      ...checkJson(report),
+      devices: [head.device, ...head.others],
+      laterRuns: runsAfter(check, records),
+      items: report.groups.flatMap(({ rows }) => rows),
+    });
+  }
+}
+
+export const subjectOfMigration = ({ checks, warnings, overrides }: MigrationState): Subject => ({
+  opening: `This folder shows a whole migration with keyferry. report.html is for reading.
+${OVERVIEW} and keys.csv say where each object is. The folder "checks" has the
+last check of each old device, and "${RUNS}" has the record of every run.
+
+${[...warnings, ...checks, ...overrides].map(listItem).join('\n')}`,
+  approvals: `Each .txt file in a folder "approvals" is a statement that an approver signed.
+It must name the same run and plan as the file ${PROOF} of its run.`,
+  noApprovals: 'Nobody: no playbook needed an approval.',
+  journal: `Each ${PROOF} has the hash of the last entry in the journal of its run.`,
+});
+
+/** Auditors run the indented lines of VERIFY.txt, so no text of an operator may begin such a line. */
+const listItem = (text: string): string =>
+  `- ${text.replace(/[\s\p{Cc}]+/gu, ' ').replace(/(.{1,76})(?: |$)/g, '$1\n  ')}`.trimEnd();
