@@ -34,7 +34,7 @@ interface RunArrivals {
 }
 
 /**
- * Gives every key and file that has arrived to one run. Lost keys are among them, so that they fail until they are back.
+ * Gives every key and file that has arrived to one run. Lost keys are among them, so they fail until they are back.
  * Keys that a rollback has deleted are not.
  */
 export async function arrivalsByRun(home: string, known: KnownRuns): Promise<ReadonlyMap<string, RunArrivals>> {
@@ -45,7 +45,7 @@ export async function arrivalsByRun(home: string, known: KnownRuns): Promise<Rea
     for (const { by, state, locator } of entry.arrivals)
       if (state !== 'deleted' && !hasMovedOn(ledger, locator))
         byRun.get(by.run)?.add(arrivalName(entry.locator, locator.serial));
-  // The newest run of a file may only have found its result. So the file belongs to the newest run that has written one.
+  // A file belongs to the newest run that has written a result, because later runs may only have found it.
   const paths = new Set<string>();
   for (const { run } of ledger.files.runs.size === 0 ? [] : records.toReversed())
     await readRun(home, run, async (journal) => {

@@ -145,7 +145,7 @@ export const VERIFY_CHECK = 'verify';
 
 export interface VerifiedCounts {
   readonly same: number;
-  /** The keys among `same` that were compared with a recorded fingerprint, not with a source. Absent if there are none. */
+  /** The keys among `same` that were compared with a record instead of their source. Absent if there are none. */
   readonly byRecord?: number;
   /** Keys that differ from their source, have lost a use, or no longer exist. */
   readonly different: number;

@@ -9,10 +9,10 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { VERIFY_CHECK, type Verification, type VerifiedCounts } from '../journal/entry.ts';
 import { type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { FINGERPRINT_METHODS, type Fingerprint, sameFingerprint } from '../keys/fingerprint.ts';
-import { isOtherKcv, type KeyRecord, type KeyRef, type Locator, usesIn } from '../keys/key-record.ts';
+import { isOtherKcv, type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../keys/key-record.ts';
 import type { Witness } from '../ledger/entry.ts';
 import { hasCode, hasMaterial, readIfThere, refOn, saltBytes } from '../ledger/gate/material.ts';
-import { expectedOfSuccessor, weaknessOf } from '../ledger/gate/other-ways.ts';
+import { weaknessOf } from '../ledger/gate/other-ways.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { witnessOf } from '../ledger/run-facts.ts';
 import { type ArrivedCopy, copiesOnTarget } from '../plan/compare-inventory.ts';
@@ -346,13 +346,19 @@ async function whyWeak(
   const uses = usesIn(planned?.attributes ?? {});
   const expected =
     planned !== null && isReplaced
-      ? expectedOfSuccessor(arrived, planned, uses)
+      ? { uses: usesOfSuccessor(arrived, planned) }
       : { uses, restrictions: planned?.restrictions };
   // If the key was on the target before this run, the run that created it knows which differences were meant.
   const creator =
     planned && ledger?.find(planned)?.arrivals.find(({ locator }) => locator.serial === target.locator.serial);
   const differs = [...witness.differs, ...(creator?.by.differs ?? [])];
   return weaknessOf(arrived, expected, { kind, by: { differs } })?.reason ?? null;
+}
+
+/** A successor must decrypt and sign as the old key does. But a pair of another type, such as EC, cannot decrypt. */
+function usesOfSuccessor(successor: KeyRecord, old: KeyRecord): readonly Usage[] {
+  const canDecrypt = successor.class === 'secret' || successor.type === old.type;
+  return usesIn(old.attributes, canDecrypt ? ['decrypt', 'sign'] : ['sign']);
 }
 
 /** True if a later migration has brought this key to yet another device, and has retired it here. */

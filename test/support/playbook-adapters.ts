@@ -98,6 +98,7 @@ const ACTIONS: Readonly<Record<string, ActionSpec>> = Object.fromEntries(
           ...RESTRICTION_ARGUMENTS,
         }),
         outputs: { key: out('key') },
+        establishes: 'copy',
         role: { kind: 'unwrap', wrapped: 'wrapped-key', unwrappingKey: 'unwrapping-key', like: 'like', key: 'key' },
       },
       {

@@ -184,12 +184,6 @@ export function weaknessOf(
     : { finding: 'lost-restriction', reason: `lacks the restriction ${dropped.join(', ')}` };
 }
 
-/** A successor must decrypt and sign as the old key does. But a pair of another type, such as EC, cannot decrypt. */
-export function expectedOfSuccessor(successor: KeyRecord, old: KeyRecord, uses: readonly Usage[]): Expected {
-  const canDecrypt = successor.class === 'secret' || successor.type === old.type;
-  return { uses: uses.filter((use) => use === 'sign' || (use === 'decrypt' && canDecrypt)) };
-}
-
 /** Returns null if the successor is on its device with the material that its run has recorded. */
 export async function whyLost(holder: BoundDevice, { by, locator }: Known): Promise<string | null> {
   const { name } = holder.settings;
@@ -219,7 +213,9 @@ async function successorOn(index: DeviceIndex, old: OldKey, known: Known): Promi
       reason: `it has other material than the key that run ${known.by.run} replaced`,
     };
   const successor = await holder.device.read(refOn(holder, known.locator, materialOfSuccessor(known)), { kcv: false });
-  const weakness = weaknessOf(successor, expectedOfSuccessor(successor, old.record, old.uses), known);
+  // A successor may have another type, which knows other uses. So only the main use of the old key is compared.
+  const main = old.uses.find((use) => use === 'decrypt') ?? old.uses.find((use) => use === 'sign');
+  const weakness = weaknessOf(successor, { uses: main === undefined ? [] : [main] }, known);
   if (weakness !== null || usesIn(successor.attributes).length === 0)
     return { finding: 'lost-successor', reason: `its successor on ${name} ${weakness?.reason ?? 'has no use left'}` };
   return { finding: 'replaced', reason: `its successor is on ${name}` };
@@ -252,7 +248,7 @@ async function receiptOn(folder: BoundDevice, { old, confirmedSince }: WaySearch
   };
 }
 
-/** The folder shows no fingerprint of a secret that people can guess. Then only the run that packed the key knows it. */
+/** The folder shows no fingerprint of a secret that people can guess. Then only the run that packed it knows one. */
 async function isPacked(folder: BoundDevice, old: OldKey, packing: Arrival | undefined): Promise<boolean | null> {
   const { salt = '', serial, capabilities } = folder.description;
   const key = refOn(folder, { ...old.record.locator, serial });
