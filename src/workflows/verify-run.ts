@@ -87,7 +87,7 @@ export async function* verifyRun(options: VerifyOptions): AsyncIterable<Verified
   if (isRecorded) await journal.append({ kind: 'check', name: VERIFY_CHECK, result, detail: counts });
 }
 
-/** The errors that no step of a playbook can correct: a lost use or restriction, and a source key with other material. */
+/** No step of a playbook can correct a lost use or restriction, or a source key with other material. */
 const BEYOND_RETRY: ReadonlySet<ErrorCode | undefined> = new Set(['attribute-mismatch', 'key-stale'] as const);
 
 /**
