@@ -1,0 +1,32 @@
+/** Loads a copy of the built keyferry in which some text is replaced, so that `src` needs no switch for a protection. */
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished } from 'vitest';
+import { REPOSITORY } from '../support/built-cli.ts';
+import { supportProgram } from '../support/support-program.ts';
+import type { CommandLine } from './site.ts';
+
+/** `file` is a path in dist/, and must contain `text` exactly once. */
+export type Replacement = readonly [file: string, text: string, replacement: string];
+
+/** Only inside of a test. */
+export async function faultyBuild(replacements: readonly Replacement[]): Promise<CommandLine> {
+  const parent = mkdtempSync(join(tmpdir(), 'keyferry-faulty-'));
+  onTestFinished(() => rmSync(parent, { recursive: true, force: true }));
+  // Node.js loads the files below a folder with this name without a transformation (see vitest.config.ts).
+  const root = join(parent, 'dist');
+  mkdirSync(join(root, 'test/support'), { recursive: true });
+  for (const name of ['node_modules', 'package.json', 'playbooks'])
+    symlinkSync(join(REPOSITORY, name), join(root, name));
+  cpSync(join(REPOSITORY, 'dist'), join(root, 'src'), { recursive: true });
+  for (const [file, text, replacement] of replacements) {
+    const path = join(root, 'src', file);
+    const parts = readFileSync(path, 'utf8').split(text);
+    expect(parts.length - 1, `the number of times that ${file} contains: ${text}`).toBe(1);
+    writeFileSync(path, parts.join(replacement));
+  }
+  const program = join(root, 'test/support/cli-in-process.js');
+  cpSync(supportProgram('cli-in-process'), program);
+  return ((await import(program)) as { readonly runCli: CommandLine }).runCli;
+}

@@ -1,0 +1,46 @@
+/**
+ * What has really happened in a sequence, as far as the bytes of devices and files do not show it. It is plain data, so
+ * that a snapshot can keep it. Nothing in it comes from an answer of keyferry.
+ */
+import type { Use } from './device-keys.ts';
+import type { FileName } from './listed-files.ts';
+
+export type Home = 'home' | 'other-home';
+
+export interface StartedRun {
+  readonly id: string;
+  readonly playbook: string;
+  readonly home: Home;
+}
+
+export interface History {
+  /** Milliseconds since the epoch. */
+  now: number;
+  /** Oldest first. A state directory that has returned to an earlier state lacks some of them. */
+  readonly runs: StartedRun[];
+  /** Maps the material of each key to the uses that it had when it was first seen. */
+  readonly uses: Map<string, readonly Use[]>;
+  /** Maps the material of an old key to the material of the keys that runs have put in its place. */
+  readonly successors: Map<string, readonly string[]>;
+  /** Maps material to the last time at which the target had it while a run there signed receipts. */
+  readonly confirmedAt: Map<string, number>;
+  /** The text that the application has written last into each file. */
+  readonly contents: Map<FileName, string>;
+  /** True if the state directory has lost the list of files, together with a run that has switched their key off. */
+  isLostListVisible: boolean;
+  /** True from an accident until the next complete `check`. */
+  hasUnseenAccident: boolean;
+}
+
+export const DAY_MS = 86_400_000;
+
+export const newHistory = (): History => ({
+  now: Date.UTC(2030, 0, 1),
+  runs: [],
+  uses: new Map(),
+  successors: new Map(),
+  confirmedAt: new Map(),
+  contents: new Map(),
+  isLostListVisible: false,
+  hasUnseenAccident: false,
+});

@@ -1,0 +1,50 @@
+/** Sequences that have failed, with this keyferry or with an earlier release. `npm test` plays each of them. */
+import type { Sequence } from './themes.ts';
+
+export interface PinnedSequence extends Sequence {
+  readonly name: string;
+  /** The number of old keys that exist at the end. */
+  readonly left: number;
+}
+
+const STEP_1 = 'run retire-keys-1-stop-encrypting --skip-blocked';
+const STEPS_2_AND_3 = [
+  'run retire-keys-2-stop-decrypting --skip-blocked',
+  'wait',
+  'run retire-keys-3-destroy --skip-blocked',
+];
+
+export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
+  {
+    name: 'a copy is replaced by a namesake before the retirement',
+    theme: 'move',
+    victim: 'aes',
+    start: 1,
+    steps: ['replace target', STEP_1, ...STEPS_2_AND_3, 'check'],
+    left: 1,
+  },
+  {
+    name: 'the old key is replaced after its move',
+    theme: 'move',
+    victim: 'hmac',
+    start: 1,
+    steps: ['replace source', STEP_1, ...STEPS_2_AND_3, 'check'],
+    left: 1,
+  },
+  {
+    name: 'the data is rolled back after the destruction',
+    theme: 'data',
+    victim: 'fixed-aes',
+    start: 7,
+    steps: ['rollback commit-data', 'rollback reencrypt-data'],
+    left: 0,
+  },
+  {
+    name: 'the old key is replaced, and then gets the successor that has its name',
+    theme: 'data',
+    victim: 'fixed-aes',
+    start: 1,
+    steps: ['replace source', 'run replace-keys', STEP_1, ...STEPS_2_AND_3],
+    left: 0,
+  },
+];

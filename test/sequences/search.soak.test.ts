@@ -1,0 +1,40 @@
+/**
+ * Plays as many generated sequences as fit into 20 minutes. KEYFERRY_SEARCH_SEED repeats a search. With
+ * KEYFERRY_SEARCH_MINUTES, the search takes another time, and the number of sequences that it must reach changes with it.
+ */
+import { randomInt } from 'node:crypto';
+import { expect, it, onTestFinished } from 'vitest';
+import { allSequences } from './generator.ts';
+import { Player } from './player.ts';
+import { requireNoFailure, search } from './search.ts';
+
+const SEED = Number(process.env.KEYFERRY_SEARCH_SEED ?? randomInt(2 ** 31));
+const MINUTES = Number(process.env.KEYFERRY_SEARCH_MINUTES ?? 20);
+/** This makes 300 sequences in 20 minutes. */
+const MIN_SEQUENCES_PER_MINUTE = 15;
+/** The time to shrink a sequence that fails. */
+const SPARE_MINUTES = 30;
+
+it(
+  'loses nothing, and promises nothing false, in a long search',
+  async () => {
+    const player = new Player();
+    onTestFinished(() => player.remove());
+    process.stdout.write(`The search has the seed ${SEED}.\n`);
+    const result = await search(player, {
+      sequences: allSequences(),
+      seed: SEED,
+      maxSequences: Number.MAX_SAFE_INTEGER,
+      maxMs: MINUTES * 60_000,
+      shrinks: true,
+    });
+    const { passed, destroying, commands } = result;
+    process.stdout.write(
+      `Seed ${SEED}: ${passed} sequences with ${commands} commands passed, and ${destroying} of them destroyed an old key rightly.\n`,
+    );
+    requireNoFailure(result, SEED);
+    expect(passed).toBeGreaterThanOrEqual(MIN_SEQUENCES_PER_MINUTE * MINUTES);
+    expect(destroying).toBeGreaterThanOrEqual(passed / 3);
+  },
+  (MINUTES + SPARE_MINUTES) * 60_000,
+);

@@ -1,0 +1,147 @@
+/** The folder in which a sequence is played: two simulated devices, a folder for wrapped keys, files and approvers. */
+import { generateKeyPairSync, sign } from 'node:crypto';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { vi } from 'vitest';
+import { runCli, type Said } from '../support/cli-in-process.ts';
+import { type History, type Home, newHistory, type StartedRun } from './history.ts';
+import { KEYS, type KeyName, labelOf, type Theme } from './themes.ts';
+
+export type Device = 'source' | 'target';
+export type CommandLine = typeof runCli;
+
+/** A fault of the simulator, as the devices file names it. */
+export interface ReadFault {
+  readonly device: Device;
+  readonly call: string;
+  readonly kind: string;
+  readonly nth: number;
+}
+
+const SIGNERS = ['anna', 'bert', 'courier'];
+/** The ids of runs sort by their second, so each command begins in another minute. */
+const COMMAND_MS = 60_000;
+
+export class Site {
+  readonly dir: string;
+  readonly theme: Theme;
+  readonly history: History;
+  /** The commands so far, each with its exit code and its output. */
+  readonly transcript: string[] = [];
+  readonly #commandLine: CommandLine;
+  #fault: ReadFault | null = null;
+
+  constructor(dir: string, theme: Theme, history = newHistory(), commandLine: CommandLine = runCli) {
+    this.dir = dir;
+    this.theme = theme;
+    this.history = history;
+    this.#commandLine = commandLine;
+  }
+
+  path(...names: readonly string[]): string {
+    return join(this.dir, ...names);
+  }
+
+  write(name: string, content: string | Uint8Array): void {
+    writeFileSync(this.path(name), content, { mode: 0o600 });
+  }
+
+  /** Creates the folders, the devices file and the key pairs of the people. */
+  furnish(): void {
+    for (const name of ['', 'folder', 'requests', 'certificates', 'people'])
+      mkdirSync(this.path(name), { recursive: true, mode: 0o700 });
+    for (const name of SIGNERS) {
+      const { privateKey, publicKey } = generateKeyPairSync('ec', {
+        namedCurve: 'P-256',
+        privateKeyEncoding: { type: 'pkcs8', format: 'pem' },
+        publicKeyEncoding: { type: 'spki', format: 'pem' },
+      });
+      this.write(`people/${name}.key`, privateKey);
+      this.write(`people/${name}.pem`, publicKey);
+    }
+    this.setFault(null);
+  }
+
+  get hasFault(): boolean {
+    return this.#fault !== null;
+  }
+
+  setFault(fault: ReadFault | null): void {
+    this.#fault = fault;
+    const hsm = (name: Device): string => {
+      const faults = fault?.device === name ? `{ call: ${fault.call}, kind: ${fault.kind}, nth: ${fault.nth} }` : '';
+      return `  ${name}: { adapter: pkcs11, driver: simulated, state: ${name}, crypto-workers: 0, faults: [${faults}] }`;
+    };
+    const signing = 'signing-key: people/courier.key, signed-by: [ people/courier.pem ]';
+    const lines = [
+      'devices:',
+      hsm('source'),
+      hsm('target'),
+      `  parcel: { adapter: parcel, driver: folder, path: folder, ${signing} }`,
+      'approvers:',
+      '  anna: { public-key: people/anna.pem }',
+      '  bert: { public-key: people/bert.pem }',
+    ];
+    this.write('devices.yaml', `${lines.join('\n')}\n`);
+  }
+
+  /** Signs a file as `openssl dgst -sha256 -sign` does. Returns the name of the signature's file. */
+  sign(person: string, file: string): string {
+    const key = readFileSync(this.path('people', `${person}.key`));
+    this.write(`people/${person}.sig`, sign('sha256', readFileSync(file), key));
+    return `people/${person}.sig`;
+  }
+
+  async keyferry(home: Home, args: readonly string[]): Promise<Said> {
+    const said = await this.#call([...args, '--home', home]);
+    const output = `${said.stdout}${said.stderr}`.trimEnd().replaceAll(/^/gm, '    ');
+    this.transcript.push(`  $ keyferry ${args.join(' ')} --home ${home} (exit code ${said.code})\n${output}`);
+    const known = new Set(this.history.runs.map(({ id }) => id));
+    for (const id of this.#runIds(home))
+      if (!known.has(id)) this.history.runs.push({ id, home, playbook: args[1] ?? '' });
+    return said;
+  }
+
+  /** The runs that the state directories have now, oldest first. */
+  get runs(): readonly StartedRun[] {
+    return this.history.runs.filter(({ id, home }) => existsSync(this.path(home, 'runs', id)));
+  }
+
+  /** Generates keys as an application does, so that no state directory of the operator knows about it. */
+  async generate(device: Device, names: readonly KeyName[]): Promise<void> {
+    const steps = names.map((name) => {
+      const { id, type, isExportable } = KEYS[name];
+      const common = `label: ${labelOf(name)}, id: "${id}", extractable: ${isExportable}`;
+      return type === 'ec'
+        ? `  - { do: hsm.generate-ec-key-pair, with: { purpose: signing, curve: P-256, ${common} } }\n`
+        : `  - { do: hsm.generate-key, with: { type: ${type}, bits: 256, ${common} } }\n`;
+    });
+    this.write(
+      'generate.yaml',
+      `keyferry: 1\nplaybook: generate\ndevices: { hsm: pkcs11 }\nprepare:\n${steps.join('')}`,
+    );
+    await this.asApplication(device, ['run', 'generate.yaml', '--yes']);
+  }
+
+  /** Runs a command that must succeed, with only this device and with a state directory that is deleted afterwards. */
+  async asApplication(device: Device, args: readonly string[]): Promise<void> {
+    this.write('application.yaml', `devices:\n  hsm: { adapter: pkcs11, driver: simulated, state: ${device} }\n`);
+    const { code, stdout, stderr } = await this.#call([...args, '-d', 'application.yaml', '--home', 'application']);
+    rmSync(this.path('application'), { recursive: true, force: true });
+    if (code !== 0) throw new Error(`The application could not ${args.join(' ')}:\n${stdout}${stderr}`);
+  }
+
+  #runIds(home: Home): readonly string[] {
+    return existsSync(this.path(home, 'runs')) ? readdirSync(this.path(home, 'runs')) : [];
+  }
+
+  async #call(args: readonly string[]): Promise<Said> {
+    this.history.now += COMMAND_MS;
+    vi.useFakeTimers({ toFake: ['Date'], now: this.history.now, shouldAdvanceTime: true });
+    try {
+      return await this.#commandLine(args, { cwd: this.dir });
+    } finally {
+      vi.useRealTimers();
+    }
+  }
+}

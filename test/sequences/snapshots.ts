@@ -1,0 +1,45 @@
+/** Copies of a site after each step of a recipe. They are built once, so that a sequence can begin anywhere in a job. */
+import { cpSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { History } from './history.ts';
+
+export interface Snapshot {
+  readonly dir: string;
+  readonly history: History;
+}
+
+/** Makes `to` a copy of `from`. If `from` does not exist, `to` is deleted. */
+export function restoreFolder(from: string, to: string): void {
+  rmSync(to, { recursive: true, force: true });
+  // commit-data compares the times of the manifests.
+  if (existsSync(from)) cpSync(from, to, { recursive: true, preserveTimestamps: true });
+}
+
+export class Snapshots {
+  readonly #root = mkdtempSync(join(tmpdir(), 'keyferry-sequences-'));
+  /** Journals contain absolute paths, so all sequences are played in this folder, one after the other. */
+  readonly siteDir = join(this.#root, 'site');
+  readonly #taken = new Map<string, Snapshot>();
+
+  get(name: string): Snapshot | undefined {
+    return this.#taken.get(name);
+  }
+
+  take(name: string, history: History): Snapshot {
+    const snapshot = { dir: join(this.#root, name), history: structuredClone(history) };
+    restoreFolder(this.siteDir, snapshot.dir);
+    this.#taken.set(name, snapshot);
+    return snapshot;
+  }
+
+  /** Returns the history that belongs to the site now. */
+  restore({ dir, history }: Snapshot): History {
+    restoreFolder(dir, this.siteDir);
+    return structuredClone(history);
+  }
+
+  remove(): void {
+    rmSync(this.#root, { recursive: true, force: true });
+  }
+}
