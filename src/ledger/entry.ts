@@ -127,6 +127,8 @@ export class KeyEntry {
   isLogin = false;
   /** The uses that the key had before its retirement began. */
   uses: readonly Usage[] = NONE;
+  /** True if somebody has ever seen that the key can encrypt. */
+  couldEncrypt = false;
   /** When somebody last saw the key on its device. */
   seenAt = Number.NEGATIVE_INFINITY;
   /** Undefined if no inventory says whether the key has a certificate. */
@@ -193,6 +195,7 @@ export class KeyEntry {
   see(view: KeyView, { by, at }: Dated, isRetiring = false): void {
     const { fingerprint } = view.locator;
     if (fingerprint !== null) this.mark = newer(this.mark, { by, at, fingerprint });
+    this.couldEncrypt ||= view.uses.includes('encrypt');
     if (at < this.seenAt) return;
     this.seenAt = at;
     this.kind = view.kind;

@@ -47,4 +47,12 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     steps: ['replace source', 'run replace-keys', STEP_1, ...STEPS_2_AND_3],
     left: 0,
   },
+  {
+    name: 'the state directory loses the list of files and step 1, and the operator goes on with step 2',
+    theme: 'data',
+    victim: 'fixed-aes',
+    start: 2,
+    steps: [STEP_1, 'revert home 2', ...STEPS_2_AND_3],
+    left: 1,
+  },
 ];

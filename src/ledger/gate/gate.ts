@@ -16,6 +16,7 @@ import type { BoundDevice } from '../../adapters/adapter.ts';
 import { readsOriginal } from '../../adapters/files/changed-file.ts';
 import { readRecord } from '../../adapters/files/reencrypted-file.ts';
 import { canReadData, isOtherKcv, type KeyRecord, type KeyRef, usesIn } from '../../keys/key-record.ts';
+import { isOff } from '../entry.ts';
 import type { Ledger } from '../ledger.ts';
 import { type Scene, serviceNeed, whyFilesNeed, whyServiceNeeds, whySuccessorIsNeeded } from './dependents.ts';
 import { DeviceIndex } from './device-index.ts';
@@ -265,7 +266,10 @@ export class Gate {
     const [hidden] = this.ledger.unreadable;
     if (hidden !== undefined)
       return `run ${hidden} cannot be read, and may know files that still need it; see keyferry status ${hidden}`;
-    const isSwitchedByOthers = entry?.encryption?.state === 'found' || entry?.decryption?.state === 'found';
+    const { encryption, decryption, couldEncrypt = false } = entry ?? {};
+    // Step 2 accepts a key that no longer encrypts, also if no run here has switched that off.
+    const lacksFirstStep = couldEncrypt && isOff(decryption) && !isOff(encryption);
+    const isSwitchedByOthers = lacksFirstStep || encryption?.state === 'found' || decryption?.state === 'found';
     if (
       !isSwitchedByOthers ||
       bound.description.capabilities.hasFixedUsage ||
