@@ -55,4 +55,12 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     steps: [STEP_1, 'revert home 2', ...STEPS_2_AND_3],
     left: 1,
   },
+  {
+    name: 'a commit is rolled back after a namesake of the old key has got the same successor',
+    theme: 'data',
+    victim: 'fixed-aes',
+    start: 3,
+    steps: ['replace source', 'run replace-keys', 'rollback commit-data'],
+    left: 2,
+  },
 ];

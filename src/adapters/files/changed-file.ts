@@ -7,7 +7,7 @@ import { dirname, resolve } from 'node:path';
 import type { FileServices } from './connection.ts';
 import { type ManifestRow, readManifest } from './manifest.ts';
 import { isFile, originalPath, type ReencryptionRecord } from './reencrypted-file.ts';
-import { CERTAIN, LIKELY, tryKey } from './result-proof.ts';
+import { CERTAIN, isOldKeySame, LIKELY, tryKey } from './result-proof.ts';
 
 type Devices = FileServices['devices'];
 type Rows = ReadonlyMap<string, ManifestRow['values']>;
@@ -54,6 +54,9 @@ function rowsOf(list: string): Rows {
 
 /** True if the old key reads the old file as surely as it did when the file was encrypted again. */
 export async function readsOriginal(path: string, record: ReencryptionRecord, devices: Devices): Promise<boolean> {
+  // The fingerprint saves decrypting the file.
+  const isSame = await isOldKeySame(path, record, devices);
+  if (isSame !== null) return isSame;
   const place = (await isFile(originalPath(path), record.original)) ? originalPath(path) : path;
   const { certainty } = await tryKey(place, { encryption: record.original, record, devices });
   return certainty >= (record.proof === 'none' || record.proof === 'sha256' ? LIKELY : CERTAIN);

@@ -108,6 +108,7 @@ async function writeKey(
     return {
       original: encryptionOf(oldKey, old, args),
       result: encryptionOf(newKey, data, args),
+      oldKey: await markOfKey(boundDevice({ devices }, oldKey), oldKey, salt ?? new Uint8Array(0)),
       newKey: await markOfKey(boundDevice({ devices }, newKey), newKey, salt ?? new Uint8Array(0)),
       proof,
       isDataKey: true,

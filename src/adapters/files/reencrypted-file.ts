@@ -70,6 +70,8 @@ export interface ReencryptionRecord {
    * Absent in format 1.
    */
   readonly newKey?: KeyMark | null;
+  /** Recognises the old key in the same way, before a rollback relies on it. Absent in records of earlier releases. */
+  readonly oldKey?: KeyMark | null;
   /** Describes the unreadable file that this result will replace. `original` is then at `NAME.original`. */
   readonly replaces?: ReencryptionRecord;
 }

@@ -88,6 +88,7 @@ export async function reencrypt(
     return {
       original: encryptionOf(from),
       result: encryptionOf({ ...to, iv }),
+      oldKey: await markOfKey(from.device, from.key, salt ?? new Uint8Array(0)),
       newKey: await markOfKey(to.device, to.key, salt ?? new Uint8Array(0)),
       proof: knownProof ?? guessedProof ?? 'none',
       check: async (resultSize) => {
@@ -114,7 +115,7 @@ interface ResultFiles {
 }
 
 interface WrittenResult
-  extends Required<Pick<ReencryptionRecord, 'newKey'>>,
+  extends Required<Pick<ReencryptionRecord, 'oldKey' | 'newKey'>>,
     Pick<ReencryptionRecord, 'proof' | 'isDataKey'> {
   readonly original: Encryption;
   readonly result: Encryption;
@@ -169,6 +170,7 @@ export async function writeResult(
         original: { ...original, ...written.original },
         result: { ...mark, sha256: digests.result.digest('hex'), ...written.result },
         proof: written.proof,
+        oldKey: written.oldKey,
         newKey: written.newKey,
         ...(written.isDataKey === true ? { isDataKey: true } : {}),
         ...(replaces === null ? {} : { replaces: { ...replaces, replaces: undefined } }),

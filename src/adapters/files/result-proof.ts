@@ -206,6 +206,16 @@ export async function markOfKey({ device }: BoundDevice, key: KeyRef, salt: Uint
   return fingerprint === null ? null : { ...fingerprint, salt: Buffer.from(salt).toString('hex') };
 }
 
+/** True if the old key on its device is still the key that has decrypted the old file. Null: the record cannot show it. */
+export async function isOldKeySame(
+  path: string,
+  record: ReencryptionRecord,
+  devices: OpenDevices,
+): Promise<boolean | null> {
+  const old = encryptedFile(path, record.original, devices);
+  return old && (await hasMark(old, record.oldKey ?? null).catch(nullForItem));
+}
+
 /** Returns null if this cannot be found out. */
 async function hasMark({ device, key }: EncryptedFile, mark: KeyMark | null): Promise<boolean | null> {
   if (mark === null) return null;

@@ -186,8 +186,9 @@ export class Gate {
           : '';
       return `${name} can no longer decrypt, so nobody could read the old file${remedy}`;
     }
-    // The fingerprint from the run that replaced the key saves decrypting the file.
-    const { successor } = entry ?? {};
+    // Earlier releases recorded no fingerprint of the old key, and not every device can try a key on a data key. Then
+    // the run that replaced the key is the best proof, although it may have seen another key than the file needs.
+    const successor = record.isDataKey === true && !record.oldKey ? entry?.successor : undefined;
     const old = new OldKey(holder, now, entry, this.#options.salt);
     if (successor !== undefined && (await old.wasSourceOf(successor)) === true) return null;
     return (await readsOriginal(path, record, this.#options.devices))
