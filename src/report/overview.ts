@@ -110,7 +110,7 @@ function keySentences(places: Places, total: number, counts: Overview['counts'])
   const sentence = (many: number, one: string, several: string): readonly string[] =>
     many === 0 ? [] : [(many === 1 ? one : several).replace('#', count(many))];
   return [
-    `${count(moved)} of ${keys(total, places.objects.length === 0 ? 'key' : 'object')} ${moved === 1 ? 'is' : 'are'} on the target.`,
+    `${count(moved)} of ${keys(total, places.objects.length === 0 ? 'key' : 'object')} ${moved === 1 || total === 1 ? 'is' : 'are'} on the target.`,
     ...sentence(having('replaced'), '# has a successor there.', '# have successors there.'),
     ...sentence(counts.openData, 'Data may still need # old key.', 'Data may still need # old keys.'),
     ...sentence(counts.backedUp, '# is in a backup.', '# are in a backup.'),

@@ -37,7 +37,7 @@ test('a plain deletion says how many keys exist nowhere else, and goes on', asyn
   expect((await site.keyferry('plan', own, ...HOME)).stdout).toMatch(/1 key exists\s+nowhere else/);
   expect(await site.summaryAt('own', own)).toMatchObject({ migrated: 1 });
   expect((await site.json('overview', ...HOME)).sentence).toBe(
-    '0 of 1 key are on the target. 1 old key was destroyed.',
+    '0 of 1 key is on the target. 1 old key was destroyed.',
   );
 });
 

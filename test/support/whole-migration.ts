@@ -224,7 +224,7 @@ export async function playWholeMigration(job: Job): Promise<void> {
 
     // A second run finds every key there, and changes nothing in what people read.
     await migration.keyferry('run', 'classic-to-cloudhsm.yaml', '--yes');
-    expect(await migration.look()).toEqual({ ...seen, runs: expect.any(Number) });
+    expect(await migration.look()).toEqual({ ...seen, runs: expect.any(Number), knowledge: expect.any(Array) });
 
     expect(seen.next).toContain('keyferry verify');
     await migration.follow(seen.next);
@@ -242,9 +242,9 @@ export async function playWholeMigration(job: Job): Promise<void> {
     // Without its uses, no old key can be compared any more. Its good copy still counts.
     for (const plan of ['friday.plan', 'classic-to-cloudhsm.yaml']) {
       await migration.keyferry('run', plan, '--yes');
-      expect(await migration.look()).toEqual({ ...seen, runs: expect.any(Number) });
+      expect(await migration.look()).toEqual({ ...seen, runs: expect.any(Number), knowledge: expect.any(Array) });
       expect(await migration.keyferry('verify')).toContain(`${moved} keys`);
-      expect(await migration.look()).toEqual({ ...seen, runs: expect.any(Number) });
+      expect(await migration.look()).toEqual({ ...seen, runs: expect.any(Number), knowledge: expect.any(Array) });
     }
 
     await atDay(31, async () => {
