@@ -446,12 +446,14 @@ const SCENARIOS: Readonly<Record<string, (site: PlaybookSite) => Promise<void>>>
     await inKms('DeleteImportedKeyMaterial', { KeyId: first.KeyId, KeyMaterialId: materials[1].KeyMaterialId });
     expect(states(await accountKeys(site)).toSorted()).toEqual(['Enabled', 'PendingImport']);
     const retiring = ['--device', 'source=cluster', '--device', 'target=spare', '-i', 'without_successor=true'];
-    for (const [playbook, more] of [
-      ['retire-keys-1-stop-encrypting', []],
-      ['retire-keys-2-stop-decrypting', []],
-      ['retire-keys-3-destroy', ['-i', 'elsewhere=nothing']],
-    ] as const) {
-      const plan = await site.keyferry('plan', playbook, ...retiring, ...more, '-i', 'prefix=', '--items', '--json');
+    const deleting = 'keys: { from: source }\neach: [{ do: source.delete-key, with: { key: "${{ key }}" } }]\n';
+    site.write('delete.yaml', `keyferry: 1\nplaybook: delete\ndevices: { source: pkcs11 }\n${deleting}`);
+    for (const playbook of [
+      ['retire-keys-1-stop-encrypting', ...retiring, '-i', 'prefix='],
+      ['retire-keys-2-stop-decrypting', ...retiring, '-i', 'prefix='],
+      ['delete.yaml', '--device', 'source=cluster'],
+    ]) {
+      const plan = await site.keyferry('plan', ...playbook, '--items', '--json');
       const { items, summary } = lastJson(plan) as { items: { reason: string }[]; summary: unknown };
       expect([plan.code, summary]).toMatchObject([3, { total: 6, block: 6 }]);
       for (const { reason } of items) expect(reason).toContain('account got its material in run');

@@ -81,6 +81,18 @@ beforeAll(async () => {
   writeFileSync(join(dir, 'make.yaml'), head + steps);
   await done('run', 'make.yaml', '--yes');
   expect(uses()).toEqual(BEFORE);
+  // A key with the same name is no successor, until a run has recorded it as one.
+  expect((await reasons(STOP_ENCRYPTING))['payments-aes']).toMatch(/has other material/);
+  const adopt = (id: string, action: string, keyClass: string) =>
+    `  - { id: ${id}, do: target.${action}, when: key.class == '${keyClass}', with: { like: "\${{ key }}" } }\n`;
+  writeFileSync(
+    join(dir, 'adopt.yaml'),
+    'keyferry: 1\nplaybook: adopt\ndevices: { source: pkcs11, target: pkcs11 }\n' +
+      `keys: { from: source, where: key.class != 'public' && key.label != 'payments-alone' }\neach:\n` +
+      adopt('secret', 'generate-successor', 'secret') +
+      adopt('pair', 'generate-successor-pair', 'private'),
+  );
+  await done('run', 'adopt.yaml', '--yes');
 });
 afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
@@ -150,9 +162,13 @@ it('the last step waits, asks two people, and destroys only unused keys that hav
   expect((await atDay(31, () => reasons(...elsewhere)))['payments-aes']).toMatch(
     /^no run in this home folder has retired/,
   );
+  await done('run', 'adopt.yaml', '--yes', '--home', 'other');
   await done('run', STOP_DECRYPTING, '--yes', '--home', 'other');
   expect((await atDay(29, () => reasons(...elsewhere)))['payments-aes']).toMatch(/^unused since /);
-  expect((await atDay(31, () => reasons(...elsewhere)))['payments-aes']).toBeNull();
+  // The first home folder may know files that need the key.
+  expect((await atDay(31, () => reasons(...elsewhere)))['payments-aes']).toMatch(/the directory may be outdated/);
+  const overridden = await atDay(31, () => reasons(...elsewhere, '--override', 'nobody has listed any files'));
+  expect(overridden['payments-aes']).toBeNull();
 
   await atDay(31, async () => {
     const waiting = await run(...DESTROY);

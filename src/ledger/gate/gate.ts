@@ -277,7 +277,7 @@ export class Gate {
       this.ledger.files.of(record.locator).length > 0
     )
       return null;
-    return 'no run in this state directory has switched it off, so the directory may be outdated and lack the list of its files; use the current directory, or give the list to reencrypt-data';
+    return 'no run in this state directory has switched it off, so the directory may be outdated and lack the list of its files; use the current directory, or give the list to reencrypt-data; if no list exists, say so with --override';
   }
 
   /** A file that nobody can open is no source. */
