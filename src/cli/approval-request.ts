@@ -5,7 +5,7 @@
 
 import { join, resolve } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
-import { currentApprovals, isUnsigned, readApprovals, requestApproval } from '../approvals/ledger.ts';
+import { currentApprovals, isUnsigned, readApprovals, requestApproval } from '../approvals/state.ts';
 import { type ApprovalRecord, writeStatement } from '../approvals/statement.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { openRunStore } from '../journal/run-store.ts';

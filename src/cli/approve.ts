@@ -1,8 +1,8 @@
 /** The command `approve`: checks a signature, then records it or passes it to the process that owns the run. */
 
 import { setTimeout as wait } from 'node:timers/promises';
-import { checkApproval, readApprovals, recordApproval } from '../approvals/ledger.ts';
 import { type ApproverKey, approvalRefused, approverKey, type SubmittedSignature } from '../approvals/signature.ts';
+import { checkApproval, readApprovals, recordApproval } from '../approvals/state.ts';
 import { type ApprovalRecord, statementText } from '../approvals/statement.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { postToInbox } from '../journal/inbox.ts';

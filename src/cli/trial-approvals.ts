@@ -4,8 +4,8 @@
  */
 
 import { createPublicKey, type KeyObject, sign } from 'node:crypto';
-import { currentApprovals, isUnsigned, readApprovals, recordApproval } from '../approvals/ledger.ts';
 import { approverKey } from '../approvals/signature.ts';
+import { currentApprovals, isUnsigned, readApprovals, recordApproval } from '../approvals/state.ts';
 import { statementText } from '../approvals/statement.ts';
 import { annotateRun } from './read-run.ts';
 

@@ -80,7 +80,7 @@ export interface Decision {
   readonly reason: string;
 }
 
-/** What the ledger keeps about a key that was seen on its device. */
+/** The ledger keeps this about a key that was seen on its device. */
 export interface KeyView {
   readonly locator: Locator;
   /** For example `aes-256`. */
@@ -154,7 +154,7 @@ export class KeyEntry {
   encryption: SwitchOff | undefined;
   decryption: SwitchOff | undefined;
   destroyed: Dated | undefined;
-  /** What somebody has said about all data that no list names. */
+  /** The statement about all data that no list names. */
   statement: (Dated & { readonly text: string | null }) | undefined;
   /** `fingerprint`: that of the key about which the person has decided, with the salt of the check. */
   decision: (Decision & { readonly fingerprint: Fingerprint | null }) | undefined;

@@ -39,7 +39,7 @@ export type ListedObject =
   | { readonly key: KeyView; readonly isCertified: boolean }
   | { readonly other: Omit<OtherObject, 'owners'> };
 
-/** What a check has found for one object. */
+/** The finding of a check for one object. */
 export interface CheckResult {
   readonly finding: Finding;
   readonly reason: string;

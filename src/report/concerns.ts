@@ -2,7 +2,7 @@
  * Finds what people still have to do for a migration. Every object that is only on its old device is part of a concern,
  * so "nothing" means that the ledger has a fact for each of them.
  */
-import { currentApprovals, isUnsigned } from '../approvals/ledger.ts';
+import { currentApprovals, isUnsigned } from '../approvals/state.ts';
 import { groupBy } from '../collections/lists-by-key.ts';
 import { isOff, type KeyEntry } from '../ledger/entry.ts';
 import type { Opener } from '../ledger/folders.ts';

@@ -2,7 +2,7 @@
  * Creates the record of a run from its journal: who ran it, on which devices, which approvals and checks it had, and
  * the result of every key. CSV, JSON, HTML and the screens are views of this record.
  */
-import { type Approvals, readApprovals } from '../approvals/ledger.ts';
+import { type Approvals, readApprovals } from '../approvals/state.ts';
 import {
   type DeviceModel,
   type Entry,

@@ -2,8 +2,9 @@
  * Stops a run until enough approvers have signed. Each step needs approval once per generation. The journal records the
  * approval before the step begins, so after a crash nobody has to sign again.
  */
-import { currentApprovals, readApprovals, recordApproval, requestApproval } from '../approvals/ledger.ts';
+
 import { approvalRefused, readApproverKey } from '../approvals/signature.ts';
+import { currentApprovals, readApprovals, recordApproval, requestApproval } from '../approvals/state.ts';
 import { type ApprovalRecord, expiryText } from '../approvals/statement.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { InboxMessage } from '../journal/owned-run.ts';

@@ -19,7 +19,7 @@ import type { RunContext } from './run-context.ts';
 import { boundDevice } from './run-devices.ts';
 import { type SequenceContext, sourceRole } from './sequence-context.ts';
 
-/** What the intent of a call records about its passage. */
+/** The intent of a call records this about its passage. */
 export type Passage = Pick<Extract<Entry, { kind: 'intent' }>, 'compared' | 'overridden'>;
 
 /** Rejects with `data-at-risk` if the gate refuses the call. */

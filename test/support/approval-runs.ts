@@ -2,7 +2,7 @@
  * Runs the main playbook between the devices of a test site, with steps that two people must approve. Does not use the
  * command line.
  */
-import { currentApprovals, readApprovals, recordApproval } from '../../src/approvals/ledger.ts';
+import { currentApprovals, readApprovals, recordApproval } from '../../src/approvals/state.ts';
 import { statementText } from '../../src/approvals/statement.ts';
 import type { Entry } from '../../src/journal/entry.ts';
 import { openRunStore } from '../../src/journal/run-store.ts';

@@ -2,7 +2,7 @@
  * Tests the approval gate with a real journal, a clock that the test controls, and signatures from the openssl program.
  */
 import { afterAll, describe, expect, test } from 'vitest';
-import { currentApprovals, readApprovals } from '../../src/approvals/ledger.ts';
+import { currentApprovals, readApprovals } from '../../src/approvals/state.ts';
 import { statementText } from '../../src/approvals/statement.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { Entry } from '../../src/journal/entry.ts';

@@ -1,5 +1,5 @@
 /** Shows approvals: what the run waits for, who has signed, when the request expires, and what to do next. */
-import { isUnsigned } from '../../approvals/ledger.ts';
+import { isUnsigned } from '../../approvals/state.ts';
 import { type ApprovalRecord, expiryText } from '../../approvals/statement.ts';
 
 import type { PlanHead } from '../../plan/model.ts';

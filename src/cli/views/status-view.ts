@@ -1,6 +1,6 @@
 /** Shows the state of a run. */
 
-import { currentApprovals, isUnsigned } from '../../approvals/ledger.ts';
+import { currentApprovals, isUnsigned } from '../../approvals/state.ts';
 import type { ApprovalRecord } from '../../approvals/statement.ts';
 import type { StoredItem } from '../../journal/journal.ts';
 import { keyKind } from '../../keys/key-record.ts';

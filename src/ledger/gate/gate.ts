@@ -52,7 +52,7 @@ export interface KeyQuestion {
   readonly loss: 'use' | 'key' | 'device';
   /** True if somebody relies on a copy or successor, so that the key must have one. */
   readonly isClaimed: boolean;
-  /** What the operator says about all data that no list names. */
+  /** The operator's statement about all data that no list names. */
   readonly statement?: string | undefined;
   readonly fresh?: FreshArrival | undefined;
 }

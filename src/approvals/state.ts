@@ -1,5 +1,5 @@
 /**
- * The ledger of approvals: which steps wait for signatures, who has signed, and whether a step may begin. It is
+ * The state of approvals: which steps wait for signatures, who has signed, and whether a step may begin. It is
  * computed from the run's journal. Each time it is computed, all signatures are verified again with the keys that the
  * plan pins. So nobody can fake an approval by changing the journal. src/workflows/approval-gate.ts makes a run wait
  * for its approvals.
