@@ -3,8 +3,8 @@ import type { OtherObject } from '../adapters/adapter.ts';
 import { plannedLocator } from '../plan/digest.ts';
 import { type Dated, type KeyEntry, type KeyView, newer, type ObjectEntry, type Witness } from './entry.ts';
 import { FINDINGS, isCleared } from './gate/findings.ts';
-import { type Ledger, Sightings } from './ledger.ts';
-import type { CheckResult, StoredRecord } from './records.ts';
+import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';
+import type { CheckResult, RecordHead, StoredRecord } from './records.ts';
 
 /** The digest of a data object has a salt, so it names nothing. */
 export const objectName = (serial: string, { kind, id, label, digest }: Omit<OtherObject, 'owners'>): string =>
@@ -14,8 +14,7 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
   const { kind, at, device, others, salt, isComplete, total, simulated = [] } = head;
   const by: Witness = { run: null, salt, devices: [device, ...others], differs: [], isWeak: false };
   const fact = { by, at };
-  const known = ledger.devices.get(device.serial);
-  const read = kind === 'check' && known?.isLeaving !== true ? ledger.noteDevice(device, by, true) : known;
+  const read = kind === 'check' ? noteChecked(ledger, head, by) : ledger.devices.get(device.serial);
   if (read === undefined) return;
   const sightings = new Sightings(ledger);
   const objects = new Map<string, ObjectEntry>();
@@ -48,7 +47,25 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
   for (const [name, entry] of objects) ledger.objects.set(name, entry);
   read.listed = { ...fact, isComplete };
   ledger.knownAt = Math.max(ledger.knownAt, at);
-  if (kind === 'check') ledger.checks.set(device.serial, { ...fact, device, others, simulated, total, open });
+  if (kind === 'check' && read.isLeaving)
+    ledger.checks.set(device.serial, { ...fact, device, others, simulated, total, open });
+}
+
+/**
+ * A check makes its device an old one. But people can swap the two names, and every key would then count twice. So
+ * runs decide the direction, and without runs the newer check does.
+ */
+function noteChecked(ledger: Ledger, { device, others }: RecordHead, by: Witness): ReadDevice {
+  const known = ledger.devices.get(device.serial);
+  if (known?.isLeaving === true) return known;
+  const leaving = others.flatMap(({ serial }) => ledger.devices.get(serial) ?? []).filter(({ isLeaving }) => isLeaving);
+  const isReverse = leaving.length === others.length && leaving.every((other) => other.by.run !== null);
+  for (const other of leaving) {
+    if (other.by.run !== null || !other.by.devices.some(({ serial }) => serial === device.serial)) continue;
+    other.isLeaving = false;
+    ledger.checks.delete(other.device.serial);
+  }
+  return ledger.noteDevice(device, by, !isReverse);
 }
 
 function addResult(entry: KeyEntry, view: KeyView, result: CheckResult, fact: Dated): void {

@@ -146,3 +146,21 @@ describe('the stored result', () => {
     expect((await site.keyferry('overview')).stdout).not.toMatch(says);
   });
 });
+
+describe('a check with swapped names', () => {
+  const SWAPPED = ['target', 'source'] as const;
+
+  test('adds nothing to the total if a run has shown the direction', async () => {
+    const site = await aSiteWithKeys(['a', 'b']);
+    await site.json('run', 'hsm-to-hsm.yaml', '--yes', '-i', 'prefix=a');
+    expect(await check(site, ...SWAPPED)).toEqual([0, { a: 'same' }]);
+    expect(await site.json('overview')).toMatchObject({ total: 2, counts: { moved: 1 } });
+  });
+
+  test('is replaced by the next check in the other direction', async () => {
+    const site = await halfMoved();
+    await check(site, ...SWAPPED);
+    await check(site, ...BOTH);
+    expect(await site.json('overview')).toMatchObject({ total: 2, counts: { moved: 1 } });
+  });
+});
