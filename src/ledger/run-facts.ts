@@ -444,8 +444,11 @@ class RunFacts {
       if (!this.#has(name as Fact) || (!isDone && ending !== 'rolled-back')) continue;
       // An earlier run knows since when the uses are off.
       if (ending === 'found' && isOff(entry[field])) continue;
+      const at = stored.at ?? fact.at;
+      // Step 2 finds nothing to do for a key that only signs. After a rollback of step 1, that key is in use again.
+      if (ending === 'found' && entry.encryption?.state === 'restored' && entry.encryption.at > at) continue;
       const state: SwitchOff['state'] = ending === 'done' ? 'off' : ending === 'found' ? 'found' : 'restored';
-      entry[field] = newer(entry[field], { by: fact.by, at: stored.at ?? fact.at, state, isOver: this.#record.isOver });
+      entry[field] = newer(entry[field], { by: fact.by, at, state, isOver: this.#record.isOver });
     }
   }
 }

@@ -63,4 +63,12 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     steps: ['replace source', 'run replace-keys', 'rollback commit-data'],
     left: 2,
   },
+  {
+    name: 'step 1 and the move of a signing key are rolled back after step 2',
+    theme: 'move',
+    victim: 'ec',
+    start: 4,
+    steps: ['rollback retire-keys-1-stop-encrypting', 'rollback hsm-to-hsm', 'finish'],
+    left: 0,
+  },
 ];
