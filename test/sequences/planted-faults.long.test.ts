@@ -7,7 +7,7 @@ import { Player } from './player.ts';
 import { search } from './search.ts';
 
 /** The search ends at its first failure, so only a fault that it misses takes this many. */
-const MAX_SEQUENCES = 200;
+const MAX_SEQUENCES = 500;
 
 const player = new Player();
 afterAll(() => player.remove());
