@@ -52,7 +52,7 @@ export interface KeyQuestion {
   readonly loss: 'use' | 'key' | 'device';
   /** True if somebody relies on a copy or successor, so that the key must have one. */
   readonly isClaimed: boolean;
-  /** What the operator says about all data that no list names. */
+  /** The operator's statement about all data that no list names. */
   readonly statement?: string | undefined;
   readonly fresh?: FreshArrival | undefined;
 }
@@ -277,7 +277,7 @@ export class Gate {
       this.ledger.files.of(record.locator).length > 0
     )
       return null;
-    return 'no run in this state directory has switched it off, so the directory may be outdated and lack the list of its files; use the current directory, or give the list to reencrypt-data';
+    return 'no run in this state directory has switched it off, so the directory may be outdated and lack the list of its files; use the current directory, or give the list to reencrypt-data; if no list exists, say so with --override';
   }
 
   /** A file that nobody can open is no source. */
