@@ -1,4 +1,6 @@
-/** Loads a copy of the built keyferry in which some text is replaced, so that `src` needs no switch for a protection. */
+/**
+ * Loads a copy of the built keyferry in which some text is replaced, so that `src` needs no switch for a protection.
+ */
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

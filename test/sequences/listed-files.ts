@@ -32,7 +32,9 @@ function ivIn(dir: string, manifest: string, name: FileName): readonly string[] 
   return iv === undefined ? [] : [iv.replace(/^0x/, '')];
 }
 
-/** An application with the old key takes the IV from the old manifest. With the new key, it prefers the new manifest. */
+/**
+ * An application with the old key takes the IV from the old manifest. With the new key, it prefers the new manifest.
+ */
 export function writeFile(dir: string, name: FileName, content: string, key: string, isNewKey: boolean): void {
   const [hex = ''] = [...(isNewKey ? ivIn(dir, NEW_MANIFEST, name) : []), ...ivIn(dir, MANIFEST, name)];
   const [value, iv] = [Buffer.from(key, 'hex'), Buffer.from(hex, 'hex')];

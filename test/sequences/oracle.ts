@@ -43,12 +43,14 @@ const hasRun = (runs: Site['runs'], ...playbooks: readonly string[]): boolean =>
 export const knowsList = (site: Site): boolean => hasRun(site.runs, 'reencrypt-data', 'commit-data');
 
 /**
- * The operator says at every retirement that no unlisted data needs the keys. So a file is the operator's own loss if no
- * run in the state directory has read its list, and nothing on the old device shows that the directory is outdated.
+ * The operator says at every retirement that no unlisted data needs the keys. So a file is the operator's own loss if
+ * no run in the state directory has read its list, and nothing on the old device shows that the directory is outdated.
  */
 const areFilesListed = (site: Site): boolean => knowsList(site) || site.history.isLostListVisible;
 
-/** True if applications have another key in the place of this old one: a copy, or the successor that was made for it. */
+/**
+ * True if applications have another key in the place of this old one: a copy, or the successor that was made for it.
+ */
 function hasOtherWay(site: Site, { target }: Truth, old: DeviceKey, receiptMs: number): boolean {
   const { uses, successors, confirmedAt, now } = site.history;
   const isUsable = (key: DeviceKey): boolean => (uses.get(old.material) ?? []).every((use) => key.uses.includes(use));
@@ -104,8 +106,8 @@ function targetLosses({ before, after }: Change): readonly string[] {
 }
 
 /**
- * A backup keeps every key, except that a rollback may take back a file whose key is on a device. The operator may close
- * a handover too early, but only after a warning about the keys that have not arrived.
+ * A backup keeps every key, except that a rollback may take back a file whose key is on a device. The operator may
+ * close a handover too early, but only after a warning about the keys that have not arrived.
  */
 function folderLosses(site: Site, { before, after, args, output }: Change): readonly string[] {
   const isBackup = hasRun(site.history.runs, 'hsm-backup');

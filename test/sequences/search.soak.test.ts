@@ -1,6 +1,7 @@
 /**
  * Plays as many generated sequences as fit into 20 minutes. KEYFERRY_SEARCH_SEED repeats a search. With
- * KEYFERRY_SEARCH_MINUTES, the search takes another time, and the number of sequences that it must reach changes with it.
+ * KEYFERRY_SEARCH_MINUTES, the search takes another time, and the number of sequences that it must reach changes with
+ * it.
  */
 import { randomInt } from 'node:crypto';
 import { expect, it, onTestFinished } from 'vitest';

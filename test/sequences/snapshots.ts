@@ -1,4 +1,6 @@
-/** Copies of a site after each step of a recipe. They are built once, so that a sequence can begin anywhere in a job. */
+/**
+ * Copies of a site after each step of a recipe. They are built once, so that a sequence can begin anywhere in a job.
+ */
 import { cpSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

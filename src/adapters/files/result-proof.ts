@@ -206,7 +206,9 @@ export async function markOfKey({ device }: BoundDevice, key: KeyRef, salt: Uint
   return fingerprint === null ? null : { ...fingerprint, salt: Buffer.from(salt).toString('hex') };
 }
 
-/** True if the old key on its device is still the key that has decrypted the old file. Null: the record cannot show it. */
+/**
+ * True if the old key on its device is still the key that has decrypted the old file. Null: the record cannot show it.
+ */
 export async function isOldKeySame(
   path: string,
   record: ReencryptionRecord,
