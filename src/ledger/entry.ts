@@ -195,7 +195,7 @@ export class KeyEntry {
   see(view: KeyView, { by, at }: Dated, isRetiring = false): void {
     const { fingerprint } = view.locator;
     if (fingerprint !== null) this.mark = newer(this.mark, { by, at, fingerprint });
-    this.couldEncrypt ||= view.uses.includes('encrypt');
+    this.couldEncrypt ||= view.uses.includes('encrypt') || view.uses.includes('wrap');
     if (at < this.seenAt) return;
     this.seenAt = at;
     this.kind = view.kind;

@@ -269,8 +269,8 @@ export class Gate {
       return `run ${hidden} cannot be read, and may know files that still need it; see keyferry status ${hidden}`;
     const { encryption, decryption, couldEncrypt = false } = entry ?? {};
     // Step 2 accepts a key that no longer encrypts, also if no run here has switched that off.
-    const lacksFirstStep = couldEncrypt && isOff(decryption) && !isOff(encryption);
-    const isSwitchedByOthers = lacksFirstStep || encryption?.state === 'found' || decryption?.state === 'found';
+    const lacksFirstStep = couldEncrypt && isOff(decryption) && encryption?.state !== 'off';
+    const isSwitchedByOthers = lacksFirstStep || decryption?.state === 'found';
     if (
       !isSwitchedByOthers ||
       bound.description.capabilities.hasFixedUsage ||
