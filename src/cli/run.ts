@@ -17,6 +17,7 @@ import { readPlaybook } from './named-playbook.ts';
 import { namedPlaybook } from './package-files.ts';
 import { changesOnlySimulators, isBlocked, planFor, runPlan } from './plan.ts';
 import { agrees, canAsk, confirm } from './prompt.ts';
+import { recordRefusal } from './record-refusal.ts';
 import { createScreen } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
 import { type ReadyRun, start } from './start-run.ts';
@@ -163,7 +164,11 @@ async function checkedRun(shell: Shell, ready: ReadyRun, options: CommonOptions 
     const offer = `Resume run ${record.run} instead of starting a new one?`;
     if (await agrees(shell.io, offer, changesOnlySimulators(record.plan))) return record;
   }
-  refuseBlocked(plan.head, options);
+  const refusal = refusalOf(plan.head, options);
+  if (refusal !== null) {
+    await recordRefusal(options.home, plan);
+    throw refusal;
+  }
   if (plan.head.exposesPlaintext && !options.allowPlaintext) {
     throw new KeyferryError(
       'plaintext-not-allowed',
@@ -192,15 +197,15 @@ function question(head: PlanHead, done: number): string {
   return move === 1 ? `${ask} this ${noun}?` : `${ask} ${move} ${noun}s?`;
 }
 
-function refuseBlocked(head: PlanHead, options: RunOptions): void {
+function refusalOf(head: PlanHead, options: RunOptions): KeyferryError | null {
   if (head.blocks.length > 0) {
-    throw new KeyferryError(
+    return new KeyferryError(
       'plan-blocked',
       `The plan as a whole is blocked; nothing was changed: ${head.blocks.join('; ')}`,
     );
   }
   if (head.summary.block > 0 && !options.skipBlocked) {
-    throw new KeyferryError(
+    return new KeyferryError(
       'plan-blocked',
       `The plan blocks ${head.summary.block} of ${head.summary.total} ${nounOf(head)}s; nothing was changed.`,
       {
@@ -208,4 +213,5 @@ function refuseBlocked(head: PlanHead, options: RunOptions): void {
       },
     );
   }
+  return null;
 }

@@ -61,6 +61,11 @@ export class Ledger {
     return this.#named(locator).find((entry) => !entry.isOther({ kcv }));
   }
 
+  /** If another key has got the name, returns the facts about the earlier one. Use it only to take a fact back. */
+  findOrNamesake(key: Pick<KeyView, 'locator' | 'kcv'>): KeyEntry | undefined {
+    return this.find(key) ?? this.#named(key.locator)[0];
+  }
+
   /** For facts about a key that the witness has not read. */
   entryOf(locator: Locator): KeyEntry {
     return this.#named(locator)[0] ?? this.#add(locator);

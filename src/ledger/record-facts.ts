@@ -1,4 +1,4 @@
-/** Turns an inventory or the result of a check into facts of the ledger. Add them after the runs, oldest first. */
+/** Turns an inventory, the result of a check or a refusal into facts of the ledger. Add them after the runs, oldest first. */
 import type { OtherObject } from '../adapters/adapter.ts';
 import { plannedLocator } from '../plan/digest.ts';
 import { type Dated, type KeyEntry, type KeyView, newer, type ObjectEntry, type Witness } from './entry.ts';
@@ -14,6 +14,11 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
   const { kind, at, device, others, salt, isComplete, total, simulated = [] } = head;
   const by: Witness = { run: null, salt, devices: [device, ...others], differs: [], isWeak: false };
   const fact = { by, at };
+  if (kind === 'refusal') {
+    for await (const line of lines()) if ('key' in line) ledger.findOrNamesake(line.key)?.lose(others, at);
+    ledger.knownAt = Math.max(ledger.knownAt, at);
+    return;
+  }
   const read = kind === 'check' ? noteChecked(ledger, head, by) : ledger.devices.get(device.serial);
   if (read === undefined) return;
   const sightings = new Sightings(ledger);

@@ -1,7 +1,8 @@
 /**
  * Stores what keyferry has seen on a whole device: the inventory that a run took, and the result of a check. The state
- * directory has the newest of each for every device, in `ledger/`. The first line of a file is its head, and each
- * further line is one object, both as JSON.
+ * directory has the newest of each for every device, in `ledger/`. A refusal lists the keys whose copies a blocked run
+ * has found lost, and all refusals are kept. The first line of a file is its head, and each further line is one object,
+ * both as JSON.
  */
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
@@ -16,14 +17,14 @@ import type { Finding } from './gate/findings.ts';
 
 const FORMAT = 1;
 const FOLDER = 'ledger';
-const NAME = /^(?:inventory|check)-[0-9a-f]{16}\.jsonl$/;
+const NAME = /^(?:inventory|check|refusal)-[0-9a-f]{16}\.jsonl$/;
 
 export interface RecordHead {
-  readonly kind: 'inventory' | 'check';
+  readonly kind: 'inventory' | 'check' | 'refusal';
   /** Milliseconds since the epoch. */
   readonly at: number;
   readonly device: NamedDevice;
-  /** For a check: the devices with which it has compared. */
+  /** For a check or a refusal: the devices with which it has compared. */
   readonly others: readonly NamedDevice[];
   /** The salt of the fingerprints, in hex. */
   readonly salt: string;
@@ -58,10 +59,11 @@ export interface StoredRecord {
 /** Lines are written in blocks of this many characters, because a write for each line would be slow. */
 const BLOCK_CHARACTERS = 65_536;
 
-/** Replaces the earlier record of this kind for the device, in one step. */
+/** An inventory or a check replaces the earlier one of the device, in one step. */
 export async function writeRecord(home: string, head: RecordHead, lines: Iterable<RecordLine>): Promise<void> {
   const folder = join(home, FOLDER);
-  const name = createHash('sha256').update(head.device.serial).digest('hex').slice(0, 16);
+  const subject = head.kind === 'refusal' ? `${head.device.serial}/${head.at}` : head.device.serial;
+  const name = createHash('sha256').update(subject).digest('hex').slice(0, 16);
   function* blocks(): Iterable<string> {
     let text = `${JSON.stringify({ format: FORMAT, ...head })}\n`;
     for (const line of lines) {

@@ -106,6 +106,8 @@ async function* checkFiles(home: string, { ledger, records }: KnownRuns): AsyncI
     const { head, lines } = await readRecord(path);
     if (head.kind !== 'check') continue;
     const check = ledger.checks.get(head.device.serial);
+    // A check with swapped names is no part of the migration.
+    if (check === undefined && ledger.devices.get(head.device.serial)?.isLeaving === false) continue;
     if (check?.at !== head.at) throw changedMeanwhile(`The check of ${head.device.name}`);
     const objects = [];
     for await (const { result, ...object } of lines()) if (result !== undefined) objects.push({ ...object, result });

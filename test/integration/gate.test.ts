@@ -36,9 +36,7 @@ test('a plain deletion says how many keys exist nowhere else, and goes on', asyn
   await site.replace('target', 'aes');
   expect((await site.keyferry('plan', own, ...HOME)).stdout).toMatch(/1 key exists\s+nowhere else/);
   expect(await site.summaryAt('own', own)).toMatchObject({ migrated: 1 });
-  expect((await site.json('overview', ...HOME)).sentence).toBe(
-    '0 of 1 key is on the target. 1 old key was destroyed.',
-  );
+  expect((await site.json('overview', ...HOME)).sentence).toBe('0 of 1 key is on the target. 1 old key was destroyed.');
 });
 
 test('a plan that saw a copy destroys nothing after the copy is lost', async () => {
@@ -63,6 +61,20 @@ test.each(TYPES)('a namesake of the type %s is no copy, on either device, also a
     expect(await reasonIn(site, own)).toBe('the key with its name on target has other material');
   }
 });
+
+test.each(['source', 'target'] as const)(
+  'a run that is blocked by a namesake on the %s records that',
+  async (device) => {
+    for (const type of TYPES) {
+      const { site } = await moved(type);
+      await site.replace(device, type);
+      expect((await site.runAt('own', STEP_1, ...ALL)).code).toBe(3);
+      const overview = await site.json('overview', ...HOME);
+      expect(overview).toMatchObject({ total: 1, counts: { moved: 0 } });
+      expect(overview.attention).not.toEqual([]);
+    }
+  },
+);
 
 test('a key that another home folder has moved is compared when it is switched off, and the value is kept', async () => {
   const { site } = await moved('generic-secret');

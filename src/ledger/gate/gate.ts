@@ -96,9 +96,9 @@ export class Gate {
     if (record.class === 'public') return await this.#judgePublicKey(own.bound, question);
     const old = new OldKey(own.bound, record, ledger.find(record), this.#options.salt);
     const way = await this.#way(old, own, question);
-    const isRecorded = old.entry?.arrivals.some(
-      ({ state, locator }) => state === 'holds' && this.#indexes.has(locator.serial),
-    );
+    const isRecorded = ledger
+      .findOrNamesake(record)
+      ?.arrivals.some(({ state, locator }) => state === 'holds' && this.#indexes.has(locator.serial));
     const refutes = isRecorded === true && FINDINGS[way.finding].refutes === true;
     const { backup, warnings } =
       loss === 'use' || hasCopy(way) ? NO_NEEDS : await pairNeeds(own.bound, record, this.#options);
