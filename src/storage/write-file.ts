@@ -216,6 +216,7 @@ const UNWRITABLE: ReadonlySet<string> = new Set([
   'ENOENT',
   'EEXIST',
   'EISDIR',
+  'EFBIG',
   'EMFILE',
   'ENFILE',
   'ELOOP',

@@ -53,7 +53,10 @@ export async function* planRollback(run: RunContext): AsyncIterable<RollbackItem
   for await (const batch of batches(run)) {
     const judged = await allOf(
       batch.map((stored) => judgeItem(run, stored, { prepared, isPlan: true, override: run.options.override })),
-    );
+    ).catch((error: unknown) => {
+      // No state machine runs yet that could pause, so the command ends with the error itself.
+      throw error instanceof Suspension ? (error.error ?? error) : error;
+    });
     for (const each of judged) if (each !== null) yield each.item;
   }
 }

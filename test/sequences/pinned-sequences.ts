@@ -71,4 +71,12 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     steps: ['rollback retire-keys-1-stop-encrypting', 'rollback hsm-to-hsm', 'finish'],
     left: 0,
   },
+  {
+    name: 'the target is removed while a rollback is planned',
+    theme: 'handover',
+    victim: 'aes',
+    start: 3,
+    steps: ['fail target C_FindObjects gone 1', 'rollback handover-3-unpack'],
+    left: 3,
+  },
 ];
