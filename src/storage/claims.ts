@@ -162,16 +162,18 @@ function* claimsIn(
   path: string,
   hasFolderLock = true,
 ): Iterable<{ readonly lock: string; readonly pid: number; readonly others: ReadClaim }> {
+  // The age of a file is measured by the clock that wrote its time. The clock of this process may differ.
+  const now = statSync(path).mtimeMs;
   for (const name of readdirSync(path)) {
     const [, pid] = CLAIM.exec(name) ?? [];
     const lock = join(path, name);
-    const others = pid === undefined ? null : readClaim(lock, hasFolderLock);
+    const others = pid === undefined ? null : readClaim(lock, hasFolderLock, now);
     if (others !== null) yield { lock, pid: Number(pid), others };
   }
 }
 
 /** Returns null if there is no complete claim. */
-function readClaim(lock: string, hasFolderLock: boolean): ReadClaim | null {
+function readClaim(lock: string, hasFolderLock: boolean, now: number): ReadClaim | null {
   const stats = lstatSync(lock, { throwIfNoEntry: false });
   // Other accounts can put anything here. A named pipe would stop this process.
   if (!stats?.isFile()) return null;
@@ -194,7 +196,7 @@ function readClaim(lock: string, hasFolderLock: boolean): ReadClaim | null {
   return {
     uid: stats.uid,
     isHeld,
-    isForgotten: content.length > REMEMBERED_BYTES || Date.now() - stats.mtimeMs > REMEMBERED_MS,
+    isForgotten: content.length > REMEMBERED_BYTES || now - stats.mtimeMs > REMEMBERED_MS,
     modifiedAt: stats.mtimeMs,
     has: (text) => hashes.has(hashOf(salt, text)),
   };

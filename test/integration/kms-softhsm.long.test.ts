@@ -29,6 +29,8 @@ let desk: CanaryDesk;
 let keys: readonly KnownKey[];
 let padded: KnownKey;
 let objects: readonly string[];
+/** Counted right after each migration, because the served KMS soon uses that memory for other things. */
+let foundInKms = 0;
 
 beforeAll(async () => {
   dir = mkdtempSync(join(tmpdir(), 'keyferry-kms-softhsm-'));
@@ -111,6 +113,7 @@ async function runWatched(file: string): Promise<{ readonly looks: number; reado
   const result = await ended;
   expect([result.code, result.stderr]).toEqual([0, '']);
   expect(lastJson(result)).toMatchObject({ state: 'done', leftovers: [] });
+  foundInKms += rawIn(memoryOf(kms.pid), secrets()).length;
   return { looks: looked.length, found };
 }
 
@@ -172,6 +175,6 @@ describe('a migration from SoftHSM to a KMS in another process', () => {
   });
 
   it('is searched correctly: the same search finds the keys in the memory of the served KMS', () => {
-    expect(rawIn(memoryOf(kms.pid), secrets()).length).toBeGreaterThan(0);
+    expect(foundInKms).toBeGreaterThan(0);
   });
 });
