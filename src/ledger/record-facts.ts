@@ -1,4 +1,4 @@
-/** Turns an inventory, the result of a check or a refusal into facts of the ledger. Add them after the runs, oldest first. */
+/** Turns an inventory, a check or a refusal into facts of the ledger. Add them after the runs, oldest first. */
 import type { OtherObject } from '../adapters/adapter.ts';
 import { plannedLocator } from '../plan/digest.ts';
 import { type Dated, type KeyEntry, type KeyView, newer, type ObjectEntry, type Witness } from './entry.ts';
