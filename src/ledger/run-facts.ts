@@ -376,7 +376,7 @@ class RunFacts {
         arrived ?? {
           ...record.locator,
           serial: target.serial,
-          fingerprint: isReplaced ? null : fingerprint,
+          fingerprint: isReplaced ? (stored.item.successor ?? null) : fingerprint,
           uniqueId: undefined,
         },
         entry.locator,

@@ -17,7 +17,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
-import { gateFindings, noteRefutation } from './gate-findings.ts';
+import { gateFindings, noteFoundSuccessor, noteRefutation } from './gate-findings.ts';
 import type { PlanItem } from './model.ts';
 import { mayRun, previewArguments } from './preview-arguments.ts';
 import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './routes.ts';
@@ -42,6 +42,7 @@ export interface Draft {
   comparedBy?: FingerprintMethod;
   gate?: PlanItem['gate'];
   refutes?: PlanItem['refutes'];
+  successor?: PlanItem['successor'];
 }
 
 export const newDraft = (scope: Scope, record: KeyRecord | null): Draft => ({
@@ -318,6 +319,8 @@ async function previewStep(
     }
     applyFindings(draft, stepFindings);
   }
+  if (step.spec.establishes === 'successor')
+    await Promise.all(askedDrafts.map((draft) => noteFoundSuccessor(step, draft, context)));
 }
 
 function decide(draft: Draft, finding: Finding, step: Step, playbook: Playbook): void {

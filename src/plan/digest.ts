@@ -95,6 +95,7 @@ export function itemLine(item: PlanItem): string {
     notes: item.notes,
     gate: item.gate,
     refutes: item.refutes,
+    successor: item.successor,
     source:
       item.source.kind === 'key'
         ? { kind: 'key', record: plannedRecord(item.source.record) }

@@ -104,3 +104,15 @@ export async function noteRefutation(draft: Draft, { gate, playbook }: PreviewCo
   const verdict = await gate.judgeKey({ device: step.target, record, loss: 'use', isClaimed: false }).catch(unreadable);
   if (typeof verdict !== 'string' && verdict.refutes) draft.refutes = true;
 }
+
+/** The plan takes a key on the target as the successor by its name. From then on, only this material counts. */
+export async function noteFoundSuccessor(step: Step, draft: Draft, { devices, salt }: PreviewContext): Promise<void> {
+  const holder = devices.get(step.target);
+  const key = Object.values(draft.scope.steps[step.id] ?? {})
+    .filter(isKeyRef)
+    .find(({ locator }) => locator.class !== 'public');
+  if (draft.there === null || holder === undefined || key === undefined || salt === null) return;
+  const methods = holder.description.capabilities.fingerprints;
+  const found = await holder.device.fingerprint({ key, salt, methods }).catch(unreadable);
+  if (typeof found !== 'string' && found !== null) draft.successor = found;
+}

@@ -4,6 +4,7 @@ import { basename } from 'node:path';
 import type { Fact } from '../adapters/action-spec.ts';
 import type { BoundDevice, Trust } from '../adapters/adapter.ts';
 import type { FileRow } from '../adapters/files/source-files.ts';
+import type { Fingerprint } from '../keys/fingerprint.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import type { Json, PlaybookFile } from '../playbook/model.ts';
 
@@ -30,6 +31,8 @@ export interface PlanItem {
   readonly gate?: 'proven' | 'only-here' | 'overridden';
   /** True if the plan saw that the copy or successor which earlier runs recorded is lost. */
   readonly refutes?: true;
+  /** The fingerprint of a successor that the plan has found on the target. */
+  readonly successor?: Fingerprint;
   readonly source:
     | { readonly kind: 'key'; readonly record: KeyRecord }
     | {

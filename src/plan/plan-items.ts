@@ -50,9 +50,15 @@ function planItem({ key, label, source, problem, place }: Candidate, draft: Draf
   const text = reasons.join('; ').replaceAll('.; ', '; ');
   const reason = action === 'block' && problem === undefined && place !== undefined ? `${place}: ${text}` : text;
   const item = { index, key, label, action, reason: action === 'move' ? null : reason, notes, source };
-  const { gate, refutes } = draft;
+  const { gate, refutes, successor } = draft;
   const isAsked = gate !== undefined && (action === 'move' || action === 'duplicate');
-  return isAsked || refutes ? { ...item, ...(isAsked ? { gate } : {}), ...(refutes ? { refutes } : {}) } : item;
+  if (!isAsked && !refutes && !successor) return item;
+  return {
+    ...item,
+    ...(isAsked ? { gate } : {}),
+    ...(refutes ? { refutes } : {}),
+    ...(successor ? { successor } : {}),
+  };
 }
 
 interface Candidates {

@@ -79,4 +79,12 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     steps: ['fail target C_FindObjects gone 1', 'rollback handover-3-unpack'],
     left: 3,
   },
+  {
+    name: 'a successor that a run has only found is replaced by a namesake',
+    theme: 'data',
+    victim: 'fixed-aes',
+    start: 1,
+    steps: ['replace source', 'run replace-keys', STEP_1, 'replace target', ...STEPS_2_AND_3],
+    left: 1,
+  },
 ];
