@@ -45,7 +45,7 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
     if (entry === undefined) continue;
     entry.see(view, fact, kind === 'check');
     if (isComplete) entry.isCertified = line.isCertified;
-    if (result !== undefined) addResult(entry, view, result, fact);
+    if (result !== undefined) addResult(ledger, { entry, view }, result, fact);
   }
   if (isComplete)
     for (const [name, { serial }] of ledger.objects) if (serial === device.serial) ledger.objects.delete(name);
@@ -73,8 +73,13 @@ function noteChecked(ledger: Ledger, { device, others }: RecordHead, by: Witness
   return ledger.noteDevice(device, by, !isReverse);
 }
 
-function addResult(entry: KeyEntry, view: KeyView, result: CheckResult, fact: Dated): void {
-  const { finding, reason, copy, decision } = result;
+function addResult(
+  { files }: Ledger,
+  { entry, view }: { readonly entry: KeyEntry; readonly view: KeyView },
+  result: CheckResult,
+  fact: Dated,
+): void {
+  const { finding, reason, copy, file, decision } = result;
   const { by, at } = fact;
   entry.decision = decision && { ...decision, fingerprint: view.locator.fingerprint };
   if (FINDINGS[finding].refutes) entry.lose(by.devices, at);
@@ -97,6 +102,9 @@ function addResult(entry: KeyEntry, view: KeyView, result: CheckResult, fact: Da
     entry.outcomes = entry.outcomes.map((each) =>
       each.state === 'failed' && each.at <= at ? { ...each, state: 'done', reason: null } : each,
     );
-  const isDoneSince = entry.outcomes.some((outcome) => outcome.state === 'done' && outcome.at > at);
+  // A run that only switches the key off does nothing for a file that needs it.
+  const isListed = file !== undefined && files.of(entry.locator).some(({ path }) => path === file);
+  const runs = isListed ? [files.stateOf(file) ?? []].flat() : entry.outcomes;
+  const isDoneSince = (file !== undefined && !isListed) || runs.some((run) => run.state === 'done' && run.at > at);
   entry.objection = isCleared(result) || isDoneSince ? undefined : { ...fact, reason };
 }

@@ -46,6 +46,8 @@ export interface CheckResult {
   readonly reason: string;
   /** The same key on another device, with the fingerprint that both have. */
   readonly copy?: Locator;
+  /** The path of a listed file that needs the key. */
+  readonly file?: string;
   readonly decision?: Decision;
 }
 

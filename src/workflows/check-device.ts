@@ -165,10 +165,10 @@ class Check {
   async #ask(record: KeyRecord): Promise<CheckResult> {
     if (record.isUnclear) return { finding: 'unreadable', reason: 'the device does not report its type' };
     const question = { device: this.#options.old.role, record, loss: 'device', isClaimed: true } as const;
-    const { finding, reason, copy, salt } = await patiently(this.#clock, () => this.#gate.judgeKey(question));
+    const { finding, reason, copy, salt, file } = await patiently(this.#clock, () => this.#gate.judgeKey(question));
     const found = copy === undefined ? {} : { copy: salt === this.#salt ? copy : { ...copy, fingerprint: null } };
     if (finding !== 'service-need' || copy === undefined || this.#options.spares.length === 0)
-      return { finding, reason, ...found };
+      return { finding, reason, ...found, ...(file === undefined ? {} : { file }) };
     const spare = await patiently(this.#clock, () => this.#gateWithSpares.judgeKey(question));
     return {
       ...(spare.finding === 'same' ? { finding: spare.finding, reason: spare.reason } : { finding, reason }),

@@ -87,4 +87,12 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     steps: ['replace source', 'run replace-keys', STEP_1, 'replace target', ...STEPS_2_AND_3],
     left: 1,
   },
+  {
+    name: 'the retirement goes on after a check has found a file that needs the old key',
+    theme: 'data',
+    victim: 'fixed-aes',
+    start: 3,
+    steps: ['write invoice old', 'check', STEP_1, ...STEPS_2_AND_3],
+    left: 1,
+  },
 ];

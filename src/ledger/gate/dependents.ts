@@ -23,11 +23,14 @@ export interface Scene {
   readonly devices: ReadonlyMap<string, BoundDevice>;
 }
 
-/** Looks for a listed file that cannot be read without this key. Returns the end of a sentence about the key. */
-export async function whyFilesNeed(key: Locator, scene: Scene): Promise<string | null> {
+/** Looks for a listed file that cannot be read without this key. `reason` is the end of a sentence about the key. */
+export async function whyFilesNeed(
+  key: Locator,
+  scene: Scene,
+): Promise<{ readonly file: string; readonly reason: string } | null> {
   for (const file of scene.ledger.files.of(key)) {
     const reason = await whyNeeded(file, key, scene);
-    if (reason !== null) return `${file.path} still needs it: ${reason}`;
+    if (reason !== null) return { file: file.path, reason: `${file.path} still needs it: ${reason}` };
   }
   return null;
 }

@@ -59,6 +59,8 @@ export interface KeyQuestion {
 
 export interface Verdict extends Way {
   readonly isBlocked: boolean;
+  /** The path of a listed file that needs the key. */
+  readonly file?: string;
   /** True if the ledger has a copy or successor on these devices that does not hold. */
   readonly refutes: boolean;
   /** They do not block. */
@@ -239,7 +241,11 @@ export class Gate {
   }
 
   /** Returns what depends on the key although no way leads to its material. This blocks without a claim too. */
-  async #need(old: OldKey, way: Way, question: KeyQuestion): Promise<Pick<Way, 'finding' | 'reason'> | null> {
+  async #need(
+    old: OldKey,
+    way: Way,
+    question: KeyQuestion,
+  ): Promise<Pick<Verdict, 'finding' | 'reason' | 'file'> | null> {
     const { locator } = old.record;
     const as = (finding: Finding, reason: string | null) => (reason === null ? null : { finding, reason });
     if (hasCopy(way) && way.isService !== true) return null;
@@ -256,7 +262,7 @@ export class Gate {
     const need = as('service-need', imported ?? (await whyServiceNeeds(old, this.ledger)));
     if (need !== null || !isGoing || hasCopy(way) || this.#options.mayUseKeys === false) return need;
     const files = await whyFilesNeed(locator, this.#options);
-    if (files !== null) return as(way.finding === 'replaced' ? 'open-data' : way.finding, files);
+    if (files !== null) return { finding: way.finding === 'replaced' ? 'open-data' : way.finding, ...files };
     return way.finding === 'replaced' && question.isClaimed ? as('open-data', this.#whyUnlisted(old, question)) : null;
   }
 
