@@ -19,6 +19,8 @@ interface PublishOptions {
 export interface WriteOptions extends PublishOptions {
   /** The permissions of the file, independent of the umask. Default: 0600, so only the owner can read the file. */
   readonly mode?: number;
+  /** If true, nothing is written where the file system lets others read the file, and the call throws `file-unsafe`. */
+  readonly isSecret?: boolean;
   /**
    * The name of the file in the same folder while it is being written. If the caller sets it, the caller must delete
    * this file after a failure, and before the next attempt. Without it, the caller need not clean up.
@@ -40,7 +42,8 @@ export async function writeWholeFile(
     if (options.replace !== false) await requireReplaceable(path);
     const file = await open(temporary, 'wx', mode);
     try {
-      await file.chmod(mode);
+      await file.chmod(mode).catch(ignoreFixedMode);
+      if (options.isSecret === true) requirePrivate(path, (await file.stat()).mode);
       await file.writeFile(content);
     } finally {
       await file.close();
@@ -50,6 +53,24 @@ export async function writeWholeFile(
     if (options.temporary === undefined) await rm(temporary, { force: true });
     throw error;
   }
+}
+
+/**
+ * On a Windows share or a FAT stick, the mount sets the owner and the permissions of all files, and chmod is refused.
+ * The files can still be written. Throws every other error of chmod.
+ */
+export function ignoreFixedMode(error: unknown): void {
+  if (!UNSUPPORTED.includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+}
+
+/** File systems answer with these codes if they lack an operation. */
+const UNSUPPORTED = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'];
+
+function requirePrivate(path: string, mode: number): void {
+  if ((mode & 0o077) === 0) return;
+  throw new KeyferryError('file-unsafe', `${path} was not written, because its file system would let others read it.`, {
+    hint: 'Choose a folder on a file system with permissions, such as /dev/shm, or mount this one with umask=077.',
+  });
 }
 
 /**
@@ -127,7 +148,7 @@ async function renameToUnusedName(temporary: string, path: string): Promise<void
     // Unlike rename, link never replaces a file.
     await link(temporary, path);
   } catch (error) {
-    if (!['EPERM', 'ENOTSUP', 'EOPNOTSUPP'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+    if (!UNSUPPORTED.includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
     // Some file systems, such as exFAT, have no hard links. There an empty file reserves the name, and only this file
     // is replaced.
     await (await open(path, 'wx')).close();
@@ -147,6 +168,9 @@ export async function syncToDisk(path: string): Promise<void> {
   const file = await open(path, 'r');
   try {
     await file.sync();
+  } catch (error) {
+    // Some network file systems cannot sync a folder, and answer with EINVAL. See fsync(2).
+    if ((error as NodeJS.ErrnoException).code !== 'EINVAL' || !(await file.stat()).isDirectory()) throw error;
   } finally {
     await file.close();
   }
@@ -161,10 +185,15 @@ export function createPrivateFile(path: string): void {
   if (existsSync(path)) return;
   try {
     closeSync(openSync(path, 'wx', 0o600));
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EEXIST') return;
+    throw error;
+  }
+  try {
     // The umask may have removed permissions of the owner, so the mode is set again.
     chmodSync(path, 0o600);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+    ignoreFixedMode(error);
   }
 }
 
@@ -193,7 +222,7 @@ export function createSharedFile(path: string): void {
 /** Creates a folder with mode 0700. Rejects with EEXIST if it exists. */
 export async function createPrivateFolder(path: string): Promise<void> {
   await mkdir(path, { mode: 0o700 });
-  await chmod(path, 0o700);
+  await chmod(path, 0o700).catch(ignoreFixedMode);
 }
 
 export async function pathExists(path: string): Promise<boolean> {

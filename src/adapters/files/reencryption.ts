@@ -7,7 +7,7 @@ import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { beginsWithIv, DATA_CIPHERS, looksRandom, newIv, requireIvLength } from '../../encrypted-data/data-cipher.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { publishFile } from '../../storage/write-file.ts';
+import { ignoreFixedMode, publishFile } from '../../storage/write-file.ts';
 import type { FileServices, FilesConnection } from './connection.ts';
 import { ahead, type ContentKey, contentDigest, crypt, decrypted, PIECE_BYTES } from './encrypted-content.ts';
 import {
@@ -213,7 +213,7 @@ async function takeAttributes(
       });
     });
   }
-  await result.chmod(Number(mode) & 0o777);
+  await result.chmod(Number(mode) & 0o777).catch(ignoreFixedMode);
 }
 
 /** Opens files for `work`, closes them afterwards, and turns errors of the file system into errors of this item. */

@@ -111,6 +111,42 @@ test('a key file is written again if a crash left only its reserved name', async
   expect(readdirSync(folder)).toEqual(['a.key']);
 });
 
+describe('on a file system whose mount sets all permissions', () => {
+  /** Every new file gets the mode 0755, and chmod fails with `code`. */
+  async function mountWithoutChmod(code: string): Promise<void> {
+    const file = await fs.open(folder);
+    const handles = Object.getPrototypeOf(file) as typeof file;
+    await file.close();
+    const { chmod } = handles;
+    onTestFinished(() => {
+      handles.chmod = chmod;
+    });
+    handles.chmod = async function (this: typeof file) {
+      await chmod.call(this, 0o755);
+      throw Object.assign(new Error('no chmod'), { code, syscall: 'fchmod' });
+    };
+  }
+
+  test.each(['EPERM', 'ENOTSUP', 'ENOSYS'])('a file is written although chmod fails with %s', async (code) => {
+    await mountWithoutChmod(code);
+    await writeWholeFile(path, 'wrapped');
+    expect(readFileSync(path, 'utf8')).toBe('wrapped');
+  });
+
+  test('another error of chmod fails the write', async () => {
+    await mountWithoutChmod('EIO');
+    await expect(writeWholeFile(path, 'wrapped')).rejects.toMatchObject({ code: 'EIO' });
+    expect(readdirSync(folder)).toEqual([]);
+  });
+
+  test('a key in plaintext is not written', async () => {
+    await mountWithoutChmod('EPERM');
+    const data = new ClearKey('aes', new Uint8Array(32).fill(7));
+    await expect(act('write-plaintext', { path, data })).rejects.toMatchObject({ code: 'file-unsafe' });
+    expect(readdirSync(folder)).toEqual([]);
+  });
+});
+
 describe('writeWholeFolder', () => {
   const isBroken = new Error('the second file cannot be made');
   async function* files(count: number): AsyncIterable<NewFile> {

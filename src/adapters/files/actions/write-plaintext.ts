@@ -56,7 +56,7 @@ export const writePlaintext = fileAction({
       if ((await exists(temporary)) && (await exists(file)) && (await lstat(file)).size === 0) await rm(file);
       await removeUnfinished(file);
       if (await exists(file)) return await requireContent(file, key);
-      await writeWholeFile(file, key.reveal(), { temporary, replace: false });
+      await writeWholeFile(file, key.reveal(), { temporary, replace: false, isSecret: true });
       // Another run may have written to the same temporary file.
       await requireContent(file, key);
     }).catch(async (error) => {
