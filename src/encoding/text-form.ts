@@ -81,13 +81,34 @@ export function charactersOf(bytes: Uint8Array): Uint8Array {
 /** Shorter ciphertext can consist of printable characters by chance. */
 export const LEAST_TEXT_BYTES = 24;
 
+/** Returns the lines of a text without the spaces around them. Blank lines and comments behind `#` are left out. */
+export const contentLines = (text: string): readonly string[] =>
+  text
+    .split(/[\r\n]+/)
+    .map((line) => line.trim())
+    .filter((line) => line !== '' && !line.startsWith('#'));
+
 /**
- * Returns the bytes that a file stands for: decoded if it is hex or base64, otherwise the content itself. Returns null
- * for other text.
+ * Returns the bytes that a file stands for: decoded if it is hex or base64, with or without comment lines, otherwise
+ * the content itself. Returns null for other text.
  */
 export function bytesInFile(content: Uint8Array): Uint8Array | null {
   const characters = charactersOf(content);
-  if (!isPrintable(characters)) return content;
-  const form = textFormOf(Buffer.from(characters).toString('latin1'));
-  return form?.bytes ?? (content.length < LEAST_TEXT_BYTES ? content : null);
+  const text = contentLines(Buffer.from(characters).toString('latin1')).join('\n');
+  const form = isPrintable(Buffer.from(text, 'latin1')) ? textFormOf(text) : null;
+  return form?.bytes ?? (content.length < LEAST_TEXT_BYTES || !isPrintable(characters) ? content : null);
+}
+
+/**
+ * A conversion of a whole folder also treats binary files as text: it changes their line feeds to CR LF, ends their
+ * last line, or puts a byte order mark or comments before them. Returns the bytes themselves, and then all that they may
+ * have been before. Use this only for bytes that authenticate themselves, such as a signature.
+ */
+export function formsBeforeConversion(bytes: Uint8Array): readonly Uint8Array[] {
+  const forms = [Buffer.from(bytes).toString('latin1')]
+    .flatMap((form) => [form, form.replace(/^\xef\xbb\xbf/, '')])
+    .flatMap((form) => [form, form.replace(/^(?:#[^\n]*\n)+/, '')])
+    .flatMap((form) => [form, form.replaceAll('\r\n', '\n')])
+    .flatMap((form) => [form, form.replace(/[\r\n]$/, ''), form.replace(/\r\n$/, '')]);
+  return [...new Set(forms)].map((form) => Buffer.from(form, 'latin1'));
 }

@@ -5,6 +5,7 @@
 import { closeSync, constants, fstatSync, openSync, readdirSync, readSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { pemBlock, pemLabelOf } from '../encoding/pem.ts';
+import { contentLines } from '../encoding/text-form.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { pemFromOpenSsh } from '../keys/public-key.ts';
 import { nearest } from '../schema/nearest.ts';
@@ -73,14 +74,17 @@ export const textFrom = (bytes: Uint8Array): string => new TextDecoder(declaredE
 
 /**
  * Returns the keys and certificates of a file as PEM that OpenSSL can read. Editors, e-mails and copies from JSON
- * change line ends, indent lines or join them. Services also give out DER and bare base64, and ssh-keygen has a form of
- * its own for public keys. Anything else is returned as text.
+ * change line ends, indent lines or join them, and people add comment lines. Services also give out DER and bare base64,
+ * and ssh-keygen has a form of its own for public keys. Anything else is returned as text.
  */
 export function pemFrom(bytes: Uint8Array): string {
   const text = textFrom(bytes).replaceAll('\\n', '\n');
   const blocks = [...text.matchAll(/-----BEGIN ([A-Z0-9 ]+)-----(.*?)-----END \1-----/gs)];
-  if (blocks.length > 0) return blocks.map(([block, name = '', body = '']) => cleanBlock(block, name, body)).join('');
-  const base64 = text.replaceAll(/\s/g, '');
+  if (blocks.length > 0)
+    return blocks
+      .map(([block, name = '', body = '']) => cleanBlock(block, name, contentLines(body).join('\n')))
+      .join('');
+  const base64 = contentLines(text).join('').replaceAll(/\s/g, '');
   // DER begins with the tag of a sequence (0x30), which is an M in base64.
   if (/^M[\w+/]+=*$/.test(base64)) return pemOf(Buffer.from(base64, 'base64'));
   return bytes[0] === 0x30 && text.includes('\ufffd') ? pemOf(bytes) : (pemFromOpenSsh(text) ?? text);

@@ -1,4 +1,5 @@
 /** A backup keeps every version of a key, proves something when it is tried, and keeps the key pair that opens it. */
+import { execFileSync } from 'node:child_process';
 import { readdirSync, renameSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -52,6 +53,78 @@ test('a rollback of a backup deletes only the version that this run has written'
   const { run } = await site.json('run', 'hsm-backup', ...site.address, '--yes', '--home', 'home-source');
   await site.json('rollback', String(run), '--yes', '--home', 'home-source');
   expect(site.files('.wrap')).toEqual(first);
+});
+
+const setUse = (site: FolderSite, name: string, value: boolean) =>
+  site.change(
+    'source',
+    `keys: { from: hsm }\neach:\n  - { do: hsm.set-attribute, with: { key: "\${{ key }}", name: ${name}, value: ${value} } }`,
+  );
+
+const usesOn = async (site: FolderSite, device: string): Promise<unknown> =>
+  ((await site.json('keys', device, '--where', 'key.label == "payments"')).keys as { attributes: unknown }[]).map(
+    ({ attributes }) => attributes,
+  );
+
+test.each(['aes', 'generic-secret'] as const)('a backup follows the uses of a key of the type %s', async (type) => {
+  const site = await backedUp(type);
+  const first = site.files('.wrap');
+  for (const value of [true, false, true]) {
+    await setUse(site, 'derive', value);
+    const { items } = await site.planAt('source', 'hsm-backup', ...site.address);
+    expect(items[0]?.notes.join()).toMatch(/changed since \S+ was written, which stays: derive/);
+    expect(await backUp(site)).toMatchObject({ migrated: 1, needsAttention: 0 });
+  }
+  expect(await backUp(site)).toMatchObject({ migrated: 0, skipped: 1 });
+  expect(site.files('.wrap')).toMatchObject(first);
+  expect(Object.keys(site.files('.wrap'))).toHaveLength(4);
+  expect(await site.summaryAt('target', ...RESTORE)).toMatchObject({ total: 1, migrated: 1 });
+  expect(await usesOn(site, 'target')).toMatchObject([{ derive: true }]);
+});
+
+test('a rollback of a backup deletes only the revision that this run has written', async () => {
+  const site = await backedUp('aes');
+  const first = site.files('.wrap');
+  await setUse(site, 'derive', true);
+  const { run } = await site.json('run', 'hsm-backup', ...site.address, '--yes', '--home', 'home-source');
+  await site.json('rollback', String(run), '--yes', '--home', 'home-source');
+  expect(site.files('.wrap')).toEqual(first);
+});
+
+test('a lost revision blocks the restore, and the next backup writes it again', async () => {
+  const site = await backedUp('aes');
+  await setUse(site, 'derive', true);
+  await backUp(site);
+  const [name = ''] = Object.keys(site.files('.2.wrap'));
+  rmSync(join(site.folder, name));
+  expect(await site.planAt('target', ...RESTORE)).toMatchObject({
+    code: 3,
+    items: [{ action: 'move', notes: [expect.stringMatching(/its later file \S+ cannot be used/)] }, { action: 'block' }],
+  });
+  expect(await backUp(site)).toMatchObject({ migrated: 1 });
+  expect(await site.summaryAt('target', ...RESTORE)).toMatchObject({ total: 1, migrated: 1 });
+});
+
+test('a restore brings a certificate that was added after the first backup, also to a restored key', async () => {
+  const site = new FolderSite();
+  const pair = '{ purpose: signing, label: web, curve: P-256, extractable: true }';
+  await site.change(
+    'source',
+    `prepare:
+  - { id: pair, do: hsm.generate-ec-key-pair, with: ${pair} }
+  - { id: half, do: hsm.export-public-key, with: { key: "\${{ steps.pair.public_key }}" } }
+  - { do: file.write, with: { path: web.pem, data: "\${{ steps.half.pem }}" } }`,
+  );
+  await site.open('target');
+  for (const days of ['5', '400']) {
+    const subject = ['-subj', '/CN=web', '-force_pubkey', 'web.pem', '-days', days];
+    execFileSync('openssl', ['x509', '-new', '-key', 'signing.key', ...subject, '-out', 'web.crt'], { cwd: site.dir });
+    await site.change('source', 'prepare:\n  - { do: hsm.store-certificate, with: { path: web.crt } }');
+    expect(await backUp(site)).toMatchObject({ migrated: 1 });
+    expect(await site.summaryAt('target', ...RESTORE)).toMatchObject({ total: 1, migrated: 1 });
+  }
+  expect(await backUp(site)).toMatchObject({ migrated: 0, skipped: 1 });
+  expect((await site.keyferry('check', 'source', 'target')).code).toBe(0);
 });
 
 test('the journals say which HMAC key is in a file, as they do for folders of earlier releases', async () => {

@@ -66,13 +66,13 @@ export class FolderSite extends PlaybookSite {
   /** Generates the key `payments` with the id 01. */
   generate(place: Place, type: SecretType): Promise<void> {
     const key = `{ type: ${type}, bits: 256, label: payments, id: "01", extractable: true }`;
-    return this.#change(place, `prepare:\n  - { do: hsm.generate-key, with: ${key} }`);
+    return this.change(place, `prepare:\n  - { do: hsm.generate-key, with: ${key} }`);
   }
 
   /** Deletes keys as an application would, so that no home folder of a place knows about it. */
   delete(place: Place, label: string): Promise<void> {
     const each = `each:\n  - { do: hsm.delete-key, with: { key: "\${{ key }}" } }`;
-    return this.#change(place, `keys: { from: hsm, where: 'key.label == "${label}"' }\n${each}`);
+    return this.change(place, `keys: { from: hsm, where: 'key.label == "${label}"' }\n${each}`);
   }
 
   async replace(place: Place, type: SecretType): Promise<void> {
@@ -80,7 +80,8 @@ export class FolderSite extends PlaybookSite {
     await this.generate(place, type);
   }
 
-  async #change(place: Place, steps: string): Promise<void> {
+  /** Runs steps on the device `hsm` of a place, as an application would. */
+  async change(place: Place, steps: string): Promise<void> {
     const devices = 'devices-alone.yaml';
     this.write('change.yaml', `keyferry: 1\nplaybook: change\ndevices: { hsm: pkcs11 }\n${steps}\n`);
     this.write(devices, `devices:\n  hsm: { adapter: pkcs11, driver: simulated, state: state/${place} }\n`);

@@ -6,8 +6,10 @@
 import { createHash, type KeyObject } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { EVIDENCE_CURVES, isSignatureOf, MAX_SIGNATURE_BYTES, signatureBytes } from '../../keys/signing-key.ts';
-import { readNamedFile, readRegularFile } from '../../storage/read-file.ts';
+import { EVIDENCE_CURVES, isSignatureOf, MAX_SIGNATURE_BYTES } from '../../keys/signing-key.ts';
+import { readNamedFile, readRegularFile, systemReason, unreadableFile } from '../../storage/read-file.ts';
+import { signatureForms, signedForms, textAsWritten } from './carried-files.ts';
+import { keyFileAsWritten } from './key-file.ts';
 
 export const KEY_FILE = '.wrap';
 export const RECEIPT = '.receipt.txt';
@@ -15,7 +17,8 @@ const LIST = /^list-[0-9a-f]{12}\.txt$/;
 /** A list has about a hundred bytes for each file. */
 const MAX_LIST_BYTES = 64 * 1024 * 1024;
 
-const isOurs = (name: string): boolean => name.endsWith(KEY_FILE) || name.endsWith(RECEIPT);
+/** Hidden files belong to other programs. On a FAT stick, macOS writes a file `._NAME` beside each file. */
+const isOurs = (name: string): boolean => !name.startsWith('.') && (name.endsWith(KEY_FILE) || name.endsWith(RECEIPT));
 
 export const sha256Of = (bytes: string | Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
@@ -40,7 +43,7 @@ export class Contents {
 
   /** Throws `file-unreadable`. `signers`: the people whose signatures count. */
   constructor(folder: string, signers: readonly KeyObject[]) {
-    const names = readdirSync(folder).sort();
+    const names = namesIn(folder);
     this.folder = folder;
     this.names = names.filter(isOurs);
     this.#names = new Set(this.names);
@@ -61,8 +64,16 @@ export class Contents {
     return this.#names.has(name);
   }
 
-  read(name: string, maxBytes?: number): Buffer {
-    return readNamedFile(join(this.folder, name), 'The file', maxBytes);
+  /**
+   * Reads a key file or a receipt. `sha256` is that of the text which keyferry wrote, unless a list names the bytes as
+   * they are now, because somebody made that list with sha256sum. Throws `file-unreadable`.
+   */
+  read(name: string): { readonly bytes: Buffer; readonly sha256: string } {
+    const bytes = readNamedFile(join(this.folder, name));
+    const isListed = (sha256: string): boolean => this.#lists.some(({ files }) => files.get(name) === sha256);
+    const written = sha256Of(name.endsWith(KEY_FILE) ? keyFileAsWritten(bytes) : textAsWritten(bytes));
+    const present = sha256Of(bytes);
+    return { bytes, sha256: isListed(present) && !isListed(written) ? present : written };
   }
 
   standingOf(name: string, sha256: string): Standing {
@@ -74,23 +85,36 @@ export class Contents {
   }
 }
 
+/** Throws `file-unreadable`. */
+export function namesIn(folder: string): readonly string[] {
+  try {
+    return readdirSync(folder).sort();
+  } catch (cause) {
+    throw unreadableFile(folder, 'The folder', cause);
+  }
+}
+
 function readList(path: string, signers: readonly KeyObject[]): List {
-  const text = readNamedFile(path, 'The list', MAX_LIST_BYTES).toString('latin1');
-  const rows = [...text.matchAll(/^([0-9a-f]{64}) [ *]([a-z0-9.-]+)\r?$/gm)];
+  const bytes = readNamedFile(path, 'The list', MAX_LIST_BYTES);
+  const rows = [...textAsWritten(bytes).matchAll(/^([0-9a-f]{64}) [ *]([a-z0-9.-]+)$/gm)];
   return {
-    isSigned: signers.length > 0 && isSignedBy(path, text, signers),
+    isSigned: signers.length > 0 && isSignedBy(path, bytes, signers),
     files: new Map(rows.flatMap(([, sha256 = '', name = '']) => (isOurs(name) ? [[name, sha256]] : []))),
   };
 }
 
-function isSignedBy(path: string, text: string, signers: readonly KeyObject[]): boolean {
-  let signature: Uint8Array | null;
+/** Throws `file-unreadable` if the signature exists and cannot be read. */
+function isSignedBy(path: string, list: Buffer, signers: readonly KeyObject[]): boolean {
+  let signatures: readonly Uint8Array[];
   try {
-    signature = signatureBytes(readRegularFile(signatureOf(path), MAX_SIGNATURE_BYTES));
-  } catch {
-    return false;
+    signatures = signatureForms(readRegularFile(signatureOf(path), MAX_SIGNATURE_BYTES));
+  } catch (cause) {
+    if (systemReason(cause) === 'ENOENT') return false;
+    throw unreadableFile(signatureOf(path), 'The signature', cause);
   }
-  return signature !== null && signers.some((key) => isSignatureOf(text, signature, key, EVIDENCE_CURVES));
+  return signedForms(list).some((text) =>
+    signatures.some((signature) => signers.some((key) => isSignatureOf(text, signature, key, EVIDENCE_CURVES))),
+  );
 }
 
 export const signatureOf = (list: string): string => list.replace(/txt$/, 'sig');

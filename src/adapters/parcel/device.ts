@@ -128,10 +128,12 @@ class ParcelDevice extends ActingDevice<Parcel> implements KeyDevice {
 
   async repeatedKeys(salt: Uint8Array): Promise<readonly (readonly Locator[])[]> {
     const isKnown = this.#parcel.isOwnSalt(salt);
-    // Files without a fingerprint are versions of a key, which a folder keeps on purpose.
+    // Revisions, and files without a fingerprint, are versions of a key, which a folder keeps on purpose.
     const records = this.#parcel
       .packed(true)
-      .flatMap(({ record }) => (record.locator.fingerprint === null ? [] : record));
+      .flatMap(({ record }) =>
+        record.locator.uniqueId === undefined && record.locator.fingerprint !== null ? record : [],
+      );
     return await groupRepeated(records, async ({ locator }) => (isKnown ? locator.fingerprint : null));
   }
 

@@ -6,8 +6,13 @@
 import { createHash } from 'node:crypto';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 
-const NOTE = '#keyferry ';
+export const NOTE = '#keyferry ';
 const END = `${NOTE}end: `;
+
+export const CONTENT_TYPE = 'Content-Type: application/pkcs11-tools';
+
+const FROM_P11WRAP =
+  'keyferry did not write this file, so it cannot verify the key. The file has the form of p11wrap; unwrap it with p11unwrap of pkcs11-tools, and move it out of the folder';
 
 /**
  * Returns the error for a mistake in a line, or in the whole file if `line` is null. Without a hint, it says how to get
@@ -52,11 +57,15 @@ export const asNotes = (lines: readonly string[]): readonly string[] => lines.ma
 /** Returns the last note. The checksum leaves out comments for people, so that they can add their own. */
 export const endNote = (lines: readonly string[]): string => `${END}${checksum(lines)}`;
 
-export function partsOf(text: string, fail: Fail): KeyFileParts {
-  const lines = text
+/** Returns the lines that count: those for p11unwrap and the notes, without blank lines and comments for people. */
+export const linesOf = (text: string): readonly Line[] =>
+  text
     .split(/\r\n|\r|\n/)
     .map((line, index) => ({ number: index + 1, text: line.trim() }))
     .filter((line) => line.text !== '' && (line.text.startsWith(NOTE) || !line.text.startsWith('#')));
+
+export function partsOf(text: string, fail: Fail): KeyFileParts {
+  const lines = linesOf(text);
   const endAt = lines.findIndex((line) => line.text.startsWith(END));
   const content = endAt === -1 ? lines : lines.slice(0, endAt);
   const notes = content.filter((line) => line.text.startsWith(NOTE));
@@ -64,9 +73,11 @@ export function partsOf(text: string, fail: Fail): KeyFileParts {
   const last = lines.at(-1)?.number ?? 1;
   const end = lines[endAt];
   if (end === undefined) {
-    throw notes.length === 0
-      ? fail(last, 'keyferry did not write this file, because its notes are missing')
-      : fail(last, 'the file is cut off after this line');
+    if (notes.length > 0) throw fail(last, 'the file is cut off after this line');
+    const isWhole = lines.at(-1)?.text.startsWith('-----END ') === true;
+    throw isWhole && lines.some((line) => line.text === CONTENT_TYPE)
+      ? fail(null, FROM_P11WRAP)
+      : fail(last, 'keyferry did not write this file, because its notes are missing');
   }
   const parts = {
     lines: readParts(

@@ -27,7 +27,7 @@ import { WRAP_MECHANISMS } from '../../keys/wrap-mechanism.ts';
 import { textFrom } from '../../storage/read-file.ts';
 import { stripByteOrderMark } from '../../storage/text.ts';
 import { asFingerprint, asHex, asText, KeyFileFields, oneOf } from './key-file-fields.ts';
-import { asNotes, endNote, type Fail, partsOf } from './key-file-lines.ts';
+import { asNotes, CONTENT_TYPE, endNote, type Fail, linesOf, NOTE, partsOf } from './key-file-lines.ts';
 import {
   ALGORITHMS,
   bytesOfValue,
@@ -74,6 +74,7 @@ const FORMAT = '1';
 
 const COPY_AGAIN = 'Copy the file again from where it was written. If it is damaged there too, pack the key again.';
 
+/** Lists have the SHA-256 of files that begin with this text, and `keyFileAsWritten` restores it. It must never change. */
 const FOR_PEOPLE = `\
 # This file holds a key of an HSM. It is encrypted, and only the owner of one RSA key can open it.
 # To put it into an HSM, use keyferry, or pkcs11-tools 3: p11unwrap -l PKCS11_LIBRARY -f FILE -w LABEL_OF_RSA_KEY
@@ -97,7 +98,7 @@ export function writeKeyFile(packed: PackedKey): string {
   });
   const unstated = restrictions.filter(({ value }) => value === undefined);
   const keyLines = [
-    'Content-Type: application/pkcs11-tools',
+    CONTENT_TYPE,
     'Grammar-Version: 2.2',
     `Wrapping-Algorithm: ${ALGORITHMS[packed.mechanism]}`,
     ...nameLines(packed, CLASSES[packed.class].cko),
@@ -136,12 +137,22 @@ export function writeKeyFile(packed: PackedKey): string {
     ...(publicKey === null ? [] : [...publicLines(packed), ...blockLines('PUBLIC KEY', spkiFromPem(publicKey.pem))]),
   ];
   if (content.some((each) => !/^[\x20-\x7e]+$/.test(each))) refuse('a value has a line break or a special character');
-  const names = unstated.map(({ name }) => name).join(', ');
-  const warning =
-    names && `# If p11unwrap opens this file, the key loses these restrictions: ${names}. keyferry keeps them.\n`;
-  const text = `${FOR_PEOPLE}${warning}${content.join('\n')}\n${endNote(content)}\n`;
+  const text = withComments([...content, endNote(content)]);
   return text.length > MAX_BYTES ? refuse(`its file would be larger than ${MAX_BYTES} bytes`) : text;
 }
+
+/** The comments for people follow from the other lines. */
+function withComments(lines: readonly string[]): string {
+  const isInNotes = (name: string): boolean => lines.some((each) => each.startsWith(`${NOTE}${name}: `));
+  const names = RESTRICTION_NAMES.filter(isInNotes).join(', ');
+  const warning =
+    names && `# If p11unwrap opens this file, the key loses these restrictions: ${names}. keyferry keeps them.\n`;
+  return `${FOR_PEOPLE}${warning}${lines.join('\n')}\n`;
+}
+
+/** Returns the text that `writeKeyFile` gave, whatever has happened since to its encoding, line ends and comments. */
+export const keyFileAsWritten = (content: Uint8Array): string =>
+  withComments(linesOf(textFrom(content)).map(({ text }) => text));
 
 function refuse(reason: string): never {
   throw new KeyferryError('argument-invalid', `The key cannot be written to a file: ${reason}. Nothing was changed.`);

@@ -18,7 +18,7 @@ const BEGINNING = [
   'file=FILE.wrap',
   'private_key=PRIVATE_KEY.pem',
   'umask 077',
-  `block() { tr -d '\\r' < "$file" | sed -n "/^-----BEGIN $1-----/,/^-----END $1-----/p" | sed '1d;$d' | openssl base64 -d; }`,
+  `block() { tr -d '\\r' < "$file" | sed -n "/^-----BEGIN $1-----/,/^-----END $1-----/p" | sed '1d;$d;/^#/d' | openssl base64 -d; }`,
 ];
 
 /**

@@ -11,13 +11,14 @@ import type { ErrorCode } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { ADDRESS_FILE } from '../../keys/address-fingerprint.ts';
 import { type Fingerprint, fingerprintOf, sameFingerprint } from '../../keys/fingerprint.ts';
-import { type KeyRecord, type KeyRef, type Locator, labelHex, labelText, locatorName } from '../../keys/key-record.ts';
+import { type KeyRecord, type KeyRef, type Locator, labelHex, labelText } from '../../keys/key-record.ts';
 import { rsaFromSpki, spkiFromPem, spkiSha256 } from '../../keys/public-key.ts';
-import { pemFrom, readNamedFile } from '../../storage/read-file.ts';
+import { pemFrom, readNamedFile, textFrom } from '../../storage/read-file.ts';
 import { fileError, writeWholeFile } from '../../storage/write-file.ts';
 import type { ActingConnection } from '../actions/acting-device.ts';
 import { Contents, KEY_FILE, newList, sha256Of, signatureOf } from './contents.ts';
-import { isGuessable, keyFileName, type PackedKey, readKeyFile, writeKeyFile } from './key-file.ts';
+import { isGuessable, keyFileAsWritten, keyFileName, type PackedKey, readKeyFile, writeKeyFile } from './key-file.ts';
+import { KeyIndex, type Packed, revisionOf } from './key-index.ts';
 import { KnownFingerprints, OwnFiles } from './own-files.ts';
 import { isBackupReadme, README_FILE } from './readme.ts';
 
@@ -30,15 +31,6 @@ export interface ParcelSettings {
   readonly signingKey: KeyObject | null;
   /** keyferry's home folder, which remembers the questions that this side has asked. */
   readonly home: string;
-}
-
-/** A key in the parcel. */
-export interface Packed {
-  readonly file: string;
-  readonly sha256: string;
-  readonly record: KeyRecord;
-  /** Why nobody may unpack the file, or null. The end of a sentence about the key. */
-  readonly problem: string | null;
 }
 
 const derive = (purpose: string, spki: Uint8Array): string =>
@@ -61,7 +53,7 @@ export class Parcel implements ActingConnection {
   readonly #settings: ParcelSettings;
   readonly #own: OwnFiles;
   readonly #known: KnownFingerprints;
-  #index: Index | undefined;
+  #index: KeyIndex | undefined;
   /** The lists as they were when the index was made. */
   #lists: Contents | undefined;
   #receipts: Contents | undefined;
@@ -90,7 +82,7 @@ export class Parcel implements ActingConnection {
   get isBackup(): boolean {
     return [README_FILE, README_FILE.toLowerCase(), README_FILE.toUpperCase()].some((name) => {
       const path = join(this.folder, name);
-      return existsSync(path) && isBackupReadme(readNamedFile(path).toString('latin1'));
+      return existsSync(path) && isBackupReadme(textFrom(readNamedFile(path)));
     });
   }
 
@@ -124,16 +116,12 @@ export class Parcel implements ActingConnection {
 
   /** A parcel can have many thousand keys, so their wrapped bytes are not kept. `isFresh`: reads the folder again. */
   packed(isFresh = false): readonly Packed[] {
-    return [...this.#read(isFresh).byFile.values()];
+    return this.#read(isFresh).current();
   }
 
-  in(file: string): Packed | undefined {
-    return this.#read(false).byFile.get(file);
-  }
-
-  /** The keys with this name. Two carriers can bring the same key twice. */
-  namesakes(locator: Locator): readonly Packed[] {
-    return this.#read(false).byName.get(locatorName(locator)) ?? [];
+  /** The files as they were when the folder was last read. */
+  get index(): KeyIndex {
+    return this.#read(false);
   }
 
   /** The fingerprint that the file shows, or else the one that this side saw when it packed or compared the key. */
@@ -173,7 +161,9 @@ export class Parcel implements ActingConnection {
     if (locator.fingerprint !== null && !isGuessable(locator)) return keyFileName(locator);
     for (let copy = 1; ; copy += 1) {
       const file = keyFileName(locator, copy);
-      const packed = this.in(file);
+      const packed = this.index.in(file);
+      // Later revisions would hide the new file.
+      if (this.index.after(file).length > 0) continue;
       if (packed === undefined ? !existsSync(join(this.folder, file)) : this.#wasWrittenFor(packed, key)) return file;
     }
   }
@@ -188,30 +178,30 @@ export class Parcel implements ActingConnection {
       .some((each) => (sha256 === '' ? isListed(each.sha256) : each.sha256 === sha256));
   }
 
-  #read(isFresh: boolean): Index {
+  #read(isFresh: boolean): KeyIndex {
     if (!isFresh && this.#index !== undefined) return this.#index;
     const contents = this.contents();
-    const index: Index = { byFile: new Map(), byName: new Map() };
-    for (const name of contents.names) if (name.endsWith(KEY_FILE)) add(index, this.#look(contents, name));
+    const index = new KeyIndex();
+    for (const name of contents.names) if (name.endsWith(KEY_FILE)) index.add(this.#look(contents, name));
     for (const name of contents.missing)
       if (name.endsWith(KEY_FILE))
-        add(index, this.#unreadable(name, '', 'its file is missing, although a list names it'));
+        index.add(this.#unreadable(name, '', 'its file is missing, although a list names it'));
     this.#index = index;
     this.#lists = contents;
     return index;
   }
 
   #look(contents: Contents, name: string): Packed {
-    let bytes: Buffer;
+    let sha256: string;
     let key: PackedKey;
     try {
-      bytes = contents.read(name);
-      key = readKeyFile(bytes, name);
+      const content = contents.read(name);
+      sha256 = content.sha256;
+      key = readKeyFile(content.bytes, name);
     } catch (error) {
       if (!(error instanceof KeyferryError)) throw error;
       return this.#unreadable(name, '', error.message.replace(/\. Nothing was changed\.$|\.$/, ''));
     }
-    const sha256 = sha256Of(bytes);
     // Its content may say that it is another key. Then nobody would miss the one that was here.
     if (contents.standingOf(name, sha256) === 'changed')
       return this.#unreadable(name, sha256, `${name} was changed after it was packed`);
@@ -264,9 +254,13 @@ export class Parcel implements ActingConnection {
   /** Throws `key-not-found` or `key-ambiguous`. */
   find({ locator }: KeyRef): Packed {
     const fingerprint = JSON.stringify(locator.fingerprint);
-    const named = this.namesakes(locator).filter(
-      ({ record }) => locator.uniqueId === undefined || record.locator.uniqueId === locator.uniqueId,
-    );
+    const named = this.index
+      .namesakes(locator)
+      .filter((packed) =>
+        locator.uniqueId === undefined
+          ? !this.index.isReplaced(packed)
+          : packed.record.locator.uniqueId === locator.uniqueId,
+      );
     const same = named.filter(({ record }) => JSON.stringify(record.locator.fingerprint) === fingerprint);
     const found = same.length > 0 ? same : named;
     // Two carriers can bring the same key. Then one intact file is enough.
@@ -288,9 +282,14 @@ export class Parcel implements ActingConnection {
 
   /** Reads the file again, and refuses it if it is no longer the one of the plan. */
   open(key: KeyRef): PackedKey {
-    const { file, sha256 } = this.intact(key);
+    return this.contentOf(this.intact(key));
+  }
+
+  /** Throws `file-changed` if the file is no longer the one of the index. */
+  contentOf({ file, sha256 }: Packed): PackedKey {
     const bytes = readNamedFile(join(this.folder, file));
-    if (sha256Of(bytes) !== sha256) throw this.fail('file-changed', `${file} has changed since the folder was read.`);
+    if (sha256Of(bytes) !== sha256 && sha256Of(keyFileAsWritten(bytes)) !== sha256)
+      throw this.fail('file-changed', `${file} has changed since the folder was read.`);
     return readKeyFile(bytes, file);
   }
 
@@ -300,13 +299,14 @@ export class Parcel implements ActingConnection {
     const packed = { file, sha256: sha256Of(text), record: recordOf(key, file, this), problem: null };
     if (fingerprint !== null) await this.remember(packed, fingerprint);
     await this.write(file, text);
-    add(this.#read(false), packed);
+    this.index.add(packed);
     return { kind: 'key', device: this.name, locator: packed.record.locator };
   }
 
   async remove(file: string): Promise<void> {
     await this.#change(file, () => rm(join(this.folder, file), { force: true }));
-    this.#index = undefined;
+    // Reading the whole folder again after each file would make a rollback grow with the square of its keys.
+    this.#index?.delete(file);
   }
 
   /**
@@ -350,7 +350,7 @@ export class Parcel implements ActingConnection {
     for (const [name, sha256] of this.#own.all()) {
       const standing = contents.has(name) ? contents.standingOf(name, sha256) : 'signed';
       const isListed = standing === 'signed' || (standing === 'listed' && !this.canSign);
-      if (!isListed && sha256Of(contents.read(name)) === sha256) files.set(name, sha256);
+      if (!isListed && contents.read(name).sha256 === sha256) files.set(name, sha256);
     }
     return files;
   }
@@ -372,17 +372,6 @@ export class Parcel implements ActingConnection {
     await this.#replace(name, text);
     return name;
   }
-}
-
-interface Index {
-  readonly byFile: Map<string, Packed>;
-  readonly byName: Map<string, readonly Packed[]>;
-}
-
-function add({ byFile, byName }: Index, packed: Packed): void {
-  byFile.set(packed.file, packed);
-  const name = locatorName(packed.record.locator);
-  byName.set(name, [...(byName.get(name) ?? []).filter(({ file }) => file !== packed.file), packed]);
 }
 
 function readAddress(folder: string): Uint8Array {
@@ -408,8 +397,8 @@ function recordOf(packed: PackedKey, file: string, parcel: Parcel): KeyRecord {
   const salt = new Uint8Array(Buffer.from(parcel.salts.fingerprint, 'hex'));
   const ofHalf = publicKey === null ? null : fingerprintOf('public-key', salt, spkiFromPem(publicKey.pem));
   const fingerprint = packed.fingerprint ?? ofHalf;
-  // Without a fingerprint, only their files tell two versions of a key apart.
-  const version = fingerprint === null ? { uniqueId: sha256Of(file).slice(0, 32) } : {};
+  // Only their files tell revisions apart, and versions of a key without a fingerprint.
+  const version = fingerprint === null || revisionOf(file) > 1 ? { uniqueId: sha256Of(file).slice(0, 32) } : {};
   return {
     locator: { serial: parcel.serial, class: keyClass, type, id, label, fingerprint, ...version },
     handle: '',

@@ -16,6 +16,7 @@ ${HEADING}
 
 Each file that ends in .wrap holds one key of an HSM (hardware security module). The key is encrypted. Only the private key that belongs to the
 public key in to.pem can open it. Keep the other files too: the lists (list-*.txt) show whether a key file was lost or changed.
+NAME.2.wrap holds the same key as NAME.wrap, with later certificates or attributes. Use the file with the highest number.
 
 To see which keys there are, type this in the folder. A label that begins with 0x is the label in hex:
 
@@ -39,7 +40,7 @@ WHO HAS THE PRIVATE KEY
 
 People (custodians) keep it in a file, PRIVATE_KEY.pem below. This command prints nothing if a file is the right one:
 
-    openssl pkey -in PRIVATE_KEY.pem -pubout | diff - to.pem
+    openssl pkey -in PRIVATE_KEY.pem -pubout | diff -b - to.pem
 
 To put the keys into an HSM, first import the private key there, for example with pkcs11-tool of OpenSC:
 

@@ -7,10 +7,12 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { readNamedFile, textFrom } from '../../storage/read-file.ts';
+import { readNamedFile } from '../../storage/read-file.ts';
 import { fileError, pathExists, writeWholeFile } from '../../storage/write-file.ts';
-import { KEY_FILE, RECEIPT, sha256Of } from './contents.ts';
-import type { Packed, Parcel } from './parcel.ts';
+import { textAsWritten } from './carried-files.ts';
+import { KEY_FILE, RECEIPT } from './contents.ts';
+import type { Packed } from './key-index.ts';
+import type { Parcel } from './parcel.ts';
 
 export const QUESTION = 'question.txt';
 
@@ -41,7 +43,7 @@ const receiptText = ({ file, sha256, device, at, answers }: Receipt): string =>
 export const receiptName = ({ file }: Pick<Packed, 'file'>): string => `${file.slice(0, -KEY_FILE.length)}${RECEIPT}`;
 
 /** Serial numbers come from devices, so they could contain anything. */
-const oneLine = (text: string): string => JSON.stringify(text).slice(1, -1);
+const oneLine = (text: string): string => JSON.stringify(text).slice(1, -1).trim();
 
 export async function writeReceipt(parcel: Parcel, packed: Packed, device: string): Promise<string> {
   const name = receiptName(packed);
@@ -57,9 +59,9 @@ export function receiptFor(parcel: Parcel, packed: Packed): Receipt | null {
   const name = receiptName(packed);
   const receipts = parcel.receipts();
   if (!receipts.has(name)) return null;
-  const bytes = receipts.read(name);
-  if (receipts.standingOf(name, sha256Of(bytes)) !== 'signed') return null;
-  const [, file, sha256, device = '', at = '', answers = null] = FORM.exec(textFrom(bytes)) ?? [];
+  const content = receipts.read(name);
+  if (receipts.standingOf(name, content.sha256) !== 'signed') return null;
+  const [, file, sha256, device = '', at = '', answers = null] = FORM.exec(textAsWritten(content.bytes)) ?? [];
   return file === packed.file && sha256 === packed.sha256
     ? { file, sha256, device, at: Date.parse(at), answers }
     : null;
@@ -69,14 +71,14 @@ const questionText = ({ number, askedAt }: Question): string =>
   `keyferry-question-v1\nnumber: ${number}\nasked: ${new Date(askedAt).toISOString()}\n`;
 
 function parseQuestion(text: string): Question | null {
-  const [, number, asked] = /^keyferry-question-v1\r?\nnumber: ([0-9a-f]{32})\r?\nasked: (\S+)\r?\n?$/.exec(text) ?? [];
+  const [, number, asked] = /^keyferry-question-v1\nnumber: ([0-9a-f]{32})\nasked: (\S+)\n$/.exec(text) ?? [];
   const askedAt = Date.parse(asked ?? '');
   return number === undefined || Number.isNaN(askedAt) ? null : { number, askedAt };
 }
 
 async function questionIn({ folder }: Parcel): Promise<Question | null> {
   const path = join(folder, QUESTION);
-  return (await pathExists(path)) ? parseQuestion(textFrom(readNamedFile(path))) : null;
+  return (await pathExists(path)) ? parseQuestion(textAsWritten(readNamedFile(path))) : null;
 }
 
 /** The home folder remembers the question. Otherwise somebody could bring an old question with its old answers. */

@@ -9,7 +9,8 @@ import { object, withDefault } from '../../../schema/shape.ts';
 import { block, done } from '../../actions/action.ts';
 import { key } from '../../actions/arguments.ts';
 import type { Finding } from '../../adapter.ts';
-import type { Packed, Parcel } from '../parcel.ts';
+import type { Packed } from '../key-index.ts';
+import type { Parcel } from '../parcel.ts';
 import { parcelAction } from './parcel-action.ts';
 
 /** The date helps people to choose. Copying a folder can change it, so keyferry does not choose by it. */
@@ -26,7 +27,9 @@ function findingFor(parcel: Parcel, key: KeyRef, without: string): Finding | nul
   const leftOut = without.split(/[\s,]+/);
   const own = parcel.find(key);
   if (leftOut.includes(own.file)) return { level: 'skip', reason: `left out: ${own.file}` };
-  const versions = parcel.namesakes(key.locator).filter(({ file }) => !leftOut.includes(file));
+  const versions = parcel.index
+    .namesakes(key.locator)
+    .filter((packed) => !leftOut.includes(packed.file) && !parcel.index.isReplaced(packed));
   if (versions.length < 2) return null;
   const files = versions.map((each) => inWords(parcel, each)).join(' and ');
   return block(

@@ -3,12 +3,11 @@
  * key for them. It blocks if the folder has no key. write-list names the files that this side has written, with its
  * signature if the devices file has a signing key.
  */
-import { readdirSync } from 'node:fs';
 import { isPublicKey, spkiFromPem } from '../../../keys/public-key.ts';
 import { object, optional } from '../../../schema/shape.ts';
 import { ABSENT, applied, block, done, note } from '../../actions/action.ts';
 import type { Finding } from '../../adapter.ts';
-import { KEY_FILE } from '../contents.ts';
+import { KEY_FILE, namesIn } from '../contents.ts';
 import type { Parcel } from '../parcel.ts';
 import { parcelAction } from './parcel-action.ts';
 
@@ -23,8 +22,8 @@ const RENAMED = /^[^.].*\.wrap?(;\d+)?$/i;
 /** Blocks a folder without keys, and names the files that would be overlooked because of their names. */
 function fileFindings(parcel: Parcel): readonly Finding[] {
   const { folder } = parcel;
-  const renamed = readdirSync(folder).filter((name) => RENAMED.test(name) && !name.endsWith(KEY_FILE));
-  const [first] = renamed.sort();
+  const renamed = namesIn(folder).filter((name) => RENAMED.test(name) && !name.endsWith(KEY_FILE));
+  const [first] = renamed;
   const files = renamed.length === 1 ? `${first} is` : `${first} and ${renamed.length - 1} more files are`;
   const overlooked = `${files} not read, because the names of key files end in ${KEY_FILE}; use a copy of the folder that has kept its long names`;
   if (first !== undefined) return [block(`in ${folder}, ${overlooked}`)];

@@ -1,19 +1,22 @@
 /**
  * put-key writes the file of a wrapped key. remove-key undoes this. A key that is in the parcel already, with the same
- * fingerprint, is not packed again. Other material under the same name gets another file.
+ * fingerprint, is packed again only if its certificates or attributes have changed. Then it gets another file, as does
+ * other material under the same name.
  */
-import { isCertificates } from '../../../certificates/certificates.ts';
+import { type Certificate, isCertificates } from '../../../certificates/certificates.ts';
 import { sameFingerprint } from '../../../keys/fingerprint.ts';
-import { type KeyRef, type Locator, labelText } from '../../../keys/key-record.ts';
+import { ATTRIBUTE_NAMES, type AttributeName, type KeyRef, kebabName, labelText } from '../../../keys/key-record.ts';
 import { isPublicKey, spkiSha256 } from '../../../keys/public-key.ts';
+import { RESTRICTION_NAMES } from '../../../keys/restrictions.ts';
 import { sealFingerprint } from '../../../keys/sealed-fingerprint.ts';
 import { isWrappedKey, type WrappedKey } from '../../../keys/wrapped-key.ts';
 import { type ArgsOf, object, optional } from '../../../schema/shape.ts';
 import { ABSENT, applied, done, note } from '../../actions/action.ts';
 import { artifact, key } from '../../actions/arguments.ts';
 import { isGuessable, type PackedKey } from '../key-file.ts';
+import type { Packed } from '../key-index.ts';
 import { isPackingMechanism } from '../p11wrap-form.ts';
-import type { Packed, Parcel } from '../parcel.ts';
+import type { Parcel } from '../parcel.ts';
 import { parcelAction } from './parcel-action.ts';
 
 const input = object({
@@ -34,18 +37,74 @@ const input = object({
 });
 
 const versionsOf = (parcel: Parcel, { locator }: KeyRef): readonly Packed[] =>
-  parcel.namesakes({ ...locator, serial: parcel.serial }).filter(({ problem }) => problem === null);
+  parcel.index
+    .namesakes({ ...locator, serial: parcel.serial })
+    .filter((packed) => packed.problem === null && !parcel.index.isReplaced(packed));
 
-/** Returns the same key in the parcel. The check value decides only for a key that has no fingerprint. */
-function sameIn(parcel: Parcel, like: KeyRef): Packed | undefined {
+/** Returns the files with the same material. The check value decides only for a key that has no fingerprint. */
+function sameIn(parcel: Parcel, like: KeyRef): readonly Packed[] {
   const { fingerprint } = like.locator;
   const kcv = like.record?.kcv ?? null;
-  return versionsOf(parcel, like).find((packed) =>
+  return versionsOf(parcel, like).filter((packed) =>
     fingerprint === null
       ? kcv !== null && kcv === packed.record.kcv
       : sameFingerprint(fingerprint, parcel.fingerprintIn(packed)),
   );
 }
+
+/** What a file says about a key, besides its material. */
+type KeyState = Pick<ArgsOf<typeof input>, 'like'> & Partial<Pick<ArgsOf<typeof input>, 'public-key' | 'certificates'>>;
+
+/** These attributes say how a key came to its device. No copy gets them. */
+const HISTORY: readonly AttributeName[] = ['local', 'alwaysSensitive', 'neverExtractable'];
+
+const certificatesText = (...lists: readonly (readonly Certificate[] | undefined)[]): string =>
+  lists
+    .map((list = []) => list.map(({ der, label, id }) => `${label}:${id}:${Buffer.from(der).toString('hex')}`).sort())
+    .join('\n');
+
+/** Says what a file lacks of the present state of its key, or returns null if it lacks nothing. */
+function changeSince(parcel: Parcel, packed: Packed, state: KeyState): string | null {
+  const { like, certificates, 'public-key': publicKey } = state;
+  const later = parcel.index.after(packed.file).at(-1);
+  if (later !== undefined && later.problem !== null) return `${later.file} cannot be used and is written again`;
+  const old = parcel.contentOf(packed);
+  const { attributes, restrictions } = like.record ?? old.key;
+  // An attribute that only one side knows is no change: devices and releases differ in what they read.
+  const differs = (name: AttributeName): boolean =>
+    !HISTORY.includes(name) && old.key.attributes[name] !== undefined && attributes[name] === !old.key.attributes[name];
+  const [oldHalf, half] = [old.publicKey?.name ?? old.key, publicKey?.name ?? like.locator];
+  const changes = new Set([
+    ...ATTRIBUTE_NAMES.filter(differs).map(kebabName),
+    ...RESTRICTION_NAMES.filter((name) => restrictions?.[name] !== old.key.restrictions?.[name]),
+    ...(oldHalf.label === half.label && oldHalf.id === half.id ? [] : ['the name of its public key']),
+    ...(certificatesText(old.certificates, old.issuers) ===
+    certificatesText(certificates?.certificates, certificates?.issuers)
+      ? []
+      : ['its certificates']),
+  ]);
+  return changes.size === 0
+    ? null
+    : `changed since ${packed.file} was written, which stays: ${[...changes].join(', ')}`;
+}
+
+/** Either the parcel has the key as it is now, or the key needs the file `file`. `reason` is for the plan. */
+type Placement =
+  | { readonly there: Packed }
+  | { readonly there?: undefined; readonly file: string; readonly reason: string | null };
+
+function placementOf(parcel: Parcel, state: KeyState): Placement {
+  const files = sameIn(parcel, state.like).map((packed) => ({ packed, reason: changeSince(parcel, packed, state) }));
+  const there = files.find(({ reason }) => reason === null)?.packed;
+  if (there !== undefined) return { there };
+  const [outdated] = files;
+  return outdated === undefined
+    ? { file: parcel.fileFor(state.like.locator), reason: whyAnotherFile(parcel, state.like) }
+    : { file: parcel.index.nextRevision(outdated.packed), reason: outdated.reason };
+}
+
+const fileOf = (placement: Placement): string =>
+  placement.there === undefined ? placement.file : placement.there.file;
 
 /** Says why a key gets another file although the parcel has its name, or returns null if it has not. */
 function whyAnotherFile(parcel: Parcel, like: KeyRef): string | null {
@@ -66,10 +125,7 @@ const refTo = (parcel: Parcel, { record }: Packed): KeyRef => ({
 /**
  * The journal stores the file with the digest of its old content, which shows after a crash whether the file is new.
  */
-const expected = (parcel: Parcel, locator: Locator): string => {
-  const file = parcel.fileFor(locator);
-  return `${file} ${parcel.in(file)?.sha256 ?? ''}`;
-};
+const expected = (parcel: Parcel, file: string): string => `${file} ${parcel.index.in(file)?.sha256 ?? ''}`;
 
 function packedKey(parcel: Parcel, args: ArgsOf<typeof input>, isOwnSalt: boolean): PackedKey {
   const { like, 'wrapped-key': wrapped, 'public-key': publicKey, certificates } = args;
@@ -120,13 +176,11 @@ export const putKey = parcelAction({
     undo: [{ action: 'remove-key', argument: 'key', output: 'key' }],
     role: { kind: 'pack', wrapped: 'wrapped-key', like: 'like', key: 'key' },
   },
-  preview(parcel, { like }) {
+  preview(parcel, { like, ...companions }) {
     if (like === undefined) return [];
-    const there = sameIn(parcel, like);
-    if (there === undefined) {
-      const reason = whyAnotherFile(parcel, like);
-      return reason === null ? [] : [note(reason)];
-    }
+    const placement = placementOf(parcel, { ...companions, like });
+    if (placement.there === undefined) return placement.reason === null ? [] : [note(placement.reason)];
+    const { there } = placement;
     return [
       {
         level: 'duplicate',
@@ -135,11 +189,11 @@ export const putKey = parcelAction({
       },
     ];
   },
-  async expect(parcel, { args: { like } }) {
-    const there = sameIn(parcel, like);
-    const already = there === undefined ? null : refTo(parcel, there);
+  async expect(parcel, { args }) {
+    const placement = placementOf(parcel, args);
+    const already = placement.there === undefined ? null : refTo(parcel, placement.there);
     return {
-      expectation: { kind: 'named', name: expected(parcel, like.locator), count: 0 },
+      expectation: { kind: 'named', name: expected(parcel, fileOf(placement)), count: 0 },
       already,
       ...(already === null ? {} : { outputs: { key: already } }),
     };
@@ -148,25 +202,26 @@ export const putKey = parcelAction({
     const { locator } = args.like;
     const key = packedKey(parcel, args, parcel.isOwnSalt(salt));
     const hidden = key.sealed === null ? null : locator.fingerprint;
-    return done({ key: await parcel.pack(parcel.fileFor(locator), key, hidden) });
+    return done({ key: await parcel.pack(fileOf(placementOf(parcel, args)), key, hidden) });
   },
   async reconcile(parcel, { args: { like }, expectation }) {
     const [file, before] = expectation?.kind === 'named' ? expectation.name.split(' ') : [];
-    const now = parcel.packed(true).find((each) => each.file === file);
+    parcel.packed(true);
+    const now = parcel.index.in(file ?? '');
     return now === undefined || now.sha256 === before || now.sha256 === '' || like === undefined
       ? ABSENT
       : applied(done({ key: refTo(parcel, now) }));
   },
 });
 
-/** False if the parcel has only other versions of the key. */
-const isPacked = (parcel: Parcel, { locator }: KeyRef): boolean =>
-  parcel
+/** Returns the files of exactly this key, without its other versions and revisions. */
+const filesOf = (parcel: Parcel, { locator }: KeyRef): readonly Packed[] =>
+  parcel.index
     .namesakes(locator)
-    .some(({ record: { locator: own } }) =>
+    .filter(({ record: { locator: own } }) =>
       locator.fingerprint === null
         ? own.fingerprint === null && (locator.uniqueId ?? own.uniqueId) === own.uniqueId
-        : sameFingerprint(locator.fingerprint, own.fingerprint),
+        : sameFingerprint(locator.fingerprint, own.fingerprint) && locator.uniqueId === own.uniqueId,
     );
 
 export const removeKey = parcelAction({
@@ -180,14 +235,16 @@ export const removeKey = parcelAction({
     pointOfNoReturn: true,
   },
   async perform(parcel, { args }) {
-    const { file } = parcel.find(args.key);
-    if (!isPacked(parcel, args.key))
-      throw parcel.fail('key-not-found', `${file} holds another version of the key, so it was not deleted.`);
-    await parcel.remove(file);
+    const found = parcel.find(args.key);
+    const files = filesOf(parcel, args.key);
+    const own = files.includes(found) ? found : files[0];
+    if (own === undefined)
+      throw parcel.fail('key-not-found', `${found.file} holds another version of the key, so it was not deleted.`);
+    await parcel.remove(own.file);
     return done({});
   },
   async reconcile(parcel, { args }) {
     parcel.packed(true);
-    return isPacked(parcel, args.key) ? ABSENT : applied(done({}));
+    return filesOf(parcel, args.key).length > 0 ? ABSENT : applied(done({}));
   },
 });

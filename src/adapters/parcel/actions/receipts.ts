@@ -12,7 +12,8 @@ import { pathExists } from '../../../storage/write-file.ts';
 import { ABSENT, applied, block, done } from '../../actions/action.ts';
 import { key } from '../../actions/arguments.ts';
 import { RECEIPT } from '../contents.ts';
-import type { Packed, Parcel } from '../parcel.ts';
+import { type Packed, revisionOf } from '../key-index.ts';
+import type { Parcel } from '../parcel.ts';
 import { ask, askedQuestion, receiptFor, receiptName, writeReceipt } from '../receipts.ts';
 import { parcelAction } from './parcel-action.ts';
 
@@ -106,10 +107,14 @@ function holds(parcel: Parcel, packed: Packed, { locator, record }: KeyRef): boo
 /** Finds the file with the material of a key that is on another device, or says why there is none. */
 function fileOf(parcel: Parcel, old: KeyRef): Packed | string {
   const { folder } = parcel;
-  const named = parcel.namesakes({ ...old.locator, serial: parcel.serial });
+  const named = parcel.index.namesakes({ ...old.locator, serial: parcel.serial });
   if (named.length === 0) return `no file of this key in ${folder}`;
-  const [first, ...others] = named.filter((packed) => holds(parcel, packed, old) === true);
-  if (first !== undefined) return others.find((packed) => receiptFor(parcel, packed) !== null) ?? first;
+  // The other place answers for the newest revision, so an older one counts only until that one has a receipt.
+  const files = named
+    .filter((packed) => holds(parcel, packed, old) === true)
+    .sort((one, other) => revisionOf(other.file) - revisionOf(one.file));
+  const [first, second] = files;
+  if (first !== undefined) return (second && files.find((packed) => receiptFor(parcel, packed) !== null)) ?? first;
   return named.every((packed) => holds(parcel, packed, old) === false)
     ? `no file of this key in ${folder}: the key that was packed under its name has other material; pack it again`
     : `it cannot be compared with its file in ${folder}, so no receipt counts for it; use the home folder that packed it, or pack it again`;

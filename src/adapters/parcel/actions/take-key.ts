@@ -46,7 +46,13 @@ export const takeKey = parcelAction({
   preview(parcel, args) {
     if (args.key === undefined) return [];
     try {
-      return [{ level: 'note', reason: '', outputs: companions(parcel, args.key, parcel.open(args.key)) }];
+      const outputs = companions(parcel, args.key, parcel.open(args.key));
+      const later = parcel.index.after(parcel.intact(args.key).file).at(-1);
+      const reason =
+        later === undefined
+          ? ''
+          : `its later file ${later.file} cannot be used, so it gets earlier certificates and attributes`;
+      return [{ level: 'note', reason, outputs }];
     } catch (error) {
       if (!(error instanceof KeyferryError)) throw error;
       return [block(error.message.replace(`${parcel.name}: `, '').replace(/\.$/, ''))];

@@ -1,6 +1,7 @@
 /** write-readme explains the folder to people who find it without keyferry. */
 import { object, withDefault } from '../../../schema/shape.ts';
 import { ABSENT, done } from '../../actions/action.ts';
+import { textAsWritten } from '../carried-files.ts';
 import { KEY_FILE } from '../contents.ts';
 import { mechanismOf, type PackingMechanism } from '../p11wrap-form.ts';
 import type { Parcel } from '../parcel.ts';
@@ -11,7 +12,7 @@ function mechanismsIn(parcel: Parcel): readonly PackingMechanism[] {
   const contents = parcel.contents();
   const found = contents.names
     .filter((name) => name.endsWith(KEY_FILE))
-    .flatMap((name) => /^Wrapping-Algorithm: (.*?)\r?$/m.exec(contents.read(name).toString('latin1'))?.[1] ?? [])
+    .flatMap((name) => /^Wrapping-Algorithm: (.*)$/m.exec(textAsWritten(contents.read(name).bytes))?.[1] ?? [])
     .flatMap((algorithm) => mechanismOf(algorithm) ?? []);
   return [...new Set(found)].sort();
 }

@@ -3,6 +3,8 @@
  * id, label and rights. Only the wrapped bytes say which object it is. If the playbook does not name it, the journal
  * stores a list of all objects before the call. After a lost reply, the object that is not in this list is the new one.
  */
+import { formsBeforeConversion } from '../../../encoding/text-form.ts';
+import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { object, optional } from '../../../schema/shape.ts';
@@ -99,6 +101,25 @@ async function refusalsOf(
   return mayUnwrap(hsm, (await locate(hsm, unwrapping)).info, route, null).map(({ reason }) => block(reason));
 }
 
+/** The device authenticates a wrapped object, so it refuses all forms but the right one, and creates nothing for them. */
+async function firstAccepted<Result>(
+  forms: readonly Uint8Array[],
+  send: (bytes: Uint8Array) => Promise<Result>,
+): Promise<Result> {
+  let refusal: unknown;
+  for (const form of forms) {
+    try {
+      return await send(form);
+    } catch (error) {
+      if (!(error instanceof KeyferryError) || !UNOPENED.includes(error.native?.name ?? '')) throw error;
+      refusal ??= error;
+    }
+  }
+  throw refusal;
+}
+
+const UNOPENED: readonly string[] = ['invalid-data', 'authentication-failed', 'wrong-length'];
+
 function importingAction(name: string, summary: string, mechanism: 'aes-ccm-yubihsm' | 'rsa-aes-kwp-yubihsm') {
   const route = routeOf(mechanism);
   return yubihsmAction({
@@ -158,12 +179,15 @@ function importingAction(name: string, summary: string, mechanism: 'aes-ccm-yubi
       const unwrapping = (await locate(hsm, args['unwrapping-key'])).info;
       const [refusal] = mayUnwrap(hsm, unwrapping, route, null);
       if (refusal !== undefined) throw hsm.fail(refusal.code, `nothing can be imported: ${refusal.reason}.`);
-      const request = { wrapKeyId: unwrapping.id, wrapped: wrapped.bytes };
       const what = 'import a wrapped object';
-      const created =
-        route.oaep === null
-          ? await hsm.call(importCcm, request, what)
-          : await hsm.call(importRsa, { ...request, ...route.oaep }, what);
+      // Bytes without a payload come from a file, whose line ends may have changed on its way.
+      const forms = wrapped.payload === null ? formsBeforeConversion(wrapped.bytes) : [wrapped.bytes];
+      const created = await firstAccepted(forms, (bytes) => {
+        const request = { wrapKeyId: unwrapping.id, wrapped: bytes };
+        return route.oaep === null
+          ? hsm.call(importCcm, request, what)
+          : hsm.call(importRsa, { ...request, ...route.oaep }, what);
+      });
       return await hsm.checking(async () => result(hsm, args.like, await readBack(hsm, created)));
     },
     async reconcile(hsm, { args, expectation }, source) {

@@ -1,0 +1,87 @@
+/**
+ * The keys of a parcel, by file and by name. The certificates or attributes of a key can change while its material
+ * stays. Then the key gets another file, a revision: `NAME.2.wrap` after `NAME.wrap`. No file is overwritten, and the
+ * newest intact revision stands for the key.
+ */
+import { addTo } from '../../collections/lists-by-key.ts';
+import { type KeyRecord, type Locator, locatorName } from '../../keys/key-record.ts';
+import { KEY_FILE } from './contents.ts';
+
+/** A key in the parcel. */
+export interface Packed {
+  readonly file: string;
+  /** SHA-256 of the file as keyferry wrote it. Empty if the file is lost or cannot be read. */
+  readonly sha256: string;
+  readonly record: KeyRecord;
+  /** Why nobody may unpack the file, or null. The end of a sentence about the key. */
+  readonly problem: string | null;
+}
+
+const REVISION = /\.([1-9]\d{0,8})\.wrap$/;
+
+/** The first file of a key is revision 1. */
+export const revisionOf = (file: string): number => Number(REVISION.exec(file)?.[1] ?? 1);
+
+const firstFileOf = (file: string): string => file.replace(REVISION, KEY_FILE);
+
+export class KeyIndex {
+  readonly #byFile = new Map<string, Packed>();
+  readonly #byName = new Map<string, Packed[]>();
+  /** Maps the first file of a key to its later revisions. */
+  readonly #later = new Map<string, Packed[]>();
+
+  add(packed: Packed): void {
+    this.delete(packed.file);
+    this.#byFile.set(packed.file, packed);
+    addTo(this.#byName, locatorName(packed.record.locator), packed);
+    if (revisionOf(packed.file) > 1) addTo(this.#later, firstFileOf(packed.file), packed);
+  }
+
+  delete(file: string): void {
+    const packed = this.#byFile.get(file);
+    if (packed === undefined) return;
+    const removeFrom = (lists: Map<string, Packed[]>, name: string) =>
+      lists.set(name, lists.get(name)?.filter((each) => each !== packed) ?? []);
+    this.#byFile.delete(file);
+    removeFrom(this.#byName, locatorName(packed.record.locator));
+    removeFrom(this.#later, firstFileOf(file));
+  }
+
+  in(file: string): Packed | undefined {
+    return this.#byFile.get(file);
+  }
+
+  /** All files, except those that a later revision has replaced. */
+  current(): readonly Packed[] {
+    return [...this.#byFile.values()].filter((packed) => !this.isReplaced(packed));
+  }
+
+  /** The files with this name, also the replaced ones. Two carriers can bring the same key twice. */
+  namesakes(locator: Locator): readonly Packed[] {
+    return this.#byName.get(locatorName(locator)) ?? [];
+  }
+
+  /** The revisions that come after this file, oldest first. They may be damaged or lost. */
+  after(file: string): readonly Packed[] {
+    return (this.#later.get(firstFileOf(file)) ?? [])
+      .filter((each) => revisionOf(each.file) > revisionOf(file))
+      .sort((one, other) => revisionOf(one.file) - revisionOf(other.file));
+  }
+
+  /** A file name alone never hides an intact file of another key. */
+  isReplaced(packed: Packed): boolean {
+    return this.after(packed.file).some(
+      (later) => later.problem === null && (packed.problem !== null || identityOf(later) === identityOf(packed)),
+    );
+  }
+
+  /** Returns the file for the next state of a key. A newest revision that is damaged or lost is written again. */
+  nextRevision({ file }: Packed): string {
+    const newest = this.after(file).at(-1);
+    if (newest !== undefined && newest.problem !== null) return newest.file;
+    return `${firstFileOf(file).slice(0, -KEY_FILE.length)}.${revisionOf(newest?.file ?? file) + 1}${KEY_FILE}`;
+  }
+}
+
+const identityOf = ({ record: { locator } }: Packed): string =>
+  JSON.stringify([locatorName(locator), locator.fingerprint]);
