@@ -223,8 +223,8 @@ export interface KeyRecord {
   /** Absent if the key has none, and in plans of versions that did not read them. */
   readonly restrictions?: Restrictions;
   /**
-   * True if the device returned an error when keyferry read the type of this object. A condition on keys may then have
-   * left it out by mistake.
+   * True if the device keeps failing to report the type, the length or a use of this object, and `reason` says which. A
+   * condition on keys may then have left it out by mistake.
    */
   readonly isUnclear?: true;
   /** True for the credentials of the device itself, such as an authentication key. No migration has to move them. */

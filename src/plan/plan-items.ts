@@ -81,11 +81,12 @@ async function keyCandidates(
   const candidates = keys
     .filter(({ isChosen }) => isChosen)
     .map(
-      ({ record, isAmbiguous }): Candidate => ({
+      ({ record, isAmbiguous, isUnclear }): Candidate => ({
         key: itemKey(locatorDigest(record.locator)),
         label: record.label,
         source: { kind: 'key', record },
-        problem: isAmbiguous ? AMBIGUOUS : undefined,
+        // An object of an unknown type is usually no key, so the steps may skip it.
+        problem: isAmbiguous ? AMBIGUOUS : (isUnclear && record.type !== 'other' && record.reason) || undefined,
       }),
     );
   const device = devices.get(over.from)?.settings.name ?? over.from;

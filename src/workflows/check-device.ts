@@ -163,7 +163,7 @@ class Check {
   }
 
   async #ask(record: KeyRecord): Promise<CheckResult> {
-    if (record.isUnclear) return { finding: 'unreadable', reason: 'the device does not report its type' };
+    if (record.isUnclear) return { finding: 'unreadable', reason: record.reason ?? 'the device cannot read it' };
     const question = { device: this.#options.old.role, record, loss: 'device', isClaimed: true } as const;
     const { finding, reason, copy, salt, file } = await patiently(this.#clock, () => this.#gate.judgeKey(question));
     const found = copy === undefined ? {} : { copy: salt === this.#salt ? copy : { ...copy, fingerprint: null } };

@@ -184,7 +184,8 @@ export function asKeyferryError(error: unknown, context: CallContext): unknown {
   const meaning = MEANINGS.get(error.value) ?? unclear('the device returned an unknown error code');
   const isReading = context.effect === 'reading';
   // A read changes nothing, so it can simply be repeated after a failure without a reason.
-  const code = isReading && meaning.code === 'outcome-unknown' ? 'device-busy' : meaning.code;
+  const isUnread = error.call === 'C_GetAttributeValue' && isFailedRead(error);
+  const code = isReading && (meaning.code === 'outcome-unknown' || isUnread) ? 'device-busy' : meaning.code;
   const outcome = isReading ? 'not-applied' : context.effect === 'checking' ? 'unknown' : meaning.outcome;
   const name = ckrName(error.value);
   const changed = outcome === 'unknown' ? ' The device may have changed.' : '';
@@ -281,6 +282,23 @@ const VENDOR_DEFINED = 0x80000000;
 export const isUnexplained = (error: unknown): error is CryptokiError =>
   error instanceof CryptokiError &&
   (error.value === CKR.FUNCTION_FAILED || error.value === CKR.GENERAL_ERROR || error.value >= VENDOR_DEFINED);
+
+/** True if the same call in the same session may succeed a moment later. */
+export function mayPass(error: unknown): error is CryptokiError {
+  if (!(error instanceof CryptokiError) || error.value === CKR.OPERATION_ACTIVE) return false;
+  const code = MEANINGS.get(error.value)?.code ?? 'outcome-unknown';
+  return code === 'outcome-unknown' || code === 'device-busy';
+}
+
+/**
+ * True if C_GetAttributeValue has failed without saying anything about the object, the session or the token. SoftHSM
+ * answers CKR_ATTRIBUTE_VALUE_INVALID for an object whose class is not written yet.
+ */
+export const isFailedRead = (error: unknown): error is CryptokiError =>
+  error instanceof CryptokiError &&
+  !isDoubtful(error) &&
+  MEANINGS.get(error.value)?.code !== 'device-lost' &&
+  error.value !== CKR.ATTRIBUTE_VALUE_INVALID;
 
 export const isNotLoggedIn = (error: unknown): boolean =>
   error instanceof CryptokiError && error.value === CKR.USER_NOT_LOGGED_IN;

@@ -17,11 +17,6 @@ export interface Attribute {
 export interface AttributeReading {
   readonly type: number;
   readonly value: Uint8Array | null;
-  /**
-   * The CKR_… value with which the module failed to read this attribute, although it can read other attributes of the
-   * object.
-   */
-  readonly failure?: number;
 }
 
 /**

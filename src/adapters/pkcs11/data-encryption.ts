@@ -6,6 +6,7 @@
 import { DATA_CIPHERS, type DataCipherName, GCM_TAG_BYTES } from '../../encrypted-data/data-cipher.ts';
 import type { CryptRequest, CryptResult } from '../adapter.ts';
 import { isUnexplained } from './ckr-errors.ts';
+import { confirmed } from './confirmed-failure.ts';
 import { CKM, CKR } from './constants.ts';
 import { CryptokiError, type Handle, type Mechanism } from './cryptoki.ts';
 import type { Token } from './token.ts';
@@ -42,9 +43,11 @@ export async function cryptData(token: Token, key: Handle, request: CryptRequest
   if (!token.mechanisms.has(MECHANISMS[request.algorithm]))
     throw token.fail('capability-missing', `the device does not have ${request.algorithm}.`);
   try {
-    return request.algorithm === 'aes-gcm'
-      ? await cryptGcm(token, key, request)
-      : { iv: request.iv, data: await cryptCbc(token, key, request) };
+    return await confirmed(token, 'keys', async () =>
+      request.algorithm === 'aes-gcm'
+        ? await cryptGcm(token, key, request)
+        : { iv: request.iv, data: await cryptCbc(token, key, request) },
+    );
   } catch (error) {
     if (request.direction === 'decrypt' && isWrongData(error))
       throw token.fail(

@@ -5,7 +5,14 @@
  */
 
 import { CURVE_PARAMETERS, curveOfParameters } from '../../keys/curve.ts';
-import type { AttributeName, KeyAttributes, KeyClass, KeyType, NamedCurve } from '../../keys/key-record.ts';
+import {
+  type AttributeName,
+  type KeyAttributes,
+  type KeyClass,
+  type KeyType,
+  type NamedCurve,
+  USAGE_ATTRIBUTES,
+} from '../../keys/key-record.ts';
 import { modulusBits } from '../../keys/public-key.ts';
 import type { Restrictions } from '../../keys/restrictions.ts';
 import { boolOf, CKA_OF, hexOf, keyTypeOf, ulongOf } from './attribute-codec.ts';
@@ -14,6 +21,7 @@ import type { AttributeReading, Cryptoki, Handle } from './cryptoki.ts';
 import { algorithmOf } from './key-algorithms.ts';
 import type { ObjectName } from './object-index.ts';
 import { restrictionsIn, restrictionTypes } from './restrictions.ts';
+import { type PartialReading, partialReadings } from './retried-reads.ts';
 
 export interface KeyFacts extends ObjectName {
   readonly handle: Handle;
@@ -43,6 +51,8 @@ export interface KeyFacts extends ObjectName {
   readonly uniqueId?: string;
   /** The error of the module if it cannot read the key's type or name, for example `CKR_FUNCTION_FAILED`. */
   readonly failure?: string;
+  /** Set if the module keeps failing to read an attribute without which no copy can be made, such as a use. */
+  readonly unread?: { readonly name: string; readonly failure: number };
 }
 
 /** null: the object does not have the number, or the device does not show it. */
@@ -94,17 +104,30 @@ export async function readFacts(
   module: Cryptoki,
   session: Handle,
   { handle, keyClass, withCheckValue, more = [] }: FactsRequest,
-): Promise<{ readonly facts: KeyFacts; readonly readings: readonly AttributeReading[] }> {
+): Promise<{ readonly facts: KeyFacts; readonly readings: readonly PartialReading[] }> {
   const isSecret = keyClass === 'secret';
   const factTypes = isSecret && withCheckValue ? TYPES_WITH_CHECK_VALUE : TYPES[keyClass];
   const attributeTypes =
     more.length === 0 ? factTypes : [...factTypes, ...more.filter((type) => !factTypes.includes(type))];
-  const readings = await module.C_GetAttributeValue(session, handle, attributeTypes);
+  const readings = await module.C_GetAttributeValue(session, handle, attributeTypes).catch(partialReadings);
   return { facts: factsIn(readings, handle, keyClass, withCheckValue), readings };
 }
 
+const DECISIVE: readonly AttributeName[] = [...USAGE_ATTRIBUTES, 'extractable'];
+
+function unreadIn(readings: readonly PartialReading[], keyClass: KeyClass, type: KeyType): KeyFacts['unread'] {
+  const size = keyClass === 'secret' ? CKA.VALUE_LEN : type === 'rsa' ? CKA.MODULUS : CKA.EC_PARAMS;
+  const hasSize = keyClass === 'secret' ? type !== 'des3' : type !== 'other';
+  for (const { type: attribute, failure } of readings) {
+    if (failure === undefined) continue;
+    const name = attribute === size && hasSize ? 'length' : DECISIVE.find((each) => CKA_OF[each] === attribute);
+    if (name !== undefined) return { name, failure };
+  }
+  return undefined;
+}
+
 function factsIn(
-  readings: readonly AttributeReading[],
+  readings: readonly PartialReading[],
   handle: Handle,
   keyClass: KeyClass,
   withCheckValue: boolean,
@@ -125,6 +148,7 @@ function factsIn(
   const restrictions = restrictionsIn(readings);
   const uniqueId = hexOf(readings.find((reading) => reading.type === CKA.UNIQUE_ID)?.value ?? null);
   const failure = readings.slice(0, NAMING.length).find((reading) => reading.failure !== undefined)?.failure;
+  const unread = failure === undefined ? unreadIn(readings, keyClass, type) : undefined;
   return {
     handle,
     class: keyClass,
@@ -132,6 +156,7 @@ function factsIn(
     id: hexOf(valueAt(readings, 1)),
     label: hexOf(valueAt(readings, 2)),
     ...(failure === undefined ? {} : { failure: ckrName(failure) }),
+    ...(unread === undefined ? {} : { unread }),
     bits: curve === undefined ? bitsOf(keyClass, type, size ?? null) : CURVE_PARAMETERS[curve].bits,
     ...(type === 'other' && !Number.isNaN(ckk) ? { algorithm: algorithmOf(ckk, curve) } : {}),
     curve,

@@ -2,7 +2,7 @@
 import type { Fingerprint } from '../../keys/fingerprint.ts';
 import { type KeyClass, type KeyRecord, labelText } from '../../keys/key-record.ts';
 import { boolAttribute } from './attribute-codec.ts';
-import { CKA } from './constants.ts';
+import { CKA, ckrName } from './constants.ts';
 import { whyUnmovable } from './key-algorithms.ts';
 import type { KeyFacts } from './key-facts.ts';
 import { privateKeyPolicy } from './private-key-probe.ts';
@@ -14,6 +14,8 @@ import type { Token } from './token.ts';
  */
 export function whyNotExportable(facts: KeyFacts, hasTrustedKey = false): string | null {
   if (facts.failure !== undefined) return `has a type that the module cannot report (${facts.failure})`;
+  if (facts.unread !== undefined)
+    return `has an attribute that the module keeps failing to read: ${facts.unread.name} (${ckrName(facts.unread.failure)}); if the device is busy, try again later`;
   if (facts.class === 'public') return null;
   if (facts.attributes.extractable !== true) {
     return facts.attributes.extractable === undefined
@@ -75,7 +77,7 @@ export async function recordOf(
     kcv,
     attributes: facts.attributes,
     ...(facts.restrictions === undefined ? {} : { restrictions: facts.restrictions }),
-    ...(facts.failure === undefined ? {} : { isUnclear: true }),
+    ...(facts.failure === undefined && facts.unread === undefined ? {} : { isUnclear: true }),
     exportable: reason === null,
     reason,
   };

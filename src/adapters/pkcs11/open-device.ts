@@ -20,6 +20,7 @@ import { fingerprintMethods, probeDigest } from './fingerprints.ts';
 import type { LoginGuard } from './login.ts';
 import type { CapabilityOverrides, Pkcs11Profile } from './profile.ts';
 import { RestrictionMemory } from './restriction-memory.ts';
+import { withRetriedReads } from './retried-reads.ts';
 import { selectToken, type TokenSelector } from './select-token.ts';
 import { findSessionKeyWay } from './session-keys.ts';
 import { SessionPool } from './session-pool.ts';
@@ -51,7 +52,8 @@ export interface OpenPkcs11Options {
 
 /** Rejects with `token-not-found`, `token-ambiguous`, `device-lost` or a login error. */
 export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs11Device> {
-  const { name, module } = options;
+  const { name } = options;
+  const module = withRetriedReads(options.module);
   const info = await selectToken(name, module, options.selector);
   const isLoginRequired = (info.flags & CKF.LOGIN_REQUIRED) !== 0;
   let isPinTyped = false;
@@ -90,7 +92,7 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     token.canDigestKeys = await probeDigest(token);
     return new Pkcs11Device({
       token,
-      description: describe(options, token, await trustOf(options, info)),
+      description: describe(options, token, await trustOf(options.trust, module, info)),
       keyLimit: options.capabilities?.keyLimit ?? options.profile.keyLimit,
       close: async () => {
         await connection.close();
@@ -150,7 +152,7 @@ function narrowWrapping(token: Token, overrides: CapabilityOverrides): void {
   token.unwrap = narrow(token.unwrap, overrides.unwrap);
 }
 
-async function trustOf({ trust, module }: OpenPkcs11Options, { slot }: TokenInfo): Promise<Trust> {
+async function trustOf(trust: OpenPkcs11Options['trust'], module: Cryptoki, { slot }: TokenInfo): Promise<Trust> {
   if (trust === 'simulated') return trust;
   return (await module.isHardware(slot)) ? 'hardware' : 'software';
 }

@@ -6,8 +6,9 @@ import type { KeyClass } from '../../keys/key-record.ts';
 import { HIDDEN, RESTRICTION_NAMES, type RestrictionName, type Restrictions } from '../../keys/restrictions.ts';
 import { boolAttribute, boolOf, bytesOf, hexOf, ulongBytes, ulongOf } from './attribute-codec.ts';
 import { CKA } from './constants.ts';
-import type { Attribute, AttributeReading } from './cryptoki.ts';
+import type { Attribute } from './cryptoki.ts';
 import { decodeTemplate, encodeTemplate } from './nested-template.ts';
+import type { PartialReading } from './retried-reads.ts';
 
 interface Codec {
   readonly type: number;
@@ -81,7 +82,7 @@ export const restrictionTypes = (keyClass: KeyClass): readonly number[] =>
   RESTRICTION_NAMES.filter((name) => CODECS[name].classes.includes(keyClass)).map((name) => CODECS[name].type);
 
 /** Returns undefined if the readings contain no restriction. */
-export function restrictionsIn(readings: readonly AttributeReading[]): Restrictions | undefined {
+export function restrictionsIn(readings: readonly PartialReading[]): Restrictions | undefined {
   const restrictions: { [name in RestrictionName]?: string } = {};
   for (const name of RESTRICTION_NAMES) {
     const { value = null, failure } = readings.find(({ type }) => type === CODECS[name].type) ?? {};

@@ -10,7 +10,7 @@ import { CKA, CKK, CKM, CKO } from './constants.ts';
 import { type Attribute, CryptokiError, type Handle } from './cryptoki.ts';
 import { wrapBlocks } from './key-wrap-format.ts';
 import type { Token } from './token.ts';
-import { importProbeKey, openProbe, type ResolvedWrap } from './wrap-probe.ts';
+import { attempt, discard, importProbeKey, openProbe, type ResolvedWrap } from './wrap-probe.ts';
 
 /**
  * create: the device accepts the value in clear.
@@ -28,13 +28,10 @@ const AES_SESSION_KEY: readonly Attribute[] = [
 export async function findSessionKeyWay(token: Token): Promise<SessionKeyWay | null> {
   for (const way of ['create', 'unwrap'] as const) {
     if (way === 'unwrap' && !(token.unwrap.has('aes-kw') && token.mechanisms.has(CKM.AES_ECB))) continue;
-    try {
-      const handle = await make(token, way, PROBE_SESSION_KEY);
-      await token.destroy(handle);
-      return way;
-    } catch (error) {
-      if (!(error instanceof CryptokiError)) throw error;
-    }
+    const handle = await attempt(() => make(token, way, PROBE_SESSION_KEY));
+    if (handle === null) continue;
+    await discard(token, handle);
+    return way;
   }
   return null;
 }

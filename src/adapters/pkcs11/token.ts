@@ -8,13 +8,22 @@ import { KEY_CLASSES, type KeyClass, type KeyRef } from '../../keys/key-record.t
 import { actionsOver } from '../actions/action.ts';
 import { boolAttribute, CKO_OF, hexOf, ulongAttribute } from './attribute-codec.ts';
 import { asKeyferryError, type CallContext, isGone, isUnexplained } from './ckr-errors.ts';
+import { confirmed } from './confirmed-failure.ts';
 import { RenewedLogin } from './connection.ts';
 import { CKA, ckrName } from './constants.ts';
-import type { Attribute, AttributeReading, Cryptoki, CryptokiError, Handle, TokenInfo } from './cryptoki.ts';
+import {
+  type Attribute,
+  type AttributeReading,
+  type Cryptoki,
+  CryptokiError,
+  type Handle,
+  type TokenInfo,
+} from './cryptoki.ts';
 import { checkValueIn, type FactsRequest, type KeyFacts, NAMING, nameIn, RecentFacts, readFacts } from './key-facts.ts';
 import { ObjectIndex, type ObjectName, parseName, put } from './object-index.ts';
 import type { Pkcs11Profile } from './profile.ts';
 import type { RestrictionMemory } from './restriction-memory.ts';
+import { partialReadings, UnreadAttributes } from './retried-reads.ts';
 import type { SessionKeyWay } from './session-keys.ts';
 import type { SessionPool } from './session-pool.ts';
 import type { ResolvedWrap } from './wrap-probe.ts';
@@ -30,6 +39,12 @@ export async function inBatches<T>(items: readonly T[], read: (item: T) => Promi
     // Answers of a simulated module arrive without a turn of the event loop, so other work gets its turn here.
     await new Promise(setImmediate);
   }
+}
+
+/** Nothing may be copied or judged while a use or the length of the key is unknown. */
+function whole(facts: KeyFacts): KeyFacts {
+  if (facts.unread !== undefined) throw new CryptokiError('C_GetAttributeValue', facts.unread.failure);
+  return facts;
 }
 
 export type TokenOptions = Pick<
@@ -166,14 +181,15 @@ export class Token {
   }
 
   async facts(handle: Handle, keyClass: KeyClass, withCheckValue = false): Promise<KeyFacts> {
-    return (await this.#readFacts({ handle, keyClass, withCheckValue })).facts;
+    return whole((await this.#readFacts({ handle, keyClass, withCheckValue })).facts);
   }
 
   /**
    * Like `read`. The same call also reads the facts of the key, so that the next steps find them with `recentFacts`.
    */
   async readWithFacts(handle: Handle, keyClass: KeyClass, types: readonly number[]): Promise<AttributeReading[]> {
-    const { readings } = await this.#readFacts({ handle, keyClass, withCheckValue: false, more: types });
+    const { facts, readings } = await this.#readFacts({ handle, keyClass, withCheckValue: false, more: types });
+    whole(facts);
     const readingOf = new Map(readings.map((reading) => [reading.type, reading]));
     return types.map((type) => readingOf.get(type) ?? { type, value: null });
   }
@@ -182,7 +198,7 @@ export class Token {
     const forgotten = this.#forgotten;
     const more = this.#hasUniqueIds === true ? [...(request.more ?? []), CKA.UNIQUE_ID] : request.more;
     const result = await this.pool.use((session) => readFacts(this.module, session, { ...request, more }));
-    if (forgotten === this.#forgotten) this.#recent.add(result.facts);
+    if (forgotten === this.#forgotten && result.facts.unread === undefined) this.#recent.add(result.facts);
     return result;
   }
 
@@ -210,7 +226,7 @@ export class Token {
   }
 
   async nameAt(handle: Handle, keyClass: KeyClass): Promise<ObjectName> {
-    return nameIn(await this.read(handle, NAMING), keyClass);
+    return nameIn(await this.read(handle, NAMING).catch(partialReadings), keyClass);
   }
 
   /** Searches the device for token objects of a class, and returns their handles. */
@@ -285,7 +301,7 @@ export class Token {
   /** Like `nameIfThere`, but returns all facts about the object. */
   factsIfThere(handle: Handle, keyClass: KeyClass, withCheckValue = false): Promise<KeyFacts | undefined> {
     return this.#listed(
-      () => this.facts(handle, keyClass, withCheckValue),
+      async () => (await this.#readFacts({ handle, keyClass, withCheckValue })).facts,
       ({ value }) => ({
         handle,
         class: keyClass,
@@ -301,30 +317,22 @@ export class Token {
   /** Lists an object that the module cannot read without a name, so that one such object does not hide all others. */
   async #listed<T>(read: () => Promise<T>, nameless: (failure: CryptokiError) => T): Promise<T | undefined> {
     try {
-      return await read();
+      return await confirmed(this, 'attributes', read);
     } catch (error) {
-      return isGone(error) ? undefined : nameless(await this.#failureOfObject(error));
+      if (isGone(error)) return undefined;
+      if (error instanceof UnreadAttributes || isUnexplained(error)) return nameless(error);
+      throw error;
     }
   }
 
   /** For lists of many keys. Returns null if the module fails with this key only. */
   async tryUse<T>(use: () => Promise<T | null>): Promise<T | null> {
     try {
-      return await use();
+      return await confirmed(this, 'keys', use);
     } catch (error) {
-      await this.#failureOfObject(error);
-      return null;
+      if (isUnexplained(error)) return null;
+      throw error;
     }
-  }
-
-  /**
-   * Throws if the token itself is lost, or if the module gives a reason. Otherwise the failure concerns only this
-   * object.
-   */
-  async #failureOfObject(error: unknown): Promise<CryptokiError> {
-    if (!isUnexplained(error)) throw error;
-    await this.module.C_GetTokenInfo(this.info.slot);
-    return error;
   }
 
   /** Called when an object was changed or deleted. Everything that was read about it is outdated. */

@@ -14,15 +14,15 @@ import {
   type KeyObject,
   privateDecrypt,
 } from 'node:crypto';
-import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { PROBE_BLOCKS } from '../../keys/fingerprint.ts';
 import { WRAP_MECHANISMS, type WrapMechanism, type WrapMechanismName } from '../../keys/wrap-mechanism.ts';
 import { boolAttribute, ulongAttribute } from './attribute-codec.ts';
-import { CKA, CKF_MECHANISM, CKK, CKM, CKO, CKR } from './constants.ts';
+import { CKA, CKF_MECHANISM, CKK, CKM, CKO } from './constants.ts';
 import { type Attribute, CryptokiError, type Handle, type Mechanism } from './cryptoki.ts';
 import { type KeyWrapFormat, keyWrapFormat } from './key-wrap-format.ts';
 import type { WrapRule } from './profile.ts';
+import { withRetry } from './retried-reads.ts';
 import type { Token } from './token.ts';
 
 export interface ResolvedWrap {
@@ -135,32 +135,13 @@ export async function openProbe(wrapped: Uint8Array, { kind, hash }: RsaFormat):
   }
 }
 
-/** Errors that may be temporary. A device must not lose a mechanism because of them. */
-const PASSING: ReadonlySet<number> = new Set([
-  CKR.HOST_MEMORY,
-  CKR.GENERAL_ERROR,
-  CKR.FUNCTION_FAILED,
-  CKR.FUNCTION_CANCELED,
-  CKR.DEVICE_ERROR,
-  CKR.SESSION_COUNT,
-  CKR.OPERATION_ACTIVE,
-]);
-const TRIES = 4;
-const PAUSE_MS = 25;
-
-/**
- * Returns null if the device refused the call. After an error that may be temporary, the call is tried again, four
- * times in all.
- */
+/** Returns null if the device refuses the call, or keeps failing it. */
 export async function attempt<T>(call: () => Promise<T>): Promise<T | null> {
-  for (let attempts = 1; ; attempts += 1) {
-    try {
-      return await call();
-    } catch (error) {
-      if (!(error instanceof CryptokiError)) throw error;
-      if (!PASSING.has(error.value) || attempts === TRIES) return null;
-      await setTimeout(PAUSE_MS * 2 ** (attempts - 1));
-    }
+  try {
+    return await withRetry(call);
+  } catch (error) {
+    if (!(error instanceof CryptokiError)) throw error;
+    return null;
   }
 }
 

@@ -218,7 +218,7 @@ class Module implements SimulatedModule {
       return types.map((type) => {
         const value = unknown.includes(type) ? null : readAttribute(target, type);
         if (!(value instanceof Uint8Array)) return { type, value: null };
-        return isHiddenDate(type, value) ? { type, value: null, failure: CKR.GENERAL_ERROR } : { type, value };
+        return isHiddenDate(type, value) ? refuse(CKR.GENERAL_ERROR) : { type, value };
       });
     });
   }

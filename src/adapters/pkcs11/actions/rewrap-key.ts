@@ -13,6 +13,7 @@ import { artifact, key } from '../../actions/arguments.ts';
 import type { Finding } from '../../adapter.ts';
 import { boolAttribute, bytesOf, ckkOf, hexOf, ulongAttribute } from '../attribute-codec.ts';
 import { isUndecryptable, isUnexplained } from '../ckr-errors.ts';
+import { confirmed } from '../confirmed-failure.ts';
 import { CKA, CKK, CKM, CKO, CKR } from '../constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../cryptoki.ts';
 import { type DataKeyMechanism, type Direction, dataKeyMechanism, dataKeyRefusal } from '../data-key-mechanisms.ts';
@@ -87,21 +88,25 @@ async function open(token: Token, unwrapping: KeyFacts, wrapped: WrappedKey): Pr
       : possibleDataKeys(wrapped);
   let failure: unknown;
   for (const { type, bits } of candidates) {
+    const known = { ...wrapped, payload: { class: 'secret', type, bits } } as const;
+    const template = { required: dataKeyTemplate(type), optional: [] };
+    let handle: Handle;
     try {
-      const known = { ...wrapped, payload: { class: 'secret', type, bits } } as const;
-      const template = { required: dataKeyTemplate(type), optional: [] };
-      const facts = await token.facts(await unwrap(token, mechanism, known, unwrapping.handle, template), 'secret');
-      if (bits !== 0 && facts.bits !== 0 && facts.bits !== bits) {
-        await destroy(token, facts.handle);
-        failure = new CryptokiError('C_UnwrapKey', CKR.WRAPPED_KEY_INVALID);
-        continue;
-      }
-      // SoftHSM does not know the length of a key that it has unwrapped.
-      return facts.bits === 0 ? { ...facts, bits } : facts;
+      handle = await confirmed(token, 'keys', () => unwrap(token, mechanism, known, unwrapping.handle, template));
     } catch (error) {
       if (!(error instanceof CryptokiError)) throw error;
       failure ??= error;
+      continue;
     }
+    const facts = await token.facts(handle, 'secret').catch(async (error: unknown) => {
+      await destroy(token, handle);
+      throw error;
+    });
+    // SoftHSM does not know the length of a key that it has unwrapped.
+    if (facts.bits === 0) return { ...facts, bits };
+    if (bits === 0 || facts.bits === bits) return facts;
+    await destroy(token, handle);
+    failure = new CryptokiError('C_UnwrapKey', CKR.WRAPPED_KEY_INVALID);
   }
   // Some devices say only that something failed, or that no AES key has this length.
   const isOddLength = failure instanceof CryptokiError && failure.value === CKR.KEY_SIZE_RANGE;

@@ -11,6 +11,7 @@ import { done } from '../../actions/action.ts';
 import { artifact, key, mechanism } from '../../actions/arguments.ts';
 import { boolAttribute } from '../attribute-codec.ts';
 import { isUndecryptable, isUnexplained } from '../ckr-errors.ts';
+import { confirmed } from '../confirmed-failure.ts';
 import { CKA } from '../constants.ts';
 import { fingerprintKey } from '../fingerprints.ts';
 import type { KeyFacts } from '../key-facts.ts';
@@ -69,7 +70,12 @@ async function unwrapForNow(token: Token, args: Args, unwrapping: KeyFacts) {
   });
   const required = template.required.map((each) => (each.type === CKA.TOKEN ? boolAttribute(CKA.TOKEN, false) : each));
   const session = { ...template, required };
-  const handle = await unwrap(token, mechanismFor(token, args), wrapped, unwrapping.handle, session);
+  const open = () => unwrap(token, mechanismFor(token, args), wrapped, unwrapping.handle, session);
+  const handle = await confirmed(token, 'keys', open).catch((error: unknown) => {
+    if (!isUndecryptable(error) && !isUnexplained(error)) throw error;
+    const what = inWords(like.locator);
+    throw token.fail('data-invalid', `the ${what} cannot be unwrapped. Its file is damaged; back up the key again.`);
+  });
   return { facts: await token.facts(handle, keyClass), template: session };
 }
 
@@ -95,13 +101,7 @@ export const tryKey = pkcs11Action({
       () => `unwrap the ${what} for a trial`,
       async () => {
         const unwrapping = await wrappingFacts(token, args['unwrapping-key']);
-        const { facts, template } = await unwrapForNow(token, args, unwrapping).catch((error: unknown) => {
-          if (!isUndecryptable(error) && !isUnexplained(error)) throw error;
-          throw token.fail(
-            'data-invalid',
-            `the ${what} cannot be unwrapped. Its file is damaged; back up the key again.`,
-          );
-        });
+        const { facts, template } = await unwrapForNow(token, args, unwrapping);
         return await useOnce(token, facts, async (arrived) => {
           const method = await compare(token, args, arrived, salt);
           if (method === false)

@@ -1,14 +1,10 @@
 /**
  * Reads the attributes of an object, if possible with one call of C_GetAttributeValue. A module returns the attributes
  * that it can, even if the object lacks others (CKR_ATTRIBUTE_TYPE_INVALID) or hides them (CKR_ATTRIBUTE_SENSITIVE)
- * (pkcs11-base v2.40 §5.7). Two kinds of modules need more calls:
- * - Mozilla NSS ignores the lengths of the buffers for session objects and writes past their end, so it is asked for
- *   the lengths first.
- * - Some devices have more types of objects than PKCS#11 defines. Their modules fail only when they have to return the
- *   type of such an object.
+ * (pkcs11-base v2.40 §5.7). Every other error is thrown, and retried-reads.ts deals with it. Mozilla NSS ignores the
+ * lengths of the buffers for session objects and writes past their end, so it is asked for the lengths first.
  */
 import { CKA_OF } from '../attribute-codec.ts';
-import { isUnexplained } from '../ckr-errors.ts';
 import { CKA, CKR } from '../constants.ts';
 import { type AttributeReading, CryptokiError, type Handle } from '../cryptoki.ts';
 import { encodeTemplate, NESTED_TEMPLATES } from '../nested-template.ts';
@@ -34,8 +30,11 @@ const BOOLEANS: ReadonlySet<number> = new Set([
   CKA.VERIFY_RECOVER,
   CKA.ALWAYS_AUTHENTICATE,
 ]);
-/** Enough for names, and for the modulus of an RSA-8192 key. */
 const USUAL_BYTES = 1024;
+/** Many objects lack these attributes, so a second call for each object would be costly. They get large buffers. */
+const LONG: ReadonlySet<number> = new Set([CKA.MODULUS, CKA.SUBJECT, CKA.ISSUER, CKA.ALLOWED_MECHANISMS]);
+/** Enough for the modulus of an RSA-32768 key, and for 512 mechanisms. */
+const LONG_BYTES = 4096;
 /** The place of the address in CK_ATTRIBUTE. */
 const ADDRESS_AT = 8;
 /** CK_UNAVAILABLE_INFORMATION stands in place of the length if the module does not return an attribute. */
@@ -55,49 +54,31 @@ const UNUSED = 0xff;
 const PARTIAL: ReadonlySet<number> = new Set([CKR.ATTRIBUTE_TYPE_INVALID, CKR.ATTRIBUTE_SENSITIVE]);
 
 /**
- * True if the module may fail because of one attribute only. p11-kit answers CKR_DEVICE_ERROR when it is asked for a
- * nested template, and strict modules dislike the empty buffer.
+ * Attributes without a limit on their length, which an object rarely lacks. If an object lacks another attribute, the
+ * module may report only that, and not that a buffer was too small. It marks both attributes in the same way.
  */
-const mayConcernOne = (error: unknown): error is CryptokiError =>
-  isUnexplained(error) || (error instanceof CryptokiError && ONE_ATTRIBUTE.has(error.value));
-const ONE_ATTRIBUTE: ReadonlySet<number> = new Set([CKR.DEVICE_ERROR, CKR.ARGUMENTS_BAD]);
+const UNLIMITED: ReadonlySet<number> = new Set([CKA.LABEL, CKA.ID, CKA.VALUE, CKA.APPLICATION]);
 
-/** Throws CryptokiError if the module can read none of the attributes. */
+/** Throws CryptokiError. */
 export async function readAttributes(from: ObjectToRead, types: readonly number[]): Promise<AttributeReading[]> {
+  const readExactly = async (asked: readonly number[]) => await readWith(from, asked, await readLengths(from, asked));
+  if (from.isSessionObject) return await readExactly(types);
+  let readings: AttributeReading[];
   try {
-    return await readTogether(from, types);
-  } catch (error) {
-    if (!mayConcernOne(error)) throw error;
-    // The class shows whether the module can read the object at all.
-    const readings: AttributeReading[] = [];
-    for (const type of [...types, CKA.CLASS]) readings.push(await readSingly(from, type));
-    if (readings.every(({ failure }) => failure !== undefined)) throw error;
-    return readings.slice(0, types.length);
-  }
-}
-
-async function readSingly(from: ObjectToRead, type: number): Promise<AttributeReading> {
-  try {
-    const [reading] = await readTogether(from, [type]);
-    return reading ?? { type, value: null };
-  } catch (error) {
-    if (!mayConcernOne(error)) throw error;
-    return { type, value: null, failure: error.value };
-  }
-}
-
-async function readTogether(from: ObjectToRead, types: readonly number[]): Promise<AttributeReading[]> {
-  if (from.isSessionObject) return await readWith(from, types, await readLengths(from, types));
-  try {
-    return await readWith(from, types, types.map(usualLength));
+    readings = await readWith(from, types, types.map(usualLength));
   } catch (error) {
     if (!(error instanceof CryptokiError) || error.value !== CKR.BUFFER_TOO_SMALL) throw error;
-    return await readWith(from, types, await readLengths(from, types));
+    return await readExactly(types);
   }
+  const doubtful = readings.flatMap(({ type, value }) => (value === null && UNLIMITED.has(type) ? [type] : []));
+  if (doubtful.length === 0 || types.length === 1) return readings;
+  const again = await readExactly(doubtful);
+  return readings.map((reading) => again.find(({ type }) => type === reading.type) ?? reading);
 }
 
 /** Some modules insist on the exact length of numbers and booleans. */
-const usualLength = (type: number): number => (ULONGS.has(type) ? 8 : BOOLEANS.has(type) ? 1 : USUAL_BYTES);
+const usualLength = (type: number): number =>
+  ULONGS.has(type) ? 8 : BOOLEANS.has(type) ? 1 : LONG.has(type) ? LONG_BYTES : USUAL_BYTES;
 
 /**
  * Reads a template that is the value of an attribute: first the types and lengths of its attributes, then their values
@@ -146,6 +127,7 @@ async function readWith(
     const length = lengths[index] ?? null;
     return length === null ? [] : [{ type, length: NESTED_TEMPLATES.has(type) ? UNASKED_LENGTH : length }];
   });
+  if (requested.length === 0) return types.map((type) => ({ type, value: null }));
   const values = await functions.withMemory(async (memory) => {
     const rooms = requested.map(({ length }) => memory.room(length));
     for (const { bytes } of rooms) bytes.fill(UNUSED);
@@ -174,7 +156,7 @@ async function readWith(
     const value = values.get(type);
     // A module that stops at the first attribute it cannot return has skipped the others.
     const isSkipped = value === undefined && values.has(type) && types.length > 1;
-    if (isSkipped) readings.push(await readSingly(from, type));
+    if (isSkipped) readings.push(...(await readAttributes(from, [type])));
     else readings.push({ type, value: value instanceof Uint8Array ? value : await nestedValue(from, type, value) });
   }
   return readings;

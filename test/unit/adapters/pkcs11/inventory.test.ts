@@ -76,22 +76,18 @@ describe('the inventory', () => {
   });
 
   it('names an object that the module cannot describe, and still lists and finds all others', async () => {
-    let isTokenThere = true;
+    let isAnswering = true;
     let odd = 0n;
     let broken = 0n;
     const { device, module } = await bent({
       bend: (real) => ({
         C_GetAttributeValue: (session, object, types) => {
-          if (object === odd) throw new CryptokiError('C_GetAttributeValue', CKR.FUNCTION_FAILED);
+          if (object === odd || !isAnswering) throw new CryptokiError('C_GetAttributeValue', CKR.FUNCTION_FAILED);
           return real.C_GetAttributeValue(session, object, types);
         },
         encrypt: (session, mechanism, key, data) => {
           if (key === broken) throw new CryptokiError('C_EncryptInit', CKR.FUNCTION_FAILED);
           return real.encrypt(session, mechanism, key, data);
-        },
-        C_GetTokenInfo: (slot) => {
-          if (!isTokenThere) throw new CryptokiError('C_GetTokenInfo', CKR.GENERAL_ERROR);
-          return real.C_GetTokenInfo(slot);
         },
       }),
     });
@@ -107,8 +103,8 @@ describe('the inventory', () => {
     // A key that the module cannot use for no stated reason is listed without a check value.
     broken = module.findObjects(module.C_OpenSession(0n), [{ type: CKA.LABEL, value: text('two') }])[0] ?? 0n;
     expect((await listKeys(device)).find(({ label }) => label === 'two')).toMatchObject({ kcv: null });
-    // If every object gives the same error, the token is gone. This is not a list of unusual objects.
-    isTokenThere = false;
+    // If every object gives the same error, the device is busy. This is not a list of unusual objects.
+    isAnswering = false;
     await expect(listKeys(device)).rejects.toMatchObject({ code: 'device-busy' });
   });
 

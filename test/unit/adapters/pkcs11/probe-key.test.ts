@@ -29,7 +29,7 @@ describe('a probe', () => {
   it('counts an error that persists as a refusal', async () => {
     const device = aDevice(100, CKR.DEVICE_ERROR);
     expect(await attempt(device.call)).toBeNull();
-    expect(device.calls()).toBe(4);
+    expect(device.calls()).toBe(5);
   });
 
   it('does not try again after a permanent error', async () => {

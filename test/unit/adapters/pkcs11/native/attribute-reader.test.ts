@@ -11,8 +11,6 @@ const ulong = (value: number): Buffer => Buffer.from(new BigUint64Array([BigInt(
 interface Habits {
   /** Fails without a reason whenever one of these attributes is requested. */
   readonly failsAt?: readonly number[];
-  /** Default: FUNCTION_FAILED. */
-  readonly failure?: number;
   /** Returns nothing after the first attribute that it cannot return. */
   readonly stopsEarly?: boolean;
   /** Writes every value without looking at the length of the buffer. */
@@ -40,8 +38,7 @@ class FakeModule {
     let refusal: number = CKR.OK;
     for (let row = 0; row < count; row += 1) {
       const type = Number(template.readBigUInt64LE(24 * row));
-      if (this.#habits.failsAt?.includes(type) === true)
-        throw new CryptokiError(name, this.#habits.failure ?? CKR.FUNCTION_FAILED);
+      if (this.#habits.failsAt?.includes(type) === true) throw new CryptokiError(name, CKR.FUNCTION_FAILED);
       const answer = this.#answer(template, 24 * row, type);
       if (answer !== CKR.OK) refusal = answer;
       if (refusal !== CKR.OK && this.#habits.stopsEarly === true) break;
@@ -70,10 +67,10 @@ class FakeModule {
 const KEY = [
   [CKA.CLASS, ulong(4)],
   [CKA.LABEL, Buffer.from('payments')],
-  [CKA.VALUE, 'sensitive'],
+  [CKA.PRIME_1, 'sensitive'],
   [CKA.EXTRACTABLE, Buffer.from([1])],
 ] as const;
-const TYPES = [CKA.MODULUS, CKA.LABEL, CKA.VALUE, CKA.EXTRACTABLE];
+const TYPES = [CKA.MODULUS, CKA.LABEL, CKA.PRIME_1, CKA.EXTRACTABLE];
 const VALUES = [null, Buffer.from('payments'), null, Buffer.from([1])];
 
 let module: FakeModule;
@@ -94,7 +91,7 @@ describe('a module that follows the standard', () => {
   });
 
   test('an unusually long value takes an extra call that asks for its length', async () => {
-    const modulus = Buffer.alloc(2048, 7);
+    const modulus = Buffer.alloc(5000, 7);
     module = new FakeModule([...KEY, [CKA.MODULUS, modulus]]);
     expect(await read([CKA.LABEL, CKA.MODULUS])).toEqual([Buffer.from('payments'), modulus]);
     expect(module.calls).toBe(3);
@@ -117,24 +114,18 @@ describe('a module that deviates from the standard', () => {
   test('attributes that the module skips are requested again', async () => {
     module = new FakeModule(KEY, { stopsEarly: true });
     expect(await read(TYPES)).toEqual(VALUES);
-    expect(await read([CKA.VALUE, CKA.CLASS])).toEqual([null, ulong(4)]);
+    expect(await read([CKA.PRIME_1, CKA.CLASS])).toEqual([null, ulong(4)]);
   });
 
-  test.each([CKR.FUNCTION_FAILED, CKR.DEVICE_ERROR, CKR.ARGUMENTS_BAD])(
-    'readable attributes are returned, and the others carry the error %i',
-    async (failure) => {
-      module = new FakeModule(KEY, { failsAt: [CKA.KEY_TYPE], failure });
-      const from = { functions: module, session: 1n, object: 2n, isSessionObject: false };
-      expect(await readAttributes(from, [CKA.KEY_TYPE, CKA.LABEL])).toEqual([
-        { type: CKA.KEY_TYPE, value: null, failure },
-        { type: CKA.LABEL, value: new Uint8Array(Buffer.from('payments')) },
-      ]);
-      expect(await readAttributes(from, [CKA.KEY_TYPE])).toMatchObject([{ failure }]);
-    },
-  );
+  test('a long value is found although the module reports only that another attribute is missing', async () => {
+    const label = Buffer.alloc(3000, 'long');
+    module = new FakeModule([...KEY, [CKA.LABEL, label]]);
+    expect(await read([CKA.LABEL, CKA.MODULUS, CKA.ID])).toEqual([label, null, null]);
+  });
 
-  test('reading an object fails if none of its attributes can be read', async () => {
-    module = new FakeModule(KEY, { failsAt: [CKA.KEY_TYPE, CKA.CLASS] });
-    await expect(read([CKA.KEY_TYPE])).rejects.toMatchObject({ value: CKR.FUNCTION_FAILED });
+  test('a failure is thrown, and never returned as a missing attribute', async () => {
+    module = new FakeModule(KEY, { failsAt: [CKA.KEY_TYPE] });
+    await expect(read([CKA.KEY_TYPE, CKA.LABEL])).rejects.toMatchObject({ value: CKR.FUNCTION_FAILED });
+    expect(module.calls).toBe(1);
   });
 });
