@@ -53,7 +53,7 @@ each:
   # The partition supports OAEP only with SHA-1. This is safe, because OAEP does not need a hash that resists collisions.
   - id: wrapped
     do: classic.wrap-key
-    with: { key: "${{ key }}", wrapping-key: "${{ steps.wrapper.key }}", mechanism: rsa-oaep-sha1 }
+    with: { key: "${{ key }}", wrapping-key: "${{ steps.wrapper.key }}", mechanism: rsa-oaep-sha1, wrapping-bits: "${{ inputs.wrapping_bits }}" }
   - id: arrived
     do: cluster.unwrap-key
     with:

@@ -210,7 +210,8 @@ describe('keyferry refuses', () => {
     const wrapped = wrappedAs('aes-kwp', wrapKwp(side('nss').value, randomBytes(20)) ?? expect.fail());
     const crossing = await cross('nss', 'soft', wrapped, 'payments');
     await expect(arrive('soft', crossing, 'payments', 'aes-kwp')).rejects.toMatchObject({
-      code: 'verification-failed',
+      code: 'mechanism-invalid',
+      message: expect.stringContaining('pads secrets with zero bytes'),
     });
   });
 

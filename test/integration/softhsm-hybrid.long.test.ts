@@ -142,12 +142,6 @@ function shown({ module, open }: Token, start: string): Map<string, Readonly<Rec
   return keys;
 }
 
-/**
- * SoftHSM adds zero bytes to a secret before it wraps it under an AES key, up to a multiple of 8 bytes (pkcs11-curr
- * v2.40 §2.14.3).
- */
-const padded = (value: Buffer): Buffer => Buffer.concat([value, Buffer.alloc((8 - (value.length % 8)) % 8)]);
-
 test.each([
   ['soft', 'new'],
   ['soft', 'nss'],
@@ -156,10 +150,12 @@ test.each([
   const prefix = `${from}-${to}`;
   const [source, target] = [tokenOf(from), tokenOf(to)];
   const session = source.open();
-  const made = objects(prefix);
-  for (const object of made) write(source.module, session, object, from === 'nss');
+  const all = objects(prefix);
+  // SoftHSM would pad the other secrets, so the plan blocks them.
+  const made = all.filter((object) => from !== 'soft' || object.kind === 'pair' || object.value.length % 8 === 0);
+  for (const object of all) write(source.module, session, object, from === 'nss');
   const roles = ['--device', `source=${from}`, '--device', `target=${to}`];
-  const args = ['run', 'two-ways.yaml', ...roles, '-i', `prefix=${prefix}`, '--yes', '--json'];
+  const args = ['run', 'two-ways.yaml', ...roles, '-i', `prefix=${prefix}`, '--yes', '--skip-blocked', '--json'];
   const run = await runCli(args, { cwd: dir, env });
   expect(lastJson(run), run.stderr).toMatchObject({
     state: 'done',
@@ -182,8 +178,7 @@ test.each([
       expect(arrived.get(`${CLASS.PRIVATE_KEY} ${object.label}`), object.label).toBe('Verified OK');
       continue;
     }
-    const value = from === 'soft' ? padded(object.value) : object.value;
-    const digest = createHash('sha256').update(value).digest('hex');
+    const digest = createHash('sha256').update(object.value).digest('hex');
     expect(arrived.get(`${CLASS.SECRET_KEY} ${object.label}`), object.label).toBe(digest);
   }
 });

@@ -66,8 +66,8 @@ type CurveVerdict = 'wraps' | 'refuses' | 'unknown';
 const CURVES = new WeakMap<Token, Map<string, Promise<CurveVerdict>>>();
 
 /**
- * Tests whether the device wraps private keys on this curve under an AES key. It wraps a temporary key of the same type
- * under a temporary AES key. SoftHSM 2.6.1 uses Ed25519 keys, but refuses to wrap them.
+ * Tests whether the device wraps private keys on this curve under an AES key or with the RSA-AES hybrid. It wraps a
+ * temporary key of the same type. SoftHSM 2.6.1 uses Ed25519 keys, but refuses to wrap them.
  */
 export function curveVerdict(token: Token, wrap: ResolvedWrap, curve: NamedCurve): Promise<CurveVerdict> {
   const results = CURVES.get(token) ?? new Map<string, Promise<CurveVerdict>>();
@@ -109,7 +109,7 @@ function generatorOf(curve: NamedCurve): number {
 
 async function probeCurve(token: Token, wrap: ResolvedWrap, curve: NamedCurve): Promise<CurveVerdict> {
   const generator = generatorOf(curve);
-  if (!wrap.kind.startsWith('aes-') || !token.isProbing || !token.mechanisms.has(generator)) return 'unknown';
+  if (wrap.kind === 'rsa-oaep' || !token.isProbing || !token.mechanisms.has(generator)) return 'unknown';
   const temporaryKeys: Handle[] = [];
   try {
     const pair = await attempt(() => makeSessionPair(token, curve, generator));
@@ -121,7 +121,9 @@ async function probeCurve(token: Token, wrap: ResolvedWrap, curve: NamedCurve): 
       ulongAttribute(CKA.VALUE_LEN, 32),
     ];
     const wrapping = await attempt(() =>
-      token.pool.use((session) => token.module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, template)),
+      wrap.kind === 'rsa-aes-kwp'
+        ? importProbeKey(token)
+        : token.pool.use((session) => token.module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, template)),
     );
     if (wrapping === null) return 'unknown';
     temporaryKeys.push(wrapping);

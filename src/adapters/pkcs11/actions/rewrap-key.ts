@@ -20,6 +20,7 @@ import { fingerprintKey } from '../fingerprints.ts';
 import type { KeyFacts } from '../key-facts.ts';
 import { inWords } from '../locate.ts';
 import { publicNumbers, spkiOf } from '../public-half.ts';
+import { paddingRefusal } from '../secret-padding.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 import { unwrap } from '../unwrap.ts';
 import { attempt } from '../wrap-probe.ts';
@@ -173,6 +174,15 @@ async function requireDigest(token: Token, dataKey: KeyFacts, sha256: string): P
 }
 const CANNOT_DIGEST = 'the device cannot compute the SHA-256 of a key, so leave it out';
 
+/** Throws `mechanism-invalid` if the device would pad the data key. */
+async function requireSameLength(token: Token, mechanism: string, dataKey: Handle): Promise<void> {
+  const wrap = token.wrap.get(mechanism);
+  if (wrap === undefined || wrap.kind === 'rsa-oaep') return;
+  const facts = await token.recentFacts(dataKey, 'secret');
+  const reason = await paddingRefusal(token, wrap, { ...facts, type: 'generic-secret' });
+  if (reason !== null) throw token.fail('mechanism-invalid', `the data key was not wrapped: ${reason}.`);
+}
+
 const differs = (token: Token, where: string) =>
   token.fail('verification-failed', `the data key is not the same ${where}; the result was discarded.`);
 
@@ -202,6 +212,8 @@ async function rewrap(token: Token, args: Args, salt: Uint8Array): Promise<Wrapp
     const fingerprint = await compare(dataKey, wrapped.fingerprint);
     if (wrapped.fingerprint && fingerprint !== null && !sameFingerprint(fingerprint, wrapped.fingerprint))
       throw differs(token, 'as on the device that it comes from');
+    // A data key that can encrypt has the length of an AES key. For others, `open` has only guessed type and length.
+    if (fingerprint?.method !== 'encrypt-ecb') await requireSameLength(token, args.mechanism, dataKey.handle);
     const wrapUnder = (handle: Handle) =>
       token.pool.use((session) => token.module.C_WrapKey(session, mechanism.mechanism, handle, dataKey.handle));
     const bytes = spki === null ? await wrapUnder(wrapping?.handle ?? 0n) : await withPublicKey(token, spki, wrapUnder);

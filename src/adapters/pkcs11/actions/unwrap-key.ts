@@ -102,6 +102,14 @@ async function checkPair(token: Token, name: ObjectName, handle: Handle): Promis
   return [{ code: 'verification-failed', message }];
 }
 
+/** Returns a violation if a secret has arrived with padding, as from a file that an earlier release wrote on SoftHSM. */
+async function checkLength(token: Token, name: ObjectName, handle: Handle, bits = 0): Promise<Violation[]> {
+  const actual = bits % 64 === 0 ? 0 : (await token.recentFacts(handle, 'secret')).bits;
+  if (actual === 0 || actual === bits) return [];
+  const message = `${token.name}: the ${inWords(name)} has ${actual / 8} bytes, but its source has ${bits / 8}.`;
+  return [{ code: 'verification-failed', message }];
+}
+
 /** Says why the device cannot unwrap the key. */
 export async function unwrapBlocks(
   token: Token,
@@ -179,6 +187,7 @@ export const unwrapKey = pkcs11Creation({
     const violations = await differencesAfterSetting(token, handle, template);
     violations.push(...(await lostRestrictions(token, handle, name, args, mark)));
     if (name.class === 'private') violations.push(...(await checkPair(token, name, handle)));
+    else violations.push(...(await checkLength(token, name, handle, args.like.record?.bits)));
     return done({ key: token.ref(name, source?.fingerprint ?? args.like.locator.fingerprint) }, violations);
   },
 });

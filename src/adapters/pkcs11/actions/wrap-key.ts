@@ -1,5 +1,6 @@
 /** wrap-key encrypts a key under another key, inside the device. */
 import { type KeyRef, usageOf } from '../../../keys/key-record.ts';
+import { oaepCapacity } from '../../../keys/wrap-mechanism.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { object, optional, required } from '../../../schema/shape.ts';
 import { block, done, note } from '../../actions/action.ts';
@@ -8,8 +9,17 @@ import type { Finding } from '../../adapter.ts';
 import { wrapBy } from '../hybrid-wrap.ts';
 import type { KeyFacts } from '../key-facts.ts';
 import { inWords, locate } from '../locate.ts';
+import { paddingRefusal } from '../secret-padding.ts';
 import { pkcs11Action, type Token } from '../token.ts';
-import { privateKeyNote, privateKeyRefusal, whyMissing, wrapRefusal, wrongLength } from './wrap-checks.ts';
+import type { ResolvedWrap } from '../wrap-probe.ts';
+import {
+  privateKeyNote,
+  privateKeyRefusal,
+  type Refusal,
+  whyMissing,
+  wrapRefusal,
+  wrongLength,
+} from './wrap-checks.ts';
 
 const payloadFacts = async (token: Token, ref: KeyRef): Promise<KeyFacts> =>
   await token.recentFacts(await locate(token, ref), ref.locator.class);
@@ -27,12 +37,27 @@ interface WrapRequest {
   readonly mechanism: string;
   /** True: refuses private keys to which the device would add zero bytes. */
   readonly strict?: boolean | undefined;
+  /** The length of an RSA wrapping key that the run will create. */
+  readonly 'wrapping-bits'?: number | undefined;
+}
+
+async function refusalOf(
+  token: Token,
+  wrap: ResolvedWrap,
+  payload: KeyFacts,
+  wrapping: KeyFacts | null,
+): Promise<Refusal | null> {
+  const refusal =
+    (await wrapRefusal(token, wrap, payload, wrapping)) ?? (await privateKeyRefusal(token, wrap, payload));
+  if (refusal !== null) return refusal;
+  const reason = await paddingRefusal(token, wrap, payload);
+  return reason === null ? null : { code: 'mechanism-invalid', reason };
 }
 
 /** Says in the plan what speaks against wrapping this key. `wrappingKey` is absent if it does not exist yet. */
 export async function previewWrap(
   token: Token,
-  { key, mechanism, strict }: Partial<WrapRequest>,
+  { key, mechanism, strict, 'wrapping-bits': wrappingBits }: Partial<WrapRequest>,
   wrappingKey?: KeyRef,
 ): Promise<readonly Finding[]> {
   const wrap = mechanism === undefined ? undefined : token.wrap.get(mechanism);
@@ -41,9 +66,13 @@ export async function previewWrap(
   return await token.guard('reading', 'check whether keys can be wrapped', async () => {
     const payload = await payloadFacts(token, key);
     const wrapping = wrappingKey === undefined ? null : await wrappingFacts(token, wrappingKey);
-    const refusal =
-      (await wrapRefusal(token, wrap, payload, wrapping)) ?? (await privateKeyRefusal(token, wrap, payload));
+    const refusal = await refusalOf(token, wrap, payload, wrapping);
     if (refusal !== null) return [block(refusal.reason)];
+    if (wrap.kind === 'rsa-oaep' && wrappingBits !== undefined && payload.class === 'secret') {
+      const capacity = oaepCapacity(wrappingBits, wrap.hash ?? 'sha1');
+      const limit = `${wrap.name} takes at most ${capacity} under a wrapping key of ${wrappingBits} bits`;
+      if (payload.bits > 8 * capacity) return [block(`its ${payload.bits / 8} bytes do not fit: ${limit}`)];
+    }
     const padding = await privateKeyNote(token, wrap, payload);
     if (padding === null) return [];
     return [strict === true ? block(padding) : note(padding)];
@@ -64,8 +93,7 @@ export async function wrapUnder(
     async () => {
       const wrapping = await findWrapping();
       const payload = await payloadFacts(token, key);
-      const refusal =
-        (await wrapRefusal(token, wrap, payload, wrapping)) ?? (await privateKeyRefusal(token, wrap, payload));
+      const refusal = await refusalOf(token, wrap, payload, wrapping);
       if (refusal !== null) {
         throw token.fail(refusal.code, `the ${inWords(payload)} cannot be wrapped: ${refusal.reason}.`);
       }
@@ -103,9 +131,15 @@ export const wrapKey = pkcs11Action({
       key: key('The key to wrap'),
       'wrapping-key': key('The key that encrypts it'),
       mechanism: required(mechanism),
+      'wrapping-bits': optional({
+        kind: 'integer',
+        minimum: 1024,
+        description: 'The length of an RSA wrapping key that the run creates, so that the plan knows which secrets fit',
+      }),
       strict: optional({
         kind: 'boolean',
-        description: 'true: block private keys to which the device would add zero bytes; cloud services refuse those',
+        description:
+          'true: block private keys to which the device would add zero bytes, for receivers that may refuse those',
       }),
     }),
     outputs: { data: { type: 'artifact', lifetime: 'run', description: 'The wrapped key' } },
