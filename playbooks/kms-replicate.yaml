@@ -83,28 +83,28 @@ each:
       parameters: "${{ steps.parameters.parameters }}"
       expires: "${{ inputs.expires }}"
 
-  # A private key is compared by its public key, an HMAC key by a MAC. For AES keys, see classic-to-kms.yaml.
+  # A private key is compared by its public key, an HMAC key of 256 bits by a MAC. For other secrets, see classic-to-kms.yaml.
   - do: verify.same-key
-    when: key.type != "aes"
+    when: key.class == "private" || key.type != "aes" && key.bits == 256
     with: { source: "${{ key }}", target: "${{ steps.imported.key }}" }
   - id: control
     do: replica.refuse-other-material
-    when: key.type == "aes" && inputs.verify == "re-import"
+    when: 'key.type == "aes" ? inputs.verify == "re-import" : key.class == "secret" && key.bits != 256'
     with: { key: "${{ steps.imported.key }}" }
   - id: parameters_again
     do: replica.get-import-parameters
-    when: key.type == "aes" && inputs.verify == "re-import"
+    when: 'key.type == "aes" ? inputs.verify == "re-import" : key.class == "secret" && key.bits != 256'
     with: { key: "${{ steps.imported.key }}", like: "${{ key }}", mechanism: rsa-oaep-sha256, wrapping-key-spec: "${{ inputs.wrapping_key }}" }
   - id: wrapper_again
     do: cluster.import-public-key
-    when: key.type == "aes" && inputs.verify == "re-import"
+    when: 'key.type == "aes" ? inputs.verify == "re-import" : key.class == "secret" && key.bits != 256'
     with: { public-key: "${{ steps.parameters_again.public_key }}", label: kms-import, purpose: wrapping }
   - id: wrapped_again
     do: cluster.wrap-key
-    when: key.type == "aes" && inputs.verify == "re-import"
+    when: 'key.type == "aes" ? inputs.verify == "re-import" : key.class == "secret" && key.bits != 256'
     with: { key: "${{ key }}", wrapping-key: "${{ steps.wrapper_again.key }}", mechanism: rsa-oaep-sha256 }
   - do: replica.confirm-material
-    when: key.type == "aes" && inputs.verify == "re-import"
+    when: 'key.type == "aes" ? inputs.verify == "re-import" : key.class == "secret" && key.bits != 256'
     with:
       key: "${{ steps.imported.key }}"
       wrapped-key: "${{ steps.wrapped_again.data }}"

@@ -18,9 +18,9 @@ import { sized } from '../support/sizes.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../support/softhsm.ts';
 
 /** The limits of AES key wrap, of HMAC blocks, of the services, and of RSA-OAEP with 2048 and 3072 bits. */
-const EDGES = [1, 8, 20, 32, 33, 100, 214, 215, 254, 255, 256, 512, 520];
+const EDGES = [1, 8, 20, 28, 32, 33, 64, 100, 214, 215, 254, 255, 256, 512, 520];
 const LENGTHS = sized(
-  [...new Set([...EDGES, ...fc.sample(fc.integer({ min: 1, max: 520 }), { seed: 5649, numRuns: 5 })])],
+  [...new Set([...EDGES, ...fc.sample(fc.integer({ min: 1, max: 520 }), { seed: 5649, numRuns: 4 })])],
   Array.from({ length: 520 }, (_, index) => index + 1),
 );
 const secrets = LENGTHS.map((length) => aSecret(`payments-${length}`, KEY.GENERIC_SECRET, length));
