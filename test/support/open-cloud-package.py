@@ -16,6 +16,7 @@ with open(private_key, "rb") as file:
 with open(package, "rb") as file:
     content = file.read()
 
+is_hybrid = True
 if service.startswith("azure"):
     transfer = json.loads(content)
     assert transfer["schema_version"] == "1.0.0" and transfer["header"]["enc"] == "CKM_RSA_AES_KEY_WRAP", transfer
@@ -24,7 +25,7 @@ if service.startswith("azure"):
     blob = base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
 elif service == "oracle":
     request = json.loads(content)
-    assert request["wrappingAlgorithm"] == "RSA_OAEP_AES_SHA256", request
+    is_hybrid = {"RSA_OAEP_AES_SHA256": True, "RSA_OAEP_SHA256": False}[request["wrappingAlgorithm"]]
     blob = base64.b64decode(request["keyMaterial"], validate=True)
 elif service in ("vault", "openbao"):
     blob = base64.b64decode(content, validate=True)
@@ -33,9 +34,10 @@ else:
 
 size = wrapping.key_size // 8
 digest = hashes.SHA1() if hash_name == "sha1" else hashes.SHA256()
-one_use = wrapping.decrypt(blob[:size], padding.OAEP(mgf=padding.MGF1(digest), algorithm=digest, label=None))
-assert len(one_use) == 32, "the one-use key must be AES-256"
-key = keywrap.aes_key_unwrap_with_padding(one_use, blob[size:])
+key = wrapping.decrypt(blob[:size] if is_hybrid else blob, padding.OAEP(mgf=padding.MGF1(digest), algorithm=digest, label=None))
+if is_hybrid:
+    assert len(key) == 32, "the one-use key must be AES-256"
+    key = keywrap.aes_key_unwrap_with_padding(key, blob[size:])
 
 if key[0] == 0x30 and len(key) > 64:
     # DER: the length in its head must be the length of the whole, with nothing after it.

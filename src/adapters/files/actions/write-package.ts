@@ -9,8 +9,9 @@ import {
   packageFor,
   packageNote,
   packageProblem,
-  SIGNATURE_PADDINGS,
+  usageNote,
 } from '../../../cloud-packages/cloud-package.ts';
+import { SIGNATURE_PADDINGS } from '../../../cloud-packages/cloud-service.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { namesOf } from '../../../keys/restrictions.ts';
 import { WRAP_MECHANISMS } from '../../../keys/wrap-mechanism.ts';
@@ -21,7 +22,7 @@ import { block, done, note } from '../../actions/action.ts';
 import { allowLost, lossFindings } from '../../actions/lost-restrictions.ts';
 import type { Finding } from '../../adapter.ts';
 import { type FileContent, forecastOf, readBytes, reconcileArtifacts, writeArtifacts } from '../artifact.ts';
-import { fileAction } from '../connection.ts';
+import { type FilesConnection, fileAction } from '../connection.ts';
 import { exists } from '../key-file.ts';
 import { canAccess, folderFindings } from '../paths.ts';
 import { artifact, key, text } from './arguments.ts';
@@ -51,6 +52,10 @@ const input = object({
     values: SIGNATURE_PADDINGS,
     description: 'for RSA keys that sign in Google Cloud, which fixes the padding at the import. Default: pss',
   }),
+  'allow-rotation': optional({
+    kind: 'boolean',
+    description: 'whether Vault or OpenBao may rotate the key, which they fix at the import. Default: true',
+  }),
   'allow-lost': allowLost,
 });
 
@@ -60,17 +65,19 @@ export const packagePaths = (base: string, service: string): readonly [string, s
   `${base}.upload.sh`,
 ];
 
-function filesOf(args: ArgsOf<typeof input>): readonly [FileContent, FileContent] {
+function filesOf({ writtenFiles }: FilesConnection, args: ArgsOf<typeof input>): readonly [FileContent, FileContent] {
   const { data, path: base, service, mechanism } = args;
   if (!isWrappedKey(data) || data.mechanism !== mechanism)
     throw new KeyferryError('argument-invalid', `file.write-package takes a key that was wrapped with ${mechanism}`);
   const target = cloudTarget(args, pemFrom(readBytes(args['wrapping-key'])));
-  const { content, upload } = packageFor(target, basename(base), data.bytes);
+  const problem = packageProblem(target);
+  if (problem !== null)
+    throw new KeyferryError('argument-invalid', `no package was written: ${problem}`, { scope: 'item' });
+  const { content, upload } = packageFor(target, basename(base), data.bytes, writtenFiles.run);
   const [file, script] = packagePaths(base, service);
-  const commands = `#!/bin/sh\nset -e\ncd "$(dirname "$0")"\n${upload(basename(file))}`;
   return [
     { path: file, bytes: content },
-    { path: script, bytes: Buffer.from(commands) },
+    { path: script, bytes: Buffer.from(upload(basename(file))) },
   ];
 }
 
@@ -94,20 +101,21 @@ export const writePackage = fileAction({
     if (base === undefined || service === undefined) return [];
     if (args.like?.locator.label === '' && (await canAccess(base, constants.F_OK, 'folder')))
       return [block(`the key has no label, so its package in ${base} has no name`)];
-    const finding = serviceFinding(args);
-    if (finding?.level === 'block') return [finding];
+    const findings = serviceFindings(args);
+    if (findings[0]?.level === 'block') return findings;
     const { title } = CLOUD_SERVICES[service as CloudServiceName];
     // The clouds know none of these restrictions.
     const losses = lossFindings(namesOf(args.like?.record?.restrictions ?? {}), title, args['allow-lost']);
     if (losses.some(({ level }) => level === 'block')) return losses;
-    for (const file of packagePaths(base, service))
+    const files = packagePaths(base, service);
+    for (const file of files)
       if (await exists(file))
         return [block(`${file} already exists, and keyferry never replaces it; move it, or choose another folder`)];
-    return [...losses, ...(await folderFindings(base)), ...(finding === null ? [] : [finding])];
+    return [...losses, ...(await folderFindings(files[1])), ...findings];
   },
-  expect: async (_connection, { args }) => forecastOf(filesOf(args)),
+  expect: async (connection, { args }) => forecastOf(filesOf(connection, args)),
   async perform(connection, { args }) {
-    const { outputs } = await writeArtifacts(connection, filesOf(args));
+    const { outputs } = await writeArtifacts(connection, filesOf(connection, args));
     return done({ ...outputs, name: nameOf(args) });
   },
   async reconcile(connection, { args, expectation }) {
@@ -117,21 +125,22 @@ export const writePackage = fileAction({
 });
 
 /**
- * Says what the key becomes in the cloud service, or why the service would refuse it. Returns null if this is not known
- * before the run.
+ * Says what the key becomes in the cloud service, or why the service would refuse it. Returns nothing if this is not
+ * known before the run.
  */
-function serviceFinding(args: Partial<ArgsOf<typeof input>>): Finding | null {
+function serviceFindings(args: Partial<ArgsOf<typeof input>>): readonly Finding[] {
   const { path: base, destination, like, 'wrapping-key': file } = args;
-  if (file === undefined || destination === undefined || like === undefined || base === undefined) return null;
+  if (file === undefined || destination === undefined || like === undefined || base === undefined) return [];
   try {
     const target = cloudTarget(args, pemFrom(readRegularFile(file)));
     const problem = packageProblem(target);
+    if (problem !== null) return [block(problem)];
     const name = basename(base);
-    return problem === null
-      ? { ...note(packageNote(target, name)), outputs: { name: cloudKeyName(target, name) } }
-      : block(problem);
+    const usage = usageNote(target);
+    const becomes = { ...note(packageNote(target, name)), outputs: { name: cloudKeyName(target, name) } };
+    return usage === null ? [becomes] : [becomes, note(usage)];
   } catch (error) {
     const reason = error instanceof KeyferryError ? error.message : 'It cannot be read.';
-    return block(`${file} is not the service's public wrapping key: ${reason}`);
+    return [block(`${file} is not the service's public wrapping key: ${reason}`)];
   }
 }
