@@ -21,6 +21,7 @@ inputs:
   hash: { type: string, enum: [sha1, sha256], default: sha256, description: "the hash of RSA-OAEP. Azure accepts only sha1, and Oracle only sha256" }
   with_id: { type: boolean, default: false, description: "adds the id of each key to the name of its file, for keys with the same label" }
   signature: { type: string, enum: [pss, pkcs1], default: pss, description: "the padding of signatures with RSA keys in Google Cloud, which nobody can change after the import. Other services do not fix it" }
+  allow_rotation: { type: boolean, default: true, description: "whether Vault or OpenBao may rotate the keys, which nobody can change after the import" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, because no cloud knows them" }
 
 keys:
@@ -44,17 +45,24 @@ each:
     otherwise: skip
   - id: wrapped
     do: source.wrap-key
-    with: { key: "${{ key }}", wrapping-key: "${{ steps.wrapper.key }}", mechanism: "rsa-aes-kwp-${{ inputs.hash }}", strict: true }
+    with:
+      key: "${{ key }}"
+      wrapping-key: "${{ steps.wrapper.key }}"
+      # Oracle documents plain RSA-OAEP for AES keys, and the RSA-AES key wrap only for private keys.
+      mechanism: "${{ inputs.service == 'oracle' && key.class == 'secret' ? 'rsa-oaep-' : 'rsa-aes-kwp-' }}${{ inputs.hash }}"
+      # Some devices add zero bytes after a private key. Vault and OpenBao ignore them.
+      strict: "${{ !(inputs.service in ['vault', 'openbao']) }}"
   - do: file.write-package
     with:
-      path: "${{ inputs.folder }}/${{ inputs.with_id ? key.plain_label + '-' + key.id : key.plain_label }}"
+      path: "${{ inputs.folder }}/${{ inputs.with_id ? key.file_name_with_id : key.file_name }}"
       service: "${{ inputs.service }}"
       destination: "${{ inputs.destination }}"
       wrapping-key: "${{ inputs.wrapping_key }}"
       like: "${{ key }}"
-      mechanism: "rsa-aes-kwp-${{ inputs.hash }}"
+      mechanism: "${{ inputs.service == 'oracle' && key.class == 'secret' ? 'rsa-oaep-' : 'rsa-aes-kwp-' }}${{ inputs.hash }}"
       data: "${{ steps.wrapped.data }}"
       signature-padding: "${{ inputs.signature }}"
+      allow-rotation: "${{ inputs.allow_rotation }}"
       allow-lost: "${{ inputs.allow_lost }}"
 
 finally:

@@ -58,7 +58,7 @@ each:
       subject: "${{ inputs.subject }}"
       names: "${{ inputs.names }}"
       label: "${{ key.label }}" # replaces {label}
-      path: "${{ inputs.folder }}/${{ inputs.with_id ? key.plain_label + '-' + key.id : key.plain_label }}.csr"
+      path: "${{ inputs.folder }}/${{ inputs.with_id ? key.file_name_with_id : key.file_name }}.csr"
 
 policy:
   concurrency: 16

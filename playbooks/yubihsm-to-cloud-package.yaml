@@ -21,11 +21,14 @@ inputs:
   hash: { type: string, enum: [sha1, sha256], default: sha256, description: "the hash of RSA-OAEP. Azure accepts only sha1, and Oracle only sha256" }
   with_id: { type: boolean, default: false, description: "adds the id of each key to the name of its file, for keys with the same label" }
   signature: { type: string, enum: [pss, pkcs1], default: pss, description: "the padding of signatures with RSA keys in Google Cloud, which nobody can change after the import. Other services do not fix it" }
+  allow_rotation: { type: boolean, default: true, description: "whether Vault or OpenBao may rotate the keys, which nobody can change after the import" }
 
 keys:
   from: token
-  # The device exports no HMAC keys for other devices. Wrap keys stay on it.
-  where: key.type in ["aes", "rsa", "ec"] && key.class != "public" && !key.wrap && !key.unwrap && key.label.startsWith(inputs.prefix)
+  # The device exports no HMAC keys for other devices. Wrap keys stay on it. Only Vault and OpenBao get Ed25519 keys.
+  where: >-
+    (key.type in ["aes", "rsa", "ec"] || key.curve == "Ed25519" && inputs.service in ["vault", "openbao"])
+    && key.class != "public" && !key.wrap && !key.unwrap && key.label.startsWith(inputs.prefix)
 
 prepare:
   # The plan blocks if the folder contains older packages. They may belong to another wrapping key.
@@ -49,7 +52,7 @@ each:
     with: { key: "${{ key }}", wrapping-key: "${{ steps.wrapper.key }}", as: key, mechanism: "rsa-aes-kwp-${{ inputs.hash }}" }
   - do: file.write-package
     with:
-      path: "${{ inputs.folder }}/${{ inputs.with_id ? key.plain_label + '-' + key.id : key.plain_label }}"
+      path: "${{ inputs.folder }}/${{ inputs.with_id ? key.file_name_with_id : key.file_name }}"
       service: "${{ inputs.service }}"
       destination: "${{ inputs.destination }}"
       wrapping-key: "${{ inputs.wrapping_key }}"
@@ -57,6 +60,7 @@ each:
       mechanism: "rsa-aes-kwp-${{ inputs.hash }}"
       data: "${{ steps.wrapped.data }}"
       signature-padding: "${{ inputs.signature }}"
+      allow-rotation: "${{ inputs.allow_rotation }}"
 
 finally:
   - do: token.delete-key

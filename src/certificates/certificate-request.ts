@@ -52,7 +52,7 @@ interface IdentityText {
 
 /** Throws `argument-invalid` if a text is not in the right form. */
 export function identityFromText({ subject, names, label, attributes, isRsa }: IdentityText): RequestedIdentity {
-  const withLabel = (text: string): string => text.replaceAll('{label}', label);
+  const withLabel = (text: string): string => text.replaceAll('{label}', () => label);
   const alternativeNames = names
     .split(',')
     .map((name) => withLabel(name.trim()))

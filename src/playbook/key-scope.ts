@@ -1,7 +1,7 @@
 /** Gives expressions the fields of a key, as the inventory has them. */
 import { ATTRIBUTE_NAMES, type KeyRecord, snakeName } from '../keys/key-record.ts';
 import type { KeyScope } from './model.ts';
-import { plainLabel } from './plain-label.ts';
+import { fileName, plainLabel } from './plain-label.ts';
 
 const ATTRIBUTE_FIELDS = ATTRIBUTE_NAMES.map((name) => [name, snakeName(name)] as const);
 
@@ -38,6 +38,8 @@ function fieldsOf(record: KeyRecord): Fields {
   const fields: Fields = {
     label,
     plain_label: plainLabel(label),
+    file_name: fileName(label),
+    file_name_with_id: fileName(label, id),
     id,
     class: record.class,
     type,

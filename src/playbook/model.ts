@@ -174,7 +174,7 @@ export interface KeyScope {
   /** The value of `${{ key }}`, a KeyRef. */
   readonly ref: unknown;
   /**
-   * The fields label, plain_label, id, class, type, bits, curve, kcv and may_leave, and the attributes in snake case.
+   * The fields that KEY_FIELDS in symbols.ts lists.
    */
   readonly fields: Readonly<Record<string, string | number | boolean | null>>;
 }

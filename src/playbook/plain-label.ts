@@ -1,4 +1,4 @@
-/** Makes names that cloud services accept from the labels of keys: the field `key.plain_label` of expressions. */
+/** Makes names for cloud services and files from the labels of keys: `key.plain_label` and `key.file_name`. */
 import { createHash } from 'node:crypto';
 
 /** Letters that Unicode does not decompose into a plain letter and an accent. */
@@ -38,6 +38,21 @@ export function plainLabel(label: string): string {
   if (isReadable) return plain;
   // Letters of other scripts and the end of a long label are lost. A digest of the whole label keeps such names
   // different.
-  const digest = createHash('sha256').update(label).digest('hex').slice(0, 8);
-  return `${plain.slice(0, LONGEST).replace(/-+$/, '')}-${digest}`.replace(/^-/, '');
+  return `${plain.slice(0, LONGEST).replace(/-+$/, '')}-${digestOf(label)}`.replace(/^-/, '');
+}
+
+const digestOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 8);
+
+/** File systems allow 255 bytes, and the name still gets an extension. */
+const LONGEST_FILE_NAME = 237;
+
+/**
+ * Converts a label, and an id in hex if there is one, to the name of a file without its extension. It is the plain
+ * label without slashes, which would name folders. Only an empty label gives an empty name. If two keys get the same
+ * name, the planner reports it.
+ */
+export function fileName(label: string, id?: string): string {
+  const plain = plainLabel(label).replace(/^\/+/, '').replaceAll('/', '-');
+  const name = (plain === '' && label !== '' ? digestOf(label) : plain) + (id === undefined ? '' : `-${id}`);
+  return name.length <= LONGEST_FILE_NAME ? name : `${name.slice(0, LONGEST_FILE_NAME - 9)}-${digestOf(name)}`;
 }

@@ -134,6 +134,8 @@ export type FieldType = 'string' | 'int' | 'double' | 'bool';
 export const KEY_FIELDS: Readonly<Record<string, FieldType>> = {
   label: 'string',
   plain_label: 'string',
+  file_name: 'string',
+  file_name_with_id: 'string',
   id: 'string',
   class: 'string',
   type: 'string',

@@ -3,7 +3,7 @@
  * killed process also leaves an unfinished file with a temporary name. The next process that writes the same file
  * deletes it. On file systems without hard links, such as exFAT, a crash can also leave an empty file under a new name.
  */
-import { randomBytes } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { chmodSync, closeSync, existsSync, linkSync, lstatSync, openSync, rmSync } from 'node:fs';
 import { chmod, link, lstat, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
@@ -122,7 +122,7 @@ export async function buildFolder(path: string, build: (draft: string) => Promis
  */
 async function newTemporaryName(path: string): Promise<string> {
   const folder = dirname(path);
-  const prefix = `.${basename(path)}.`;
+  const prefix = `.${shortened(basename(path), TEMPORARY_BYTES)}.`;
   // A folder that cannot be read may still be writable, and files of other users stay.
   for (const name of await readdir(folder).catch(() => [])) {
     const [, pid, started = ''] = (name.startsWith(prefix) && TEMPORARY.exec(name.slice(prefix.length))) || [];
@@ -131,6 +131,55 @@ async function newTemporaryName(path: string): Promise<string> {
   }
   const { pid, started } = markOf(process.pid);
   return join(folder, `${prefix}${pid}-${started}-${randomBytes(6).toString('hex')}.tmp`);
+}
+
+/** The most that a temporary name adds: two dots, a process id, its start time, the random part and the extension. */
+const TEMPORARY_BYTES = 48;
+
+/** NAME_MAX of the usual file systems. */
+const MAX_NAME_BYTES = 255;
+
+/** Says why no file can have this path, or returns null. */
+export function nameProblem(path: string): string | null {
+  const bytes = Buffer.byteLength(basename(path));
+  const remedy = 'in a playbook, key.file_name makes a name from any label';
+  if (path.includes('\0')) return `the name of its file would contain a zero byte; ${remedy}`;
+  if (path.endsWith('/')) return `its file in ${path} would have no name; ${remedy}`;
+  return bytes > MAX_NAME_BYTES
+    ? `the name of its file would have ${bytes} bytes, and file systems allow ${MAX_NAME_BYTES}; ${remedy}`
+    : null;
+}
+
+/** Leaves room for so many more bytes. A name that had to be cut ends with a digest, so different names stay so. */
+function shortened(name: string, room: number): string {
+  if (Buffer.byteLength(name) + room <= MAX_NAME_BYTES) return name;
+  const digest = createHash('sha256').update(name).digest('hex').slice(0, 16);
+  // encodeInto never cuts a character in two.
+  const { read } = new TextEncoder().encodeInto(name, new Uint8Array(MAX_NAME_BYTES - room - digest.length - 1));
+  return `${name.slice(0, read)}-${digest}`;
+}
+
+/**
+ * The name of a file while it is being written, for callers that must find it again after a crash. It works for every
+ * path that can name a file. With `owner`, such as the id of a run, two writers of one file get different names.
+ */
+export function unfinishedName(path: string, owner?: string): string {
+  const suffix = `${owner === undefined ? '' : `.${owner}`}.keyferry-part`;
+  const folder = path.slice(0, path.lastIndexOf('/') + 1);
+  return `${folder}${shortened(path.slice(folder.length), suffix.length)}${suffix}`;
+}
+
+/** True if the error says that no file has this path. A path that is too long or has a zero byte names none. */
+export const isNoSuchFile = (error: unknown): boolean =>
+  ['ENOENT', 'ENOTDIR', 'ENAMETOOLONG', 'ERR_INVALID_ARG_VALUE'].includes((error as NodeJS.ErrnoException).code ?? '');
+
+/** Deletes a file. Does nothing if no file has this path. */
+export async function removeFile(path: string): Promise<void> {
+  try {
+    await rm(path);
+  } catch (error) {
+    if (!isNoSuchFile(error)) throw error;
+  }
 }
 
 const TEMPORARY = /^(\d+)-(\d*)-[0-9a-f]{12}\.tmp$/;

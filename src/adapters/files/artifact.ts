@@ -4,11 +4,10 @@
  * that belongs to another run, key or person.
  */
 import { createHash } from 'node:crypto';
-import { rm } from 'node:fs/promises';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { ClearKey } from '../../keys/clear-key.ts';
 import { readRegularFile } from '../../storage/read-file.ts';
-import { writeWholeFile } from '../../storage/write-file.ts';
+import { removeFile, unfinishedName, writeWholeFile } from '../../storage/write-file.ts';
 import { ABSENT, applied, done } from '../actions/action.ts';
 import type { ActionResult, Expectation, Forecast, Reconciliation } from '../adapter.ts';
 import type { FileOwner, FilesConnection } from './connection.ts';
@@ -38,10 +37,6 @@ export function artifactBytes(data: unknown): Uint8Array {
   });
 }
 
-/** The name of a file while it is being written. If an interrupted run leaves such a file, the next plan reports it. */
-export const unfinishedName = (path: string, run?: string): string =>
-  `${path}${run === undefined ? '' : `.${run}`}.keyferry-part`;
-
 export interface FileContent {
   readonly path: string;
   readonly bytes: Uint8Array;
@@ -59,13 +54,14 @@ export async function writeArtifact({ path, bytes, replace = false }: FileConten
   // half of this file.
   const temporary = unfinishedName(path, owner?.run);
   try {
-    await rm(temporary, { force: true });
+    await removeFile(temporary);
     const existing = (await exists(path)) ? readRegularFile(path) : null;
     if (existing !== null && Buffer.compare(existing, bytes) === 0) return;
     const isOwn = existing !== null && owner?.hasWritten(path, existing) === true;
     await writeWholeFile(path, bytes, { temporary, replace: replace || isOwn });
   } catch (cause) {
-    await rm(temporary, { force: true });
+    // The first error says what is wrong with the folder.
+    await removeFile(temporary).catch(() => undefined);
     const isTaken = (cause as NodeJS.ErrnoException).code === 'EEXIST';
     const message = isTaken ? ALREADY_THERE : cause instanceof Error ? cause.message : String(cause);
     const hint = isTaken ? 'Move the existing file to another folder, or choose another path. Then retry.' : undefined;
@@ -100,7 +96,7 @@ export async function reconcileArtifacts(
   paths: readonly [string, ...string[]],
 ): Promise<Reconciliation> {
   // An interrupted call can leave an unfinished file even if the complete one exists.
-  for (const path of paths) await rm(unfinishedName(path, writtenFiles.run), { force: true });
+  for (const path of paths) await removeFile(unfinishedName(path, writtenFiles.run));
   const [result] = paths;
   const contents = paths.map(contentOf);
   const [bytes] = contents;

@@ -9,10 +9,8 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { CLEAR_KEY_TYPES, ClearKey, fingerprintClearKey, isClearMethod } from '../../keys/clear-key.ts';
 import { sameFingerprint } from '../../keys/fingerprint.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
+import { isNoSuchFile, unfinishedName } from '../../storage/write-file.ts';
 import { boundDevice, type FilesConnection } from './connection.ts';
-
-/** The name of the file while it is being written. */
-export const partName = (path: string): string => `${path}.keyferry-part`;
 
 /**
  * Rejects unless the file still holds the imported key and the device has this key now. The file may be the only copy
@@ -53,7 +51,7 @@ export async function requireContent(path: string, key: ClearKey): Promise<void>
  * deleted and the content stays.
  */
 export async function removeUnfinished(path: string): Promise<void> {
-  const unfinished = partName(path);
+  const unfinished = unfinishedName(path);
   if ((await exists(unfinished)) && (await exists(path)) && (await lstat(unfinished)).ino === (await lstat(path)).ino)
     await rm(unfinished);
   else await shredIfThere(unfinished);
@@ -98,7 +96,7 @@ export async function exists(path: string): Promise<boolean> {
     await lstat(path);
     return true;
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false;
+    if (isNoSuchFile(error)) return false;
     throw error;
   }
 }

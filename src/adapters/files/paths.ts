@@ -2,6 +2,7 @@
 import { constants } from 'node:fs';
 import { access, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { nameProblem } from '../../storage/write-file.ts';
 import { block } from '../actions/action.ts';
 import type { Finding } from '../adapter.ts';
 
@@ -15,8 +16,10 @@ export async function canAccess(path: string, mode: number, kind: 'file' | 'fold
   }
 }
 
-/** Blocks a call that writes a file if its folder is missing or belongs to others. */
+/** Blocks a call that writes a file if its name is impossible, or its folder is missing or belongs to others. */
 export async function folderFindings(path: string): Promise<readonly Finding[]> {
+  const problem = nameProblem(path);
+  if (problem !== null) return [block(problem)];
   const folder = dirname(path);
   return (await canAccess(folder, constants.W_OK, 'folder'))
     ? []

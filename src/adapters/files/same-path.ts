@@ -1,6 +1,7 @@
 /** Says which paths mean the same file. */
-import { statSync } from 'node:fs';
+import { type Stats, statSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
+import { isNoSuchFile } from '../../storage/write-file.ts';
 
 /** Gives two paths the same text if they mean the same file. */
 export class SamePaths {
@@ -25,13 +26,22 @@ export class SamePaths {
  * can replace another one.
  */
 function ignoresCase(folder: string): boolean {
-  const stats = statSync(folder, { throwIfNoEntry: false });
+  const stats = statsOf(folder);
   const parent = dirname(folder);
   if (stats === undefined) return false;
   if (parent === folder || statSync(parent).dev !== stats.dev) return true;
   const name = basename(folder);
   const otherCase = name === name.toLowerCase() ? name.toUpperCase() : name.toLowerCase();
   if (otherCase === name) return ignoresCase(parent);
-  const other = statSync(resolve(parent, otherCase), { throwIfNoEntry: false });
+  const other = statsOf(resolve(parent, otherCase));
   return other !== undefined && other.ino === stats.ino && other.dev === stats.dev;
+}
+
+function statsOf(path: string): Stats | undefined {
+  try {
+    return statSync(path);
+  } catch (error) {
+    if (isNoSuchFile(error)) return undefined;
+    throw error;
+  }
 }

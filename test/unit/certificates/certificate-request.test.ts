@@ -66,3 +66,14 @@ describe('a certificate request', () => {
     );
   });
 });
+
+it('takes dollar signs in a label as they are', () => {
+  const { subject } = identityFromText({
+    subject: 'CN={label}',
+    names: '',
+    label: "a$&$'",
+    attributes: {},
+    isRsa: true,
+  });
+  expect(Buffer.from(subject).toString()).toContain("a$&$'");
+});

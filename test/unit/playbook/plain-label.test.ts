@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { plainLabel } from '../../../src/playbook/plain-label.ts';
+import { fileName, plainLabel } from '../../../src/playbook/plain-label.ts';
 
 it.each([
   ['payments-1', 'payments-1'],
@@ -19,4 +19,23 @@ it('keeps labels of other scripts, and long ones, apart', () => {
   expect(new Set(plain).size).toBe(labels.length);
   for (const text of plain) expect(text).toMatch(/^[a-zA-Z0-9:/_-]{8,210}$/);
   expect(plain[0]).toMatch(/^1-[0-9a-f]{8}$/);
+});
+
+it.each([
+  ['prod/db', undefined, 'prod-db'],
+  ['/db', '01', 'db-01'],
+  ['(old) key:1', undefined, '-old-key:1'],
+  ['', undefined, ''],
+])('names the file of %j with the id %s', (label, id, name) => {
+  expect(fileName(label, id)).toBe(name);
+});
+
+it('gives every label a file name that leaves room for an extension, and keeps long ids apart', () => {
+  const names = [
+    fileName('/'),
+    fileName('\u0301'),
+    ...['01', '02'].map((end) => fileName('a', 'ff'.repeat(200) + end)),
+  ];
+  expect(new Set(names).size).toBe(4);
+  for (const name of names) expect(name).toMatch(/^[\w-]{1,237}$/);
 });

@@ -3,10 +3,10 @@ import { lstat, rm } from 'node:fs/promises';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { CLEAR_KEY_TYPES, ClearKey, fingerprintClearKey } from '../../../keys/clear-key.ts';
 import { object, path, required } from '../../../schema/shape.ts';
-import { writeWholeFile } from '../../../storage/write-file.ts';
+import { unfinishedName, writeWholeFile } from '../../../storage/write-file.ts';
 import { ABSENT, applied, block, done, note } from '../../actions/action.ts';
 import { fileAction } from '../connection.ts';
-import { attempt, contentOf, exists, partName, removeUnfinished, requireContent } from '../key-file.ts';
+import { attempt, contentOf, exists, removeUnfinished, requireContent } from '../key-file.ts';
 import { folderFindings } from '../paths.ts';
 import { artifact, text } from './arguments.ts';
 
@@ -38,7 +38,7 @@ export const writePlaintext = fileAction({
     if (file === undefined) return [];
     if (await exists(file))
       return [block(`${file} already exists, and keyferry never replaces it; move it, or choose another folder`)];
-    const part = partName(file);
+    const part = unfinishedName(file);
     const left = `${part} contains a part of a key in clear, left by an interrupted run; it will be shredded`;
     return (await exists(part)) ? [note(left)] : await folderFindings(file);
   },
@@ -49,7 +49,7 @@ export const writePlaintext = fileAction({
   /** If the file already holds this key, a crash has interrupted an earlier attempt after the last write. */
   async perform(_connection, { args: { path: file, data } }) {
     const key = clearKey(data);
-    const temporary = partName(file);
+    const temporary = unfinishedName(file);
     await attempt(file, 'write', async () => {
       // On a file system without hard links, a crash can also leave the empty file that reserved the name (see
       // `publishFile`).

@@ -5,7 +5,7 @@
  */
 
 import { createPublicKey, verify } from 'node:crypto';
-import { lstat, rm } from 'node:fs/promises';
+import { lstat } from 'node:fs/promises';
 import {
   identityFromText,
   identityOf,
@@ -20,7 +20,7 @@ import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { type KeyRef, labelText } from '../../../keys/key-record.ts';
 import { type LastingArgsOf, object, optional, path, required } from '../../../schema/shape.ts';
 import { readRegularFile } from '../../../storage/read-file.ts';
-import { writeWholeFile } from '../../../storage/write-file.ts';
+import { nameProblem, removeFile, unfinishedName, writeWholeFile } from '../../../storage/write-file.ts';
 import { ABSENT, applied, block, done, note } from '../../actions/action.ts';
 import { key, optionalKey } from '../../actions/arguments.ts';
 import { nameIn } from '../certificates.ts';
@@ -104,9 +104,6 @@ const unwritable = (file: string, cause: unknown): KeyferryError => {
   });
 };
 
-/** The request while it is being written. */
-const unfinishedFile = (file: string): string => `${file}.keyferry-part`;
-
 const taken = (file: string): string =>
   `${file} already exists, but is not a request of this key; move it to another folder`;
 
@@ -154,6 +151,8 @@ export const requestCertificate = pkcs11Action({
   async preview(token, args) {
     const { key: ref, path: file } = args;
     if (file === undefined) return [];
+    const problem = nameProblem(file);
+    if (problem !== null) return [block(problem)];
     const existing = await requestAt(file);
     if (ref !== undefined) {
       const { facts, spki } = await publicFacts(token, ref);
@@ -177,18 +176,18 @@ export const requestCertificate = pkcs11Action({
   async perform(token, { args }) {
     const { path: file, key: ref } = args;
     const { facts, spki } = await publicFacts(token, ref);
-    const unfinished = unfinishedFile(file);
+    const unfinished = unfinishedName(file);
     const existing = await requestAt(file);
     if (existing !== null && !isSame(existing, spki))
       throw new KeyferryError('file-unreadable', taken(file), { scope: 'item' });
     if (existing === null) {
       const request = await signedBy(token, facts, requestToSign(identityFor(args, facts), spki), spki);
       try {
-        await rm(unfinished, { force: true });
+        await removeFile(unfinished);
         // The request is public: people send it to an authority.
         await writeWholeFile(file, request, { temporary: unfinished, replace: false, mode: 0o644 });
       } catch (error) {
-        await rm(unfinished, { force: true }).catch(() => undefined);
+        await removeFile(unfinished).catch(() => undefined);
         throw unwritable(file, error);
       }
       // Another run may have written to the same temporary file.
@@ -200,7 +199,7 @@ export const requestCertificate = pkcs11Action({
   async reconcile(token, { args }) {
     const { spki } = await publicFacts(token, args.key);
     // An interrupted call can leave this file even if the request is complete.
-    await rm(unfinishedFile(args.path), { force: true }).catch((error) => {
+    await removeFile(unfinishedName(args.path)).catch((error) => {
       throw unwritable(args.path, error);
     });
     return isSame(await requestAt(args.path), spki) ? applied(done({ request: args.path })) : ABSENT;
