@@ -23,6 +23,7 @@ devices:
 inputs:
   prefix: { type: string, default: payments-, description: moves the keys whose label begins with this text }
   extractable: { type: boolean, default: false, description: "with false, the new keys can never be exported again" }
+  keep: { type: string, default: "", description: "attributes that keep the value of the source, with commas between them: private, sensitive, sign-recover" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date" }
   allow_undeletable: { type: boolean, default: false, description: "also copies keys that nobody can delete; nobody can delete the copy either" }
 
@@ -66,6 +67,7 @@ each:
       unwrapping-key: "${{ steps.twin.key }}"
       like: "${{ key }}" # label, id, type and usage of the source key
       attributes: { extractable: "${{ inputs.extractable }}" }
+      keep: "${{ inputs.keep }}"
       allow-lost: "${{ inputs.allow_lost }}"
       allow-undeletable: "${{ inputs.allow_undeletable }}"
     retry: { attempts: 5, backoff: exponential }

@@ -17,6 +17,7 @@ inputs:
   name: { type: string, minimum: 1, description: "the name of the handover, as in step 1" }
   without: { type: string, default: "", description: "files of HMAC keys and generic secrets that are not unpacked, such as an older version, with commas between them" }
   extractable: { type: boolean, default: false, description: "with false, the new keys can never be exported again" }
+  keep: { type: string, default: "", description: "attributes that keep the value of the source, with commas between them: private, sensitive, sign-recover" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date" }
   allow_undeletable: { type: boolean, default: false, description: "also creates keys that nobody can delete" }
 
@@ -57,6 +58,7 @@ each:
       mechanism: "${{ key.class == 'secret' && key.bits <= 2032 ? 'rsa-oaep-sha1' : 'rsa-aes-kwp-sha1' }}"
       like: "${{ key }}" # label, id, type and usage of the source key
       attributes: { extractable: "${{ inputs.extractable }}" }
+      keep: "${{ inputs.keep }}"
       allow-lost: "${{ inputs.allow_lost }}"
       allow-undeletable: "${{ inputs.allow_undeletable }}"
   - when: key.class == "private" || key.type == "aes" || key.type == "des3"

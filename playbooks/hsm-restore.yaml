@@ -21,6 +21,7 @@ inputs:
   prefix: { type: string, default: "", description: restores the keys whose label begins with this text }
   without: { type: string, default: "", description: "files that are not restored, with commas between them, such as an older version of a key" }
   extractable: { type: boolean, default: false, description: "with false, the new keys can never be exported again" }
+  keep: { type: string, default: "", description: "attributes that keep the value of the source, with commas between them: private, sensitive, sign-recover" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date" }
   allow_undeletable: { type: boolean, default: false, description: "also creates keys that nobody can delete" }
 
@@ -61,6 +62,7 @@ each:
       mechanism: "${{ key.class == 'secret' && key.bits <= 2032 ? 'rsa-oaep-sha1' : 'rsa-aes-kwp-sha1' }}"
       like: "${{ key }}" # label, id, type and usage of the source key
       attributes: { extractable: "${{ inputs.extractable }}" }
+      keep: "${{ inputs.keep }}"
       allow-lost: "${{ inputs.allow_lost }}"
       allow-undeletable: "${{ inputs.allow_undeletable }}"
   - when: key.class == "private" || key.type == "aes" || key.type == "des3"

@@ -12,6 +12,7 @@
  * process of their own.
  */
 import type { DataCipherName } from '../encrypted-data/data-cipher.ts';
+import type { Difference } from '../keys/differences.ts';
 import type { Fingerprint, FingerprintMethod } from '../keys/fingerprint.ts';
 import type { KeyClass, KeyRecord, KeyRef, KeyType, Locator } from '../keys/key-record.ts';
 import type { Secret } from '../keys/secret.ts';
@@ -38,6 +39,14 @@ export interface Device {
     calls: readonly Readonly<Record<string, unknown>>[],
     salt: Uint8Array | null,
   ): Promise<readonly (readonly Finding[])[]>;
+  /**
+   * Says for each call which attributes the copies that it creates will not share with their sources. Changes nothing.
+   * Absent: the device creates no copies.
+   */
+  differences?(
+    action: string,
+    calls: readonly Readonly<Record<string, unknown>>[],
+  ): Promise<readonly (readonly Difference[])[]>;
   /**
    * Called before an action creates something; changes nothing. `source` is the fingerprint of the key that will
    * arrive, if known.

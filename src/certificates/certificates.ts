@@ -1,4 +1,5 @@
 /** The certificates of a key, as steps pass them on from one device to another. */
+import type { Traits } from '../keys/traits.ts';
 
 export interface Certificate {
   readonly der: Uint8Array;
@@ -6,6 +7,8 @@ export interface Certificate {
   readonly label: string;
   /** Hex. Absent if the certificate has the id of its key. */
   readonly id?: string;
+  /** The attributes of its object, if it comes from a PKCS#11 device. */
+  readonly traits?: Traits;
 }
 
 export interface Certificates {

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { Fingerprint } from './fingerprint.ts';
 import type { Restrictions } from './restrictions.ts';
+import type { Traits } from './traits.ts';
 
 /**
  * All boolean key attributes. Playbooks write them as `wrap-with-trusted` and expressions as `key.wrap_with_trusted`.
@@ -222,6 +223,8 @@ export interface KeyRecord {
   readonly attributes: KeyAttributes;
   /** Absent if the key has none, and in plans of versions that did not read them. */
   readonly restrictions?: Restrictions;
+  /** Absent if the key has none, and in plans of versions that did not read them. */
+  readonly traits?: Traits;
   /**
    * True if the device keeps failing to report the type, the length or a use of this object, and `reason` says which. A
    * condition on keys may then have left it out by mistake.

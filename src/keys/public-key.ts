@@ -7,6 +7,7 @@ import { pemBlock } from '../encoding/pem.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { spkiFromPoint } from './curve.ts';
 import type { NamedCurve } from './key-record.ts';
+import type { Traits } from './traits.ts';
 
 /** Id and label of the public object of a pair, in hex. Some programs give the two halves of a pair different ones. */
 export interface HalfName {
@@ -19,6 +20,8 @@ export interface PublicKey {
   readonly pem: string;
   /** Only if the key comes from a device that stores it as an object of its own. */
   readonly name?: HalfName;
+  /** The attributes of that object. */
+  readonly traits?: Traits;
 }
 
 export interface RsaNumbers {

@@ -14,6 +14,7 @@ import type { Finding } from '../adapters/adapter.ts';
 import { SamePaths } from '../adapters/files/same-path.ts';
 import { groupBy } from '../collections/lists-by-key.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import type { Difference } from '../keys/differences.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
@@ -40,6 +41,8 @@ export interface Draft {
   missing: readonly string[];
   /** Set if the copy on the target was compared with the fingerprint from the run that moved the key. */
   comparedBy?: FingerprintMethod;
+  /** The attributes that will differ on the copies of the item's objects. */
+  differences: readonly Difference[];
   gate?: PlanItem['gate'];
   refutes?: PlanItem['refutes'];
   successor?: PlanItem['successor'];
@@ -53,6 +56,7 @@ export const newDraft = (scope: Scope, record: KeyRecord | null): Draft => ({
   notes: [],
   there: null,
   missing: [],
+  differences: [],
 });
 
 const addOnce = (list: string[], text: string): void => {
@@ -319,8 +323,31 @@ async function previewStep(
     }
     applyFindings(draft, stepFindings);
   }
+  await noteDifferences(step, askedDrafts, calls, context);
   if (step.spec.establishes === 'successor')
     await Promise.all(askedDrafts.map((draft) => noteFoundSuccessor(step, draft, context)));
+}
+
+async function noteDifferences(
+  step: Step,
+  drafts: readonly Draft[],
+  calls: readonly Record<string, unknown>[],
+  { targets, playbook, namesDifferences }: PreviewContext,
+): Promise<void> {
+  const { effect, establishes } = step.spec;
+  const isCopying = effect === 'create' ? isKept(step, playbook) : effect === 'change' && establishes !== undefined;
+  // A key that is on the target already keeps its attributes, but it may still get its certificates.
+  const asked = drafts.flatMap((draft, at) =>
+    draft.action === 'move' && (draft.there === null || establishes === undefined)
+      ? [{ draft, call: calls[at] ?? {} }]
+      : [],
+  );
+  if (namesDifferences !== true || !isCopying || asked.length === 0) return;
+  const answers = await targets.get(step.target)?.device.differences?.(
+    step.action,
+    asked.map(({ call }) => call),
+  );
+  for (const [at, { draft }] of asked.entries()) draft.differences = [...draft.differences, ...(answers?.[at] ?? [])];
 }
 
 function decide(draft: Draft, finding: Finding, step: Step, playbook: Playbook): void {

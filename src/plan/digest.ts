@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto';
 import type { BoundDevice } from '../adapters/adapter.ts';
 import { canonicalJson } from '../encoding/canonical-json.ts';
 import { ATTRIBUTE_NAMES, type KeyAttributes, type KeyRecord, type Locator } from '../keys/key-record.ts';
+import type { Traits } from '../keys/traits.ts';
 import type { Json } from '../playbook/model.ts';
 import type { PlanDevice, PlanHead, PlanItem } from './model.ts';
 
@@ -18,6 +19,17 @@ function shared<T extends string>(text: T): T {
   const known = SHARED_TEXTS.get(text);
   if (known === undefined) SHARED_TEXTS.set(text, text);
   return (known ?? text) as T;
+}
+
+const SHARED_TRAITS = new Map<string, Traits>();
+
+/** Only traits without a name or a key in them are the same for many keys. */
+function sharedTraits(traits: Traits): Traits {
+  if (traits.subject !== undefined || traits['public-key-info'] !== undefined) return traits;
+  const text = JSON.stringify(traits);
+  const known = SHARED_TRAITS.get(text);
+  if (known === undefined) SHARED_TRAITS.set(text, traits);
+  return known ?? traits;
 }
 
 /** Returns the attributes in a fixed order. */
@@ -77,6 +89,7 @@ export function plannedRecord(record: KeyRecord, handle = ''): KeyRecord {
     reason: record.reason,
     ...(record.isLogin === undefined ? {} : { isLogin: record.isLogin }),
     ...(record.restrictions === undefined ? {} : { restrictions: record.restrictions }),
+    ...(record.traits === undefined ? {} : { traits: sharedTraits(record.traits) }),
   };
 }
 
@@ -160,6 +173,7 @@ export function digestDocument(head: HeadWithoutDigest, playbook: Json): Json {
     },
     blocks: head.blocks,
     warnings: head.warnings,
+    differences: head.differences,
     override: head.override,
     items: head.itemsHash,
   };

@@ -67,12 +67,16 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     override,
     openFolders: options.openFolders,
     warnings: gateWarnings,
+    namesDifferences: true,
     now: (options.now?.() ?? new Date()).getTime(),
     planScope: { inputs, steps: {} },
   });
   // The inventory comes first, because it reads everything that the previews need to know about the source keys. So
   // each key is read only once.
-  const { items, warnings, exposesPlaintext, inventory, present } = await planItems(context, options.onProgress);
+  const { items, warnings, differences, exposesPlaintext, inventory, present } = await planItems(
+    context,
+    options.onProgress,
+  );
   if (present !== undefined) options.onInventory?.(present);
   const having = (gate: PlanItem['gate']): number =>
     items.filter((item) => item.gate === gate && item.action === 'move').length;
@@ -122,6 +126,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
           ]),
       ...(pace.inWords === null ? [] : [pace.inWords]),
     ],
+    ...(differences.length === 0 ? {} : { differences }),
     version: options.version,
     createdAt: (options.now?.() ?? new Date()).toISOString(),
     ...(inventory === undefined ? {} : { inventory }),

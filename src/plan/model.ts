@@ -7,6 +7,7 @@ import type { FileRow } from '../adapters/files/source-files.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import type { Json, PlaybookFile } from '../playbook/model.ts';
+import type { CountedDifference } from './differences.ts';
 
 export const PLAN_FORMAT = 1;
 
@@ -25,8 +26,8 @@ export interface PlanItem {
   /** Information that does not change the action. */
   readonly notes: readonly string[];
   /**
-   * What the gate said about a key that the run switches off or destroys. proven: it has another way. only-here: it has
-   * none, and the playbook claims none. overridden: the gate refused, and the operator overrode it.
+   * The answer of the gate for a key that the run switches off or destroys. proven: it has another way. only-here: it
+   * has none, and the playbook claims none. overridden: the gate refused, and the operator overrode it.
    */
   readonly gate?: 'proven' | 'only-here' | 'overridden';
   /** True if the plan saw that the copy or successor which earlier runs recorded is lost. */
@@ -148,6 +149,8 @@ export interface PlanHead {
   /** Problems of the whole plan that prevent a run. */
   readonly blocks: readonly string[];
   readonly warnings: readonly string[];
+  /** The attributes that will differ on the copies. Absent if there are none, and in plans of earlier releases. */
+  readonly differences?: readonly CountedDifference[];
   readonly version: string;
   readonly createdAt: string;
   /**

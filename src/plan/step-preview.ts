@@ -27,6 +27,8 @@ export interface PreviewContext {
   readonly gate?: Gate | undefined;
   /** The reason with which the operator overrides the gate. */
   readonly override?: string | undefined;
+  /** True if the devices are also asked which attributes will differ on the copies. */
+  readonly namesDifferences?: true;
   /** Gets the warnings of the gate. */
   readonly warnings?: Set<string>;
   /** Contains only the playbook's inputs. */
@@ -36,7 +38,7 @@ export interface PreviewContext {
 }
 
 export interface PreviewOptions extends Omit<PreviewContext, 'answers' | 'targets' | 'gate'> {
-  /** What earlier runs have done. Without it, the gate is not asked. */
+  /** The gate is asked only if the ledger of the earlier runs is given. */
   readonly ledger?: Ledger | undefined;
   readonly openFolders?: OpenFolders | undefined;
   /** Milliseconds since the epoch. */

@@ -14,7 +14,7 @@ export interface Work {
   readonly noun: 'key' | 'file';
   /** The verb in a question (`ask`), after "will", after "not", and while the run goes on (`now`). */
   readonly verbs: Readonly<Record<'ask' | 'will' | 'not' | 'now', string>>;
-  /** What a rollback takes back: copies of keys, the switched-off usage, results beside files, or replaced files. */
+  /** A rollback takes back copies of keys, the switched-off usage, results beside files, or replaced files. */
   readonly undoes: 'copies' | 'usage' | 'results' | 'files';
   /** True if the run works on objects where they are, so that `verify` refuses it. */
   readonly isInPlace: boolean;
@@ -104,7 +104,7 @@ export function exposureOf(head: Pick<PlanHead, 'prepare' | 'each'>): string {
   return `${nounOf(head) === 'file' ? 'the content of the files' : 'key bytes'} in clear to this computer`;
 }
 
-/** What people read at the end of a run that has tried keys. */
+/** People read this at the end of a run that has tried keys. */
 export const TRIAL = 'This was a trial. It has left no key on the HSM.';
 
 /** A sentence for the plan and its question, or an empty text. */

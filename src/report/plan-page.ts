@@ -3,6 +3,7 @@
  * what would happen to every key.
  */
 import { keyKind } from '../keys/key-record.ts';
+import { differenceSentences } from '../plan/differences.ts';
 import {
   type Plan,
   type PlanHead,
@@ -108,7 +109,13 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
   const { isDeleted, text: fate } = sourceFate(head);
   const ofSource = summary.move === 0 || items[0]?.source.kind !== 'key' || fate === null ? [] : [fate];
   const others = head.warnings.filter((warning) => !isAboutOpenData(warning));
-  const notes = [...(isDeleted ? [] : ofSource), ...others.map(asSentence), ...simulatedNote(simulated)];
+  const differences = differenceSentences(head.differences).map((sentence) => `Copies differ for ${sentence}`);
+  const notes = [
+    ...(isDeleted ? [] : ofSource),
+    ...others.map(asSentence),
+    ...differences,
+    ...simulatedNote(simulated),
+  ];
   const { skip } = summary;
   const things = nounOf(head) === 'file' ? 'Files' : 'Keys';
   const problems = [

@@ -5,12 +5,13 @@
 import { uptime } from 'node:os';
 import type { ErrorCode } from '../../errors/codes.ts';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { Difference } from '../../keys/differences.ts';
 import { carriesMark, isKeyRef, labelText } from '../../keys/key-record.ts';
 import type { ActionCall, ActionResult, Device, Finding, Forecast, Mark, Reconciliation } from '../adapter.ts';
 import { type Action, type ActionTable, type Arguments, blocksOnError, type Source } from './action.ts';
 import { checkedArguments, type Purpose } from './check-arguments.ts';
 import { inParallel } from './in-parallel.ts';
-import { lossesWithout } from './lost-restrictions.ts';
+import { differencesWithout, lossesWithout } from './lost-restrictions.ts';
 
 /** The part of a connection that ActingDevice needs. */
 export interface ActingConnection {
@@ -28,7 +29,7 @@ export interface ActingConnection {
 }
 
 export class ActingDevice<Connection extends ActingConnection>
-  implements Pick<Device, 'preview' | 'expect' | 'perform' | 'reconcile'>
+  implements Pick<Device, 'preview' | 'differences' | 'expect' | 'perform' | 'reconcile'>
 {
   readonly #connection: Connection;
   readonly #actions: ActionTable<Connection>;
@@ -68,6 +69,16 @@ export class ActingDevice<Connection extends ActingConnection>
       findings[index] = isThere ? own : [...lossesWithout(action.spec, args, connection.name ?? 'the device'), ...own];
     }
     return findings;
+  }
+
+  async differences(name: string, calls: readonly Arguments[]): Promise<readonly (readonly Difference[])[]> {
+    const action = this.#action(name);
+    const connection = this.#connection;
+    return await inParallel(calls, connection.parallel ?? 1, async (given) => {
+      const args = this.#checked(action, given, 'preview');
+      if (action.differences !== undefined) return await action.differences(connection, args);
+      return connection.keepsRestrictions === true ? [] : differencesWithout(action.spec, args, connection.name);
+    });
   }
 
   async expect(call: ActionCall, source: Source): Promise<Forecast> {

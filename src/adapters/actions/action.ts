@@ -4,6 +4,7 @@
  */
 import type { ErrorCode } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { Difference } from '../../keys/differences.ts';
 import type { ArgsOf, LastingArgsOf, ObjectShape } from '../../schema/shape.ts';
 import type { ActionSpec } from '../action-spec.ts';
 import type {
@@ -43,6 +44,8 @@ export interface Action<Connection, Input extends ObjectShape = ObjectShape> {
     calls: readonly Partial<ArgsOf<Input>>[],
     salt: Uint8Array | null,
   ): Promise<readonly (readonly Finding[])[]>;
+  /** For actions that create copies: the attributes that will differ. The arguments are those of `preview`. */
+  differences?(connection: Connection, args: Partial<ArgsOf<Input>>): Promise<readonly Difference[]>;
   /** Required for actions with the effect `create`. */
   expect?(connection: Connection, call: ActionCall<ArgsOf<Input>>, source: Source): Promise<Forecast>;
   /**

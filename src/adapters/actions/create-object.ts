@@ -63,7 +63,7 @@ export interface Creation<
   Target extends { readonly id: unknown },
   Answer,
   Created,
-> extends Pick<Action<Connection, Input>, 'preview' | 'previewAll'> {
+> extends Pick<Action<Connection, Input>, 'preview' | 'previewAll' | 'differences'> {
   readonly spec: Omit<ActionSpec<Input>, 'effect'>;
   target(connection: Connection, args: LastingArgsOf<Input>): Promise<Target> | Target;
   /** Only for keys that keyferry holds in clear: the fingerprint that the new key must have. */
@@ -127,6 +127,7 @@ export const creationsBy =
     spec: { ...creation.spec, effect: 'create' },
     preview: creation.preview,
     previewAll: creation.previewAll,
+    differences: creation.differences,
     expect: (connection, call, source) =>
       finder.guard(connection, 'reading', 'look for the object to be created', async () =>
         finder.forecast(

@@ -3,6 +3,7 @@
  */
 import type { KeyRef } from '../../keys/key-record.ts';
 import { type HalfName, pemFromSpki, spkiSha256 } from '../../keys/public-key.ts';
+import type { Traits } from '../../keys/traits.ts';
 import { object } from '../../schema/shape.ts';
 import type { Finding, Outputs } from '../adapter.ts';
 import { type Action, actionsOver, done } from './action.ts';
@@ -13,10 +14,11 @@ export interface ShownKey {
   readonly spki: Uint8Array;
   /** The name of the public half, if the device stores it as an object of its own. */
   readonly name?: HalfName;
+  readonly traits?: Traits;
 }
 
-export const publicKeyOutputs = ({ spki, name }: ShownKey): Outputs => ({
-  pem: { kind: 'public-key', pem: pemFromSpki(spki), ...(name === undefined ? {} : { name }) },
+export const publicKeyOutputs = ({ spki, ...object }: ShownKey): Outputs => ({
+  pem: { kind: 'public-key', pem: pemFromSpki(spki), ...object },
   spki_sha256: spkiSha256(spki),
 });
 

@@ -3,6 +3,7 @@
  * them in `allow-lost`. Devices of a kind that knows no restrictions, such as a cloud service, lose all of them.
  * PKCS#11 devices find out which ones they keep.
  */
+import { type Difference, foreignDifferences } from '../../keys/differences.ts';
 import { isKeyRef } from '../../keys/key-record.ts';
 import { namesOf, RESTRICTION_NAMES, type RestrictionName, type Restrictions } from '../../keys/restrictions.ts';
 import { optional } from '../../schema/shape.ts';
@@ -54,4 +55,13 @@ export function lossesWithout(spec: ActionSpec, args: Arguments, device: string)
   const restrictions: Restrictions = (isKeyRef(like) && like.record?.restrictions) || {};
   const allowed = args['allow-lost'];
   return lossFindings(namesOf(restrictions), device, typeof allowed === 'string' ? allowed : undefined);
+}
+
+/** The other attributes that the copy lacks on such a device. Empty if the call brings no copy there. */
+export function differencesWithout(spec: ActionSpec, args: Arguments, device = 'The service'): readonly Difference[] {
+  const { establishes } = spec;
+  const like = args[arrivalOf(spec)?.like ?? 'like'];
+  const isService = establishes === 'service-copy' || establishes === 'package';
+  const record = isKeyRef(like) && (isService || establishes === 'copy') ? like.record : undefined;
+  return record === undefined ? [] : foreignDifferences(record, device, isService);
 }

@@ -112,6 +112,7 @@ export function withFiles(services: Services): ReadonlyMap<string, BoundDevice<D
     ping: async () => undefined,
     close: async () => undefined,
     preview: (...args) => acting.preview(...args),
+    differences: (...args) => acting.differences(...args),
     expect: (...args) => acting.expect(...args),
     perform: (call) => acting.perform(call),
     async reconcile(call, source) {

@@ -8,6 +8,11 @@ import type { KeyferryError } from '../../errors/keyferry-error.ts';
 
 export const NOTE = '#keyferry ';
 const END = `${NOTE}end: `;
+/**
+ * Releases that know no traits take this line for a comment, so they can open the file too. It has a checksum of its
+ * own, because theirs leaves it out.
+ */
+const TRAITS = '#keyferry-traits: ';
 
 export const CONTENT_TYPE = 'Content-Type: application/pkcs11-tools';
 
@@ -45,6 +50,8 @@ interface Line {
 export interface KeyFileParts {
   readonly lines: readonly Part[];
   readonly notes: readonly Part[];
+  /** The words of the line with the traits. Empty if the file has none. */
+  readonly traits: readonly string[];
   /** False if the checksum does not fit. */
   readonly isUnchanged: boolean;
 }
@@ -57,15 +64,25 @@ export const asNotes = (lines: readonly string[]): readonly string[] => lines.ma
 /** Returns the last note. The checksum leaves out comments for people, so that they can add their own. */
 export const endNote = (lines: readonly string[]): string => `${END}${checksum(lines)}`;
 
+/** Returns no line if all words are empty. */
+export const traitLines = (words: readonly string[]): readonly string[] =>
+  words.every((word) => word === '') ? [] : [`${TRAITS}${words.join(';')} ${checksum(words)}`];
+
 /** Returns the lines that count: those for p11unwrap and the notes, without blank lines and comments for people. */
 export const linesOf = (text: string): readonly Line[] =>
   text
     .split(/\r\n|\r|\n/)
     .map((line, index) => ({ number: index + 1, text: line.trim() }))
-    .filter((line) => line.text !== '' && (line.text.startsWith(NOTE) || !line.text.startsWith('#')));
+    .filter(
+      (line) =>
+        line.text !== '' && ([NOTE, TRAITS].some((mark) => line.text.startsWith(mark)) || !line.text.startsWith('#')),
+    );
 
 export function partsOf(text: string, fail: Fail): KeyFileParts {
-  const lines = linesOf(text);
+  const all = linesOf(text);
+  const lines = all.filter((line) => !line.text.startsWith(TRAITS));
+  const stated = all.filter((line) => line.text.startsWith(TRAITS)).map((line) => line.text);
+  const traits = stated[0]?.slice(TRAITS.length).split(' ')[0]?.split(';') ?? [];
   const endAt = lines.findIndex((line) => line.text.startsWith(END));
   const content = endAt === -1 ? lines : lines.slice(0, endAt);
   const notes = content.filter((line) => line.text.startsWith(NOTE));
@@ -91,7 +108,10 @@ export function partsOf(text: string, fail: Fail): KeyFileParts {
   };
   const after = lines[endAt + 1];
   if (after !== undefined) throw fail(after.number, 'this line comes after the end of the key');
-  return { ...parts, isUnchanged: end.text.slice(END.length) === checksum(content.map((line) => line.text)) };
+  const isUnchanged =
+    end.text.slice(END.length) === checksum(content.map((line) => line.text)) &&
+    stated.join() === traitLines(traits).join();
+  return { ...parts, traits, isUnchanged };
 }
 
 function readParts(lines: readonly Line[], fail: Fail): readonly Part[] {

@@ -23,11 +23,12 @@ import {
 import { type HalfName, type PublicKey, pemFromSpki, spkiFromPem } from '../../keys/public-key.ts';
 import { namesOf, RESTRICTION_NAMES, type Restrictions } from '../../keys/restrictions.ts';
 import type { SealedFingerprint } from '../../keys/sealed-fingerprint.ts';
+import { traitsFrom, traitsText } from '../../keys/traits.ts';
 import { WRAP_MECHANISMS } from '../../keys/wrap-mechanism.ts';
 import { textFrom } from '../../storage/read-file.ts';
 import { stripByteOrderMark } from '../../storage/text.ts';
 import { asFingerprint, asHex, asText, KeyFileFields, oneOf } from './key-file-fields.ts';
-import { asNotes, CONTENT_TYPE, endNote, type Fail, linesOf, NOTE, partsOf } from './key-file-lines.ts';
+import { asNotes, CONTENT_TYPE, endNote, type Fail, linesOf, NOTE, partsOf, traitLines } from './key-file-lines.ts';
 import {
   ALGORITHMS,
   bytesOfValue,
@@ -44,7 +45,7 @@ import {
 export interface PackedKey {
   readonly class: 'secret' | 'private';
   /** Label and id are bytes in lower-case hex, as in a locator. */
-  readonly key: Pick<KeyRecord, 'type' | 'bits' | 'algorithm' | 'curve' | 'attributes' | 'restrictions'> &
+  readonly key: Pick<KeyRecord, 'type' | 'bits' | 'algorithm' | 'curve' | 'attributes' | 'restrictions' | 'traits'> &
     Pick<Locator, 'label' | 'id'>;
   readonly mechanism: PackingMechanism;
   /** As the device returned it. For rsa-aes-kwp, this is the wrapped AES key, followed by the key that it wraps. */
@@ -72,6 +73,8 @@ const MAX_BYTES = 1_048_576;
  */
 const FORMAT = '1';
 
+const NEWER = 'a newer version of keyferry wrote it';
+const USE_NEWER = 'Read it with that version of keyferry, or a newer one.';
 const COPY_AGAIN = 'Copy the file again from where it was written. If it is damaged there too, pack the key again.';
 
 /** Lists have the SHA-256 of files that begin with this text, and `keyFileAsWritten` restores it. It must never change. */
@@ -137,8 +140,33 @@ export function writeKeyFile(packed: PackedKey): string {
     ...(publicKey === null ? [] : [...publicLines(packed), ...blockLines('PUBLIC KEY', spkiFromPem(publicKey.pem))]),
   ];
   if (content.some((each) => !/^[\x20-\x7e]+$/.test(each))) refuse('a value has a line break or a special character');
-  const text = withComments([...content, endNote(content)]);
+  const traits = traitLines(objectsIn(packed).map((object) => traitsText(object?.traits)));
+  const text = withComments([...content, ...traits, endNote(content)]);
   return text.length > MAX_BYTES ? refuse(`its file would be larger than ${MAX_BYTES} bytes`) : text;
+}
+
+/** The objects of a file, in the order of their words in the line with the traits. */
+const objectsIn = ({ key, publicKey, certificates, issuers }: PackedKey) => [
+  key,
+  publicKey,
+  ...certificates,
+  ...issuers,
+];
+
+/** Returns undefined if a word is not valid. */
+function withTraits(packed: PackedKey, words: readonly string[]): PackedKey | undefined {
+  const all = words.map(traitsFrom);
+  if (all.includes(undefined)) return undefined;
+  const at = <Each extends object>(object: Each, index: number): Each =>
+    words[index] ? { ...object, traits: all[index] } : object;
+  const { key, publicKey, certificates, issuers } = packed;
+  return {
+    ...packed,
+    key: at(key, 0),
+    publicKey: publicKey && at(publicKey, 1),
+    certificates: certificates.map((each, index) => at(each, 2 + index)),
+    issuers: issuers.map((each, index) => at(each, 2 + certificates.length + index)),
+  };
 }
 
 /** The comments for people follow from the other lines. */
@@ -226,18 +254,19 @@ export function readKeyFile(content: string | Uint8Array, name = 'The key file')
   if (content.length > MAX_BYTES) throw fail(null, `it is larger than ${MAX_BYTES} bytes, so it is no key file`);
   const text = stripByteOrderMark(typeof content === 'string' ? content : textFrom(content));
   if (text.includes('\0')) throw fail(null, 'it contains zero bytes, as UTF-16 does', 'Save it as UTF-8.');
-  const { lines, notes, isUnchanged } = partsOf(text, fail);
+  const { lines, notes, traits, isUnchanged } = partsOf(text, fail);
   const [keyPart, publicPart] = lines;
   if (lines.length > 2 || notes.length > 1) throw fail(null, 'it holds more than one key');
   const noteFields = new KeyFileFields(notes[0], fail);
-  if (noteFields.need('format', asText) !== FORMAT)
-    throw fail(null, 'a newer version of keyferry wrote it', 'Read it with that version of keyferry, or a newer one.');
+  if (noteFields.need('format', asText) !== FORMAT) throw fail(null, NEWER, USE_NEWER);
   const half = publicPart && new KeyFileFields(publicPart, fail);
   const packed = packedKeyOf(new KeyFileFields(keyPart, fail), noteFields, half);
   // This comes last, because the other mistakes name their line.
   if (!isUnchanged)
     throw fail(null, 'its checksum does not fit, so a line was changed or lost after keyferry wrote it');
-  return packed;
+  const whole = withTraits(packed, traits);
+  if (whole === undefined) throw fail(null, NEWER, USE_NEWER);
+  return whole;
 }
 
 function packedKeyOf(lines: KeyFileFields, notes: KeyFileFields, half: KeyFileFields | undefined): PackedKey {

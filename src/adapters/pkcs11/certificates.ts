@@ -7,12 +7,16 @@ import { createHash, X509Certificate } from 'node:crypto';
 import { certificateFields } from '../../certificates/certificate-fields.ts';
 import type { Certificate } from '../../certificates/certificates.ts';
 import { addTo } from '../../collections/lists-by-key.ts';
+import type { TraitName, Traits } from '../../keys/traits.ts';
 import type { StoredCertificate } from '../adapter.ts';
 import { boolAttribute, bytesOf, hexOf, ulongAttribute } from './attribute-codec.ts';
 import { isGone } from './ckr-errors.ts';
 import { CKA, CKO } from './constants.ts';
 import type { Attribute, Handle } from './cryptoki.ts';
+import { createObject, type Template } from './template.ts';
 import { inBatches, type Token } from './token.ts';
+import { type ArrivingTraits, sampleOf, templateWith } from './trait-probe.ts';
+import { traitsIn, traitTypes } from './traits.ts';
 
 type Stored = Required<Certificate>;
 
@@ -186,10 +190,16 @@ class CertificateList {
   /** Returns null if the object is not a certificate, or does not exist any more. */
   async #read(handle: Handle): Promise<Stored | null> {
     try {
-      const readings = await this.#token.read(handle, [CKA.VALUE, CKA.LABEL, CKA.ID]);
+      const readings = await this.#token.readPartly(handle, [CKA.VALUE, CKA.LABEL, CKA.ID], traitTypes('certificate'));
       const [der = null, label = null, id = null] = readings.map(({ value }) => value);
       if (der === null || spkiOfCertificate(der) === null) return null;
-      const certificate = { der, label: hexOf(label), id: hexOf(id) };
+      // These three follow from the certificate, unless a program has stored other values.
+      const { subject, issuer, serial } = certificateFields(der);
+      const usual: Traits = { subject: hexOf(subject), issuer: hexOf(issuer), 'serial-number': hexOf(serial) };
+      const traits = Object.entries(traitsIn(readings, 'certificate')).filter(
+        ([name, value]) => usual[name as TraitName] !== value,
+      );
+      const certificate = { der, label: hexOf(label), id: hexOf(id), traits: Object.fromEntries(traits) };
       this.#certificates.set(handle, certificate);
       return certificate;
     } catch (error) {
@@ -200,8 +210,8 @@ class CertificateList {
 
   #add(certificate: Stored): void {
     const { publicKey, subject } = certificateFields(certificate.der);
-    const { der, label, id } = certificate;
-    addTo(this.#byId, id, { der, label });
+    const { id, ...rest } = certificate;
+    addTo(this.#byId, id, rest);
     addTo(this.#byPublicKey, hexOf(publicKey), certificate);
     addTo(this.#bySubject, hexOf(subject), certificate);
   }
@@ -242,17 +252,14 @@ export function spkiOfCertificate(der: Uint8Array): Uint8Array | null {
 export const deleteStoredCertificates = (token: Token, isWanted: (certificate: Stored) => boolean): Promise<void> =>
   listOn(token).delete(isWanted);
 
-/**
- * Returns the certificate as the device shows it afterwards, or null if it shows none. `id` is hex. Throws
- * CryptokiError.
- */
-export async function createCertificate(
+/** `id` is hex. Throws CryptokiError. */
+export async function certificateTemplate(
   token: Token,
-  { der, label }: Certificate,
+  { der, label, traits = {} }: Certificate,
   id: string,
-): Promise<Certificate | null> {
+): Promise<Pick<ArrivingTraits, 'differences'> & { readonly template: Template }> {
   const { serial, issuer, subject } = certificateFields(der);
-  const template = [
+  const required = [
     ...X_509_OBJECTS,
     { type: CKA.ID, value: bytesOf(id) },
     { type: CKA.LABEL, value: bytesOf(label) },
@@ -262,9 +269,22 @@ export async function createCertificate(
     { type: CKA.SERIAL_NUMBER, value: serial },
     { type: CKA.VALUE, value: der },
   ];
+  return await templateWith(token, sampleOf(token, 'certificate', 'certificate', { required, optional: [] }), traits);
+}
+
+/**
+ * Returns the certificate as the device shows it afterwards, or null if it shows none. `id` is hex. Throws
+ * CryptokiError.
+ */
+export async function createCertificate(
+  token: Token,
+  certificate: Certificate,
+  id: string,
+): Promise<Certificate | null> {
+  const { template } = await certificateTemplate(token, certificate, id);
   const list = listOn(token);
   try {
-    const handle = await token.pool.use((session) => token.module.C_CreateObject(session, template));
+    const handle = await createObject(token, template);
     return await list.readBack(handle);
   } catch (error) {
     // The device may have created the certificate although the call failed, so the list is read again.

@@ -15,6 +15,7 @@ import {
 } from '../../keys/key-record.ts';
 import { modulusBits } from '../../keys/public-key.ts';
 import type { Restrictions } from '../../keys/restrictions.ts';
+import type { Traits } from '../../keys/traits.ts';
 import { boolOf, CKA_OF, hexOf, keyTypeOf, ulongOf } from './attribute-codec.ts';
 import { CKA, ckrName } from './constants.ts';
 import type { AttributeReading, Cryptoki, Handle } from './cryptoki.ts';
@@ -22,6 +23,7 @@ import { algorithmOf } from './key-algorithms.ts';
 import type { ObjectName } from './object-index.ts';
 import { restrictionsIn, restrictionTypes } from './restrictions.ts';
 import { type PartialReading, partialReadings } from './retried-reads.ts';
+import { traitsIn, traitTypes } from './traits.ts';
 
 export interface KeyFacts extends ObjectName {
   readonly handle: Handle;
@@ -35,6 +37,8 @@ export interface KeyFacts extends ObjectName {
   readonly attributes: KeyAttributes;
   /** Absent if the key has none. */
   readonly restrictions?: Restrictions;
+  /** Absent if the key has none. */
+  readonly traits?: Traits;
   /** The numbers of the public key, as this object itself shows them. Secret keys have none. */
   readonly numbers?: PublicNumbers;
   /**
@@ -76,10 +80,13 @@ const types = (keyClass: KeyClass): readonly number[] => [
   // The list has the boolean restrictions already, except always-authenticate.
   ...restrictionTypes(keyClass).filter((type) => !BOOLEANS[keyClass].some((name) => CKA_OF[name] === type)),
 ];
+const withTraits = (keyClass: KeyClass): readonly number[] => [
+  ...new Set([...types(keyClass), ...traitTypes(keyClass)]),
+];
 const TYPES: Readonly<Record<KeyClass, readonly number[]>> = {
-  secret: types('secret'),
-  public: types('public'),
-  private: types('private'),
+  secret: withTraits('secret'),
+  public: withTraits('public'),
+  private: withTraits('private'),
 };
 
 const valueAt = (readings: readonly AttributeReading[], index: number): Uint8Array | null =>
@@ -146,6 +153,10 @@ function factsIn(
     if (name !== undefined && value !== undefined) attributes[name] = value;
   }
   const restrictions = restrictionsIn(readings);
+  const traits = traitsIn(readings, keyClass);
+  // Some modules name a mechanism although they have not generated the key.
+  const { 'key-gen-mechanism': _mechanism, ...imported } = traits;
+  const ownTraits = attributes.local === true ? traits : imported;
   const uniqueId = hexOf(readings.find((reading) => reading.type === CKA.UNIQUE_ID)?.value ?? null);
   const failure = readings.slice(0, NAMING.length).find((reading) => reading.failure !== undefined)?.failure;
   const unread = failure === undefined ? unreadIn(readings, keyClass, type) : undefined;
@@ -162,6 +173,7 @@ function factsIn(
     curve,
     attributes,
     ...(restrictions === undefined ? {} : { restrictions }),
+    ...(Object.keys(ownTraits).length === 0 ? {} : { traits: ownTraits }),
     ...(uniqueId === '' ? {} : { uniqueId }),
     ...(isSecret ? {} : { numbers: { modulus: size ?? null, exponent: exponent ?? null, point: point ?? null } }),
     checkValue: !isSecret ? null : withCheckValue ? checkValueOf(valueAt(readings, TYPES.secret.length)) : undefined,

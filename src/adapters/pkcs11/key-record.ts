@@ -77,6 +77,7 @@ export async function recordOf(
     kcv,
     attributes: facts.attributes,
     ...(facts.restrictions === undefined ? {} : { restrictions: facts.restrictions }),
+    ...(facts.traits === undefined ? {} : { traits: facts.traits }),
     ...(facts.failure === undefined && facts.unread === undefined ? {} : { isUnclear: true }),
     exportable: reason === null,
     reason,

@@ -10,7 +10,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { barePoint, ecFromSpki, parametersOf, spkiFromPoint } from '../../keys/curve.ts';
 import { type Fingerprint, fingerprintOf } from '../../keys/fingerprint.ts';
 import type { KeyType, Locator, NamedCurve } from '../../keys/key-record.ts';
-import { type HalfName, rsaFromSpki, spkiFromRsa } from '../../keys/public-key.ts';
+import { rsaFromSpki, spkiFromRsa } from '../../keys/public-key.ts';
 import { recoverPublicKey } from '../../keys/public-key-recovery.ts';
 import { boolOf, bytesOf } from './attribute-codec.ts';
 import { certificatesWithId, spkiOfCertificate } from './certificates.ts';
@@ -141,20 +141,17 @@ async function publicObjectsOf(token: Token, spki: Uint8Array): Promise<readonly
 }
 
 /**
- * Returns id and label of the public object of a pair, in hex. Some programs give the two halves different ones.
- * Returns null if the device has no public object with this key. If it has several, the one that has the private key's
- * own id and label counts.
+ * Returns the public object of a pair, or null if the device has none with this key. Some programs give the two halves
+ * different names. If the device has several, the one that has the private key's own id and label counts.
  */
-export async function nameOfPublicHalf(token: Token, key: KeyFacts, spki: Uint8Array): Promise<HalfName | null> {
+export async function publicHalfOf(token: Token, key: KeyFacts, spki: Uint8Array): Promise<KeyFacts | null> {
   const namesakes = token.index.handles(nameOf({ ...key, class: 'public' }));
   for (const half of await Promise.all(namesakes.map((handle) => token.recentFacts(handle, 'public')))) {
     const shown = await findSpki(token, half);
-    if ('spki' in shown && Buffer.compare(shown.spki, spki) === 0) return { id: half.id, label: half.label };
+    if ('spki' in shown && Buffer.compare(shown.spki, spki) === 0) return half;
   }
   const [half] = await publicObjectsOf(token, spki);
-  if (half === undefined) return null;
-  const { id, label } = await token.nameAt(half, 'public');
-  return { id, label };
+  return half === undefined ? null : await token.recentFacts(half, 'public');
 }
 
 /**

@@ -85,14 +85,14 @@ function ignoreRefusal(error: unknown): void {
 }
 
 /** Returns the new session objects. The first one has the attributes. Empty: this device cannot generate such keys. */
-async function temporaryKey(token: Token, kind: KeyKind, more: readonly Attribute[]): Promise<readonly Handle[]> {
+export async function temporaryKey(
+  token: Token,
+  kind: KeyKind,
+  more: readonly Attribute[],
+): Promise<readonly Handle[]> {
   const { module, pool, mechanisms, profile } = token;
-  const own = [
-    boolAttribute(CKA.TOKEN, false),
-    boolAttribute(CKA.PRIVATE, true),
-    boolAttribute(CKA.SENSITIVE, true),
-    ...more,
-  ];
+  const protections = [CKA.PRIVATE, CKA.SENSITIVE].filter((type) => !more.some((each) => each.type === type));
+  const own = [boolAttribute(CKA.TOKEN, false), ...protections.map((type) => boolAttribute(type, true)), ...more];
   const secretType = KEY_GENERATION[kind.type];
   if (kind.class === 'secret') {
     if (secretType === undefined || !mechanisms.has(secretType)) return [];

@@ -28,8 +28,8 @@ export interface Template {
    */
   readonly optional: readonly Attribute[];
   /**
-   * Restrictions of the key that this one is a copy of. If the device refuses them in a template, they are set
-   * afterwards.
+   * Traits and restrictions of the key that this one is a copy of. If the device refuses them in a template, the
+   * restrictions are set afterwards.
    */
   readonly restrictions?: readonly Attribute[];
 }
@@ -77,7 +77,8 @@ export function templateOf(token: Token, options: TemplateOptions): Template {
     (isLeftOut ? optional : required).push(boolAttribute(CKA_OF[name], value));
   }
   const recover = RECOVER[options.class];
-  if (recover !== undefined) optional.push(boolAttribute(recover, false));
+  const isKept = options.restrictions?.some(({ type }) => type === recover) === true;
+  if (recover !== undefined && !isKept) optional.push(boolAttribute(recover, false));
   if (options.more !== undefined) required.push(...options.more);
   return { required, optional, ...(options.restrictions === undefined ? {} : { restrictions: options.restrictions }) };
 }
@@ -169,6 +170,12 @@ export async function makeWith<T>(
   }
   throw refusal;
 }
+
+/** Calls C_CreateObject. Throws CryptokiError. */
+export const createObject = (token: Token, template: Template): Promise<Handle> =>
+  makeWith(token, [template], ([attributes = []]) =>
+    token.pool.use((session) => token.module.C_CreateObject(session, attributes)),
+  );
 
 const NAMES: ReadonlyMap<number, string> = new Map<number, string>([
   ...ATTRIBUTE_NAMES.map((name) => [CKA_OF[name], kebabName(name)] as const),

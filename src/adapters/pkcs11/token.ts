@@ -23,7 +23,7 @@ import { checkValueIn, type FactsRequest, type KeyFacts, NAMING, nameIn, RecentF
 import { ObjectIndex, type ObjectName, parseName, put } from './object-index.ts';
 import type { Pkcs11Profile } from './profile.ts';
 import type { RestrictionMemory } from './restriction-memory.ts';
-import { partialReadings, UnreadAttributes } from './retried-reads.ts';
+import { type PartialReading, partialReadings, UnreadAttributes } from './retried-reads.ts';
 import type { SessionKeyWay } from './session-keys.ts';
 import type { SessionPool } from './session-pool.ts';
 import type { ResolvedWrap } from './wrap-probe.ts';
@@ -166,6 +166,18 @@ export class Token {
   read(handle: Handle, types: readonly number[], ownSession?: Handle): Promise<AttributeReading[]> {
     const readIn = (session: Handle) => this.module.C_GetAttributeValue(session, handle, types);
     return ownSession === undefined ? this.pool.use(readIn) : readIn(ownSession);
+  }
+
+  /** Like `read`, but an attribute in `more` that the module keeps failing to read is returned with its failure. */
+  async readPartly(
+    handle: Handle,
+    needed: readonly number[],
+    more: readonly number[],
+  ): Promise<readonly PartialReading[]> {
+    const readings: readonly PartialReading[] = await this.read(handle, [...needed, ...more]).catch(partialReadings);
+    const failure = readings.slice(0, needed.length).find((reading) => reading.failure !== undefined)?.failure;
+    if (failure !== undefined) throw new UnreadAttributes(failure, readings);
+    return readings;
   }
 
   /**

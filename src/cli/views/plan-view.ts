@@ -3,6 +3,7 @@
  * comes last.
  */
 import { keyKind } from '../../keys/key-record.ts';
+import { differenceSentences } from '../../plan/differences.ts';
 import { pinnedDocument } from '../../plan/digest.ts';
 import { asksForAll } from '../../plan/missed-keys.ts';
 import {
@@ -80,6 +81,7 @@ function planJson({ head, items }: Plan): object {
     inputs: head.inputs,
     blocks: head.blocks,
     warnings: head.warnings,
+    differences: head.differences ?? [],
     version: head.version,
     createdAt: head.createdAt,
   };
@@ -127,6 +129,7 @@ export class PlanHuman implements PlanView {
       ...stepLines(`After each ${isOfFiles ? 'file' : 'key'}, even if it failed:`, head.afterEach ?? [], styles),
       ...stepLines('At the end:', head.finally, styles),
       ...noteLines(head, styles),
+      ...differenceLines(head, styles),
     ]);
     await this.#items(styles.red(`Blocked ${nouns}:`), of('block'));
     const verbs = verbsOf(head);
@@ -243,6 +246,11 @@ function noteLines(head: PlanHead, styles: Styles): string[] {
       `${styles.yellow('Note:')} this plan has no fingerprints, so it does not find keys that are already on the target.`,
     );
   return lines.length === 0 ? [] : [...lines, ''];
+}
+
+function differenceLines(head: PlanHead, styles: Styles): string[] {
+  const lines = differenceSentences(head.differences).map((sentence) => `  ${escapeControls(sentence)}`);
+  return lines.length === 0 ? [] : [styles.bold('Attributes that differ on the copies:'), ...lines, ''];
 }
 
 function closingLines(head: PlanHead, nouns: string, styles: Styles): string[] {

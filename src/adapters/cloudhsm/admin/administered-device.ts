@@ -57,6 +57,7 @@ export function administeredDevice(options: AdministeredDeviceOptions): KeyDevic
       if (part === device || doubt === null) return findings;
       return findings.map((each) => (each.some(({ level }) => level === 'block') ? each : [...each, note(doubt)]));
     },
+    differences: async (action, calls) => (await partFor(action)?.differences?.(action, calls)) ?? [],
     expect: async (call, source) => await requirePartFor(call.action).expect(call, source),
     perform: async (call) => await requirePartFor(call.action).perform(call),
     reconcile: async (call, source) => await requirePartFor(call.action).reconcile(call, source),

@@ -9,6 +9,7 @@ import { ATTRIBUTE_NAMES, type AttributeName, type KeyRef, kebabName, labelText 
 import { isPublicKey, spkiSha256 } from '../../../keys/public-key.ts';
 import { RESTRICTION_NAMES } from '../../../keys/restrictions.ts';
 import { sealFingerprint } from '../../../keys/sealed-fingerprint.ts';
+import { traitsText } from '../../../keys/traits.ts';
 import { isWrappedKey, type WrappedKey } from '../../../keys/wrapped-key.ts';
 import { type ArgsOf, object, optional } from '../../../schema/shape.ts';
 import { ABSENT, applied, done, note } from '../../actions/action.ts';
@@ -74,6 +75,17 @@ function changeSince(parcel: Parcel, packed: Packed, state: KeyState): string | 
   const differs = (name: AttributeName): boolean =>
     !HISTORY.includes(name) && old.key.attributes[name] !== undefined && attributes[name] === !old.key.attributes[name];
   const [oldHalf, half] = [old.publicKey?.name ?? old.key, publicKey?.name ?? like.locator];
+  const certificateTraits = (list: Partial<Pick<PackedKey, 'certificates' | 'issuers'>> = {}): string =>
+    [...(list.certificates ?? []), ...(list.issuers ?? [])]
+      .map(({ traits }) => traitsText(traits))
+      .sort()
+      .join(';');
+  // The file of a pair states the traits of its public objects, unless an earlier release has written it.
+  const hasTraits = [old.publicKey, ...old.certificates].some((each) => each?.traits !== undefined);
+  const hasOtherTraits =
+    traitsText(old.key.traits) !== traitsText(like.record?.traits) ||
+    traitsText(old.publicKey?.traits) !== traitsText(publicKey?.traits) ||
+    certificateTraits(old) !== certificateTraits(certificates);
   const changes = new Set([
     ...ATTRIBUTE_NAMES.filter(differs).map(kebabName),
     ...RESTRICTION_NAMES.filter((name) => restrictions?.[name] !== old.key.restrictions?.[name]),
@@ -83,6 +95,7 @@ function changeSince(parcel: Parcel, packed: Packed, state: KeyState): string | 
       ? []
       : ['its certificates']),
   ]);
+  if (changes.size === 0 && hasTraits && hasOtherTraits) changes.add('attributes of its objects');
   return changes.size === 0
     ? null
     : `changed since ${packed.file} was written, which stays: ${[...changes].join(', ')}`;
@@ -136,10 +149,10 @@ function packedKey(parcel: Parcel, args: ArgsOf<typeof input>, isOwnSalt: boolea
       'argument-invalid',
       `a parcel has no place for the ${keyClass} key "${labelText(label) ?? label}".`,
     );
-  const { bits, algorithm, curve, attributes, restrictions, kcv } = record;
+  const { bits, algorithm, curve, attributes, restrictions, traits, kcv } = record;
   return {
     class: keyClass,
-    key: { type, label, id, bits, algorithm, curve, attributes, restrictions },
+    key: { type, label, id, bits, algorithm, curve, attributes, restrictions, traits },
     ...wrappedIn(parcel, wrapped),
     address: spkiSha256(parcel.spki),
     publicKey: publicKey ?? null,

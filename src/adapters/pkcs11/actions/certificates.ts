@@ -6,6 +6,7 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { type Certificate, type Certificates, isCertificates } from '../../../certificates/certificates.ts';
+import type { Difference } from '../../../keys/differences.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
 import { ABSENT, applied, done, note } from '../../actions/action.ts';
@@ -15,6 +16,7 @@ import {
   allCertificates,
   certificatesUnderOtherIds,
   certificatesWithId,
+  certificateTemplate,
   createCertificate,
   deleteStoredCertificates,
   digestOf,
@@ -175,6 +177,17 @@ export const importCertificates = pkcs11Action({
     const missing = [...own, ...issuers];
     return missing.length === 0 ? [] : [{ level: 'missing', reason: `${count(missing)} missing` }];
   },
+  differences: (token, { certificates, like }) =>
+    token.guard('reading', 'test attributes', async () => {
+      if (certificates === undefined || like === undefined) return [];
+      const { own, issuers } = await missingOn(token, like, certificates);
+      const differences: Difference[] = [];
+      for (const certificate of [...own, ...issuers]) {
+        const found = (await certificateTemplate(token, certificate, certificate.id ?? like.locator.id)).differences;
+        differences.push(...found.map((each) => ({ ...each, shared: digestOf(certificate) })));
+      }
+      return differences;
+    }),
   /**
    * The journal stores the digests of the missing certificates. After a crash, the digests distinguish new certificates
    * from older ones.

@@ -1,6 +1,6 @@
 /**
- * export-public-key for PKCS#11 tokens. It also reads the name of the public half, so that import-public-half can give
- * it to the copy. The plan already reads the public half, because it may be missing.
+ * export-public-key for PKCS#11 tokens. It also reads the name and the attributes of the public half, so that
+ * import-public-half can give them to the copy. The plan already reads the public half, because it may be missing.
  */
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { type KeyRef, locatorName } from '../../../keys/key-record.ts';
@@ -8,15 +8,15 @@ import { block, note } from '../../actions/action.ts';
 import { exportPublicKeyBy, publicKeyOutputs, type ShownKey } from '../../actions/export-public-key.ts';
 import type { Finding } from '../../adapter.ts';
 import { inWords, locate } from '../locate.ts';
-import { nameOfPublicHalf, spkiOf } from '../public-half.ts';
+import { publicHalfOf, spkiOf } from '../public-half.ts';
 import type { Token } from '../token.ts';
 
 const read = (token: Token, key: KeyRef): Promise<ShownKey> =>
   token.guard('reading', `read the ${inWords(key.locator)}`, async () => {
     const facts = await token.recentFacts(await locate(token, key), key.locator.class);
     const spki = await spkiOf(token, facts);
-    const name = facts.class === 'private' ? await nameOfPublicHalf(token, facts, spki) : null;
-    return name === null ? { spki } : { spki, name };
+    const half = facts.class === 'private' ? await publicHalfOf(token, facts, spki) : null;
+    return half === null ? { spki } : { spki, name: { id: half.id, label: half.label }, traits: half.traits ?? {} };
   });
 
 async function preview(token: Token, key: KeyRef): Promise<readonly Finding[]> {
@@ -25,8 +25,9 @@ async function preview(token: Token, key: KeyRef): Promise<readonly Finding[]> {
   try {
     const shown = await read(token, key);
     const half = { ...locator, class: 'public', ...shown.name } as const;
-    if (locatorName(half) === locatorName({ ...locator, class: 'public' })) return [];
-    return [{ ...note(`its public half keeps its own name: ${inWords(half)}`), outputs: publicKeyOutputs(shown) }];
+    const hasOwnName = locatorName(half) !== locatorName({ ...locator, class: 'public' });
+    const reason = hasOwnName ? `its public half keeps its own name: ${inWords(half)}` : '';
+    return [{ ...note(reason), outputs: publicKeyOutputs(shown) }];
   } catch (error) {
     if (error instanceof KeyferryError && error.code === 'capability-missing') return [block(error.message)];
     throw error;

@@ -38,6 +38,7 @@ import {
   restrictionFindings,
   restrictionTemplate,
 } from './arriving-restrictions.ts';
+import { keep, keptFindings, keyDifferences, protectionOf } from './arriving-traits.ts';
 import { NO_USAGE } from './generate-key.ts';
 
 const NO_TRANSPORT = 'cannot import a key in clear, because it cannot unwrap with RSA-OAEP';
@@ -68,6 +69,7 @@ const input = object({
     description: 'For a transit key, which can only wrap and unwrap',
   }),
   attributes,
+  keep,
   ...RESTRICTION_ARGUMENTS,
 });
 type Args = LastingArgsOf<typeof input>;
@@ -112,9 +114,10 @@ async function withMaterial<T>(
 }
 
 /** The new key gets the usage of the source key if there is one. A key from a file can encrypt and decrypt. */
-function attributesOf({ purpose, material, attributes: requested }: Args): KeyAttributes {
+function attributesOf(args: Args): KeyAttributes {
+  const { purpose, material, attributes: requested } = args;
   const usage = material?.usage ?? { ...NO_USAGE, encrypt: true, decrypt: true };
-  const usual = purpose === 'wrapping' ? TRANSIT_KEK : { ...usage, private: true, sensitive: true, extractable: false };
+  const usual = purpose === 'wrapping' ? TRANSIT_KEK : { ...usage, ...protectionOf(args) };
   return { ...usual, ...keyAttributes(requested) };
 }
 
@@ -166,6 +169,7 @@ const creation = pkcs11Creation({
     for (const args of calls) findings.push(await blocksOnError(() => lookAt(token, args, salt)));
     return findings;
   },
+  differences: (token, args) => token.guard('reading', 'test attributes', () => keyDifferences(token, args)),
   target: (_token, args) => targetOf(args),
   source: sourceOf,
   async create(token, call, target) {
@@ -225,7 +229,10 @@ async function lookAt(token: Token, args: Partial<Args>, salt: Uint8Array | null
       args.like === undefined
         ? []
         : await duplicatesOn(token, salt).findings([{ locator: args.like.locator, arriving }]);
-    const losses = duplicates.length > 0 ? [] : await restrictionFindings(token, arriving, args);
+    const losses =
+      duplicates.length > 0
+        ? []
+        : [...(await restrictionFindings(token, arriving, args)), ...(await keptFindings(token, args))];
     if (args.path === undefined && args.material === undefined) return [...duplicates, ...losses];
     const findings = await withMaterial({ action: 'import-key', args }, async (call, key, notes) =>
       comparisonFor(token, call.args) === undefined

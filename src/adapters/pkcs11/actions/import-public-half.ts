@@ -4,7 +4,7 @@
  * already, it stays as it is.
  */
 import { fingerprintOf } from '../../../keys/fingerprint.ts';
-import type { KeyAttributes, KeyRef } from '../../../keys/key-record.ts';
+import type { KeyRef } from '../../../keys/key-record.ts';
 import { isPublicKey, type PublicKey, spkiFromPem, spkiSha256 } from '../../../keys/public-key.ts';
 import { object } from '../../../schema/shape.ts';
 import { block, done, type Source } from '../../actions/action.ts';
@@ -12,9 +12,10 @@ import { artifact, key } from '../../actions/arguments.ts';
 import type { Violation } from '../../adapter.ts';
 import { pkcs11Creation, type Target } from '../creation.ts';
 import { inWords, withFingerprint } from '../locate.ts';
-import { nameOf, type ObjectName } from '../object-index.ts';
-import { publicNumbers, spkiOf } from '../public-half.ts';
-import { differences, makeWith, type Template, templateOf } from '../template.ts';
+import { nameOf } from '../object-index.ts';
+import { spkiOf } from '../public-half.ts';
+import { publicTemplate } from '../public-template.ts';
+import { createObject, differences, templateOf } from '../template.ts';
 import type { Token } from '../token.ts';
 import { publicUsageFor } from './key-pair.ts';
 
@@ -27,16 +28,23 @@ function targetOf({ like, 'public-key': publicKey }: { readonly like: KeyRef; re
   return { classes: ['public'], type, id, label, ...publicKey?.name } as const satisfies Target;
 }
 
-/** Derives the permitted uses of the public half from those of the private half. */
-const publicUsageOf = ({ record }: KeyRef): KeyAttributes => publicUsageFor({ sign: true, ...record?.attributes });
-
-const templateFor = (token: Token, like: KeyRef, name: ObjectName, publicKey?: PublicKey): Template =>
-  templateOf(token, {
-    ...name,
+/** If the source has no public object, the uses of the public half follow from those of the private half. */
+const templateFor = (token: Token, like: KeyRef, publicKey: PublicKey) =>
+  publicTemplate(token, {
+    ...targetOf({ like, 'public-key': publicKey }),
     algorithm: like.record?.algorithm,
-    attributes: publicUsageOf(like),
-    more: publicKey === undefined ? [] : publicNumbers(name.type, spkiFromPem(publicKey.pem)),
+    spki: spkiFromPem(publicKey.pem),
+    traits: publicKey.traits ?? {},
+    usage: publicUsageFor({ sign: true, ...like.record?.attributes }),
   });
+
+async function isOnToken(token: Token, like: KeyRef, publicKey: PublicKey | undefined): Promise<boolean> {
+  const name = { ...targetOf({ like, 'public-key': publicKey }), class: 'public' } as const;
+  const source = sourceOf(like, publicKey, token.salt ?? undefined);
+  await token.ensureIndexed();
+  const handles = token.index.handles(nameOf(name));
+  return source !== null && (await withFingerprint(token, name, handles, source.fingerprint, source.salt)).length > 0;
+}
 
 /** The fingerprint that the public half must have. The plan has it before the public key itself is read. */
 function sourceOf(like: KeyRef, publicKey: PublicKey | undefined, salt: Uint8Array | undefined): Source {
@@ -54,38 +62,45 @@ export const importPublicHalf = pkcs11Creation({
     summary: 'Create the public half of a private key from another device, if it is missing',
     input: object({
       'public-key': artifact(isPublicKey, 'The public key'),
-      like: key('The private key. The public half gets the matching uses, and its id and label unless it has its own'),
+      like: key('The private key. The public half gets its id, its label and the matching uses, unless it has its own'),
     }),
     outputs: { key: { type: 'key', lifetime: 'permanent', description: 'The public half on this device' } },
     undo: [{ action: 'delete-key', argument: 'key', output: 'key' }],
   },
-  async preview(token, { like, 'public-key': publicKey }, salt) {
+  async preview(token, { like, 'public-key': publicKey }) {
     if (like === undefined) return [];
     if (like.locator.class !== 'private') return [block(`the ${inWords(like.locator)} has no public half`)];
-    return await token.guard('reading', 'look for the public half', async () => {
-      const { id, label, type } = targetOf({ like, 'public-key': publicKey });
-      const name = { class: 'public', type, id, label } as const;
-      const source = sourceOf(like, publicKey, salt ?? undefined);
-      await token.ensureIndexed();
-      const handles = token.index.handles(nameOf(name));
-      const same = source === null ? [] : await withFingerprint(token, name, handles, source.fingerprint, source.salt);
-      return same.length > 0 ? [] : [{ level: 'missing', reason: 'its public half is missing' }];
-    });
+    const isThere = await token.guard('reading', 'look for the public half', () => isOnToken(token, like, publicKey));
+    return isThere ? [] : [{ level: 'missing', reason: 'its public half is missing' }];
   },
+  differences: (token, { like, 'public-key': publicKey }) =>
+    token.guard('reading', 'test attributes', async () =>
+      like === undefined || publicKey === undefined || (await isOnToken(token, like, publicKey))
+        ? []
+        : (await templateFor(token, like, publicKey)).differences,
+    ),
   target: (_token, args) => targetOf(args),
   source: (_token, { args, salt }) => sourceOf(args.like, args['public-key'], salt),
   async create(token, { args }, { type, id, label }) {
     const name = { class: 'public', type, id, label } as const;
-    const template = templateFor(token, args.like, name, args['public-key']);
-    const handle = await token.guard('changing', `create the ${inWords(name)}`, () =>
-      makeWith(token, [template], ([attributes = []]) =>
-        token.pool.use((session) => token.module.C_CreateObject(session, attributes)),
-      ),
+    const { template } = await token.guard('reading', 'test attributes', () =>
+      templateFor(token, args.like, args['public-key']),
     );
+    const handle = await token.guard('changing', `create the ${inWords(name)}`, () => createObject(token, template));
     return [handle];
   },
   async compare(token, { args }, { name, handles: [handle] }, source) {
-    const deviations = await differences(token, handle, templateFor(token, args.like, name));
+    const publicKey = args['public-key'];
+    // After a crash, the uses on the source are not known any more.
+    const template =
+      publicKey === undefined
+        ? templateOf(token, { ...name, algorithm: args.like.record?.algorithm, attributes: {} })
+        : (await templateFor(token, args.like, publicKey)).template;
+    const deviations = await differences(
+      token,
+      handle,
+      publicKey === undefined ? { ...template, optional: [] } : template,
+    );
     const spki = await spkiOf(token, await token.recentFacts(handle, 'public'));
     const actual = source === null ? null : fingerprintOf('public-key', source.salt, spki);
     const other: Violation = {

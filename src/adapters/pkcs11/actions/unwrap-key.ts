@@ -30,6 +30,7 @@ import {
   restrictionFindings,
   restrictionTemplate,
 } from './arriving-restrictions.ts';
+import { keep, keptFindings, keyDifferences, protectionOf, traitTemplate } from './arriving-traits.ts';
 
 const input = object({
   'wrapped-key': artifact(isWrappedKey, 'The wrapped key from wrap-key'),
@@ -43,6 +44,7 @@ const input = object({
     kind: 'boolean',
     description: 'Whether the key gets a new unique id instead of that of the key in like',
   }),
+  keep,
   ...RESTRICTION_ARGUMENTS,
 });
 type Args = LastingArgsOf<typeof input>;
@@ -58,11 +60,9 @@ function targetOf({ locator }: KeyRef, { id, label, 'new-id': hasNewId }: Partia
 }
 
 /** Usage attributes are set only if they are known. A key from a file gets the device's defaults. */
-export const arrivingAttributes = (args: Pick<Args, 'wrapped-key' | 'attributes'>) => ({
+export const arrivingAttributes = (args: Pick<Args, 'wrapped-key' | 'like' | 'attributes' | 'keep'>) => ({
   ...args['wrapped-key']?.payload?.usage,
-  private: true,
-  sensitive: true,
-  extractable: false,
+  ...protectionOf(args),
   ...keyAttributes(args.attributes),
 });
 
@@ -149,13 +149,19 @@ export const unwrapKey = pkcs11Creation({
       });
       const notes = await sameLabelNotes(token, calls, ['secret', 'private']);
       const losses = await inParallel(calls, token.parallel, async ({ like, ...more }) =>
-        like === undefined ? [] : await restrictionFindings(token, like.locator, { ...more, like }),
+        like === undefined
+          ? []
+          : [
+              ...(await restrictionFindings(token, like.locator, { ...more, like })),
+              ...(await keptFindings(token, { ...more, like })),
+            ],
       );
       return all.map((findings, index) =>
         findings.length > 0 ? findings : [...(losses[index] ?? []), ...(notes[index] ?? [])],
       );
     });
   },
+  differences: (token, args) => token.guard('reading', 'test attributes', () => keyDifferences(token, args)),
   target: (_token, args) => targetOf(args.like, args),
   async create(token, { args, mark }, target) {
     const unwrapping = await token.guard('reading', 'find the unwrapping key', () =>
@@ -163,9 +169,10 @@ export const unwrapKey = pkcs11Creation({
     );
     const wrap = mechanismFor(token, args);
     const name = nameFor(target);
-    const restrictions = await token.guard('reading', 'check the restrictions of the key', () =>
-      restrictionTemplate(token, name, args, mark),
-    );
+    const restrictions = await token.guard('reading', 'check the restrictions of the key', async () => [
+      ...(await traitTemplate(token, args, mark)),
+      ...(await restrictionTemplate(token, name, args, mark)),
+    ]);
     const template = templateOf(token, {
       ...name,
       algorithm: args.like.record?.algorithm,
@@ -183,7 +190,8 @@ export const unwrapKey = pkcs11Creation({
     const attributes = arrivingAttributes(args);
     const { label } = targetOf(args.like, args);
     const algorithm = args.like.record?.algorithm;
-    const template = templateOf(token, { ...name, algorithm, label, attributes });
+    const restrictions = await traitTemplate(token, args, mark);
+    const template = templateOf(token, { ...name, algorithm, label, attributes, restrictions });
     const violations = await differencesAfterSetting(token, handle, template);
     violations.push(...(await lostRestrictions(token, handle, name, args, mark)));
     if (name.class === 'private') violations.push(...(await checkPair(token, name, handle)));

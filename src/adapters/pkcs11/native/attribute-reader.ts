@@ -23,6 +23,9 @@ const ULONGS: ReadonlySet<number> = new Set([
   CKA.MODULUS_BITS,
   CKA.VALUE_LEN,
   CKA.KEY_GEN_MECHANISM,
+  CKA.CERTIFICATE_CATEGORY,
+  CKA.JAVA_MIDP_SECURITY_DOMAIN,
+  CKA.NAME_HASH_ALGORITHM,
 ]);
 const BOOLEANS: ReadonlySet<number> = new Set([
   ...Object.values(CKA_OF),
@@ -32,7 +35,13 @@ const BOOLEANS: ReadonlySet<number> = new Set([
 ]);
 const USUAL_BYTES = 1024;
 /** Many objects lack these attributes, so a second call for each object would be costly. They get large buffers. */
-const LONG: ReadonlySet<number> = new Set([CKA.MODULUS, CKA.SUBJECT, CKA.ISSUER, CKA.ALLOWED_MECHANISMS]);
+const LONG: ReadonlySet<number> = new Set([
+  CKA.MODULUS,
+  CKA.SUBJECT,
+  CKA.ISSUER,
+  CKA.PUBLIC_KEY_INFO,
+  CKA.ALLOWED_MECHANISMS,
+]);
 /** Enough for the modulus of an RSA-32768 key, and for 512 mechanisms. */
 const LONG_BYTES = 4096;
 /** The place of the address in CK_ATTRIBUTE. */
