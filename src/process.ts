@@ -55,11 +55,13 @@ function exitCodeOf(error: unknown): number {
 async function errorText(error: unknown): Promise<string> {
   const isJson = args.slice(0, args.includes('--') ? args.indexOf('--') : undefined).includes('--json');
   try {
-    const [{ failureJson, failureText }, { laidOut }] = await Promise.all([
+    const [{ failureJson, failureText }, { laidOut }, { withOptions }] = await Promise.all([
       import('./cli/views/failure-view.ts'),
       import('./cli/terminal/display-width.ts'),
+      import('./cli/printed-commands.ts'),
     ]);
-    return isJson ? failureJson(error) : laidOut(failureText(error, stderr.styles), stderr.columns());
+    const text = withOptions(isJson ? failureJson(error) : failureText(error, stderr.styles), shell.io);
+    return isJson ? text : laidOut(text, stderr.columns());
   } catch {
     // The package may have been replaced while the command ran. The operator needs the error more than its layout.
     const { code, message, hint } =

@@ -142,6 +142,9 @@ ${rows.join('\n')}
 \`key\` is a short id, the same as in the JSON of plans and reports. \`id\`, \`class\`, \`type\` and \`bits\` describe the key on its old device. With \`--all\`, \`run\` is the
 run that last changed the key.
 
+\`report --format env\` names each variable after its label: \`db-main\` becomes \`KEY_DB_MAIN\`. If several keys would get one name, the later ones get a number
+that no other variable has, and the command says so on stderr.
+
 Spreadsheets run cells that begin with \`=\`, \`+\`, \`-\` or \`@\` as formulas. So in CSV, also in that of \`--format mapping\`, a label such as \`-old\` is written with an
 apostrophe before it: \`'-old\`. Scripts that need the exact label remove this apostrophe, or read the JSON.
 `;

@@ -51,6 +51,8 @@ export interface RunbookBlank {
   readonly lookup: string | null;
   /** Answers to what the tool asks after the lookup. */
   readonly answers?: readonly string[];
+  /** True if each key needs a value of its own. The runbook then numbers the blanks that have this name. */
+  readonly isPerKey?: true;
 }
 
 export type RunbookLine =

@@ -57,7 +57,7 @@ export async function approvalRequest(
   }
   if (statements.length === 0)
     throw new KeyferryError('approval-refused', `${as ?? 'Every approver'} has already signed for run ${run}.`);
-  await new ApprovalView(createScreen(shell.io, options.carried), options.json).written(run, plan, statements);
+  await new ApprovalView(createScreen(shell.io), options.json).written(run, plan, statements);
   return 0;
 }
 

@@ -50,7 +50,7 @@ export async function approve(
   if (isOver(state))
     throw new KeyferryError('run-finished', `Run ${run} is over (${state}), so it waits for no signatures.`);
   const approval: Approval = { run, home: options.home, ...(await readSubmission(options)) };
-  const view = new ApprovalView(createScreen(shell.io, options.carried), options.json);
+  const view = new ApprovalView(createScreen(shell.io), options.json);
   try {
     const direct = await recordHere(approval);
     const record = direct ?? (await askOwner(approval));

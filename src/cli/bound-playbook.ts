@@ -1,6 +1,7 @@
 /** Prepares a playbook for plan, run, resume and verify: resolves its inputs and opens its devices. */
 import type { BoundDevice } from '../adapters/adapter.ts';
 import type { AdapterRegistry } from '../adapters/registry.ts';
+import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { claimDevices, type DeviceClaims } from '../journal/device-claims.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
@@ -95,6 +96,10 @@ export async function bindPlaybook(shell: Shell, written: Playbook, bind: BindOp
     secrets: bind.secrets,
     ports: { env: shell.io.env, prompt: (question) => promptSecret(shell.io, shell.interrupts, question) },
   });
+  // These values are references such as env:VAR. `resolveInputs` has refused all others.
+  shell.io.secretInputs = Object.entries(options.input)
+    .flatMap(([name, text]) => (playbook.inputs[name]?.type === 'secret' ? ` -i ${quoted(`${name}=${text}`)}` : []))
+    .join('');
   if (plan === undefined) requireStatements(playbook, inputs);
   else requirePlannedInputs(plan, inputs);
   const file = await readDevices(shell, options);

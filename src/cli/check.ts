@@ -52,7 +52,7 @@ export async function check(
       onProgress: display.show,
     }).finally(display.stop);
     await writeRecord(options.home, checked.head, checked.objects);
-    const screen = createScreen(shell.io, options.carried);
+    const screen = createScreen(shell.io);
     const report = checkReport(checked, ledger.unreadable);
     await checkView(screen, options).show(report, leave?.unused ?? []);
     return report.canGo ? 0 : 5;

@@ -9,7 +9,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { addLookCommands, addMoveCommands, addRecordCommands, addStartCommands } from './commands.ts';
 import { addLaboratoryCommands } from './laboratory-commands.ts';
 import { packageVersion } from './package-files.ts';
-import { addCommonOptions, type Shell } from './shell.ts';
+import { addCommonOptions, carriedBy, type Shell } from './shell.ts';
 import { addSignatureCommands } from './signature-commands.ts';
 import { folded } from './terminal/display-width.ts';
 
@@ -144,6 +144,9 @@ export function createProgram(shell: Shell): Command {
     )
     .version(packageVersion(), '-V, --version', 'show the version');
   addCommonOptions(program);
+  program.hook('preAction', (_program, command) => {
+    shell.io.carried = carriedBy(command);
+  });
   addStartCommands(program, shell);
   addLookCommands(program, shell);
   addMoveCommands(program, shell);

@@ -75,7 +75,7 @@ export async function evidence(
   const assignment = { home: options.home, folder, run, key, timeStamp };
   const state = signature === undefined ? await writeEvidence(shell, assignment) : null;
   const isSigned = key.type === 'private' || signature !== undefined;
-  const screen = createScreen(shell.io, options.carried);
+  const screen = createScreen(shell.io);
   if (options.json) {
     await screen.json({ run, folder, isSigned, ...state });
     return 0;

@@ -12,8 +12,8 @@ import { DESTINATION } from '../playbook/devices-file.ts';
 import { systemReason } from '../storage/read-file.ts';
 import { writeWholeFile } from '../storage/write-file.ts';
 import { packagedPlaybook, packagedSchemas } from './package-files.ts';
+import { commandName } from './printed-commands.ts';
 import { canAsk, choose } from './prompt.ts';
-import { commandName } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
 
 export interface InitOptions extends CommonOptions {

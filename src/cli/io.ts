@@ -27,6 +27,10 @@ export interface Io {
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Removes these variables from the environment of all processes started later. `env` keeps them. */
   hideFromPrograms(variables: readonly string[]): void;
+  /** `CommonOptions.carried`, as soon as the command line is parsed. */
+  carried?: string;
+  /** The options `-i` that say where the secrets of the playbook come from. No plan or run stores them. */
+  secretInputs?: string;
 }
 
 export interface OutputOptions {

@@ -5,7 +5,7 @@ import type { CommonOptions, Shell } from './shell.ts';
 import { overviewView } from './views/overview-view.ts';
 
 export async function overview(shell: Shell, options: CommonOptions & { readonly items: boolean }): Promise<number> {
-  const screen = createScreen(shell.io, options.carried);
+  const screen = createScreen(shell.io);
   await overviewView(screen, options).show(await overviewIn(options.home));
   return 0;
 }

@@ -86,7 +86,9 @@ export async function runPlan(shell: Shell, file: string, options: CommonOptions
     }
     await planView(screen, { isJson: options.json, allItems: options.items }).show(plan);
     if (options.out !== undefined && !options.json)
-      await screen.note(`Plan written to ${options.out}. Run it with: keyferry run ${quoted(options.out)}`);
+      await screen.note(
+        `Plan written to ${options.out}. Run it with: keyferry ${runOf(options.out, bound, plan, shell)}`,
+      );
     await writePage(screen, plan, options.html);
     await showUnfinishedRuns(shell, plan, options);
     if (!options.json) {
@@ -97,6 +99,20 @@ export async function runPlan(shell: Shell, file: string, options: CommonOptions
   } finally {
     await bound.close();
   }
+}
+
+/** Returns the command that runs a plan file. The file has the devices and inputs, but no secrets and no permissions. */
+function runOf(file: string, { playbook }: BoundPlaybook, { head }: Plan, { io }: Shell): string {
+  const given = io.secretInputs ?? '';
+  const missing = Object.keys(playbook.inputs).filter(
+    (name) => playbook.inputs[name]?.type === 'secret' && !new RegExp(` -i '?${name}=`).test(given),
+  );
+  return [
+    `run ${quoted(file.startsWith('-') ? `./${file}` : file)}${given}`,
+    ...missing.map((name) => `-i ${name}=prompt`),
+    ...(head.override === undefined ? [] : [`--override ${quoted(head.override)}`]),
+    ...(head.exposesPlaintext ? ['--allow-plaintext'] : []),
+  ].join(' ');
 }
 
 /**

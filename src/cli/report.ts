@@ -12,8 +12,9 @@ import { writeWholeFile } from '../storage/write-file.ts';
 import { findRun } from './find-run.ts';
 import { allRunsIn, overviewIn } from './read-ledger.ts';
 import { readRun } from './read-run.ts';
-import { createScreen, resultLines } from './screen.ts';
+import { createScreen, resultLines, type Screen } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
+import { escapeControls } from './terminal/display-width.ts';
 
 export type ReportFormat = 'csv' | 'json' | 'html' | 'mapping' | 'env';
 
@@ -28,7 +29,7 @@ interface Format {
  * For each format, loads the functions that write a report of one run and of all runs. `start` is the text with which
  * all reports of this format begin.
  */
-const FORMATS: Readonly<Record<ReportFormat, (isJson: boolean) => Promise<Format>>> = {
+const FORMATS: Readonly<Record<ReportFormat, (isJson: boolean, screen: Screen) => Promise<Format>>> = {
   csv: async () => ({
     one: (await import('../report/csv.ts')).csvReport,
     all: (await import('../report/all-runs.ts')).allRunsCsv,
@@ -48,9 +49,11 @@ const FORMATS: Readonly<Record<ReportFormat, (isJson: boolean) => Promise<Format
     const { mappingCsv, mappingJson, MAPPING_START } = await import('../report/mapping.ts');
     return await mappingFormat(isJson ? mappingJson : mappingCsv, isJson ? '{"run' : MAPPING_START);
   },
-  env: async () => {
+  env: async (_isJson, screen) => {
     const { mappingEnv, ENV_START } = await import('../report/mapping.ts');
-    return await mappingFormat(mappingEnv, ENV_START);
+    const onRenamed = (label: string, name: string, shared: string): void =>
+      void screen.note(`The key "${escapeControls(label)}" is ${name}, because another key has the name ${shared}.`);
+    return await mappingFormat((mappings) => mappingEnv(mappings, onRenamed), ENV_START);
   },
 };
 
@@ -85,7 +88,7 @@ export async function report(
   options: CommonOptions & ReportOptions,
 ): Promise<number> {
   const screen = createScreen(shell.io);
-  const { one, all, start } = await FORMATS[options.format ?? (options.json ? 'json' : 'csv')](options.json);
+  const { one, all, start } = await FORMATS[options.format ?? (options.json ? 'json' : 'csv')](options.json, screen);
   const write = async (lines: AsyncIterable<string>, what: string): Promise<void> => {
     if (options.out === undefined) return await resultLines(screen, lines);
     await writeReport(options.out, lines, start);

@@ -1,5 +1,6 @@
 /** The output that views write to: results go to stdout, messages to stderr. */
 import type { Io } from './io.ts';
+import { commandName, withOptions } from './printed-commands.ts';
 import { escapeControls, laidOut } from './terminal/display-width.ts';
 import type { Styles } from './terminal/styles.ts';
 
@@ -13,7 +14,7 @@ export interface Screen {
   /** Like `result`, but writes to stderr. */
   note(text: string): Promise<void>;
   /**
-   * Writes the suggestion to run a keyferry command next to stdout. Adds `--devices` and `--home` if the operator used
+   * Writes the suggestion to run a keyferry command next to stdout. Adds the options that it needs, as the operator gave
    * them. `purpose` says what the command does, if there are several.
    */
   next(command: string, purpose?: string): Promise<void>;
@@ -31,26 +32,18 @@ export interface Screen {
  */
 const BLOCK = 16_384;
 
-/**
- * How people start keyferry here. A package in `node_modules` has no global command. npm sets these variables for a
- * program that `npx` starts.
- */
-export const commandName = ({ env }: Pick<Io, 'env'>): string =>
-  env.npm_lifecycle_event === 'npx' && /^['"]?keyferry\b/.test(env.npm_lifecycle_script ?? '')
-    ? 'npx keyferry'
-    : 'keyferry';
-
-/** `carried` is `CommonOptions.carried`. */
-export function createScreen(io: Io, carried = ''): Screen {
+/** `carried` is `CommonOptions.carried`. The default is that of the command line. */
+export function createScreen(io: Io, carried = io.carried ?? ''): Screen {
   return {
-    next: (command, purpose) =>
-      io.stdout.write(
-        `  ${io.stdout.styles.cyan(purpose === undefined ? 'Next:' : `To ${purpose}:`)} ${commandName(io)} ${command}${escapeControls(carried)}\n`,
-      ),
-    result: (text) => io.stdout.write(`${laidOut(text, io.stdout.columns())}\n`),
+    next(command, purpose) {
+      const options = `${/^(resume|retry)\b/.test(command) ? (io.secretInputs ?? '') : ''}${carried}`;
+      const start = io.stdout.styles.cyan(purpose === undefined ? 'Next:' : `To ${purpose}:`);
+      return io.stdout.write(`  ${start} ${commandName(io)} ${command}${escapeControls(options)}\n`);
+    },
+    result: (text) => io.stdout.write(`${laidOut(withOptions(text, io), io.stdout.columns())}\n`),
     json: (value) => io.stdout.write(`${JSON.stringify(value)}\n`),
     text: (part) => io.stdout.write(part),
-    note: (text) => io.stderr.write(`${laidOut(text, io.stderr.columns())}\n`),
+    note: (text) => io.stderr.write(`${laidOut(withOptions(text, io), io.stderr.columns())}\n`),
     styles: io.stdout.styles,
     width: io.stdout.columns(),
     noteStyles: io.stderr.styles,

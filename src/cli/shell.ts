@@ -32,7 +32,7 @@ export interface CommonOptions {
   readonly journal?: string;
   readonly json: boolean;
   readonly retryPin: boolean;
-  /** `--devices` and `--home` as typed, to be repeated in suggested commands. Empty if neither was given. */
+  /** `--devices`, `--home` and `--journal` as typed, to be repeated in suggested commands. Empty if none was given. */
   readonly carried: string;
 }
 
@@ -93,18 +93,27 @@ export function optionsOf<Own = object>(
   if (devices === 'roles' && deviceName !== undefined) {
     throw new KeyferryError('usage', `Option '--device ${deviceName}' names no role. Write it as ROLE=NAME.`);
   }
-  const typed = CARRIED.filter((name) => command.getOptionValueSourceWithGlobals(name) === 'cli');
-  const carried = carriedOptions(Object.fromEntries(typed.map((name) => [name, options[name]])));
   return {
     ...options,
     devices: resolve(options.devices),
     home: resolve(options.home),
-    carried,
-    hasDevices: typed.includes('devices'),
+    carried: carriedBy(command),
+    hasDevices: isTyped(command, 'devices'),
   };
 }
 
-const CARRIED = ['devices', 'home'] as const;
+const isTyped = (command: Command, name: string): boolean => command.getOptionValueSourceWithGlobals(name) === 'cli';
+
+/** Returns the value of `CommonOptions.carried`. */
+export function carriedBy(command: Command): string {
+  const options = command.optsWithGlobals<CommonOptions>();
+  const typed = (['devices', 'home'] as const).filter((name) => isTyped(command, name));
+  const { journal = '' } = options;
+  // An address with a password is refused later, and the refusal must not show it.
+  const isPrintable = /^postgres(ql)?:\/\/([^:@/]*@)?[^@]*$/.test(journal) && !/password/i.test(journal);
+  const paths = carriedOptions(Object.fromEntries(typed.map((name) => [name, options[name]])));
+  return isPrintable ? `${paths} --journal ${quoted(journal)}` : paths;
+}
 
 /** Returns the value of `CommonOptions.carried` for these paths. */
 export const carriedOptions = ({ devices, home }: { readonly devices?: string; readonly home?: string }): string =>

@@ -34,7 +34,7 @@ export async function status(
     });
   }
   const run = await findRun(options.home, requestedRun);
-  const screen = createScreen(shell.io, options.carried);
+  const screen = createScreen(shell.io);
   const view = statusView(screen, options.json);
   if (options.watch) await watch(shell, run, { options, view });
   await readRun(options.home, run, async (journal, isOwned) => {

@@ -11,7 +11,7 @@ import { nounOf } from '../plan/work.ts';
 import { isOver, type RunRecord, readRunRecord } from '../report/run-record.ts';
 import { runsIn } from './find-run.ts';
 import { readRun } from './read-run.ts';
-import { commandName, noticeWriter } from './screen.ts';
+import { noticeWriter } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
 import { escapeControls } from './terminal/display-width.ts';
 import { count } from './terminal/quantities.ts';
@@ -47,7 +47,7 @@ export async function showUnfinishedRuns(
     const difference = isSameWork(record.plan, plan.head) ? '' : ', with another playbook, devices or inputs';
     const [verb, command] = record.isOwned ? ['Follow', 'status --watch'] : ['Continue', 'resume'];
     await notice(
-      `The unfinished run ${runInWords(record)} works on the same ${what}${difference}. ${verb} it with: ${commandName(shell.io)} ${command} ${record.run}${options.carried}`,
+      `The unfinished run ${runInWords(record)} works on the same ${what}${difference}. ${verb} it with: keyferry ${command} ${record.run}`,
     );
   }
   return records;

@@ -39,7 +39,7 @@ export async function verify(shell: Shell, requestedRun: string | undefined, opt
   const named = await findRun(home, requestedRun);
   if (options.all) return await verifyAll({ ...shell, typedSecrets: new Map() }, options);
   const run = requestedRun === undefined ? ((await newestComparable(home)) ?? named) : named;
-  const screen = createScreen(shell.io, options.carried);
+  const screen = createScreen(shell.io);
   if (run !== named && !json) await screen.note(`Verifying run ${run}, because no newer run has anything to compare.`);
   // The ledger of a large run needs much memory, and says nothing new if there is no other run.
   const known = (await runsIn(home)).length > 1 ? await knownRuns(home) : undefined;

@@ -9,5 +9,5 @@ export function hexDigits(text: string): string | null {
     .trim()
     .split(/[\s:,-]+/)
     .map((group) => group.replace(/^0x/i, ''));
-  return groups.every((group) => /^(?:[0-9a-f]{2})*$/i.test(group)) ? groups.join('') : null;
+  return groups.every((group) => group.length % 2 === 0 && !/[^0-9a-f]/i.test(group)) ? groups.join('') : null;
 }

@@ -58,9 +58,11 @@ const HASHES: Readonly<Record<string, DataKeyAlgorithmName>> = {
 /** Thrown where the bytes are not what they should be. `cmsRecipients` turns it into its reason. */
 class Malformed extends Error {}
 
+export const ENDS_EARLY = 'it ends before its encrypted data key';
+
 function elementAt(bytes: Uint8Array, start: number, ...tags: readonly number[]): Element {
   const [tag, first] = [bytes[start], bytes[start + 1]];
-  if (tag === undefined || first === undefined) throw new Malformed('it ends before its encrypted data key');
+  if (tag === undefined || first === undefined) throw new Malformed(ENDS_EARLY);
   if (tags.length > 0 && !tags.includes(tag)) throw new Malformed('it does not have the structure of EnvelopedData');
   if (first === 0x80) return { tag, start, content: start + 2, end: null };
   const count = first < 0x80 ? 0 : first - 0x80;
@@ -76,7 +78,7 @@ const endOf = ({ end }: Element): number => {
 };
 
 function contentOf(bytes: Uint8Array, element: Element): Uint8Array {
-  if (endOf(element) > bytes.length) throw new Malformed('it ends before its encrypted data key');
+  if (endOf(element) > bytes.length) throw new Malformed(ENDS_EARLY);
   return bytes.subarray(element.content, endOf(element));
 }
 
@@ -121,7 +123,7 @@ export function cmsRecipients(head: Uint8Array): readonly CmsRecipient[] | strin
     });
   } catch (error) {
     if (error instanceof Malformed) return error.message;
-    if (error instanceof RangeError) return 'it ends before its encrypted data key';
+    if (error instanceof RangeError) return ENDS_EARLY;
     throw error;
   }
 }

@@ -4,7 +4,7 @@
  * written back in the same form.
  */
 import { charactersOf, isPrintable, LEAST_TEXT_BYTES, textFormOf } from '../encoding/text-form.ts';
-import { type CmsRecipient, cmsRecipients, isEnvelopedData, replaceEncryptedKey } from './cms-recipient.ts';
+import { type CmsRecipient, cmsRecipients, ENDS_EARLY, isEnvelopedData, replaceEncryptedKey } from './cms-recipient.ts';
 import { beginsWithIv, requireIvLength } from './data-cipher.ts';
 import type { DataKeyAlgorithmName } from './data-key.ts';
 
@@ -32,7 +32,7 @@ export interface DataKeyFile {
  * file holds no encrypted data key.
  */
 export function readDataKeyFile(head: Uint8Array, size: number, names: readonly Uint8Array[]): DataKeyFile | string {
-  if (isEnvelopedData(head)) return cmsFile(head, names);
+  if (isEnvelopedData(head)) return cmsFile(head, size, names);
   if (size === 0) return 'it is empty';
   const text = Buffer.from(head.subarray(0, MOST_KEY_BYTES)).toString('latin1');
   const [start] = /^(-----BEGIN (CMS|PKCS7)|MIME-Version:)/.exec(text) ?? [];
@@ -70,8 +70,10 @@ export function behindIv(file: DataKeyFile, iv: Uint8Array = new Uint8Array(0)):
   return { ...file, bytes: file.bytes.subarray(iv.length), withKey };
 }
 
-function cmsFile(head: Uint8Array, names: readonly Uint8Array[]): DataKeyFile | string {
+function cmsFile(head: Uint8Array, size: number, names: readonly Uint8Array[]): DataKeyFile | string {
   const recipients = cmsRecipients(head);
+  if (recipients === ENDS_EARLY && size > head.length)
+    return `it is a CMS message whose recipients take more than ${HEAD_BYTES / 1024} KiB, and keyferry reads no more`;
   if (typeof recipients === 'string') return `it is a damaged CMS message: ${recipients}`;
   const isNamed = ({ keyId }: CmsRecipient): boolean =>
     keyId !== null && names.some((name) => Buffer.compare(name, keyId) === 0);

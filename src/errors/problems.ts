@@ -20,7 +20,7 @@ export class Problems {
   }
 
   addAll(problems: Problems): void {
-    this.#found.push(...problems.#found);
+    for (const problem of problems.#found) this.#found.push(problem);
   }
 
   get count(): number {

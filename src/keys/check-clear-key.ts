@@ -81,11 +81,17 @@ const isKeyLength = (length: number): boolean => KEY_BYTES.includes(length);
 function encodedAs(bytes: Uint8Array, isPlausible: LengthRule['isPlausible']): string | null {
   // Most keys return here. They must not become a string, because a string cannot be wiped.
   const characters = charactersOf(bytes);
-  if (!isPrintable(characters)) return isPrivateKey(bytes) ? PRIVATE_KEY : null;
+  if (!isPrintable(characters)) return containerOf(bytes);
   const text = Buffer.from(characters).toString('latin1');
+  // Parameters or certificates can come before the key.
+  if (/-----BEGIN [A-Z0-9 ]*PRIVATE KEY|^PuTTY-User-Key-File/.test(text)) return PRIVATE_KEY;
   const [, label] = /-----BEGIN ([A-Z0-9 ]+)-----/.exec(text) ?? [];
-  if (label !== undefined) return label.endsWith('PRIVATE KEY') ? PRIVATE_KEY : `PEM text (${label})`;
+  if (label !== undefined) return `PEM text (${label})`;
+  if (/^\s*\{/.test(text) && /"kty"\s*:/.test(text))
+    return /"d"\s*:/.test(text) ? PRIVATE_KEY : 'a JSON Web Key, whose member "k" would be a secret key in base64url';
   const form = textFormOf(text);
+  const container = form === null ? null : containerOf(form.bytes);
+  if (container !== null) return container;
   const length = form?.bytes.length ?? 0;
   if (form === null || (form.name !== 'hex' && !isPlausible(length))) return null;
   const newline = /[\r\n]$/.test(text) ? ' with a newline at the end' : '';
@@ -95,11 +101,26 @@ function encodedAs(bytes: Uint8Array, isPlausible: LengthRule['isPlausible']): s
 
 const PRIVATE_KEY = 'a private key, and only secret keys are imported from such files';
 
-/**
- * PKCS#8 (RFC 5958 §2), PKCS#1 (RFC 8017 §A.1.2) and SEC 1 (RFC 5915 §3) begin with a SEQUENCE and the version 0 or 1.
- */
-const isPrivateKey = (bytes: Uint8Array): boolean =>
-  bytes.length > 32 && /^30(?:81|82..)?..02010[01]/.test(Buffer.from(bytes.subarray(0, 8)).toString('hex'));
+/** The beginnings of binary files with keys, in hex. */
+const CONTAINERS: readonly (readonly [RegExp, string])[] = [
+  // PKCS#8 (RFC 5958 §2), PKCS#1 (RFC 8017 §A.1.2) and SEC 1 (RFC 5915 §3): a SEQUENCE and the version 0 or 1.
+  [/^30(?:81|82..)?..02010[01]/, PRIVATE_KEY],
+  // RFC 5958 §3: a SEQUENCE, and one with an OID below pkcs-5 or pkcs-12.
+  [/^30(?:81|82..)?..30(?:81)?..060[9a]2a864886f70d010[5c]/, `an encrypted form of ${PRIVATE_KEY}`],
+  // RFC 7292 §4: a SEQUENCE and the version 3.
+  [
+    /^30(?:81|82..|83....)?..02010330/,
+    'a PKCS#12 file, which holds private keys; only secret keys are imported, from files with their bytes',
+  ],
+  [/^(?:feedfeed|cececece)0000000/, 'a Java key store; only secret keys are imported, from files with their bytes'],
+];
+
+/** Bytes that could be an AES key never become a string. */
+function containerOf(bytes: Uint8Array): string | null {
+  if (bytes.length <= 32 || ![0x30, 0xce, 0xfe].includes(bytes[0] ?? 0)) return null;
+  const start = Buffer.from(bytes.subarray(0, 17)).toString('hex');
+  return CONTAINERS.find(([pattern]) => pattern.test(start))?.[1] ?? null;
+}
 
 /** Returns a command that reads the text from standard input and writes the key. */
 function decoderOf(text: string, { name, bytes, isPadded }: TextForm, file: Uint8Array): string {

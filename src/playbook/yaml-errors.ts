@@ -29,7 +29,6 @@ export const ORDINARY_SPACES = 'replace it with an ordinary space';
 export function reword(text: string, complaint: YamlComplaint): Reworded {
   const { code, offset } = complaint;
   const line = restOfLine(text, offset);
-  if (code === 'DUPLICATE_KEY') return { offset, message: `${firstWord(line)} appears twice` };
   if (code === 'MULTIPLE_DOCS')
     return {
       offset,
@@ -89,5 +88,3 @@ function restOfLine(text: string, offset: number): string {
   const end = text.indexOf('\n', offset);
   return text.slice(offset, end === -1 ? undefined : end).replace(/\r$/, '');
 }
-
-const firstWord = (line: string): string => line.match(/^[^\s:]+/)?.[0] ?? 'the key';

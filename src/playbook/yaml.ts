@@ -16,6 +16,7 @@ export interface YamlOptions {
 }
 
 const MAX_DEPTH = 40;
+const TOO_DEEP = `the file is nested too deeply: at most ${MAX_DEPTH} levels are allowed`;
 
 /**
  * Soft hyphens, spaces without width, and marks that change the direction of text. They come with text from web pages,
@@ -74,13 +75,11 @@ class YamlReader {
 
   #parse(): Document.Parsed | undefined {
     try {
-      return parseDocument(this.#text, { prettyErrors: false, logLevel: 'error' });
+      // The parser compares each key with all before it, so `#entries` looks for duplicate keys instead.
+      return parseDocument(this.#text, { prettyErrors: false, logLevel: 'error', uniqueKeys: false });
     } catch (error) {
-      const reason = error instanceof RangeError ? 'it is nested too deeply' : 'the parser failed';
-      this.#problems.add(
-        { file: this.#options.file, line: 1, column: 1 },
-        `the file is not readable as YAML: ${reason}`,
-      );
+      const message = error instanceof RangeError ? TOO_DEEP : 'the file is not readable as YAML: the parser failed';
+      this.#problems.add(this.#place(0), message);
       return undefined;
     }
   }
@@ -90,12 +89,14 @@ class YamlReader {
    * document is too damaged for further checks.
    */
   #reportComplaints(document: Document.Parsed): boolean {
-    let isReadable = true;
+    if (document.errors.some(({ code }) => code === 'RESOURCE_EXHAUSTION')) {
+      this.#problems.add(this.#place(0), TOO_DEEP);
+      return false;
+    }
     const lines = new Set<number>();
     for (const { code, message, pos } of document.errors) {
       const complaint = reword(this.#text, { code, message, offset: pos[0] });
       const place = this.#place(complaint.offset);
-      if (code !== 'DUPLICATE_KEY') isReadable = false;
       if (lines.has(place.line) || (complaint.isCascade === true && lines.size > 0)) continue;
       lines.add(place.line);
       this.#problems.add(place, complaint.message, complaint.hint);
@@ -105,13 +106,13 @@ class YamlReader {
       // Unknown tags are reported in `#node`.
       if (code !== 'TAG_RESOLVE_FAILED') this.#problems.add(this.#place(pos[0]), `YAML: ${message}`);
     }
-    return isReadable;
+    return document.errors.length === 0;
   }
 
   #node(node: Node | null, context: { depth: number; key: string | undefined; fallback: SourcePlace }): SourceNode {
     const place = node?.range ? this.#place(node.range[0]) : context.fallback;
     if (node === null) return constantScalar(null, place);
-    if (context.depth > MAX_DEPTH) return this.#broken(place, 'the file is nested too deeply');
+    if (context.depth > MAX_DEPTH) return this.#broken(place, TOO_DEEP);
     if (isAlias(node)) return this.#broken(place, 'YAML aliases are not allowed here', 'repeat the value here');
     if (node.tag !== undefined) {
       const isExpression = context.key !== undefined && (this.#options.expressionKeys ?? []).includes(context.key);
@@ -163,7 +164,8 @@ class YamlReader {
       }
       this.#checkEnds(key, keyPlace, pair.key.type);
       const value = this.#node(pair.value ?? null, { depth: context.depth, key, fallback: keyPlace });
-      if (!entries.has(key)) entries.set(key, { key, keyPlace, value });
+      if (entries.has(key)) this.#problems.add(keyPlace, `${key} appears twice`);
+      else entries.set(key, { key, keyPlace, value });
     }
     return [...entries.values()];
   }

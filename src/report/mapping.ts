@@ -77,17 +77,36 @@ export async function* mappingJson({ runs, keys }: Mappings): AsyncIterable<stri
 
 export const ENV_START = '# keyferry ';
 
+/** Linux cannot start a program with a much longer variable, and Windows has this limit. */
+const MAX_NAME = 32_000;
+
 /**
  * Writes one variable for each key. Its value is the name that applications use for the key: its alias, its ARN, or its
- * id on the device.
+ * id on the device. If several labels give one name, the later keys get a number, and `onRenamed` is called for them.
  */
-export async function* mappingEnv({ runs, keys }: Mappings): AsyncIterable<string> {
+export async function* mappingEnv(
+  { runs, keys }: Mappings,
+  onRenamed?: (label: string, name: string, shared: string) => void,
+): AsyncIterable<string> {
   yield `${ENV_START}run ${runs.join(', ')}`;
-  const used = new Map<string, number>();
+  const counts = new Map<string, number>();
+  const variables = [];
   for await (const { label, alias, arn, new_id } of keys) {
-    const name = `KEY_${label.toUpperCase().replace(/[^A-Z0-9]+/g, '_')}`;
-    const times = (used.get(name) ?? 0) + 1;
-    used.set(name, times);
-    yield `${name}${times === 1 ? '' : `_${times}`}=${alias || arn || new_id}`;
+    const stem = `KEY_${label.toUpperCase().replace(/[^A-Z0-9]+/g, '_')}`.slice(0, MAX_NAME);
+    const number = (counts.get(stem) ?? 0) + 1;
+    counts.set(stem, number);
+    variables.push({ label, stem, number, value: alias || arn || new_id });
+  }
+  // A name that follows from a label belongs to that label. A key whose number would give this name takes a later one.
+  const ownNames = new Set(counts.keys());
+  for (const { label, stem, number, value } of variables) {
+    let name = number === 1 ? stem : `${stem}_${number}`;
+    while (number > 1 && ownNames.has(name)) {
+      const later = (counts.get(stem) ?? 0) + 1;
+      counts.set(stem, later);
+      name = `${stem}_${later}`;
+    }
+    if (number > 1) onRenamed?.(label, name, stem);
+    yield `${name}=${value}`;
   }
 }

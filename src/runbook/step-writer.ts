@@ -41,6 +41,8 @@ const NO_ADAPTER = "keyferry knows no tool for this device. Do this step with th
 export class StepWriter {
   readonly #playbook: Playbook;
   readonly #adapters: RunbookAdapters;
+  /** Numbers the items that have a blank of their own. */
+  readonly #numbers = new Map<string | null, number>();
 
   constructor(playbook: Playbook, adapters: RunbookAdapters) {
     this.#playbook = playbook;
@@ -68,7 +70,7 @@ export class StepWriter {
   call(step: Pick<Step, 'id' | 'target' | 'action'>, args: Readonly<Record<string, unknown>>, place: StepPlace) {
     const runbook = this.#runbookOf(step.target);
     if (runbook === undefined) return null;
-    return runbook.write({
+    const { lines, outputs } = runbook.write({
       action: step.action,
       device: step.target,
       args,
@@ -76,6 +78,20 @@ export class StepWriter {
       title: place.item === null ? step.id : `${step.id}, ${place.item}`,
       readBy: this.#readers(step.id),
     });
+    return { lines: lines.map((line) => this.#withOwnBlanks(line, place.item)), outputs };
+  }
+
+  #withOwnBlanks(line: RunbookLine, item: string | null): RunbookLine {
+    if (line.kind !== 'command' || !line.blanks.some(({ isPerKey }) => isPerKey)) return line;
+    const number = this.#numbers.get(item) ?? this.#numbers.size + 1;
+    this.#numbers.set(item, number);
+    let { text } = line;
+    const blanks = line.blanks.map((blank) => {
+      const name = blank.isPerKey && number > 1 ? `${blank.name} ${number}` : blank.name;
+      text = text.replaceAll(`<${blank.name}>`, () => `<${name}>`);
+      return { ...blank, name };
+    });
+    return { ...line, text, blanks };
   }
 
   #runbookOf(role: string) {

@@ -5,7 +5,7 @@
 import { isKeyRef } from '../keys/key-record.ts';
 import { Secret } from '../keys/secret.ts';
 import { describeShape } from './describe-shape.ts';
-import { parseDuration } from './duration.ts';
+import { durationLimit, parseDuration } from './duration.ts';
 import type { ObjectShape, Shape } from './shape.ts';
 
 /**
@@ -25,7 +25,8 @@ export function valueProblem(value: unknown, shape: Shape): string | undefined {
     case 'boolean':
       return typeof value === 'boolean' ? undefined : requirement;
     case 'duration':
-      return typeof value === 'string' && parseDuration(value) !== undefined ? undefined : requirement;
+      if (typeof value !== 'string') return requirement;
+      return parseDuration(value) === undefined ? (durationLimit(value) ?? requirement) : undefined;
     case 'enum':
       return shape.values.some((known) => known === value) ? undefined : requirement;
     case 'list':

@@ -5,6 +5,12 @@ const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h
 /** The longest delay that setTimeout supports. */
 const MAX_MS = 2 ** 31 - 1;
 
+/** Returns the requirement that a text in the form of a duration does not meet, or undefined. */
+export function durationLimit(text: string): string | undefined {
+  if (!new RegExp(DURATION_PATTERN).test(text) || parseDuration(text) !== undefined) return undefined;
+  return /^0+\D/.test(text) ? 'must be at least 1ms' : 'is too long: a duration can be at most 596h (24 days)';
+}
+
 /** Returns milliseconds, or undefined if the text is not a duration, is zero or is longer than 24 days. */
 export function parseDuration(text: string): number | undefined {
   const match = /^([0-9]{1,10})(ms|s|m|h)$/.exec(text);

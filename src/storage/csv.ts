@@ -28,23 +28,25 @@ export function* csvRecords(
   separator: string,
   { file, problems }: { readonly file: string; readonly problems: Problems },
 ): Generator<CsvRecord, undefined, undefined> {
-  // A cell and what follows it: a separator, the end of the line, or the end of the text.
-  const cell = new RegExp(
-    ` *"([^"]*(?:""[^"]*)*)" *(S|\\r\\n?|\\n|$)|([^"S\\r\\n]*)(S|\\r\\n?|\\n|$)`.replaceAll('S', `\\${separator}`),
-    'y',
-  );
+  const plainCell = new RegExp(`[^"\\${separator}\\r\\n]*`, 'y');
+  const cellEnd = new RegExp(` *(\\${separator}|\\r\\n?|\\n|$)`, 'y');
   let cells: Cell[] = [];
   let line = from === 0 ? 1 : 2;
   let [at, start, lineStart] = [from, from, from];
   while (at < text.length || cells.length > 0) {
-    cell.lastIndex = at;
-    const match = cell.exec(text);
+    plainCell.lastIndex = at;
+    const [plain = ''] = plainCell.exec(text) ?? [];
+    const opening = at + plain.length;
+    const closing = text[opening] === '"' && !/[^ ]/.test(plain) ? closingQuote(text, opening) : -1;
+    cellEnd.lastIndex = closing === -1 ? opening : closing + 1;
+    const [, end] = cellEnd.exec(text) ?? [];
     const column = at - lineStart + 1;
-    if (match === null) {
+    if (end === undefined) {
       problems.add({ file, line, column }, 'the quotes in this cell do not match', 'write a quote inside quotes twice');
       return undefined;
     }
-    const [whole, quoted, quotedEnd, plain = '', end = quotedEnd ?? ''] = match;
+    const whole = text.slice(at, cellEnd.lastIndex);
+    const quoted = closing === -1 ? undefined : text.slice(opening + 1, closing);
     cells.push({ text: (quoted?.replaceAll('""', '"') ?? plain).trim(), line, column });
     if (quoted !== undefined || end !== separator) {
       for (const { index, 0: lineEnd } of whole.matchAll(/\r\n?|\n/g)) {
@@ -60,4 +62,11 @@ export function* csvRecords(
     start = at;
   }
   return undefined;
+}
+
+/** Returns -1 if the quote is never closed. A regular expression would need stack space for each doubled quote. */
+function closingQuote(text: string, opening: number): number {
+  let at = text.indexOf('"', opening + 1);
+  while (at !== -1 && text[at + 1] === '"') at = text.indexOf('"', at + 2);
+  return at;
 }

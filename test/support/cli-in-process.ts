@@ -6,6 +6,7 @@ import { Readable } from 'node:stream';
 import { runCommandLine } from '../../src/cli/command-line.ts';
 import { createInterrupts } from '../../src/cli/interrupts.ts';
 import type { Output } from '../../src/cli/io.ts';
+import { withOptions } from '../../src/cli/printed-commands.ts';
 import type { Shell } from '../../src/cli/shell.ts';
 import { createStyles, wantsColour } from '../../src/cli/terminal/styles.ts';
 import { failureJson, failureText } from '../../src/cli/views/failure-view.ts';
@@ -67,7 +68,8 @@ export async function keyferry(args: readonly string[], columns: number | null =
     await runCommandLine(args, shell);
     code = shell.exitCode;
   } catch (error) {
-    await stderr.write(`${args.includes('--json') ? failureJson(error) : failureText(error, stderr.styles)}\n`);
+    const text = args.includes('--json') ? failureJson(error) : failureText(error, stderr.styles);
+    await stderr.write(`${withOptions(text, shell.io)}\n`);
     code = error instanceof KeyferryError ? error.exitCode : BUG;
   } finally {
     // The next command expects the variables that this one has hidden.

@@ -18,6 +18,12 @@ export const ROW_COLUMNS: readonly string[] = ['path', 'key', 'algorithm', 'iv',
 /** Enough for a million files. */
 const MAX_BYTES = 256 * 1024 * 1024;
 
+/** Each cell is stored in plans and journals, and shown in messages. No path, name or additional data is longer. */
+const MAX_CELL_CHARACTERS = 1_048_576;
+
+/** Messages show only the beginning of a long cell. */
+export const shownCell = (text: string): string => (text.length > 300 ? `${text.slice(0, 300)}…` : text);
+
 export interface ManifestRow {
   /** For example `files.csv:12`. */
   readonly place: string;
@@ -91,7 +97,7 @@ function readCsv(text: string, file: string, problems: Problems): Manifest {
     const [place, known = ''] = [{ file, line, column }, columns[index]];
     if (known === '') continue;
     if (!ROW_COLUMNS.includes(known))
-      problems.add(place, `unknown column ${JSON.stringify(title)}`, suggestion(title, ROW_COLUMNS));
+      problems.add(place, `unknown column ${JSON.stringify(shownCell(title))}`, suggestion(title, ROW_COLUMNS));
     else if (columns.indexOf(known) < index) problems.add(place, `the column ${known} appears twice`);
   }
   for (const needed of ['path', 'key']) {
@@ -108,7 +114,7 @@ function readCsv(text: string, file: string, problems: Problems): Manifest {
     const problem = isCutOff
       ? `${name}:${line}:1: the row has ${cells.length} cells and no line end, so the list may be cut off here`
       : nameless &&
-        `${name}:${nameless.line}:${nameless.column}: there is no heading for ${JSON.stringify(nameless.text)}`;
+        `${name}:${nameless.line}:${nameless.column}: there is no heading for ${JSON.stringify(shownCell(nameless.text))}`;
     return {
       ...rowOf(name, { line, column: 1 }, new Map(values.filter(([column]) => column !== '')), problem ?? null),
       text:
@@ -146,7 +152,7 @@ function readJsonLines(text: string, file: string): Manifest {
       const column = Math.max(0, content.indexOf(JSON.stringify(name))) + 1;
       const hint = suggestion(name, ROW_COLUMNS);
       if (!ROW_COLUMNS.includes(name))
-        problem ??= `${file}:${line}:${column}: unknown field ${JSON.stringify(name)}${hint === undefined ? '' : `; ${hint}`}`;
+        problem ??= `${file}:${line}:${column}: unknown field ${JSON.stringify(shownCell(name))}${hint === undefined ? '' : `; ${hint}`}`;
       else if (typeof value === 'string') cells.set(name, { text: value, line, column });
       else if (value !== null) problem ??= `${file}:${line}:${column}: ${name} must be text in quotes`;
     }
@@ -167,7 +173,12 @@ function rowOf(
   const values: Record<string, string> = {};
   /** Spreadsheets keep 15 digits of a number and write zeros for the others. */
   let rounded: string | undefined;
+  let tooLong: string | undefined;
   for (const [name, cell] of cells) {
+    if ((cell?.text.length ?? 0) > MAX_CELL_CHARACTERS) {
+      tooLong ??= name;
+      continue;
+    }
     if (name in HEX_COLUMNS && /^[1-9]\d{14}0+$/.test(cell?.text ?? '')) rounded ??= name;
     const text = name in HEX_COLUMNS ? (hexDigits(cell?.text ?? '') ?? cell?.text) : cell?.text;
     if (text) values[name] = text;
@@ -179,9 +190,13 @@ function rowOf(
   const missing = ['path', 'key'].find((name) => values[name] === undefined);
   const notHex = Object.entries(HEX_COLUMNS).find(([name, bytes]) => {
     const text = values[name];
-    return text !== undefined && (!/^([0-9a-f]{2})+$/i.test(text) || (bytes !== null && text.length !== 2 * bytes));
+    return (
+      text !== undefined &&
+      (text.length % 2 === 1 || /[^0-9a-f]/i.test(text) || (bytes !== null && text.length !== 2 * bytes))
+    );
   });
   const problem =
+    (tooLong === undefined ? null : `${at(tooLong)}: ${tooLong} is longer than ${MAX_CELL_CHARACTERS} characters`) ??
     earlierProblem ??
     (missing !== undefined ? `${at(missing)}: the row names no ${missing}` : null) ??
     (rounded !== undefined

@@ -4,7 +4,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FileNames, formOf } from '../../storage/file-names.ts';
 import { systemReason } from '../../storage/read-file.ts';
-import { type ManifestRow, readManifest } from './manifest.ts';
+import { type ManifestRow, readManifest, shownCell } from './manifest.ts';
 
 export interface FileRow {
   /** When the file was last changed (ISO 8601), or an empty text if it does not exist. */
@@ -37,6 +37,9 @@ const LOOKED_UP = 64;
  * is refused.
  */
 const SAME_FILE_ROWS = 100;
+/** PATH_MAX of Linux. */
+const MAX_PATH = 4096;
+
 /** The number of other rows that a message names. */
 const NAMED_ROWS = 3;
 
@@ -87,7 +90,8 @@ async function listedFile(
   const columns = Object.entries(cells).map(([column, text]) => [column.replaceAll('-', '_'), text]);
   const file = (path: string, size: number, modified: string, why: string | null) => ({
     path,
-    name: cells.path ?? basename(place),
+    name:
+      cells.path === undefined ? basename(place) : cells.path.length > MAX_PATH ? shownCell(cells.path) : cells.path,
     size,
     place,
     row: { modified, values: Object.fromEntries(columns) },
@@ -102,7 +106,10 @@ async function listedFile(
     return { file: file(path, Number(stats.size), modified, why), inode: `${stats.dev}/${stats.ino}` };
   } catch (error) {
     const reason = systemReason(error);
-    const why = reason === 'ENOENT' ? `there is no file ${cells.path}` : `${cells.path} cannot be read (${reason})`;
+    const why =
+      reason === 'ENOENT'
+        ? `there is no file ${cells.path}`
+        : `${shownCell(cells.path ?? '')} cannot be read (${reason})`;
     return { file: file(listed, 0, '', problem ?? `${place}: ${why}`), inode: null };
   }
 }

@@ -32,8 +32,11 @@ const command = (text: string, blanks: readonly RunbookBlank[] = [], expect: str
   answers: PASSWORD_ANSWER,
 });
 
-const flag = (name: string, value: string): string =>
-  /^[\w.:/@+,-]+$/.test(value) ? `-${name}=${value}` : `-${name}="${value}"`;
+/** `cmu` is started from a shell, which expands `$` and `!` also between double quotes. */
+function flag(name: string, value: string): string {
+  const quote = /^[\w.:/@+,-]+$/.test(value) ? '' : /[$!]/.test(value) ? "'" : '"';
+  return `-${name}=${quote}${value}${quote}`;
+}
 
 /** Finds the key by its label, because `cmu list` cannot search for anything else. */
 function handleOf(key: RunbookKey): RunbookBlank {

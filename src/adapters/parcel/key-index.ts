@@ -15,6 +15,8 @@ export interface Packed {
   readonly record: KeyRecord;
   /** Why nobody may unpack the file, or null. The end of a sentence about the key. */
   readonly problem: string | null;
+  /** True if reading the file has failed, so that nothing is known about it. */
+  readonly isUnread?: true;
 }
 
 const REVISION = /\.([1-9]\d{0,8})\.wrap$/;
@@ -29,10 +31,12 @@ export class KeyIndex {
   readonly #byName = new Map<string, Packed[]>();
   /** Maps the first file of a key to its later revisions. */
   readonly #later = new Map<string, Packed[]>();
+  readonly #unread = new Set<string>();
 
   add(packed: Packed): void {
     this.delete(packed.file);
     this.#byFile.set(packed.file, packed);
+    if (packed.isUnread) this.#unread.add(packed.file);
     addTo(this.#byName, locatorName(packed.record.locator), packed);
     if (revisionOf(packed.file) > 1) addTo(this.#later, firstFileOf(packed.file), packed);
   }
@@ -43,6 +47,7 @@ export class KeyIndex {
     const removeFrom = (lists: Map<string, Packed[]>, name: string) =>
       lists.set(name, lists.get(name)?.filter((each) => each !== packed) ?? []);
     this.#byFile.delete(file);
+    this.#unread.delete(file);
     removeFrom(this.#byName, locatorName(packed.record.locator));
     removeFrom(this.#later, firstFileOf(file));
   }
@@ -54,6 +59,11 @@ export class KeyIndex {
   /** All files, except those that a later revision has replaced. */
   current(): readonly Packed[] {
     return [...this.#byFile.values()].filter((packed) => !this.isReplaced(packed));
+  }
+
+  /** The files that exist, but whose bytes could not be read. */
+  unread(): readonly string[] {
+    return [...this.#unread];
   }
 
   /** The files with this name, also the replaced ones. Two carriers can bring the same key twice. */

@@ -7,13 +7,13 @@ import { createHash, createPublicKey, type KeyObject, sign } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { ErrorCode } from '../../errors/codes.ts';
+import type { ErrorCode, ErrorScope } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { ADDRESS_FILE } from '../../keys/address-fingerprint.ts';
 import { type Fingerprint, fingerprintOf, sameFingerprint } from '../../keys/fingerprint.ts';
 import { type KeyRecord, type KeyRef, type Locator, labelHex, labelText } from '../../keys/key-record.ts';
 import { rsaFromSpki, spkiFromPem, spkiSha256 } from '../../keys/public-key.ts';
-import { pemFrom, readNamedFile, textFrom } from '../../storage/read-file.ts';
+import { pemFrom, readNamedFile, readRegularFile, systemReason, textFrom, unreadableFile } from '../../storage/read-file.ts';
 import { fileError, writeWholeFile } from '../../storage/write-file.ts';
 import type { ActingConnection } from '../actions/acting-device.ts';
 import { Contents, KEY_FILE, newList, sha256Of, signatureOf } from './contents.ts';
@@ -96,8 +96,8 @@ export class Parcel implements ActingConnection {
       throw this.fail('device-lost', `${this.folder} has another to.pem than before.`);
   }
 
-  fail(code: ErrorCode, message: string): KeyferryError {
-    return new KeyferryError(code, `${this.name}: ${message}`, { device: this.name });
+  fail(code: ErrorCode, message: string, scope?: ErrorScope): KeyferryError {
+    return new KeyferryError(code, `${this.name}: ${message}`, { device: this.name, scope });
   }
 
   /** Reads the lists again. */
@@ -191,6 +191,27 @@ export class Parcel implements ActingConnection {
     return index;
   }
 
+  /**
+   * Reads one file again, to find out what a call has done. Returns undefined if it does not exist. Throws
+   * `file-unreadable` if the folder or the file cannot be read, because that is no answer.
+   */
+  reread(file: string): Packed | undefined {
+    const { index } = this;
+    this.requireSame();
+    const path = join(this.folder, file);
+    try {
+      readRegularFile(path);
+    } catch (cause) {
+      if (systemReason(cause) !== 'ENOENT') throw unreadableFile(path, 'The file', cause);
+      if (index.in(file)?.sha256 !== '') index.delete(file);
+      return undefined;
+    }
+    const packed = this.#look(this.#lists ?? this.contents(), file);
+    // This process may have written the file since the lists were read.
+    if (packed.sha256 !== index.in(file)?.sha256) index.add(packed);
+    return index.in(file);
+  }
+
   #look(contents: Contents, name: string): Packed {
     let sha256: string;
     let key: PackedKey;
@@ -200,7 +221,8 @@ export class Parcel implements ActingConnection {
       key = readKeyFile(content.bytes, name);
     } catch (error) {
       if (!(error instanceof KeyferryError)) throw error;
-      return this.#unreadable(name, '', error.message.replace(/\. Nothing was changed\.$|\.$/, ''));
+      const packed = this.#unreadable(name, '', error.message.replace(/\. Nothing was changed\.$|\.$/, ''));
+      return error.code === 'file-unreadable' ? { ...packed, isUnread: true } : packed;
     }
     // Its content may say that it is another key. Then nobody would miss the one that was here.
     if (contents.standingOf(name, sha256) === 'changed')
@@ -267,6 +289,9 @@ export class Parcel implements ActingConnection {
     const intact = found.filter(({ problem }) => problem === null);
     const [first, second] = intact.length > 0 ? intact : found;
     const what = `the key "${labelText(locator.label) ?? locator.label}"`;
+    const [unread] = first === undefined ? this.index.unread() : [];
+    if (unread !== undefined)
+      throw this.fail('file-unreadable', `${what} may be in ${unread}. ${this.index.in(unread)?.problem}.`, 'item');
     if (first === undefined) throw this.fail('key-not-found', `${what} is not in ${this.folder}.`);
     if (second !== undefined && (same.length === 0 || locator.fingerprint === null))
       throw this.fail('key-ambiguous', `${what} is in two files: ${first.file} and ${second.file}.`);

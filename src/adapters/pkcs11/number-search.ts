@@ -8,7 +8,7 @@ import { hexOf } from './attribute-codec.ts';
 import { CKA } from './constants.ts';
 import type { Attribute, Handle } from './cryptoki.ts';
 import type { KeyFacts } from './key-facts.ts';
-import type { ObjectIndex } from './object-index.ts';
+import type { IndexMark, ObjectIndex } from './object-index.ts';
 import { inBatches, type Token } from './token.ts';
 
 type HalfClass = 'public' | 'private';
@@ -25,7 +25,7 @@ const numberIn = ({ numbers }: KeyFacts, type: NumberType): Uint8Array | null =>
 export async function findByNumber(token: Token, keyClass: HalfClass, number: KeyNumber): Promise<readonly Handle[]> {
   const handles = await token.find(keyClass, [number]);
   if (handles.length > 0 || (await canSearch(token, keyClass, number.type))) return handles;
-  return (await numbersOn(token, keyClass, number.type)).get(hexOf(number.value)) ?? [];
+  return await listedWith(token, keyClass, number);
 }
 
 const ABILITIES = new WeakMap<Token, Map<string, boolean>>();
@@ -50,8 +50,11 @@ async function canSearch(token: Token, keyClass: HalfClass, type: NumberType): P
 /** Returns the keys that can have such a number. */
 async function handlesOf(token: Token, keyClass: HalfClass, type: NumberType): Promise<readonly Handle[]> {
   await token.ensureIndexed();
-  return token.index.derived(handlesByKind).get(`${keyClass}/${type === CKA.MODULUS ? 'rsa' : 'ec'}`) ?? [];
+  return token.index.derived(handlesByKind).get(kindOf(keyClass, type)) ?? [];
 }
+
+/** The beginning of the names of such keys in the index. */
+const kindOf = (keyClass: HalfClass, type: NumberType): string => `${keyClass}/${type === CKA.MODULUS ? 'rsa' : 'ec'}`;
 
 function handlesByKind(index: ObjectIndex): ReadonlyMap<string, readonly Handle[]> {
   const handles = new Map<string, Handle[]>();
@@ -60,25 +63,33 @@ function handlesByKind(index: ObjectIndex): ReadonlyMap<string, readonly Handle[
 }
 
 interface NumberList {
-  readonly version: number;
-  readonly handles: ReadonlyMap<string, readonly Handle[]>;
+  readonly mark: IndexMark;
+  /** Maps numbers in hex to entries of the index. Entries stay after their objects were deleted. */
+  readonly entries: Map<string, (readonly [string, Handle])[]>;
 }
 
 const LISTS = new WeakMap<Token, Map<string, NumberList>>();
 
-/** Returns the keys by their numbers in hex. The list is kept until the index changes. */
-async function numbersOn(token: Token, keyClass: HalfClass, type: NumberType): Promise<NumberList['handles']> {
+/** Finds keys in a list of all numbers. After the first call, only the keys that were added since are read. */
+async function listedWith(token: Token, keyClass: HalfClass, { type, value }: KeyNumber): Promise<readonly Handle[]> {
+  await token.ensureIndexed();
   const lists = LISTS.get(token) ?? new Map<string, NumberList>();
   LISTS.set(token, lists);
-  const known = lists.get(`${keyClass}/${type}`);
-  if (known?.version === token.index.version) return known.handles;
-  const found = new Map<string, Handle[]>();
-  const { version } = token.index;
-  await inBatches(await handlesOf(token, keyClass, type), async (handle) => {
-    const facts = await token.factsIfThere(handle, keyClass);
-    const number = facts === undefined ? '' : hexOf(numberIn(facts, type));
-    if (number !== '') addTo(found, number, handle);
-  });
-  lists.set(`${keyClass}/${type}`, { version, handles: found });
-  return found;
+  const kind = kindOf(keyClass, type);
+  const known = lists.get(kind);
+  const { entries: added, mark } = token.index.since(known?.mark ?? null);
+  const entries: NumberList['entries'] = known?.mark.additions === mark.additions ? known.entries : new Map();
+  await inBatches(
+    added.filter(([name]) => name.startsWith(`${kind}/`)),
+    async (entry) => {
+      const facts = await token.factsIfThere(entry[1], keyClass);
+      const number = facts === undefined ? '' : hexOf(numberIn(facts, type));
+      if (number !== '') addTo(entries, number, entry);
+    },
+  );
+  lists.set(kind, { mark, entries });
+  const existing = (entries.get(hexOf(value)) ?? []).filter(([name, handle]) =>
+    token.index.handles(name).includes(handle),
+  );
+  return [...new Set(existing.map(([, handle]) => handle))];
 }

@@ -6,6 +6,7 @@
 import type { PlanProgress } from '../../plan/plan-items.ts';
 import type { Progress } from '../../workflows/engine.ts';
 import type { Io } from '../io.ts';
+import { withOptions } from '../printed-commands.ts';
 import { laidOut, truncate } from './display-width.ts';
 import { bytesText, count, duration } from './quantities.ts';
 
@@ -102,7 +103,8 @@ const SILENT: ProgressDisplay = { show() {}, say() {}, stop() {} };
 
 export async function progressDisplay(io: Io, isJson: boolean): Promise<ProgressDisplay> {
   if (isJson) return SILENT;
-  const write = (text: string): void => void io.stderr.write(`${laidOut(text, io.stderr.columns())}\n`);
+  const write = (text: string): void =>
+    void io.stderr.write(`${laidOut(withOptions(text, io), io.stderr.columns())}\n`);
   const now = (): number => performance.now();
   if (!io.stderr.isTerminal || io.stderr.columns() === null) return new PlainProgress(write, now);
   const { default: ora } = await import('ora');

@@ -12,7 +12,7 @@ import {
   kebabName,
 } from '../../../keys/key-record.ts';
 import { keyOf, numberOf, outputsOf, textOf } from '../../pkcs11/runbook/outputs.ts';
-import { isTypeable, nameInBlank, typed } from '../../pkcs11/runbook/typed-line.ts';
+import { isTypeable, isValue, nameInBlank, typed } from '../../pkcs11/runbook/typed-line.ts';
 import {
   type RunbookBlank,
   type RunbookCall,
@@ -85,7 +85,7 @@ function changeAttribute(args: RunbookCall['args']): RunbookLine[] | null {
   }
   const label = textOf(args, 'value');
   if (name === 'id' && label !== null) return [setAttribute(key, name, `0x${label.toLowerCase()}`)];
-  return name === 'label' && label !== null && isTypeable(label) ? [setAttribute(key, name, typed(label))] : null;
+  return name === 'label' && label !== null && isValue(label) ? [setAttribute(key, name, typed(label))] : null;
 }
 
 /** Lists only what the key can still do. */

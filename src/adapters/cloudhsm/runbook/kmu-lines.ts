@@ -2,14 +2,14 @@
 
 import { CKK, CKO } from '../../pkcs11/constants.ts';
 import { keyOf, textOf } from '../../pkcs11/runbook/outputs.ts';
-import { isTypeable, labelOf, nameInBlank, type TypedLabel, typed } from '../../pkcs11/runbook/typed-line.ts';
+import { isValue, labelOf, nameInBlank, type TypedLabel, typed } from '../../pkcs11/runbook/typed-line.ts';
 import { type RunbookBlank, type RunbookCall, type RunbookKey, type RunbookLine, words } from '../../runbook.ts';
 import { REFUSED } from './cloudhsm-cli.ts';
 
 /** Returns null if the id is not text or cannot be typed. */
 export function idText(hex: string): string | null {
   const text = Buffer.from(hex, 'hex').toString('latin1');
-  return /^[\x21-\x7e]+$/.test(text) && isTypeable(text) ? text : null;
+  return /^[\x21-\x7e]+$/.test(text) && isValue(text) ? text : null;
 }
 
 export const KEY_MGMT_UTIL = 'key_mgmt_util';
@@ -51,7 +51,7 @@ export const command = (
 function search(key: RunbookKey): string | null {
   const id = idText(key.id);
   const facts = [
-    ...(key.label !== null && isTypeable(key.label) ? [`-l ${typed(key.label)}`] : []),
+    ...(key.label !== null && isValue(key.label) ? [`-l ${typed(key.label)}`] : []),
     ...(id === null ? [] : [`-id ${typed(id)}`]),
     ...(key.kcv === null ? [] : [`-kcv ${key.kcv}`]),
   ];

@@ -206,8 +206,7 @@ export const putKey = parcelAction({
   },
   async reconcile(parcel, { args: { like }, expectation }) {
     const [file, before] = expectation?.kind === 'named' ? expectation.name.split(' ') : [];
-    parcel.packed(true);
-    const now = parcel.index.in(file ?? '');
+    const now = file === undefined ? undefined : parcel.reread(file);
     return now === undefined || now.sha256 === before || now.sha256 === '' || like === undefined
       ? ABSENT
       : applied(done({ key: refTo(parcel, now) }));
@@ -244,7 +243,9 @@ export const removeKey = parcelAction({
     return done({});
   },
   async reconcile(parcel, { args }) {
-    parcel.packed(true);
+    const files = filesOf(parcel, args.key).map(({ file }) => file);
+    // A file that could not be read is in the index without its key.
+    for (const file of files.length > 0 ? files : parcel.index.unread()) parcel.reread(file);
     return filesOf(parcel, args.key).length > 0 ? ABSENT : applied(done({}));
   },
 });

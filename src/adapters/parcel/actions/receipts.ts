@@ -108,6 +108,8 @@ function holds(parcel: Parcel, packed: Packed, { locator, record }: KeyRef): boo
 function fileOf(parcel: Parcel, old: KeyRef): Packed | string {
   const { folder } = parcel;
   const named = parcel.index.namesakes({ ...old.locator, serial: parcel.serial });
+  const [unread] = named.length === 0 ? parcel.index.unread() : [];
+  if (unread !== undefined) return `its file may be ${unread}, which cannot be read in ${folder}`;
   if (named.length === 0) return `no file of this key in ${folder}`;
   // The other place answers for the newest revision, so an older one counts only until that one has a receipt.
   const files = named

@@ -10,27 +10,47 @@ import { labelHex } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
 import { block, done } from '../../actions/action.ts';
 import { inWords } from '../locate.ts';
-import { type ObjectIndex, type ObjectName, parseName } from '../object-index.ts';
+import { type IndexMark, type ObjectIndex, type ObjectName, parseName } from '../object-index.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 
-/** Maps the forms of labels and ids to the keys that have them. */
-function keysByName(index: ObjectIndex): ReadonlyMap<string, readonly ObjectName[]> {
-  const keys = new Map<string, ObjectName[]>();
-  for (const [text] of index.entries()) {
-    const name = parseName(text);
-    if (name.class === 'public') continue;
-    // Scripts may name the pair of a backup by the id that it had before it was marked.
-    const forms = opensBackup(name) ? [...formsOfKey(name), `id ${withoutBackupMark(name).id}`] : formsOfKey(name);
-    for (const form of forms) addTo(keys, form, name);
+/**
+ * Finds keys by the forms of their labels and ids. A run looks for a key after each one that it has created, so only
+ * the additions to the index are read.
+ */
+class KeysByForm {
+  readonly #index: ObjectIndex;
+  /** Names stay here after their objects were deleted. The index says how many objects have a name now. */
+  readonly #names = new Map<string, string[]>();
+  #mark: IndexMark | null = null;
+
+  constructor(index: ObjectIndex) {
+    this.#index = index;
   }
-  return keys;
+
+  find(forms: readonly string[]): readonly ObjectName[] {
+    const { entries, mark } = this.#index.since(this.#mark);
+    if (mark.additions !== this.#mark?.additions) this.#names.clear();
+    this.#mark = mark;
+    for (const [name] of entries) for (const form of formsOf(parseName(name))) addTo(this.#names, form, name);
+    const names = new Set(forms.flatMap((form) => this.#names.get(form) ?? []));
+    return [...names].flatMap((name) => this.#index.handles(name).map(() => parseName(name)));
+  }
 }
+
+function formsOf(name: ObjectName): readonly string[] {
+  if (name.class === 'public') return [];
+  // Scripts may name the pair of a backup by the id that it had before it was marked.
+  return opensBackup(name) ? [...formsOfKey(name), `id ${withoutBackupMark(name).id}`] : formsOfKey(name);
+}
+
+const KEYS = new WeakMap<ObjectIndex, KeysByForm>();
 
 /** Throws `key-not-found` or `key-ambiguous`. */
 async function keyNamed(token: Token, text: string): Promise<ObjectName> {
   await token.ensureIndexed();
-  const keys = token.index.derived(keysByName);
-  const similar = [...new Set(formsOfName(text).flatMap((form) => keys.get(form) ?? []))];
+  const keys = KEYS.get(token.index) ?? new KeysByForm(token.index);
+  KEYS.set(token.index, keys);
+  const similar = keys.find(formsOfName(text));
   // Other spellings count only if no key has exactly this name.
   const exact = similar.filter(({ label, id }) => label === labelHex(text) || id === text.toLowerCase());
   const matches = exact.length > 0 ? exact : similar;

@@ -7,6 +7,9 @@ import { type RunbookBlank, type RunbookKey, type RunbookLine, words } from '../
  */
 export const isTypeable = (text: string): boolean => /^[^\p{C}\p{Zl}\p{Zp}"'`<>\\]+$/u.test(text);
 
+/** True if the text can follow a flag as its value. The tools read a word that begins with a hyphen as an option. */
+export const isValue = (text: string): boolean => isTypeable(text) && !text.startsWith('-');
+
 /** True if the tools read the text as one word, also without quotes. */
 export const isPlainWord = (text: string): boolean => /^[\w.:/@+=,-]+$/.test(text) && !text.startsWith('-');
 export const typed = (text: string): string => (isPlainWord(text) ? text : `"${text}"`);
@@ -14,7 +17,7 @@ export const typed = (text: string): string => (isPlainWord(text) ? text : `"${t
 /** The name of a key in a blank, which stands between angle brackets. */
 export const nameInBlank = ({ name }: RunbookKey): string => name.replaceAll(/[<>`]/g, '');
 
-const OTHER_LABEL: RunbookBlank = { name: 'another label', lookup: null };
+const OTHER_LABEL: RunbookBlank = { name: 'another label', lookup: null, isPerKey: true };
 
 export interface TypedLabel {
   readonly text: string;
@@ -25,7 +28,7 @@ export interface TypedLabel {
 
 /** Returns the label of a new key as it stands in a command. */
 export const labelOf = ({ label }: RunbookKey): TypedLabel =>
-  label !== null && isTypeable(label)
+  label !== null && isValue(label)
     ? { text: typed(label), blanks: [], notes: [] }
     : {
         text: `<${OTHER_LABEL.name}>`,
