@@ -51,6 +51,9 @@ const oddParity = (bytes: Buffer): Buffer =>
 
 const PLAYBOOK = readFileSync(join(REPOSITORY, 'playbooks/classic-to-cloudhsm.yaml'), 'utf8');
 
+/** The trace lies in the folder of the test, so every search covers it. */
+const TRACE = ['--trace', 'trace.jsonl'];
+
 /** All commands of a migration night, from the plan to the report. */
 async function aNight(desk: CanaryDesk, common: readonly string[], plan: string): Promise<void> {
   const commands = [
@@ -168,7 +171,7 @@ describe('with SoftHSM', () => {
     const text = `devices:\n  classic: ${classic}\n  cluster: ${device('cloudhsm', 'new-hsm', target)}\n`;
     writeFileSync(join(dir, `${name}.yaml`), text, { mode: 0o600 });
     writeFileSync(join(dir, 'playbook.yaml'), PLAYBOOK.replace('default: payments-', `default: ${name}-`));
-    return ['-d', `${name}.yaml`, '--home', `home-${name}`];
+    return ['-d', `${name}.yaml`, '--home', `home-${name}`, ...TRACE];
   }
 
   beforeAll(() => {
@@ -213,7 +216,7 @@ describe('with SoftHSM', () => {
       const telling = places
         .filter(({ bytes }) => Buffer.from(bytes).includes(`${way}-aes-256`))
         .map(({ where }) => where);
-      expect(telling).toContain(`${way}.plan`);
+      expect(telling).toEqual(expect.arrayContaining([`${way}.plan`, 'trace.jsonl']));
       expect(telling.some((where) => where.startsWith(`home-${way}/runs/`))).toBe(true);
       expect(search().in(places)).toEqual([]);
       expect(search().in([{ where: 'planted', bytes: wrapped().at(-1)?.bytes ?? Buffer.alloc(0) }])).not.toEqual([]);
@@ -316,7 +319,7 @@ describe('with the simulators', () => {
     const toFile =
       '  - do: file.write\n    with: { path: "blobs/${{ key.label }}", data: "${{ steps.wrapped.data }}" }\n';
     writeFileSync(join(dir, 'playbook.yaml'), PLAYBOOK.replace(/^ {2}- id: arrived$/m, `${toFile}$&`));
-    await aNight(desk, [], 'night.plan');
+    await aNight(desk, TRACE, 'night.plan');
 
     const keys = [...simulatedKeys(join(dir, 'state/classic')), ...simulatedKeys(join(dir, 'state/cluster'))];
     // 12 keys and the canary on the source, 11 of them and the canary and the pair's three numbers on the target.
@@ -334,7 +337,7 @@ describe('with the simulators', () => {
     writeFileSync(join(dir, 'pins/wrong'), `${WRONG_PIN}\n`, { mode: 0o600 });
     devices('{ file: pins/wrong }');
     for (const code of ['login-refused', 'login-remembered']) {
-      const result = await desk.run(['plan', 'playbook.yaml', '--json', '--home', 'other']);
+      const result = await desk.run(['plan', 'playbook.yaml', '--json', '--home', 'other', ...TRACE]);
       expect([result.code, JSON.parse(result.stderr).error.code]).toEqual([7, code]);
     }
     await desk.run(['devices', '--home', 'other']);

@@ -15,9 +15,11 @@ export const execute =
   <Given extends readonly unknown[]>(shell: Shell, run: (command: Command, ...given: Given) => Promise<number>) =>
   async (...passed: readonly unknown[]): Promise<void> => {
     const command = passed.at(-1) as Command;
-    const { home, journal } = command.optsWithGlobals<{ readonly home: string; readonly journal?: string }>();
+    const { home, journal, trace } = command.optsWithGlobals<{ home: string; journal?: string; trace?: string }>();
     if (journal !== undefined) await (await import('../journal/run-store.ts')).fetchSharedRuns(home, journal);
-    shell.exitCode = await run(command, ...(passed.slice(0, -2) as unknown as Given));
+    const work = (): Promise<number> => run(command, ...(passed.slice(0, -2) as unknown as Given));
+    shell.exitCode =
+      trace === undefined ? await work() : await (await import('./trace.ts')).withTrace(trace, command.name(), work);
   };
 
 const CONCURRENCY = ['--concurrency <N>', "keys that move at once, instead of the playbook's", wholeNumber] as const;
@@ -77,6 +79,7 @@ export function addStartCommands(program: Command, shell: Shell): void {
 }
 
 export function addLookCommands(program: Command, shell: Shell): void {
+  program.option('--trace <FILE>', 'add every call of a device to this file, without secrets, to report a fault');
   program
     .command('devices')
     .summary('check the devices and show what they support')

@@ -11,6 +11,7 @@ import { driverOf } from '../adapters/registry.ts';
 import { expandPath } from '../playbook/source-tree.ts';
 import type { Shape } from '../schema/shape.ts';
 import { openHome } from '../storage/home.ts';
+import { startTrace } from '../storage/trace.ts';
 import { openHere } from './open-devices.ts';
 import { packageVersion } from './package-files.ts';
 import type { RemoteSetup } from './remote-device.ts';
@@ -20,6 +21,7 @@ export async function deviceHost({ io }: Shell): Promise<number> {
   const streams = { input: io.stdin, output: io.stdout.stream, version: packageVersion() };
   await serveConnection<RemoteSetup & Abandoned>(async (setup, secret, notice) => {
     const { settings, abandoned, retryPin, sessions, wrapMechanisms } = setup;
+    if (setup.isTraced) startTrace(notice);
     await endAbandoned(settings.name, abandoned, notice);
     // All connections of an account use one folder, because it remembers refused PINs and the processes of modules.
     const { path: home } = await openHome(join(homedir(), '.keyferry'));

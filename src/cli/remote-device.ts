@@ -8,12 +8,15 @@ import { loadAdapters } from '../adapters/registry.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import type { Secret } from '../keys/secret.ts';
 import { secretSettings } from '../playbook/secret-reference.ts';
+import { isTracing, TRACE_START, writeTraceLine } from '../storage/trace.ts';
 import { packageVersion } from './package-files.ts';
 
 /** What the keyferry on the other host needs to open the device. */
 export interface RemoteSetup extends Pick<OpenContext, 'retryPin' | 'sessions' | 'wrapMechanisms'> {
   /** Paths are as in the devices file. Secret settings only say that there is a secret. */
   readonly settings: DeviceSettings;
+  /** If true, the lines of the trace come back between the notices. */
+  readonly isTraced: boolean;
 }
 
 export async function openRemoteDevice(
@@ -43,6 +46,7 @@ export async function openRemoteDevice(
         retryPin: isFirst && retryPin,
         sessions,
         wrapMechanisms,
+        isTraced: isTracing(),
       };
       current = await SshHost.start({
         device: name,
@@ -52,7 +56,7 @@ export async function openRemoteDevice(
         version: packageVersion(),
         home: context.home,
         setup,
-        notice,
+        notice: (text) => (text.startsWith(TRACE_START) ? writeTraceLine(text) : notice(text)),
         secret: (setting) => {
           const secret = secrets.get(setting) ?? context.secret(setting);
           secrets.set(setting, secret);

@@ -16,6 +16,7 @@ import {
 } from '../../adapters/pkcs11/native-driver.ts';
 import { openPkcs11Device } from '../../adapters/pkcs11/open-device.ts';
 import type { CapabilityOverrides, Pkcs11Profile } from '../../adapters/pkcs11/profile.ts';
+import { tracedModule } from '../../adapters/pkcs11/traced-module.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { Secret } from '../../keys/secret.ts';
 import { type ObjectShape, optional } from '../../schema/shape.ts';
@@ -135,7 +136,7 @@ export async function openSimulated(
         name,
         adapter: settings.adapter,
         driver: settings.driver,
-        module: inPromises(module),
+        module: tracedModule(name, inPromises(module)),
         profile: driver.profile,
         selector: selector.slot === undefined ? { serial: sourced.serial } : { slot: selector.slot },
         pin: async () => pin ?? new Secret(sourced.pin),

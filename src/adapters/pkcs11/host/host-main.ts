@@ -3,24 +3,29 @@
  * engine. The process ignores signals from terminals and service managers, because the engine decides when it ends. If
  * the engine ends first, the process only finishes the module function that is running.
  */
+import { startTrace, trace } from '../../../storage/trace.ts';
 import type { OpenDevice } from '../../hosting/device-server.ts';
 import { createLoginGuard } from '../login.ts';
 import { RunningCalls } from '../native/module-functions.ts';
 import { loadNativeModule } from '../native/native-module.ts';
 import { openPkcs11Device } from '../open-device.ts';
-import type { HostSetup } from './host-setup.ts';
+import { tracedModule } from '../traced-module.ts';
+import { type HostSetup, TRACE_DESCRIPTOR } from './host-setup.ts';
 import { hasParent, serveParent } from './serve-parent.ts';
 
 const calls = new RunningCalls(hasParent);
 
 const open: OpenDevice<HostSetup> = async (setup, secret) => {
   const { name, adapter, profile, modulePath, libraryParameters, selector, sessions, home, retryPin } = setup;
-  const module = await loadNativeModule({
+  if (setup.isTraced === true) startTrace(TRACE_DESCRIPTOR);
+  trace({ device: name, module: modulePath });
+  const nativeModule = await loadNativeModule({
     path: modulePath,
     device: name,
     calls,
     libraryParameters,
   });
+  const module = tracedModule(name, nativeModule);
   return openPkcs11Device({
     name,
     adapter,

@@ -7,15 +7,18 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { extname } from 'node:path';
+import { createInterface } from 'node:readline';
+import type { Readable } from 'node:stream';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { type CallOutcome, KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { Secret } from '../../../keys/secret.ts';
+import { isTracing, trace, traceDescriptor, writeTraceLine } from '../../../storage/trace.ts';
 import { Outbox } from '../../hosting/device-server.ts';
 import type { DeviceHost } from '../../hosting/hosted-device.ts';
 import { LastLines } from '../../hosting/last-lines.ts';
 import { type FromHost, fromFailure, type HostRequest, type ToHost } from '../../hosting/messages.ts';
 import { LAST_CALL_MS, registerHost, unregisterHost } from './host-register.ts';
-import type { HostSetup } from './host-setup.ts';
+import { type HostSetup, TRACE_DESCRIPTOR } from './host-setup.ts';
 
 export interface HostProcessOptions {
   readonly setup: HostSetup;
@@ -144,7 +147,10 @@ export class HostProcess implements DeviceHost {
       this.#opening = { resolve, reject };
     });
     if (this.#child.pid !== undefined) registerHost(this.#options.setup.home, this.#child.pid);
-    this.#outbox.push({ kind: 'open', setup: this.#options.setup });
+    this.#outbox.push({
+      kind: 'open',
+      setup: { ...this.#options.setup, isTraced: this.#child.stdio.length > TRACE_DESCRIPTOR },
+    });
     this.#startOpenTimer();
     await opened;
     this.#isOpen = true;
@@ -233,7 +239,8 @@ export class HostProcess implements DeviceHost {
     this.#loss = how;
     clearTimeout(this.#timer);
     await this.#lastWords();
-    const { home } = this.#options.setup;
+    const { home, name } = this.#options.setup;
+    trace({ device: name, process: this.#hung === undefined ? how : this.#hungFate(this.#hung) });
     // A process that has not ended stays registered, so that no later run opens the device at the same time.
     if (!this.isGone) this.#child.unref();
     else if (this.#child.pid !== undefined) unregisterHost(home, this.#child.pid);
@@ -288,13 +295,20 @@ function forkHost(options: HostProcessOptions): ChildProcess {
   const program = fileURLToPath(options.program ?? DEFAULT_PROGRAM);
   const threads = `UV_THREADPOOL_SIZE=${options.setup.sessions + OTHER_THREADS}`;
   const execArgv = [threads, process.execPath, ...(program.endsWith('.ts') ? ['--import', tsxUrl()] : [])];
-  return fork(program, [String(process.pid)], {
+  const child = fork(program, [String(process.pid)], {
     execPath: '/usr/bin/env',
     execArgv,
     serialization: 'advanced',
     detached: true,
-    stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+    stdio: ['ignore', 'pipe', 'pipe', 'ipc', ...(isTracing() ? [traceDescriptor() ?? ('pipe' as const)] : [])],
   });
+  // On another host, this process has no file, and passes the lines on. A pipe keeps them if the module crashes.
+  const lines = child.stdio[TRACE_DESCRIPTOR] as Readable | null | undefined;
+  if (lines)
+    createInterface(lines)
+      .on('line', writeTraceLine)
+      .on('error', () => undefined);
+  return child;
 }
 
 /**

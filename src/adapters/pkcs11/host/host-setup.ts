@@ -18,4 +18,9 @@ export interface HostSetup {
   readonly retryPin: boolean;
   readonly capabilities?: CapabilityOverrides;
   readonly wrapMechanisms?: OpenContext['wrapMechanisms'];
+  /** If true, the host writes a trace to TRACE_DESCRIPTOR. */
+  readonly isTraced?: boolean;
 }
+
+/** It follows the standard streams and the channel to the engine. */
+export const TRACE_DESCRIPTOR = 4;

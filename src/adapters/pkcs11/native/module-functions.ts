@@ -6,6 +6,7 @@ import type * as Koffi from 'koffi';
 import { CKG, CKM, CKR, ckrName } from '../constants.ts';
 import { type Attribute, CryptokiError, type Mechanism } from '../cryptoki.ts';
 import { decodeTemplate, NESTED_TEMPLATES } from '../nested-template.ts';
+import { tracedFunction } from '../traced-module.ts';
 
 /** For each function: its place in CK_FUNCTION_LIST (pkcs11f.h, v2.40), and the number of its arguments. */
 const FUNCTIONS = {
@@ -92,6 +93,7 @@ export class RunningCalls {
 }
 
 export class ModuleFunctions {
+  readonly #device: string;
   readonly #koffi: typeof Koffi;
   readonly #functions: ReadonlyMap<FunctionName, Koffi.KoffiFunc<(...args: Argument[]) => Argument>>;
   readonly #calls: RunningCalls;
@@ -100,7 +102,8 @@ export class ModuleFunctions {
    * Loads the library. Throws an Error of koffi if that fails, or CryptokiError if the module does not return its
    * functions.
    */
-  constructor(koffi: typeof Koffi, path: string, calls: RunningCalls) {
+  constructor(koffi: typeof Koffi, path: string, calls: RunningCalls, device = '') {
+    this.#device = device;
     this.#koffi = koffi;
     this.#calls = calls;
     // koffi accepts settings only before it has loaded its first library.
@@ -142,7 +145,11 @@ export class ModuleFunctions {
   /**
    * Runs the function in a worker thread. Throws CryptokiError. The addresses in `args` must come from `withMemory`.
    */
-  async call(name: FunctionName, ...args: readonly Argument[]): Promise<void> {
+  call(name: FunctionName, ...args: readonly Argument[]): Promise<void> {
+    return tracedFunction(this.#device, name, args[0], () => this.#call(name, args));
+  }
+
+  async #call(name: FunctionName, args: readonly Argument[]): Promise<void> {
     const value = await this.#calls.run(name, () => {
       const run = this.#function(name);
       return new Promise<Argument>((resolve, reject) => {

@@ -31,7 +31,7 @@ export async function loadNativeModule(options: NativeModuleOptions): Promise<Cr
   const koffi = await importKoffi(options);
   let functions: ModuleFunctions;
   try {
-    functions = new ModuleFunctions(koffi, options.path, options.calls ?? new RunningCalls());
+    functions = new ModuleFunctions(koffi, options.path, options.calls ?? new RunningCalls(), options.device);
   } catch (error) {
     throw notLoaded(options, `loading it failed: ${messageOf(error)}`, error);
   }

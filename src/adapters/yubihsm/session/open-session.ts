@@ -12,7 +12,7 @@ import { ByteReader, ByteWriter, WireError } from '../wire/bytes.ts';
 import { COMMAND, DEVICE_ERROR, deviceErrorName, encodeFrame, errorOf, replyType } from '../wire/frame.ts';
 import { type CallContext, invalidReplyError } from './command-errors.ts';
 import type { AsymmetricLogin, Login, SymmetricLogin } from './login.ts';
-import { callPlain, exchangeFrame, type Peer, type ReceivedFrame } from './plain-exchange.ts';
+import { callPlain, exchangeAtLogin, type Peer, type ReceivedFrame } from './plain-exchange.ts';
 import {
   CHALLENGE_BYTES,
   CRYPTOGRAM_BYTES,
@@ -73,7 +73,7 @@ async function openSymmetric(
   const isDevice = timingSafeEqual(derived.cardCryptogram, reply.cryptogram);
   const message = channel.authenticateCommand(derived.hostCryptogram);
   const context = contextOfLogin(peer, 'authenticate-session');
-  const answer = exchangeFrame(peer, message, context, { sessionTag });
+  const answer = exchangeAtLogin(peer, message, context, { sessionTag });
   if (!isDevice) {
     // The answer does not matter: the device frees the session now, or after 30 seconds.
     await answer.catch(() => undefined);
@@ -171,7 +171,7 @@ async function create<Reply>(
 ): Promise<Reply> {
   const context = contextOfLogin(peer, 'create-session');
   const message = encodeFrame(COMMAND['create-session'], new ByteWriter().u16(login.keyId).bytes(challenge).toBytes());
-  const frame = await exchangeFrame(peer, message, context, { sessionTag });
+  const frame = await exchangeAtLogin(peer, message, context, { sessionTag });
   try {
     const error = errorOf(frame);
     if (error === DEVICE_ERROR['object-not-found']) throw noSuchKey(peer, login);

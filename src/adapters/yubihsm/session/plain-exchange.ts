@@ -2,10 +2,11 @@
  * Commands outside a session, such as device info. Nothing protects their replies. Treat them as hints until the
  * session that follows has confirmed them.
  */
+import { lengthOf, traced } from '../../../storage/trace.ts';
 import type { Command } from '../commands/command.ts';
 import { type Connector, ConnectorFailure, type SendOptions } from '../connector/connector.ts';
 import { WireError } from '../wire/bytes.ts';
-import { decodeFrame, encodeFrame, errorOf, type Frame, replyType } from '../wire/frame.ts';
+import { COMMAND, decodeFrame, deviceErrorName, encodeFrame, errorOf, type Frame, replyType } from '../wire/frame.ts';
 import {
   type CallContext,
   contextOf,
@@ -14,6 +15,7 @@ import {
   noReplyError,
   plainRefusal,
 } from './command-errors.ts';
+import { tracedCommand } from './traced-command.ts';
 
 export interface Peer {
   readonly connector: Connector;
@@ -21,7 +23,13 @@ export interface Peer {
   readonly device: string;
 }
 
-export async function callPlain<Request, Reply>(
+export const callPlain = <Request, Reply>(
+  peer: Peer,
+  command: Command<Request, Reply>,
+  request: Request,
+): Promise<Reply> => tracedCommand(peer.device, command, request, () => exchangePlain(peer, command, request));
+
+async function exchangePlain<Request, Reply>(
   peer: Peer,
   command: Command<Request, Reply>,
   request: Request,
@@ -43,6 +51,19 @@ export interface ReceivedFrame extends Frame {
   /** The whole message, including its header. */
   readonly bytes: Uint8Array;
 }
+
+/** `exchangeFrame` for the two messages of a login, which are no commands with a request and a reply. */
+export const exchangeAtLogin: typeof exchangeFrame = (peer, message, context, options) =>
+  traced(
+    () => exchangeFrame(peer, message, context, options),
+    () => ({
+      device: peer.device,
+      call: context.operation,
+      input: { request: lengthOf(message) },
+      output: ({ type, payload }) =>
+        type === COMMAND.error ? { result: deviceErrorName(payload[0] ?? 0) } : { reply: lengthOf(payload) },
+    }),
+  );
 
 /** Sends a message and checks the frame of the reply. Rejects with KeyferryError. */
 export async function exchangeFrame(

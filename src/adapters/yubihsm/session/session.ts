@@ -27,6 +27,7 @@ import {
 import { exchangeFrame, type Peer } from './plain-exchange.ts';
 
 import { ChannelError, type SecureChannel } from './secure-channel.ts';
+import { tracedCommand } from './traced-command.ts';
 
 /** The part of a session that actions need: one command, one reply. */
 export interface CommandCaller {
@@ -73,7 +74,9 @@ export class Session implements CommandCaller {
   }
 
   call<Request, Reply>(command: Command<Request, Reply>, request: Request): Promise<Reply> {
-    const turn = this.#queue.then(() => this.#exchange(command, request));
+    const turn = this.#queue.then(() =>
+      tracedCommand(this.#start.peer.device, command, request, () => this.#exchange(command, request)),
+    );
     this.#queue = turn.catch(() => undefined);
     return turn;
   }
