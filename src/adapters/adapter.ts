@@ -184,6 +184,8 @@ export interface Capabilities {
   readonly uniqueIds: boolean;
   /** True if only the vendor's tool can switch off the uses of a key. */
   readonly hasFixedUsage?: true;
+  /** True if triple-DES keys decrypt, but do not encrypt, as in FIPS mode. */
+  readonly onlyDecryptsTripleDes?: true;
   readonly sessions: number;
   /** How many more keys fit, or null if the device does not say. */
   readonly capacity: number | null;
@@ -324,6 +326,8 @@ export interface InventoryQuery {
   readonly classes?: readonly KeyClass[];
   /** Fingerprint each key with the first method that it supports. Absent: no fingerprints. */
   readonly fingerprint?: { readonly salt: Uint8Array; readonly methods: readonly FingerprintMethod[] };
+  /** Prefer `decrypt-ecb` for triple-DES keys, because another device cannot encrypt with their copies. */
+  readonly decryptsTripleDes?: boolean;
   /** Compute check values, which uses each key once. Default: true. */
   readonly kcv?: boolean;
 }

@@ -119,10 +119,13 @@ function inventoryQuery(source: BoundDevice, { playbook, devices, salt }: Source
     return { kcv: false };
   }
   const { capabilities } = source.description;
-  const common = commonFingerprints(capabilities, arrivalDevices(playbook, devices));
+  const targets = arrivalDevices(playbook, devices);
+  const common = commonFingerprints(capabilities, targets);
   // Methods that only the source supports are still useful: they distinguish its own keys and show later changes.
   const methods = [...common, ...capabilities.fingerprints.filter((method) => !common.includes(method))];
-  return { kcv: true, ...(methods.length === 0 ? {} : { fingerprint: { salt, methods } }) };
+  if (methods.length === 0) return { kcv: true };
+  const decryptsTripleDes = targets.some(({ description }) => description.capabilities.onlyDecryptsTripleDes);
+  return { kcv: true, fingerprint: { salt, methods }, ...(decryptsTripleDes ? { decryptsTripleDes } : {}) };
 }
 
 /** Returns the values that expressions can use for a file. */

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { DeviceDescription, KeyDevice } from '../../src/adapters/adapter.ts';
 import { fingerprintOf, PROBE_MESSAGE } from '../../src/keys/fingerprint.ts';
-import { CURVES, type KeyRef } from '../../src/keys/key-record.ts';
+import { CURVES, type KeyRef, usesIn } from '../../src/keys/key-record.ts';
 
 import { listKeys, makeKey, makeRoute, SALT, unwrapCall, wrapCall } from '../support/pkcs11-devices.ts';
 import {
@@ -78,9 +78,10 @@ export function asymmetricConformance(
     it.each(kinds)('creates a %s pair that signs, and shows the same public key for both halves', async (kind) => {
       const pair = await makeSigningPair(device, kind, { label: 'shown', extractable: false });
       const [privateRecord, publicRecord] = [await device.read(pair.privateKey), await device.read(pair.publicKey)];
-      expect(privateRecord.attributes).toMatchObject({ sign: true, decrypt: false, unwrap: false, sensitive: true });
+      expect(privateRecord.attributes).toMatchObject({ sign: true, sensitive: true });
+      expect(usesIn(privateRecord.attributes)).toEqual(['sign']);
       expect(privateRecord).toMatchObject({ exportable: false, class: 'private' });
-      expect(publicRecord.attributes).toMatchObject({ verify: true, encrypt: false, wrap: false });
+      expect(usesIn(publicRecord.attributes)).toEqual(['verify']);
       const curve = CURVES.find((known) => known === kind);
       const wanted = curve === undefined ? { type: 'rsa', bits: 2048 } : { type: 'ec', bits: BITS[curve], curve };
       for (const record of [privateRecord, publicRecord]) {

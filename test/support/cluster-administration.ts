@@ -41,7 +41,7 @@ export async function administered(cluster: SimulatedCluster, options: Administe
     driver: 'simulated',
     module: inPromises(module),
     profile: { ...CLOUDHSM_PROFILE, settle: SETTLE },
-    selector: { slot: Number(slot) },
+    selector: { slotText: String(slot) },
     pin: async () => pin,
     sessions: 4,
     trust: 'simulated',

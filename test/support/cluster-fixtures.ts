@@ -17,6 +17,7 @@ import { boolValue, ulongValue } from '../../src/simulators/pkcs11/attributes.ts
 import type { DirectCryptoki } from '../../src/simulators/pkcs11/direct-cryptoki.ts';
 
 export const PASSWORD = 'password-1';
+export const CLUSTER_SLOT = 0x2000_0000_0000_0001n;
 
 export const aCluster = (options: Partial<ClusterOptions> = {}): Promise<SimulatedCluster> =>
   openCluster({
@@ -81,9 +82,13 @@ export function logIn(cluster: SimulatedCluster, name = 'user4', password = PASS
 
 export const flag = (type: number, value: boolean): Attribute => ({ type, value: boolValue(value) });
 
+/** A key of a cluster has none of these uses unless its template names them. */
+const USES = [CKA.ENCRYPT, CKA.DECRYPT, CKA.WRAP, CKA.UNWRAP];
+
 export const aesTemplate = (more: readonly Attribute[] = []): Attribute[] => [
   { type: CKA.VALUE_LEN, value: ulongValue(32) },
   ...(more.some(({ type }) => type === CKA.TOKEN) ? [] : [flag(CKA.TOKEN, true)]),
+  ...USES.filter((use) => !more.some(({ type }) => type === use)).map((use) => flag(use, true)),
   ...more,
 ];
 
@@ -126,6 +131,7 @@ export const rsaTemplates = (): [Attribute[], Attribute[]] => [
     { type: CKA.MODULUS_BITS, value: ulongValue(2048) },
     { type: CKA.PUBLIC_EXPONENT, value: Uint8Array.of(1, 0, 1) },
     flag(CKA.TOKEN, true),
+    flag(CKA.WRAP, true),
   ],
-  [flag(CKA.TOKEN, true)],
+  [flag(CKA.TOKEN, true), flag(CKA.UNWRAP, true)],
 ];

@@ -36,6 +36,21 @@ export const CLOUDHSM_PROFILE: Pkcs11Profile = {
   },
   rsaKeyPairGen: [CKM.RSA_X9_31_KEY_PAIR_GEN, CKM.RSA_PKCS_KEY_PAIR_GEN],
   uniqueIds: true,
+  // User guide, `pkcs11-attributes-interpreting` and `attr-errors`.
+  lacksIdleUses: true,
+  // User guide, `pkcs11-mechanisms`.
+  lacksRecovery: true,
+  // The user guide does not say which flags and which serial number the token has.
+  needsLogin: true,
+  mayShareSerials: true,
+  // User guide, `compliance-dep-notif`.
+  hasFipsMode: true,
+  // User guide: `ki-all` names this limit, and `pkcs11-key-types` allows 800 bytes.
+  certainHmacBytes: 64,
+  // User guide, `pkcs11-certificate-storage-configuration` and `pkcs11-certificate-storage-attributes`.
+  certificateAdvice: 'if the cluster is an hsm2m.medium, run configure-pkcs11 --enable-certificate-storage; then',
+  // User guide, `cloudhsm_cli-key-generate-symmetric-aes`: 127 characters. It does not say how others than ASCII count.
+  maxLabelBytes: 127,
   canSetAttributes: false,
   // Source: AWS CloudHSM user guide, `cloudhsm_cli-key-set-attribute`.
   attributeCommand: 'cloudhsm-cli key set-attribute',

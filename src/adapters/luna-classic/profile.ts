@@ -35,6 +35,8 @@ export const LUNA_CLASSIC_PROFILE: Pkcs11Profile = {
     LUNA_CKM.RSA_AUX_PRIME_KEY_PAIR_GEN,
   ],
   uniqueIds: false,
+  // Every partition has a password. No document says which flags the slot of an HA group shows.
+  needsLogin: true,
   canSetAttributes: true,
   privateKeyWrapping: {
     allowed: false,

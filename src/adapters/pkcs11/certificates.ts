@@ -242,17 +242,9 @@ export function spkiOfCertificate(der: Uint8Array): Uint8Array | null {
 export const deleteStoredCertificates = (token: Token, isWanted: (certificate: Stored) => boolean): Promise<void> =>
   listOn(token).delete(isWanted);
 
-/**
- * Returns the certificate as the device shows it afterwards, or null if it shows none. `id` is hex. Throws
- * CryptokiError.
- */
-export async function createCertificate(
-  token: Token,
-  { der, label }: Certificate,
-  id: string,
-): Promise<Certificate | null> {
+export function certificateTemplate({ der, label }: Certificate, id: string): readonly Attribute[] {
   const { serial, issuer, subject } = certificateFields(der);
-  const template = [
+  return [
     ...X_509_OBJECTS,
     { type: CKA.ID, value: bytesOf(id) },
     { type: CKA.LABEL, value: bytesOf(label) },
@@ -262,6 +254,18 @@ export async function createCertificate(
     { type: CKA.SERIAL_NUMBER, value: serial },
     { type: CKA.VALUE, value: der },
   ];
+}
+
+/**
+ * Returns the certificate as the device shows it afterwards, or null if it shows none. `id` is hex. Throws
+ * CryptokiError.
+ */
+export async function createCertificate(
+  token: Token,
+  certificate: Certificate,
+  id: string,
+): Promise<Certificate | null> {
+  const template = certificateTemplate(certificate, id);
   const list = listOn(token);
   try {
     const handle = await token.pool.use((session) => token.module.C_CreateObject(session, template));

@@ -8,7 +8,7 @@
  */
 import { type CallOutcome, KeyferryError } from '../../errors/keyferry-error.ts';
 import { boolAttribute, boolOf, ulongAttribute } from './attribute-codec.ts';
-import { asKeyferryError, isDoubtful, isNotLoggedIn, isSessionGone } from './ckr-errors.ts';
+import { asKeyferryError, isDoubtful, isNotLoggedIn, isSessionGone, isTemplateRefusal } from './ckr-errors.ts';
 import { CKA, CKK, CKM, CKO, CKR } from './constants.ts';
 import { type Attribute, type Cryptoki, CryptokiError, type Handle, type SlotId } from './cryptoki.ts';
 
@@ -115,6 +115,7 @@ export class Connection {
    */
   #isReady: Promise<void> = Promise.resolve();
   #lastDeletion: Promise<unknown> = Promise.resolve();
+  #canSearchPrivate = true;
   #callsUnderWay = 0;
   #whenQuiet: () => void = () => undefined;
 
@@ -239,7 +240,7 @@ export class Connection {
   /** True if this session sees a private object, which no public session does. */
   async #isLoggedIn(session: Handle): Promise<boolean> {
     try {
-      const objects = (await this.#call('findObjects', session, PRIVATE_OBJECTS, WITNESSES)) as readonly Handle[];
+      const objects = await this.#findWitnesses(session);
       if (!this.#options.isLoginRequired) return true;
       // Some modules cannot read every object, so another one may have to prove the login.
       let failure: unknown = null;
@@ -261,6 +262,25 @@ export class Connection {
       if (isDoubtful(error)) return false;
       throw error;
     }
+  }
+
+  /** Returns some token objects that are probably private. Not every module can search by CKA_PRIVATE. */
+  async #findWitnesses(session: Handle): Promise<readonly Handle[]> {
+    const find = async (template: readonly Attribute[]): Promise<readonly Handle[]> =>
+      (await this.#call('findObjects', session, template, WITNESSES)) as readonly Handle[];
+    if (this.#canSearchPrivate) {
+      try {
+        return await find(PRIVATE_OBJECTS);
+      } catch (error) {
+        const isBad = error instanceof CryptokiError && error.value === CKR.ARGUMENTS_BAD;
+        if (!isBad && !isTemplateRefusal(error)) throw error;
+        this.#canSearchPrivate = false;
+      }
+    }
+    const objects = this.#witness === null ? [] : [withoutLogin(this.#witness)];
+    for (const keyClass of [CKO.SECRET_KEY, CKO.PRIVATE_KEY])
+      objects.push(...(await find([boolAttribute(CKA.TOKEN, true), ulongAttribute(CKA.CLASS, keyClass)])));
+    return objects;
   }
 
   async #isPrivate(session: Handle, object: Handle): Promise<boolean> {
@@ -293,7 +313,7 @@ export class Connection {
         if (!(error instanceof CryptokiError) || isDoubtful(error)) throw error;
       }
     }
-    await this.#call('findObjects', this.#anchor, PRIVATE_OBJECTS, 1);
+    await this.#findWitnesses(this.#anchor);
     return true;
   }
 

@@ -50,6 +50,8 @@ export interface TokenInfo {
   readonly slot: SlotId;
   readonly label: string;
   readonly serial: string;
+  /** Set if the module shows this number for several tokens. `serial` then has the slot number too. */
+  readonly shownSerial?: string;
   readonly manufacturer: string;
   readonly model: string;
   readonly firmware: string;

@@ -40,6 +40,7 @@ import { fillToken } from './fill.ts';
 import { checkAndFingerprint, checkValue, fingerprintKey } from './fingerprints.ts';
 import type { KeyFacts } from './key-facts.ts';
 import { recordOf } from './key-record.ts';
+import { withLabelLimit } from './label-limit.ts';
 import { inWords, locate } from './locate.ts';
 import { parseName, put } from './object-index.ts';
 import { otherObjects } from './other-objects.ts';
@@ -86,14 +87,15 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
     calls: readonly Arguments[],
     salt: Uint8Array | null,
   ): Promise<readonly (readonly Finding[])[]> {
-    return await withWriteProtection(this.#token, action, calls, await super.preview(action, calls, salt));
+    const findings = await withWriteProtection(this.#token, action, calls, await super.preview(action, calls, salt));
+    return withLabelLimit(this.#token, action, calls, findings);
   }
 
   async ping(): Promise<void> {
     const token = this.#token;
     await token.guard('reading', 'find the token again', async () => {
       const { serial } = await token.module.C_GetTokenInfo(token.info.slot);
-      if (serial !== token.serial)
+      if (serial !== (token.info.shownSerial ?? token.serial))
         throw token.fail(
           'device-lost',
           `the slot now has the token ${serial}, not ${token.serial} as when the device was opened.`,
@@ -133,7 +135,10 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
 
   async #record(facts: KeyFacts, query: InventoryQuery): Promise<KeyRecord> {
     const token = this.#token;
-    const { fingerprint } = query;
+    const fingerprint =
+      query.fingerprint !== undefined && query.decryptsTripleDes === true && facts.type === 'des3'
+        ? { ...query.fingerprint, methods: ['decrypt-ecb' as const, ...query.fingerprint.methods] }
+        : query.fingerprint;
     if (fingerprint !== undefined && query.kcv !== false) {
       const both = await checkAndFingerprint(token, facts, fingerprint.salt, fingerprint.methods);
       if (both !== null) return recordOf(token, facts, both.kcv, both.fingerprint);

@@ -59,6 +59,7 @@ function mechanismFor(token: Token, facts: KeyFacts, method: KeyUse): number | u
   if (facts.class !== 'secret') return undefined;
   switch (method) {
     case 'encrypt-ecb':
+      if (facts.type === 'des3' && token.onlyDecryptsTripleDes) return undefined;
       return facts.attributes.encrypt === true ? listed(ECB[facts.type]) : undefined;
     case 'decrypt-ecb':
       return facts.attributes.decrypt === true ? listed(ECB[facts.type]) : undefined;

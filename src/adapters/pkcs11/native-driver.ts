@@ -5,16 +5,16 @@
 
 import { Secret } from '../../keys/secret.ts';
 import { parseDuration } from '../../schema/duration.ts';
-import { type ObjectShape, optional, program, required } from '../../schema/shape.ts';
+import { type Field, type ObjectShape, optional, program, required } from '../../schema/shape.ts';
 import type { DeviceSettings, Driver, KeyDevice, OpenContext } from '../adapter.ts';
 import type { CapabilityOverrides, Pkcs11Profile } from './profile.ts';
+import type { TokenSelector } from './select-token.ts';
 
 const NAMES = { kind: 'list', of: { kind: 'string' } } as const;
 
 export const CAPABILITIES_SHAPE: ObjectShape = {
   kind: 'object',
-  description:
-    'corrections of what the module reports about the device; they can only remove capabilities, never add any',
+  description: 'corrections of what the module reports about the device; they cannot add mechanisms',
   fields: {
     wrap: optional({ ...NAMES, description: 'the only wrapping mechanisms to use' }),
     unwrap: optional({ ...NAMES, description: 'the only unwrapping mechanisms to use' }),
@@ -31,6 +31,10 @@ export const CAPABILITIES_SHAPE: ObjectShape = {
       kind: 'boolean',
       description: 'whether the template of C_UnwrapKey contains CKA_VALUE_LEN',
     }),
+    certificates: optional({
+      kind: 'boolean',
+      description: 'whether the device stores certificates; by default, a temporary certificate shows it',
+    }),
     rates: optional({ kind: 'map', of: { kind: 'number' }, description: 'calls per second for each action' }),
     probe: optional({
       kind: 'boolean',
@@ -39,16 +43,22 @@ export const CAPABILITIES_SHAPE: ObjectShape = {
   },
 };
 
+export const SLOT: Field = optional({
+  kind: 'union',
+  description:
+    'the slot number, which can change when devices are added or removed; write a number above 2^53 in quotes, in decimal or as "0x2000000000000001"',
+  of: [
+    { kind: 'integer', minimum: 0 },
+    { kind: 'string', pattern: '^([0-9]{1,20}|0x[0-9A-Fa-f]{1,16})$' },
+  ],
+});
+
 export const NATIVE_DRIVER: ObjectShape = {
   kind: 'object',
   fields: {
     module: required(program('the PKCS#11 module, a shared library')),
     token: optional({ kind: 'string', description: 'the label of the token' }),
-    slot: optional({
-      kind: 'integer',
-      minimum: 0,
-      description: 'the slot number, which can change when devices are added or removed',
-    }),
+    slot: SLOT,
     serial: optional({ kind: 'string', description: 'the serial number of the token' }),
     pin: required({ kind: 'opaque', type: 'secret', description: 'the user PIN' }),
     'library-parameters': optional({ kind: 'string', description: 'the text that the module expects in C_Initialize' }),
@@ -99,15 +109,17 @@ export function readCapabilities(values: Values, profile: Pkcs11Profile): Capabi
       ? { reads: reads ?? profile.settle.reads, intervalMs: interval ?? profile.settle.intervalMs }
       : undefined,
     valueLenOnUnwrap: boolean(overrides, 'value-len-on-unwrap'),
+    certificates: boolean(overrides, 'certificates'),
     rates: overrides.rates as Readonly<Record<string, number>> | undefined,
     probe: boolean(overrides, 'probe'),
   });
 }
 
-export const readSelector = (values: Values) =>
-  withoutUndefined<{ readonly token?: string; readonly slot?: number; readonly serial?: string }>({
+export const readSelector = (values: Values): TokenSelector =>
+  withoutUndefined<TokenSelector>({
     token: text(values, 'token'),
     slot: number(values, 'slot'),
+    slotText: text(values, 'slot'),
     serial: text(values, 'serial'),
   });
 

@@ -17,6 +17,7 @@ import { type Cryptoki, CryptokiError, type TokenInfo } from './cryptoki.ts';
 import { dataCiphers } from './data-encryption.ts';
 import { Pkcs11Device } from './device.ts';
 import { fingerprintMethods, probeDigest } from './fingerprints.ts';
+import { onlyDecryptsTripleDes } from './key-limits.ts';
 import type { LoginGuard } from './login.ts';
 import type { CapabilityOverrides, Pkcs11Profile } from './profile.ts';
 import { RestrictionMemory } from './restriction-memory.ts';
@@ -52,8 +53,8 @@ export interface OpenPkcs11Options {
 /** Rejects with `token-not-found`, `token-ambiguous`, `device-lost` or a login error. */
 export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs11Device> {
   const { name, module } = options;
-  const info = await selectToken(name, module, options.selector);
-  const isLoginRequired = (info.flags & CKF.LOGIN_REQUIRED) !== 0;
+  const info = await selectToken(name, module, options.selector, options.profile);
+  const isLoginRequired = options.profile.needsLogin === true || (info.flags & CKF.LOGIN_REQUIRED) !== 0;
   let isPinTyped = false;
   const connection = new Connection({
     device: name,
@@ -87,6 +88,8 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     await resolveWrapMechanisms(token, mechanismsToTest(options));
     narrowWrapping(token, options.capabilities ?? {});
     if (token.isProbing) token.sessionKeyWay = await findSessionKeyWay(token);
+    token.onlyDecryptsTripleDes = await onlyDecryptsTripleDes(token);
+    token.storesCertificates = options.capabilities?.certificates;
     token.canDigestKeys = await probeDigest(token);
     return new Pkcs11Device({
       token,
@@ -189,6 +192,7 @@ function capabilitiesOf(options: OpenPkcs11Options, token: Token): Capabilities 
     ciphers: dataCiphers(token),
     uniqueIds: token.uniqueIds,
     ...(token.profile.canSetAttributes ? {} : { hasFixedUsage: true }),
+    ...(token.onlyDecryptsTripleDes ? { onlyDecryptsTripleDes: true } : {}),
     sessions: token.pool.limit,
     capacity: null,
     settle: token.settle,

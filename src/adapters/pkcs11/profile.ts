@@ -38,6 +38,22 @@ export interface Pkcs11Profile {
   readonly rsaKeyPairGen: readonly number[];
   /** True if the device refuses a second object with the same class and CKA_ID. */
   readonly uniqueIds: boolean;
+  /** True if keys have no attributes for uses that their type lacks (src/keys/idle-uses.ts). */
+  readonly lacksIdleUses?: true;
+  /** True if the module has neither C_SignRecover nor C_VerifyRecover, so that their attributes permit nothing. */
+  readonly lacksRecovery?: true;
+  /** True if the device needs a login, whatever the flags of its token say. */
+  readonly needsLogin?: true;
+  /** True if different tokens of the module may show the same serial number. Their slots then tell them apart. */
+  readonly mayShareSerials?: true;
+  /** True if the device may be in a mode in which triple DES only decrypts. It is tested when it is opened. */
+  readonly hasFipsMode?: true;
+  /** HMAC keys up to this length are known to work. Longer ones are tested. Absent: all lengths work. */
+  readonly certainHmacBytes?: number;
+  /** Says in the plan how the device gets a storage for certificates, which then takes no session objects. */
+  readonly certificateAdvice?: string;
+  /** The longest label of a key. Absent: no limit is known. */
+  readonly maxLabelBytes?: number;
   /** True if C_SetAttributeValue works. */
   readonly canSetAttributes: boolean;
   /** The vendor's command that changes attributes if C_SetAttributeValue does not. */
@@ -74,6 +90,8 @@ export interface CapabilityOverrides {
   readonly settle?: { readonly reads: number; readonly intervalMs: number };
   readonly rates?: Readonly<Record<string, number>>;
   readonly valueLenOnUnwrap?: boolean;
+  /** Whether the device stores certificates. Absent: a temporary certificate shows it. */
+  readonly certificates?: boolean;
   /** If false, keyferry creates no temporary session keys to test the mechanisms when it opens the device. */
   readonly probe?: boolean;
 }

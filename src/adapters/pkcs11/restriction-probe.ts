@@ -12,10 +12,13 @@ import { type Attribute, CryptokiError, type Handle } from './cryptoki.ts';
 import { readFacts } from './key-facts.ts';
 import { restrictionAttributes } from './restrictions.ts';
 import type { Token } from './token.ts';
+import { withTrialKey } from './trial-key.ts';
 
 export interface KeyKind {
   readonly class: KeyClass;
   readonly type: KeyType;
+  /** True for a key that the device generates. Absent: the device unwraps it. */
+  readonly isGenerated?: true;
 }
 
 /** Temporary keys never get these, because they could outlive their test. */
@@ -45,7 +48,7 @@ export async function isLost(
   if (!token.isProbing || UNTESTED.has(name)) return false;
   const tests = TESTS.get(token) ?? new Map<string, Promise<boolean>>();
   TESTS.set(token, tests);
-  const test = `${kind.class}/${kind.type}/${name}/${restrictions[name]}`;
+  const test = `${kind.class}/${kind.type}/${kind.isGenerated}/${name}/${restrictions[name]}`;
   const result = tests.get(test) ?? isRefused(token, kind, name, attributes);
   tests.set(test, result);
   result.catch(() => tests.delete(test));
@@ -60,14 +63,20 @@ async function isRefused(
   attributes: readonly Attribute[],
 ): Promise<boolean> {
   const canHave = async (more: readonly Attribute[]): Promise<boolean | null> => {
-    let handles: readonly Handle[] = [];
-    try {
-      handles = await temporaryKey(token, kind, more);
-      const [handle] = handles;
-      if (handle === undefined) return null;
+    const isKept = async (handle: Handle): Promise<boolean> => {
       const request = { handle, keyClass: kind.class, withCheckValue: false };
       const { facts } = await token.pool.use((session) => readFacts(token.module, session, request));
       return more.length === 0 || facts.restrictions?.[name] !== undefined;
+    };
+    let handles: readonly Handle[] = [];
+    try {
+      // Other devices get a restriction afterwards if they refuse it in the template of C_UnwrapKey.
+      const needsTemplate = kind.isGenerated !== true && !token.profile.canSetAttributes;
+      const trialKind = { class: kind.class, type: kind.type, bits: TRIAL_BITS[kind.type] ?? 256 };
+      const unwrapped = needsTemplate ? await withTrialKey(token, trialKind, more, isKept) : null;
+      if (unwrapped !== null) return unwrapped;
+      handles = await temporaryKey(token, kind, more);
+      return handles[0] === undefined ? null : await isKept(handles[0]);
     } catch (error) {
       if (isTemplateRefusal(error)) return false;
       if (error instanceof CryptokiError) return null;
@@ -78,6 +87,8 @@ async function isRefused(
   };
   return (await canHave(attributes)) === false && (await canHave([])) === true;
 }
+
+const TRIAL_BITS: Readonly<Partial<Record<KeyType, number>>> = { des3: 192, rsa: 2048 };
 
 /** If the object cannot be destroyed, it is deleted when its session ends. */
 function ignoreRefusal(error: unknown): void {

@@ -4,11 +4,14 @@ import { asKeyferryError } from './ckr-errors.ts';
 import { CKF, CKR } from './constants.ts';
 import { type Cryptoki, CryptokiError, type TokenInfo } from './cryptoki.ts';
 import { duringOtherLogins } from './login.ts';
+import type { Pkcs11Profile } from './profile.ts';
 
 /** Selects a token. Slot numbers change when devices are added or removed, so a label or a serial number is better. */
 export interface TokenSelector {
   readonly token?: string;
   readonly slot?: number;
+  /** In decimal, or in hex after `0x`. A slot number has 64 bits, which a JavaScript number cannot hold. */
+  readonly slotText?: string;
   readonly serial?: string;
 }
 
@@ -17,13 +20,19 @@ const NO_TOKENS =
   'group that the module needs.';
 
 /** Rejects with `token-not-found`, whose message lists all tokens, or with `token-ambiguous`. */
-export async function selectToken(name: string, module: Cryptoki, selector: TokenSelector): Promise<TokenInfo> {
+export async function selectToken(
+  name: string,
+  module: Cryptoki,
+  selector: TokenSelector,
+  { mayShareSerials }: Pick<Pkcs11Profile, 'mayShareSerials'> = {},
+): Promise<TokenInfo> {
   const tokens = await listTokens(name, module);
+  const slot = selector.slotText ?? selector.slot;
   const matches = tokens.filter(
     (token) =>
       (selector.token === undefined || token.label === selector.token) &&
       (selector.serial === undefined || token.serial === selector.serial) &&
-      (selector.slot === undefined || token.slot === BigInt(selector.slot)),
+      (slot === undefined || token.slot === BigInt(slot)),
   );
   const [only] = matches;
   if (only === undefined) {
@@ -40,7 +49,11 @@ export async function selectToken(name: string, module: Cryptoki, selector: Toke
     const message = `${name}: ${matches.length} tokens are ${describeSelector(selector)}: ${matches.map(inWords).join(', ')}.`;
     throw new KeyferryError('token-ambiguous', message, { device: name });
   }
-  return only;
+  const isShared = tokens.some(({ serial, slot }) => serial === only.serial && slot < only.slot);
+  // The first token keeps its identity when a second one is added to the module.
+  return mayShareSerials === true && isShared
+    ? { ...only, serial: `${only.serial}@${only.slot}`, shownSerial: only.serial }
+    : only;
 }
 
 async function listTokens(name: string, module: Cryptoki): Promise<TokenInfo[]> {
@@ -73,10 +86,11 @@ async function readToken(module: Cryptoki, slot: bigint): Promise<TokenInfo | nu
 const inWords = (token: TokenInfo): string => `"${token.label}" (slot ${token.slot}, serial ${token.serial})`;
 
 function describeSelector(selector: TokenSelector): string {
+  const slot = selector.slotText ?? selector.slot;
   const parts = [
     ...(selector.token === undefined ? [] : [`labelled "${selector.token}"`]),
     ...(selector.serial === undefined ? [] : [`of serial ${selector.serial}`]),
-    ...(selector.slot === undefined ? [] : [`in slot ${selector.slot}`]),
+    ...(slot === undefined ? [] : [`in slot ${slot}`]),
   ];
   return parts.length === 0 ? 'available, and the devices file has no label, serial or slot' : parts.join(' and ');
 }

@@ -29,7 +29,7 @@ export async function findSessionKeyWay(token: Token): Promise<SessionKeyWay | n
   for (const way of ['create', 'unwrap'] as const) {
     if (way === 'unwrap' && !(token.unwrap.has('aes-kw') && token.mechanisms.has(CKM.AES_ECB))) continue;
     try {
-      const handle = await make(token, way, PROBE_SESSION_KEY);
+      const handle = await make(token, way, PROBE_SESSION_KEY, CKA.ENCRYPT);
       await token.destroy(handle);
       return way;
     } catch (error) {
@@ -40,20 +40,21 @@ export async function findSessionKeyWay(token: Token): Promise<SessionKeyWay | n
 }
 
 /**
- * `value` has 16 bytes. The caller destroys the key; otherwise it exists until its session ends. Throws CryptokiError.
+ * `value` has 16 bytes, and `use` is the attribute that says what the key can do. The caller destroys the key;
+ * otherwise it exists until its session ends. Throws CryptokiError.
  */
-export async function createSessionKey(token: Token, value: Uint8Array): Promise<Handle> {
-  return await make(token, token.sessionKeyWay ?? 'create', value);
+export async function createSessionKey(token: Token, value: Uint8Array, use: number = CKA.ENCRYPT): Promise<Handle> {
+  return await make(token, token.sessionKeyWay ?? 'create', value, use);
 }
 
-async function make(token: Token, way: SessionKeyWay, value: Uint8Array): Promise<Handle> {
+async function make(token: Token, way: SessionKeyWay, value: Uint8Array, use: number): Promise<Handle> {
   const { module } = token;
   if (way === 'create') {
     const template = [
       ...AES_SESSION_KEY,
       boolAttribute(CKA.SENSITIVE, false),
       boolAttribute(CKA.EXTRACTABLE, true),
-      boolAttribute(CKA.ENCRYPT, true),
+      boolAttribute(use, true),
       { type: CKA.VALUE, value },
     ];
     return await token.pool.use((session) => module.C_CreateObject(session, template));
@@ -79,7 +80,7 @@ async function make(token: Token, way: SessionKeyWay, value: Uint8Array): Promis
       return await module.C_UnwrapKey(session, mechanism, kek, wrapped, [
         ...AES_SESSION_KEY,
         boolAttribute(CKA.EXTRACTABLE, true),
-        boolAttribute(CKA.ENCRYPT, true),
+        boolAttribute(use, true),
       ]);
     } finally {
       await module.C_DestroyObject(session, kek);

@@ -2,6 +2,7 @@
  * Builds the templates of new objects. A template has required attributes, and optional ones that some modules do not
  * know. After an object has been created, all requested attributes are read back.
  */
+import { idleUses } from '../../keys/idle-uses.ts';
 import {
   ATTRIBUTE_NAMES,
   type AttributeName,
@@ -27,6 +28,11 @@ export interface Template {
    * back afterwards.
    */
   readonly optional: readonly Attribute[];
+  /**
+   * Switch off uses that no key of this type has (src/keys/idle-uses.ts). Left out if the device refuses them. The
+   * object is read back afterwards.
+   */
+  readonly idle?: readonly Attribute[];
   /**
    * Restrictions of the key that this one is a copy of. If the device refuses them in a template, they are set
    * afterwards.
@@ -68,9 +74,15 @@ export function templateOf(token: Token, options: TemplateOptions): Template {
   const optional: Attribute[] = [];
   // An empty id is set too. Otherwise, a device that chooses ids itself would change the key's name unnoticed.
   (options.id === '' ? optional : required).push({ type: CKA.ID, value: bytesOf(options.id) });
+  const idle: Attribute[] = [];
+  const idleNames: readonly AttributeName[] = idleUses(options);
   for (const name of Object.keys(options.attributes) as AttributeName[]) {
     const value = options.attributes[name];
     if (value === undefined) continue;
+    if (idleNames.includes(name) && (!value || token.profile.lacksIdleUses === true)) {
+      idle.push(boolAttribute(CKA_OF[name], false));
+      continue;
+    }
     // An unwrapped key may leave by default (pkcs11-base, C_UnwrapKey). openCryptoki 3.8 refuses the attribute with
     // this value.
     const isLeftOut = (name === 'derive' && !value) || (name === 'extractable' && value);
@@ -79,7 +91,8 @@ export function templateOf(token: Token, options: TemplateOptions): Template {
   const recover = RECOVER[options.class];
   if (recover !== undefined) optional.push(boolAttribute(recover, false));
   if (options.more !== undefined) required.push(...options.more);
-  return { required, optional, ...(options.restrictions === undefined ? {} : { restrictions: options.restrictions }) };
+  const { restrictions } = options;
+  return { required, optional, idle, ...(restrictions === undefined ? {} : { restrictions }) };
 }
 
 const CLASS: Readonly<Record<KeyClass, Attribute>> = {
@@ -123,9 +136,9 @@ function subsetsOf(offered: Optional): readonly Optional[] {
 
 /**
  * Calls `make` with one template after the other until the device accepts one: with and without the restrictions, the
- * disputed attribute and the optional attributes. A refused template has created nothing. The token remembers what the
- * device needs and what it does not know, so the next call succeeds at once. Restrictions are always tried, because a
- * device may refuse only some values. Rejects with the first refusal.
+ * disputed attribute, the idle uses and the optional attributes. A refused template has created nothing. The token
+ * remembers what the device needs and what it does not know, so the next call succeeds at once. Restrictions are always
+ * tried, because a device may refuse only some values. Rejects with the first refusal.
  */
 export async function makeWith<T>(
   token: Token,
@@ -133,11 +146,16 @@ export async function makeWith<T>(
   make: (attributes: readonly (readonly Attribute[])[]) => Promise<T>,
   disputed?: Disputed,
 ): Promise<T> {
+  const idleTypes = templates.flatMap(({ idle = [] }) => idle.map(({ type }) => type));
+  const idleName = `idle/${idleTypes.join()}`;
+  const takesIdle = token.disputedForms.get(idleName) ?? true;
+  const idleForms = idleTypes.length === 0 ? [false] : [takesIdle, !takesIdle];
   const offered = templates.map(({ optional }) => optional.filter(({ type }) => !token.unknownAttributes.has(type)));
   const hasRestrictions = templates.some(({ restrictions = [] }) => restrictions.length > 0);
   const isNeeded = disputed !== undefined && (token.disputedForms.get(disputed.name) ?? disputed.isLikely);
   const restrictionNames = templates.flatMap(({ restrictions = [] }) => restrictions.map(({ type }) => type)).join();
   const failures = token.failedRestrictions.get(restrictionNames) ?? 0;
+  const forms = idleForms.flatMap((hasIdle) => subsetsOf(offered).map((kept) => ({ kept, hasIdle })));
   let refusal: unknown = null;
   for (const isRestricted of hasRestrictions && failures < MAX_FAILURES ? [true, false] : [false]) {
     let latest: Attribute | null | undefined;
@@ -145,9 +163,10 @@ export async function makeWith<T>(
       const extra = hasExtra && disputed !== undefined ? await disputed.read() : null;
       if (extra === latest) continue;
       latest = extra;
-      for (const kept of subsetsOf(offered)) {
-        const attributes = templates.map(({ required, restrictions = [] }, index) => [
+      for (const { kept, hasIdle } of forms) {
+        const attributes = templates.map(({ required, idle = [], restrictions = [] }, index) => [
           ...required,
+          ...(hasIdle ? idle : []),
           ...(extra === null ? [] : [extra]),
           ...(kept[index] ?? []),
           // SoftHSM refuses attributes that follow CKA_MODIFIABLE (false) in the template of C_UnwrapKey.
@@ -156,6 +175,7 @@ export async function makeWith<T>(
         try {
           const result = await make(attributes);
           if (refusal !== null && disputed !== undefined) token.disputedForms.set(disputed.name, hasExtra);
+          token.disputedForms.set(idleName, hasIdle);
           const left = offered.flat().filter((attribute) => !kept.flat().includes(attribute));
           for (const { type } of left) if (type !== CKA.EXTRACTABLE) token.unknownAttributes.add(type);
           return result;
@@ -223,9 +243,13 @@ async function findDeviations(
   code: Violation['code'] = 'attribute-mismatch',
   ownSession?: Handle,
 ): Promise<Deviation[]> {
-  const requested = [...template.required, ...template.optional].filter(({ type }) => NAMES.has(type));
+  const { required, optional, idle = [] } = template;
+  const ignored = token.profile.lacksRecovery === true ? Object.values(RECOVER) : [];
+  const requested = [...required, ...idle, ...optional].filter(
+    ({ type }) => NAMES.has(type) && !ignored.includes(type),
+  );
   const types = requested.map(({ type }) => type);
-  const objectClass = ulongOf(template.required.find(({ type }) => type === CKA.CLASS)?.value ?? null);
+  const objectClass = ulongOf(required.find(({ type }) => type === CKA.CLASS)?.value ?? null);
   const keyClass = KEY_CLASSES.find((each) => CKO_OF[each] === objectClass);
   const readings =
     ownSession === undefined && keyClass !== undefined

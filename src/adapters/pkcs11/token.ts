@@ -73,6 +73,10 @@ export class Token {
   sessionKeyWay: SessionKeyWay | null = null;
   /** True if the device computes digests of keys (C_DigestKey). Set when the device is opened. */
   canDigestKeys = false;
+  /** True if triple-DES keys decrypt here, but do not encrypt. Set when the device is opened. */
+  onlyDecryptsTripleDes = false;
+  /** What the devices file says about the storage of certificates, if it says anything. */
+  storesCertificates: boolean | undefined;
   /** The latest salt that a call contained. With it, fingerprints can distinguish keys with the same name. */
   salt: Uint8Array | null = null;
   /** Fingerprints of keys that share a name, and of keys on a target that are compared with source keys. */

@@ -2,7 +2,7 @@
  * Describes what the PKCS#11 library of AWS CloudHSM (Client SDK 5) can do: mechanisms, default attributes and key
  * limits. Where no source gives the vendor's return value, the simulator uses the closest one in the standard.
  */
-import { CLOUDHSM_CKM } from '../../adapters/cloudhsm/profile.ts';
+import { CLOUDHSM_CKM, CLOUDHSM_PROFILE } from '../../adapters/cloudhsm/profile.ts';
 import { CKA, CKF_MECHANISM, CKK, CKM, CKO, CKR } from '../../adapters/pkcs11/constants.ts';
 import type { PersonalityOptions } from '../pkcs11/driver.ts';
 import { ECDSA_MECHANISMS, type MechanismRow, mechanismsWithout, vendorAesWrap } from '../pkcs11/mechanism-table.ts';
@@ -10,6 +10,7 @@ import {
   type DefaultRow,
   GENERIC_PERSONALITY,
   type KeyLimit,
+  type LackingRow,
   type Personality,
   SIMULATED_TOKEN,
 } from '../pkcs11/personality.ts';
@@ -64,15 +65,38 @@ const MECHANISMS: readonly MechanismRow[] = [
 ];
 
 /**
- * User guide, getAttribute and genSymKey: AES keys can do everything except sign, 3DES keys cannot wrap, and keys are
- * extractable.
+ * User guide, `compliance-dep-notif`: in FIPS mode, triple DES only decrypts, and RSA with the padding of PKCS#1 v1.5
+ * only signs. The guide names no return value.
  */
+const FIPS_MECHANISMS: readonly MechanismRow[] = MECHANISMS.flatMap((row) => {
+  if (row.type === CKM.DES3_KEY_GEN) return [];
+  if (row.type === CKM.DES3_ECB || row.type === CKM.DES3_CBC) return { ...row, flags: CKF_MECHANISM.DECRYPT };
+  return row.type === CKM.RSA_PKCS ? { ...row, flags: row.flags & CKF_MECHANISM.SIGN } : row;
+});
+
+const USES = [CKA.ENCRYPT, CKA.DECRYPT, CKA.SIGN, CKA.VERIFY, CKA.WRAP, CKA.UNWRAP, CKA.DERIVE];
+
+/** User guide, `pkcs11-attributes-interpreting`: a new key has no use, except that a generated secret can sign. */
 const DEFAULTS: readonly DefaultRow[] = [
   ...GENERIC_PERSONALITY.defaults,
-  { attributes: { [CKA.PRIVATE]: true, [CKA.EXTRACTABLE]: true, [CKA.DERIVE]: false } },
-  { class: CKO.SECRET_KEY, attributes: { [CKA.SIGN]: false, [CKA.VERIFY]: false } },
-  { keyType: CKK.DES3, attributes: { [CKA.WRAP]: false, [CKA.UNWRAP]: false } },
+  { attributes: Object.fromEntries(USES.map((type) => [type, false])) },
+  { attributes: { [CKA.PRIVATE]: true, [CKA.SENSITIVE]: true, [CKA.EXTRACTABLE]: true } },
+  { class: CKO.SECRET_KEY, way: 'generate', attributes: { [CKA.SIGN]: true, [CKA.VERIFY]: true } },
 ];
+
+/** From the same page. `attr-errors` has the return value. */
+const LACKING_ATTRIBUTES: readonly LackingRow[] = [
+  {
+    class: CKO.SECRET_KEY,
+    keyType: CKK.GENERIC_SECRET,
+    attributes: [CKA.ENCRYPT, CKA.DECRYPT, CKA.WRAP, CKA.UNWRAP, CKA.WRAP_TEMPLATE, CKA.UNWRAP_TEMPLATE],
+  },
+  { class: CKO.PRIVATE_KEY, keyType: CKK.EC, attributes: [CKA.DECRYPT, CKA.UNWRAP], isTakenForPairs: true },
+  { class: CKO.PUBLIC_KEY, keyType: CKK.EC, attributes: [CKA.ENCRYPT, CKA.WRAP], isTakenForPairs: true },
+];
+
+/** The slot of the first cluster that Client SDK 5 knows (https://github.com/chris2511/xca/issues/496). */
+const FIRST_SLOT = 0x2000_0000_0000_0001n;
 
 /** Key limits of a cluster (user guide, quotas). */
 export const HSM_TYPES = ['hsm2m.medium', 'hsm1.medium', 'unlimited'] as const;
@@ -95,13 +119,16 @@ function keyLimits(type: HsmType): KeyLimit[] {
 
 export const CLOUDHSM_PIN = 'crypto_user:simulated-password';
 
-export function cloudhsmPersonality(options: PersonalityOptions & { readonly hsmType: HsmType }): Personality {
+export function cloudhsmPersonality(
+  options: PersonalityOptions & { readonly hsmType: HsmType; readonly isFips?: boolean },
+): Personality {
   return {
     ...GENERIC_PERSONALITY,
     name: 'cloudhsm',
     tokens: [
       {
         ...SIMULATED_TOKEN,
+        slot: FIRST_SLOT,
         label: options.label ?? 'hsm1',
         serial: options.serial,
         model: 'CloudHSM (simulated)',
@@ -112,9 +139,12 @@ export function cloudhsmPersonality(options: PersonalityOptions & { readonly hsm
         maxSessions: 1024,
       },
     ],
-    mechanisms: MECHANISMS,
+    mechanisms: options.isFips === true ? FIPS_MECHANISMS : MECHANISMS,
     defaults: DEFAULTS,
-    createClasses: [CKO.PUBLIC_KEY],
+    lackingAttributes: LACKING_ATTRIBUTES,
+    maxLabelBytes: CLOUDHSM_PROFILE.maxLabelBytes,
+    // Certificate storage is off, as it is in a new client configuration.
+    createClasses: [CKO.PUBLIC_KEY, CKO.PRIVATE_KEY, CKO.SECRET_KEY],
     changeable: [],
     uniqueIds: true,
     keyLimits: keyLimits(options.hsmType),

@@ -86,6 +86,7 @@ export function clusterOptions(
     nodes: nodesOf(values.nodes),
     users: [OFFICER, ...usersIn('CO', 'officers'), ...cryptoUsers, ...(cryptoUsers.includes(owner) ? [] : [owner])],
     hsmType: options.hsmType,
+    isFips: values.fips === true,
     checksAvailability: values['key-availability-check'] !== false,
     ...(typeof values['create-object-minimum-nodes'] === 'number'
       ? { createObjectMinimumNodes: values['create-object-minimum-nodes'] }

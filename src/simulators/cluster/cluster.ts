@@ -295,6 +295,8 @@ export interface MinimumServers {
 
 export interface ModuleOptions {
   readonly client?: ClientKind;
+  /** True for the vendor's tools. In them, a key has all usage attributes of its class. */
+  readonly isTool?: boolean;
   readonly faults?: FaultPlan;
   /** Failures of single HSMs while this module creates keys. */
   readonly hsmFaults?: HsmFaultPlan;
@@ -314,6 +316,8 @@ export interface ClusterOptions {
    * one HSM.
    */
   readonly checksAvailability?: boolean;
+  /** True if the cluster is in FIPS mode. Default: false. */
+  readonly isFips?: boolean;
   /**
    * Keys can be created only while this many HSMs are up (create_object_minimum_nodes in the client's configuration).
    * Default: 1.

@@ -9,7 +9,7 @@ import { FLAG } from '../pkcs11/attributes.ts';
 import { refuse } from '../pkcs11/direct-cryptoki.ts';
 import { copyOf, type SimulatedObject } from '../pkcs11/simulated-object.ts';
 import type { Act, Authority, Role } from '../pkcs11/slot.ts';
-import { HsmRefusal, type InsertedKey, type KeyGuard, type KeyUse } from './cluster.ts';
+import { type ClientKind, HsmRefusal, type InsertedKey, type KeyGuard, type KeyUse } from './cluster.ts';
 import {
   bootOf,
   creatingNode,
@@ -43,6 +43,7 @@ interface Serving {
 
 export class CryptoUserAuthority implements Authority {
   readonly #core: ClusterCore;
+  readonly #client: ClientKind;
   readonly #failHsm: HsmFailer;
   readonly #checksAvailability: boolean;
   /** Keys can be created only while this many HSMs are up. */
@@ -56,9 +57,15 @@ export class CryptoUserAuthority implements Authority {
 
   constructor(
     core: ClusterCore,
-    options: { readonly checksAvailability: boolean; readonly minimumNodes: number; readonly failHsm: HsmFailer },
+    options: {
+      readonly client: ClientKind;
+      readonly checksAvailability: boolean;
+      readonly minimumNodes: number;
+      readonly failHsm: HsmFailer;
+    },
   ) {
     this.#core = core;
+    this.#client = options.client;
     this.#failHsm = options.failHsm;
     this.#checksAvailability = options.checksAvailability;
     this.minimumNodes = options.minimumNodes;
@@ -103,13 +110,15 @@ export class CryptoUserAuthority implements Authority {
   permit(object: SimulatedObject, act: Act): void {
     const { record, userId } = this.#currentHsm();
     const isOwn = ownerOf(object) === userId;
-    // The vendor's return value for a missing approval is not known. Deleting a key requires no approval.
-    if (act !== 'destroy' && isGuarded(object) && !this.#approved.has(handleOf(object))) {
+    // The vendor's return value for a missing approval is not known. Deleting a key requires no approval. With Client
+    // SDK 5, encrypting and decrypting require none either (user guide, `key-quorum-auth-chsm-cli-service-names`).
+    const isFree = act === 'destroy' || (act === 'cipher' && this.#client === 'sdk5');
+    if (!isFree && isGuarded(object) && !this.#approved.has(handleOf(object))) {
       refuse(CKR.KEY_FUNCTION_NOT_PERMITTED);
     }
     if (act === 'wrap-out' && !isOwn) refuse(CKR.KEY_NOT_WRAPPABLE);
     if ((act === 'destroy' || act === 'change') && !isOwn) refuse(CKR.ACTION_PROHIBITED);
-    if ((act === 'use' || act === 'wrap-out') && this.#checksAvailability && object.session === 0) {
+    if (act !== 'destroy' && act !== 'change' && this.#checksAvailability && object.session === 0) {
       const handle = handleOf(object);
       const copies = record.nodes.filter((node) => node.isUp && isOnNode(record, node, handle)).length;
       // CKR_KEY_FUNCTION_NOT_PERMITTED would describe the key itself. Here, the key can be used again as soon as enough

@@ -63,6 +63,10 @@ export const simulatedCloudhsm: Driver = {
         { kind: 'enum', values: HSM_TYPES, description: 'the HSM type, which decides how many keys fit' },
         'hsm2m.medium',
       ),
+      fips: withDefault(
+        { kind: 'boolean', description: 'the cluster is in FIPS mode, in which triple-DES keys only decrypt' },
+        false,
+      ),
       ...CLUSTER_FIELDS,
       'admin-pin': ADMIN_PIN,
       'attestation-root': optional(
@@ -84,9 +88,11 @@ export const simulatedCloudhsm: Driver = {
       cluster = opened.cluster;
       return opened;
     };
-    const device = await openSimulated(settings, context, {
+    // A simulated cluster has one slot, which devices files may also call 0.
+    const slot = values.slot === 0 ? undefined : values.slot;
+    const device = await openSimulated({ ...settings, values: { ...values, slot } }, context, {
       profile: { ...CLOUDHSM_PROFILE, settle: SETTLE },
-      personality: (options) => cloudhsmPersonality({ ...options, hsmType }),
+      personality: (options) => cloudhsmPersonality({ ...options, hsmType, isFips: values.fips === true }),
       ...(isCluster(values) ? { source } : {}),
       ...(limit === null ? {} : { capabilities: { keyLimit: limit.keys } }),
     });
@@ -101,7 +107,7 @@ async function withAdministration(opened: OpenedCluster, cluster: SimulatedClust
   const rootPath = typeof values['attestation-root'] === 'string' ? values['attestation-root'] : null;
   return await closingOnFailure(device, async () => {
     const lacking = 'to simulate a cluster, set nodes: in the devices file';
-    if (cluster === null) return administeredDevice({ device, name, lacking, admin: null });
+    if (cluster === null) return administeredDevice({ device, name, lacking, admin: null, hasOneUser: true });
     const user = values.pin === undefined ? defaultPins.user : await context.secret('pin');
     const admin = new Administration({
       ...(await administrationOptions(opened)),

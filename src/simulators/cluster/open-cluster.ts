@@ -62,6 +62,7 @@ class Cluster implements SimulatedCluster {
   readonly nodes: readonly HsmNode[];
   readonly #core: ClusterCore;
   readonly #personality: Personality;
+  readonly #toolPersonality: Personality;
   readonly #token: TokenPersonality;
   readonly #partition: Partition;
   readonly #objects = new ObjectIndex(true);
@@ -79,6 +80,7 @@ class Cluster implements SimulatedCluster {
     this.id = record.id;
     this.serial = record.serial;
     this.#personality = personalityOf(options, record);
+    this.#toolPersonality = { ...this.#personality, lackingAttributes: [] };
     this.#token = this.#personality.tokens[0] ?? noToken();
     const onNewObject = this.#objects.add.bind(this.#objects);
     this.#partition = new Partition(this.#personality, this.#token, { stateDir, onNewObject });
@@ -125,9 +127,10 @@ class Cluster implements SimulatedCluster {
   }
 
   module(options: ModuleOptions = {}): SimulatedModule {
-    const { client = 'sdk5', faults, hsmFaults, cryptoWorkers = 0 } = options;
+    const { client = 'sdk5', isTool = client === 'legacy', faults, hsmFaults, cryptoWorkers = 0 } = options;
     const checksAvailability = this.#checksAvailability && client === 'sdk5';
     const authority = new CryptoUserAuthority(this.#core, {
+      client,
       checksAvailability,
       minimumNodes: this.#minimumNodes,
       failHsm: hsmFailer(hsmFaults),
@@ -147,7 +150,7 @@ class Cluster implements SimulatedCluster {
     };
     const module = createSimulatedModule({
       stateDir: null,
-      personality: this.#personality,
+      personality: isTool ? this.#toolPersonality : this.#personality,
       tokens: { slots: new Map([[this.#token.slot, slot]]), close },
       firstSession: number * SESSIONS_PER_MODULE + 1,
       cryptoWorkers,
@@ -237,6 +240,7 @@ function personalityOf(
     pin: undefined,
     defects: options.defects ?? {},
     hsmType: record.hsmType,
+    isFips: options.isFips === true,
   });
 }
 

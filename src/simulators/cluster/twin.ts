@@ -29,7 +29,8 @@ export const CLOUDHSM_TWIN: TwinBuilder = {
   ...PKCS11_TWIN,
   settings(original) {
     const { cluster } = original.surroundings;
-    const settings = PKCS11_TWIN.settings(original);
+    const isFips = original.description.capabilities.onlyDecryptsTripleDes === true;
+    const settings = { ...PKCS11_TWIN.settings(original), ...(isFips ? { fips: true } : {}) };
     return cluster === undefined ? settings : { ...settings, ...clusterSettings(cluster, original.faults) };
   },
   async store(device, keys) {

@@ -82,7 +82,7 @@ export function lunaClassicPersonality(options: LunaOptions): Personality {
   const label = options.label ?? DEFAULT_LABEL;
   const partition = (slot: number, name: string, serial: string): TokenPersonality => ({
     ...SIMULATED_TOKEN,
-    slot,
+    slot: BigInt(slot),
     label: name,
     serial,
     model: 'Luna K6 (simulated)',

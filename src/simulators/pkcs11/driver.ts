@@ -13,6 +13,7 @@ import {
   readCapabilities,
   readSelector,
   readSessions,
+  SLOT,
 } from '../../adapters/pkcs11/native-driver.ts';
 import { openPkcs11Device } from '../../adapters/pkcs11/open-device.ts';
 import type { CapabilityOverrides, Pkcs11Profile } from '../../adapters/pkcs11/profile.ts';
@@ -36,7 +37,7 @@ export const SIMULATED_SETTINGS: ObjectShape = {
   fields: {
     state: STATE_SETTING,
     token: optional({ kind: 'string', description: 'the label of the token' }),
-    slot: optional({ kind: 'integer', minimum: 0, description: 'the slot of the token' }),
+    slot: SLOT,
     pin: optional({ kind: 'opaque', type: 'secret', description: 'the user PIN; by default, that of the simulator' }),
     sessions: optional({
       kind: 'integer',
@@ -125,7 +126,7 @@ export async function openSimulated(
 ): Promise<KeyDevice> {
   const { values, name } = settings;
   const pin = values.pin === undefined ? undefined : await context.secret('pin');
-  const selector = readSelector(values);
+  const { slot, slotText } = readSelector(values);
   const sourced = await openSimulatedModule(settings, pin, driver);
   const { module } = sourced;
   try {
@@ -137,7 +138,7 @@ export async function openSimulated(
         driver: settings.driver,
         module: inPromises(module),
         profile: driver.profile,
-        selector: selector.slot === undefined ? { serial: sourced.serial } : { slot: selector.slot },
+        selector: values.slot === undefined ? { serial: sourced.serial } : { slot, slotText },
         pin: async () => pin ?? new Secret(sourced.pin),
         sessions: readSessions(values, context),
         trust: 'simulated',

@@ -219,7 +219,7 @@ export class HandleSpace {
  * The slots of a simulated device: one for each token. The slot of an HA group covers the partitions of all members.
  */
 export interface Tokens {
-  readonly slots: ReadonlyMap<number, Slot>;
+  readonly slots: ReadonlyMap<bigint, Slot>;
   close(): void;
 }
 
@@ -233,7 +233,7 @@ export function openTokens(personality: Personality, stateDir: string | null, ra
     const onNewObject = objects.add.bind(objects);
     partitions.set(token.serial, new Partition(personality, token, { stateDir, onNewObject }));
   }
-  const slots = new Map<number, Slot>();
+  const slots = new Map<bigint, Slot>();
   for (const token of personality.tokens) {
     const serials = token.members ?? [token.serial];
     const members = serials.map((serial) => {

@@ -18,7 +18,7 @@ import {
 export type Way = 'generate' | 'create' | 'unwrap';
 
 export interface TokenPersonality {
-  readonly slot: number;
+  readonly slot: bigint;
   readonly label: string;
   /** Identifies the token. Unique within the device, because the state file is named after it. */
   readonly serial: string;
@@ -50,6 +50,18 @@ export interface DefaultRow {
   readonly way?: Way;
   /** Maps CKA_… numbers to default values. */
   readonly attributes: Readonly<Record<number, boolean>>;
+}
+
+/**
+ * Attributes that keys of one class and type do not have. Templates with them fail with CKR_TEMPLATE_INCONSISTENT, and
+ * reading them returns nothing.
+ */
+export interface LackingRow {
+  readonly class: number;
+  readonly keyType: number;
+  readonly attributes: readonly number[];
+  /** True if the templates of a generated key pair may have them nevertheless. */
+  readonly isTakenForPairs?: true;
 }
 
 /**
@@ -125,6 +137,9 @@ export interface Personality {
    * reading them returns nothing.
    */
   readonly unknownAttributes: readonly number[];
+  readonly lackingAttributes?: readonly LackingRow[];
+  /** A template with a longer label fails with CKR_ATTRIBUTE_VALUE_INVALID. Absent: no limit. */
+  readonly maxLabelBytes?: number;
   /** The default for all mechanisms. A row of `mechanisms` can override it. */
   readonly valueLenOnUnwrap: ValueLenOnUnwrap;
   /** The CKA_CHECK_VALUE that unwrapped keys show. */
@@ -138,6 +153,11 @@ export interface Personality {
   readonly refusals: Refusals;
   readonly defects?: Defects;
 }
+
+export const lackingRow = (
+  { lackingAttributes = [] }: Personality,
+  key: Pick<LackingRow, 'class' | 'keyType'>,
+): LackingRow | undefined => lackingAttributes.find((row) => row.class === key.class && row.keyType === key.keyType);
 
 /** The defaults of SoftHSM 2.6.1, for attributes whose default the standard leaves to the token. */
 const GENERIC_DEFAULTS: readonly DefaultRow[] = [
@@ -169,7 +189,7 @@ const GENERIC_DEFAULTS: readonly DefaultRow[] = [
 
 /** The values that all tokens of simulated devices share. */
 export const SIMULATED_TOKEN = {
-  slot: 0,
+  slot: 0n,
   manufacturer: 'keyferry simulator',
   officerPin: null,
   maxFailedLogins: 10,

@@ -16,19 +16,19 @@ function roleOf(userType: number): Role {
  * (pkcs11-base §2.6.5).
  */
 export class SessionTable {
-  readonly #slots: ReadonlyMap<number, Slot>;
+  readonly #slots: ReadonlyMap<SlotId, Slot>;
   readonly #sessions = new Map<number, Slot>();
   /** Sessions with an operation that waits for the PIN of its key. */
   readonly #waiting = new Set<number>();
   #nextSession: number;
 
-  constructor(slots: ReadonlyMap<number, Slot>, firstSession: number) {
+  constructor(slots: ReadonlyMap<SlotId, Slot>, firstSession: number) {
     this.#slots = slots;
     this.#nextSession = firstSession;
   }
 
   slot(id: SlotId): Slot {
-    return this.#slots.get(Number(id)) ?? refuse(CKR.SLOT_ID_INVALID);
+    return this.#slots.get(id) ?? refuse(CKR.SLOT_ID_INVALID);
   }
 
   /** The slot of an open session. */

@@ -26,7 +26,7 @@ import { FaultInjector, type FaultPlan } from './faults.ts';
 import type { HangingModule } from './hanging-module.ts';
 import type { MechanismRow } from './mechanism-table.ts';
 import { openTokens, type Tokens } from './partition.ts';
-import type { Personality } from './personality.ts';
+import { lackingRow, type Personality } from './personality.ts';
 import { SessionTable } from './session-table.ts';
 import { changedObject } from './set-attribute-value.ts';
 import { allows, has, isHiddenDate, readAttribute, type SimulatedObject } from './simulated-object.ts';
@@ -145,7 +145,7 @@ class Module implements SimulatedModule {
   }
 
   C_GetSlotList(_tokenPresent: boolean): SlotId[] {
-    return this.#quick('C_GetSlotList', () => [...this.#tokens.slots.keys()].map((slot) => BigInt(slot)));
+    return this.#quick('C_GetSlotList', () => [...this.#tokens.slots.keys()]);
   }
 
   C_GetTokenInfo(slot: SlotId): TokenInfo {
@@ -215,8 +215,9 @@ class Module implements SimulatedModule {
     return this.#quick('C_GetAttributeValue', (sessions) => {
       const target = sessions.of(session).resolve(object, CKR.OBJECT_HANDLE_INVALID);
       const unknown = this.#personality.unknownAttributes;
+      const lacking = lackingRow(this.#personality, target)?.attributes ?? [];
       return types.map((type) => {
-        const value = unknown.includes(type) ? null : readAttribute(target, type);
+        const value = unknown.includes(type) || lacking.includes(type) ? null : readAttribute(target, type);
         if (!(value instanceof Uint8Array)) return { type, value: null };
         return isHiddenDate(type, value) ? { type, value: null, failure: CKR.GENERAL_ERROR } : { type, value };
       });
@@ -377,7 +378,7 @@ class Module implements SimulatedModule {
     request: { readonly key: Handle; readonly data: Uint8Array; readonly function: 'ENCRYPT' | 'DECRYPT' | 'SIGN' },
   ): CryptoInput {
     const key = slot.resolve(request.key, CKR.KEY_HANDLE_INVALID);
-    slot.permit(key, 'use');
+    slot.permit(key, request.function === 'SIGN' ? 'use' : 'cipher');
     if (!has(key, FLAG[request.function])) refuse(CKR.KEY_FUNCTION_NOT_PERMITTED);
     if (!allows(key, mechanism.type)) refuse(CKR.MECHANISM_INVALID);
     const row = this.#mechanism(mechanism.type, CKF_MECHANISM[request.function]);

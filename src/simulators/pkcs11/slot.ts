@@ -15,10 +15,11 @@ import { has, readAttribute, type SimulatedObject } from './simulated-object.ts'
 export type Role = 'user' | 'officer';
 
 /**
- * use: any operation with the key, including wrapping and unwrapping other keys.
+ * cipher: the key encrypts or decrypts data.
+ * use: the key signs, or it wraps or unwraps other keys.
  * wrap-out: the key itself is wrapped and leaves the device.
  */
-export type Act = 'use' | 'wrap-out' | 'destroy' | 'change';
+export type Act = 'cipher' | 'use' | 'wrap-out' | 'destroy' | 'change';
 
 export interface Authority {
   /** The CKF_… flags about PINs that C_GetTokenInfo returns. */

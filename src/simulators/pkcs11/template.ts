@@ -21,7 +21,7 @@ import {
 } from './attributes.ts';
 import { refuse } from './direct-cryptoki.ts';
 import { RSA_SECRETS } from './key-components.ts';
-import type { Personality, Way } from './personality.ts';
+import { lackingRow, type Personality, type Way } from './personality.ts';
 import { checkValue, type SimulatedObject, UnstoredObject } from './simulated-object.ts';
 import type { Role } from './slot.ts';
 
@@ -110,11 +110,13 @@ export function checkTemplate(template: readonly Attribute[], context: TemplateC
   const keyType = cls === CKO.CERTIFICATE ? NO_KEY : combined(ulongIn(template, CKA.KEY_TYPE), context.keyType);
   const classBit = CLASS_BIT[cls];
   if (classBit === undefined) refuse(CKR.ATTRIBUTE_VALUE_INVALID);
-  const { moreKeyTypes = [] } = context.personality;
+  const { moreKeyTypes = [], maxLabelBytes = Number.POSITIVE_INFINITY } = context.personality;
   const isSupported = [NO_KEY, ...USUAL_KEY_TYPES, ...moreKeyTypes].includes(keyType);
   if (!isSupported) refuse(CKR.ATTRIBUTE_VALUE_INVALID);
   // SoftHSM also checks the login before the rest of the template.
   if (context.login !== 'user' && isPrivate(template, context, cls, keyType)) refuse(CKR.USER_NOT_LOGGED_IN);
+  const lacking = lackingRow(context.personality, { class: cls, keyType });
+  const isTolerated = context.way === 'generate' && lacking?.isTakenForPairs === true;
   const values = new ValueList();
   let flags = 0;
   let given = 0;
@@ -126,6 +128,10 @@ export function checkTemplate(template: readonly Attribute[], context: TemplateC
       context.personality.unknownAttributes.includes(type)
     ) {
       refuse(CKR.ATTRIBUTE_TYPE_INVALID);
+    } else if (lacking?.attributes.includes(type) === true && !isTolerated) {
+      refuse(CKR.TEMPLATE_INCONSISTENT);
+    } else if (type === CKA.LABEL && value.length > maxLabelBytes) {
+      refuse(CKR.ATTRIBUTE_VALUE_INVALID);
     } else if (!row.given.includes(context.way)) {
       refuse(CKR.ATTRIBUTE_READ_ONLY);
     } else if (row.bit >= 0) {

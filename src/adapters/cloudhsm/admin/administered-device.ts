@@ -6,9 +6,10 @@ import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { ActingDevice } from '../../actions/acting-device.ts';
 import { block, note } from '../../actions/action.ts';
 import { methodsOf } from '../../actions/device-methods.ts';
-import type { KeyDevice } from '../../adapter.ts';
+import type { Finding, KeyDevice } from '../../adapter.ts';
 import { ADMIN_ACTIONS } from './actions/actions.ts';
 import type { Administration } from './administration.ts';
+import { KeyRights } from './key-rights.ts';
 import { clusterSurroundings } from './surroundings.ts';
 
 export interface AdministeredDeviceOptions {
@@ -25,12 +26,15 @@ export interface AdministeredDeviceOptions {
   readonly lacking: string;
   /** A note for the plan if nothing proves that the tool changes this cluster. */
   readonly doubt?: string | null;
+  /** True if all keys are known to belong to the user and to have no quorum, even without the tool. */
+  readonly hasOneUser?: boolean;
 }
 
 export function administeredDevice(options: AdministeredDeviceOptions): KeyDevice {
   const { device, admin, name, lacking, doubt = null } = options;
   const missing = `${name} has no administration: ${lacking}`;
   const administration = admin === null ? null : new ActingDevice(admin, ADMIN_ACTIONS);
+  const rights = options.hasOneUser === true ? null : new KeyRights(admin ?? missing);
 
   /**
    * Returns null for an action of the tool if there is no tool. Both parts have `set-attribute`; the tool's is
@@ -54,7 +58,14 @@ export function administeredDevice(options: AdministeredDeviceOptions): KeyDevic
       const part = partFor(action);
       if (part === null) return calls.map(() => [block(missing)]);
       const findings = await part.preview(action, calls, salt);
-      if (part === device || doubt === null) return findings;
+      if (part === device) {
+        const withRights = async (own: readonly Finding[], index: number): Promise<readonly Finding[]> =>
+          rights === null || own.some(({ level }) => level === 'block')
+            ? own
+            : [...own, ...(await rights.findings(action, calls[index] ?? {}))];
+        return await Promise.all(findings.map(withRights));
+      }
+      if (doubt === null) return findings;
       return findings.map((each) => (each.some(({ level }) => level === 'block') ? each : [...each, note(doubt)]));
     },
     expect: async (call, source) => await requirePartFor(call.action).expect(call, source),

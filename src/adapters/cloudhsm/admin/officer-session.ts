@@ -29,7 +29,8 @@ export async function listedTokens(admin: Administration, as: ToolRole = 'admin'
   return tokens.filter(isFields).map((token) => ({
     user: String(token.username),
     service: String(token.service),
-    required: numberOf(token['approvals-required']),
+    // The examples in `cloudhsm_cli-qm-token-list` have both names.
+    required: numberOf(token['approvals-required'] ?? token['minimum-token-count']),
     approvals: numberOf(token['number-of-approvals']),
     secondsLeft: numberOf(token['token-timeout-seconds']),
   }));

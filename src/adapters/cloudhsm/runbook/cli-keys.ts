@@ -3,6 +3,7 @@
  * `cloudhsm_cli-key-*`). New keys get their label, id and attributes in one command. The tool reads and writes no
  * secret key in clear, so keys in clear travel under an RSA key to and from openssl.
  */
+import { idleUses } from '../../../keys/idle-uses.ts';
 import { type AttributeName, attributeFromKebab, kebabName } from '../../../keys/key-record.ts';
 import {
   bringPublicKey,
@@ -22,7 +23,7 @@ import {
   type RunbookStep,
   words,
 } from '../../runbook.ts';
-import { asUser, filterOf, REFUSED } from './cloudhsm-cli.ts';
+import { asUser, COMPARE_BY_MAC, filterOf, lacksCheckValue, REFUSED } from './cloudhsm-cli.ts';
 
 /** The commands that wrap and unwrap with each mechanism. */
 const MECHANISMS: Readonly<Record<string, string>> = {
@@ -56,10 +57,12 @@ const isDefault = (name: AttributeName, keyClass: RunbookKey['class']): boolean 
   ((name === 'sign' || name === 'verify') && keyClass === 'secret');
 
 /** Returns the id and the attributes that differ from the defaults, for example ` --attributes id=0x0a wrap=true`. */
-function attributesOf({ id, class: keyClass, attributes }: RunbookKey, flag = 'attributes'): string {
+function attributesOf(key: RunbookKey, flag = 'attributes'): string {
+  const { id, class: keyClass, attributes } = key;
+  const omitted: readonly AttributeName[] = [...NOT_SETTABLE, ...idleUses(key)];
   const named = Object.entries(attributes ?? {}) as readonly [AttributeName, boolean][];
   const values = named
-    .filter(([name, value]) => !NOT_SETTABLE.includes(name) && value !== isDefault(name, keyClass))
+    .filter(([name, value]) => !omitted.includes(name) && value !== isDefault(name, keyClass))
     .map(([name, value]) => `${kebabName(name)}=${value}`);
   const all = [...(id === '' ? [] : [`id=0x${id}`]), ...values];
   return all.length === 0 ? '' : ` --${flag} ${all.join(' ')}`;
@@ -244,6 +247,7 @@ function exportKey({ args, stem }: RunbookCall): RunbookLine[] {
 
 /** Shows the check value of a key. The key is not searched for by this value, so a wrong value is shown too. */
 export function checkValue(key: RunbookKey): readonly RunbookLine[] {
+  if (lacksCheckValue(key)) return [COMPARE_BY_MAC];
   const { text, blanks } = filterOf({ ...key, kcv: null });
   const expect =
     key.kcv === null

@@ -33,6 +33,14 @@ const REFERENCE = (key: RunbookKey): RunbookBlank => ({
   lookup: null,
 });
 
+/** A cluster has no check value for HMAC keys (user guide, `chsm-cli-key-attribute-details`). */
+export const lacksCheckValue = ({ class: keyClass, type }: RunbookKey): boolean =>
+  keyClass === 'secret' && type !== 'aes' && type !== 'des3';
+
+export const COMPARE_BY_MAC: RunbookLine = words(
+  'The cluster shows no check value for this key. Let an application compute an HMAC of the same text with both copies of the key. If the results differ, stop.',
+);
+
 /**
  * Returns the text after `--filter` in cloudhsm-cli, so that no handle is needed. If nothing identifies the key, the
  * operator has to look up its reference.
@@ -41,7 +49,7 @@ export function filterOf(key: RunbookKey): { readonly text: string; readonly bla
   const facts = [
     ...(key.label !== null && isTypeable(key.label) ? [`attr.label=${typed(key.label)}`] : []),
     ...(key.id === '' ? [] : [`attr.id=0x${key.id}`]),
-    ...(key.kcv === null || key.class !== 'secret' ? [] : [`attr.check-value=0x${key.kcv}`]),
+    ...(key.kcv === null || key.class !== 'secret' || lacksCheckValue(key) ? [] : [`attr.check-value=0x${key.kcv}`]),
   ];
   if (facts.length > 0) return { text: `attr.class=${CLASS_NAMES[key.class]} ${facts.join(' ')}`, blanks: [] };
   const reference = REFERENCE(key);

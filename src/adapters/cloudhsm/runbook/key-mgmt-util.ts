@@ -3,6 +3,7 @@
  * tool cannot set what a key may do, and cannot type an id that is not text. If the playbook asks for other attributes,
  * lines of cloudhsm-cli change them before the key is used.
  */
+
 import { type AttributeName, attributeFromKebab, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
 import { CKA_OF } from '../../pkcs11/attribute-codec.ts';
 import {
@@ -23,7 +24,7 @@ import {
   type RunbookStep,
   words,
 } from '../../runbook.ts';
-import { setRights } from './cloudhsm-cli.ts';
+import { COMPARE_BY_MAC, lacksCheckValue, setRights } from './cloudhsm-cli.ts';
 import {
   blankText,
   CLASSES,
@@ -104,6 +105,7 @@ function stepOf(call: RunbookCall): RunbookStep | null {
 }
 
 export function checkInFile(key: RunbookKey, stem: string): readonly RunbookLine[] {
+  if (lacksCheckValue(key)) return [COMPARE_BY_MAC];
   const handle = handleOf(key);
   const expect =
     key.kcv === null

@@ -4,7 +4,7 @@ import { CKK, CKO } from '../../pkcs11/constants.ts';
 import { keyOf, textOf } from '../../pkcs11/runbook/outputs.ts';
 import { isTypeable, labelOf, nameInBlank, type TypedLabel, typed } from '../../pkcs11/runbook/typed-line.ts';
 import { type RunbookBlank, type RunbookCall, type RunbookKey, type RunbookLine, words } from '../../runbook.ts';
-import { REFUSED } from './cloudhsm-cli.ts';
+import { lacksCheckValue, REFUSED } from './cloudhsm-cli.ts';
 
 /** Returns null if the id is not text or cannot be typed. */
 export function idText(hex: string): string | null {
@@ -53,7 +53,7 @@ function search(key: RunbookKey): string | null {
   const facts = [
     ...(key.label !== null && isTypeable(key.label) ? [`-l ${typed(key.label)}`] : []),
     ...(id === null ? [] : [`-id ${typed(id)}`]),
-    ...(key.kcv === null ? [] : [`-kcv ${key.kcv}`]),
+    ...(key.kcv === null || lacksCheckValue(key) ? [] : [`-kcv ${key.kcv}`]),
   ];
   const type = TYPES[key.type];
   return facts.length === 0 || type === undefined

@@ -8,9 +8,10 @@ import { X509Certificate } from 'node:crypto';
 import { type Certificate, type Certificates, isCertificates } from '../../../certificates/certificates.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
-import { ABSENT, applied, done, note } from '../../actions/action.ts';
+import { ABSENT, applied, block, done, note } from '../../actions/action.ts';
 import { artifact, key } from '../../actions/arguments.ts';
 import type { ActionResult, OtherObject, Violation } from '../../adapter.ts';
+import { certificateRefusal } from '../certificate-probe.ts';
 import {
   allCertificates,
   certificatesUnderOtherIds,
@@ -173,7 +174,12 @@ export const importCertificates = pkcs11Action({
       missingOn(token, like, certificates),
     );
     const missing = [...own, ...issuers];
-    return missing.length === 0 ? [] : [{ level: 'missing', reason: `${count(missing)} missing` }];
+    if (missing.length === 0) return [];
+    const refusal = await token.guard('reading', 'test the storage of certificates', () => certificateRefusal(token));
+    if (refusal === null) return [{ level: 'missing', reason: `${count(missing)} missing` }];
+    return [
+      block(`has ${count(missing)}, but ${refusal}; to move the key alone, use a playbook without import-certificates`),
+    ];
   },
   /**
    * The journal stores the digests of the missing certificates. After a crash, the digests distinguish new certificates

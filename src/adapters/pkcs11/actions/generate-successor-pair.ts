@@ -15,6 +15,7 @@ import { bytesOf } from '../attribute-codec.ts';
 import { certificatesWithId } from '../certificates.ts';
 import { CKA } from '../constants.ts';
 import { pkcs11Creation } from '../creation.ts';
+import { usageFindings } from '../key-limits.ts';
 import { inWords } from '../locate.ts';
 import { spkiAt } from '../public-half.ts';
 import { canSign } from '../signature.ts';
@@ -90,9 +91,13 @@ const stronger = (old: Curve, least: Curve): Curve =>
 
 async function findingsFor(token: Token, args: Args): Promise<readonly Finding[]> {
   const finding = await findingFor(token, args);
-  return finding.level === 'note'
-    ? [...(await restrictionFindings(token, args.like.locator, args)), finding]
-    : [finding];
+  if (finding.level !== 'note') return [finding];
+  const { locator, record } = args.like;
+  return [
+    ...(await restrictionFindings(token, { ...locator, isGenerated: true }, args)),
+    ...(record === undefined ? [] : usageFindings(token, record)),
+    finding,
+  ];
 }
 
 async function findingFor(token: Token, args: Args): Promise<Finding> {
@@ -163,7 +168,7 @@ export const generateSuccessorPair = pkcs11Creation({
     const mechanism = await token.guard('reading', 'check key generation', () => pairGenerator(token, successor.kind));
     if (typeof mechanism !== 'number') throw token.fail('capability-missing', `${mechanism}.`);
     const restrictions = await token.guard('reading', 'check the restrictions of the key', () =>
-      restrictionTemplate(token, args.like.locator, args, mark),
+      restrictionTemplate(token, { ...args.like.locator, isGenerated: true }, args, mark),
     );
     const { publicKey, privateKey } = await generatePair(token, { ...successor, restrictions }, id, mechanism);
     return [privateKey, publicKey];

@@ -13,6 +13,7 @@ import { CREATES_KEY } from '../../actions/create-object.ts';
 import type { Finding, Outputs } from '../../adapter.ts';
 import { pkcs11Creation } from '../creation.ts';
 import type { Handle } from '../cryptoki.ts';
+import { usageFindings } from '../key-limits.ts';
 import { inWords } from '../locate.ts';
 import { nameOf, type ObjectIndex, type ObjectName, parseName } from '../object-index.ts';
 import { differences } from '../template.ts';
@@ -131,7 +132,11 @@ async function findingsFor(token: Token, existing: Existing, args: Args): Promis
     return [namesakeFinding(token, { type, bits }, successor, isSuccessor ? { key: token.ref(name) } : null)];
   }
   const [other] = inPlace;
-  const losses = await restrictionFindings(token, { class: 'secret', type: successor.type }, args);
+  const kind = { class: 'secret', type: successor.type, isGenerated: true } as const;
+  const losses = [
+    ...(await restrictionFindings(token, kind, args)),
+    ...usageFindings(token, { ...successor, ...kind }),
+  ];
   const replaced = note(`gets a successor: ${kindOf(successor)}, with new material`);
   if (other === undefined) return [...losses, replaced];
   const taken = `id ${locator.id} on ${token.name} belongs to another key: ${inWords(other[0])}`;
@@ -175,7 +180,7 @@ export const generateSuccessor = pkcs11Creation({
   },
   async create(token, { args, mark }, { id }) {
     const successor = requireSuccessor(token, args);
-    const kind = { class: 'secret', type: successor.type } as const;
+    const kind = { class: 'secret', type: successor.type, isGenerated: true } as const;
     const restrictions = await token.guard('reading', 'check the restrictions of the key', () =>
       restrictionTemplate(token, kind, args, mark),
     );

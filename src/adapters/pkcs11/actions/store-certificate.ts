@@ -12,6 +12,7 @@ import { labelHex } from '../../../keys/key-record.ts';
 import { object, path, required } from '../../../schema/shape.ts';
 import { pemFrom, readRegularFile } from '../../../storage/read-file.ts';
 import { ABSENT, applied, block, done, note } from '../../actions/action.ts';
+import { certificateRefusal } from '../certificate-probe.ts';
 import { allCertificates, certificateName, createCertificate, digestOf, inTurn, nameIn } from '../certificates.ts';
 import type { KeyFacts } from '../key-facts.ts';
 import { inWords } from '../locate.ts';
@@ -158,6 +159,8 @@ export const storeCertificate = pkcs11Action({
       const { certificate, key, issuers } = result;
       if (await isOn(token, digestOf({ der: certificate.raw }), key.id))
         return [{ level: 'duplicate', reason: `the ${inWords(key)} already has this certificate` }];
+      const refusal = await certificateRefusal(token);
+      if (refusal !== null) return [block(`${refusal}; give the file to your applications instead`)];
       const many = issuers.length === 1 ? '1 certificate of an issuer' : `${issuers.length} certificates of issuers`;
       const also = issuers.length === 0 ? '' : `, with ${many}`;
       return [note(`belongs to the ${inWords(key)}, valid until ${dayOf(certificate)}${also}`)];

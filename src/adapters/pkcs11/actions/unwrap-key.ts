@@ -16,6 +16,7 @@ import type { Handle } from '../cryptoki.ts';
 import { lacksCurve, missingCurve } from '../curve-probe.ts';
 import { duplicatesOn } from '../duplicates.ts';
 import { mechanismOfAlgorithm, whyUnmovable } from '../key-algorithms.ts';
+import { lengthFindings, usageFindings } from '../key-limits.ts';
 import { inWords, locate, sameLabelNotes } from '../locate.ts';
 import type { ObjectName } from '../object-index.ts';
 import { isPair } from '../pair-proof.ts';
@@ -129,6 +130,9 @@ export const unwrapKey = pkcs11Creation({
     return await token.guard('reading', 'look for existing keys', async () => {
       await token.ensureIndexed();
       const all = await Promise.all(calls.map((args) => unwrapBlocks(token, args)));
+      const lengths = await Promise.all(
+        calls.map(({ like }) => (like?.record ? lengthFindings(token, like.record) : [])),
+      );
       const open = calls.flatMap((args, index) => {
         const target = args.like === undefined ? undefined : targetOf(args.like, args);
         // Without an id, the playbook asks for a second copy, so an existing copy does not matter.
@@ -143,8 +147,11 @@ export const unwrapKey = pkcs11Creation({
       const losses = await inParallel(calls, token.parallel, async ({ like, ...more }) =>
         like === undefined ? [] : await restrictionFindings(token, like.locator, { ...more, like }),
       );
+      const uses = calls.map(({ like }) => (like?.record === undefined ? [] : usageFindings(token, like.record)));
       return all.map((findings, index) =>
-        findings.length > 0 ? findings : [...(losses[index] ?? []), ...(notes[index] ?? [])],
+        findings.length > 0
+          ? findings
+          : [...(lengths[index] ?? []), ...(losses[index] ?? []), ...(uses[index] ?? []), ...(notes[index] ?? [])],
       );
     });
   },

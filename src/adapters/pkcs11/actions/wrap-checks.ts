@@ -3,6 +3,7 @@
  * checks this before it calls the device, because some modules wrap even keys that are not extractable.
  */
 import type { ErrorCode } from '../../../errors/codes.ts';
+import type { NamedCurve } from '../../../keys/key-record.ts';
 import { payloadSize } from '../../../keys/payload-size.ts';
 import { oaepCapacity } from '../../../keys/wrap-mechanism.ts';
 import type { KeyFacts } from '../key-facts.ts';
@@ -57,12 +58,11 @@ async function exportRefusal(token: Token, payload: KeyFacts, wrapping: KeyFacts
  */
 export async function privateKeyRefusal(token: Token, wrap: ResolvedWrap, payload: KeyFacts): Promise<Refusal | null> {
   if (payload.class !== 'private') return null;
-  if (payload.type === 'other' && payload.curve !== undefined) {
-    if ((await curveVerdict(token, wrap, payload.curve)) === 'refuses')
-      return { code: 'key-not-extractable', reason: `${token.name} does not wrap ${payload.curve} keys` };
-  } else if (wrap.kind === 'aes-kwp' && (await curveVerdict(token, wrap, 'P-256')) === 'refuses') {
+  const { type, curve } = payload;
+  if (type !== 'other' && wrap.kind === 'aes-kwp' && (await curveVerdict(token, wrap, 'P-256')) === 'refuses')
     return { code: 'key-not-extractable', reason: `${token.name} does not wrap private keys` };
-  }
+  if (curve !== undefined && (await refusesCurve(token, wrap, curve)))
+    return { code: 'key-not-extractable', reason: `${token.name} does not wrap ${curve} keys` };
   const verdict = await privateKeyVerdict(token, wrap);
   if (verdict === 'refuses') {
     return { code: 'key-not-extractable', reason: `${token.name} does not wrap private keys with ${wrap.name}` };
@@ -72,6 +72,28 @@ export async function privateKeyRefusal(token: Token, wrap: ResolvedWrap, payloa
     return { code: 'mechanism-invalid', reason };
   }
   return null;
+}
+
+/**
+ * Tests the curve under AES, also for mechanisms that begin with RSA. A device that does not wrap P-256 keys in this
+ * way says nothing about the curve then.
+ */
+async function refusesCurve(token: Token, wrap: ResolvedWrap, curve: NamedCurve): Promise<boolean> {
+  if (wrap.kind.startsWith('aes-')) return (await curveVerdict(token, wrap, curve)) === 'refuses';
+  const listed = token.profile.wrap['aes-kwp']?.numbers.find((number) => token.mechanisms.has(number));
+  const type = wrap.keyWrap?.type ?? listed;
+  if (type === undefined || curve === 'P-256') return false;
+  const underAes = {
+    name: 'aes-kwp',
+    kind: 'aes-kwp',
+    mechanism: { type },
+    valueLenOnUnwrap: false,
+    isProven: false,
+  } as const;
+  return (
+    (await curveVerdict(token, underAes, curve)) === 'refuses' &&
+    (await curveVerdict(token, underAes, 'P-256')) === 'wraps'
+  );
 }
 
 /** Returns a warning about private keys from the same test, or null if there is none. */

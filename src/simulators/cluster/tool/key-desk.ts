@@ -21,7 +21,7 @@ export async function withKeyDesk<T>(call: ToolCall, work: (desk: KeyDesk) => Pr
   if (login.role !== 'crypto-user') {
     throw new HsmRefusal('wrong-user-type', null, 'the command is for crypto users; an admin has no keys');
   }
-  const module = cluster.module({ client: 'sdk5' });
+  const module = cluster.module({ client: 'sdk5', isTool: true });
   try {
     module.C_Initialize();
     const [slot] = module.C_GetSlotList(true);

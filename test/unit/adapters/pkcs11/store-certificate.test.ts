@@ -31,7 +31,8 @@ async function open(): Promise<void> {
     bend: (real) => ({
       C_CreateObject(session, template) {
         const valueIn = (type: number) => Buffer.from(template.find((each) => each.type === type)?.value ?? []);
-        if (valueIn(CKA.CLASS)[0] === CKO.CERTIFICATE) created.push(valueIn(CKA.LABEL).toString());
+        if (valueIn(CKA.CLASS)[0] === CKO.CERTIFICATE && valueIn(CKA.TOKEN)[0] === 1)
+          created.push(valueIn(CKA.LABEL).toString());
         return real.C_CreateObject(session, template);
       },
     }),

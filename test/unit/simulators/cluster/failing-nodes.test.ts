@@ -3,6 +3,7 @@ import { CKA, CKR, CKU } from '../../../../src/adapters/pkcs11/constants.ts';
 import {
   aCluster,
   aSigner,
+  CLUSTER_SLOT,
   cryptoUser,
   flag,
   isListed,
@@ -73,7 +74,7 @@ describe('a node that fails', () => {
     cluster.fail(5);
     expect(() => client.module.findObjects(client.session, [])).toThrow(ckr(CKR.DEVICE_REMOVED));
     await expect(makeAes(client)).rejects.toEqual(ckr(CKR.DEVICE_REMOVED));
-    expect(() => client.module.C_GetTokenInfo(0n)).toThrow(ckr(CKR.TOKEN_NOT_PRESENT));
+    expect(() => client.module.C_GetTokenInfo(CLUSTER_SLOT)).toThrow(ckr(CKR.TOKEN_NOT_PRESENT));
     cluster.restore(5);
     expect(isListed(client.module, client.session, object)).toBe(true);
   });
@@ -109,7 +110,7 @@ describe('session keys', () => {
   test('end with their session, unless they became token keys, which keep their handles', async () => {
     const cluster = await aCluster();
     const { module, session } = logIn(cluster);
-    const second = module.C_OpenSession(0n);
+    const second = module.C_OpenSession(CLUSTER_SLOT);
     const lost = await makeAes({ module, session: second }, [flag(CKA.TOKEN, false)]);
     const kept = await makeAes({ module, session: second }, [flag(CKA.TOKEN, false)]);
     const handle = cluster.keyHandle(session, kept);
@@ -262,7 +263,7 @@ describe('the rule that a key must be on two HSMs before it is used', () => {
     const cluster = await aCluster({ checksAvailability });
     const module = cluster.module({ client });
     module.C_Initialize();
-    const session = module.C_OpenSession(0n);
+    const session = module.C_OpenSession(CLUSTER_SLOT);
     module.C_Login(session, CKU.USER, `user4:${PASSWORD}`);
     const object = await makeAes({ module, session });
     const use = () => module.encrypt(session, { type: 0x1081 }, object, new Uint8Array(16));
@@ -287,8 +288,8 @@ describe('logins of the library', () => {
       expect(() => logIn(cluster, name, password)).toThrow(ckr(CKR.PIN_INCORRECT));
     }
     const { module } = logIn(cluster);
-    module.C_Logout(module.C_OpenSession(0n));
-    const session = module.C_OpenSession(0n);
+    module.C_Logout(module.C_OpenSession(CLUSTER_SLOT));
+    const session = module.C_OpenSession(CLUSTER_SLOT);
     expect(() => module.C_Login(session, CKU.USER, 'no-colon')).toThrow(ckr(CKR.PIN_INCORRECT));
     expect(() => module.C_Login(session, CKU.SO, `officer1:${PASSWORD}`)).toThrow(ckr(CKR.USER_TYPE_INVALID));
   });

@@ -28,6 +28,7 @@ import {
 } from '../../../support/cluster-fixtures.ts';
 
 const WRAP = { type: CLOUDHSM_CKM.AES_KEY_WRAP_ZERO_PAD };
+const CMAC = { type: CKM.AES_CMAC };
 const ECB = { type: CKM.AES_ECB };
 const BLOCK = new Uint8Array(16);
 const signers = { user4: aSigner(), user5: aSigner(), officer1: aSigner() };
@@ -118,17 +119,17 @@ describe('a key with a quorum', () => {
     await again.close();
   });
 
-  test('cannot be used without approval, even by its owner, who can still delete it', async () => {
+  test('neither wraps nor leaves without approval, but it encrypts, and its owner can delete it', async () => {
     const { cluster, owner, object, handle } = await aGuardedKey();
     const { module, session } = owner;
     const other = await makeAes(owner, [flag(CKA.EXTRACTABLE, true)]);
     const code = `0x${CKR.KEY_FUNCTION_NOT_PERMITTED.toString(16)}`;
-    expect(await refused(module.encrypt(session, ECB, object, BLOCK))).toBe(code);
+    expect(await module.encrypt(session, ECB, object, BLOCK)).toHaveLength(16);
     expect(await refused(module.C_WrapKey(session, WRAP, object, other))).toBe(code);
     expect(await refused(module.C_WrapKey(session, WRAP, other, object))).toBe(code);
     const user5 = logIn(cluster, 'user5');
     const shared = cluster.objectHandle(user5.session, handle);
-    expect(await refused(user5.module.encrypt(user5.session, ECB, shared, BLOCK))).toBe(code);
+    expect(await refused(user5.module.sign(user5.session, CMAC, shared, BLOCK))).toBe(code);
     const node = nodeAt(cluster, 0);
     const mine = cryptoUser(node);
     expect(refusalOf(() => mine.share(handle, userId(node, 'user5'), false))).toBe('RET_MXN_AUTH_FAILED');
@@ -142,14 +143,14 @@ describe('a key with a quorum', () => {
     const { cluster, owner, object, handle } = guarded;
     const { module, session } = owner;
     approve(guarded, 'key-usage');
-    const encrypt = () => module.encrypt(session, ECB, object, BLOCK);
+    const sign = () => module.sign(session, CMAC, object, BLOCK);
     const manage = [{ handle, service: 'key-management' }] as const;
     const use = [{ handle, service: 'key-usage' }] as const;
-    expect(await refused(cluster.withApproval(session, manage, encrypt))).toBe('RET_MXN_AUTH_FAILED');
-    expect(await cluster.withApproval(session, use, encrypt)).toHaveLength(16);
-    expect(await refused(cluster.withApproval(session, use, encrypt))).toBe('RET_MXN_AUTH_FAILED');
+    expect(await refused(cluster.withApproval(session, manage, sign))).toBe('RET_MXN_AUTH_FAILED');
+    expect(await cluster.withApproval(session, use, sign)).toHaveLength(16);
+    expect(await refused(cluster.withApproval(session, use, sign))).toBe('RET_MXN_AUTH_FAILED');
     expect(cluster.nodes.flatMap((node) => node.quorumTokens())).toEqual([]);
-    expect(await refused(encrypt())).toBe(`0x${CKR.KEY_FUNCTION_NOT_PERMITTED.toString(16)}`);
+    expect(await refused(sign())).toBe(`0x${CKR.KEY_FUNCTION_NOT_PERMITTED.toString(16)}`);
   });
 
   test('can be shared once and changed once for each token and HSM', async () => {

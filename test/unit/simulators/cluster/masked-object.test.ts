@@ -102,7 +102,7 @@ describe('a masked object', () => {
     const { handle } = cluster.insertMasked(client.session, masked);
     expect(cryptoUser(nodeAt(cluster, 2)).keyInfo(handle).quorums).toEqual({ manage: 2, use: 2 });
     const copy = cluster.objectHandle(client.session, handle);
-    const use = client.module.encrypt(client.session, { type: CKM.AES_ECB }, copy, new Uint8Array(16));
+    const use = client.module.sign(client.session, { type: CKM.AES_CMAC }, copy, new Uint8Array(16));
     await expect(use).rejects.toThrow('CKR_KEY_FUNCTION_NOT_PERMITTED');
   });
 

@@ -73,7 +73,7 @@ function setUp() {
   const slot = new Slot({ token, partitions: [partition], objects, handles, authority });
   let isClosed = false;
   const tokens = {
-    slots: new Map([[0, slot]]),
+    slots: new Map([[0n, slot]]),
     close: () => {
       isClosed = true;
     },
@@ -145,40 +145,41 @@ describe('a token whose logins are checked elsewhere', () => {
     );
   });
 
-  test.each(['use', 'wrap-out', 'destroy', 'change'])('refuses %s if it is told to, and nothing else', async (act) => {
-    const { module, session, key, authority } = await loggedIn();
-    const other = await module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, AES);
-    const kw = { type: CKM.AES_KEY_WRAP };
-    const wrapped = await module.C_WrapKey(session, kw, key, other);
-    authority.forbidden = act;
-    const template: Attribute[] = [
-      { type: CKA.CLASS, value: ulongValue(4) },
-      { type: CKA.KEY_TYPE, value: ulongValue(0x1f) },
-    ];
-    const calls: Record<string, readonly (() => unknown)[]> = {
-      use: [
-        () => module.encrypt(session, ECB, key, new Uint8Array(16)),
-        () => module.C_UnwrapKey(session, kw, key, wrapped, template),
-      ],
-      'wrap-out': [() => module.C_WrapKey(session, kw, key, other)],
-      change: [() => module.C_SetAttributeValue(session, key, [flag(CKA.SIGN, false)])],
-      destroy: [() => module.C_DestroyObject(session, other)],
-    };
-    for (const [name, each] of Object.entries(calls)) {
-      for (const call of each) {
-        // Wrapping is a use of the wrapping key as well.
-        const isForbidden = name === act || (act === 'use' && name === 'wrap-out');
-        const outcome = await Promise.resolve()
-          .then(call)
-          .then(
-            () => 'done',
-            (error: { value?: number }) => error.value,
-          );
-        expect([name, outcome]).toEqual([name, isForbidden ? CKR.ACTION_PROHIBITED : 'done']);
+  test.each(['cipher', 'use', 'wrap-out', 'destroy', 'change'])(
+    'refuses %s if it is told to, and nothing else',
+    async (act) => {
+      const { module, session, key, authority } = await loggedIn();
+      const other = await module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, AES);
+      const kw = { type: CKM.AES_KEY_WRAP };
+      const wrapped = await module.C_WrapKey(session, kw, key, other);
+      authority.forbidden = act;
+      const template: Attribute[] = [
+        { type: CKA.CLASS, value: ulongValue(4) },
+        { type: CKA.KEY_TYPE, value: ulongValue(0x1f) },
+      ];
+      const calls: Record<string, readonly (() => unknown)[]> = {
+        cipher: [() => module.encrypt(session, ECB, key, new Uint8Array(16))],
+        use: [() => module.C_UnwrapKey(session, kw, key, wrapped, template)],
+        'wrap-out': [() => module.C_WrapKey(session, kw, key, other)],
+        change: [() => module.C_SetAttributeValue(session, key, [flag(CKA.SIGN, false)])],
+        destroy: [() => module.C_DestroyObject(session, other)],
+      };
+      for (const [name, each] of Object.entries(calls)) {
+        for (const call of each) {
+          // Wrapping is a use of the wrapping key as well.
+          const isForbidden = name === act || (act === 'use' && name === 'wrap-out');
+          const outcome = await Promise.resolve()
+            .then(call)
+            .then(
+              () => 'done',
+              (error: { value?: number }) => error.value,
+            );
+          expect([name, outcome]).toEqual([name, isForbidden ? CKR.ACTION_PROHIBITED : 'done']);
+        }
       }
-    }
-    expect(authority.asked.includes('removed')).toBe(act !== 'destroy');
-  });
+      expect(authority.asked.includes('removed')).toBe(act !== 'destroy');
+    },
+  );
 
   test('closes the tokens that it received', async () => {
     const { module, isClosed } = setUp();

@@ -11,9 +11,9 @@ const token = (values: Partial<TokenPersonality>): TokenPersonality => {
   return { ...base, ...values };
 };
 const tokens = [
-  token({ slot: 0, serial: 'A', label: 'member-a' }),
-  token({ slot: 1, serial: 'B', label: 'member-b' }),
-  token({ slot: 5, serial: 'HA', label: 'group', members: ['A', 'B'] }),
+  token({ slot: 0n, serial: 'A', label: 'member-a' }),
+  token({ slot: 1n, serial: 'B', label: 'member-b' }),
+  token({ slot: 5n, serial: 'HA', label: 'group', members: ['A', 'B'] }),
 ];
 
 const aGroup = () => {
@@ -69,7 +69,7 @@ describe('an HA group', () => {
   });
 
   it('refuses unknown members', () => {
-    const broken = [token({ slot: 5, serial: 'HA', members: ['nowhere'] })];
+    const broken = [token({ slot: 5n, serial: 'HA', members: ['nowhere'] })];
     expect(() => aModule({ personality: { tokens: broken }, slot: 5n })).toThrow(KeyferryError);
   });
 });

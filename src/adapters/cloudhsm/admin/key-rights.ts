@@ -1,0 +1,100 @@
+/**
+ * Says in the plan whether the crypto user may wrap, change or delete a key. PKCS#11 shows a shared key like the user's
+ * own, and does not show a quorum. Sources: AWS CloudHSM user guide, `cloudhsm_cli-key-share` and
+ * `key-quorum-auth-chsm-cli-service-names`.
+ */
+import { addTo } from '../../../collections/lists-by-key.ts';
+import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { isKeyRef, type KeyRef, labelHex } from '../../../keys/key-record.ts';
+import { type Arguments, block, note } from '../../actions/action.ts';
+import type { Finding } from '../../adapter.ts';
+import { sameUser, type ToolKey } from './admin-tool.ts';
+import { type Administration, idOf } from './administration.ts';
+
+interface Need {
+  readonly argument: string;
+  /** The end of "only its owner may …". Absent: every user who sees the key may do this. */
+  readonly ownerMay?: string;
+  /** True if a key with a quorum needs approvals for this. */
+  readonly isManaged: boolean;
+}
+
+const WRAPPED: Need = { argument: 'key', ownerMay: 'wrap it', isManaged: true };
+
+const NEEDS: Readonly<Record<string, readonly Need[]>> = {
+  'wrap-key': [WRAPPED, { argument: 'wrapping-key', isManaged: true }],
+  'wrap-copies': [WRAPPED],
+  'export-key': [WRAPPED],
+  'unwrap-key': [{ argument: 'unwrapping-key', isManaged: true }],
+  'delete-key': [{ argument: 'key', ownerMay: 'delete it', isManaged: false }],
+};
+
+/** A plan asks about its keys in many batches. They share one list for this time. */
+const MAX_AGE_MS = 120_000;
+
+/** The keys by their class, id and label, or the reason why nobody can list them. */
+type Listing = ReadonlyMap<string, readonly ToolKey[]> | string;
+
+export class KeyRights {
+  readonly #admin: Administration | string;
+  #listing: { readonly keys: Promise<Listing>; readonly sinceMs: number } | null = null;
+
+  /** `admin` is a text if there is no tool. It says why. */
+  constructor(admin: Administration | string) {
+    this.#admin = admin;
+  }
+
+  async findings(action: string, args: Arguments): Promise<readonly Finding[]> {
+    const findings: Finding[] = [];
+    for (const need of NEEDS[action] ?? []) {
+      const key = args[need.argument];
+      if (isKeyRef(key)) findings.push(...(await this.#findingsOf(key, need)));
+    }
+    return findings;
+  }
+
+  async #findingsOf({ locator }: KeyRef, need: Need): Promise<readonly Finding[]> {
+    const admin = this.#admin;
+    if (typeof admin === 'string') return unknown(need, admin);
+    if (this.#listing === null || performance.now() - this.#listing.sinceMs > MAX_AGE_MS)
+      this.#listing = { keys: list(admin), sinceMs: performance.now() };
+    const listing = await this.#listing.keys;
+    if (typeof listing === 'string') return unknown(need, listing);
+    const namesakes = listing.get([locator.class, locator.id, locator.label].join('/')) ?? [];
+    if (namesakes.length === 0) return unknown(need, 'cloudhsm-cli does not list a key with this id and label');
+    const [refusal, ...others] = namesakes.flatMap((key) => refusalOf(key, need, admin.userName('crypto-user')) ?? []);
+    if (refusal === undefined) return [];
+    return [others.length + 1 === namesakes.length ? block(refusal) : note(`a key with this id and label ${refusal}`)];
+  }
+}
+
+const unknown = ({ ownerMay }: Need, why: string): readonly Finding[] =>
+  ownerMay === undefined
+    ? []
+    : [note(`its owner and its quorum are unknown, and only the owner may ${ownerMay}; ${why}`)];
+
+async function list(admin: Administration): Promise<Listing> {
+  try {
+    const keys = new Map<string, ToolKey[]>();
+    for (const key of await admin.keys([])) {
+      const { class: keyClass, id, label } = key.attributes;
+      addTo(keys, [String(keyClass).replace('-key', ''), idOf(id), labelHex(String(label))].join('/'), key);
+    }
+    return keys;
+  } catch (error) {
+    if (!(error instanceof KeyferryError)) throw error;
+    return error.message.replace(/\.$/, '');
+  }
+}
+
+function refusalOf(
+  { owners, manageQuorum }: ToolKey,
+  { argument, ownerMay, isManaged }: Need,
+  user: string,
+): string | null {
+  if (ownerMay !== undefined && owners.length > 0 && !owners.some((owner) => sameUser(owner, user)))
+    return `belongs to ${owners.join(', ')}, not to ${user}, and only its owner may ${ownerMay}; log in as the owner`;
+  if (!isManaged || !(manageQuorum > 1)) return null;
+  const subject = argument === 'key' ? 'has' : `needs a ${argument.replace('-', ' ')} that has`;
+  return `${subject} a quorum of ${manageQuorum} users, whose approvals PKCS#11 cannot submit; use cloudhsm-cli with a token for key-management`;
+}

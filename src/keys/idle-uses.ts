@@ -1,0 +1,17 @@
+/**
+ * Usage attributes that a key has because of its class, although no mechanism for its type can use them. An HMAC key
+ * cannot encrypt, whatever CKA_ENCRYPT says. Some devices set these attributes by default, and others do not have them.
+ */
+import type { KeyRecord, Usage } from './key-record.ts';
+
+const CIPHER_USES = {
+  secret: ['encrypt', 'decrypt', 'wrap', 'unwrap'],
+  public: ['encrypt', 'wrap'],
+  private: ['decrypt', 'unwrap'],
+} as const;
+
+export function idleUses(key: Pick<KeyRecord, 'class' | 'type' | 'algorithm'>): readonly Usage[] {
+  const hasNoCipher =
+    key.type === 'generic-secret' || key.type === 'ec' || /^(hmac-|(ed|x)(25519|448)$)/.test(key.algorithm ?? '');
+  return hasNoCipher ? CIPHER_USES[key.class] : [];
+}
