@@ -13,6 +13,7 @@ import { artifact, key } from '../../actions/arguments.ts';
 import type { Finding } from '../../adapter.ts';
 import { boolAttribute, bytesOf, ckkOf, hexOf, ulongAttribute } from '../attribute-codec.ts';
 import { isUndecryptable, isUnexplained } from '../ckr-errors.ts';
+import { confirmed } from '../confirmed-failure.ts';
 import { CKA, CKK, CKM, CKO, CKR } from '../constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../cryptoki.ts';
 import { type DataKeyMechanism, type Direction, dataKeyMechanism, dataKeyRefusal } from '../data-key-mechanisms.ts';
@@ -20,6 +21,7 @@ import { fingerprintKey } from '../fingerprints.ts';
 import type { KeyFacts } from '../key-facts.ts';
 import { inWords } from '../locate.ts';
 import { publicNumbers, spkiOf } from '../public-half.ts';
+import { paddingRefusal } from '../secret-padding.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 import { unwrap } from '../unwrap.ts';
 import { attempt } from '../wrap-probe.ts';
@@ -87,21 +89,25 @@ async function open(token: Token, unwrapping: KeyFacts, wrapped: WrappedKey): Pr
       : possibleDataKeys(wrapped);
   let failure: unknown;
   for (const { type, bits } of candidates) {
+    const known = { ...wrapped, payload: { class: 'secret', type, bits } } as const;
+    const template = { required: dataKeyTemplate(type), optional: [] };
+    let handle: Handle;
     try {
-      const known = { ...wrapped, payload: { class: 'secret', type, bits } } as const;
-      const template = { required: dataKeyTemplate(type), optional: [] };
-      const facts = await token.facts(await unwrap(token, mechanism, known, unwrapping.handle, template), 'secret');
-      if (bits !== 0 && facts.bits !== 0 && facts.bits !== bits) {
-        await destroy(token, facts.handle);
-        failure = new CryptokiError('C_UnwrapKey', CKR.WRAPPED_KEY_INVALID);
-        continue;
-      }
-      // SoftHSM does not know the length of a key that it has unwrapped.
-      return facts.bits === 0 ? { ...facts, bits } : facts;
+      handle = await confirmed(token, 'keys', () => unwrap(token, mechanism, known, unwrapping.handle, template));
     } catch (error) {
       if (!(error instanceof CryptokiError)) throw error;
       failure ??= error;
+      continue;
     }
+    const facts = await token.facts(handle, 'secret').catch(async (error: unknown) => {
+      await destroy(token, handle);
+      throw error;
+    });
+    // SoftHSM does not know the length of a key that it has unwrapped.
+    if (facts.bits === 0) return { ...facts, bits };
+    if (bits === 0 || facts.bits === bits) return facts;
+    await destroy(token, handle);
+    failure = new CryptokiError('C_UnwrapKey', CKR.WRAPPED_KEY_INVALID);
   }
   // Some devices say only that something failed, or that no AES key has this length.
   const isOddLength = failure instanceof CryptokiError && failure.value === CKR.KEY_SIZE_RANGE;
@@ -173,6 +179,15 @@ async function requireDigest(token: Token, dataKey: KeyFacts, sha256: string): P
 }
 const CANNOT_DIGEST = 'the device cannot compute the SHA-256 of a key, so leave it out';
 
+/** Throws `mechanism-invalid` if the device would pad the data key. */
+async function requireSameLength(token: Token, mechanism: string, dataKey: Handle): Promise<void> {
+  const wrap = token.wrap.get(mechanism);
+  if (wrap === undefined || wrap.kind === 'rsa-oaep') return;
+  const facts = await token.recentFacts(dataKey, 'secret');
+  const reason = await paddingRefusal(token, wrap, { ...facts, type: 'generic-secret' });
+  if (reason !== null) throw token.fail('mechanism-invalid', `the data key was not wrapped: ${reason}.`);
+}
+
 const differs = (token: Token, where: string) =>
   token.fail('verification-failed', `the data key is not the same ${where}; the result was discarded.`);
 
@@ -202,6 +217,8 @@ async function rewrap(token: Token, args: Args, salt: Uint8Array): Promise<Wrapp
     const fingerprint = await compare(dataKey, wrapped.fingerprint);
     if (wrapped.fingerprint && fingerprint !== null && !sameFingerprint(fingerprint, wrapped.fingerprint))
       throw differs(token, 'as on the device that it comes from');
+    // A data key that can encrypt has the length of an AES key. For others, `open` has only guessed type and length.
+    if (fingerprint?.method !== 'encrypt-ecb') await requireSameLength(token, args.mechanism, dataKey.handle);
     const wrapUnder = (handle: Handle) =>
       token.pool.use((session) => token.module.C_WrapKey(session, mechanism.mechanism, handle, dataKey.handle));
     const bytes = spki === null ? await wrapUnder(wrapping?.handle ?? 0n) : await withPublicKey(token, spki, wrapUnder);
