@@ -23,6 +23,7 @@ inputs:
   extractable: { type: boolean, default: false, description: "with false, the new keys can never be exported again" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date" }
   allow_undeletable: { type: boolean, default: false, description: "also creates keys that nobody can delete" }
+  without_certificates: { type: boolean, default: false, description: "leaves out the certificates of the keys, for a target that stores none" }
 
 keys:
   from: parcel
@@ -74,7 +75,7 @@ each:
       like: "${{ key }}"
       fingerprint: "${{ steps.packed.fingerprint }}"
       unwrapping-key: "${{ steps.pair.key }}"
-  - when: key.class == "private"
+  - when: key.class == "private" && !inputs.without_certificates
     do: target.import-certificates
     with: { certificates: "${{ steps.packed.certificates }}", like: "${{ key }}" }
 

@@ -18,6 +18,7 @@ inputs:
   extractable: { type: boolean, default: false, description: "with false, the new keys can never be exported again" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date" }
   allow_undeletable: { type: boolean, default: false, description: "also copies keys that nobody can delete; nobody can delete the copy either" }
+  without_certificates: { type: boolean, default: false, description: "leaves out the certificates of the keys, for a target that stores none" }
   oaep:
     type: string
     enum: [rsa-oaep-sha1, rsa-oaep-sha256, rsa-oaep-sha384, rsa-oaep-sha512]
@@ -120,7 +121,7 @@ each:
     when: key.class == "private"
     do: source.export-certificates
     with: { key: "${{ key }}" }
-  - when: key.class == "private"
+  - when: key.class == "private" && !inputs.without_certificates
     do: target.import-certificates
     with: { certificates: "${{ steps.certificates.data }}", like: "${{ key }}" }
 

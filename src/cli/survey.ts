@@ -3,7 +3,7 @@
  * changes nothing.
  */
 import { fileURLToPath } from 'node:url';
-import type { BoundDevice, DeviceSettings, Finding } from '../adapters/adapter.ts';
+import { type BoundDevice, type DeviceSettings, type Finding, notYet } from '../adapters/adapter.ts';
 import { type AdapterRegistry, loadAdapters } from '../adapters/registry.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type KeyRecord, locatorName } from '../keys/key-record.ts';
@@ -70,8 +70,9 @@ export async function survey(shell: Shell, name: string, options: CommonOptions 
         ...(await routesTo(source, target, { keys, ledger, onProgress: display.show })),
       });
     }
+    const tested = targets.length === 0 ? await withWrapRefusals(source, keys) : keys;
     display.stop();
-    const surveyed = surveyKeys({ keys, destinations, certificates, ledger, now: new Date() });
+    const surveyed = surveyKeys({ keys: tested, destinations, certificates, ledger, now: new Date() });
     const screen = createScreen(shell.io, options.carried);
     const result = { source, targets, keys: surveyed, commands: [] };
     if (options.out !== undefined) {
@@ -92,7 +93,7 @@ export async function survey(shell: Shell, name: string, options: CommonOptions 
 
 /**
  * Makes one plan after the other for the packaged playbooks that move keys from `source` to `target`, until every key
- * has a route. If a plan blocks keys with restrictions, a second one accepts losses.
+ * has a route. If a plan blocks keys with restrictions or certificates, a second one accepts losses.
  */
 async function routesTo(
   source: BoundDevice,
@@ -115,9 +116,10 @@ async function routesTo(
     const from = playbook.over?.kind === 'keys' ? playbook.over.from : null;
     const roles = Object.keys(playbook.devices);
     const devices = new Map(roles.map((role) => [role, { ...(role === from ? source : target), role }]));
-    /** Returns true if the plan blocks keys with restrictions. The plan is then no longer in memory. */
+    /** Returns true if the plan blocks keys for what their copies would lack. The plan is then no longer in memory. */
     const addPlan = async (isLossy: boolean): Promise<boolean> => {
-      const request = isLossy ? { ...given, allow_lost: RESTRICTION_NAMES.join(',') } : given;
+      const losses = Object.entries(LOSSES).filter(([name]) => isLossy && name in playbook.inputs);
+      const request = { ...given, ...Object.fromEntries(losses) };
       const { inputs } = await resolveInputs({ playbook, given: request, secrets: 'unused', ports });
       const plan = await makePlan({
         playbook,
@@ -130,19 +132,48 @@ async function routesTo(
       });
       if (isLossy) planned.addLossy(plan);
       else planned.add(plan);
-      return plan.items.some(isBlockedWithRestrictions);
+      return plan.items.some(isBlockedForLoss);
     };
     if ((await addPlan(false)) && 'allow_lost' in playbook.inputs) await addPlan(true);
   }
   return { planned };
 }
 
-const isBlockedWithRestrictions = ({ action, source }: PlanItem): boolean =>
-  action === 'block' && source.kind === 'key' && source.record.restrictions !== undefined;
+/** The inputs with which a playbook accepts all losses. */
+const LOSSES = { allow_lost: RESTRICTION_NAMES.join(','), without_certificates: 'true' } as const;
+
+const isBlockedForLoss = ({ action, source, reason }: PlanItem): boolean =>
+  action === 'block' &&
+  source.kind === 'key' &&
+  (source.record.restrictions !== undefined || reason?.includes('without_certificates') === true);
+
+/** Without a destination there is no plan, so the source is asked whether it wraps its private keys at all. */
+async function withWrapRefusals(source: BoundDevice, keys: readonly KeyRecord[]): Promise<readonly KeyRecord[]> {
+  const mechanism = 'aes-kwp';
+  if (!is(source, 'pkcs11') || !source.description.capabilities.wrap.includes(mechanism)) return keys;
+  const leaving = keys.filter((key) => key.class === 'private' && key.exportable);
+  const calls = leaving.map((key) => ({
+    key: keyRefOf(key, source.settings.name),
+    'wrapping-key': notYet('key'),
+    mechanism,
+  }));
+  const answers = await source.device.preview('wrap-key', calls, null);
+  const reasons = new Map(
+    leaving.map((key, index) => [key, answers[index]?.find(({ level }) => level === 'block')?.reason]),
+  );
+  return keys.map((key) => {
+    const reason = key.attributes.wrapWithTrusted === true ? undefined : reasons.get(key);
+    return reason === undefined ? key : { ...key, exportable: false, reason };
+  });
+}
 
 /** The playbooks that generate successors, and the action with which each of them does it. */
 const REPLACEMENTS = [
-  { action: 'generate-successor', by: 'replace-keys', isFor: (key: KeyRecord) => key.class === 'secret' },
+  {
+    action: 'generate-successor',
+    by: 'replace-keys',
+    isFor: (key: KeyRecord) => key.class === 'secret' && key.attributes.extractable !== true,
+  },
   {
     action: 'generate-successor-pair',
     by: 'replace-signing-keys',
@@ -185,7 +216,11 @@ async function successorIn(
   const key = existing.outputs?.private_key;
   if (!isCertified || key === undefined) return { state: 'there' };
   const { outputs } = await device.perform({ action: CERTIFICATES, args: { key } });
-  return outputs.pem === '' ? { state: 'uncertified', by: 'store-certificates' } : { state: 'there' };
+  if (outputs.pem !== '') return { state: 'there' };
+  const [storing = []] = await device.preview('store-certificate', [{ path: notYet('string') }], null);
+  return storing.some(({ level }) => level === 'block')
+    ? { state: 'certified-elsewhere' }
+    : { state: 'uncertified', by: 'store-certificates' };
 }
 
 const is = ({ settings }: { readonly settings: DeviceSettings }, adapter: string): boolean =>

@@ -1,4 +1,5 @@
 /** Makes a plan: what a run would do with every key, and why. The planner reads devices but never changes them. */
+
 import { randomBytes } from 'node:crypto';
 import type { Fact } from '../adapters/action-spec.ts';
 import type { BoundDevice } from '../adapters/adapter.ts';
@@ -13,6 +14,7 @@ import { estimate, fileEstimate } from './estimate.ts';
 import { differencesOf, factOf, isArrivalFact } from './gated-steps.ts';
 import { emptyPlanBlocks } from './missed-keys.ts';
 import { PLAN_FORMAT, type Plan, type PlanItem, type PlanStepLine, summaryOf } from './model.ts';
+import { moreCanaries } from './more-canaries.ts';
 import { openDataWarnings } from './open-data.ts';
 import { type PlanFindings, planFindings } from './plan-findings.ts';
 import { type PlanProgress, planItems } from './plan-items.ts';
@@ -83,6 +85,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const lines = (steps: Playbook['each']) => steps.map((step) => stepLine(step, devices, playbook, inputs));
   const each = lines(playbook.each);
   const effective = effectivePlaybook(playbook, summary.move > 0);
+  const canaries = await moreCanaries(items, context);
   const head: HeadWithoutDigest = {
     format: PLAN_FORMAT,
     playbook: playbook.name,
@@ -96,6 +99,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     summary,
     prepare: lines(effective.prepare.filter((step) => mayRun(step, context.planScope))),
     canary: effective.canary === null ? null : stepLine(effective.canary, devices, playbook),
+    ...(canaries.length === 0 ? {} : { moreCanaries: canaries }),
     each,
     afterEach: lines(playbook.afterEach),
     finally: lines(effective.finally),

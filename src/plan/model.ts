@@ -6,6 +6,7 @@ import type { BoundDevice, Trust } from '../adapters/adapter.ts';
 import type { FileRow } from '../adapters/files/source-files.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
+import type { CanaryKind } from '../playbook/canary-kinds.ts';
 import type { Json, PlaybookFile } from '../playbook/model.ts';
 
 export const PLAN_FORMAT = 1;
@@ -138,6 +139,8 @@ export interface PlanHead {
   readonly finally: readonly PlanStepLine[];
   readonly each: readonly PlanStepLine[];
   readonly canary?: PlanStepLine | null;
+  /** The canaries that follow the one of the playbook. Absent: there are none. */
+  readonly moreCanaries?: readonly CanaryKind[];
   readonly afterEach?: readonly PlanStepLine[];
   readonly exposesPlaintext: boolean;
   readonly estimateSeconds: number;

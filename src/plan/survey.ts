@@ -39,11 +39,12 @@ export interface SurveyedKey extends Choice {
 /**
  * possible: the playbook `by` would generate a successor. impossible: it would not, for this reason. there: the device
  * has the successor. uncertified: it has the successor, but not its certificate, which the playbook `by` stores.
+ * certified-elsewhere: it has the successor, and stores no certificates.
  */
 export type Successor =
   | { readonly state: 'possible' | 'uncertified'; readonly by: string }
   | { readonly state: 'impossible'; readonly reason: string }
-  | { readonly state: 'there' };
+  | { readonly state: 'there' | 'certified-elsewhere' };
 
 /** A device that keys may go to. */
 export interface Destination {
@@ -191,6 +192,10 @@ function existingSuccessor(record: KeyRecord, { destinations, ledger }: SurveyRe
         return { route: 'nothing', reason, to: name };
       return { route: 're-encrypt', reason: `${reason}, but ${OPEN_DATA}`, to: name, by: 'reencrypt-data' };
     }
+    if (successor?.state === 'certified-elsewhere') {
+      const next = 'no playbook can store its certificate there, so give the certificate to your applications by hand';
+      return { route: 're-issue', reason: `${reason}; ${next}`, to: name };
+    }
     if (successor?.state !== 'uncertified') continue;
     const { by } = successor;
     return { route: 're-issue', reason: `${reason} without a certificate; ${by} stores it`, to: name, by };
@@ -213,9 +218,14 @@ function withSuccessor(record: KeyRecord, choice: Choice, { destinations }: Surv
       record.class === 'secret' && record.attributes.decrypt ? '; then reencrypt-data encrypts the data again' : '';
     return { ...choice, reason: reason + data, to: name, by };
   }
+  if (destinations.length === 0) return choice;
   const [first] = found;
-  if (first?.successor.state !== 'impossible') return choice;
-  return { ...choice, reason: `${choice.reason}, but ${first.name} cannot have a new key: ${first.successor.reason}` };
+  const names = destinations.map(({ name }) => name).join(' or ');
+  const obstacle =
+    first?.successor.state === 'impossible'
+      ? `${first.name} cannot have a new key: ${first.successor.reason}`
+      : `no playbook generates a new key for it on ${names}, so do that by hand`;
+  return { ...choice, reason: `${choice.reason}, but ${obstacle}` };
 }
 
 /**

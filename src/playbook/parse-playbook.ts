@@ -9,6 +9,7 @@ import { suggestion } from '../schema/nearest.ts';
 import { decodeText, readSource } from '../storage/text.ts';
 import { type Roles, readAction, readRoles } from './actions.ts';
 import { compileTemplate, type TemplateTools } from './arguments.ts';
+import type { CanaryStep } from './canary-kinds.ts';
 import { createCelEnvironment } from './cel-environment.ts';
 import { checkShape } from './check-shape.ts';
 import { compileCondition } from './condition.ts';
@@ -167,7 +168,7 @@ function readOver(root: SourceNode, roles: Roles, tools: TemplateTools): Over | 
  * The canary is an action that creates a key on the source device. In `each`, its output `key` takes the place of a
  * real key.
  */
-function readCanary(root: SourceNode, roles: Roles, tools: TemplateTools): Step | null | undefined {
+function readCanary(root: SourceNode, roles: Roles, tools: TemplateTools): CanaryStep | null | undefined {
   const entry = entryOf(root, 'canary');
   if (entry === undefined) return null;
   const view: View = { ...INPUTS_ONLY, steps: { block: 'canary', index: 0 } };
@@ -189,7 +190,8 @@ function readCanary(root: SourceNode, roles: Roles, tools: TemplateTools): Step 
     if (from !== undefined && from !== target)
       tools.problems.add(place, `the canary must be created on ${from}, where the keys come from`);
   }
-  return compileStep(draft, { ...tools, view }, roles);
+  const step = compileStep(draft, { ...tools, view }, roles);
+  return step && { ...step, deviceActions: roles.get(step.target)?.actions };
 }
 
 function checkBlocks(root: SourceNode, problems: Problems): void {

@@ -22,6 +22,8 @@ interface CallQuery {
   readonly item: number | null;
   /** The steps of these scopes. */
   readonly steps: readonly Step[];
+  /** Only entries with a higher number count. Default: all entries. */
+  readonly afterSeq?: number;
 }
 
 /**
@@ -33,12 +35,16 @@ export async function readEarlierCalls(run: RunContext, query: CallQuery): Promi
   // If several machines work on the run, another one may have begun this item.
   if (!run.isResumed && run.owned.sharedWork === undefined) return calls;
   const undoCalls = new Map<string, EarlierCall>();
-  const { item } = query;
+  const { item, afterSeq = -1 } = query;
   const scopes: readonly EntryScope[] = [...query.scopes, 'undo'];
-  for (const { entry, at } of run.journal.entries({ kinds: ['intent', 'outcome'], scopes, item: item ?? undefined })) {
+  for (const { entry, at, seq } of run.journal.entries({
+    kinds: ['intent', 'outcome'],
+    scopes,
+    item: item ?? undefined,
+  })) {
     if (entry.kind !== 'intent' && entry.kind !== 'outcome') continue;
     const { call } = entry;
-    if (call.generation !== run.generation || call.item !== item) continue;
+    if (call.generation !== run.generation || call.item !== item || seq <= afterSeq) continue;
     const callsOfKind = call.scope === 'undo' ? undoCalls : calls;
     if (entry.kind === 'intent') {
       callsOfKind.set(call.step, { state: 'open', call, expectation: entry.expectation, at });

@@ -99,7 +99,10 @@ test('a lost revision blocks the restore, and the next backup writes it again', 
   rmSync(join(site.folder, name));
   expect(await site.planAt('target', ...RESTORE)).toMatchObject({
     code: 3,
-    items: [{ action: 'move', notes: [expect.stringMatching(/its later file \S+ cannot be used/)] }, { action: 'block' }],
+    items: [
+      { action: 'move', notes: [expect.stringMatching(/its later file \S+ cannot be used/)] },
+      { action: 'block' },
+    ],
   });
   expect(await backUp(site)).toMatchObject({ migrated: 1 });
   expect(await site.summaryAt('target', ...RESTORE)).toMatchObject({ total: 1, migrated: 1 });

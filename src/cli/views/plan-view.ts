@@ -2,6 +2,7 @@
  * Shows a plan: first the blocked keys, then the keys that will move, then how many others stay and why. The summary
  * comes last.
  */
+
 import { keyKind } from '../../keys/key-record.ts';
 import { pinnedDocument } from '../../plan/digest.ts';
 import { asksForAll } from '../../plan/missed-keys.ts';
@@ -15,6 +16,7 @@ import {
   unusedFileNotes,
 } from '../../plan/model.ts';
 import { exposureOf, nothingToDo, nounOf, sourceFate, verbsOf } from '../../plan/work.ts';
+import { canaryName } from '../../playbook/canary-kinds.ts';
 import type { Screen } from '../screen.ts';
 import { resultLines } from '../screen.ts';
 import { escapeControls } from '../terminal/display-width.ts';
@@ -71,6 +73,7 @@ function planJson({ head, items }: Plan): object {
     items: items.map(itemJson),
     prepare: head.prepare,
     canary: head.canary ?? null,
+    moreCanaries: (head.moreCanaries ?? []).map(canaryName),
     each: head.each,
     afterEach: head.afterEach ?? [],
     finally: head.finally,
@@ -122,7 +125,7 @@ export class PlanHuman implements PlanView {
       ...(head.devices.length === 0 ? [] : ['']),
       ...inputLines(head, styles),
       ...stepLines(`Before the ${nouns}:`, head.prepare, styles),
-      ...stepLines('First, as a test, with a throw-away key:', canaryLines(head), styles),
+      ...stepLines(canaryTitle(head), canaryLines(head), styles),
       ...stepLines(`For each ${isOfFiles ? 'file' : 'key'}:`, head.each, styles),
       ...stepLines(`After each ${isOfFiles ? 'file' : 'key'}, even if it failed:`, head.afterEach ?? [], styles),
       ...stepLines('At the end:', head.finally, styles),
@@ -231,6 +234,12 @@ function stepLines(title: string, steps: readonly PlanStepLine[], styles: Styles
     return `  ${styles.cyan(escapeControls(step.do))}  ${styles.dim(escapeControls(step.summary) + what)}${final}${approval}`;
   });
   return [styles.bold(title), ...lines, ''];
+}
+
+function canaryTitle({ moreCanaries = [] }: PlanHead): string {
+  const more =
+    moreCanaries.length === 0 ? '' : `, and one more of each other kind (${moreCanaries.map(canaryName).join(', ')})`;
+  return `First, as a test, with a throw-away key${more}:`;
 }
 
 const canaryLines = ({ canary }: PlanHead): readonly PlanStepLine[] =>

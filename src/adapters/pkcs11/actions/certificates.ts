@@ -178,7 +178,9 @@ export const importCertificates = pkcs11Action({
     const refusal = await token.guard('reading', 'test the storage of certificates', () => certificateRefusal(token));
     if (refusal === null) return [{ level: 'missing', reason: `${count(missing)} missing` }];
     return [
-      block(`has ${count(missing)}, but ${refusal}; to move the key alone, use a playbook without import-certificates`),
+      block(
+        `has ${count(missing)}, but ${refusal}; to move the key alone, leave out import-certificates (-i without_certificates=true)`,
+      ),
     ];
   },
   /**

@@ -12,6 +12,7 @@ import { labelHex } from '../../../keys/key-record.ts';
 import { object, path, required } from '../../../schema/shape.ts';
 import { pemFrom, readRegularFile } from '../../../storage/read-file.ts';
 import { ABSENT, applied, block, done, note } from '../../actions/action.ts';
+import type { Finding } from '../../adapter.ts';
 import { certificateRefusal } from '../certificate-probe.ts';
 import { allCertificates, certificateName, createCertificate, digestOf, inTurn, nameIn } from '../certificates.ts';
 import type { KeyFacts } from '../key-facts.ts';
@@ -130,6 +131,11 @@ function ownId({ raw }: X509Certificate): string {
   return createHash('sha1').update(contentOf(bits).subarray(1)).digest('hex');
 }
 
+async function storageBlocks(token: Token): Promise<readonly Finding[]> {
+  const refusal = await certificateRefusal(token);
+  return refusal === null ? [] : [block(`${refusal}; give the file to your applications instead`)];
+}
+
 export const storeCertificate = pkcs11Action({
   spec: {
     name: 'store-certificate',
@@ -152,15 +158,16 @@ export const storeCertificate = pkcs11Action({
     undo: [{ action: 'delete-certificates', argument: 'imported', output: 'imported' }],
   },
   async preview(token, { path: file }) {
-    if (file === undefined) return [];
+    if (file === undefined)
+      return await token.guard('reading', 'test the storage of certificates', () => storageBlocks(token));
     return await token.guard('reading', `look for the key of ${file}`, async () => {
       const result = await certificateIn(token, file);
       if (typeof result === 'string') return [block(result)];
       const { certificate, key, issuers } = result;
       if (await isOn(token, digestOf({ der: certificate.raw }), key.id))
         return [{ level: 'duplicate', reason: `the ${inWords(key)} already has this certificate` }];
-      const refusal = await certificateRefusal(token);
-      if (refusal !== null) return [block(`${refusal}; give the file to your applications instead`)];
+      const blocks = await storageBlocks(token);
+      if (blocks.length > 0) return blocks;
       const many = issuers.length === 1 ? '1 certificate of an issuer' : `${issuers.length} certificates of issuers`;
       const also = issuers.length === 0 ? '' : `, with ${many}`;
       return [note(`belongs to the ${inWords(key)}, valid until ${dayOf(certificate)}${also}`)];

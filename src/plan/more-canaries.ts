@@ -1,0 +1,25 @@
+/** Chooses the canaries that a run sends after the one of its playbook: one for each other kind of key that moves. */
+import { type CanaryKind, canaryKindOf, canaryName, canaryStep } from '../playbook/canary-kinds.ts';
+import type { PlanItem } from './model.ts';
+import { previewArguments } from './preview-arguments.ts';
+import { type PreviewContext, previewCalls } from './step-preview.ts';
+
+/** Leaves out the kinds that the source cannot generate. */
+export async function moreCanaries(items: readonly PlanItem[], context: PreviewContext): Promise<CanaryKind[]> {
+  const { playbook, planScope } = context;
+  if (playbook.canary === null) return [];
+  const kinds = new Map<string, CanaryKind>();
+  for (const { action, source } of items) {
+    const kind = action === 'move' && source.kind === 'key' ? canaryKindOf(source.record) : null;
+    if (kind !== null && !kinds.has(canaryName(kind))) kinds.set(canaryName(kind), kind);
+  }
+  kinds.delete(String(previewArguments(playbook.canary, planScope).type));
+  const possible: CanaryKind[] = [];
+  for (const kind of kinds.values()) {
+    const step = canaryStep(playbook, kind);
+    if (step === null) continue;
+    const [findings = []] = await previewCalls(step, [previewArguments(step, planScope)], [], context);
+    if (!findings.some(({ level }) => level === 'block')) possible.push(kind);
+  }
+  return possible;
+}
