@@ -13,9 +13,9 @@ import { boolAttribute, bytesOf, hexOf, ulongAttribute } from './attribute-codec
 import { isGone } from './ckr-errors.ts';
 import { CKA, CKO } from './constants.ts';
 import type { Attribute, Handle } from './cryptoki.ts';
-import { createObject, type Template } from './template.ts';
+import { createObject } from './template.ts';
 import { inBatches, type Token } from './token.ts';
-import { type ArrivingTraits, sampleOf, templateWith } from './trait-probe.ts';
+import { type ArrivingObject, sampleOf, templateWith } from './trait-probe.ts';
 import { traitsIn, traitTypes } from './traits.ts';
 
 type Stored = Required<Certificate>;
@@ -252,14 +252,9 @@ export function spkiOfCertificate(der: Uint8Array): Uint8Array | null {
 export const deleteStoredCertificates = (token: Token, isWanted: (certificate: Stored) => boolean): Promise<void> =>
   listOn(token).delete(isWanted);
 
-/** `id` is hex. Throws CryptokiError. */
-export async function certificateTemplate(
-  token: Token,
-  { der, label, traits = {} }: Certificate,
-  id: string,
-): Promise<Pick<ArrivingTraits, 'differences'> & { readonly template: Template }> {
+export function certificateTemplate({ der, label }: Certificate, id: string): readonly Attribute[] {
   const { serial, issuer, subject } = certificateFields(der);
-  const required = [
+  return [
     ...X_509_OBJECTS,
     { type: CKA.ID, value: bytesOf(id) },
     { type: CKA.LABEL, value: bytesOf(label) },
@@ -269,7 +264,12 @@ export async function certificateTemplate(
     { type: CKA.SERIAL_NUMBER, value: serial },
     { type: CKA.VALUE, value: der },
   ];
-  return await templateWith(token, sampleOf(token, 'certificate', 'certificate', { required, optional: [] }), traits);
+}
+
+/** Adds the traits of the certificate to its template. `id` is hex. Throws CryptokiError. */
+export function arrivingCertificate(token: Token, certificate: Certificate, id: string): Promise<ArrivingObject> {
+  const template = { required: certificateTemplate(certificate, id), optional: [] };
+  return templateWith(token, sampleOf(token, 'certificate', 'certificate', template), certificate.traits ?? {});
 }
 
 /**
@@ -281,7 +281,7 @@ export async function createCertificate(
   certificate: Certificate,
   id: string,
 ): Promise<Certificate | null> {
-  const { template } = await certificateTemplate(token, certificate, id);
+  const { template } = await arrivingCertificate(token, certificate, id);
   const list = listOn(token);
   try {
     const handle = await createObject(token, template);

@@ -104,12 +104,12 @@ export async function arrivingTraits(token: Token, sample: Sample, traits: Trait
   return { attributes, differences };
 }
 
+export interface ArrivingObject extends Pick<ArrivingTraits, 'differences'> {
+  readonly template: Template;
+}
+
 /** Returns the template of the sample with the traits that the device takes. Throws CryptokiError. */
-export async function templateWith(
-  token: Token,
-  sample: CreatedSample,
-  traits: Traits,
-): Promise<Pick<ArrivingTraits, 'differences'> & { readonly template: Template }> {
+export async function templateWith(token: Token, sample: CreatedSample, traits: Traits): Promise<ArrivingObject> {
   const { attributes, differences } = await arrivingTraits(token, sample, traits);
   const { required } = sample.template;
   // A trait can replace an attribute that the template needs, such as the subject of a certificate.

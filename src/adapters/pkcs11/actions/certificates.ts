@@ -9,14 +9,15 @@ import { type Certificate, type Certificates, isCertificates } from '../../../ce
 import type { Difference } from '../../../keys/differences.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
-import { ABSENT, applied, done, note } from '../../actions/action.ts';
+import { ABSENT, applied, block, done, note } from '../../actions/action.ts';
 import { artifact, key } from '../../actions/arguments.ts';
 import type { ActionResult, OtherObject, Violation } from '../../adapter.ts';
+import { certificateRefusal } from '../certificate-probe.ts';
 import {
   allCertificates,
+  arrivingCertificate,
   certificatesUnderOtherIds,
   certificatesWithId,
-  certificateTemplate,
   createCertificate,
   deleteStoredCertificates,
   digestOf,
@@ -175,7 +176,14 @@ export const importCertificates = pkcs11Action({
       missingOn(token, like, certificates),
     );
     const missing = [...own, ...issuers];
-    return missing.length === 0 ? [] : [{ level: 'missing', reason: `${count(missing)} missing` }];
+    if (missing.length === 0) return [];
+    const refusal = await token.guard('reading', 'test the storage of certificates', () => certificateRefusal(token));
+    if (refusal === null) return [{ level: 'missing', reason: `${count(missing)} missing` }];
+    return [
+      block(
+        `has ${count(missing)}, but ${refusal}; to move the key alone, leave out import-certificates (-i without_certificates=true)`,
+      ),
+    ];
   },
   differences: (token, { certificates, like }) =>
     token.guard('reading', 'test attributes', async () => {
@@ -183,7 +191,7 @@ export const importCertificates = pkcs11Action({
       const { own, issuers } = await missingOn(token, like, certificates);
       const differences: Difference[] = [];
       for (const certificate of [...own, ...issuers]) {
-        const found = (await certificateTemplate(token, certificate, certificate.id ?? like.locator.id)).differences;
+        const found = (await arrivingCertificate(token, certificate, certificate.id ?? like.locator.id)).differences;
         differences.push(...found.map((each) => ({ ...each, shared: digestOf(certificate) })));
       }
       return differences;
