@@ -13,7 +13,14 @@ import { ADDRESS_FILE } from '../../keys/address-fingerprint.ts';
 import { type Fingerprint, fingerprintOf, sameFingerprint } from '../../keys/fingerprint.ts';
 import { type KeyRecord, type KeyRef, type Locator, labelHex, labelText } from '../../keys/key-record.ts';
 import { rsaFromSpki, spkiFromPem, spkiSha256 } from '../../keys/public-key.ts';
-import { pemFrom, readNamedFile, readRegularFile, systemReason, textFrom, unreadableFile } from '../../storage/read-file.ts';
+import {
+  pemFrom,
+  readNamedFile,
+  readRegularFile,
+  systemReason,
+  textFrom,
+  unreadableFile,
+} from '../../storage/read-file.ts';
 import { fileError, writeWholeFile } from '../../storage/write-file.ts';
 import type { ActingConnection } from '../actions/acting-device.ts';
 import { Contents, KEY_FILE, newList, sha256Of, signatureOf } from './contents.ts';

@@ -5,9 +5,9 @@ import type { Traits } from '../../keys/traits.ts';
 import { CKA_OF } from './attribute-codec.ts';
 import type { ObjectName } from './object-index.ts';
 import { publicNumbers } from './public-half.ts';
-import { type Template, templateOf } from './template.ts';
+import { templateOf } from './template.ts';
 import type { Token } from './token.ts';
-import { type ArrivingTraits, arrivingTraits, sampleOf } from './trait-probe.ts';
+import { type ArrivingObject, arrivingTraits, sampleOf } from './trait-probe.ts';
 
 const USES = ['encrypt', 'verify', 'wrap', 'derive'] as const;
 
@@ -22,7 +22,7 @@ export interface PublicObject extends Omit<ObjectName, 'class'>, Pick<KeyRecord,
 export async function publicTemplate(
   token: Token,
   { spki, traits, usage, ...name }: PublicObject,
-): Promise<Pick<ArrivingTraits, 'differences'> & { readonly template: Template }> {
+): Promise<ArrivingObject> {
   const stated = USES.filter((use) => traits[use] === 'true' || traits[use] === 'false');
   const attributes = { ...usage, ...Object.fromEntries(stated.map((use) => [use, traits[use] === 'true'])) };
   const options = { ...name, class: 'public', attributes, more: publicNumbers(name.type, spki) } as const;
