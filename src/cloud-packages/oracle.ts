@@ -1,4 +1,4 @@
-/** Packages for Oracle Cloud Vault. Source: https://docs.oracle.com/iaas/Content/KeyManagement/Tasks/importingkeys.htm */
+/** Packages for Oracle Cloud. Source: https://docs.oracle.com/iaas/Content/KeyManagement/Tasks/importingkeys.htm */
 import { quoted } from '../encoding/shell-word.ts';
 import { CLOUD_KEY_NAMES } from './cloud-key-name.ts';
 import { base64, type CloudService, HYBRID_SHA256, RSA_BITS, usesOfType } from './cloud-service.ts';

@@ -103,7 +103,7 @@ async function checkPair(token: Token, name: ObjectName, handle: Handle): Promis
   return [{ code: 'verification-failed', message }];
 }
 
-/** Returns a violation if a secret has arrived with padding, as from a file that an earlier release wrote on SoftHSM. */
+/** Returns a violation if a secret has arrived with padding, for example from an old backup of SoftHSM. */
 async function checkLength(token: Token, name: ObjectName, handle: Handle, bits = 0): Promise<Violation[]> {
   const actual = bits % 64 === 0 ? 0 : (await token.recentFacts(handle, 'secret')).bits;
   if (actual === 0 || actual === bits) return [];
