@@ -7,7 +7,7 @@ import { createCipheriv, randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { REPOSITORY } from './support/built-cli.ts';
 import { CanaryDesk } from './support/canary-desk.ts';
 import { canaryModule } from './support/canary-module.ts';
@@ -79,6 +79,10 @@ function aFolder(): string {
   folders.push(dir);
   return dir;
 }
+// Each search reads the whole folder, and would take longer with every trace.
+afterEach(() => {
+  for (const dir of folders) rmSync(join(dir, 'trace.jsonl'), { force: true });
+});
 afterAll(() => {
   for (const dir of folders) rmSync(dir, { recursive: true, force: true });
 });

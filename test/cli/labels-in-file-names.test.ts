@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { forCloudPackages, PlaybookSite } from '../support/playbook-site.ts';
+import { filesToReencrypt, forCloudPackages, PlaybookSite } from '../support/playbook-site.ts';
 
 const LABELS = ['prod/db', '../up', '-rf', "a'$(b)", 'x'.repeat(5000), `${'y'.repeat(300)}/z`, 'ü'.repeat(125)];
 
@@ -63,4 +63,15 @@ test('a key in plaintext can have a file name of 255 bytes', async () => {
   site.write('own.yaml', JSON.stringify({ keyferry: 1, playbook: 'own', devices: { source: 'pkcs11' }, keys, each }));
   await site.json('run', 'own.yaml', '--yes', '--skip-blocked', '--allow-plaintext');
   expect(written(site).sort()).toEqual(['-rf.data', "a'$(b).data", `${'ü'.repeat(125)}.data`]);
+});
+
+test('a file is re-encrypted only if its name leaves room for the files beside it', async () => {
+  const site = new PlaybookSite();
+  const files = await filesToReencrypt(site);
+  const [key = ''] = files.keys.keys();
+  for (const length of [224, 225]) files.add('n'.repeat(length), 'aes-cbc', Buffer.alloc(100), { key });
+  files.writeManifest();
+  const options = ['--yes', '--skip-blocked', '--allow-plaintext', '-i', 'manifest=files.csv'];
+  const run = await site.json('run', 'reencrypt-data', ...options);
+  expect(run).toMatchObject({ state: 'done', summary: { migrated: 3, skipped: 1, failed: 0 } });
 });

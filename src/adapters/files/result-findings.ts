@@ -15,6 +15,7 @@ import {
 } from '../../keys/key-record.ts';
 import { isWrappedKey } from '../../keys/wrapped-key.ts';
 import { suggestion } from '../../schema/nearest.ts';
+import { nameProblem } from '../../storage/write-file.ts';
 import { block, note } from '../actions/action.ts';
 import type { BoundDevice, Finding } from '../adapter.ts';
 import type { FileServices, FilesConnection } from './connection.ts';
@@ -27,6 +28,7 @@ import {
   type ReencryptionRecord,
   readRecord,
   recordInPlace,
+  recordPartPath,
   resultPath,
   stateOf,
   statIfThere,
@@ -76,6 +78,8 @@ const isCipher = (name: string): name is DataCipherName => Object.hasOwn(DATA_CI
  * Returns only notes if there is something to do.
  */
 async function earlierFindings(path: string, args: Arguments, { devices }: FileServices): Promise<readonly Finding[]> {
+  if (nameProblem(recordPartPath(path)) !== null)
+    return [block('its name is too long for the files that keyferry writes beside it; give it a shorter name')];
   const { state, record } = await stateOf(path);
   if (state !== 'none') {
     const why = await whyUnreadable(path, devices, { sha256: String(args.sha256 ?? '') });
