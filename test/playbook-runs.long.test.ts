@@ -13,6 +13,7 @@ import { CertificateAuthority } from './support/certificate-authority.ts';
 import { runCli } from './support/cli-in-process.ts';
 import { accountKeys } from './support/kms-route-witness.ts';
 import { type Answer, aKmsService } from './support/kms-service-client.ts';
+import { backUpObjects, loneObjectsOn, RESTORING_OBJECTS, withLoneObjects } from './support/lone-objects.ts';
 import {
   backUp,
   backUpHsm,
@@ -570,6 +571,21 @@ const SCENARIOS: Readonly<Record<string, (site: PlaybookSite) => Promise<void>>>
     await backUpHsm(site);
     const { run } = await site.run('hsm-restore.yaml', '-i', 'name=spare');
     expect((await site.json('verify', String(run))).summary).toEqual({ same: 2, different: 0, notCompared: 0 });
+  },
+  'copy-objects.yaml': async (site) => {
+    await withLoneObjects(site);
+    const { run } = await site.run('copy-objects.yaml', '--allow-plaintext');
+    expect(loneObjectsOn(site, 'target')).toEqual(loneObjectsOn(site, 'source'));
+    expect((await site.json('verify', String(run))).summary).toEqual({ same: 2, different: 0, notCompared: 0 });
+  },
+  'hsm-backup-objects.yaml': async (site) => {
+    await backUpObjects(site);
+    expect(readdirSync(join(site.dir, 'backup')).filter((name) => name.endsWith('.object'))).toHaveLength(2);
+  },
+  'hsm-restore-objects.yaml': async (site) => {
+    await backUpObjects(site);
+    expect((await site.run('hsm-restore-objects.yaml', ...RESTORING_OBJECTS)).summary).toMatchObject({ migrated: 2 });
+    expect(loneObjectsOn(site, 'target')).toEqual(loneObjectsOn(site, 'source'));
   },
   'yubihsm-backup.yaml': async (site) => {
     withTokens(site);

@@ -35,6 +35,8 @@ export const FACTS = {
   successor: 'a new key takes the place of the old one',
   'certificate-request': 'the successor waits for its certificate',
   certificate: 'a key has its certificate',
+  'object-copy': 'the device has the same certificate, public key or data object',
+  'object-packed': 'the folder of a backup has the certificate, the public key or the encrypted data object',
   package: 'a file has the wrapped key, for a device that keyferry does not see',
   packed: 'the folder of a handover or backup has the wrapped key',
   backup: 'the folder is a backup',
@@ -87,6 +89,8 @@ export interface ActionSpec<Input extends ObjectShape = ObjectShape> {
   readonly claimsCopy?: true;
   /** True if the action reads the whole content of a file in clear. People then wait for bytes, not for files. */
   readonly readsContent?: true;
+  /** True if the action can take certificates, public keys and data objects of their own in place of keys. */
+  readonly takesObjects?: true;
   /** True if the action may only run in `after-each`, because steps there are never undone. */
   readonly isFinal?: true;
   /**

@@ -14,7 +14,7 @@
 import type { DataCipherName } from '../encrypted-data/data-cipher.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { Fingerprint, FingerprintMethod } from '../keys/fingerprint.ts';
-import type { KeyClass, KeyRecord, KeyRef, KeyType, Locator } from '../keys/key-record.ts';
+import type { KeyClass, KeyRecord, KeyRef, KeyType, Locator, ObjectClass } from '../keys/key-record.ts';
 import type { Secret } from '../keys/secret.ts';
 import type { ObjectShape, ValueType } from '../schema/shape.ts';
 import type { ActionSpec } from './action-spec.ts';
@@ -130,7 +130,7 @@ export interface KeyDevice extends Device {
 
 /** An object of a device that is neither a secret key nor a half of a key pair. */
 export interface OtherObject {
-  readonly kind: 'certificate' | 'public-key' | 'data';
+  readonly kind: ObjectClass;
   /** In hex. A data object has its application as its id. */
   readonly id: string;
   readonly label: string;
@@ -333,6 +333,8 @@ export type Reconciliation =
 
 export interface InventoryQuery {
   readonly classes?: readonly KeyClass[];
+  /** Lists the objects that no key takes along, instead of the keys. Devices without such objects list their keys. */
+  readonly objects?: true;
   /** Fingerprint each key with the first method that it supports. Absent: no fingerprints. */
   readonly fingerprint?: { readonly salt: Uint8Array; readonly methods: readonly FingerprintMethod[] };
   /** Prefer `decrypt-ecb` for triple-DES keys, because another device cannot encrypt with their copies. */

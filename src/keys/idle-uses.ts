@@ -2,7 +2,7 @@
  * Usage attributes that a key has because of its class, although no mechanism for its type can use them. An HMAC key
  * cannot encrypt, whatever CKA_ENCRYPT says. Some devices set these attributes by default, and others do not have them.
  */
-import type { KeyRecord, Usage } from './key-record.ts';
+import { isObjectClass, type KeyRecord, type Usage } from './key-record.ts';
 
 const CIPHER_USES = {
   secret: ['encrypt', 'decrypt', 'wrap', 'unwrap'],
@@ -13,5 +13,5 @@ const CIPHER_USES = {
 export function idleUses(key: Pick<KeyRecord, 'class' | 'type' | 'algorithm'>): readonly Usage[] {
   const hasNoCipher =
     key.type === 'generic-secret' || key.type === 'ec' || /^(hmac-|(ed|x)(25519|448)$)/.test(key.algorithm ?? '');
-  return hasNoCipher ? CIPHER_USES[key.class] : [];
+  return hasNoCipher && !isObjectClass(key.class) ? CIPHER_USES[key.class] : [];
 }

@@ -87,7 +87,18 @@ export function attributeFromKebab(kebab: string): AttributeName | undefined {
 
 /** The classes of keys, named as in PKCS#11. */
 export const KEY_CLASSES = ['secret', 'public', 'private'] as const;
-export type KeyClass = (typeof KEY_CLASSES)[number];
+
+/**
+ * The objects that no key takes along: certificates and public keys without a private key, and data objects. A playbook
+ * that asks for them gets them in records like those of keys. A data object has its application as its id.
+ */
+export const OBJECT_CLASSES = ['certificate', 'public-key', 'data'] as const;
+export type ObjectClass = (typeof OBJECT_CLASSES)[number];
+
+export type KeyClass = (typeof KEY_CLASSES)[number] | ObjectClass;
+
+export const isObjectClass = (keyClass: KeyClass): keyClass is ObjectClass =>
+  OBJECT_CLASSES.some((each) => each === keyClass);
 
 export const KEY_TYPES = ['aes', 'des3', 'generic-secret', 'rsa', 'ec', 'other'] as const;
 export type KeyType = (typeof KEY_TYPES)[number];
@@ -131,7 +142,8 @@ export interface Locator {
   readonly fingerprint: Fingerprint | null;
   /**
    * CKA_UNIQUE_ID in hex, from devices that have it. It tells copies with the same name and material apart. In a
-   * parcel, it stands for the file of a key that shows no fingerprint.
+   * parcel, it stands for the file of a key that shows no fingerprint. For a `certificate` or a `public-key`, it is
+   * the SHA-256 of the content.
    */
   readonly uniqueId?: string;
 }

@@ -250,5 +250,7 @@ export interface ObjectEntry {
   readonly object: Omit<OtherObject, 'owners'>;
   /** The check that found the same object on another device. */
   copy?: Dated;
+  /** When the newest check looked for a copy. */
+  checkedAt?: number;
   decision?: Decision;
 }

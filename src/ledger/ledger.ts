@@ -40,6 +40,8 @@ export class Ledger {
   readonly devices = new Map<string, ReadDevice>();
   /** Maps `objectName` to the entry. */
   readonly objects = new Map<string, ObjectEntry>();
+  /** How the newest run that copied an object has ended for it, by the same names. */
+  readonly objectCopies = new Map<string, Dated & { readonly holds: boolean }>();
   /** The newest check of each device. */
   readonly checks = new Map<string, CheckSummary>();
   /** Runs that have changed keys or files, or that know since when a key is unused. */

@@ -4,6 +4,7 @@
  */
 import { isOff, type KeyEntry, type ObjectEntry, type Outcome } from './entry.ts';
 import type { Ledger, ReadDevice } from './ledger.ts';
+import { objectName } from './record-facts.ts';
 
 export type Place =
   | 'moved'
@@ -61,7 +62,12 @@ export function placesIn(ledger: Ledger): Places {
   }
   const objects = [...ledger.objects.values()]
     .filter(({ serial, object }) => old.has(serial) && !ledger.isTemporary(object))
-    .map((entry): PlacedObject => ({ entry, place: entry.copy ? 'moved' : entry.decision ? 'leftBehind' : 'toDo' }));
+    .map(
+      (entry): PlacedObject => ({
+        entry,
+        place: isCopied(entry, ledger) ? 'moved' : entry.decision ? 'leftBehind' : 'toDo',
+      }),
+    );
   const unnamed = [...old.values()].flatMap((device) => {
     const { counted, listed } = device;
     const count =
@@ -71,6 +77,12 @@ export function placesIn(ledger: Ledger): Places {
     return count > 0 ? [{ device, count }] : [];
   });
   return { keys, objects, unnamed };
+}
+
+/** The newer one of a run and a check counts. */
+function isCopied({ serial, object, copy, checkedAt = 0 }: ObjectEntry, { objectCopies }: Ledger): boolean {
+  const run = objectCopies.get(objectName(serial, object));
+  return run !== undefined && run.at > checkedAt ? run.holds : copy !== undefined;
 }
 
 /** How the newest run has ended for the key. */

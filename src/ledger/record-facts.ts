@@ -7,7 +7,7 @@ import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';
 import type { CheckResult, RecordHead, StoredRecord } from './records.ts';
 
 /** The digest of a data object has a salt, so it names nothing. */
-export const objectName = (serial: string, { kind, id, label, digest }: Omit<OtherObject, 'owners'>): string =>
+export const objectName = (serial: string, { kind, id, label, digest }: Omit<OtherObject, 'owners' | 'name'>): string =>
   [serial, kind, id, label, kind === 'data' ? '' : digest].join('/');
 
 export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): Promise<void> {
@@ -36,6 +36,7 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
         serial: device.serial,
         object: line.other,
         copy,
+        checkedAt: result === undefined ? earlier?.checkedAt : at,
         decision: result?.decision ?? earlier?.decision,
       });
       continue;

@@ -6,7 +6,7 @@ import type { Fact } from '../adapters/action-spec.ts';
 import { addTo } from '../collections/lists-by-key.ts';
 import { isAlreadyThere, type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
-import { isKeyRef, type KeyRecord, type Locator } from '../keys/key-record.ts';
+import { isKeyRef, isObjectClass, type KeyRecord, type Locator } from '../keys/key-record.ts';
 import { markText } from '../keys/run-mark.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 import { pinnedDocument, plannedLocator } from '../plan/digest.ts';
@@ -26,6 +26,7 @@ import {
 } from './entry.ts';
 import { type Ledger, Sightings } from './ledger.ts';
 import type { FilePlace } from './listed-files.ts';
+import { objectName } from './record-facts.ts';
 
 export interface RecordedRun extends Pick<Journal, 'run' | 'items' | 'entries'> {
   readonly plan: PlanHead;
@@ -131,6 +132,7 @@ class RunFacts {
     this.#ledger.knownAt = Math.max(this.#ledger.knownAt, stored.at ?? 0);
     if (ending === 'done' && !this.#has('packed') && !this.#has('trial')) this.#ledger.lastingRuns.add(run);
     if (source.kind === 'file') this.#addFile(stored, source, ending, at);
+    else if (isObjectClass(source.record.class)) this.#addObject(source.record, ending, at);
     else if (this.#has('service-material')) this.#noteService(targetKeyOf(stored)?.locator, { by: this.#by, at });
     else this.#addKey(stored, source.record, ending, { by: this.#by, at });
   }
@@ -285,6 +287,15 @@ class RunFacts {
     const place = isDone ? reached : ending === 'rolled-back' ? undone : before;
     const state = isDone ? 'done' : ending === 'failed' ? 'failed' : 'open';
     files.note(path, { run, at, label: stored.item.label, place: isData ? place : null, state });
+  }
+
+  #addObject({ locator }: KeyRecord, ending: Ending, at: number): void {
+    const { serial, class: kind, id, label, uniqueId = null } = locator;
+    if (!isObjectClass(kind) || !this.#has('object-copy') || ending === 'pending' || ending === 'left-out') return;
+    const { objectCopies } = this.#ledger;
+    const name = objectName(serial, { kind, id, label, digest: uniqueId });
+    const copy = { by: this.#by, at, holds: ending === 'done' || ending === 'found' };
+    objectCopies.set(name, newer(objectCopies.get(name), copy));
   }
 
   #addKey(stored: StoredItem, record: KeyRecord, ending: Ending, fact: Dated): void {

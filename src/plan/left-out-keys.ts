@@ -20,13 +20,15 @@ export function leftOutWarnings(choice: KeyChoice): readonly string[] {
   const chosen = keys.filter(({ isChosen }) => isChosen);
   const leftOut = keys.length - chosen.length;
   const unclear = unclearWarning(device, keys);
-  if (keys.length === 0) return [`${device} has no keys`];
+  const nouns = choice.over.isObjects ? 'objects besides keys' : 'keys';
+  if (keys.length === 0) return [`${device} has no ${nouns}`];
   if (leftOut === 0) return unclear;
   const total = keys.length.toLocaleString('en-US');
   const fact =
     chosen.length === 0
-      ? `the playbook selects none of the keys on ${device} (${total})`
-      : `the playbook leaves out ${leftOut.toLocaleString('en-US')} of ${total} keys on ${device}`;
+      ? `the playbook selects none of the ${nouns} on ${device} (${total})`
+      : `the playbook leaves out ${leftOut.toLocaleString('en-US')} of ${total} ${nouns} on ${device}`;
+  if (choice.over.isObjects) return [fact, ...unclear];
   const labels = chosen.length === 0 ? otherLabels(choice) : '';
   return [fact + publicHalves(keys, leftOut) + nearMisses(choice) + labels, ...unclear];
 }

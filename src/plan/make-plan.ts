@@ -191,6 +191,7 @@ const WORKS: Readonly<Partial<Record<Fact, PlanStepLine['work']>>> = {
   result: 'reencrypt',
   'result-in-place': 'commit',
   packed: 'pack',
+  'object-packed': 'pack',
   trial: 'try',
   receipt: 'confirm',
   'service-material': 'rotate',

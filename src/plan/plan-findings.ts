@@ -8,7 +8,7 @@ import { mayRun, previewArguments } from './preview-arguments.ts';
 import { arrivalDevices, deletesOnlyTemporaryObjects, isRouteFixed, routeProblems } from './routes.ts';
 import { type PreviewContext, previewCalls } from './step-preview.ts';
 import { placesOf, prepareProblems } from './target-room.ts';
-import { TO_PEOPLE } from './work.ts';
+import { EXPOSED, TO_PEOPLE } from './work.ts';
 
 export interface PlanFindings {
   readonly blocks: readonly string[];
@@ -97,7 +97,8 @@ function stepWarnings(playbook: Playbook, scope: Scope, exposesPlaintext: boolea
   const prepare = playbook.prepare.filter((step) => mayRun(step, scope));
   const all = [...prepare, ...playbook.each, ...playbook.afterEach, ...playbook.finally];
   for (const step of all.filter((each) => exposesPlaintext && each.exposesPlaintext)) {
-    const what = step.spec.readsContent === true ? 'the content of files' : 'key bytes';
+    const isObjects = playbook.over?.kind === 'keys' && playbook.over.isObjects === true;
+    const what = step.spec.readsContent === true ? 'the content of files' : EXPOSED[isObjects ? 'object' : 'key'];
     const exposure = step.spec.isForPeople ? TO_PEOPLE : `${what} in clear to this computer`;
     warnings.push(`step ${step.id} (${step.target}.${step.action}) exposes ${exposure}`);
   }

@@ -99,11 +99,13 @@ async function keyCandidates(
     ({ record }, at) => record.class !== 'public' && !record.isLogin && !isNamesake(keys[at - 1]?.record, record),
   );
   const serial = devices.get(over.from)?.description.serial;
+  const warnings = leftOutWarnings({ device, keys, over, playbook, inputs });
+  if (over.isObjects) return { candidates, warnings };
   return {
     inventory: serial === undefined ? undefined : { serial, keys: names.length },
     present: keys.map(({ record }) => record),
     candidates,
-    warnings: leftOutWarnings({ device, keys, over, playbook, inputs }),
+    warnings,
   };
 }
 

@@ -7,7 +7,7 @@ import { basename } from 'node:path';
 import type { BoundDevice, InventoryQuery, Outputs } from '../adapters/adapter.ts';
 import { manifestFiles, type SourceFile, sourceFiles } from '../adapters/files/source-files.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { isKeyRef, type KeyRecord, type KeyRef, type Locator, locatorName } from '../keys/key-record.ts';
+import { isKeyRef, isObjectClass, type KeyRecord, type KeyRef, type Locator, locatorName } from '../keys/key-record.ts';
 import { keyScope as fieldScope } from '../playbook/key-scope.ts';
 import type { ItemScope, KeyScope, Over, Playbook, Scope } from '../playbook/model.ts';
 import { expandPath } from '../playbook/source-tree.ts';
@@ -76,8 +76,9 @@ export async function readSourceKeys(over: OverKeys, options: SourceKeysOptions)
   }
   const records: KeyRecord[] = [];
   const unclear = new Set<KeyRecord>();
-  for await (const batch of source.device.inventory(inventoryQuery(source, options))) {
+  for await (const batch of source.device.inventory({ ...inventoryQuery(source, options), objects: over.isObjects })) {
     for (const object of batch) {
+      if (over.isObjects && !isObjectClass(object.class)) continue;
       const record = plannedRecord(object);
       records.push(record);
       if (object.isUnclear === true) unclear.add(record);

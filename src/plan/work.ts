@@ -11,7 +11,7 @@ export type WorkKind = NonNullable<PlanStepLine['work']> | 'move' | 'package' | 
 
 export interface Work {
   readonly kind: WorkKind;
-  readonly noun: 'key' | 'file';
+  readonly noun: 'key' | 'file' | 'object';
   /** The verb in a question (`ask`), after "will", after "not", and while the run goes on (`now`). */
   readonly verbs: Readonly<Record<'ask' | 'will' | 'not' | 'now', string>>;
   /** A rollback takes back copies of keys, the switched-off usage, results beside files, or replaced files. */
@@ -48,6 +48,11 @@ const WORKS: Readonly<Record<WorkKind, Omit<Work, 'kind'>>> = {
   commit: { ...ARRIVING, noun: 'file', undoes: 'files', verbs: verbs('Replace', 'replaced', 'Replacing files') },
 };
 
+const OBJECTS = {
+  move: { noun: 'object', verbs: verbs('Copy', 'copied', 'Copying objects') },
+  pack: { noun: 'object', verbs: verbs('Pack', 'packed', 'Packing objects') },
+} as const;
+
 type Steps = Pick<PlanHead, 'each'>;
 
 /** Views ask for every item. */
@@ -57,7 +62,8 @@ export function workOf({ each }: Steps): Work {
   let work = KNOWN.get(each);
   if (work === undefined) {
     const kind = each.find((line) => line.work !== undefined)?.work ?? kindByFacts(each);
-    work = { kind, ...WORKS[kind] };
+    const isObjects = each.some(({ establishes }) => establishes === 'object-copy' || establishes === 'object-packed');
+    work = { kind, ...WORKS[kind], ...(isObjects ? OBJECTS[kind === 'pack' ? 'pack' : 'move'] : {}) };
     KNOWN.set(each, work);
   }
   return work;
@@ -65,7 +71,7 @@ export function workOf({ each }: Steps): Work {
 
 function kindByFacts(each: Steps['each']): WorkKind {
   const has = (fact: Fact): boolean => factLines(each, fact).length > 0;
-  if (each.length === 0 || has('copy') || has('service-copy')) return 'move';
+  if (each.length === 0 || has('copy') || has('service-copy') || has('object-copy')) return 'move';
   return has('package') ? 'package' : 'other';
 }
 
@@ -98,10 +104,16 @@ export const isForPeople = ({ prepare }: Pick<PlanHead, 'prepare'>): boolean =>
 export const TO_PEOPLE = 'every key to the people who have the private key';
 export const FOR_PEOPLE = 'The people who have the private key can read every key.';
 
+export const EXPOSED = {
+  key: 'key bytes',
+  file: 'the content of the files',
+  object: 'the values of data objects',
+} as const;
+
 /** Says which bytes the steps of a plan expose, and to whom. */
 export function exposureOf(head: Pick<PlanHead, 'prepare' | 'each'>): string {
   if (isForPeople(head)) return TO_PEOPLE;
-  return `${nounOf(head) === 'file' ? 'the content of the files' : 'key bytes'} in clear to this computer`;
+  return `${EXPOSED[nounOf(head)]} in clear to this computer`;
 }
 
 /** People read this at the end of a run that has tried keys. */
@@ -130,7 +142,7 @@ export function sourceFate(head: PlanHead): { readonly isDeleted: boolean; reado
   const ofSource = deletions.find(({ deletes }) => deletes === 'source');
   if (ofSource !== undefined) return deleted(`Step ${ofSource.id} deletes source keys.`);
   const isOnlyTemporary = deletions.every(({ deletes }) => deletes === 'temporary');
-  return { isDeleted: false, text: isOnlyTemporary ? 'The source keys stay where they are.' : null };
+  return { isDeleted: false, text: isOnlyTemporary ? `The source ${nounOf(head)}s stay where they are.` : null };
 }
 
 /** For plans without items: says whether no key was chosen, or the playbook only has steps that run once. */

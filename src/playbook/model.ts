@@ -43,7 +43,13 @@ export type Json = null | boolean | number | string | readonly Json[] | { readon
 
 /** The keys or files for which the steps of `each` are repeated. */
 export type Over =
-  | { readonly kind: 'keys'; readonly from: string; readonly where: Expression | null; readonly place: Place }
+  | {
+      readonly kind: 'keys';
+      readonly from: string;
+      readonly where: Expression | null;
+      readonly isObjects?: true;
+      readonly place: Place;
+    }
   | {
       readonly kind: 'files';
       /** A path. For files of a pattern, its last part may have wildcards. */

@@ -161,7 +161,10 @@ function readOver(root: SourceNode, roles: Roles, tools: TemplateTools): Over | 
     tools.problems.add(fromNode.place, `the playbook has no device ${from}`, suggestion(from, roles.keys()));
   }
   const where = compileCondition(fieldOf(keys.value, 'where'), { ...tools, view: { ...INPUTS_ONLY, key: true } });
-  return from === undefined || where === undefined ? undefined : { kind: 'keys', from, where, place: keys.keyPlace };
+  if (from === undefined || where === undefined) return undefined;
+  const objects = fieldOf(keys.value, 'objects');
+  const isObjects = objects?.kind === 'scalar' && objects.value === true;
+  return { kind: 'keys', from, where, ...(isObjects ? { isObjects } : {}), place: keys.keyPlace };
 }
 
 /**

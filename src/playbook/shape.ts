@@ -173,7 +173,14 @@ export const PLAYBOOK: ObjectShape = {
     keys: optional({
       kind: 'object',
       description: 'the keys for which the steps in each are repeated',
-      fields: { from: required({ kind: 'string' }), where: optional(CONDITION) },
+      fields: {
+        from: required({ kind: 'string' }),
+        where: optional(CONDITION),
+        objects: optional({
+          kind: 'boolean',
+          description: 'true: instead of keys, the certificates, public keys and data objects that no key takes along',
+        }),
+      },
     }),
     items: optional({
       kind: 'object',

@@ -2,8 +2,10 @@
  * Finds what people still have to do for a migration. Every object that is only on its old device is part of a concern,
  * so "nothing" means that the ledger has a fact for each of them.
  */
+
 import { currentApprovals, isUnsigned } from '../approvals/state.ts';
 import { groupBy } from '../collections/lists-by-key.ts';
+import { OBJECT_NOUNS } from '../keys/other-object.ts';
 import { isOff, type KeyEntry } from '../ledger/entry.ts';
 import type { Opener } from '../ledger/folders.ts';
 import { dayOf, retirementOf } from '../ledger/gate/waiting-time.ts';
@@ -210,8 +212,6 @@ function unprocessedKeys({ keys: placed, unnamed }: Places, ledger: Ledger): rea
   });
 }
 
-const OBJECT_NOUNS = { certificate: 'certificate', 'public-key': 'public key', data: 'data object' } as const;
-
 function otherObjects({ objects }: Places, ledger: Ledger): readonly Concern[] {
   return ledger.oldDevices.flatMap(({ device, by, listed }): Concern[] => {
     const all = objects
@@ -224,7 +224,7 @@ function otherObjects({ objects }: Places, ledger: Ledger): readonly Concern[] {
       ];
     const kinds = [...groupBy(all, ({ kind }) => kind)].map(([kind, { length }]) => keys(length, OBJECT_NOUNS[kind]));
     const text =
-      `No key takes along ${kinds.join(' and ')} on ${device.name}. Copy ${form(all, 'it', 'them')} with the vendor's tool, ` +
+      `No key takes along ${kinds.join(' and ')} on ${device.name}. Copy ${form(all, 'it', 'them')} with the playbook copy-objects, ` +
       'or say with --leave who has decided against that.';
     return all.length === 0 ? [] : [{ text, keys: all.map(({ name }) => name).sort(), command, turn: 'never' }];
   });

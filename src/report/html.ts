@@ -190,7 +190,7 @@ function attentionOf(record: RunRecord, { failed }: KeyFacts, whole: Overview | 
       ? [
           isForPeople(plan)
             ? FOR_PEOPLE
-            : `${nounOf(plan) === 'file' ? 'The content of the files was' : 'Key bytes were'} in clear on the operator’s computer during this run.`,
+            : `${{ key: 'Key bytes were', file: 'The content of the files was', object: 'The values of data objects were' }[nounOf(plan)]} in clear on the operator’s computer during this run.`,
         ]
       : []),
     ...machineEvents(record, time),

@@ -13,7 +13,7 @@ import {
   unusedFileNotes,
 } from '../plan/model.ts';
 import { isAboutOpenData } from '../plan/open-data.ts';
-import { FOR_PEOPLE, isForPeople, nothingToDo, nounOf, sourceFate, verbsOf } from '../plan/work.ts';
+import { EXPOSED, FOR_PEOPLE, isForPeople, nothingToDo, nounOf, sourceFate, verbsOf } from '../plan/work.ts';
 import { simulatedNote } from './html.ts';
 import { keyList, PRINTED_KEYS } from './key-list.ts';
 import { html, type Markup } from './markup.ts';
@@ -117,7 +117,7 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
     ...simulatedNote(simulated),
   ];
   const { skip } = summary;
-  const things = nounOf(head) === 'file' ? 'Files' : 'Keys';
+  const things = { key: 'Keys', file: 'Files', object: 'Objects' }[nounOf(head)];
   const problems = [
     ...(isDeleted ? ofSource : []),
     ...head.warnings.filter(isAboutOpenData).map(asSentence),
@@ -132,7 +132,7 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
       ? [
           isForPeople(head)
             ? FOR_PEOPLE
-            : `${nounOf(head) === 'file' ? 'The content of the files' : 'Key bytes'} will be in clear on the operator’s computer.`,
+            : asSentence(`${EXPOSED[nounOf(head)]} will be in clear on the operator’s computer`),
         ]
       : []),
   ];

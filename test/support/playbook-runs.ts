@@ -7,6 +7,7 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { addressFingerprint } from '../../src/keys/address-fingerprint.ts';
 import { accountKeys } from './kms-route-witness.ts';
+import { backUpObjects, RESTORING_OBJECTS, withLoneObjects } from './lone-objects.ts';
 import {
   backUp,
   backUpHsm,
@@ -181,6 +182,19 @@ export const PLAYBOOK_RUNS: Readonly<Record<string, PlaybookRun>> = {
   },
   'hsm-backup-trial.yaml': { prepare: backUpHsm, args: ['-i', 'name=spare'] },
   'hsm-restore.yaml': { prepare: backUpHsm, args: ['-i', 'name=spare'] },
+  'copy-objects.yaml': { prepare: withLoneObjects, args: ['--allow-plaintext'] },
+  'hsm-backup-objects.yaml': {
+    prepare: async (site) => {
+      await withLoneObjects(site);
+      site.write('backup/to.pem', SPARE.export({ type: 'spki', format: 'pem' }).toString());
+    },
+    args: [
+      '-i',
+      `fingerprint=${addressFingerprint(SPARE.export({ type: 'spki', format: 'der' }), 'hsm')}`,
+      '--allow-plaintext',
+    ],
+  },
+  'hsm-restore-objects.yaml': { prepare: backUpObjects, args: RESTORING_OBJECTS },
   'yubihsm-backup.yaml': {
     prepare: async (site) => {
       withTokens(site);

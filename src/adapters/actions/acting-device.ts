@@ -6,7 +6,7 @@ import { uptime } from 'node:os';
 import type { ErrorCode } from '../../errors/codes.ts';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Difference } from '../../keys/differences.ts';
-import { carriesMark, isKeyRef, labelText } from '../../keys/key-record.ts';
+import { carriesMark, isKeyRef, isObjectClass, labelText } from '../../keys/key-record.ts';
 import type { ActionCall, ActionResult, Device, Finding, Forecast, Mark, Reconciliation } from '../adapter.ts';
 import { type Action, type ActionTable, type Arguments, blocksOnError, type Source } from './action.ts';
 import { checkedArguments, type Purpose } from './check-arguments.ts';
@@ -121,6 +121,12 @@ export class ActingDevice<Connection extends ActingConnection>
   }
 
   #checked(action: Action<Connection>, args: Arguments, purpose: Purpose): Arguments {
+    const { name, takesObjects } = action.spec;
+    if (
+      takesObjects !== true &&
+      Object.values(args).some((each) => isKeyRef(each) && isObjectClass(each.locator?.class))
+    )
+      throw this.#connection.fail('argument-invalid', `${name} takes keys, and no other objects.`);
     return checkedArguments(action.spec.input, args, purpose, (message) =>
       this.#connection.fail('argument-invalid', message),
     );

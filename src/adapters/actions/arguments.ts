@@ -1,11 +1,16 @@
 /** Argument shapes that several actions share. */
+
+import { KeyferryError } from '../../errors/keyferry-error.ts';
 import {
   ATTRIBUTE_NAMES,
   type AttributeName,
   attributeFromKebab,
+  isObjectClass,
   type KeyAttributes,
+  type KeyRef,
   kebabName,
 } from '../../keys/key-record.ts';
+import type { ObjectName } from '../../keys/other-object.ts';
 import { WRAP_MECHANISMS } from '../../keys/wrap-mechanism.ts';
 import { object, optional, required, withDefault } from '../../schema/shape.ts';
 
@@ -62,4 +67,11 @@ export function keyAttributes(values: Readonly<Record<string, boolean | undefine
     if (name !== undefined) known[name] = value;
   }
   return known;
+}
+
+/** Returns the reference if it names a certificate, a public key or a data object of its own. */
+export function asObject(ref: KeyRef): KeyRef & { readonly locator: ObjectName } {
+  const { locator } = ref;
+  if (isObjectClass(locator.class)) return { ...ref, locator: { ...locator, class: locator.class } };
+  throw new KeyferryError('argument-invalid', 'This step takes no key. Add "objects: true" to keys in the playbook.');
 }

@@ -10,6 +10,7 @@ import { EVIDENCE_CURVES, isSignatureOf, MAX_SIGNATURE_BYTES } from '../../keys/
 import { readNamedFile, readRegularFile, systemReason, unreadableFile } from '../../storage/read-file.ts';
 import { signatureForms, signedForms, textAsWritten } from './carried-files.ts';
 import { keyFileAsWritten } from './key-file.ts';
+import { OBJECT_FILE, objectFileAsWritten } from './object-file.ts';
 
 export const KEY_FILE = '.wrap';
 export const RECEIPT = '.receipt.txt';
@@ -18,7 +19,13 @@ const LIST = /^list-[0-9a-f]{12}\.txt$/;
 const MAX_LIST_BYTES = 64 * 1024 * 1024;
 
 /** Hidden files belong to other programs. On a FAT stick, macOS writes a file `._NAME` beside each file. */
-const isOurs = (name: string): boolean => !name.startsWith('.') && (name.endsWith(KEY_FILE) || name.endsWith(RECEIPT));
+const isOurs = (name: string): boolean =>
+  !name.startsWith('.') && [KEY_FILE, OBJECT_FILE, RECEIPT].some((ending) => name.endsWith(ending));
+
+const asWritten = (name: string, bytes: Buffer): string =>
+  (name.endsWith(KEY_FILE) ? keyFileAsWritten : name.endsWith(OBJECT_FILE) ? objectFileAsWritten : textAsWritten)(
+    bytes,
+  );
 
 export const sha256Of = (bytes: string | Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
@@ -36,7 +43,7 @@ interface List {
 
 export class Contents {
   readonly folder: string;
-  /** Names of all key files and receipts in the folder. */
+  /** Names of all files of keys and objects, and of all receipts in the folder. */
   readonly names: readonly string[];
   readonly #names: ReadonlySet<string>;
   readonly #lists: readonly List[];
@@ -71,7 +78,7 @@ export class Contents {
   read(name: string): { readonly bytes: Buffer; readonly sha256: string } {
     const bytes = readNamedFile(join(this.folder, name));
     const isListed = (sha256: string): boolean => this.#lists.some(({ files }) => files.get(name) === sha256);
-    const written = sha256Of(name.endsWith(KEY_FILE) ? keyFileAsWritten(bytes) : textAsWritten(bytes));
+    const written = sha256Of(asWritten(name, bytes));
     const present = sha256Of(bytes);
     return { bytes, sha256: isListed(present) && !isListed(written) ? present : written };
   }

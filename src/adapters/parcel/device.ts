@@ -108,9 +108,10 @@ class ParcelDevice extends ActingDevice<Parcel> implements KeyDevice {
     this.#parcel.requireSame();
   }
 
-  async *inventory({ classes, fingerprint }: InventoryQuery): AsyncIterable<readonly KeyRecord[]> {
+  async *inventory({ classes, fingerprint, objects }: InventoryQuery): AsyncIterable<readonly KeyRecord[]> {
     const isKnown = fingerprint !== undefined && this.#parcel.isOwnSalt(fingerprint.salt);
-    const records = this.#parcel.packed(true).map(({ record }) => record);
+    const files = objects === true ? this.#parcel.objects.current(true) : this.#parcel.packed(true);
+    const records = files.map(({ record }) => record);
     yield records
       .filter((record) => classes?.includes(record.class) ?? true)
       .map((record) => (isKnown ? record : { ...record, locator: { ...record.locator, fingerprint: null } }));

@@ -11,7 +11,14 @@ import type { ErrorCode, ErrorScope } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { ADDRESS_FILE } from '../../keys/address-fingerprint.ts';
 import { type Fingerprint, fingerprintOf, sameFingerprint } from '../../keys/fingerprint.ts';
-import { type KeyRecord, type KeyRef, type Locator, labelHex, labelText } from '../../keys/key-record.ts';
+import {
+  isObjectClass,
+  type KeyRecord,
+  type KeyRef,
+  type Locator,
+  labelHex,
+  labelText,
+} from '../../keys/key-record.ts';
 import { rsaFromSpki, spkiFromPem, spkiSha256 } from '../../keys/public-key.ts';
 import {
   pemFrom,
@@ -27,6 +34,7 @@ import { Contents, KEY_FILE, newList, sha256Of, signatureOf } from './contents.t
 import { isGuessable, keyFileAsWritten, keyFileName, type PackedKey, readKeyFile, writeKeyFile } from './key-file.ts';
 import { KeyIndex, type Packed, revisionOf } from './key-index.ts';
 import { KnownFingerprints, OwnFiles } from './own-files.ts';
+import { PackedObjects } from './packed-objects.ts';
 import { isBackupReadme, README_FILE } from './readme.ts';
 
 export interface ParcelSettings {
@@ -53,6 +61,7 @@ export class Parcel implements ActingConnection {
   readonly serial: string;
   /** All fingerprints in the parcel have this salt, so that a key which is packed twice looks the same. */
   readonly salts: { readonly fingerprint: string };
+  readonly objects = new PackedObjects(this);
   readonly parallel = 16;
   readonly keepsRestrictions = true;
   readonly hasSigners: boolean;
@@ -238,11 +247,12 @@ export class Parcel implements ActingConnection {
       file: name,
       sha256,
       record: recordOf(key, name, this),
-      problem: this.#problemOf(contents, name, sha256, key),
+      problem: this.problemOf(contents, name, sha256, key),
     };
   }
 
-  #problemOf(contents: Contents, name: string, sha256: string, { address }: PackedKey): string | null {
+  /** Says why a file that could be read must not be used, or returns null. */
+  problemOf(contents: Contents, name: string, sha256: string, { address }: Pick<PackedKey, 'address'>): string | null {
     if (address !== spkiSha256(this.spki)) return `${name} was packed for another device than the one of to.pem`;
     const standing = contents.standingOf(name, sha256);
     if (standing === 'unlisted') return `${name} is in no list; finish the run that packed it, or remove the file`;
@@ -307,6 +317,7 @@ export class Parcel implements ActingConnection {
 
   /** Throws `data-invalid` if the file was changed or lost. */
   intact(key: KeyRef): Packed {
+    if (isObjectClass(key.locator.class)) return this.objects.intact(key.locator);
     const packed = this.find(key);
     if (packed.problem !== null) throw this.fail('data-invalid', `${packed.problem}.`);
     return packed;

@@ -17,6 +17,9 @@ ${HEADING}
 Each file that ends in .wrap holds one key of an HSM (hardware security module). The key is encrypted. Only the private key that belongs to the
 public key in to.pem can open it. Keep the other files too: the lists (list-*.txt) show whether a key file was lost or changed.
 NAME.2.wrap holds the same key as NAME.wrap, with later certificates or attributes. Use the file with the highest number.
+Each file that ends in .object holds a certificate, a public key or a data object. Use the one with the highest number, and the playbook
+hsm-restore-objects. In the file of a data object, WRAPPED KEY is an AES-256 key under RSA-OAEP with SHA-1. ENCRYPTED DATA is the value, followed by
+its SHA-256, under this key in CTR mode with an IV of zeros.
 
 To see which keys there are, type this in the folder. A label that begins with 0x is the label in hex:
 

@@ -33,6 +33,9 @@ export const CKO_OF: Readonly<Record<KeyClass, number>> = {
   secret: CKO.SECRET_KEY,
   public: CKO.PUBLIC_KEY,
   private: CKO.PRIVATE_KEY,
+  certificate: CKO.CERTIFICATE,
+  'public-key': CKO.PUBLIC_KEY,
+  data: CKO.DATA,
 };
 
 const TYPES: ReadonlyMap<number, KeyType> = new Map<number, KeyType>([

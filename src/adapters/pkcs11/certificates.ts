@@ -13,6 +13,7 @@ import { boolAttribute, bytesOf, hexOf, ulongAttribute } from './attribute-codec
 import { isGone } from './ckr-errors.ts';
 import { CKA, CKO } from './constants.ts';
 import type { Attribute, Handle } from './cryptoki.ts';
+import type { PartialReading } from './retried-reads.ts';
 import { createObject } from './template.ts';
 import { inBatches, type Token } from './token.ts';
 import { type ArrivingObject, sampleOf, templateWith } from './trait-probe.ts';
@@ -193,13 +194,7 @@ class CertificateList {
       const readings = await this.#token.readPartly(handle, [CKA.VALUE, CKA.LABEL, CKA.ID], traitTypes('certificate'));
       const [der = null, label = null, id = null] = readings.map(({ value }) => value);
       if (der === null || spkiOfCertificate(der) === null) return null;
-      // These three follow from the certificate, unless a program has stored other values.
-      const { subject, issuer, serial } = certificateFields(der);
-      const usual: Traits = { subject: hexOf(subject), issuer: hexOf(issuer), 'serial-number': hexOf(serial) };
-      const traits = Object.entries(traitsIn(readings, 'certificate')).filter(
-        ([name, value]) => usual[name as TraitName] !== value,
-      );
-      const certificate = { der, label: hexOf(label), id: hexOf(id), traits: Object.fromEntries(traits) };
+      const certificate = { der, label: hexOf(label), id: hexOf(id), traits: certificateTraits(readings, der) };
       this.#certificates.set(handle, certificate);
       return certificate;
     } catch (error) {
@@ -239,6 +234,14 @@ class CertificateList {
   }
 }
 
+/** Subject, issuer and serial number are traits only if a program has stored other values than the certificate has. */
+export function certificateTraits(readings: readonly PartialReading[], der: Uint8Array): Traits {
+  const { subject, issuer, serial } = certificateFields(der);
+  const usual: Traits = { subject: hexOf(subject), issuer: hexOf(issuer), 'serial-number': hexOf(serial) };
+  const traits = Object.entries(traitsIn(readings, 'certificate'));
+  return Object.fromEntries(traits.filter(([name, value]) => usual[name as TraitName] !== value));
+}
+
 /** Returns the public key of a certificate (SPKI, DER), or null if the bytes are not a certificate. */
 export function spkiOfCertificate(der: Uint8Array): Uint8Array | null {
   try {
@@ -247,6 +250,9 @@ export function spkiOfCertificate(der: Uint8Array): Uint8Array | null {
     return null;
   }
 }
+
+/** The next caller searches the token again. */
+export const expireCertificates = (token: Token): void => listOn(token).expire();
 
 /** Deletes the certificates for which `isWanted` returns true. Each of them has an id. Throws CryptokiError. */
 export const deleteStoredCertificates = (token: Token, isWanted: (certificate: Stored) => boolean): Promise<void> =>

@@ -7,14 +7,16 @@ import type { Fingerprint } from '../../keys/fingerprint.ts';
 import {
   carriesMark,
   isKeyRef,
+  isObjectClass,
   KEY_CLASSES,
   type KeyRecord,
   type KeyRef,
   type Locator,
 } from '../../keys/key-record.ts';
-
+import { objectInWords } from '../../keys/other-object.ts';
 import { ActingDevice } from '../actions/acting-device.ts';
 import type { Arguments } from '../actions/action.ts';
+import { asObject } from '../actions/arguments.ts';
 import type {
   ChallengeKind,
   CryptRequest,
@@ -43,6 +45,7 @@ import { recordOf } from './key-record.ts';
 import { withLabelLimit } from './label-limit.ts';
 import { inWords, locate } from './locate.ts';
 import { parseName, put } from './object-index.ts';
+import { locateObject, loneObjects, recordOfObject } from './object-store.ts';
 import { otherObjects } from './other-objects.ts';
 import { isPair } from './pair-proof.ts';
 import { spkiOf } from './public-half.ts';
@@ -105,9 +108,14 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
 
   async *inventory(query: InventoryQuery): AsyncIterable<readonly KeyRecord[]> {
     const token = this.#token;
+    if (query.fingerprint !== undefined) token.salt = query.fingerprint.salt;
+    if (query.objects === true) {
+      const salt = query.fingerprint?.salt ?? null;
+      yield await token.guard('reading', 'list the objects', () => loneObjects(token, salt));
+      return;
+    }
     const build = token.index.begin();
     const classes = query.classes ?? KEY_CLASSES;
-    if (query.fingerprint !== undefined) token.salt = query.fingerprint.salt;
     let isWhole = false;
     try {
       for (const [keyClass, handles] of await token.findAll()) {
@@ -156,6 +164,8 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
     const token = this.#token;
     const { key, salt, methods } = request;
     if (key.salt === undefined) this.keepSalt(salt);
+    if (isObjectClass(key.locator.class))
+      return methods.includes('digest') ? (await this.#readObject(key, salt)).locator.fingerprint : null;
     return await token.guard(
       'reading',
       () => `fingerprint the ${inWords(key.locator)}`,
@@ -174,6 +184,7 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
   }
 
   async challenge(request: { key: KeyRef; kind: ChallengeKind; data: Uint8Array }): Promise<Uint8Array | null> {
+    if (isObjectClass(request.key.locator.class)) return null;
     return await this.#withKey('challenge', request.key, (facts) =>
       makeChallenge(this.#token, facts, request.kind, request.data),
     );
@@ -198,6 +209,7 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
   }
 
   async read(key: KeyRef, options: { readonly kcv?: boolean } = {}): Promise<KeyRecord> {
+    if (isObjectClass(key?.locator?.class)) return await this.#readObject(key, null);
     return await this.#withKey('read', key, async (facts) => {
       const kcv =
         options.kcv === false ? await this.#token.shownCheckValue(facts) : await checkValue(this.#token, facts);
@@ -255,6 +267,14 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
   protected override hasMarkedId(args: Arguments, mark: Mark): boolean {
     if (args.id !== undefined) return false;
     return !isKeyRef(args.like) || args['new-id'] === true || args.like.locator.id.startsWith(mark.text);
+  }
+
+  async #readObject(key: KeyRef, salt: Uint8Array | null): Promise<KeyRecord> {
+    const token = this.#token;
+    const { locator } = asObject(key);
+    return await token.guard('reading', `read the ${objectInWords(locator)}`, async () =>
+      recordOfObject(token, await locateObject(token, locator, salt ?? token.salt), salt),
+    );
   }
 
   async #withKey<T>(verb: string, key: KeyRef, work: (facts: KeyFacts) => Promise<T> | T): Promise<T> {

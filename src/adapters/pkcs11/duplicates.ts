@@ -46,7 +46,7 @@ export function duplicatesOn(token: Token, salt: Uint8Array | null): DuplicateSe
 }
 
 /** Public keys are not counted, because they are not compared. */
-export type KeyCounts = Readonly<Record<Exclude<KeyClass, 'public'>, number>>;
+export type KeyCounts = Readonly<Record<'secret' | 'private', number>>;
 
 /**
  * Finds keys that exist more than once. Public keys are left out, because they belong to pairs whose private halves are
@@ -80,7 +80,7 @@ export async function countKeys(token: Token): Promise<KeyCounts | null> {
   const names = new Set<string>();
   for (const [name] of token.index.entries()) {
     const { class: keyClass, type, label } = parseName(name);
-    if (keyClass === 'public') continue;
+    if (keyClass !== 'secret' && keyClass !== 'private') continue;
     if (type === 'other') return null;
     counts[keyClass] += 1;
     names.add(`${keyClass}/${type}/${label}`);

@@ -62,10 +62,14 @@ export interface KeyFacts extends ObjectName {
 /** null: the object does not have the number, or the device does not show it. */
 export type PublicNumbers = Readonly<Record<'modulus' | 'exponent' | 'point', Uint8Array | null>>;
 
+/** object-store.ts reads the other objects. */
+const forObjects = <Value>(value: Value) => ({ certificate: value, 'public-key': value, data: value });
+
 const OBJECT = ['token', 'private', 'local', 'modifiable', 'copyable', 'destroyable'] as const;
 const PROTECTED = ['sensitive', 'extractable', 'alwaysSensitive', 'neverExtractable', 'wrapWithTrusted'] as const;
 
 const BOOLEANS: Readonly<Record<KeyClass, readonly AttributeName[]>> = {
+  ...forObjects([]),
   secret: [...OBJECT, ...PROTECTED, 'encrypt', 'decrypt', 'sign', 'verify', 'wrap', 'unwrap', 'derive', 'trusted'],
   public: [...OBJECT, 'encrypt', 'verify', 'wrap', 'derive', 'trusted'],
   private: [...OBJECT, ...PROTECTED, 'decrypt', 'sign', 'unwrap', 'derive'],
@@ -84,6 +88,7 @@ const withTraits = (keyClass: KeyClass): readonly number[] => [
   ...new Set([...types(keyClass), ...traitTypes(keyClass)]),
 ];
 const TYPES: Readonly<Record<KeyClass, readonly number[]>> = {
+  ...forObjects(NAMING),
   secret: withTraits('secret'),
   public: withTraits('public'),
   private: withTraits('private'),

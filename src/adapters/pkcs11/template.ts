@@ -66,7 +66,7 @@ export function templateOf(token: Token, options: TemplateOptions): Template {
     throw token.fail('capability-missing', `it cannot create ${options.class} keys of this type.`);
   }
   const required: Attribute[] = [
-    CLASS[options.class],
+    CLASS.get(options.class) ?? ulongAttribute(CKA.CLASS, CKO_OF[options.class]),
     KEY_TYPES.get(ckk) ?? ulongAttribute(CKA.KEY_TYPE, ckk),
     { type: CKA.LABEL, value: bytesOf(options.label) },
     boolAttribute(CKA.TOKEN, true),
@@ -96,11 +96,9 @@ export function templateOf(token: Token, options: TemplateOptions): Template {
   return { required, optional, idle, ...(restrictions === undefined ? {} : { restrictions }) };
 }
 
-const CLASS: Readonly<Record<KeyClass, Attribute>> = {
-  secret: ulongAttribute(CKA.CLASS, CKO_OF.secret),
-  public: ulongAttribute(CKA.CLASS, CKO_OF.public),
-  private: ulongAttribute(CKA.CLASS, CKO_OF.private),
-};
+const CLASS: ReadonlyMap<KeyClass, Attribute> = new Map(
+  KEY_CLASSES.map((keyClass) => [keyClass, ulongAttribute(CKA.CLASS, CKO_OF[keyClass])]),
+);
 const KEY_TYPES: ReadonlyMap<number, Attribute> = new Map(
   (['aes', 'des3', 'generic-secret', 'rsa', 'ec'] as const).map((type) => {
     const ckk = ckkOf(type) ?? 0;

@@ -2,29 +2,28 @@
  * Reads and writes the traits of objects as attributes (pkcs11-base v2.40 §4.4 to §4.10). Together with key-facts.ts and
  * restrictions.ts, this covers every attribute of each class that holds no secret material.
  */
+import type { KeyClass } from '../../keys/key-record.ts';
 import { TRAIT_NAMES, type TraitName, type Traits, UNKNOWN } from '../../keys/traits.ts';
 import { boolAttribute, boolOf, bytesOf, hexOf, ulongOf } from './attribute-codec.ts';
 import { CKA, CKM } from './constants.ts';
 import type { Attribute } from './cryptoki.ts';
 import type { PartialReading } from './retried-reads.ts';
 
-export type TraitClass = 'secret' | 'private' | 'public' | 'certificate' | 'data';
-
 interface Codec {
   readonly type: number;
   /** Secret and private keys have their uses and restrictions in fields of their own, and not here. */
-  readonly classes: readonly TraitClass[];
+  readonly classes: readonly KeyClass[];
   /** Returns undefined for a value that is no trait. */
   readonly decode: (value: Uint8Array) => string | undefined;
 }
 
-const flag = (type: number, classes: readonly TraitClass[], usual?: boolean): Codec => ({
+const flag = (type: number, classes: readonly KeyClass[], usual?: boolean): Codec => ({
   type,
   classes,
   decode: (value) => (boolOf(value) === usual ? undefined : String(boolOf(value))),
 });
-const bytes = (type: number, classes: readonly TraitClass[]): Codec => ({ type, classes, decode: hexOf });
-const number = (type: number, classes: readonly TraitClass[], ...usual: readonly number[]): Codec => ({
+const bytes = (type: number, classes: readonly KeyClass[]): Codec => ({ type, classes, decode: hexOf });
+const number = (type: number, classes: readonly KeyClass[], ...usual: readonly number[]): Codec => ({
   type,
   classes,
   decode: (value) => ([...usual, Number.NaN].includes(ulongOf(value)) ? undefined : hexOf(value)),
@@ -36,8 +35,8 @@ const date = (type: number): Codec => ({
   decode: (value) => (/^(?!0000)\d{8}$/.test(Buffer.from(value).toString('latin1')) ? hexOf(value) : undefined),
 });
 
-const UNWRAPPED: readonly TraitClass[] = ['public', 'certificate', 'data'];
-const NAMED: readonly TraitClass[] = ['private', 'public', 'certificate'];
+const UNWRAPPED: readonly KeyClass[] = ['public', 'certificate', 'data'];
+const NAMED: readonly KeyClass[] = ['private', 'public', 'certificate'];
 
 const CODECS: Readonly<Record<TraitName, Codec>> = {
   private: flag(CKA.PRIVATE, UNWRAPPED),
@@ -70,21 +69,22 @@ const CODECS: Readonly<Record<TraitName, Codec>> = {
   modifiable: flag(CKA.MODIFIABLE, UNWRAPPED, true),
 };
 
-const namesFor = (objectClass: TraitClass): readonly TraitName[] =>
+const namesFor = (objectClass: KeyClass): readonly TraitName[] =>
   TRAIT_NAMES.filter((name) => CODECS[name].classes.includes(objectClass));
-const NAMES: Readonly<Record<TraitClass, readonly TraitName[]>> = {
+const NAMES: Readonly<Record<KeyClass, readonly TraitName[]>> = {
   secret: namesFor('secret'),
   private: namesFor('private'),
   public: namesFor('public'),
+  'public-key': namesFor('public'),
   certificate: namesFor('certificate'),
   data: namesFor('data'),
 };
 
 /** The attributes (CKA_…) that hold the traits of a class. */
-export const traitTypes = (objectClass: TraitClass): readonly number[] =>
+export const traitTypes = (objectClass: KeyClass): readonly number[] =>
   NAMES[objectClass].map((name) => CODECS[name].type);
 
-export function traitsIn(readings: readonly PartialReading[], objectClass: TraitClass): Traits {
+export function traitsIn(readings: readonly PartialReading[], objectClass: KeyClass): Traits {
   const traits: { [name in TraitName]?: string } = {};
   for (const name of NAMES[objectClass]) {
     const { value = null, failure } = readings.find(({ type }) => type === CODECS[name].type) ?? {};

@@ -127,7 +127,11 @@ export interface ReadingDisplay {
 }
 
 /** Shows how many keys or files were read, and then how many of them the planner has checked. */
-export async function readingDisplay(io: Io, isJson: boolean, nouns: 'keys' | 'files'): Promise<ReadingDisplay> {
+export async function readingDisplay(
+  io: Io,
+  isJson: boolean,
+  nouns: 'keys' | 'files' | 'objects',
+): Promise<ReadingDisplay> {
   if (isJson) return { show() {}, stop() {} };
   const text = (done: number, total: number | null): string =>
     total === null ? `${count(done)} ${nouns} read` : `${count(done)} of ${count(total)} ${nouns} checked`;

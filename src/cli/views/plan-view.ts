@@ -113,8 +113,9 @@ export class PlanHuman implements PlanView {
   /** The summary comes last, because the question whether to run the plan follows it. */
   async show({ head, items }: Plan): Promise<void> {
     const { styles } = this.#screen;
-    const isOfFiles = items[0]?.source.kind === 'file' || nounOf(head) === 'file';
-    const nouns = isOfFiles ? 'files' : 'keys';
+    const noun = items[0]?.source.kind === 'file' ? 'file' : nounOf(head);
+    const nouns = `${noun}s`;
+    const heading = nouns.charAt(0).toUpperCase() + nouns.slice(1);
     const of = (...actions: readonly PlanItem['action'][]) => items.filter(({ action }) => actions.includes(action));
     const missed = asksForAll(head) ? of('skip') : [];
     const others = missed.length > 0 ? of('duplicate') : of('skip', 'duplicate');
@@ -128,8 +129,8 @@ export class PlanHuman implements PlanView {
       ...inputLines(head, styles),
       ...stepLines(`Before the ${nouns}:`, head.prepare, styles),
       ...stepLines(canaryTitle(head), canaryLines(head), styles),
-      ...stepLines(`For each ${isOfFiles ? 'file' : 'key'}:`, head.each, styles),
-      ...stepLines(`After each ${isOfFiles ? 'file' : 'key'}, even if it failed:`, head.afterEach ?? [], styles),
+      ...stepLines(`For each ${noun}:`, head.each, styles),
+      ...stepLines(`After each ${noun}, even if it failed:`, head.afterEach ?? [], styles),
       ...stepLines('At the end:', head.finally, styles),
       ...noteLines(head, styles),
       ...differenceLines(head, styles),
@@ -137,8 +138,8 @@ export class PlanHuman implements PlanView {
     await this.#items(styles.red(`Blocked ${nouns}:`), of('block'));
     const verbs = verbsOf(head);
     const will = head.blocks.length > 0 ? 'would' : 'will';
-    await this.#items(`${nouns === 'keys' ? 'Keys' : 'Files'} that ${will} ${verbs.will}:`, of('move'));
-    await this.#items(styles.red(`${nouns === 'keys' ? 'Keys' : 'Files'} that will be missing:`), missed);
+    await this.#items(`${heading} that ${will} ${verbs.will}:`, of('move'));
+    await this.#items(styles.red(`${heading} that will be missing:`), missed);
     if (this.#allItems) await this.#items(`Not ${verbs.not}:`, others);
     else await this.#lines(reasonLines(others, `Not ${verbs.not}:`, styles));
     await this.#lines(closingLines(head, nouns, styles));
@@ -275,7 +276,7 @@ function closingLines(head: PlanHead, nouns: string, styles: Styles): string[] {
     );
   if (total === 0) return [...lines, styles.bold(`There are ${nothingToDo(head)}.`)];
   const { isDeleted, text } = sourceFate(head);
-  if (move > 0 && nouns === 'keys' && text !== null)
+  if (move > 0 && nouns !== 'files' && text !== null)
     lines.push(isDeleted ? styles.red(escapeControls(text)) : escapeControls(text));
   const blocked = block === 0 ? '' : `, ${styles.red(`${count(block)} blocked`)}`;
   const time = move === 0 || head.blocks.length > 0 ? '' : `, in about ${duration(head.estimateSeconds)}`;

@@ -238,7 +238,7 @@ function machineLines(record: RunRecord, styles: Styles, isCalm: boolean): strin
 
 function verifiedText(
   { at, same, different, notCompared, replaced = 0 }: RecordedVerification,
-  noun: 'key' | 'file',
+  noun: 'key' | 'file' | 'object',
   styles: Styles,
 ): string {
   const when = `verified ${dateTime(at)}: `;

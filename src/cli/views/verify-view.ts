@@ -9,7 +9,7 @@ import type { Styles } from '../terminal/styles.ts';
 import { tableLines } from '../terminal/table.ts';
 import { LABEL, paintedCell, REASON_COLUMN } from './item-table.ts';
 
-type Noun = 'key' | 'file';
+type Noun = 'key' | 'file' | 'object';
 
 export interface VerifyView {
   /** `otherRuns`: the runs with keys or files that were not compared. */

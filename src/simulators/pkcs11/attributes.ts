@@ -38,6 +38,7 @@ export const CLASS_BIT: Readonly<Record<number, number>> = {
   [CKO.PRIVATE_KEY]: 2,
   [CKO.SECRET_KEY]: 4,
   [CKO.CERTIFICATE]: 8,
+  [CKO.DATA]: 16,
 };
 const PUBLIC = 1;
 const PRIVATE = 2;
@@ -45,7 +46,8 @@ const SECRET = 4;
 const CERTIFICATE = 8;
 const GUARDED = PRIVATE | SECRET;
 const KEYS = PUBLIC | PRIVATE | SECRET;
-const EVERY = KEYS | CERTIFICATE;
+const DATA = 16;
+const EVERY = KEYS | CERTIFICATE | DATA;
 const ALWAYS: readonly Way[] = ['generate', 'create', 'unwrap'];
 
 let nextBit = 0;
@@ -92,12 +94,12 @@ const ATTRIBUTE_ROWS: readonly AttributeRow[] = [
   other('ulong', CKA.CLASS, EVERY, ALWAYS),
   other('ulong', CKA.KEY_TYPE, KEYS, ALWAYS),
   other('bytes', CKA.LABEL, EVERY, ALWAYS, 'free'),
-  other('bytes', CKA.ID, EVERY, ALWAYS, 'free'),
+  other('bytes', CKA.ID, KEYS | CERTIFICATE, ALWAYS, 'free'),
   other('ulong', CKA.KEY_GEN_MECHANISM, KEYS, []),
   other('template', CKA.WRAP_TEMPLATE, PUBLIC | SECRET, ALWAYS),
   other('template', CKA.UNWRAP_TEMPLATE, GUARDED, ALWAYS),
   other('bytes', CKA.CHECK_VALUE, SECRET, ALWAYS),
-  other('bytes', CKA.VALUE, GUARDED | CERTIFICATE, CREATE),
+  other('bytes', CKA.VALUE, GUARDED | CERTIFICATE | DATA, CREATE),
   other('ulong', CKA.VALUE_LEN, SECRET, ['generate', 'unwrap']),
   other('bytes', CKA.MODULUS, PUBLIC | PRIVATE, CREATE),
   other('ulong', CKA.MODULUS_BITS, PUBLIC, GENERATE),
@@ -119,6 +121,8 @@ const ATTRIBUTE_ROWS: readonly AttributeRow[] = [
   other('template', CKA.DERIVE_TEMPLATE, GUARDED, ALWAYS),
   other('date', CKA.START_DATE, KEYS, ALWAYS, 'free'),
   other('date', CKA.END_DATE, KEYS, ALWAYS, 'free'),
+  other('bytes', CKA.APPLICATION, DATA, CREATE),
+  other('bytes', CKA.OBJECT_ID, DATA, CREATE),
 ];
 
 const BY_TYPE: ReadonlyMap<number, AttributeRow> = new Map(ATTRIBUTE_ROWS.map((row) => [row.type, row]));

@@ -39,7 +39,8 @@ export function createFromTemplate(context: CreationContext, template: readonly 
   const checked = checkTemplate(template, { personality, way: 'create', login: context.login });
   if (!personality.createClasses.includes(checked.class)) refuse(personality.refusals.createObject);
   const parts = { ...context, way: 'create', template: checked } as const;
-  if (checked.class === CKO.CERTIFICATE) return makeObject({ ...parts, material: required(checked, CKA.VALUE) });
+  if (checked.class === CKO.CERTIFICATE || checked.class === CKO.DATA)
+    return makeObject({ ...parts, material: required(checked, CKA.VALUE) });
   if (checked.class === CKO.SECRET_KEY) return makeObject({ ...parts, material: createdSecret(checked) });
   const key = checked.class === CKO.PUBLIC_KEY ? createdPublicKey(personality, checked) : createdPrivateKey(checked);
   const components = key === null ? null : publicComponents(key);

@@ -216,7 +216,7 @@ export const GENERIC_PERSONALITY: Personality = {
   moreKeyTypes: [...HMAC_KEY_TYPES, CKK.EC_EDWARDS],
   unwrappableKeyTypes: [CKK.EC_EDWARDS],
   curves: NAMED_CURVES,
-  createClasses: [CKO.PUBLIC_KEY, CKO.PRIVATE_KEY, CKO.SECRET_KEY, CKO.CERTIFICATE],
+  createClasses: [CKO.PUBLIC_KEY, CKO.PRIVATE_KEY, CKO.SECRET_KEY, CKO.CERTIFICATE, CKO.DATA],
   changeable: 'standard',
   uniqueIds: false,
   keyLimits: [],

@@ -148,6 +148,8 @@ export function readAttribute(object: SimulatedObject, type: number): Uint8Array
       return object.isCheckValueEmpty ? NOTHING : checkValue(object.keyType, object.material);
     case CKA.LABEL:
     case CKA.ID:
+    case CKA.APPLICATION:
+    case CKA.OBJECT_ID:
     case CKA.ALLOWED_MECHANISMS:
     case CKA.START_DATE:
     case CKA.END_DATE:
@@ -162,7 +164,7 @@ const copied = (value: Uint8Array | undefined): Uint8Array | null =>
   value === undefined ? null : new Uint8Array(value);
 
 function readComponent(object: SimulatedObject, type: number): Uint8Array | 'sensitive' | null {
-  if (object.class === CKO.CERTIFICATE) return new Uint8Array(object.material);
+  if (object.class === CKO.CERTIFICATE || object.class === CKO.DATA) return new Uint8Array(object.material);
   if (has(object, FLAG.SENSITIVE) || !has(object, FLAG.EXTRACTABLE)) return 'sensitive';
   if (object.class === CKO.SECRET_KEY) return type === CKA.VALUE ? new Uint8Array(object.material) : null;
   return privateComponent(asymmetricKey(object), type);

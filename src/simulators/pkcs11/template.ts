@@ -100,14 +100,15 @@ function isPrivate(template: readonly Attribute[], context: TemplateContext, cls
   return (defaultFlags(context.personality, cls, keyType, context.way) & FLAG.PRIVATE) !== 0;
 }
 
-/** Certificates have no key type. This value is stored in its place. */
+/** Certificates and data objects have no key type. This value is stored in its place. */
 export const NO_KEY = 0xffff_ffff;
 
 const USUAL_KEY_TYPES: readonly number[] = [CKK.RSA, CKK.EC, CKK.AES, CKK.DES3, CKK.DES2, CKK.GENERIC_SECRET];
 
 export function checkTemplate(template: readonly Attribute[], context: TemplateContext): CheckedTemplate {
   const cls = combined(ulongIn(template, CKA.CLASS), context.class);
-  const keyType = cls === CKO.CERTIFICATE ? NO_KEY : combined(ulongIn(template, CKA.KEY_TYPE), context.keyType);
+  const keyType =
+    cls === CKO.CERTIFICATE || cls === CKO.DATA ? NO_KEY : combined(ulongIn(template, CKA.KEY_TYPE), context.keyType);
   const classBit = CLASS_BIT[cls];
   if (classBit === undefined) refuse(CKR.ATTRIBUTE_VALUE_INVALID);
   const { moreKeyTypes = [], maxLabelBytes = Number.POSITIVE_INFINITY } = context.personality;

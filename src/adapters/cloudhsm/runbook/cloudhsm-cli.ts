@@ -26,8 +26,6 @@ export const CLOUDHSM_CLI = 'cloudhsm-cli';
 /** The same tool, with an admin logged in. */
 export const CLOUDHSM_CLI_ADMIN = `${CLOUDHSM_CLI}/admin`;
 
-const CLASS_NAMES = { secret: 'secret-key', public: 'public-key', private: 'private-key' } as const;
-
 const REFERENCE = (key: RunbookKey): RunbookBlank => ({
   name: `key reference of ${nameInBlank(key)}`,
   lookup: null,
@@ -51,7 +49,7 @@ export function filterOf(key: RunbookKey): { readonly text: string; readonly bla
     ...(key.id === '' ? [] : [`attr.id=0x${key.id}`]),
     ...(key.kcv === null || key.class !== 'secret' || lacksCheckValue(key) ? [] : [`attr.check-value=0x${key.kcv}`]),
   ];
-  if (facts.length > 0) return { text: `attr.class=${CLASS_NAMES[key.class]} ${facts.join(' ')}`, blanks: [] };
+  if (facts.length > 0) return { text: `attr.class=${key.class}-key ${facts.join(' ')}`, blanks: [] };
   const reference = REFERENCE(key);
   return { text: `key-reference=<${reference.name}>`, blanks: [reference] };
 }

@@ -5,7 +5,7 @@
  */
 
 import { type AttributeName, attributeFromKebab, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
-import { CKA_OF } from '../../pkcs11/attribute-codec.ts';
+import { CKA_OF, CKO_OF } from '../../pkcs11/attribute-codec.ts';
 import {
   bringPublicKey,
   bringWrappedKey,
@@ -27,7 +27,6 @@ import {
 import { COMPARE_BY_MAC, lacksCheckValue, setRights } from './cloudhsm-cli.ts';
 import {
   blankText,
-  CLASSES,
   command,
   expectRefusal,
   handleFor,
@@ -267,7 +266,7 @@ function unwrapKey({ args }: RunbookCall, key: RunbookKey): RunbookLine[] {
     return [brought, command(`${start}${nex(key)}`, [unwrapping]), ...attributeCorrections(key, copied)];
   }
   const { flags, blanks, notes } = namingOf(key);
-  const kind = `-noheader ${flags} -kc ${CLASSES[key.class]} -kt ${TYPES[key.type] ?? key.type}`;
+  const kind = `-noheader ${flags} -kc ${CKO_OF[key.class]} -kt ${TYPES[key.type] ?? key.type}`;
   return [
     brought,
     ...notes,

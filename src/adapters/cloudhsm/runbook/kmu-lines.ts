@@ -1,6 +1,7 @@
 /** The parts that lines of key_mgmt_util consist of: its numbers, the search for a key, and the name of a new key. */
 
-import { CKK, CKO } from '../../pkcs11/constants.ts';
+import { CKO_OF } from '../../pkcs11/attribute-codec.ts';
+import { CKK } from '../../pkcs11/constants.ts';
 import { keyOf, textOf } from '../../pkcs11/runbook/outputs.ts';
 import { isValue, labelOf, nameInBlank, type TypedLabel, typed } from '../../pkcs11/runbook/typed-line.ts';
 import { type RunbookBlank, type RunbookCall, type RunbookKey, type RunbookLine, words } from '../../runbook.ts';
@@ -14,7 +15,6 @@ export function idText(hex: string): string | null {
 
 export const KEY_MGMT_UTIL = 'key_mgmt_util';
 
-export const CLASSES = { secret: CKO.SECRET_KEY, public: CKO.PUBLIC_KEY, private: CKO.PRIVATE_KEY } as const;
 export const TYPES: Readonly<Record<string, number>> = {
   aes: CKK.AES,
   des3: CKK.DES3,
@@ -58,7 +58,7 @@ function search(key: RunbookKey): string | null {
   const type = TYPES[key.type];
   return facts.length === 0 || type === undefined
     ? null
-    : `findKey -c ${CLASSES[key.class]} -t ${type} ${facts.join(' ')}`;
+    : `findKey -c ${CKO_OF[key.class]} -t ${type} ${facts.join(' ')}`;
 }
 
 export const handleOf = (key: RunbookKey): RunbookBlank => ({

@@ -3,6 +3,7 @@ import { specsOf, tableOf } from '../../actions/action.ts';
 import { checkAddress, checkCustodiansAddress, readAddress } from './address.ts';
 import { checkVersion } from './check-version.ts';
 import { checkContents, writeList } from './contents.ts';
+import { putObject, removeObject, takeObject } from './objects.ts';
 import { putKey, removeKey } from './put-key.ts';
 import { askAgain, confirmKey, readReceipt, requireSuccessor, withdrawReceipt } from './receipts.ts';
 import { takeKey } from './take-key.ts';
@@ -17,6 +18,9 @@ export const PARCEL_ACTIONS = tableOf([
   checkContents,
   checkVersion,
   takeKey,
+  putObject,
+  removeObject,
+  takeObject,
   writeList,
   writeReadme,
   confirmKey,

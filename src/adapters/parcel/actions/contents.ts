@@ -20,16 +20,22 @@ const notFor = ({ folder }: Parcel): string =>
 const RENAMED = /^[^.].*\.wrap?(;\d+)?$/i;
 
 /** Blocks a folder without keys, and names the files that would be overlooked because of their names. */
-function fileFindings(parcel: Parcel): readonly Finding[] {
+function fileFindings(parcel: Parcel, isForObjects: boolean): readonly Finding[] {
   const { folder } = parcel;
   const renamed = namesIn(folder).filter((name) => RENAMED.test(name) && !name.endsWith(KEY_FILE));
   const [first] = renamed;
   const files = renamed.length === 1 ? `${first} is` : `${first} and ${renamed.length - 1} more files are`;
   const overlooked = `${files} not read, because the names of key files end in ${KEY_FILE}; use a copy of the folder that has kept its long names`;
   if (first !== undefined) return [block(`in ${folder}, ${overlooked}`)];
-  return parcel.packed().length > 0
-    ? []
-    : [block(`${folder} has no file of a key (*${KEY_FILE}); choose the right folder`)];
+  if (isForObjects) return [];
+  const objects = parcel.objects.current().length;
+  const others = `${folder} also has objects that no key takes along (${objects}); hsm-restore-objects restores them`;
+  return [
+    ...(objects > 0 ? [note(others)] : []),
+    ...(parcel.packed().length > 0
+      ? []
+      : [block(`${folder} has no file of a key (*${KEY_FILE}); choose the right folder`)]),
+  ];
 }
 
 export const checkContents = parcelAction({
@@ -45,10 +51,11 @@ export const checkContents = parcelAction({
         accepts: isPublicKey,
         description: 'The public half of the key pair that will unwrap',
       }),
+      objects: optional({ kind: 'boolean', description: 'true: the run takes other objects, so it needs no key file' }),
     }),
     outputs: {},
   },
-  preview(parcel, { 'public-key': publicKey }) {
+  preview(parcel, { 'public-key': publicKey, objects }) {
     const unsigned = parcel.hasSigners
       ? []
       : [
@@ -57,7 +64,7 @@ export const checkContents = parcelAction({
           ),
         ];
     if (publicKey !== undefined && !isFor(parcel, publicKey.pem)) return [block(notFor(parcel))];
-    return [...fileFindings(parcel), ...unsigned];
+    return [...fileFindings(parcel, objects === true), ...unsigned];
   },
   async perform(parcel, { args: { 'public-key': publicKey } }) {
     if (publicKey !== undefined && !isFor(parcel, publicKey.pem))

@@ -144,7 +144,7 @@ function packedKey(parcel: Parcel, args: ArgsOf<typeof input>, isOwnSalt: boolea
   const { like, 'wrapped-key': wrapped, 'public-key': publicKey, certificates } = args;
   const { locator, record } = like;
   const { class: keyClass, type, label, id } = locator;
-  if (keyClass === 'public' || record === undefined)
+  if ((keyClass !== 'secret' && keyClass !== 'private') || record === undefined)
     throw parcel.fail(
       'argument-invalid',
       `a parcel has no place for the ${keyClass} key "${labelText(label) ?? label}".`,

@@ -6,6 +6,7 @@ import { compareSealed } from './compare-sealed.ts';
 import { deleteKey } from './delete-key.ts';
 import { expectRefusal } from './expect-refusal.ts';
 import { exportKey } from './export-key.ts';
+import { exportDataObject, exportObject, openDataObject } from './export-object.ts';
 import { exportPublicKey } from './export-public-key.ts';
 import { findKey } from './find-key.ts';
 import { findKeys } from './find-keys.ts';
@@ -17,6 +18,7 @@ import { generateSuccessor } from './generate-successor.ts';
 import { generateSuccessorPair } from './generate-successor-pair.ts';
 import { getAttributes } from './get-attributes.ts';
 import { importKey } from './import-key.ts';
+import { deleteObject, importObject } from './import-object.ts';
 import { importPublicHalf } from './import-public-half.ts';
 import { importPublicKey } from './import-public-key.ts';
 import { restoreUsage, stopDecrypting, stopEncrypting } from './key-usage.ts';
@@ -50,6 +52,11 @@ export const PKCS11_ACTIONS = tableOf<Token>([
   importCertificates,
   deleteCertificates,
   reportCertificates,
+  exportObject,
+  exportDataObject,
+  openDataObject,
+  importObject,
+  deleteObject,
   requestCertificate,
   storeCertificate,
   setAttribute,

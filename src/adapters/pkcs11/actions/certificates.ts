@@ -103,7 +103,9 @@ export const reportCertificates = pkcs11Action({
         const names = lone.filter((object) => object.kind === kind).map(({ name }) => name);
         const others = names.length > MOST_NAMES ? ` and ${names.length - MOST_NAMES} more` : '';
         const which = `${words} stay on ${token.name}: ${names.slice(0, MOST_NAMES).join(', ')}${others}`;
-        return names.length === 0 ? [] : [note(`${which}. Copy them if your applications need them`)];
+        return names.length === 0
+          ? []
+          : [note(`${which}. If your applications need them, use the playbook copy-objects or hsm-backup-objects`)];
       });
     }),
   perform: async () => done({}),

@@ -157,7 +157,7 @@ export function placesOf(keyClass: KeyClass, type: KeyType): readonly Place[] {
       return type === 'rsa'
         ? [place(OBJECT_TYPE['public-wrap-key']), half(wrap), half(asymmetric)]
         : [half(asymmetric)];
-    case 'secret':
+    default:
       if (type === 'aes') return [place(OBJECT_TYPE['symmetric-key']), place(wrap)];
       if (type === 'generic-secret') return [place(OBJECT_TYPE['hmac-key'])];
       return [
