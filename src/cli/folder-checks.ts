@@ -66,7 +66,7 @@ const asksForSecret = ({ values }: DeviceSettings): boolean =>
 
 /** Keys must not be packed for a pair that no longer exists. The device knows better than the runs. */
 export async function pairFindings({ each }: Playbook, context: FolderContext): Promise<PlanFindings> {
-  const folder = context.devices.get(each.find(({ spec }) => spec.establishes === 'packed')?.target ?? '');
+  const folder = context.devices.get(each.find(({ spec }) => spec.role?.kind === 'pack')?.target ?? '');
   const facts = await folder?.device.folder?.();
   if (folder === undefined || facts === undefined) return { blocks: [], warnings: [] };
   const ledger = new Ledger();
