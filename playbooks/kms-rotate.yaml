@@ -93,6 +93,7 @@ each:
   - id: rotate
     do: account.rotate-key
     with: { key: "${{ key }}", key-material-id: "${{ steps.imported.key_material_id }}" }
+    timeout: 1h # KMS rotates in the background
   - do: account.check-usable
     with: { key: "${{ key }}" }
 

@@ -7,12 +7,13 @@
  * POSIX drops all locks that a process has on a file when the process closes any descriptor of that file
  * (https://www.sqlite.org/howtocorrupt.html §2.2). So only SQLite may open a lock file.
  */
-import { existsSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isAlive, markOf, type ProcessMark } from './process-mark.ts';
+import { fileExists } from './read-file.ts';
 import { openSqlite, type SqliteDatabase, sqliteCode, stateError } from './sqlite.ts';
 import { createPrivateFile, createSharedFile, fileError } from './write-file.ts';
 
@@ -101,7 +102,7 @@ export function isLocked(path: string): boolean {
   } catch (error) {
     if (sqliteCode(error) === 'SQLITE_BUSY') return true;
     // In a copy of a folder, the lock file may be missing. Claims delete theirs, perhaps at this moment.
-    if (isDamaged(error) || !existsSync(path)) return false;
+    if (isDamaged(error) || !fileExists(path)) return false;
     throw lockError(error, path);
   } finally {
     database?.close();

@@ -15,8 +15,8 @@ export const markOf = (pid: number): ProcessMark => ({ pid, started: startOf(pid
 
 export function isAlive(mark: ProcessMark): boolean {
   const started = startOf(mark.pid);
-  if (started !== undefined) return started === mark.started;
-  if (process.platform === 'linux') return false;
+  if (typeof started === 'string') return started === mark.started;
+  if (started === undefined && process.platform === 'linux') return false;
   try {
     process.kill(mark.pid, 0);
     return true;
@@ -26,15 +26,18 @@ export function isAlive(mark: ProcessMark): boolean {
   }
 }
 
-/** Returns undefined if the process does not exist or is a zombie, or if there is no /proc. */
-function startOf(pid: number): string | undefined {
+/**
+ * Returns undefined if the process does not exist or is a zombie, or if there is no /proc. Returns null if reading has
+ * failed for another reason, such as too many open files.
+ */
+function startOf(pid: number): string | null | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
     // Field 2 is the command in brackets. It may contain spaces and brackets, so the fields are counted from the last
     // bracket. Field 3 is the state.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     return fields[0] === 'Z' ? undefined : fields[19];
-  } catch {
-    return undefined;
+  } catch (error) {
+    return ['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '') ? undefined : null;
   }
 }

@@ -2,7 +2,7 @@
  * Reads files that an operator or a playbook names. Only regular files are allowed. Reading a named pipe may wait
  * forever, and a device such as /dev/zero never ends. Both would block the event loop, and then not even Ctrl-C works.
  */
-import { closeSync, constants, fstatSync, openSync, readdirSync, readSync } from 'node:fs';
+import { closeSync, constants, fstatSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { pemBlock, pemLabelOf } from '../encoding/pem.ts';
 import { contentLines } from '../encoding/text-form.ts';
@@ -97,6 +97,15 @@ const cleanBlock = (block: string, name: string, body: string): string =>
   body.includes(':')
     ? `${block.replaceAll(/[^\S\r\n]*(\r\n?|\n)[^\S\r\n]*/g, '\n').trim()}\n`
     : pemBlock(name, Buffer.from(body, 'base64'));
+
+/** Unlike `existsSync`, this throws `file-unreadable` if the file system gives no answer. */
+export function fileExists(path: string): boolean {
+  try {
+    return statSync(path, { throwIfNoEntry: false }) !== undefined;
+  } catch (cause) {
+    throw unreadableFile(path, 'The file', cause);
+  }
+}
 
 /** Returns the code of a system error for messages, such as `ENOENT`. */
 export const systemReason = (error: unknown): string =>

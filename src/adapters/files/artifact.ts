@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { ClearKey } from '../../keys/clear-key.ts';
-import { readRegularFile } from '../../storage/read-file.ts';
+import { readRegularFile, systemReason } from '../../storage/read-file.ts';
 import { writeWholeFile } from '../../storage/write-file.ts';
 import { ABSENT, applied, done } from '../actions/action.ts';
 import type { ActionResult, Expectation, Forecast, Reconciliation } from '../adapter.ts';
@@ -111,7 +111,11 @@ export async function reconcileArtifacts(
 function contentOf(path: string): Uint8Array | null {
   try {
     return readRegularFile(path);
-  } catch {
-    return null;
+  } catch (cause) {
+    if (['ENOENT', 'ENOTDIR', 'EISDIR', 'not a regular file'].includes(systemReason(cause))) return null;
+    throw new KeyferryError('file-unreadable', `cannot read ${path} (${systemReason(cause)})`, {
+      cause,
+      scope: 'item',
+    });
   }
 }

@@ -57,6 +57,15 @@ const SSH_OPTIONS = [
   'ServerAliveInterval=5',
   'ServerAliveCountMax=4',
   'ConnectTimeout=15',
+  // The operator's configuration may be meant for logins, and then breaks a connection that carries a command.
+  // OpenSSH before 8.7 lacks some of these options. The pattern replaces the operator's own, so it must cover all.
+  'IgnoreUnknown=*',
+  'RemoteCommand=none',
+  'SessionType=default',
+  'StdinNull=no',
+  'ForkAfterAuthentication=no',
+  'PermitLocalCommand=no',
+  'ExitOnForwardFailure=no',
 ].flatMap((option) => ['-o', option]);
 
 const BEAT_MS = 5_000;

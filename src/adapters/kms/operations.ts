@@ -23,6 +23,7 @@ export type OperationName =
   | 'GenerateMac'
   | 'GetKeyLastUsage'
   | 'GetKeyPolicy'
+  | 'GetKeyRotationStatus'
   | 'GetParametersForImport'
   | 'GetPublicKey'
   | 'ImportKeyMaterial'
@@ -126,6 +127,7 @@ const PROBES: { readonly [N in OperationName]?: Input<N> } = {
   GenerateMac: MAC,
   GetKeyLastUsage: { KeyId },
   GetKeyPolicy: { KeyId },
+  GetKeyRotationStatus: { KeyId },
   GetParametersForImport: { KeyId, WrappingAlgorithm: 'RSAES_OAEP_SHA_256', WrappingKeySpec: 'RSA_2048' },
   GetPublicKey: { KeyId },
   ImportKeyMaterial: {

@@ -107,7 +107,7 @@ export async function replicaProblems(kms: KmsConnection, ref: KeyRef, metadata:
       const problem = await replicaProblem(await replicaIn(kms, ref, region));
       if (problem !== null) problems.push(`${what} ${problem}`);
     } catch (error) {
-      if (!(error instanceof KeyferryError)) throw error;
+      if (!(error instanceof KeyferryError) || error.scope === 'transient') throw error;
       problems.push(`${what} cannot be checked: ${error.message} ${error.hint}`);
     }
   }

@@ -4,11 +4,12 @@
  * - The fingerprints of secrets that people can guess. The folder has them only sealed, so neither the side that packs
  *   nor a side that has closed the handover could compare such a key with its file.
  */
-import { appendFileSync, existsSync, readFileSync } from 'node:fs';
+import { appendFileSync, readFileSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { addTo } from '../../collections/lists-by-key.ts';
 import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
+import { fileExists } from '../../storage/read-file.ts';
 import { createPrivateFile, fileError } from '../../storage/write-file.ts';
 
 async function append(path: string, lines: readonly string[]): Promise<void> {
@@ -69,7 +70,7 @@ export class KnownFingerprints {
 
   /** False until the first call of `add`, also if that call adds nothing. */
   get exists(): boolean {
-    return existsSync(this.#path);
+    return fileExists(this.#path);
   }
 
   async add(entries: readonly KnownFingerprint[]): Promise<void> {

@@ -4,7 +4,6 @@
  * playbooks, a parcel is a device that holds the packed keys.
  */
 import { createHash, createPublicKey, type KeyObject, sign } from 'node:crypto';
-import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ErrorCode, ErrorScope } from '../../errors/codes.ts';
@@ -13,7 +12,15 @@ import { ADDRESS_FILE } from '../../keys/address-fingerprint.ts';
 import { type Fingerprint, fingerprintOf, sameFingerprint } from '../../keys/fingerprint.ts';
 import { type KeyRecord, type KeyRef, type Locator, labelHex, labelText } from '../../keys/key-record.ts';
 import { rsaFromSpki, spkiFromPem, spkiSha256 } from '../../keys/public-key.ts';
-import { pemFrom, readNamedFile, readRegularFile, systemReason, textFrom, unreadableFile } from '../../storage/read-file.ts';
+import {
+  fileExists,
+  pemFrom,
+  readNamedFile,
+  readRegularFile,
+  systemReason,
+  textFrom,
+  unreadableFile,
+} from '../../storage/read-file.ts';
 import { fileError, writeWholeFile } from '../../storage/write-file.ts';
 import type { ActingConnection } from '../actions/acting-device.ts';
 import { Contents, KEY_FILE, newList, sha256Of, signatureOf } from './contents.ts';
@@ -82,7 +89,7 @@ export class Parcel implements ActingConnection {
   get isBackup(): boolean {
     return [README_FILE, README_FILE.toLowerCase(), README_FILE.toUpperCase()].some((name) => {
       const path = join(this.folder, name);
-      return existsSync(path) && isBackupReadme(textFrom(readNamedFile(path)));
+      return fileExists(path) && isBackupReadme(textFrom(readNamedFile(path)));
     });
   }
 
@@ -164,7 +171,7 @@ export class Parcel implements ActingConnection {
       const packed = this.index.in(file);
       // Later revisions would hide the new file.
       if (this.index.after(file).length > 0) continue;
-      if (packed === undefined ? !existsSync(join(this.folder, file)) : this.#wasWrittenFor(packed, key)) return file;
+      if (packed === undefined ? !fileExists(join(this.folder, file)) : this.#wasWrittenFor(packed, key)) return file;
     }
   }
 

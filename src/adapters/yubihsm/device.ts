@@ -227,7 +227,7 @@ async function isServedSimulator(hsm: YubiHsm): Promise<boolean> {
   } catch (error) {
     // The session may not be allowed to read the certificate, and old devices have none. Such a device counts as
     // hardware.
-    if (error instanceof KeyferryError && error.native !== undefined) return false;
+    if (error instanceof KeyferryError && error.native !== undefined && error.scope !== 'transient') return false;
     throw error;
   }
 }

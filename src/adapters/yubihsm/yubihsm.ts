@@ -2,7 +2,9 @@
  * One YubiHSM 2 as the actions see it: its session, the rights of the authentication key, and the objects. Objects are
  * not cached, because reading one by type and id takes only one exchange.
  */
+
 import { randomInt } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { ErrorCode } from '../../errors/codes.ts';
 import { type ErrorDetails, KeyferryError } from '../../errors/keyferry-error.ts';
 import { actionsOver } from '../actions/action.ts';
@@ -46,6 +48,9 @@ export interface YubiHsmOptions {
 }
 
 const HIGHEST_ID = 0xfffe;
+
+const READ_ATTEMPTS = 7;
+const FIRST_PAUSE_MS = 5;
 
 export class YubiHsm {
   readonly name: string;
@@ -100,7 +105,7 @@ export class YubiHsm {
    */
   async call<Request, Reply>(command: Command<Request, Reply>, request: Request, what: string): Promise<Reply> {
     try {
-      return await this.#options.caller.call(command, request);
+      return await this.#withRetry(command, request);
     } catch (error) {
       if (!(error instanceof KeyferryError)) throw error;
       const name = commandName(command.code);
@@ -109,6 +114,19 @@ export class YubiHsm {
         ? error.message.replace(`could not ${name}:`, `could not ${what} (${name}):`)
         : `${error.message.replace(/\.$/, '')} (to ${what}).`;
       throw new KeyferryError(error.code, message, { ...error.toRecord(), device: this.name, cause: error });
+    }
+  }
+
+  /** A command that only reads is sent again while the device is busy, because a failed read is no answer. */
+  async #withRetry<Request, Reply>(command: Command<Request, Reply>, request: Request): Promise<Reply> {
+    for (let attempt = 1; ; attempt += 1) {
+      try {
+        return await this.#options.caller.call(command, request);
+      } catch (error) {
+        const isBusy = error instanceof KeyferryError && error.code === 'device-busy';
+        if (!isBusy || command.effect !== 'read' || attempt >= READ_ATTEMPTS) throw error;
+        await sleep(FIRST_PAUSE_MS * 2 ** (attempt - 1));
+      }
     }
   }
 

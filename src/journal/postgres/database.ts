@@ -182,7 +182,8 @@ export class Database {
         if (cause instanceof KeyferryError) throw cause;
         const code = cause instanceof Error && 'code' in cause ? String(cause.code) : '';
         const isBeingRestored = code === '3D000' && prepared.has(this.#place);
-        const isRefused = /^[0-9A-Z]{5}$/.test(code) && !PASSING.test(code) && !isBeingRestored;
+        // Codes of the system, such as EPIPE, can look like an SQLSTATE. Only errors of the server have a severity.
+        const isRefused = cause instanceof Error && 'severity' in cause && !PASSING.test(code) && !isBeingRestored;
         await this.close();
         const text = cause instanceof Error ? cause.message || code : String(cause);
         // The client says this when the connection was lost between two queries.

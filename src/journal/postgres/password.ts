@@ -37,14 +37,25 @@ export function passwordFor(place: Place): string {
   });
 }
 
+/**
+ * For its default socket folder, libpq looks for lines with the host `localhost`. That folder is chosen when libpq is
+ * built: PostgreSQL itself has /tmp, and the distributions of Linux have one of the others.
+ */
+const DEFAULT_SOCKET_FOLDERS: readonly string[] = ['/tmp', '/var/run/postgresql', '/run/postgresql'];
+
 function storedPassword(path: string, { host, port, database, user }: Place): string | undefined {
   requireTrustworthy(path, { isSecret: true });
-  const wanted = [host, String(port), database, user];
+  const wanted = [
+    DEFAULT_SOCKET_FOLDERS.includes(host) ? [host, 'localhost'] : [host],
+    [String(port)],
+    [database],
+    [user],
+  ];
   for (const line of textFrom(readNamedFile(path, 'The password file')).split(/\r?\n/)) {
     if (line.startsWith('#')) continue;
     const fields = [...line.matchAll(FIELD)].map(([, field = '']) => field);
     const [, , , , password] = fields;
-    const isMeant = wanted.every((value, index) => fields[index] === '*' || unescaped(fields[index]) === value);
+    const isMeant = wanted.every((values, index) => fields[index] === '*' || values.includes(unescaped(fields[index])));
     if (isMeant && password !== undefined) return unescaped(password);
   }
   return undefined;

@@ -1,8 +1,8 @@
 /**
- * Carries out what is due by the clock of the simulated service: imported material expires, and keys are deleted after
- * their waiting period.
+ * Carries out what is due by the clock of the simulated service: slow rotations end, imported material expires, and
+ * keys are deleted after their waiting period.
  */
-import { deletionIn, type KeyRecord } from './key-record.ts';
+import { deletionIn, type KeyRecord, rotatedTo } from './key-record.ts';
 import { type Entry, type KeyStore, withoutBytes } from './key-store.ts';
 
 /**
@@ -36,6 +36,11 @@ function dueEntries(store: KeyStore, key: KeyRecord, { nowMs, isRelated }: Due):
       ...aliases.map(({ name }): Entry => ({ kind: 'no-alias', name })),
       ...grants.map(({ id }): Entry => ({ kind: 'no-grant', id })),
     ];
+  }
+  if (key.rotating !== undefined && key.rotating.endMs <= nowMs) {
+    const { rotating, ...rest } = key;
+    const next = key.materials.find(({ id, bytes }) => id === rotating.materialId && bytes !== null);
+    return [{ kind: 'key', key: next === undefined ? rest : rotatedTo(key, next, rotating.endMs) }];
   }
   const expired = key.materials.filter(
     ({ bytes, validToMs }) => bytes !== null && validToMs !== null && validToMs <= nowMs,

@@ -9,7 +9,7 @@ import { type FaultPlan, faultsSetting, type PlannedFault } from '../planned-fau
  * and closes the connection. lose-reply: does the work and closes the connection. delay: does the work and answers `ms`
  * later. stale: does the work, but the next `reads` reads of the key or alias, and all reads within `ms`, return the
  * old state. With `isFlipping`, every second read returns the new state. As long as reads do not show a new key, no
- * operation can use it.
+ * operation can use it. slow-rotation: RotateKeyOnDemand only starts the rotation, which ends `ms` later.
  */
 const KMS_FAULT_KINDS = [
   'throttle',
@@ -20,6 +20,7 @@ const KMS_FAULT_KINDS = [
   'lose-reply',
   'delay',
   'stale',
+  'slow-rotation',
 ] as const;
 export type KmsFaultKind = (typeof KMS_FAULT_KINDS)[number];
 
@@ -27,7 +28,7 @@ export interface KmsFault extends PlannedFault {
   /** Name of the operation, such as `ImportKeyMaterial`, or `*` for every operation. */
   readonly operation: string;
   readonly kind: KmsFaultKind;
-  /** Milliseconds for `delay` (default 10) and `stale` (default 0). */
+  /** Milliseconds for `delay` (default 10), `stale` and `slow-rotation` (default 0). */
   readonly ms?: number;
   /** Only for `stale`: the number of reads that return the old state. Default: 1. */
   readonly reads?: number;

@@ -75,6 +75,19 @@ export interface KeyRecord {
   /** Automatic rotation. Null: it is off. */
   readonly rotation: { readonly periodDays: number; readonly sinceMs: number } | null;
   readonly onDemandRotations: number;
+  /** A rotation on demand that has started and not ended. `materialId` names the material that will be current. */
+  readonly rotating?: { readonly materialId: string; readonly startMs: number; readonly endMs: number };
+}
+
+/** Returns the key after a rotation to this material. */
+export function rotatedTo({ rotating: _ended, ...key }: KeyRecord, next: Material, nowMs: number): KeyRecord {
+  const materials: readonly Material[] = [
+    ...key.materials
+      .filter((material) => material.id !== next.id)
+      .map((material): Material => (material.state === 'CURRENT' ? { ...material, state: 'NON_CURRENT' } : material)),
+    { ...next, state: 'CURRENT', rotatedMs: nowMs },
+  ];
+  return { ...key, materials, onDemandRotations: key.onDemandRotations + 1 };
 }
 
 export interface AliasRecord {

@@ -95,7 +95,7 @@ export class KeyStore implements StateView {
     return this.#secret;
   }
 
-  /** The next time at which key material expires or a key is deleted. It may be too early, but never too late. */
+  /** The next time at which something is due, see deadlines.ts. It may be too early, but never too late. */
   get nextDeadlineMs(): number {
     return this.#nextDeadlineMs;
   }
@@ -204,6 +204,7 @@ export class KeyStore implements StateView {
     const times = [
       // Whether the replicas of a primary key still exist can change at any time.
       key.deletion?.isWaiting === true ? 0 : key.deletion?.atMs,
+      key.rotating?.endMs,
       ...key.materials.map(({ bytes, validToMs }) => (bytes === null ? null : validToMs)),
     ];
     for (const ms of times) if (ms != null && ms < this.#nextDeadlineMs) this.#nextDeadlineMs = ms;

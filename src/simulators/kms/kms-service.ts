@@ -18,7 +18,7 @@ import { NOT_SIMULATED, OPERATIONS } from './operation-table.ts';
 import { Regions } from './regions.ts';
 import { RequestQuotas, throttle } from './request-quotas.ts';
 import { jsonResponse, refuse, ServiceError } from './service-error.ts';
-import { EXAMPLE_CREDENTIALS, requireSignature } from './signature-v4.ts';
+import { EXAMPLE_CREDENTIALS, requireSignature, signedRegion } from './signature-v4.ts';
 
 export { DroppedConnection, type HttpRequest, type HttpResponse } from './kms-server.ts';
 
@@ -100,6 +100,7 @@ class SimulatedKms implements KmsService {
   readonly #quotas: RequestQuotas;
   readonly #staleness = new Staleness();
   readonly #clock: () => number;
+  readonly #others = new Map<string, SimulatedKms>();
   #isClosed = false;
 
   constructor(options: KmsServiceOptions) {
@@ -116,6 +117,8 @@ class SimulatedKms implements KmsService {
   }
 
   async respond(request: HttpRequest): Promise<HttpResponse> {
+    const other = this.#otherRegion(signedRegion(request));
+    if (other !== undefined) return await other.respond(request);
     const requestId = randomUUID();
     try {
       return this.#dated(jsonResponse(200, requestId, await this.#answer(request, requestId)));
@@ -123,6 +126,17 @@ class SimulatedKms implements KmsService {
       if (!(error instanceof ServiceError)) throw error;
       return this.#dated(jsonResponse(error.status, requestId, error.body));
     }
+  }
+
+  /**
+   * A client with one endpoint sends it the requests for all Regions. They are served if the state folder has that
+   * Region. For any other Region, the signature is refused, as in AWS.
+   */
+  #otherRegion(region: string | undefined): SimulatedKms | undefined {
+    if (region === undefined || region === this.region || this.#options.stateDir === null) return undefined;
+    if (!this.#others.has(region) && this.#regions.names().includes(region))
+      this.#others.set(region, new SimulatedKms({ ...this.#options, region }));
+    return this.#others.get(region);
   }
 
   /** The SDK compares this date with the clock of its computer. */
@@ -133,6 +147,7 @@ class SimulatedKms implements KmsService {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    for (const other of this.#others.values()) await other.close();
     await this.#wrappingKeys.close();
     this.#store.close();
     this.#regions.close();
@@ -194,6 +209,7 @@ class SimulatedKms implements KmsService {
       secret: store.secret,
       wrappingKeys: this.#wrappingKeys,
       areTokensLenient: this.#options.tokens === 'lenient',
+      rotationMs: faults.find(({ kind }) => kind === 'slow-rotation')?.ms ?? 0,
       change: (act) =>
         store.change(() => {
           const change = act(view);

@@ -18,6 +18,8 @@ export interface OperationContext {
   readonly secret: Buffer;
   readonly wrappingKeys: WrappingKeys;
   readonly areTokensLenient: boolean;
+  /** How long a rotation of imported material takes, in milliseconds. */
+  readonly rotationMs: number;
   /**
    * Makes one atomic change. `act` sees the newest state and returns the new entries and the result. If it throws,
    * nothing changes.

@@ -21,7 +21,7 @@ export class Regions {
 
   /** The other Regions that have a key with this id, sorted. */
   having(id: string, nowMs: number): readonly string[] {
-    return this.#names().filter((region) => {
+    return this.names().filter((region) => {
       const key = this.#newest(region).key(id);
       return (
         key !== undefined && (key.deletion === null || key.deletion.isWaiting === true || key.deletion.atMs > nowMs)
@@ -65,7 +65,8 @@ export class Regions {
     for (const store of this.#stores.values()) store.close();
   }
 
-  #names(): readonly string[] {
+  /** The other Regions that the account has used, sorted. */
+  names(): readonly string[] {
     const { account, region: home } = this.#home;
     const prefix = stateName({ account, region: '' });
     const files = this.#stateDir === null ? [] : readdirSync(this.#stateDir);

@@ -67,6 +67,10 @@ export function requireSignature(request: HttpRequest, rules: SignatureRules): v
     );
 }
 
+/** Returns the Region for which a request claims to be signed. */
+export const signedRegion = ({ headers }: HttpRequest): string | undefined =>
+  /Credential=[^/]*\/[^/]*\/([^/]+)\//.exec(headers.authorization ?? '')?.[1];
+
 function readAuthorization(header: string | undefined): Authorization {
   if (header === undefined || header === '')
     return refuse('MissingAuthenticationTokenException', 'Missing Authentication Token');

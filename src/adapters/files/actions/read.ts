@@ -5,7 +5,7 @@ import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { spkiFromPem } from '../../../keys/public-key.ts';
 import { WRAP_MECHANISMS } from '../../../keys/wrap-mechanism.ts';
 import { object, optional, path, required } from '../../../schema/shape.ts';
-import { pemFrom, readRegularFile } from '../../../storage/read-file.ts';
+import { pemFrom, readRegularFile, systemReason } from '../../../storage/read-file.ts';
 import { block, done } from '../../actions/action.ts';
 import { LARGEST_ARTIFACT_BYTES, readBytes } from '../artifact.ts';
 import { fileAction } from '../connection.ts';
@@ -62,8 +62,8 @@ export function contentProblem(file: string, kind: string | undefined): string |
     if (kind === 'public-key') spkiFromPem(pemFrom(bytes));
     return null;
   } catch (error) {
-    return kind !== 'public-key'
-      ? 'cannot be read as a file'
-      : `is not a public key: ${error instanceof KeyferryError ? error.message : 'It cannot be read.'}`;
+    return error instanceof KeyferryError
+      ? `is not a public key: ${error.message}`
+      : `cannot be read as a file (${systemReason(error)})`;
   }
 }

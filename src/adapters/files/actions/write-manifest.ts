@@ -5,6 +5,7 @@
 import { rm } from 'node:fs/promises';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { object, path, required } from '../../../schema/shape.ts';
+import { systemReason } from '../../../storage/read-file.ts';
 import { ABSENT, block, done } from '../../actions/action.ts';
 import { writeArtifact } from '../artifact.ts';
 import { type FilesConnection, fileAction } from '../connection.ts';
@@ -84,7 +85,8 @@ async function earlierManifest(file: string): Promise<ManifestFile | 'foreign' |
     const isList = manifest.rows.length === 0 || manifest.rows.some(({ values }) => values.path !== undefined);
     return isList ? { path: file, manifest } : 'foreign';
   } catch (error) {
-    if (error instanceof KeyferryError) return 'foreign';
+    const isFile = !['EISDIR', 'not a regular file'].includes(systemReason((error as Error).cause));
+    if (error instanceof KeyferryError && (error.code !== 'file-unreadable' || !isFile)) return 'foreign';
     throw error;
   }
 }

@@ -15,6 +15,7 @@ import {
   refusePendingDeletion,
   requireOrigin,
   requireState,
+  rotatedTo,
   seconds,
   stateOf,
 } from '../key-record.ts';
@@ -75,6 +76,7 @@ export const getKeyRotationStatus = readOperation({ KeyId: requiredKeyId }, ({ v
   return {
     KeyId: keyArn(place, key.id),
     KeyRotationEnabled: rotation !== null && key.deletion === null,
+    ...(key.rotating === undefined ? {} : { OnDemandRotationStartDate: seconds(key.rotating.startMs) }),
     ...(rotation === null
       ? {}
       : {
@@ -101,7 +103,7 @@ const isMissingSomewhere = (
     }));
 
 export const rotateKeyOnDemand = changeOperation({ KeyId: requiredKeyId }, (context, { KeyId }) => {
-  const { place, nowMs, change } = context;
+  const { place, nowMs, rotationMs, change } = context;
   return change((state) => {
     const key = symmetricKey(state, place, KeyId);
     const arn = keyArn(place, key.id);
@@ -110,14 +112,11 @@ export const rotateKeyOnDemand = changeOperation({ KeyId: requiredKeyId }, (cont
     requireState(key, place, 'Enabled');
     if (key.onDemandRotations >= MAX_ON_DEMAND)
       refuse('LimitExceededException', `The key was rotated on demand ${MAX_ON_DEMAND} times already.`);
+    if (key.rotating !== undefined) refuse('ConflictException', `A rotation of ${arn} is in progress.`);
     const next = nextMaterial(key, context);
-    const materials: readonly Material[] = [
-      ...key.materials
-        .filter((material) => material.id !== next.id)
-        .map((material): Material => (material.state === 'CURRENT' ? { ...material, state: 'NON_CURRENT' } : material)),
-      { ...next, state: 'CURRENT', rotatedMs: nowMs },
-    ];
-    const rotated: KeyRecord = { ...key, materials, onDemandRotations: key.onDemandRotations + 1 };
+    const rotating = { materialId: next.id, startMs: nowMs, endMs: nowMs + rotationMs };
+    const isSlow = rotationMs > 0 && key.origin === 'EXTERNAL';
+    const rotated = isSlow ? { ...key, rotating } : rotatedTo(key, next, nowMs);
     return { entries: [{ kind: 'key', key: rotated }], result: { KeyId: arn } };
   });
 });
