@@ -23,7 +23,7 @@ const COMMANDS =
  * other places, as in "keyferry plan shows the reason", it is a part of the sentence.
  */
 const PRINTED = new RegExp(
-  String.raw`(?<=: |\(|"|\b(?:with|see|and|or|then) )keyferry ((?:${COMMANDS})(?: (?!(?:and|or|then) )(?:'[^'\n]*'|\\'|[\w@%+=/-]|[.,:](?=[\w./]))+)*)(?=[.,;)"\\]|$| (?:and|or|then) | \S*\[)`,
+  String.raw`(?<=: |\(|"|\b(?:with|see|and|or|then) )keyferry ((?:${COMMANDS})(?: (?!(?:and|or|then|shows) )(?:'[^'\n]*'|\\'|[\w@%+=/-]|[.,:](?=[\w./]))+)*)(?=[.,;)"\\]|$| (?:and|or|then) | \S*\[)`,
   'gm',
 );
 

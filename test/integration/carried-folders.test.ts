@@ -1,7 +1,9 @@
 /** Handovers and backups open after mail, git, editors and a Mac have had their files, and real changes are noticed. */
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { Contents } from '../../src/adapters/parcel/contents.ts';
+import { FolderSite } from '../support/folder-site.ts';
 import { backUp, PlaybookSite, withTokens } from '../support/playbook-site.ts';
 import { done, openSample } from '../support/stored-sample.ts';
 
@@ -77,4 +79,25 @@ test('the backup of a YubiHSM is restored after a conversion, as bytes and as ba
   const inputs = ['-i', 'files=backup/*.wrapped', '-i', 'wrap_key=env:WRAP_KEY'];
   // The spare device has the authentication key of the factory already.
   expect(await site.json('run', 'yubihsm-restore', ...inputs, '--yes')).toMatchObject(done(2, 1));
+});
+
+test('a signature that cannot be read is an error, and no missing signature', async () => {
+  const { stick, london } = await handover();
+  const signature = join(stick, 'list-0248b772283b.sig');
+  rmSync(signature);
+  symlinkSync(signature, signature);
+  const { code, stderr } = await london.run('plan', 'handover-5-accept');
+  expect([code, stderr]).toEqual([2, expect.stringMatching(/The signature .* cannot be read \(ELOOP\)/)]);
+});
+
+test('a rollback reads each file of a folder a few times, and not once for each key', async () => {
+  const count = 20;
+  const site = new FolderSite();
+  await site.fill('source', count, 0);
+  await site.open('target');
+  const { run } = await site.json('run', 'handover-2-pack', ...site.address, '--yes');
+  const reads = vi.spyOn(Contents.prototype, 'read');
+  onTestFinished(() => reads.mockRestore());
+  expect((await site.json('rollback', String(run), '--yes')).summary).toMatchObject({ rolledBack: count });
+  expect(reads.mock.calls.length).toBeLessThan(8 * count);
 });

@@ -3,8 +3,9 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Database } from '../../src/journal/postgres/database.ts';
+import { passwordFor } from '../../src/journal/postgres/password.ts';
 import { runCli } from '../support/cli-in-process.ts';
 import { GUARDED, PostgresServer } from '../support/postgres.ts';
 import { errorOf } from '../support/shared-site.ts';
@@ -124,4 +125,22 @@ test('a database that cannot store every label, and an address with two hosts, a
       code: 'usage',
       message: expect.stringContaining('several hosts'),
     });
+});
+
+test('an error of the socket is a lost connection, although its code looks like one of the server', async () => {
+  const database = new Database((await server.createDatabase()).url());
+  const broken = Object.assign(new Error('write EPIPE'), { code: 'EPIPE', syscall: 'write' });
+  await expect(database.transaction(() => Promise.reject(broken))).rejects.toMatchObject({ scope: 'transient' });
+  await expect(database.transaction((query) => query('SELECT nothing'))).rejects.toMatchObject({ scope: 'run' });
+  await database.close();
+});
+
+test('a line for localhost counts for the default socket folder, and for no other', () => {
+  const path = join(dir, 'local-passwords');
+  writeFileSync(path, 'localhost:*:*:anna:secret\n', { mode: 0o600 });
+  vi.stubEnv('PGPASSFILE', path);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const place = { port: 5432, database: 'keys', user: 'anna' };
+  expect(passwordFor({ ...place, host: '/var/run/postgresql' })).toBe('secret');
+  expect(() => passwordFor({ ...place, host: '/srv/sockets' })).toThrow('asks for the password');
 });

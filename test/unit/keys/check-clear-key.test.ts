@@ -141,3 +141,21 @@ describe('materialProblem', () => {
     expect(materialProblem('a SYMMETRIC_DEFAULT key', 32, 32, randomBytes(32))).toBeNull();
   });
 });
+
+describe('a file with a private key', () => {
+  const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  const pem = privateKey.export({ type: 'sec1', format: 'pem' });
+  const bag = ['pkcs12', '-export', '-nocerts', '-passout', 'pass:x'];
+  it.each([
+    [
+      'after its parameters',
+      () => `-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n${pem}`,
+    ],
+    ['in base64', () => privateKey.export({ type: 'pkcs8', format: 'der' }).toString('base64')],
+    ['encrypted', () => privateKey.export({ type: 'pkcs8', format: 'der', cipher: 'aes-256-cbc', passphrase: 'x' })],
+    ['as a JSON Web Key', () => JSON.stringify(privateKey.export({ format: 'jwk' }))],
+    ['in PKCS#12', () => execFileSync('openssl', bag, { input: pem })],
+  ])('is named as such: %s', (_, content) => {
+    expect(checkClearKey('aes', Buffer.from(content())).problem).toMatch(/private keys?[,;] (and )?only secret keys/);
+  });
+});

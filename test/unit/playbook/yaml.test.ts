@@ -132,6 +132,17 @@ describe('unquoted expressions', () => {
   });
 });
 
+test('a key that is given twice is found among many, also in another spelling', () => {
+  const lines = Array.from({ length: 30_000 }, (_, index) => `k${index}: 1\n`).join('');
+  expect(read(`${lines}"k7": 2\n`).said).toEqual(['30001:1: k7 appears twice']);
+});
+
+test.each([41, 100_000])('the refusal of %i levels names the limit', (levels) => {
+  expect(read(`a: ${'['.repeat(levels)}${']'.repeat(levels)}\n`).said).toEqual([
+    expect.stringContaining('at most 40 levels'),
+  ]);
+});
+
 test('text nested too deeply is a problem, not a crash', () => {
   expect(read(`a: ${'['.repeat(100)}${']'.repeat(100)}\n`).said[0]).toMatch(/nested too deeply/);
   expect(read('['.repeat(20_000)).said.length).toBeGreaterThan(0);

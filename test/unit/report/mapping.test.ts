@@ -1,7 +1,7 @@
 /** Tests the list of old and new key names for the people who change the applications. */
 import { expect, it } from 'vitest';
 import type { StoredItem } from '../../../src/journal/journal.ts';
-import { mappingCsv, mappingEnv, mappingJson, mappingsOf } from '../../../src/report/mapping.ts';
+import { type Mapping, mappingCsv, mappingEnv, mappingJson, mappingsOf } from '../../../src/report/mapping.ts';
 import type { RunRecord } from '../../../src/report/run-record.ts';
 
 const locator = {
@@ -62,3 +62,22 @@ it('writes each variable once, with a name that a shell accepts', async () => {
     'KEY_STUCK=02',
   ]);
 });
+
+it.each([
+  [['db', 'db', 'db-2'], ['KEY_DB', 'KEY_DB_3', 'KEY_DB_2'], ['KEY_DB_3']],
+  [
+    ['db-2', 'db', 'DB', 'db', 'db-4'],
+    ['KEY_DB_2', 'KEY_DB', 'KEY_DB_5', 'KEY_DB_3', 'KEY_DB_4'],
+    ['KEY_DB_5', 'KEY_DB_3'],
+  ],
+  [['密钥', 'ключ'], ['KEY__', 'KEY___2'], ['KEY___2']],
+])(
+  'gives each of the labels %j a variable of its own, and names those with a number',
+  async (labels, names, numbered) => {
+    const keys = labels.map((label) => ({ label, new_id: '01' }) as Mapping);
+    const renamed: string[] = [];
+    const lines = await linesOf(mappingEnv({ runs: [], keys }, (_, name) => renamed.push(name)));
+    expect(lines.slice(1)).toEqual(names.map((name) => `${name}=01`));
+    expect(renamed).toEqual(numbered);
+  },
+);

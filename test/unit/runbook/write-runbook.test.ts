@@ -324,6 +324,40 @@ describe('a label with special characters', () => {
     expect(scriptsOf(runbook)).toContain('<another label> :=');
   });
 
+  test.each([
+    ['__db__', String.raw`\_\_db\_\_`],
+    ['![x](x.png)', String.raw`!\[x\](x.png)`],
+    ['*a* ~b~ $c$ &amp;', String.raw`\*a\* \~b\~ \$c\$ \&amp;`],
+    ['`openssl x`', '\\`openssl x\\`'],
+    ['http://a  b', String.raw`http\://a &nbsp;b`],
+    ['db_main', 'db_main'],
+  ])('stays text in Markdown: %s', async (label, escaped) => {
+    const text = textOf(await written({ playbook: 'hsm-to-hsm', records: [aRecord(label)] }));
+    const quoted = text.match(/(?<=(?:Key|label|CKA_LABEL =) ")[^"]*/g) ?? [];
+    expect(new Set(quoted.filter((each) => !/^(keyferry|transit)/.test(each)))).toEqual(new Set([escaped]));
+  });
+
+  test('a command under the item of a list is indented enough to be code', async () => {
+    const text = textOf(await written({ playbook: 'cluster-to-cluster', records: [aRecord('__db__')] }));
+    const lines = text.split('\n').filter((line) => line.includes('__db__'));
+    expect(lines).not.toEqual([]);
+    expect(lines.filter((line) => !line.startsWith('      '))).toEqual([]);
+  });
+
+  test('never becomes an option, and two keys get a blank each', async () => {
+    const of = { playbook: 'cluster-to-cluster', records: [aRecord('--session'), aRecord('-h')] };
+    for (const adapters of [ADAPTERS, WITH_KEY_MGMT_UTIL]) {
+      const lines = scriptsOf(await written(of, adapters)).split('\n');
+      expect(lines.filter((line) => / (--label|-l) "?-/.test(line))).toEqual([]);
+    }
+    expect(scriptsOf(await written(of))).toContain('<another label> :=\n<another label 2> :=');
+  });
+
+  test('is not expanded by the shell that starts cmu', async () => {
+    const script = scriptsOf(await written({ playbook: 'classic-to-cloudhsm', records: [aRecord('$(id)!')] }));
+    expect(script).toContain("cmu list -label='$(id)!'");
+  });
+
   test('a key that nothing tells apart is looked for by people', async () => {
     const runbook = await written({
       playbook: 'cluster-to-cluster',

@@ -106,3 +106,12 @@ test('shapes in words and as types of expressions', () => {
     'map',
   ]);
 });
+
+test.each([
+  ['596h', undefined],
+  ['597h', 'is too long: a duration can be at most 596h (24 days)'],
+  ['99999999999999s', 'is too long: a duration can be at most 596h (24 days)'],
+  ['0s', 'must be at least 1ms'],
+])('the duration %s is allowed, or its refusal names the limit', (text, problem) => {
+  expect(valueProblem(text, { kind: 'duration' })).toBe(problem);
+});

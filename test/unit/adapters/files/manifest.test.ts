@@ -233,3 +233,13 @@ test('a device is asked about each key once, however many files name it', async 
     'k1',
   ]);
 });
+
+test.each([
+  ['aad', `a,k,${'a'.repeat(20_000_000)}`, '2:5'],
+  ['path', `"${'""'.repeat(5_000_000)}",k,`, '2:1'],
+])('a huge cell in the column %s blocks its row with a short reason', async (column, row, place) => {
+  expect(await decisions(aManifest(`path,key,aad\n${row}\nb,k,\n`))).toEqual([
+    [expect.stringMatching(/^.{1,20}$/), `files.csv:${place}: ${column} is longer than 1048576 characters`],
+    'b',
+  ]);
+});

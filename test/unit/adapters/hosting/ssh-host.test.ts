@@ -1,5 +1,6 @@
 /** Tests the engine's side of a connection. A program stands for ssh and for the keyferry on the other host. */
-import { mkdtempSync, symlinkSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir, uptime } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -89,4 +90,27 @@ describe('within a minute, a silent host ends', () => {
     await expect(call).rejects.toMatchObject({ ...LOST, outcome: 'unknown' });
     await host.close();
   });
+});
+
+test('ssh overrides the settings that are meant for logins', async () => {
+  const logins = [
+    'RemoteCommand tmux',
+    'RequestTTY force',
+    'SessionType none',
+    'StdinNull yes',
+    'ForkAfterAuthentication yes',
+  ];
+  const config = join(dir, 'config');
+  writeFileSync(config, ['IgnoreUnknown UseKeychain', 'UseKeychain yes', 'HostName 127.0.0.1', ...logins].join('\n'));
+  const { PATH } = process.env;
+  const recorded = join(dir, 'arguments');
+  const record = `(await import('node:fs')).writeFileSync('${recorded}', JSON.stringify(process.argv.slice(2)));\n`;
+  await (await start(record + GREETING + OPENS)).close();
+  // With -G, the real ssh prints its settings and connects nowhere.
+  const args = ['-F', config, '-G', ...JSON.parse(readFileSync(recorded, 'utf8'))];
+  const settings = execFileSync('ssh', args, { env: { PATH }, encoding: 'utf8' }).split('\n');
+  expect(settings).toEqual(
+    expect.arrayContaining(['requesttty false', 'sessiontype default', 'stdinnull no', 'forkafterauthentication no']),
+  );
+  expect(settings).not.toContain('remotecommand tmux');
 });

@@ -36,7 +36,7 @@ interface Desk {
 }
 
 async function desk(options: BentOptions = {}, creation: Readonly<Record<string, unknown>> = {}): Promise<Desk> {
-  const kms = await aKmsService({ clock: Date.now, tokens: 'lenient' });
+  const kms = await aKmsService({ clock: Date.now, tokens: 'lenient', ...options.service });
   const { device, sent } = await openBentKms({ ...options, reached: kms.service });
   const key = await createdKey(device, creation);
   const KeyId = key.locator.id;
@@ -162,6 +162,48 @@ describe('new material', () => {
       /the new material .* stays: the KMS key uses it/,
     );
     expect(await site.materials()).toEqual(['NON_CURRENT', `CURRENT ${KEPT_IN}`]);
+  });
+});
+
+describe('a rotation in the background', () => {
+  /** The clock of the service advances by a second with each request, and the rotation takes a minute. */
+  async function slowRotation(options: BentOptions, kind: 'slow-rotation' | 'stale' = 'slow-rotation') {
+    let nowMs = Date.now();
+    const clock = (): number => {
+      nowMs += 500;
+      return nowMs;
+    };
+    const faults = { faults: [{ operation: 'RotateKeyOnDemand', kind, ms: 60_000 }] };
+    const site = await desk({ settle: { reads: 2, intervalMs: 1 }, ...options, service: { clock, faults } });
+    const { outputs } = await site.device.perform(await newImport(site));
+    return { site, call: rotation(site, outputs.key_material_id) };
+  }
+  const ROTATED = ['NON_CURRENT', `CURRENT ${KEPT_IN}`];
+  const settle = { reads: 2, intervalMs: 1, newKeyMs: 300_000 };
+
+  it('is awaited as long as KMS shows it', async () => {
+    const { site, call } = await slowRotation({});
+    expect(await site.device.perform(call)).toEqual({ outputs: {}, violations: [] });
+    expect([site.count('GetKeyRotationStatus') > 3, await site.materials()]).toEqual([true, ROTATED]);
+  });
+
+  it.each([
+    [
+      'the caller may not read its status',
+      { bend: answering('GetKeyRotationStatus', refusal('AccessDeniedException')) },
+      'slow-rotation',
+    ],
+    ['reads do not show it', {}, 'stale'],
+  ] as const)('is awaited for settle-new-key if %s', async (_, options, kind) => {
+    const { site, call } = await slowRotation({ ...options, settle }, kind);
+    expect(await site.device.perform(call)).toEqual({ outputs: {}, violations: [] });
+  });
+
+  it('is not taken for absent after a lost reply', async () => {
+    const { site, call } = await slowRotation({ bend: losing('RotateKeyOnDemand') });
+    await caught(site.device.perform(call));
+    expect((await site.device.reconcile(call, null)).state).toBe('done');
+    expect([site.count('RotateKeyOnDemand'), await site.materials()]).toEqual([1, ROTATED]);
   });
 });
 

@@ -1,5 +1,6 @@
 /** find-key accepts the spellings in which people and other programs write the name of a key. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { ObjectIndex } from '../../../../src/adapters/pkcs11/object-index.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { makeKey, openBent } from '../../../support/pkcs11-devices.ts';
 
@@ -31,4 +32,22 @@ test('a key with exactly this label comes before a key whose id has another spel
   expect(await idOf('0x0a')).toBe('0b');
   expect(await idOf('0A')).toBe('0a');
   await expect(idOf('0x0c')).rejects.toMatchObject({ code: 'key-not-found' });
+});
+
+test('a search after each change sees the change, and does not go through all keys again', async () => {
+  const { device } = await openBent();
+  const find = (name: string) => device.perform({ action: 'find-key', args: { name } });
+  await makeKey(device, { label: 'first', id: '01' });
+  await find('first');
+  const walks = vi.spyOn(ObjectIndex.prototype, 'entries');
+  onTestFinished(() => walks.mockRestore());
+  const key = await makeKey(device, { label: 'second', id: '02' });
+  expect((await find('second')).outputs.key).toMatchObject({ locator: { id: '02' } });
+  await device.perform({ action: 'delete-key', args: { key } });
+  await expect(find('second')).rejects.toMatchObject({ code: 'key-not-found' });
+  await makeKey(device, { label: 'second', id: '02' });
+  expect((await find('second')).outputs.key).toMatchObject({ locator: { id: '02' } });
+  await makeKey(device, { label: 'second', id: '03' });
+  await expect(find('second')).rejects.toMatchObject({ code: 'key-ambiguous' });
+  expect(walks).not.toHaveBeenCalled();
 });

@@ -208,3 +208,20 @@ it('a primary key is deleted only after its replicas', async () => {
   at(46);
   expect(await ireland.refusal('DescribeKey', { KeyId })).toBe('NotFoundException');
 });
+
+it('a service answers requests that are signed for another Region of its state folder', async () => {
+  const [ireland] = await twoRegions();
+  const KeyId = await aKey(ireland, { MultiRegion: true });
+  await replicate(ireland, KeyId);
+  const { body } = await ireland.service.respond({
+    method: 'POST',
+    path: '/',
+    headers: {
+      'x-amz-target': 'TrentService.DescribeKey',
+      'content-type': 'application/x-amz-json-1.1',
+      authorization: `AWS4-HMAC-SHA256 Credential=EXAMPLE/20260101/${FRANKFURT}/kms/aws4_request`,
+    },
+    body: Buffer.from(JSON.stringify({ KeyId })),
+  });
+  expect(JSON.parse(Buffer.from(body).toString()).KeyMetadata.Arn).toContain(`:${FRANKFURT}:`);
+});
