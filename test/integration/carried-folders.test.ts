@@ -86,8 +86,8 @@ test('a signature that cannot be read is an error, and no missing signature', as
   const signature = join(stick, 'list-0248b772283b.sig');
   rmSync(signature);
   symlinkSync(signature, signature);
-  const { code, stderr } = await london.run('plan', 'handover-5-accept');
-  expect([code, stderr]).toEqual([2, expect.stringMatching(/The signature .* cannot be read \(ELOOP\)/)]);
+  const { code, stdout } = await london.run('plan', 'handover-5-accept', '--json');
+  expect([code, stdout]).toEqual([3, expect.stringMatching(/The signature \S+ cannot be read \(ELOOP\)/)]);
 });
 
 test('a rollback reads each file of a folder a few times, and not once for each key', async () => {

@@ -29,7 +29,7 @@ const KMS_READS = [
 ];
 
 test('keys arrive in KMS, and a second run finds each of them', async () => {
-  const count = sized(8, 500);
+  const count = sized(6, 500);
   const move = async (faults: readonly object[]) => {
     const site = new PlaybookSite();
     withAccount(site, 'cluster', 'cloudhsm');

@@ -9,11 +9,12 @@ import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { ErrorCode } from '../../errors/codes.ts';
 import { type ErrorDetails, KeyferryError } from '../../errors/keyferry-error.ts';
 import { actionsOver } from '../actions/action.ts';
+import type { SdkError } from './error-meanings.ts';
 import { isForeignAnswer } from './error-meanings.ts';
 import { asKmsError, clockProblem, isDenied, isNamed } from './errors.ts';
 import { KeyCatalog } from './key-catalog.ts';
 import { withSpec } from './key-model.ts';
-import type { Input, OperationName, Output, SupportedOperations } from './operations.ts';
+import { type Input, isRepeatable, type OperationName, type Output, type SupportedOperations } from './operations.ts';
 import type { KmsTransport } from './transport.ts';
 
 export interface Settle {
@@ -68,6 +69,14 @@ const PATIENCE = 3;
  * real.
  */
 const POLICY_DELAY_MS = 60_000;
+
+/**
+ * A plan makes thousands of reads, and one that fails would end it. The SDK sends a read up to three times, and only
+ * once when its budget for retries is used up. So a read is repeated after a pause, until it was sent this often.
+ */
+const MAX_READ_ATTEMPTS = 9;
+/** A read that has run into the timeout of the request is not repeated again. */
+const MAX_READ_MS = 30_000;
 
 export class KmsConnection {
   readonly name: string;
@@ -150,12 +159,16 @@ export class KmsConnection {
     what: string,
     isDenialExpected = false,
   ): Promise<Output<N>> {
-    for (;;) {
+    const start = Date.now();
+    for (let attempts = 0; ; ) {
       const isAboutNewKey = !isDenialExpected && this.#isAboutNewKey(input);
       try {
         return await this.#callOnce(operation, input, what);
       } catch (error) {
-        if (!isAboutNewKey || !isDenied(error)) throw error;
+        const isBusy = isRepeatable(operation) && error instanceof KeyferryError && error.code === 'device-busy';
+        if (isBusy) attempts += (error.cause as SdkError | undefined)?.$metadata?.attempts ?? 1;
+        const isSpent = attempts >= MAX_READ_ATTEMPTS || Date.now() - start >= MAX_READ_MS;
+        if (isBusy ? isSpent : !isAboutNewKey || !isDenied(error)) throw error;
         await this.pause();
       }
     }

@@ -188,7 +188,7 @@ export const UNHEARD_OF: Meaning = { code: 'device-refused', words: 'it was refu
 /** The SDK adds `$metadata` to every error. It contains a status only if a server answered. */
 export interface SdkError extends Error {
   readonly code?: unknown;
-  readonly $metadata?: { readonly httpStatusCode?: number };
+  readonly $metadata?: { readonly httpStatusCode?: number; readonly attempts?: number };
 }
 
 const NOT_IMPLEMENTED = 501;

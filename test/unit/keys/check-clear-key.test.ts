@@ -154,7 +154,7 @@ describe('a file with a private key', () => {
     ['in base64', () => privateKey.export({ type: 'pkcs8', format: 'der' }).toString('base64')],
     ['encrypted', () => privateKey.export({ type: 'pkcs8', format: 'der', cipher: 'aes-256-cbc', passphrase: 'x' })],
     ['as a JSON Web Key', () => JSON.stringify(privateKey.export({ format: 'jwk' }))],
-    ['in PKCS#12', () => execFileSync('openssl', bag, { input: pem })],
+    ['in PKCS#12', () => execFileSync('openssl', bag, { input: pem, stdio: 'pipe' })],
   ])('is named as such: %s', (_, content) => {
     expect(checkClearKey('aes', Buffer.from(content())).problem).toMatch(/private keys?[,;] (and )?only secret keys/);
   });

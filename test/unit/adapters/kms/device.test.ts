@@ -336,3 +336,12 @@ describe('the driver aws', () => {
     await device.close();
   });
 });
+
+it('a read that fails more often than the SDK tries it is sent again after a pause', async () => {
+  const faults = {
+    faults: [1, 2, 3, 4].map((nth) => ({ operation: 'ListKeys', kind: 'internal-error' as const, nth })),
+  };
+  const { device, sent } = await openBentKms({ service: { faults } });
+  await device.ping();
+  expect(sent.filter((name) => name === 'ListKeys')).toHaveLength(5);
+});
