@@ -128,6 +128,10 @@ export const losesKeys = (playbook: Playbook): boolean =>
       (step.spec.effect === 'destroy' && !deletesOnlyTemporaryObjects(step, playbook)),
   );
 
+/** The settings that say which HSM an entry of the devices file means. */
+const placeOf = ({ settings: { remote, values } }: BoundDevice): string =>
+  JSON.stringify([remote?.host, values.module, values['cluster-id']]);
+
 function deviceWarnings(playbook: Playbook, devices: ReadonlyMap<string, BoundDevice>): string[] {
   const warnings: string[] = [];
   const source = playbook.over?.kind === 'keys' ? devices.get(playbook.over.from) : undefined;
@@ -135,6 +139,11 @@ function deviceWarnings(playbook: Playbook, devices: ReadonlyMap<string, BoundDe
     if (source?.description.trust === 'hardware' && target.description.trust !== 'hardware') {
       warnings.push(
         `the keys leave hardware: ${source.settings.name} is hardware and ${target.settings.name} is ${target.description.trust}`,
+      );
+    }
+    if (source?.description.serial === target.description.serial && placeOf(source) !== placeOf(target)) {
+      warnings.push(
+        `${source.settings.name} and ${target.settings.name} show the same serial number, so keyferry takes them for one device, and retires no key of ${source.settings.name}; if they are two CloudHSM clusters, configure both on one host and choose them with slot:`,
       );
     }
   }

@@ -24,7 +24,7 @@ export function certificateRefusal(token: Token): Promise<string | null> {
 
 async function findRefusal(token: Token): Promise<string | null> {
   const { name, storesCertificates, profile } = token;
-  if (storesCertificates === false) return `${name} stores no certificates, as the devices file says`;
+  if (storesCertificates === false) return `${name} stores no certificates`;
   if (storesCertificates === true || (await allCertificates(token)).size > 0 || (await takesCertificate(token)))
     return null;
   const advice = profile.certificateAdvice ?? 'if it stores them nevertheless';

@@ -90,7 +90,7 @@ export class Token {
   canDigestKeys = false;
   /** True if triple-DES keys decrypt here, but do not encrypt. Set when the device is opened. */
   onlyDecryptsTripleDes = false;
-  /** What the devices file says about the storage of certificates, if it says anything. */
+  /** Whether the device stores certificates. Undefined: only a test can show it. */
   storesCertificates: boolean | undefined;
   /** The latest salt that a call contained. With it, fingerprints can distinguish keys with the same name. */
   salt: Uint8Array | null = null;

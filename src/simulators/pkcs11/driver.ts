@@ -7,6 +7,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { DeviceSettings, Driver, KeyDevice, OpenContext } from '../../adapters/adapter.ts';
 import { NEUTRAL_PROFILE } from '../../adapters/pkcs11/adapter.ts';
+import { CKO } from '../../adapters/pkcs11/constants.ts';
 import { createLoginGuard } from '../../adapters/pkcs11/login.ts';
 import {
   CAPABILITIES_SHAPE,
@@ -129,6 +130,8 @@ export async function openSimulated(
   const { slot, slotText } = readSelector(values);
   const sourced = await openSimulatedModule(settings, pin, driver);
   const { module } = sourced;
+  const { createClasses } = driver.personality({ label: undefined, serial: '', pin: undefined, defects: {} });
+  const certificates = createClasses.includes(CKO.CERTIFICATE) ? {} : { certificates: false };
   try {
     module.C_Initialize();
     const device = await answerOf(module, { device: name, operation: 'opening', changes: false }, () =>
@@ -142,7 +145,7 @@ export async function openSimulated(
         pin: async () => pin ?? new Secret(sourced.pin),
         sessions: readSessions(values, context),
         trust: 'simulated',
-        capabilities: { ...driver.capabilities, ...readCapabilities(values, driver.profile) },
+        capabilities: { ...driver.capabilities, ...readCapabilities(values, driver.profile), ...certificates },
         wrapMechanisms: context.wrapMechanisms,
         login: createLoginGuard({ home: context.home, device: name, retryPin: context.retryPin }),
         home: context.home,

@@ -1,0 +1,114 @@
+/** Moves several kinds of keys in one run: their canaries, and what the plan and the survey know about them. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { filmed, restore } from '../support/crash-images.ts';
+import { PlaybookSite } from '../support/playbook-site.ts';
+import { sized } from '../support/sizes.ts';
+
+const KEYS = {
+  aes: 'generate-key, with: { type: aes, bits: 128, label: aes',
+  des3: 'generate-key, with: { type: des3, bits: 192, label: des3',
+  mac: 'generate-key, with: { type: generic-secret, bits: 384, label: mac',
+  long: 'generate-key, with: { type: generic-secret, bits: 2560, label: long',
+  ec: 'generate-ec-key-pair, with: { curve: P-384, label: ec',
+  rsa: 'generate-rsa-key-pair, with: { purpose: signing, label: rsa',
+} as const;
+
+function writeDevices(site: PlaybookSite, target: string): void {
+  site.write(
+    'devices.yaml',
+    `devices:
+  source: { adapter: pkcs11, driver: simulated, state: source, crypto-workers: 0 }
+  target: { adapter: cloudhsm, driver: simulated, state: target, crypto-workers: 0, ${target} }`,
+  );
+}
+
+async function siteWith(kinds: readonly (keyof typeof KEYS)[], target = ''): Promise<PlaybookSite> {
+  const site = new PlaybookSite();
+  writeDevices(site, target);
+  const steps = kinds.map((kind) => `  - { do: source.${KEYS[kind]}, extractable: true } }`);
+  site.write('keys.yaml', `keyferry: 1\nplaybook: keys\ndevices: { source: pkcs11 }\nprepare:\n${steps.join('\n')}\n`);
+  if (kinds.length > 0) await site.json('run', 'keys.yaml', '--yes');
+  return site;
+}
+
+const labelsOn = async (site: PlaybookSite, device: string): Promise<string> =>
+  (await site.keys(device))
+    .map(({ label }) => label)
+    .sort()
+    .join();
+
+test('every kind of key in the plan has one canary, and arrives on a cluster', async () => {
+  const site = await siteWith(['aes', 'des3', 'mac', 'long', 'ec', 'rsa']);
+  const before = await labelsOn(site, 'source');
+  const kinds = ['des3', 'ec P-384', 'generic-secret', 'long generic-secret', 'rsa'];
+  expect(((await site.json('plan', 'hsm-to-hsm.yaml')).moreCanaries as string[]).sort()).toEqual(kinds);
+  const { code, stdout, stderr } = await site.keyferry('run', 'hsm-to-hsm.yaml', '--yes');
+  expect(code).toBe(0);
+  for (const kind of kinds) expect(stdout + stderr).toContain(`a throw-away ${kind} key was moved`);
+  expect([await labelsOn(site, 'source'), await labelsOn(site, 'target')]).toEqual([before, before]);
+});
+
+test('no key moves if the canary of one kind fails', async () => {
+  const site = await siteWith(['aes', 'ec']);
+  // The new step fails for every pair, and only the run can see that.
+  site.write(
+    'fussy.yaml',
+    readFileSync(join(site.dir, 'hsm-to-hsm.yaml'), 'utf8').replace(
+      '\n# Runs at the end',
+      `  - when: key.class == "private"
+    do: target.require-attribute
+    with: { key: "\${{ steps.private.key }}", name: extractable, value: true }
+\n# Runs at the end`,
+    ),
+  );
+  const { code, stdout, stderr } = await site.keyferry('run', 'fussy.yaml', '--yes');
+  expect([code, stdout + stderr]).toEqual([1, expect.stringContaining('the throw-away ec P-384 key did not pass')]);
+  expect([await labelsOn(site, 'source'), await labelsOn(site, 'target')]).toEqual(['aes,ec,ec', '']);
+});
+
+test('a run that is killed among its canaries can be resumed or cancelled, and leaves none of them', async () => {
+  const site = await siteWith(['mac', 'ec']);
+  const images = await filmed(site, () => site.json('run', 'hsm-to-hsm.yaml', '--yes'));
+  const step = sized(7, 1);
+  let tried = 0;
+  for (const image of images.filter((_, index) => index % step === 0)) {
+    restore(site, image);
+    if ((await site.keyferry('status', '--json')).stdout.includes('"proving"') === false) continue;
+    tried += 1;
+    for (const [command, arrived] of [
+      [['resume'], 'ec,ec,mac'],
+      [['cancel', '--yes'], ''],
+    ] as const) {
+      restore(site, image);
+      const { stdout } = await site.keyferry(...command, '--json');
+      expect([image.name, stdout]).toEqual([image.name, expect.stringMatching(/"leftovers": ?\[\]/)]);
+      expect([image.name, await labelsOn(site, 'source'), await labelsOn(site, 'target')]).toEqual([
+        image.name,
+        'ec,ec,mac',
+        arrived,
+      ]);
+    }
+  }
+  expect(tried).toBeGreaterThan(3);
+}, 600_000);
+
+test('a triple-DES key arrives on a cluster in FIPS mode with a note, and only once', async () => {
+  const site = await siteWith(['des3'], 'fips: true');
+  expect(JSON.stringify(await site.json('plan', 'hsm-to-hsm.yaml'))).toContain('cannot encrypt on target');
+  await site.run('hsm-to-hsm.yaml');
+  await site.json('verify');
+  expect((await site.json('plan', 'hsm-to-hsm.yaml')).summary).toMatchObject({ move: 0, block: 0, duplicate: 1 });
+});
+
+test('a key with a certificate moves to a target that stores none only on request', async () => {
+  const site = await siteWith([]);
+  await site.json('simulator', 'fill', 'source', '--type', 'ec-p256', '--count', '1', '--nonextractable-share', '0');
+  const { code, stdout } = await site.keyferry('plan', 'hsm-to-hsm.yaml');
+  expect([code, stdout]).toEqual([3, expect.stringContaining('without_certificates=true')]);
+  const { stdout: survey } = await site.keyferry('survey', 'source', '--to', 'target', '--format', 'csv');
+  expect(survey).toContain('without_certificates=true');
+  expect(survey).not.toContain('by hand');
+  await site.run('hsm-to-hsm.yaml', '-i', 'without_certificates=true');
+});

@@ -1,0 +1,270 @@
+/** What the user guide of CloudHSM forbids, and both answers to the questions that it leaves open. */
+import { describe, expect, test } from 'vitest';
+import type { Finding, KeyDevice } from '../../../../src/adapters/adapter.ts';
+import { cloudhsm } from '../../../../src/adapters/cloudhsm/adapter.ts';
+import { listedTokens } from '../../../../src/adapters/cloudhsm/admin/officer-session.ts';
+import { CLOUDHSM_PROFILE } from '../../../../src/adapters/cloudhsm/profile.ts';
+import { checkValue } from '../../../../src/adapters/cloudhsm/runbook/cli-keys.ts';
+import { filterOf } from '../../../../src/adapters/cloudhsm/runbook/cloudhsm-cli.ts';
+import { checkInFile } from '../../../../src/adapters/cloudhsm/runbook/key-mgmt-util.ts';
+import { NEUTRAL_PROFILE } from '../../../../src/adapters/pkcs11/adapter.ts';
+import { boolAttribute, ulongAttribute } from '../../../../src/adapters/pkcs11/attribute-codec.ts';
+import { CKA, CKF, CKM, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
+import { type Attribute, CryptokiError } from '../../../../src/adapters/pkcs11/cryptoki.ts';
+import { FINGERPRINT_METHODS } from '../../../../src/keys/fingerprint.ts';
+import { type KeyRecord, type KeyRef, labelHex, usesIn } from '../../../../src/keys/key-record.ts';
+import { cloudhsmPersonality } from '../../../../src/simulators/cluster/cloudhsm-personality.ts';
+import { administered, perform } from '../../../support/cluster-administration.ts';
+import { aCluster, flag, logIn, makeAes, nodeAt, userId } from '../../../support/cluster-fixtures.ts';
+import {
+  type BentOptions,
+  listKeys,
+  makeKey,
+  makeRoute,
+  openBent,
+  openSimulated,
+  refOf,
+  SALT,
+  unwrapCall,
+  wrapCall,
+} from '../../../support/pkcs11-devices.ts';
+
+const PERSONALITY = cloudhsmPersonality({
+  label: 'generic',
+  serial: 'C1',
+  pin: '1234',
+  defects: {},
+  hsmType: 'unlimited',
+});
+const PROFILE = { ...CLOUDHSM_PROFILE, settle: { reads: 1, intervalMs: 0 } };
+
+const openCluster = ({ personality, bend, open }: BentOptions = {}) =>
+  openBent({ personality: { ...PERSONALITY, ...personality }, bend, open: { profile: PROFILE, ...open } });
+
+const names = (template: readonly Attribute[], type: number): boolean => template.some((each) => each.type === type);
+
+function refuse(value: number): never {
+  throw new CryptokiError('the test', value);
+}
+
+/** A key of another device, as the plan knows it. */
+function planned(more: Partial<KeyRecord>): KeyRef {
+  const { class: keyClass = 'secret', type = 'aes', label = 'key' } = more;
+  const locator = { serial: 'other', class: keyClass, type, id: '01', label: labelHex(label), fingerprint: null };
+  const usual = { handle: '', labelIsHex: false, id: '01', bits: 256, kcv: null, exportable: true, reason: null };
+  const record = { ...usual, locator, label, class: keyClass, type, attributes: { sign: true }, ...more };
+  return { kind: 'key', device: 'source', locator, record };
+}
+
+const NOT_YET = {
+  'wrapped-key': { kind: 'not-yet', type: 'artifact' },
+  'unwrapping-key': { kind: 'not-yet', type: 'key' },
+};
+
+async function arrival(device: KeyDevice, more: Partial<KeyRecord>): Promise<readonly Finding[]> {
+  const [findings = []] = await device.preview('unwrap-key', [{ ...NOT_YET, like: planned(more) }], SALT);
+  return findings;
+}
+
+const only = (level: Finding['level'], words: string) => [{ level, reason: expect.stringContaining(words) }];
+
+describe('uses that a type of key lacks', () => {
+  test('are refused by the simulator, also if they are false, and other uses are off by default', async () => {
+    const { module, session } = logIn(await aCluster());
+    const generate = (type: number, ...more: Attribute[]) =>
+      module.C_GenerateKey(session, { type }, [ulongAttribute(CKA.VALUE_LEN, 32), ...more]);
+    await expect(generate(CKM.GENERIC_SECRET_KEY_GEN, boolAttribute(CKA.DECRYPT, false))).rejects.toMatchObject({
+      value: CKR.TEMPLATE_INCONSISTENT,
+    });
+    const uses = module.C_GetAttributeValue(session, await generate(CKM.AES_KEY_GEN), [
+      CKA.ENCRYPT,
+      CKA.WRAP,
+      CKA.SIGN,
+    ]);
+    expect(uses.map(({ value }) => value?.[0])).toEqual([0, 0, 1]);
+  });
+
+  test.each([
+    ['cloudhsm', PROFILE, true],
+    ['pkcs11', NEUTRAL_PROFILE, false],
+  ])('do not keep an HMAC key from arriving with the adapter %s', async (_name, profile, encrypt) => {
+    const [{ device: source }, { device: target }] = [await openBent(), await openCluster({ open: { profile } })];
+    const key = await makeKey(source, { type: 'generic-secret', attributes: { encrypt } });
+    const route = await makeRoute(source, target);
+    const { outputs } = await source.perform(wrapCall(key, route));
+    const result = await target.perform(unwrapCall(outputs.data, key, route));
+    expect(result.violations).toEqual([]);
+    expect(usesIn((await target.read(result.outputs.key as KeyRef)).attributes)).toEqual(['sign', 'verify']);
+  });
+
+  test('are named in the plan if they are true, and do not block', async () => {
+    const { device } = await openCluster();
+    const attributes = { sign: true, decrypt: true, unwrap: true };
+    expect(await arrival(device, { class: 'private', type: 'ec', attributes })).toEqual(
+      only('note', 'without decrypt, unwrap'),
+    );
+    expect(await arrival(device, { type: 'generic-secret' })).toEqual([]);
+    expect(await arrival(device, { type: 'aes', attributes })).toEqual([]);
+  });
+});
+
+test('a label of 128 bytes blocks, and the simulator refuses it', async () => {
+  const { device } = await openCluster();
+  expect(await arrival(device, { label: 'x'.repeat(127) })).toEqual([]);
+  expect(await arrival(device, { label: 'x'.repeat(128) })).toEqual(only('block', 'at most 127'));
+  await expect(makeKey(device, { label: 'x'.repeat(128) })).rejects.toMatchObject({ outcome: 'not-applied' });
+});
+
+test.each([CKR.MECHANISM_INVALID, CKR.FUNCTION_FAILED])(
+  'triple DES is compared by decryption if the cluster lists its encryption, and answers %i',
+  async (code) => {
+    const { device } = await openCluster({
+      bend: (real) => ({
+        encrypt: (session, mechanism, ...more) =>
+          mechanism.type === CKM.DES3_ECB ? refuse(code) : real.encrypt(session, mechanism, ...more),
+      }),
+    });
+    expect(await arrival(device, { type: 'des3', attributes: { encrypt: true } })).toEqual(only('note', 'FIPS'));
+    const { device: source } = await openBent();
+    const key = await makeKey(source, { type: 'des3', bits: 192 });
+    const route = await makeRoute(source, device);
+    const { outputs } = await device.perform(
+      unwrapCall((await source.perform(wrapCall(key, route))).outputs.data, key, route),
+    );
+    expect(await device.fingerprint({ key: outputs.key as KeyRef, salt: SALT, methods: FINGERPRINT_METHODS })).toEqual(
+      await source.fingerprint({ key, salt: SALT, methods: ['decrypt-ecb'] }),
+    );
+  },
+);
+
+describe('the slot', () => {
+  test('can have a number above 2^53', async () => {
+    await (await openSimulated(cloudhsm, { slot: '0x2000000000000001' })).close();
+    await (await openSimulated(cloudhsm, { slot: 0 })).close();
+    await expect(openSimulated(cloudhsm, { slot: '2305843009213693954' })).rejects.toMatchObject({
+      code: 'token-not-found',
+    });
+  });
+
+  test('tells two clusters apart that show the same serial number', async () => {
+    const tokens = PERSONALITY.tokens.flatMap((token) => [token, { ...token, slot: token.slot + 1n, serial: 'C2' }]);
+    const serialIn = async (slotText: string): Promise<string> => {
+      const { device } = await openCluster({
+        personality: { tokens },
+        bend: (real) => ({ C_GetTokenInfo: (slot) => ({ ...real.C_GetTokenInfo(slot), serial: 'same' }) }),
+        open: { selector: { slotText } },
+      });
+      await device.ping();
+      return (await device.describe()).serial;
+    };
+    expect(await serialIn('0x2000000000000001')).toBe('same');
+    expect(await serialIn('0x2000000000000002')).toBe('same@2305843009213693954');
+  });
+});
+
+describe('where the user guide is silent', () => {
+  test('keys are listed if the token does not ask for a login, and cannot search for private objects', async () => {
+    const { device } = await openCluster({
+      bend: (real) => ({
+        C_GetTokenInfo(slot) {
+          const info = real.C_GetTokenInfo(slot);
+          return { ...info, flags: info.flags & ~CKF.LOGIN_REQUIRED };
+        },
+        findObjects: (session, template, limit) =>
+          names(template, CKA.PRIVATE)
+            ? refuse(CKR.ATTRIBUTE_TYPE_INVALID)
+            : real.findObjects(session, template, limit),
+      }),
+    });
+    expect(await listKeys(device)).toEqual([]);
+    await makeKey(device);
+    expect(await listKeys(device)).toHaveLength(1);
+  });
+
+  test('a wrapping pair may show sign-recover and verify-recover', async () => {
+    const { device } = await openCluster({
+      bend: (real) => ({
+        C_GetAttributeValue: (...args) =>
+          real
+            .C_GetAttributeValue(...args)
+            .map((each) =>
+              each.type === CKA.SIGN_RECOVER || each.type === CKA.VERIFY_RECOVER
+                ? boolAttribute(each.type, true)
+                : each,
+            ),
+      }),
+    });
+    const { violations } = await perform(device, 'generate-rsa-key-pair', { purpose: 'wrapping', label: 'pair' });
+    expect(violations).toEqual([]);
+  });
+
+  test('a restriction blocks if only C_UnwrapKey refuses it', async () => {
+    const restricted = { restrictions: { 'wrap-with-trusted': true } } as Partial<KeyRecord>;
+    expect(await arrival((await openCluster()).device, restricted)).toEqual([]);
+    const { device } = await openCluster({
+      bend: (real) => ({
+        C_UnwrapKey: (...args) =>
+          names(args[4], CKA.WRAP_WITH_TRUSTED) ? refuse(CKR.TEMPLATE_INCONSISTENT) : real.C_UnwrapKey(...args),
+      }),
+    });
+    expect(await arrival(device, restricted)).toEqual(only('block', 'wrap-with-trusted'));
+  });
+
+  test.each([
+    ['HMAC keys of 128 bytes', { type: 'generic-secret', bits: 1024 }, 100, 200],
+    ['RSA keys of 1024 bits', { class: 'private', type: 'rsa', bits: 1024 }, 500, 800],
+  ] as const)('%s block only if the cluster refuses them', async (words, key, least, most) => {
+    const taking = await openCluster();
+    expect(await arrival(taking.device, key)).toEqual([]);
+    expect(await listKeys(taking.device)).toEqual([]);
+    const { device } = await openCluster({
+      bend: (real) => ({
+        C_UnwrapKey: (...args) =>
+          args[3].length > least && args[3].length < most ? refuse(CKR.KEY_SIZE_RANGE) : real.C_UnwrapKey(...args),
+      }),
+    });
+    expect(await arrival(device, key)).toEqual(only('block', words));
+  });
+
+  test.each(['approvals-required', 'minimum-token-count'])('a quorum token may have the field %s', async (field) => {
+    const admin = { read: async () => ({ tokens: [{ username: 'admin', service: 'user', [field]: 2 }] }) };
+    expect(await listedTokens(admin as never)).toMatchObject([{ required: 2 }]);
+  });
+});
+
+describe('the owner and the quorum of a key', () => {
+  const wrapping = async (device: KeyDevice, action = 'wrap-key'): Promise<readonly (readonly Finding[])[]> => {
+    const more = action === 'wrap-key' ? { 'wrapping-key': NOT_YET['unwrapping-key'], mechanism: 'aes-kwp' } : {};
+    const calls = (await listKeys(device, { kcv: false })).map((record) => ({ key: refOf(record), ...more }));
+    return await device.preview(action, calls, SALT);
+  };
+
+  test.each([
+    ['user4', 0, 'wrap-key', []],
+    ['user4', 2, 'wrap-key', only('block', 'a quorum of 2')],
+    ['user4', 2, 'delete-key', []],
+    ['user5', 0, 'wrap-key', only('block', 'belongs to user4')],
+    ['user5', 0, 'export-key', only('block', 'belongs to user4')],
+    ['user5', 0, 'delete-key', only('block', 'belongs to user4')],
+  ])('decide for %s with a quorum of %i in %s', async (user, quorum, action, expected) => {
+    const cluster = await aCluster();
+    const owner = logIn(cluster);
+    const guard = { quorum: { manage: quorum, use: quorum }, users: [userId(nodeAt(cluster, 0), 'user5')] };
+    await cluster.createGuarded(owner.session, guard, () => makeAes(owner, [flag(CKA.EXTRACTABLE, true)]));
+    expect(await wrapping(await administered(cluster, { user }), action)).toEqual([expected]);
+  });
+
+  test('are unknown if the tool fails', async () => {
+    const cluster = await aCluster();
+    await makeAes(logIn(cluster));
+    const device = await administered(cluster, { tool: { run: async () => 'something else' } });
+    expect(await wrapping(device)).toEqual([only('note', 'its owner and its quorum are unknown')]);
+  });
+});
+
+test('runbooks do not ask the cluster for the check value of an HMAC key', () => {
+  const named = { kind: 'runbook-key', name: 'mac', device: 'cluster', label: 'mac', id: '01' } as const;
+  const key = { ...named, class: 'secret', type: 'generic-secret', bits: 256, kcv: 'a1b2c3', attributes: {} } as const;
+  expect(JSON.stringify([filterOf(key), checkValue(key), checkInFile(key, 'stem')])).not.toContain('a1b2c3');
+  expect(filterOf({ ...key, type: 'aes' }).text).toContain('a1b2c3');
+});
