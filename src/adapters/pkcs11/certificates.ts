@@ -7,12 +7,16 @@ import { createHash, X509Certificate } from 'node:crypto';
 import { certificateFields } from '../../certificates/certificate-fields.ts';
 import type { Certificate } from '../../certificates/certificates.ts';
 import { addTo } from '../../collections/lists-by-key.ts';
+import type { TraitName, Traits } from '../../keys/traits.ts';
 import type { StoredCertificate } from '../adapter.ts';
 import { boolAttribute, bytesOf, hexOf, ulongAttribute } from './attribute-codec.ts';
 import { isGone } from './ckr-errors.ts';
 import { CKA, CKO } from './constants.ts';
 import type { Attribute, Handle } from './cryptoki.ts';
+import { createObject } from './template.ts';
 import { inBatches, type Token } from './token.ts';
+import { type ArrivingObject, sampleOf, templateWith } from './trait-probe.ts';
+import { traitsIn, traitTypes } from './traits.ts';
 
 type Stored = Required<Certificate>;
 
@@ -186,10 +190,16 @@ class CertificateList {
   /** Returns null if the object is not a certificate, or does not exist any more. */
   async #read(handle: Handle): Promise<Stored | null> {
     try {
-      const readings = await this.#token.read(handle, [CKA.VALUE, CKA.LABEL, CKA.ID]);
+      const readings = await this.#token.readPartly(handle, [CKA.VALUE, CKA.LABEL, CKA.ID], traitTypes('certificate'));
       const [der = null, label = null, id = null] = readings.map(({ value }) => value);
       if (der === null || spkiOfCertificate(der) === null) return null;
-      const certificate = { der, label: hexOf(label), id: hexOf(id) };
+      // These three follow from the certificate, unless a program has stored other values.
+      const { subject, issuer, serial } = certificateFields(der);
+      const usual: Traits = { subject: hexOf(subject), issuer: hexOf(issuer), 'serial-number': hexOf(serial) };
+      const traits = Object.entries(traitsIn(readings, 'certificate')).filter(
+        ([name, value]) => usual[name as TraitName] !== value,
+      );
+      const certificate = { der, label: hexOf(label), id: hexOf(id), traits: Object.fromEntries(traits) };
       this.#certificates.set(handle, certificate);
       return certificate;
     } catch (error) {
@@ -200,8 +210,8 @@ class CertificateList {
 
   #add(certificate: Stored): void {
     const { publicKey, subject } = certificateFields(certificate.der);
-    const { der, label, id } = certificate;
-    addTo(this.#byId, id, { der, label });
+    const { id, ...rest } = certificate;
+    addTo(this.#byId, id, rest);
     addTo(this.#byPublicKey, hexOf(publicKey), certificate);
     addTo(this.#bySubject, hexOf(subject), certificate);
   }
@@ -256,6 +266,12 @@ export function certificateTemplate({ der, label }: Certificate, id: string): re
   ];
 }
 
+/** Adds the traits of the certificate to its template. `id` is hex. Throws CryptokiError. */
+export function arrivingCertificate(token: Token, certificate: Certificate, id: string): Promise<ArrivingObject> {
+  const template = { required: certificateTemplate(certificate, id), optional: [] };
+  return templateWith(token, sampleOf(token, 'certificate', 'certificate', template), certificate.traits ?? {});
+}
+
 /**
  * Returns the certificate as the device shows it afterwards, or null if it shows none. `id` is hex. Throws
  * CryptokiError.
@@ -265,10 +281,10 @@ export async function createCertificate(
   certificate: Certificate,
   id: string,
 ): Promise<Certificate | null> {
-  const template = certificateTemplate(certificate, id);
+  const { template } = await arrivingCertificate(token, certificate, id);
   const list = listOn(token);
   try {
-    const handle = await token.pool.use((session) => token.module.C_CreateObject(session, template));
+    const handle = await createObject(token, template);
     return await list.readBack(handle);
   } catch (error) {
     // The device may have created the certificate although the call failed, so the list is read again.

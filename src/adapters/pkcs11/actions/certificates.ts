@@ -6,6 +6,7 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { type Certificate, type Certificates, isCertificates } from '../../../certificates/certificates.ts';
+import type { Difference } from '../../../keys/differences.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
 import { ABSENT, applied, block, done, note } from '../../actions/action.ts';
@@ -14,6 +15,7 @@ import type { ActionResult, OtherObject, Violation } from '../../adapter.ts';
 import { certificateRefusal } from '../certificate-probe.ts';
 import {
   allCertificates,
+  arrivingCertificate,
   certificatesUnderOtherIds,
   certificatesWithId,
   createCertificate,
@@ -183,6 +185,17 @@ export const importCertificates = pkcs11Action({
       ),
     ];
   },
+  differences: (token, { certificates, like }) =>
+    token.guard('reading', 'test attributes', async () => {
+      if (certificates === undefined || like === undefined) return [];
+      const { own, issuers } = await missingOn(token, like, certificates);
+      const differences: Difference[] = [];
+      for (const certificate of [...own, ...issuers]) {
+        const found = (await arrivingCertificate(token, certificate, certificate.id ?? like.locator.id)).differences;
+        differences.push(...found.map((each) => ({ ...each, shared: digestOf(certificate) })));
+      }
+      return differences;
+    }),
   /**
    * The journal stores the digests of the missing certificates. After a crash, the digests distinguish new certificates
    * from older ones.
