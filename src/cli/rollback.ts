@@ -59,6 +59,7 @@ export async function rollback(
       isJson: options.json,
       allItems: options.items,
       kind: workOf(plan).undoes,
+      noun: nounOf(plan),
     });
     const isShown = !options.json || options.dryRun;
     const display = await readingDisplay(shell.io, options.json, `${nounOf(plan)}s`);

@@ -5,7 +5,8 @@
 import type { ActionCall, Device, Outputs, Reconciliation } from '../adapters/adapter.ts';
 import { type CallOutcome, KeyferryError } from '../errors/keyferry-error.ts';
 import { CANARY_ITEM, type CallId } from '../journal/entry.ts';
-import { isKeyRef, labelText } from '../keys/key-record.ts';
+import { isKeyRef, isObjectClass, labelText } from '../keys/key-record.ts';
+import { OBJECT_NOUNS } from '../keys/other-object.ts';
 import { isKept } from '../plan/routes.ts';
 import { adoptOutputs } from '../plan/sources.ts';
 import type { Playbook, Step } from '../playbook/model.ts';
@@ -234,7 +235,8 @@ export function describeObject(value: unknown): string {
   if (!isKeyRef(value)) return nameIn(value) ?? 'an object';
   const { locator } = value;
   const label = labelText(locator.label) ?? `hex ${locator.label}`;
-  return `${locator.class} key (${locator.type}) label "${label}"${locator.id === '' ? '' : ` id ${locator.id}`}`;
+  const what = isObjectClass(locator.class) ? OBJECT_NOUNS[locator.class] : `${locator.class} key (${locator.type})`;
+  return `${what} label "${label}"${locator.id === '' ? '' : ` id ${locator.id}`}`;
 }
 
 /** Outputs that are maps begin with the name of their object, for example the alias that a step has moved. */

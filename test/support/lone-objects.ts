@@ -2,6 +2,7 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { join } from 'node:path';
 import { CKA, CKK, CKO } from '../../src/adapters/pkcs11/constants.ts';
+import { GENERIC_PERSONALITY } from '../../src/simulators/pkcs11/personality.ts';
 import { objectsIn } from './canary-device-state.ts';
 import { aModule } from './cryptoki-module.ts';
 import { template } from './cryptoki-templates.ts';
@@ -12,8 +13,9 @@ const WALLET = 'the secret in a data object';
 /** The device `source` of the site gets the public key of a partner, and a data object. */
 export async function withLoneObjects(site: PlaybookSite): Promise<void> {
   withSpareHsm(site);
-  await site.keys('source');
-  const { module, session } = aModule({ stateDir: join(site.dir, 'state/source') });
+  const [{ serial }] = (await site.json('plan', 'copy-objects.yaml')).devices as [{ serial: string }];
+  const tokens = GENERIC_PERSONALITY.tokens.map((token) => ({ ...token, serial }));
+  const { module, session } = aModule({ stateDir: join(site.dir, 'state/source'), personality: { tokens } });
   const { n = '' } = generateKeyPairSync('rsa', { modulusLength: 2048 }).publicKey.export({ format: 'jwk' });
   const numbers = { MODULUS: Buffer.from(n, 'base64url'), PUBLIC_EXPONENT: Uint8Array.of(1, 0, 1) };
   module.C_CreateObject(

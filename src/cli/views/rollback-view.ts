@@ -44,6 +44,7 @@ interface ViewOptions {
   readonly isJson: boolean;
   readonly allItems: boolean;
   readonly kind: keyof typeof KINDS;
+  readonly noun: string;
 }
 
 export const rollbackView = (screen: Screen, options: ViewOptions): RollbackView =>
@@ -109,8 +110,10 @@ class RollbackHuman implements RollbackView {
   readonly #screen: Screen;
   readonly #limit: number;
   readonly #kind: keyof typeof KINDS;
+  readonly #noun: string;
 
-  constructor(screen: Screen, { allItems, kind }: ViewOptions) {
+  constructor(screen: Screen, { allItems, kind, noun }: ViewOptions) {
+    this.#noun = noun;
     this.#screen = screen;
     this.#kind = kind;
     this.#limit = allItems ? Number.POSITIVE_INFINITY : SHOWN;
@@ -136,7 +139,7 @@ class RollbackHuman implements RollbackView {
     await resultLines(this.#screen, tableLines([...staying, ...leaving], { columns, styles, width }));
     const hidden = tally.keys.length + tally.staying - staying.length - leaving.length;
     if (hidden > 0) await this.#screen.result(styles.dim(`… and ${count(hidden)} more; --items shows all`));
-    await this.#screen.result(`${SUMMARIES[this.#kind](tally)}  ${styles.dim(`run ${run}`)}`);
+    await this.#screen.result(`${SUMMARIES[this.#kind](tally, this.#noun)}  ${styles.dim(`run ${run}`)}`);
     if (tally.keys.length > 0 && this.#kind === 'copies')
       await this.#screen.result(IN_USE.map(styles.yellow).join('\n'));
     return tally;
@@ -149,11 +152,11 @@ function restoredSummary({ keys, staying }: RollbackCounts): string {
   return `${quantity(keys.length, 'key')} can be used again as before the run.${off}`;
 }
 
-function summary({ keys, staying }: RollbackCounts): string {
+function summary({ keys, staying }: RollbackCounts, noun: string): string {
   if (keys.length + staying === 0) return 'Nothing that this run created is left, so there is nothing to roll back.';
-  const left = staying === 0 ? '' : ` ${quantity(staying, 'key stays on the target', 'keys stay on the target')}.`;
+  const left = staying === 0 ? '' : ` ${quantity(staying, `${noun} stays`, `${noun}s stay`)} on the target.`;
   if (keys.length === 0) return `Nothing will be deleted.${left}`;
-  return `The copies of ${quantity(keys.length, 'key')} will be deleted.${left} The source keys are not changed.`;
+  return `The copies of ${quantity(keys.length, noun)} will be deleted.${left} The source ${noun}s are not changed.`;
 }
 
 function resultsSummary({ keys, staying }: RollbackCounts): string {
