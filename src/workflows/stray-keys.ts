@@ -60,7 +60,7 @@ async function listStraySharedKeys(run: RunContext): Promise<void> {
 }
 
 async function namesakes(
-  { clock }: RunContext,
+  { clock, observer }: RunContext,
   labels: readonly string[],
   find: () => Promise<readonly KeyRef[]>,
 ): Promise<readonly KeyRef[]> {
@@ -69,8 +69,9 @@ async function namesakes(
     // On devices with short ids, the label can continue after a space.
     return keys.filter(({ locator }) => labels.some((label) => `${labelText(locator.label)} `.startsWith(`${label} `)));
   } catch (error) {
+    if (!(error instanceof KeyferryError)) throw error;
     // An error in this search must not keep the run from ending.
-    if (error instanceof KeyferryError) return [];
-    throw error;
+    observer.notice(`keyferry could not check whether other runs have left temporary keys: ${error.message}`);
+    return [];
   }
 }

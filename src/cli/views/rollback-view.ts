@@ -171,7 +171,7 @@ function filesSummary({ keys, staying }: RollbackCounts): string {
   return `${quantity(keys.length, 'file')} will have the old content again, under the old key.${left} First stop the applications that use them.`;
 }
 
-const SUMMARIES: Readonly<Record<keyof typeof KINDS, (counts: RollbackCounts) => string>> = {
+const SUMMARIES: Readonly<Record<keyof typeof KINDS, (counts: RollbackCounts, noun: string) => string>> = {
   copies: summary,
   usage: restoredSummary,
   results: resultsSummary,
