@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { ClearKey } from '../../keys/clear-key.ts';
-import { readRegularFile } from '../../storage/read-file.ts';
+import { readRegularFile, systemReason } from '../../storage/read-file.ts';
 import { removeFile, unfinishedName, writeWholeFile } from '../../storage/write-file.ts';
 import { ABSENT, applied, done } from '../actions/action.ts';
 import type { ActionResult, Expectation, Forecast, Reconciliation } from '../adapter.ts';
@@ -107,7 +107,11 @@ export async function reconcileArtifacts(
 function contentOf(path: string): Uint8Array | null {
   try {
     return readRegularFile(path);
-  } catch {
-    return null;
+  } catch (cause) {
+    if (['ENOENT', 'ENOTDIR', 'EISDIR', 'not a regular file'].includes(systemReason(cause))) return null;
+    throw new KeyferryError('file-unreadable', `cannot read ${path} (${systemReason(cause)})`, {
+      cause,
+      scope: 'item',
+    });
   }
 }
