@@ -10,7 +10,7 @@ import { endTrace, startTrace, traced } from '../../src/storage/trace.ts';
 import { badModule } from '../support/bad-modules/compile.ts';
 import { installCli, REPOSITORY } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
-import { makeToken, PlaybookSite, withTokens } from '../support/playbook-site.ts';
+import { makeToken, PlaybookSite, withAccount, withTokens } from '../support/playbook-site.ts';
 
 type Line = Readonly<Record<string, unknown>>;
 
@@ -78,6 +78,36 @@ test('has the commands of a YubiHSM, and only the length of a wrap key and of wr
   expect(lines).toContainEqual(having({ call: 'put-wrap-key', request: having({ key: { length: 32 } }) }));
   expect(lines).toContainEqual(having({ call: 'export-wrapped', reply: { length: expect.any(Number) } }));
   expect(textIn(site)).not.toMatch(/5a5a5a|ZZZZ|Wlpa|90,90/);
+});
+
+test('has the operations of KMS, and only the length of import tokens and key material', async () => {
+  const site = new PlaybookSite();
+  withAccount(site, 'classic', 'luna-classic');
+  await site.fill('classic', 1, 0);
+  await site.json('run', 'classic-to-kms', '--yes', ...TRACE);
+  const lines = linesIn(site);
+  const request = having({ ImportToken: { length: expect.any(Number) }, EncryptedKeyMaterial: { length: 256 } });
+  expect(lines).toContainEqual(having({ device: 'kms eu-west-1', call: 'ImportKeyMaterial', request }));
+  expect(lines).toContainEqual(having({ call: 'ImportKeyMaterial', result: 'IncorrectKeyMaterialException' }));
+  expect(lines).toContainEqual(having({ request: having({ WrappingAlgorithm: 'RSAES_OAEP_SHA_1' }) }));
+  expect(textIn(site)).not.toMatch(/[\w+]{65}/);
+});
+
+test('has the commands of cloudhsm-cli, and no password', async () => {
+  const site = new PlaybookSite();
+  site.devices = 'devices.cluster.yaml';
+  const prepare = [
+    {
+      do: 'cluster.create-user',
+      with: { username: 'alice', role: 'crypto-user', password: `\${{ inputs.password }}` },
+    },
+  ];
+  const playbook = { devices: { cluster: 'cloudhsm' }, inputs: { password: { type: 'secret' } }, prepare };
+  site.write('user.yaml', JSON.stringify({ keyferry: 1, playbook: 'user', ...playbook }));
+  await site.json('run', 'user.yaml', '--yes', '-i', 'password=env:NEW_PASSWORD', ...TRACE);
+  const args = expect.arrayContaining(['user', 'create', '--username', 'alice']);
+  expect(linesIn(site)).toContainEqual(having({ call: 'cloudhsm-cli', args, role: 'admin' }));
+  expect(textIn(site)).not.toMatch(/correct-horse|simulated-password/);
 });
 
 test('has only the length of key values, unknown attributes, IVs and data, also in nested templates', async () => {

@@ -6,6 +6,7 @@
 import type { KMSClientConfig } from '@aws-sdk/client-kms';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type Input, isRepeatable, type OperationName, type Output } from './operations.ts';
+import { tracedOperation } from './traced-operation.ts';
 
 export interface KmsTransport {
   call<N extends OperationName>(operation: N, input: Input<N>): Promise<Output<N>>;
@@ -78,7 +79,8 @@ export async function openTransport({ config, onClose, elsewhere }: ClientOption
       // The SDK names each command class after its operation, for example `CreateKeyCommand`.
       const Command = sdk[`${operation}Command`] as unknown as new (input: Input<N>) => unknown;
       const client = isRepeatable(operation) ? repeating : once;
-      return (await client.send(new Command(input) as never)) as Output<N>;
+      const send = () => client.send(new Command(input) as never);
+      return (await tracedOperation(config.region, operation, input, send)) as Output<N>;
     },
     async inRegion(region) {
       if (elsewhere === undefined)

@@ -27,6 +27,7 @@ import {
 } from './admin-tool.ts';
 
 import { tryLogin } from './native-tool.ts';
+import { tracedTool } from './traced-tool.ts';
 
 export interface AdministrationOptions {
   /** Name in the devices file. */
@@ -96,7 +97,7 @@ export class Administration {
   readonly #logins = new Map<ToolRole, Promise<void>>();
 
   constructor(options: AdministrationOptions) {
-    this.#options = options;
+    this.#options = { ...options, tool: tracedTool(options.device, options.tool) };
     this.device = options.device;
     this.nodes = options.nodes;
     this.sessionCommand = options.sessionCommand;
