@@ -8,7 +8,7 @@ import { mayRun, previewArguments } from './preview-arguments.ts';
 import { arrivalDevices, deletesOnlyTemporaryObjects, isRouteFixed, routeProblems } from './routes.ts';
 import { type PreviewContext, previewCalls } from './step-preview.ts';
 import { placesOf, prepareProblems } from './target-room.ts';
-import { TO_PEOPLE } from './work.ts';
+import { EXPOSED, TO_PEOPLE } from './work.ts';
 
 export interface PlanFindings {
   readonly blocks: readonly string[];
@@ -97,7 +97,8 @@ function stepWarnings(playbook: Playbook, scope: Scope, exposesPlaintext: boolea
   const prepare = playbook.prepare.filter((step) => mayRun(step, scope));
   const all = [...prepare, ...playbook.each, ...playbook.afterEach, ...playbook.finally];
   for (const step of all.filter((each) => exposesPlaintext && each.exposesPlaintext)) {
-    const what = step.spec.readsContent === true ? 'the content of files' : 'key bytes';
+    const isObjects = playbook.over?.kind === 'keys' && playbook.over.isObjects === true;
+    const what = step.spec.readsContent === true ? 'the content of files' : EXPOSED[isObjects ? 'object' : 'key'];
     const exposure = step.spec.isForPeople ? TO_PEOPLE : `${what} in clear to this computer`;
     warnings.push(`step ${step.id} (${step.target}.${step.action}) exposes ${exposure}`);
   }
@@ -128,6 +129,10 @@ export const losesKeys = (playbook: Playbook): boolean =>
       (step.spec.effect === 'destroy' && !deletesOnlyTemporaryObjects(step, playbook)),
   );
 
+/** The settings that say which HSM an entry of the devices file means. */
+const placeOf = ({ settings: { remote, values } }: BoundDevice): string =>
+  JSON.stringify([remote?.host, values.module, values['cluster-id']]);
+
 function deviceWarnings(playbook: Playbook, devices: ReadonlyMap<string, BoundDevice>): string[] {
   const warnings: string[] = [];
   const source = playbook.over?.kind === 'keys' ? devices.get(playbook.over.from) : undefined;
@@ -135,6 +140,11 @@ function deviceWarnings(playbook: Playbook, devices: ReadonlyMap<string, BoundDe
     if (source?.description.trust === 'hardware' && target.description.trust !== 'hardware') {
       warnings.push(
         `the keys leave hardware: ${source.settings.name} is hardware and ${target.settings.name} is ${target.description.trust}`,
+      );
+    }
+    if (source?.description.serial === target.description.serial && placeOf(source) !== placeOf(target)) {
+      warnings.push(
+        `${source.settings.name} and ${target.settings.name} show the same serial number, so keyferry takes them for one device, and retires no key of ${source.settings.name}; if they are two CloudHSM clusters, configure both on one host and choose them with slot:`,
       );
     }
   }

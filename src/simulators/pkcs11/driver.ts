@@ -7,6 +7,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { DeviceSettings, Driver, KeyDevice, OpenContext } from '../../adapters/adapter.ts';
 import { NEUTRAL_PROFILE } from '../../adapters/pkcs11/adapter.ts';
+import { CKO } from '../../adapters/pkcs11/constants.ts';
 import { createLoginGuard } from '../../adapters/pkcs11/login.ts';
 import {
   CAPABILITIES_SHAPE,
@@ -17,6 +18,7 @@ import {
 } from '../../adapters/pkcs11/native-driver.ts';
 import { openPkcs11Device } from '../../adapters/pkcs11/open-device.ts';
 import type { CapabilityOverrides, Pkcs11Profile } from '../../adapters/pkcs11/profile.ts';
+import { tracedModule } from '../../adapters/pkcs11/traced-module.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { Secret } from '../../keys/secret.ts';
 import { type ObjectShape, optional } from '../../schema/shape.ts';
@@ -129,6 +131,8 @@ export async function openSimulated(
   const { slot, slotText } = readSelector(values);
   const sourced = await openSimulatedModule(settings, pin, driver);
   const { module } = sourced;
+  const { createClasses } = driver.personality({ label: undefined, serial: '', pin: undefined, defects: {} });
+  const certificates = createClasses.includes(CKO.CERTIFICATE) ? {} : { certificates: false };
   try {
     module.C_Initialize();
     const device = await answerOf(module, { device: name, operation: 'opening', changes: false }, () =>
@@ -136,13 +140,13 @@ export async function openSimulated(
         name,
         adapter: settings.adapter,
         driver: settings.driver,
-        module: inPromises(module),
+        module: tracedModule(name, inPromises(module)),
         profile: driver.profile,
         selector: values.slot === undefined ? { serial: sourced.serial } : { slot, slotText },
         pin: async () => pin ?? new Secret(sourced.pin),
         sessions: readSessions(values, context),
         trust: 'simulated',
-        capabilities: { ...driver.capabilities, ...readCapabilities(values, driver.profile) },
+        capabilities: { ...driver.capabilities, ...readCapabilities(values, driver.profile), ...certificates },
         wrapMechanisms: context.wrapMechanisms,
         login: createLoginGuard({ home: context.home, device: name, retryPin: context.retryPin }),
         home: context.home,
