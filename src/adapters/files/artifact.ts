@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { ClearKey } from '../../keys/clear-key.ts';
 import { readRegularFile, systemReason } from '../../storage/read-file.ts';
-import { removeFile, unfinishedName, writeWholeFile } from '../../storage/write-file.ts';
+import { isNoSuchFile, removeFile, unfinishedName, writeWholeFile } from '../../storage/write-file.ts';
 import { ABSENT, applied, done } from '../actions/action.ts';
 import type { ActionResult, Expectation, Forecast, Reconciliation } from '../adapter.ts';
 import type { FileOwner, FilesConnection } from './connection.ts';
@@ -108,7 +108,7 @@ function contentOf(path: string): Uint8Array | null {
   try {
     return readRegularFile(path);
   } catch (cause) {
-    if (['ENOENT', 'ENOTDIR', 'EISDIR', 'not a regular file'].includes(systemReason(cause))) return null;
+    if (isNoSuchFile(cause) || ['EISDIR', 'not a regular file'].includes(systemReason(cause))) return null;
     throw new KeyferryError('file-unreadable', `cannot read ${path} (${systemReason(cause)})`, {
       cause,
       scope: 'item',
