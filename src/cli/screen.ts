@@ -18,6 +18,8 @@ export interface Screen {
    * them. `purpose` says what the command does, if there are several.
    */
   next(command: string, purpose?: string): Promise<void>;
+  /** Completes the commands in the cell of a table. `result` and `note` do this by themselves. */
+  withOptions(text: string): string;
   /** Styles of stdout. */
   readonly styles: Styles;
   /** Width of the terminal in characters, or null. */
@@ -44,6 +46,7 @@ export function createScreen(io: Io, carried = io.carried ?? ''): Screen {
     json: (value) => io.stdout.write(`${JSON.stringify(value)}\n`),
     text: (part) => io.stdout.write(part),
     note: (text) => io.stderr.write(`${laidOut(withOptions(text, io), io.stderr.columns())}\n`),
+    withOptions: (text) => withOptions(text, io),
     styles: io.stdout.styles,
     width: io.stdout.columns(),
     noteStyles: io.stderr.styles,

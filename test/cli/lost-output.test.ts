@@ -45,7 +45,9 @@ test('a run that cannot write its result moves every key, and exits with 8', asy
   emptyCluster();
   const { code, stderr } = shell('keyferry run playbook.yaml --yes --home full > /dev/full');
   expect(code).toBe(8);
-  expect(stderr).toMatch(/\nError: .*standard output.*ENOSPC.* \[output-unwritable\]\n {2}Next: .*keyferry status\n$/);
+  expect(stderr).toMatch(
+    /\nError: .*standard output.*ENOSPC.* \[output-unwritable\]\n {2}Next: .*keyferry status --home full\n$/,
+  );
   expect(await bench.keys('cluster')).toHaveLength(COUNT);
 });
 

@@ -161,7 +161,10 @@ export class PlanHuman implements PlanView {
     await this.#lines([styles.bold(title)]);
     await resultLines(
       this.#screen,
-      tableLines(shown.map(itemRow), { columns: hasReasons ? [...columns, REASON_COLUMN] : columns, styles, width }),
+      tableLines(
+        shown.map((item) => itemRow(item, this.#screen.withOptions(reasonsOf(item)))),
+        { columns: hasReasons ? [...columns, REASON_COLUMN] : columns, styles, width },
+      ),
     );
     if (items.length > shown.length)
       await this.#lines([styles.dim(`… and ${count(items.length - shown.length)} more; --items shows all`)]);
@@ -174,11 +177,11 @@ const ID: Column = { title: 'ID', shrinkTo: 9, cut: 'middle' };
 const reasonsOf = ({ reason, notes }: PlanItem): string =>
   [reason, ...notes].filter((text) => text !== null).join('; ');
 
-function itemRow(item: PlanItem): readonly Cell[] {
+function itemRow(item: PlanItem, reasons: string): readonly Cell[] {
   const { source, label } = item;
-  if (source.kind === 'file') return [label, `${count(source.size)} bytes`, reasonsOf(item)];
+  if (source.kind === 'file') return [label, `${count(source.size)} bytes`, reasons];
   const { id, kcv } = source.record;
-  return [labelOfItem(item), id === '' ? '-' : id, keyKind(source.record), kcv ?? '-', reasonsOf(item)];
+  return [labelOfItem(item), id === '' ? '-' : id, keyKind(source.record), kcv ?? '-', reasons];
 }
 
 /**

@@ -131,7 +131,7 @@ class RollbackHuman implements RollbackView {
       const names = objects.map(({ device, object }) => `${device}: ${object}`).join('; ') || before;
       const what = overridden === undefined ? names : `OVERRIDDEN: ${overridden}; ${names}`;
       if (stays !== null && staying.length < this.#limit)
-        staying.push([label, paintedCell(stayed, styles.yellow), stays]);
+        staying.push([label, paintedCell(stayed, styles.yellow), this.#screen.withOptions(stays)]);
       if (stays === null && leaving.length < this.#limit)
         leaving.push([label, paintedCell(undone, isDeleted ? styles.red : styles.green), what]);
     }

@@ -234,7 +234,7 @@ describe('ids and settings', () => {
     [
       'a timeout of nothing',
       step('classic.delete-key', 'key: "${{ key }}"', 'timeout: 0s'),
-      '13:14: must be a duration such as 500ms, 30s, 5m or 2h',
+      '13:14: must be at least 1ms',
     ],
     [
       'no attempts',

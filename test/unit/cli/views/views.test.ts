@@ -40,6 +40,7 @@ function aScreen(width: number | null = null): {
       out += `  Next: keyferry ${command} -d lab.yaml\n`;
     },
     styles,
+    withOptions: (text) => text,
     noteStyles: styles,
     width,
   };
