@@ -101,7 +101,9 @@ export async function runPlan(shell: Shell, file: string, options: CommonOptions
   }
 }
 
-/** Returns the command that runs a plan file. The file has the devices and inputs, but no secrets and no permissions. */
+/**
+ * Returns the command that runs a plan file. The file has the devices and inputs, but no secrets and no permissions.
+ */
 function runOf(file: string, { playbook }: BoundPlaybook, { head }: Plan, { io }: Shell): string {
   const given = io.secretInputs ?? '';
   const missing = Object.keys(playbook.inputs).filter(

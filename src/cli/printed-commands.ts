@@ -1,6 +1,6 @@
 /**
- * Completes the commands that keyferry prints, so that they work when people copy them. Hints are written in layers that
- * know nothing of the command line, so the options are added here, just before a text is printed.
+ * Completes the commands that keyferry prints, so that they work when people copy them. Hints are written in layers
+ * that know nothing of the command line, so the options are added here, just before a text is printed.
  */
 import type { Io } from './io.ts';
 import { escapeControls } from './terminal/display-width.ts';

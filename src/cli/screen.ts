@@ -14,8 +14,8 @@ export interface Screen {
   /** Like `result`, but writes to stderr. */
   note(text: string): Promise<void>;
   /**
-   * Writes the suggestion to run a keyferry command next to stdout. Adds the options that it needs, as the operator gave
-   * them. `purpose` says what the command does, if there are several.
+   * Writes the suggestion to run a keyferry command next to stdout. Adds the options that it needs, as the operator
+   * gave them. `purpose` says what the command does, if there are several.
    */
   next(command: string, purpose?: string): Promise<void>;
   /** Completes the commands in the cell of a table. `result` and `note` do this by themselves. */

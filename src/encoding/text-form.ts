@@ -101,8 +101,8 @@ export function bytesInFile(content: Uint8Array): Uint8Array | null {
 
 /**
  * A conversion of a whole folder also treats binary files as text: it changes their line feeds to CR LF, ends their
- * last line, or puts a byte order mark or comments before them. Returns the bytes themselves, and then all that they may
- * have been before. Use this only for bytes that authenticate themselves, such as a signature.
+ * last line, or puts a byte order mark or comments before them. Returns the bytes themselves, and then all that they
+ * may have been before. Use this only for bytes that authenticate themselves, such as a signature.
  */
 export function formsBeforeConversion(bytes: Uint8Array): readonly Uint8Array[] {
   const forms = [Buffer.from(bytes).toString('latin1')]

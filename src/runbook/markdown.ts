@@ -17,7 +17,7 @@ const prose = (text: string): string =>
     .replaceAll(/(?<= ) /g, '&nbsp;');
 
 /** Finds a label in quotes, or else a command between backticks. */
-const QUOTED_OR_COMMAND = /"[^"\\]*(?:\\.[^"\\]*)*"|(`(?:cloudhsm-cli|jq|openssl) [^`]*`)/g;
+const QUOTED_OR_COMMAND = /"[^"\\]*(?:\\.[^"\\]*)*"|(`[a-z][a-z-]+ [^`]*`)/g;
 
 /** Like `prose`, but the commands in the sentences of an adapter stay code. */
 function instruction(text: string): string {

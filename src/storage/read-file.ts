@@ -74,8 +74,8 @@ export const textFrom = (bytes: Uint8Array): string => new TextDecoder(declaredE
 
 /**
  * Returns the keys and certificates of a file as PEM that OpenSSL can read. Editors, e-mails and copies from JSON
- * change line ends, indent lines or join them, and people add comment lines. Services also give out DER and bare base64,
- * and ssh-keygen has a form of its own for public keys. Anything else is returned as text.
+ * change line ends, indent lines or join them, and people add comment lines. Services also give out DER and bare
+ * base64, and ssh-keygen has a form of its own for public keys. Anything else is returned as text.
  */
 export function pemFrom(bytes: Uint8Array): string {
   const text = textFrom(bytes).replaceAll('\\n', '\n');

@@ -57,9 +57,9 @@ test.each([
 ])('a change is noticed among changed line ends: %s', async (_, old, text, reason) => {
   const { stick, berlin } = await handover();
   convert(stick, (content, isText) => (isText ? content.replace(old, text).replaceAll('\n', '\r\n') : content));
-  const { code, json } = await berlin.run('plan', ...UNPACK, '--json');
+  const { code, stdout } = await berlin.run('plan', ...UNPACK, '--json');
   expect(code).toBe(3);
-  expect(json.items).toContainEqual(
+  expect(JSON.parse(stdout).items).toContainEqual(
     expect.objectContaining({
       label: expect.stringMatching(/^web-0001/),
       action: 'block',

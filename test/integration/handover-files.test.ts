@@ -47,7 +47,7 @@ test('a file that was cut off, changed, lost or added blocks its own key', async
   const damages: readonly (readonly [() => void, RegExp])[] = [
     [() => truncateSync(first, 900), /part of the file is missing|is cut off/],
     [() => rmSync(first), /its file is missing, although a list names it/],
-    [() => appendFileSync(first, '# a line for people\n'), /was changed after it was packed/],
+    [() => appendFileSync(first, 'CKA_WRAP: true\n'), /comes after the end of the key/],
     [() => renameSync(first, first.replace('payments', 'other')), /is in no list/],
     [() => writeFileSync(first, readFileSync(second)), /was changed after it was packed|is in two files/],
   ];

@@ -77,7 +77,9 @@ const NEWER = 'a newer version of keyferry wrote it';
 const USE_NEWER = 'Read it with that version of keyferry, or a newer one.';
 const COPY_AGAIN = 'Copy the file again from where it was written. If it is damaged there too, pack the key again.';
 
-/** Lists have the SHA-256 of files that begin with this text, and `keyFileAsWritten` restores it. It must never change. */
+/**
+ * Lists have the SHA-256 of files that begin with this text, and `keyFileAsWritten` restores it. It must never change.
+ */
 const FOR_PEOPLE = `\
 # This file holds a key of an HSM. It is encrypted, and only the owner of one RSA key can open it.
 # To put it into an HSM, use keyferry, or pkcs11-tools 3: p11unwrap -l PKCS11_LIBRARY -f FILE -w LABEL_OF_RSA_KEY

@@ -35,8 +35,8 @@ async function isRotating(kms: KmsConnection, ref: KeyRef): Promise<boolean | nu
 
 /**
  * RotateKeyOnDemand only starts the rotation, and GetKeyRotationStatus shows it until it has ended. This waits as long
- * as KMS shows it. If a rotation `hasStarted`, or the status cannot be read, it also waits for `settle-new-key`, because
- * reads can be that late. Returns `rotating` if the rotation is still in progress at the end.
+ * as KMS shows it. If a rotation `hasStarted`, or the status cannot be read, it also waits for `settle-new-key`,
+ * because reads can be that late. Returns `rotating` if the rotation is still in progress at the end.
  */
 async function awaitRotation(
   kms: KmsConnection,

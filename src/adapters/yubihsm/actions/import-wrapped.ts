@@ -101,7 +101,9 @@ async function refusalsOf(
   return mayUnwrap(hsm, (await locate(hsm, unwrapping)).info, route, null).map(({ reason }) => block(reason));
 }
 
-/** The device authenticates a wrapped object, so it refuses all forms but the right one, and creates nothing for them. */
+/**
+ * The device authenticates a wrapped object, so it refuses all forms but the right one, and creates nothing for them.
+ */
 async function firstAccepted<Result>(
   forms: readonly Uint8Array[],
   send: (bytes: Uint8Array) => Promise<Result>,

@@ -191,7 +191,8 @@ describe('export-key', () => {
     const device = await open({ faults: [{ command, kind, nth: 1 }] });
     const key = await make(device, exportable);
     const material = await exported(device, key).catch(() => null);
-    expect(material === null).toBe(command !== 'delete-object');
+    // A read that the device has refused as busy is sent again.
+    expect(material === null).toBe(command !== 'delete-object' && kind !== 'outer-error');
     expect(await site.objects()).toEqual(['symmetric-key/0100']);
   });
 
