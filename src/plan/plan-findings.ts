@@ -143,7 +143,7 @@ function deviceWarnings(playbook: Playbook, devices: ReadonlyMap<string, BoundDe
     }
     if (source?.description.serial === target.description.serial && placeOf(source) !== placeOf(target)) {
       warnings.push(
-        `${source.settings.name} and ${target.settings.name} show the same serial number, so keyferry takes them for one device, and retires no key of ${source.settings.name}; if they are two CloudHSM clusters, configure both on one host and choose them with slot:`,
+        `${source.settings.name} and ${target.settings.name} show the same serial number, so keyferry takes them for one device, and retires no key of ${source.settings.name}; if they are two devices, let one module reach both, and choose them with slot:`,
       );
     }
   }

@@ -224,7 +224,7 @@ function withSuccessor(record: KeyRecord, choice: Choice, { destinations }: Surv
   const obstacle =
     first?.successor.state === 'impossible'
       ? `${first.name} cannot have a new key: ${first.successor.reason}`
-      : `no playbook generates a new key for it on ${names}, so do that by hand`;
+      : `no playbook generates a new key for it on ${names}`;
   return { ...choice, reason: `${choice.reason}, but ${obstacle}` };
 }
 

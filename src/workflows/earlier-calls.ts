@@ -61,13 +61,16 @@ export async function readEarlierCalls(run: RunContext, query: CallQuery): Promi
       if (openCall?.state === 'open') callsOfKind.set(call.step, { ...openCall, at });
     }
   }
+  // A key pair has two undo calls, and both need the outputs of its step.
+  const undone: string[] = [];
   for (const [name, undo] of undoCalls) {
     const [id = '', output = ''] = name.split('.');
     const step = query.steps.find((each) => each.id === id);
     const isUndone =
       undo.state === 'applied' || (await settleUndo(run, undo.call, { step, output, of: calls.get(id) }));
-    if (isUndone) calls.delete(id);
+    if (isUndone) undone.push(id);
   }
+  for (const id of undone) calls.delete(id);
   return calls;
 }
 

@@ -2,7 +2,15 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { notYet } from '../../src/adapters/adapter.ts';
+import { pkcs11 } from '../../src/adapters/pkcs11/adapter.ts';
+import { boolAttribute, textAttribute } from '../../src/adapters/pkcs11/attribute-codec.ts';
+import { CKA, CKM, CKU } from '../../src/adapters/pkcs11/constants.ts';
+import { parametersOf } from '../../src/keys/curve.ts';
+import { GENERIC_PERSONALITY } from '../../src/simulators/pkcs11/personality.ts';
+import { createSimulatedModule } from '../../src/simulators/pkcs11/simulated-module.ts';
 import { filmed, restore } from '../support/crash-images.ts';
+import { listKeys, openSimulated, refOf } from '../support/pkcs11-devices.ts';
 import { PlaybookSite } from '../support/playbook-site.ts';
 import { sized } from '../support/sizes.ts';
 
@@ -71,19 +79,19 @@ test('no key moves if the canary of one kind fails', async () => {
 test('a run that is killed among its canaries can be resumed or cancelled, and leaves none of them', async () => {
   const site = await siteWith(['mac', 'ec']);
   const images = await filmed(site, () => site.json('run', 'hsm-to-hsm.yaml', '--yes'));
-  const step = sized(7, 1);
+  const step = sized(9, 1);
   let tried = 0;
   for (const image of images.filter((_, index) => index % step === 0)) {
     restore(site, image);
-    if ((await site.keyferry('status', '--json')).stdout.includes('"proving"') === false) continue;
+    if (!(await site.keyferry('status', '--json')).stdout.includes('last phase: proving')) continue;
     tried += 1;
     for (const [command, arrived] of [
       [['resume'], 'ec,ec,mac'],
       [['cancel', '--yes'], ''],
     ] as const) {
       restore(site, image);
-      const { stdout } = await site.keyferry(...command, '--json');
-      expect([image.name, stdout]).toEqual([image.name, expect.stringMatching(/"leftovers": ?\[\]/)]);
+      const { stdout, stderr } = await site.keyferry(...command, '--json');
+      expect([image.name, stdout + stderr]).toEqual([image.name, expect.stringMatching(/"leftovers": ?\[\]/)]);
       expect([image.name, await labelsOn(site, 'source'), await labelsOn(site, 'target')]).toEqual([
         image.name,
         'ec,ec,mac',
@@ -109,6 +117,39 @@ test('a key with a certificate moves to a target that stores none only on reques
   expect([code, stdout]).toEqual([3, expect.stringContaining('without_certificates=true')]);
   const { stdout: survey } = await site.keyferry('survey', 'source', '--to', 'target', '--format', 'csv');
   expect(survey).toContain('without_certificates=true');
-  expect(survey).not.toContain('by hand');
+  expect(survey).not.toContain('no playbook');
   await site.run('hsm-to-hsm.yaml', '-i', 'without_certificates=true');
+});
+
+test('a key that its device does not wrap is blocked in a backup, and the survey says that nothing replaces it', async () => {
+  const site = await siteWith([]);
+  const source = await openSimulated(pkcs11, { state: join(site.dir, 'source') });
+  const { serial } = await source.describe();
+  await source.close();
+  const module = createSimulatedModule({
+    stateDir: join(site.dir, 'source'),
+    personality: { ...GENERIC_PERSONALITY, tokens: GENERIC_PERSONALITY.tokens.map((token) => ({ ...token, serial })) },
+    cryptoWorkers: 0,
+  });
+  module.C_Initialize();
+  const session = module.C_OpenSession(0n);
+  module.C_Login(session, CKU.USER, '1234');
+  const named = [boolAttribute(CKA.TOKEN, true), textAttribute(CKA.LABEL, 'ssh-ca'), textAttribute(CKA.ID, 'ca')];
+  await module.C_GenerateKeyPair(
+    session,
+    { type: CKM.EC_EDWARDS_KEY_PAIR_GEN },
+    [...named, { type: CKA.EC_PARAMS, value: parametersOf('Ed25519') }],
+    [...named, boolAttribute(CKA.EXTRACTABLE, true), boolAttribute(CKA.SENSITIVE, true)],
+  );
+  await module.close();
+  const survey = async (...to: string[]) => (await site.keyferry('survey', 'source', ...to, '--format', 'csv')).stdout;
+  expect(await survey()).toContain('does not wrap Ed25519 keys');
+  expect(await survey('--to', 'target')).toContain('no playbook generates a new key');
+
+  const device = await openSimulated(pkcs11, { state: join(site.dir, 'source') });
+  const [record] = await listKeys(device, { classes: ['private'] });
+  const args = { key: record && refOf(record), 'wrapping-key': notYet('key'), mechanism: 'rsa-aes-kwp-sha1' };
+  const findings = await device.preview('wrap-key', [args], null);
+  await device.close();
+  expect(findings).toEqual([[{ level: 'block', reason: 'pkcs11 does not wrap Ed25519 keys' }]]);
 });

@@ -84,6 +84,8 @@ function secretMaker(token: Token, name: SecretType): (sample: Sample) => Promis
         decrypt: true,
         wrap: true,
         unwrap: true,
+        // Uses that are on by default could not be switched off through PKCS#11.
+        ...(token.profile.canSetAttributes ? {} : { sign: false, verify: false }),
       },
     });
     const handle = await token.pool.use((session) =>

@@ -2,7 +2,8 @@
  * Says in the plan what a device cannot do with a new key: uses that it does not keep, and lengths that it does not
  * take. Where the vendor's documents leave a limit open, a trial key decides.
  */
-import { PROBE_BLOCKS, PROBE_MESSAGE } from '../../keys/fingerprint.ts';
+import { type Difference, keyDifference } from '../../keys/differences.ts';
+import { type Fingerprint, PROBE_BLOCKS, PROBE_MESSAGE } from '../../keys/fingerprint.ts';
 import { idleUses } from '../../keys/idle-uses.ts';
 import { type KeyRecord, keyKind, usesIn } from '../../keys/key-record.ts';
 import { block, note } from '../actions/action.ts';
@@ -15,17 +16,34 @@ import type { Token } from './token.ts';
 import { type TrialKind, withTrialKey } from './trial-key.ts';
 import { attempt } from './wrap-probe.ts';
 
-/** Names the uses of the key that a new key of its type would not have on this device. */
-export function usageFindings(
-  token: Token,
-  key: Pick<KeyRecord, 'class' | 'type' | 'algorithm' | 'attributes'>,
+type Usable = Pick<KeyRecord, 'class' | 'type' | 'algorithm' | 'attributes'>;
+
+/** Names the uses of the key that a new key of its type does not have on this device. */
+export function idleDifferences({ name, profile }: Token, key: Usable): readonly Difference[] {
+  const reason = `On ${name}, keys of this type have no such attribute, and no mechanism for this use`;
+  const lost = profile.lacksIdleUses === true ? usesIn(key.attributes, idleUses(key)) : [];
+  return lost.map((use) => keyDifference(use, true, reason));
+}
+
+/** Like `idleDifferences`, for a successor. */
+export function successorFindings(token: Token, key: Usable): readonly Finding[] {
+  const lost = idleDifferences(token, key).map(({ attribute }) => attribute);
+  const reason = `its successor lacks ${lost.join(', ')}, because keys of this type have no such attribute on ${token.name}`;
+  return lost.length === 0 ? [] : [note(reason)];
+}
+
+/** `fingerprint`: the one that the new key will be compared with, if the plan has it. */
+export function tripleDesFindings(
+  { name, onlyDecryptsTripleDes }: Token,
+  { type, attributes }: Pick<KeyRecord, 'type' | 'attributes'>,
+  fingerprint: Fingerprint | null = null,
 ): readonly Finding[] {
-  const idle = token.profile.lacksIdleUses === true ? usesIn(key.attributes, idleUses(key)) : [];
-  const kind = key.algorithm ?? key.type;
-  const lost = `arrives without ${idle.join(', ')}: ${kind} keys have no such attribute on ${token.name}, and no mechanism for this use`;
-  const cannotEncrypt = key.type === 'des3' && key.attributes.encrypt === true && token.onlyDecryptsTripleDes;
-  const decrypts = `cannot encrypt on ${token.name}, where triple DES only decrypts (FIPS mode); applications need an AES key for new data`;
-  return [...(idle.length > 0 ? [note(lost)] : []), ...(cannotEncrypt ? [note(decrypts)] : [])];
+  if (type !== 'des3' || attributes.encrypt !== true || !onlyDecryptsTripleDes) return [];
+  const limit = `cannot encrypt on ${name}, where triple DES only decrypts (FIPS mode)`;
+  // A device would have given the plan a fingerprint by decryption. A folder has only the one that was packed.
+  if (fingerprint?.method === 'encrypt-ecb' && attributes.decrypt === true)
+    return [block(`${limit}, so nothing can compare it with its file; move it directly from an HSM`)];
+  return [note(`${limit}; applications need an AES key for new data`)];
 }
 
 /**

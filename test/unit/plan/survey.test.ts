@@ -62,7 +62,10 @@ it('needs another plan only while a key that is not public has no route', () => 
 it('says what blocks a key that could leave', () => {
   const plans = [plan('a', ['new is full'], { action: 'move' })];
   const found = routeOf(key({ exportable: true, reason: null }), { plans });
-  expect(found).toMatchObject({ route: 're-encrypt', reason: 'new is full; its data can be decrypted here' });
+  expect(found).toMatchObject({
+    route: 're-encrypt',
+    reason: 'new is full; its data can be decrypted here, but no playbook generates a new key for it on new',
+  });
 });
 
 it('replaces no key that can move as soon as somebody accepts the loss of a restriction', () => {

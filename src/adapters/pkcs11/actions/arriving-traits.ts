@@ -10,6 +10,7 @@ import { block } from '../../actions/action.ts';
 import type { Finding, Mark } from '../../adapter.ts';
 import { boolAttribute, CKA_OF } from '../attribute-codec.ts';
 import type { Attribute } from '../cryptoki.ts';
+import { idleDifferences } from '../key-limits.ts';
 import { temporaryKey } from '../restriction-probe.ts';
 import type { Token } from '../token.ts';
 import { type ArrivingTraits, arrivingTraits, fateOn, type Sample } from '../trait-probe.ts';
@@ -104,7 +105,7 @@ export async function keyDifferences(token: Token, args: Arrival): Promise<reado
   const record = args.like?.record;
   if (record === undefined) return [];
   const arriving = { ...protectionOf(args), ...args.attributes };
-  const differences: Difference[] = [];
+  const differences = idleDifferences(token, record).filter(({ attribute }) => args.attributes?.[attribute] !== false);
   for (const name of ['extractable', 'sensitive', 'private', ...USAGE_ATTRIBUTES] as const) {
     const [from, to] = [record.attributes[name], arriving[name]];
     if (from === undefined || to === undefined || from === to) continue;

@@ -15,7 +15,7 @@ import { bytesOf } from '../attribute-codec.ts';
 import { certificatesWithId } from '../certificates.ts';
 import { CKA } from '../constants.ts';
 import { pkcs11Creation } from '../creation.ts';
-import { usageFindings } from '../key-limits.ts';
+import { successorFindings } from '../key-limits.ts';
 import { inWords } from '../locate.ts';
 import { spkiAt } from '../public-half.ts';
 import { canSign } from '../signature.ts';
@@ -95,7 +95,7 @@ async function findingsFor(token: Token, args: Args): Promise<readonly Finding[]
   const { locator, record } = args.like;
   return [
     ...(await restrictionFindings(token, { ...locator, isGenerated: true }, args)),
-    ...(record === undefined ? [] : usageFindings(token, record)),
+    ...(record === undefined ? [] : successorFindings(token, record)),
     finding,
   ];
 }

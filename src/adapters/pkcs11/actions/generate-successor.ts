@@ -13,7 +13,7 @@ import { CREATES_KEY } from '../../actions/create-object.ts';
 import type { Finding, Outputs } from '../../adapter.ts';
 import { pkcs11Creation } from '../creation.ts';
 import type { Handle } from '../cryptoki.ts';
-import { usageFindings } from '../key-limits.ts';
+import { successorFindings } from '../key-limits.ts';
 import { inWords } from '../locate.ts';
 import { nameOf, type ObjectIndex, type ObjectName, parseName } from '../object-index.ts';
 import { differences } from '../template.ts';
@@ -135,7 +135,7 @@ async function findingsFor(token: Token, existing: Existing, args: Args): Promis
   const kind = { class: 'secret', type: successor.type, isGenerated: true } as const;
   const losses = [
     ...(await restrictionFindings(token, kind, args)),
-    ...usageFindings(token, { ...successor, ...kind }),
+    ...successorFindings(token, { ...successor, ...kind }),
   ];
   const replaced = note(`gets a successor: ${kindOf(successor)}, with new material`);
   if (other === undefined) return [...losses, replaced];

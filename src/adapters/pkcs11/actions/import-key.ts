@@ -25,6 +25,7 @@ import { CKA } from '../constants.ts';
 import { nameFor, pkcs11Creation, type Target } from '../creation.ts';
 import { duplicatesOn } from '../duplicates.ts';
 import { fingerprintKey, fingerprintMethods } from '../fingerprints.ts';
+import { tripleDesFindings } from '../key-limits.ts';
 import { inWords } from '../locate.ts';
 import { importClearKey, transportIn, transportPair } from '../plaintext/clear-transport.ts';
 import { readKeyFile, requireFit } from '../plaintext/key-file.ts';
@@ -232,7 +233,14 @@ async function lookAt(token: Token, args: Partial<Args>, salt: Uint8Array | null
     const losses =
       duplicates.length > 0
         ? []
-        : [...(await restrictionFindings(token, arriving, args)), ...(await keptFindings(token, args))];
+        : [
+            ...(await restrictionFindings(token, arriving, args)),
+            ...(await keptFindings(token, args)),
+            ...tripleDesFindings(token, {
+              type: target.type,
+              attributes: args.like?.record?.attributes ?? { encrypt: true },
+            }),
+          ];
     if (args.path === undefined && args.material === undefined) return [...duplicates, ...losses];
     const findings = await withMaterial({ action: 'import-key', args }, async (call, key, notes) =>
       comparisonFor(token, call.args) === undefined

@@ -16,7 +16,7 @@ import type { Handle } from '../cryptoki.ts';
 import { lacksCurve, missingCurve } from '../curve-probe.ts';
 import { duplicatesOn } from '../duplicates.ts';
 import { mechanismOfAlgorithm, whyUnmovable } from '../key-algorithms.ts';
-import { lengthFindings, usageFindings } from '../key-limits.ts';
+import { lengthFindings, tripleDesFindings } from '../key-limits.ts';
 import { inWords, locate, sameLabelNotes } from '../locate.ts';
 import type { ObjectName } from '../object-index.ts';
 import { isPair } from '../pair-proof.ts';
@@ -160,7 +160,9 @@ export const unwrapKey = pkcs11Creation({
               ...(await keptFindings(token, { ...more, like })),
             ],
       );
-      const uses = calls.map(({ like }) => (like?.record === undefined ? [] : usageFindings(token, like.record)));
+      const uses = calls.map(({ like }) =>
+        like?.record === undefined ? [] : tripleDesFindings(token, like.record, like.locator.fingerprint),
+      );
       return all.map((findings, index) =>
         findings.length > 0
           ? findings

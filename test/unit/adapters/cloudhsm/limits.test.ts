@@ -100,11 +100,15 @@ describe('uses that a type of key lacks', () => {
   test('are named in the plan if they are true, and do not block', async () => {
     const { device } = await openCluster();
     const attributes = { sign: true, decrypt: true, unwrap: true };
-    expect(await arrival(device, { class: 'private', type: 'ec', attributes })).toEqual(
-      only('note', 'without decrypt, unwrap'),
-    );
-    expect(await arrival(device, { type: 'generic-secret' })).toEqual([]);
-    expect(await arrival(device, { type: 'aes', attributes })).toEqual([]);
+    const differing = async (key: Partial<KeyRecord>): Promise<readonly string[]> => {
+      const findings = await arrival(device, key);
+      expect(findings.filter(({ level }) => level === 'block')).toEqual([]);
+      const [differences = []] = await device.differences('unwrap-key', [{ ...NOT_YET, like: planned(key) }]);
+      return differences.map(({ attribute }) => attribute);
+    };
+    expect(await differing({ class: 'private', type: 'ec', attributes })).toEqual(['decrypt', 'unwrap']);
+    expect(await differing({ type: 'generic-secret' })).toEqual([]);
+    expect(await differing({ type: 'aes', attributes })).toEqual([]);
   });
 });
 
@@ -199,7 +203,7 @@ describe('where the user guide is silent', () => {
   });
 
   test('a restriction blocks if only C_UnwrapKey refuses it', async () => {
-    const restricted = { restrictions: { 'wrap-with-trusted': true } } as Partial<KeyRecord>;
+    const restricted = { restrictions: { 'wrap-with-trusted': 'true' } };
     expect(await arrival((await openCluster()).device, restricted)).toEqual([]);
     const { device } = await openCluster({
       bend: (real) => ({
