@@ -93,7 +93,9 @@ async function send(
   const key = createdKey(creation, step);
   if (creationVerdict !== 'done' || key === null) {
     // A device may hold keys of a kind that it no longer generates, for example in FIPS mode.
-    if (kind !== null && isRefusal(creation.failure)) return { untested: creation.failure.message };
+    const { failure } = creation;
+    if (kind !== null && creationVerdict === 'failed' && failure?.scope === 'item')
+      return { untested: failure.message };
     throw await recordFailure(run, canary, creation);
   }
 
@@ -122,9 +124,6 @@ async function send(
     throw await recordFailure(run, canary, transfer);
   return { verification: transfer.verification };
 }
-
-const isRefusal = (failure: KeyferryError | null): failure is KeyferryError =>
-  failure?.outcome === 'not-applied' && failure.scope === 'item';
 
 function createdKey({ steps }: SequenceContext, { id }: Step): KeyRef | null {
   const key = steps[id]?.key ?? steps[id]?.private_key;

@@ -28,6 +28,7 @@ function writeDevices(site: PlaybookSite, target: string): void {
     'devices.yaml',
     `devices:
   source: { adapter: pkcs11, driver: simulated, state: source, crypto-workers: 0 }
+  spare: { adapter: pkcs11, driver: simulated, state: spare, crypto-workers: 0 }
   target: { adapter: cloudhsm, driver: simulated, state: target, crypto-workers: 0, ${target} }`,
   );
 }
@@ -105,9 +106,12 @@ test('a run that is killed among its canaries can be resumed or cancelled, and l
 test('a triple-DES key arrives on a cluster in FIPS mode with a note, and only once', async () => {
   const site = await siteWith(['des3'], 'fips: true');
   expect(JSON.stringify(await site.json('plan', 'hsm-to-hsm.yaml'))).toContain('cannot encrypt on target');
-  await site.run('hsm-to-hsm.yaml');
+  await site.run('hsm-to-hsm.yaml', '-i', 'extractable=true');
   await site.json('verify');
   expect((await site.json('plan', 'hsm-to-hsm.yaml')).summary).toMatchObject({ move: 0, block: 0, duplicate: 1 });
+  // The cluster generates no such key, so this one leaves without a canary of its kind.
+  const onwards = await site.json('plan', 'hsm-to-hsm.yaml', '--device', 'source=target', '--device', 'target=spare');
+  expect(onwards).toMatchObject({ summary: { move: 1 }, moreCanaries: [] });
 });
 
 test('a key with a certificate moves to a target that stores none only on request', async () => {

@@ -126,11 +126,14 @@ type Optional = readonly (readonly Attribute[])[];
 
 /**
  * Returns all optional attributes, then all except CKA_EXTRACTABLE, which a device may refuse only when it unwraps a
- * key, and then none.
+ * key, then only that one, and then none.
  */
 function subsetsOf(offered: Optional): readonly Optional[] {
-  const subsets = [offered, offered.map((part) => part.filter(({ type }) => type !== CKA.EXTRACTABLE)), []];
-  return subsets.filter((subset, index) => subset.flat().length !== subsets[index + 1]?.flat().length);
+  const having = (isExtractable: boolean): Optional =>
+    offered.map((part) => part.filter(({ type }) => (type === CKA.EXTRACTABLE) === isExtractable));
+  const parts = [having(false), having(true)];
+  if (offered.flat().length === 0) return [offered];
+  return parts.some((part) => part.flat().length === 0) ? [offered, []] : [offered, ...parts, []];
 }
 
 /**

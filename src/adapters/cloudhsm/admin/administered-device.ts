@@ -34,7 +34,8 @@ export function administeredDevice(options: AdministeredDeviceOptions): KeyDevic
   const { device, admin, name, lacking, doubt = null } = options;
   const missing = `${name} has no administration: ${lacking}`;
   const administration = admin === null ? null : new ActingDevice(admin, ADMIN_ACTIONS);
-  const rights = options.hasOneUser === true ? null : new KeyRights(admin ?? missing);
+  const rights =
+    options.hasOneUser === true ? null : new KeyRights(admin ?? 'no cloudhsm-cli is set up for this cluster');
 
   /**
    * Returns null for an action of the tool if there is no tool. Both parts have `set-attribute`; the tool's is

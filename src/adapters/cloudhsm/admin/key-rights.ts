@@ -71,7 +71,7 @@ export class KeyRights {
 const unknown = ({ ownerMay }: Need, why: string): readonly Finding[] =>
   ownerMay === undefined
     ? []
-    : [note(`its owner and its quorum are unknown, and only the owner may ${ownerMay}; ${why}`)];
+    : [note(`only its owner may ${ownerMay}, but its owner and its quorum are unknown: ${why}`)];
 
 async function list(admin: Administration): Promise<Listing> {
   try {

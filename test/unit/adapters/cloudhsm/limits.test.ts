@@ -112,6 +112,12 @@ describe('uses that a type of key lacks', () => {
   });
 });
 
+test('a pair stays extractable if the device refuses another optional attribute', async () => {
+  const { device } = await openBent({ personality: { unknownAttributes: [CKA.SIGN_RECOVER] } });
+  const args = { curve: 'P-256', label: 'pair', extractable: true };
+  expect((await perform(device, 'generate-ec-key-pair', args)).violations).toEqual([]);
+});
+
 test('a label of 128 bytes blocks, and the simulator refuses it', async () => {
   const { device } = await openCluster();
   expect(await arrival(device, { label: 'x'.repeat(127) })).toEqual([]);
