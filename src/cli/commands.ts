@@ -79,7 +79,6 @@ export function addStartCommands(program: Command, shell: Shell): void {
 }
 
 export function addLookCommands(program: Command, shell: Shell): void {
-  program.option('--trace <FILE>', 'add every call of a device to this file, without secrets, to report a fault');
   program
     .command('devices')
     .summary('check the devices and show what they support')

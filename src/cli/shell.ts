@@ -77,7 +77,8 @@ export function addCommonOptions(program: Command): void {
     .option('--home <DIR>', 'folder for the runs and their journals', '.keyferry')
     .option('--journal <URL>', 'a PostgreSQL database for the journals, so that another machine can continue a run')
     .option('--json', 'results as JSON on stdout, errors as JSON on stderr', false)
-    .option('--retry-pin', 'try a PIN again that the device has refused before', false);
+    .option('--retry-pin', 'try a PIN again that the device has refused before', false)
+    .option('--trace <FILE>', 'add every call of a device to this file, without secrets, to report a fault');
 }
 
 /**

@@ -41,6 +41,8 @@ export interface Draft {
   missing: readonly string[];
   /** Set if the copy on the target was compared with the fingerprint from the run that moved the key. */
   comparedBy?: FingerprintMethod;
+  /** The steps whose conditions may hold for the item. */
+  readonly steps: Step[];
   /** The attributes that will differ on the copies of the item's objects. */
   differences: readonly Difference[];
   gate?: PlanItem['gate'];
@@ -56,6 +58,7 @@ export const newDraft = (scope: Scope, record: KeyRecord | null): Draft => ({
   notes: [],
   there: null,
   missing: [],
+  steps: [],
   differences: [],
 });
 
@@ -298,6 +301,7 @@ async function previewStep(
       if (mayRun(step, draft.scope)) {
         const args = previewArguments(step, draft.scope);
         askedDrafts.push(draft);
+        draft.steps.push(step);
         calls.push(args);
       }
     });

@@ -1,11 +1,7 @@
 /** Counts the attributes that will differ on the copies of a plan, and puts them into sentences. */
 import { groupBy } from '../collections/lists-by-key.ts';
 import { type Difference, isHistory } from '../keys/differences.ts';
-
-export interface CountedDifference extends Omit<Difference, 'shared'> {
-  /** The number of objects with this difference. */
-  readonly count: number;
-}
+import type { CountedDifference } from './model.ts';
 
 export class DifferenceCounter {
   readonly #counted = new Map<string, CountedDifference>();

@@ -23,9 +23,12 @@ interface Estimate {
   readonly inWords: string | null;
 }
 
+/** Returns the share of the keys for which a step runs, from 0 to 1. */
+type ShareOf = (step: Step) => number;
+
 /** Seconds that each key waits because a device shows changes late. */
-const settleSeconds = (steps: readonly Step[], { settle }: Capabilities): number =>
-  steps.reduce((sum, { spec: { absences = 0 } }) => sum + absences, 0) *
+const settleSeconds = (steps: readonly Step[], { settle }: Capabilities, shareOf: ShareOf): number =>
+  steps.reduce((sum, step) => sum + (step.spec.absences ?? 0) * shareOf(step), 0) *
   (settle.reads - 1) *
   (settle.intervalMs / 1000);
 
@@ -40,6 +43,7 @@ export function estimate(
   playbook: Playbook,
   scope: Scope,
   devices: ReadonlyMap<string, BoundDevice>,
+  shareOf: ShareOf = () => 1,
 ): Estimate {
   const steps = [...playbook.each, ...playbook.afterEach].filter((step) => mayRun(step, scope));
   let perKey = 0;
@@ -60,14 +64,14 @@ export function estimate(
     if (here.length === 0) {
       continue;
     }
-    const settling = settleSeconds(here, capabilities);
+    const settling = settleSeconds(here, capabilities, shareOf);
     if (settling > 0)
       whyWaiting = `${bound.settings.name} shows changes late, and each key waits ${inSeconds(settling)}`;
     waiting += settling;
     for (const [operation, rate] of Object.entries(capabilities.rates)) {
       if (rate <= 0) continue;
-      const calls = here.reduce((sum, { spec }) => sum + callsOf(operation, spec), 0);
-      const many = calls === 1 ? '' : `, and a key takes ${calls}`;
+      const calls = here.reduce((sum, step) => sum + callsOf(operation, step.spec) * shareOf(step), 0);
+      const many = calls === 1 ? '' : `, and a key takes ${inTenths(calls)}`;
       const reason = `${operation} (${bound.settings.name} allows ${inWords(rate)}${many})`;
       consider(calls / rate, reason, true);
     }

@@ -75,7 +75,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   });
   // The inventory comes first, because it reads everything that the previews need to know about the source keys. So
   // each key is read only once.
-  const { items, warnings, differences, exposesPlaintext, inventory, present } = await planItems(
+  const { items, warnings, differences, stepCounts, exposesPlaintext, inventory, present } = await planItems(
     context,
     options.onProgress,
   );
@@ -85,7 +85,8 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const findings = await planFindings(context, options.approvers, exposesPlaintext);
   const around = await options.lookAround?.();
   const summary = summaryOf(items);
-  const pace = fileEstimate(items, playbook) ?? estimate(summary.move, playbook, { inputs, steps: {} }, devices);
+  const shareOf = (step: Step): number => (stepCounts.get(step) ?? 0) / Math.max(1, summary.move);
+  const pace = fileEstimate(items, playbook) ?? estimate(summary.move, playbook, context.planScope, devices, shareOf);
   const lines = (steps: Playbook['each']) => steps.map((step) => stepLine(step, devices, playbook, inputs));
   const each = lines(playbook.each);
   const effective = effectivePlaybook(playbook, summary.move > 0);

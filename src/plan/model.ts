@@ -4,11 +4,11 @@ import { basename } from 'node:path';
 import type { Fact } from '../adapters/action-spec.ts';
 import type { BoundDevice, Trust } from '../adapters/adapter.ts';
 import type { FileRow } from '../adapters/files/source-files.ts';
+import type { Difference } from '../keys/differences.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import type { CanaryKind } from '../playbook/canary-kinds.ts';
 import type { Json, PlaybookFile } from '../playbook/model.ts';
-import type { CountedDifference } from './differences.ts';
 
 export const PLAN_FORMAT = 1;
 
@@ -122,6 +122,11 @@ export interface PlanStepLine {
   readonly isForPeople?: true;
   /** How many approvers must sign before the step starts. Absent: no approval is needed. */
   readonly quorum?: number;
+}
+
+export interface CountedDifference extends Omit<Difference, 'shared'> {
+  /** The number of objects with this difference. */
+  readonly count: number;
 }
 
 /** Everything in a plan except its items. */

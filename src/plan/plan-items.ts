@@ -2,10 +2,11 @@
 import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { type KeyRecord, locatorDigest } from '../keys/key-record.ts';
+import type { Step } from '../playbook/model.ts';
 import { AMBIGUOUS, type Candidate, type Draft, decideItems, exposesKeys, PREVIEW_ITEMS } from './decide-items.ts';
-import { type CountedDifference, DifferenceCounter } from './differences.ts';
+import { DifferenceCounter } from './differences.ts';
 import { leftOutWarnings } from './left-out-keys.ts';
-import type { PlanHead, PlanItem } from './model.ts';
+import type { CountedDifference, PlanHead, PlanItem } from './model.ts';
 import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './sources.ts';
 import type { PreviewContext } from './step-preview.ts';
 
@@ -16,6 +17,8 @@ interface PlannedItems {
   readonly items: readonly PlanItem[];
   readonly exposesPlaintext: boolean;
   readonly differences: readonly CountedDifference[];
+  /** For each step: the number of moving items for which it may run. */
+  readonly stepCounts: ReadonlyMap<Step, number>;
   readonly warnings: readonly string[];
   readonly inventory?: PlanHead['inventory'];
   /** All keys of the source device, also those that the playbook does not select. */
@@ -29,21 +32,25 @@ export async function planItems(
   const { playbook, planScope } = context;
   const { over } = playbook;
   let exposesPlaintext = exposesKeys(playbook, planScope);
-  if (over === null) return { items: [], warnings: [], differences: [], exposesPlaintext };
+  const stepCounts = new Map<Step, number>();
+  if (over === null) return { items: [], warnings: [], differences: [], stepCounts, exposesPlaintext };
   const onFound = (count: number): void => onProgress(count, null);
   const { candidates, warnings, inventory, present } =
     over.kind === 'keys' ? await keyCandidates(context, over, onFound) : await fileCandidates(context, over, onFound);
   const items: PlanItem[] = [];
   const differences = new DifferenceCounter();
   for await (const { candidate, draft } of decideItems(candidates, context)) {
-    if (draft.action === 'move') exposesPlaintext ||= exposesKeys(playbook, planScope, draft.scope);
-    if (draft.action === 'move') differences.add(draft.differences);
+    if (draft.action === 'move') {
+      exposesPlaintext ||= exposesKeys(playbook, planScope, draft.scope);
+      differences.add(draft.differences);
+      for (const step of draft.steps) stepCounts.set(step, (stepCounts.get(step) ?? 0) + 1);
+    }
     const count = items.push(planItem(candidate, draft, items.at(-1)));
     if (count % PREVIEW_ITEMS === 0 || count === candidates.length) onProgress(count, candidates.length);
     // Simulated devices answer without a turn of the event loop, and Ctrl-C needs one.
     if (count % PREVIEW_ITEMS === 0) await new Promise(setImmediate);
   }
-  return { items, warnings, differences: differences.counted, exposesPlaintext, inventory, present };
+  return { items, warnings, differences: differences.counted, stepCounts, exposesPlaintext, inventory, present };
 }
 
 function planItem({ key, label, source, problem, place }: Candidate, draft: Draft, previous?: PlanItem): PlanItem {

@@ -87,7 +87,9 @@ test.each([
   const faults = `$&\n    faults: [{ call: ${call}, kind: full, probability: 1 }]`;
   site.write(site.devices, textOf(site, site.devices).replace(`state: simulated/${device}`, faults));
   const { code, stdout, stderr } = await site.keyferry('check', ...BOTH, '--json', '--items');
-  expect([code, stdout, stderr]).toEqual([1, '', expect.stringContaining('CKR_DEVICE_MEMORY')]);
+  // A read of attributes that keeps failing means that the device is busy, whatever the error is.
+  const expected = call === 'C_GetAttributeValue' ? 7 : 1;
+  expect([code, stdout, stderr]).toEqual([expected, '', expect.stringContaining('CKR_DEVICE_MEMORY')]);
   expect(await site.json('overview')).not.toMatchObject({
     knowledge: expect.arrayContaining([expect.stringContaining('The check of')]),
   });

@@ -6,6 +6,7 @@
 import type { ActionSpec, OutputSpec } from '../../src/adapters/action-spec.ts';
 import type { AdapterSpec } from '../../src/adapters/adapter.ts';
 import { RESTRICTION_ARGUMENTS } from '../../src/adapters/pkcs11/actions/arriving-restrictions.ts';
+import { keep } from '../../src/adapters/pkcs11/actions/arriving-traits.ts';
 import {
   ANYTHING,
   type Field,
@@ -83,7 +84,12 @@ const ACTIONS: Readonly<Record<string, ActionSpec>> = Object.fromEntries(
       {
         name: 'wrap-key',
         effect: 'read',
-        input: fields({ key: required(key()), 'wrapping-key': required(key()), mechanism: required(mechanism) }),
+        input: fields({
+          key: required(key()),
+          'wrapping-key': required(key()),
+          mechanism: required(mechanism),
+          'wrapping-bits': optional({ kind: 'integer' }),
+        }),
         outputs: { data: out('artifact') },
         role: { kind: 'wrap', payload: 'key', wrappingKey: 'wrapping-key', wrapped: 'data' },
       },
@@ -95,6 +101,7 @@ const ACTIONS: Readonly<Record<string, ActionSpec>> = Object.fromEntries(
           'unwrapping-key': required(key()),
           like: required(key()),
           attributes,
+          keep,
           ...RESTRICTION_ARGUMENTS,
         }),
         outputs: { key: out('key') },

@@ -39,7 +39,7 @@ export function writeObjectFile({ class: objectClass, id, label, traits, content
   return `${[...lines, endNote(lines)].join('\n')}\n`;
 }
 
-/** Returns the text that `writeObjectFile` gave, whatever has happened since to its encoding, line ends and comments. */
+/** Returns the text that `writeObjectFile` gave, even if its encoding, line ends or comments have changed. */
 export const objectFileAsWritten = (content: Uint8Array): string =>
   `${linesOf(textFrom(content))
     .map(({ text }) => text)

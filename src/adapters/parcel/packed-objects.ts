@@ -1,7 +1,7 @@
 /**
  * The certificates, public keys and data objects in a backup. An object that has changed gets another file with the
- * next revision in its name, and the earlier file stays. Only the latest revision counts, even if it is damaged, because
- * nobody must get an outdated value without noticing.
+ * next revision in its name, and the earlier file stays. Only the latest revision counts, even if it is damaged, so
+ * that nobody gets an outdated value without noticing.
  */
 import { join } from 'node:path';
 import { addTo } from '../../collections/lists-by-key.ts';

@@ -1,5 +1,5 @@
 /**
- * Reads and writes the traits of objects as attributes (pkcs11-base v2.40 §4.4 to §4.10). Together with key-facts.ts and
+ * Reads and writes the traits of objects as attributes (pkcs11-base v2.40 §4.4 to §4.10). With key-facts.ts and
  * restrictions.ts, this covers every attribute of each class that holds no secret material.
  */
 import type { KeyClass } from '../../keys/key-record.ts';

@@ -3,16 +3,20 @@ import { expect, test } from 'vitest';
 import type { Capabilities } from '../../../src/adapters/adapter.ts';
 import { DEFAULT_QUOTAS } from '../../../src/adapters/kms/settings.ts';
 import { estimate } from '../../../src/plan/estimate.ts';
+import { mayRun } from '../../../src/plan/preview-arguments.ts';
+import type { Step } from '../../../src/playbook/model.ts';
 import { loadPlaybook } from '../../../src/playbook/parse-playbook.ts';
 import { ADAPTERS } from '../../support/adapters.ts';
 import { REPOSITORY } from '../../support/built-cli.ts';
 import { fakeDevice } from '../../support/fake-device.ts';
 
-const estimateOf = (verify: string, keys = 100, capabilities: Partial<Capabilities> = {}) => {
+const estimateOf = (verify: string, keys = 100, capabilities: Partial<Capabilities> = {}, share = 1) => {
   const playbook = loadPlaybook(join(REPOSITORY, 'playbooks/cloudhsm-to-kms.yaml'), ADAPTERS);
   const account = fakeDevice({ role: 'account', capabilities: { rates: DEFAULT_QUOTAS, ...capabilities } }).bound;
   const inputs = { prefix: 'payments-', alias_prefix: 'alias/', verify };
-  return estimate(keys, playbook, { inputs, steps: {} }, new Map([['account', account]]));
+  const scope = { inputs, steps: {}, key: { ref: null, fields: { class: 'secret', type: 'aes', bits: 256 } } };
+  const shareOf = (step: Step): number => (mayRun(step, scope) ? share : 0);
+  return estimate(keys, playbook, { inputs, steps: {} }, new Map([['account', account]]), shareOf);
 };
 const secondsOf = (verify: string): number => estimateOf(verify).seconds;
 
@@ -20,6 +24,10 @@ test('steps that an input switches off for every key cost no time', () => {
   // One call of GetParametersForImport in four seconds; the proof by another import takes two more calls for each key.
   expect(secondsOf('re-import')).toBe(1200);
   expect(secondsOf('functional')).toBe(400);
+});
+
+test('a step counts only for its share of the keys', () => {
+  expect(estimateOf('re-import', 100, {}, 0.5).seconds).toBe(600);
 });
 
 test('the time to generate an RSA key pair counts, and the plan says so', () => {

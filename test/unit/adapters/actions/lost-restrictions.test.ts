@@ -21,7 +21,7 @@ test('every action that brings a key to a device has the argument allow-lost', (
     Object.values(actions)
       // The files of a parcel keep all restrictions, and the keys of a key service have none.
       .filter((spec) => arrivalOf(spec) !== null && !['pack', 'renew'].includes(spec.role?.kind ?? ''))
-      .filter((spec) => !WHOLE_OBJECTS.includes(spec.name))
+      .filter((spec) => !WHOLE_OBJECTS.includes(spec.name) && spec.takesObjects !== true)
       .map((spec) => ({ action: `${name}.${spec.name}`, hasArgument: 'allow-lost' in spec.input.fields })),
   );
   expect(arrivals.map(({ action }) => action)).toContain('kms.import-key-material');

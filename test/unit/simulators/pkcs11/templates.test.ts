@@ -32,7 +32,7 @@ describe('C_CreateObject', () => {
     ['a boolean of two bytes', { ENCRYPT: Buffer.from([1, 0]) }, CKR.ATTRIBUTE_VALUE_INVALID],
     ['a boolean that is neither', { ENCRYPT: Buffer.from([2]) }, CKR.ATTRIBUTE_VALUE_INVALID],
     ['a number of four bytes', { KEY_TYPE: Buffer.alloc(4) }, CKR.ATTRIBUTE_VALUE_INVALID],
-    ['a class that is no key', { CLASS: CKO.DATA }, CKR.ATTRIBUTE_VALUE_INVALID],
+    ['a class that the device does not know', { CLASS: 5 }, CKR.ATTRIBUTE_VALUE_INVALID],
     ['a type of key that the device does not know', { KEY_TYPE: CKK.ML_DSA }, CKR.ATTRIBUTE_VALUE_INVALID],
     ['an AES key of 15 bytes', { VALUE: Buffer.alloc(15) }, CKR.ATTRIBUTE_VALUE_INVALID],
     ['a wrong check value', { CHECK_VALUE: Buffer.from('000000', 'hex') }, CKR.ATTRIBUTE_VALUE_INVALID],
