@@ -18,6 +18,7 @@ describe('the playbook of the main route', () => {
       'prefix',
       'wrapping_bits',
       'extractable',
+      'keep',
       'allow_lost',
       'allow_undeletable',
     ]);
