@@ -16,6 +16,9 @@ export const OBJECT_FILE = '.object';
 /** A later version that changes the meaning of a line increases this number. */
 const FORMAT = '1';
 
+/** keyferry reads no larger file of a parcel. */
+const MAX_BYTES = 1_048_576;
+
 export interface PackedObject extends ObjectName {
   readonly traits: Traits;
   readonly content: ObjectContent | SealedContent;
@@ -26,6 +29,7 @@ export interface PackedObject extends ObjectName {
 const BLOCKS = { certificate: 'CERTIFICATE', 'public-key': 'PUBLIC KEY', data: 'ENCRYPTED DATA' } as const;
 const KEY_BLOCK = 'WRAPPED KEY';
 
+/** Throws `argument-invalid` if the file would be too large to be read again. */
 export function writeObjectFile({ class: objectClass, id, label, traits, content, address }: PackedObject): string {
   const values = { format: FORMAT, class: objectClass, label, id, traits: traitsText(traits), 'wrapped-for': address };
   const blocks = [
@@ -36,7 +40,10 @@ export function writeObjectFile({ class: objectClass, id, label, traits, content
     ...asNotes(Object.entries(values).flatMap(([name, value]) => (value === '' ? [] : [`${name}: ${value}`]))),
     ...blocks.flatMap((block) => block.trimEnd().split('\n')),
   ];
-  return `${[...lines, endNote(lines)].join('\n')}\n`;
+  const text = `${[...lines, endNote(lines)].join('\n')}\n`;
+  if (text.length <= MAX_BYTES) return text;
+  const message = `The file of the object would be larger than ${MAX_BYTES} bytes. Nothing was changed.`;
+  throw new KeyferryError('argument-invalid', message);
 }
 
 /** Returns the text that `writeObjectFile` gave, even if its encoding, line ends or comments have changed. */
