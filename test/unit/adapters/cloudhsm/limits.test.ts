@@ -113,7 +113,7 @@ describe('uses that a type of key lacks', () => {
 });
 
 test('a pair stays extractable if the device refuses another optional attribute', async () => {
-  const { device } = await openBent({ personality: { unknownAttributes: [CKA.SIGN_RECOVER] } });
+  const { device } = await openBent({ personality: { unknownAttributes: [CKA.SIGN_RECOVER, CKA.VERIFY_RECOVER] } });
   const args = { curve: 'P-256', label: 'pair', extractable: true };
   expect((await perform(device, 'generate-ec-key-pair', args)).violations).toEqual([]);
 });
