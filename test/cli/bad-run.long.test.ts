@@ -150,10 +150,10 @@ describe('a run with failed keys', () => {
       count: 12,
       edit: (text) =>
         text
-          .replace('rsa-oaep-sha1 }', 'rsa-oaep-sha1 }\n    retry: { attempts: 1 }')
+          .replace(/(do: cluster\.unwrap-key[\s\S]*?retry:) .*/, '$1 { attempts: 1 }')
           .replace(/stop-when: .*/, 'stop-when: failed > 10'),
     });
-    bench.devices({ classic: 'faults: [{ call: C_WrapKey, kind: busy, probability: 0.4 }], fault-seed: 3' });
+    bench.devices({ cluster: 'faults: [{ call: C_UnwrapKey, kind: busy, probability: 0.3 }], fault-seed: 2' });
     const failed = await keyferry(bench, 'run', 'playbook.yaml', '--yes', '--json');
     const { run, state, summary } = lastJson(failed) as {
       run: string;
@@ -168,8 +168,8 @@ describe('a run with failed keys', () => {
     const lost = items.map((line) => JSON.parse(line)).filter((item) => item.state === 'failed');
     expect(lost).toHaveLength(summary.failed);
     for (const { error, target } of lost) {
-      expect(error).toMatchObject({ device: 'classic', outcome: 'not-applied', hint: expect.stringMatching(/\w/) });
-      expect(error.message).toMatch(/could not wrap the secret key "payments-\d+".*CKR_FUNCTION_FAILED/);
+      expect(error).toMatchObject({ device: 'cluster', outcome: 'not-applied', hint: expect.stringMatching(/\w/) });
+      expect(error.message).toMatch(/could not unwrap.*CKR_FUNCTION_FAILED/);
       expect(target).toBeNull();
     }
     const human = await keyferry(bench, 'status', run);

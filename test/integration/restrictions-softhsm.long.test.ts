@@ -87,15 +87,15 @@ async function see({ module, session }: End): Promise<Readonly<Record<string, Re
   for (const CLASS of [CKO.SECRET_KEY, CKO.PRIVATE_KEY]) {
     for (const handle of await module.findObjects(session, template({ CLASS, TOKEN: true }))) {
       const names = Object.keys(CKA) as (keyof typeof CKA)[];
-      const readings = await module.C_GetAttributeValue(
-        session,
-        handle,
-        names.map((name) => CKA[name]),
-      );
-      const shown = names.flatMap((name, index) => {
-        const value = readings[index]?.value;
-        return value == null || MOVED.includes(name) ? [] : [[name, Buffer.from(value).toString('hex')]];
-      });
+      const shown: string[][] = [];
+      for (const name of names.filter((each) => !MOVED.includes(each))) {
+        // SoftHSM fails every read of a date that is set on a private object.
+        const [reading] = await module.C_GetAttributeValue(session, handle, [CKA[name]]).catch((error: unknown) => {
+          if (name.endsWith('_DATE')) return [];
+          throw error;
+        });
+        if (reading?.value != null) shown.push([name, Buffer.from(reading.value).toString('hex')]);
+      }
       const attributes: Record<string, string> = Object.fromEntries(shown);
       seen[Buffer.from(attributes.LABEL ?? '', 'hex').toString()] = attributes;
     }
