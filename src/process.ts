@@ -5,11 +5,12 @@
  */
 import { runCommandLine } from './cli/command-line.ts';
 import { limitHeapGrowth } from './cli/heap-growth.ts';
-import { createInterrupts, INTERRUPTED, Interruption } from './cli/interrupts.ts';
-import { createOutput } from './cli/io.ts';
+import { createInterrupts, INTERRUPTED } from './cli/interrupts.ts';
+import { createOutput, type Io } from './cli/io.ts';
 import { loadFailure } from './cli/package-files.ts';
-import type { Shell } from './cli/shell.ts';
+import { createShell } from './cli/shell.ts';
 import { ERROR_CODES } from './errors/codes.ts';
+import { Interruption } from './errors/interruption.ts';
 import { KeyferryError } from './errors/keyferry-error.ts';
 
 const BUG = 70;
@@ -28,22 +29,22 @@ process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
 const env = { ...process.env };
 const stdout = createOutput(process.stdout, { env, afterError: 'stop' });
 const stderr = createOutput(process.stderr, { env, afterError: 'continue' });
-const shell: Shell = {
-  io: {
-    // This is a getter because opening stdin takes time and most commands never read it.
-    get stdin() {
-      return process.stdin;
-    },
-    stdout,
-    stderr,
-    env,
-    hideFromPrograms: (variables) => {
-      for (const name of variables) delete process.env[name];
-    },
+const io: Io = {
+  // This is a getter because opening stdin takes time and most commands never read it.
+  get stdin() {
+    return process.stdin;
   },
-  interrupts: createInterrupts(() => process.exit(INTERRUPTED)),
-  exitCode: 0,
+  stdout,
+  stderr,
+  env,
+  hideFromPrograms: (variables) => {
+    for (const name of variables) delete process.env[name];
+  },
 };
+const shell = createShell(
+  io,
+  createInterrupts(() => process.exit(INTERRUPTED)),
+);
 
 function exitCodeOf(error: unknown): number {
   if (error === null) return shell.exitCode;

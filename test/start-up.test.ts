@@ -38,16 +38,16 @@ function way(module: string, cameFrom: ReadonlyMap<string, string | null>): stri
 const ALLOWED = new Set([
   'commander',
   'src/process.ts',
-  ...[
-    'command-line',
-    'commands',
-    'interrupts',
-    'io',
-    'laboratory-commands',
-    'package-files',
-    'shell',
-    'signature-commands',
-  ].map((name) => `src/cli/${name}.ts`),
+  'src/cli/command-line.ts',
+  'src/cli/commands.ts',
+  'src/cli/interrupts.ts',
+  'src/cli/io.ts',
+  'src/cli/laboratory-commands.ts',
+  'src/cli/package-files.ts',
+  'src/cli/printed-commands.ts',
+  'src/cli/screen.ts',
+  'src/cli/shell.ts',
+  'src/cli/signature-commands.ts',
   // V8 must get its flag before the memory grows.
   'src/cli/heap-growth.ts',
   // Help folds its lines to the terminal's width.
@@ -57,6 +57,7 @@ const ALLOWED = new Set([
   // Repeats the options of the operator in suggested commands.
   'src/encoding/shell-word.ts',
   'src/errors/codes.ts',
+  'src/errors/interruption.ts',
   'src/errors/keyferry-error.ts',
   // Refuses a placeholder as the value of an option.
   'src/keys/statement.ts',

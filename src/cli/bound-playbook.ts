@@ -1,7 +1,6 @@
 /** Prepares a playbook for plan, run, resume and verify: resolves its inputs and opens its devices. */
 import type { BoundDevice } from '../adapters/adapter.ts';
 import type { AdapterRegistry } from '../adapters/registry.ts';
-import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { claimDevices, type DeviceClaims } from '../journal/device-claims.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
@@ -18,15 +17,13 @@ import { requireStatements, resolveInputs, type SecretsMode } from '../playbook/
 import type { Json, Playbook } from '../playbook/model.ts';
 import { parsePlaybookDocument } from '../playbook/parse-playbook.ts';
 import { fromJson } from '../playbook/source-tree.ts';
+import type { Caller, SessionOptions } from './caller.ts';
 import { rolesOfEarlierRuns } from './earlier-roles.ts';
 import { folderOpener, pairFindings } from './folder-checks.ts';
 import { hasRetiredKeys } from './key-history.ts';
 import { adaptersOf, deviceOpener, type OpenedDevices, openDevices, readDevices } from './open-devices.ts';
 import { ledgerIn } from './read-ledger.ts';
 import { withResultDevices } from './result-devices.ts';
-import { noticeWriter } from './screen.ts';
-import { promptSecret } from './secret-prompt.ts';
-import type { CommonOptions, Shell } from './shell.ts';
 
 export interface BoundPlaybook {
   readonly playbook: Playbook;
@@ -55,7 +52,7 @@ export interface BoundPlaybook {
 }
 
 export interface BindOptions {
-  readonly options: CommonOptions;
+  readonly options: SessionOptions;
   /** The value of `--concurrency`, or null to use the playbook's. */
   readonly concurrency: number | null;
   /**
@@ -85,7 +82,7 @@ export async function pinnedPlaybook(plan: PlanHead): Promise<Playbook> {
   return parsePlaybookDocument(pinnedDocument(plan), await adaptersOfPlan(plan));
 }
 
-export async function bindPlaybook(shell: Shell, written: Playbook, bind: BindOptions): Promise<BoundPlaybook> {
+export async function bindPlaybook(caller: Caller, written: Playbook, bind: BindOptions): Promise<BoundPlaybook> {
   const { options, plan } = bind;
   const playbook = withConcurrency(written, bind.concurrency);
   const planned = Object.fromEntries((plan?.devices ?? []).map((device) => [device.role, device.name]));
@@ -94,28 +91,27 @@ export async function bindPlaybook(shell: Shell, written: Playbook, bind: BindOp
     given: options.input,
     ...(plan === undefined ? {} : { pinned: plan.inputs }),
     secrets: bind.secrets,
-    ports: { env: shell.io.env, prompt: (question) => promptSecret(shell.io, shell.interrupts, question) },
+    ports: { env: caller.env, prompt: caller.askSecret },
   });
   // These values are references such as env:VAR. `resolveInputs` has refused all others.
-  shell.io.secretInputs = Object.entries(options.input)
-    .flatMap(([name, text]) => (playbook.inputs[name]?.type === 'secret' ? ` -i ${quoted(`${name}=${text}`)}` : []))
-    .join('');
+  const references = Object.entries(options.input).filter(([name]) => playbook.inputs[name]?.type === 'secret');
+  caller.onSecretInputs(Object.fromEntries(references));
   if (plan === undefined) requireStatements(playbook, inputs);
   else requirePlannedInputs(plan, inputs);
-  const file = await readDevices(shell, options);
+  const file = await readDevices(caller, options);
   const isAsking = async () => bind.isAlone === true || needsLedger(playbook) || (await hasRetiredKeys(options.home));
   const ledger = bind.ledger ?? ((await isAsking()) ? await ledgerIn(options.home) : new Ledger());
-  const earlier = plan === undefined ? await rolesOfEarlierRuns(shell, playbook, { file, options }) : {};
+  const earlier = plan === undefined ? await rolesOfEarlierRuns(caller, playbook, { file, options }) : {};
   const bound = bindDevices({ playbook, file, overrides: { ...earlier, ...planned, ...options.device } });
   const order = Object.keys(file.devices);
-  const open = await deviceOpener(shell, {
+  const open = await deviceOpener(caller, {
     options,
     sessions: playbook.policy.concurrency,
     wrapMechanisms: usableMechanisms(playbook, inputs),
     order,
   });
-  const declared = await openDevices(shell, bound, open);
-  const opened = await withResultDevices(shell, declared, {
+  const declared = await openDevices(caller, bound, open);
+  const opened = await withResultDevices(caller, declared, {
     playbook,
     inputs,
     known: file.devices,
@@ -123,11 +119,11 @@ export async function bindPlaybook(shell: Shell, written: Playbook, bind: BindOp
     isRollback: bind.isAlone === true,
   });
   const { devices } = opened;
-  const claims = await claimUntilClose(shell, { opened, playbook, inputs }, bind);
+  const claims = await claimUntilClose(caller, { opened, playbook, inputs }, bind);
   const approvers = Object.fromEntries(
     Object.entries(file.approvers).map(([name, approver]) => [name, approver.spkiSha256]),
   );
-  const around = { shell, home: options.home, devices, known: file.devices, open };
+  const around = { caller, home: options.home, devices, known: file.devices, open };
   const folders = { openFolders: folderOpener(around), lookAround: () => pairFindings(playbook, around) };
   return {
     playbook,
@@ -148,7 +144,7 @@ interface Claimant extends Pick<BoundPlaybook, 'playbook' | 'inputs'> {
 
 /** If `run` is set, claims the devices that the run changes. After the devices are closed, other runs can use them. */
 async function claimUntilClose(
-  shell: Shell,
+  caller: Caller,
   { opened, playbook, inputs }: Claimant,
   { options, run, isAlone = false }: BindOptions,
 ): Promise<Pick<BoundPlaybook, 'claimItems' | 'close'>> {
@@ -157,7 +153,7 @@ async function claimUntilClose(
   const uses = isAlone
     ? lockedDevices(playbook, devices).map((device) => ({ device, isExclusive: true }))
     : deviceUses(playbook, devices, inputs);
-  const notice = noticeWriter(shell.io, options.json);
+  const notice = caller.notice;
   let claims: DeviceClaims;
   try {
     claims = await claimDevices({ home: options.home, run, notice, journal: options.journal }, uses);

@@ -8,8 +8,8 @@ import { postToInbox } from '../journal/inbox.ts';
 import { verbsOf } from '../plan/work.ts';
 import { isOver } from '../report/run-record.ts';
 import { openHome } from '../storage/home.ts';
-import { continueRun } from './continue-run.ts';
 import { findRun } from './find-run.ts';
+import { continueAndFollow } from './follow-run.ts';
 import { confirm } from './prompt.ts';
 import { recordOf } from './read-run.ts';
 import type { CommonOptions, Shell } from './shell.ts';
@@ -30,7 +30,7 @@ export async function cancel(
   if (!options.yes)
     await confirm(shell.io, `Cancel run ${run}? ${counts.pending} keys will not be ${verbsOf(plan).not}.`);
   try {
-    return await continueRun(shell, options, { run, mode: 'cancel', concurrency: null });
+    return await continueAndFollow(shell, options, { run, mode: 'cancel', concurrency: null });
   } catch (error) {
     if (!(error instanceof KeyferryError) || error.code !== 'run-held') throw error;
     return await askOwner(shell, run, options);

@@ -12,7 +12,6 @@ import { ledgerIn } from './read-ledger.ts';
 import { withDevicesBySerial } from './result-devices.ts';
 import { createScreen } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
-import { readingDisplay } from './terminal/progress-display.ts';
 import { checkView } from './views/check-view.ts';
 
 export interface CheckOptions {
@@ -40,8 +39,8 @@ export async function check(
     requireOtherDevices(old, others);
     opened = await withDevicesBySerial(shell, opened, { serials: sparesOf(old, ledger), known: file.devices, open });
     const spares = [...opened.devices.values()].filter(({ role }) => !settings.has(role));
-    const display = await readingDisplay(shell.io, options.json, 'keys');
-    const openFolders = folderOpener({ shell, known: file.devices, open });
+    const display = await shell.showReading('keys');
+    const openFolders = folderOpener({ caller: shell, known: file.devices, open });
     const checked = await checkDevice({
       openFolders,
       old,

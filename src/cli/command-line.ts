@@ -9,7 +9,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { addLookCommands, addMoveCommands, addRecordCommands, addStartCommands } from './commands.ts';
 import { addLaboratoryCommands } from './laboratory-commands.ts';
 import { packageVersion } from './package-files.ts';
-import { addCommonOptions, carriedBy, type Shell } from './shell.ts';
+import { addCommonOptions, type CommonOptions, carriedBy, type Shell } from './shell.ts';
 import { addSignatureCommands } from './signature-commands.ts';
 import { folded } from './terminal/display-width.ts';
 
@@ -146,6 +146,7 @@ export function createProgram(shell: Shell): Command {
   addCommonOptions(program);
   program.hook('preAction', (_program, command) => {
     shell.io.carried = carriedBy(command);
+    shell.io.isJson = command.optsWithGlobals<CommonOptions>().json;
   });
   addStartCommands(program, shell);
   addLookCommands(program, shell);

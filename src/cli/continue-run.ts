@@ -11,13 +11,13 @@ import { openRunStore } from '../journal/run-store.ts';
 import { checkPlanDevices } from '../plan/compare-inventory.ts';
 import { usedObjects } from '../plan/device-use.ts';
 import type { PlanHead, PlanItem } from '../plan/model.ts';
-import { type ResumeOptions, resumeRun } from '../workflows/engine.ts';
+import { type ResumeOptions, type RunResult, resumeRun } from '../workflows/engine.ts';
 import { bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
-import { followRun } from './follow-run.ts';
+import type { Caller, SessionOptions } from './caller.ts';
 import { laterCopies } from './key-history.ts';
 import { packageVersion } from './package-files.ts';
 import { recordOf, withDevicesOf } from './read-run.ts';
-import type { CommonOptions, Shell } from './shell.ts';
+import type { Follow } from './start-run.ts';
 
 export interface TakeOptions {
   readonly run: string;
@@ -43,27 +43,25 @@ export interface ContinueOptions extends Pick<TakeOptions, 'run' | 'concurrency'
   readonly isWorker?: boolean;
 }
 
-/** Returns the exit code. Rejects like `takeRun`, and with `run-finished`. */
+/** Rejects like `takeRun`, and with `run-finished`. */
 export async function continueRun(
-  shell: Shell,
-  options: CommonOptions,
+  caller: Caller,
+  options: SessionOptions,
   { run, mode, concurrency, wait = false, isWorker = false }: ContinueOptions,
-): Promise<number> {
+  follow: Follow,
+): Promise<RunResult> {
   // Only a run that moves keys or rolls them back locks its target devices. A run that only cleans up can work while
   // another run moves keys.
   const { counts, isRollback } = await recordOf(options.home, run);
   const isMoving = mode === 'retry' || (mode === 'resume' && (counts.pending > 0 || isRollback));
   const states: readonly ItemState[] = mode === 'retry' ? ['pending', 'failed', 'needs-attention'] : ['pending'];
   const take = { run, concurrency, isMoving, isAlone: isRollback, states };
-  return await takeRun(shell, options, take, async (ready) => {
+  return await takeRun(caller, options, take, async (ready) => {
     // Other runs may have moved keys since the rollback was interrupted.
     const later = isRollback
       ? { laterCopies: await laterCopies(options.home, run) }
       : { isTaken: takenItems(options.home, ready) };
-    const result = await followRun(shell, { options }, (observer) =>
-      resumeRun({ ...ready, ...later, observer, wait, isWorker, mode }),
-    );
-    return result.exitCode;
+    return await follow((observer) => resumeRun({ ...ready, ...later, observer, wait, isWorker, mode }));
   });
 }
 
@@ -74,26 +72,26 @@ type ReadyToResume = Omit<ResumeOptions, 'observer' | 'mode'>;
  * Takes ownership of the run and opens its devices while `work` is running. Rejects with `plan-devices` if the devices
  * are not those of the plan, and with `run-held` or `target-held`.
  */
-export async function takeRun(
-  shell: Shell,
-  given: CommonOptions,
+export async function takeRun<Result>(
+  caller: Caller,
+  given: SessionOptions,
   { run, concurrency, isMoving, isAlone = false, isHelp = false, states = ['pending'] }: TakeOptions,
-  work: (ready: ReadyToResume) => Promise<number>,
-): Promise<number> {
+  work: (ready: ReadyToResume) => Promise<Result>,
+): Promise<Result> {
   const store = await openRunStore(given.home);
   // Opening takes ownership of the run. It comes first, so that a run with another owner or a damaged journal is
   // refused before any PIN is asked for.
   const owned = await (isHelp ? store.help(run) : store.open(run));
   // Without this, other machines would wait for a sign of life after the process has ended.
-  const release = shell.interrupts.onInterrupt(() => owned.close());
+  const release = caller.onInterrupt(() => owned.close());
   try {
     const plan = owned.journal.head().plan as PlanHead;
     // The steps that need a secret may be finished already. If they are not, the engine reports the missing secret when
     // a step needs it.
     const secrets = { secrets: 'if-given' } as const;
-    const options = isHelp ? given : await withDevicesOf(shell, given, owned.journal);
+    const options = isHelp ? given : await withDevicesOf(caller, given, owned.journal);
     const bind = { options, concurrency, plan, ...secrets, ...(isMoving ? { run, isAlone } : {}) };
-    const bound = await bindPlaybook(shell, await pinnedPlaybook(plan), bind);
+    const bound = await bindPlaybook(caller, await pinnedPlaybook(plan), bind);
     try {
       checkPlanDevices(plan, bound.devices);
       await bound.claimItems(() => itemsOf(owned, states), false);

@@ -7,17 +7,17 @@ import { access, constants, readdir, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { loadAdapters } from '../adapters/registry.ts';
 import type { TwinBuilder, TwinOriginal } from '../adapters/twin.ts';
+import { Interruption } from '../errors/interruption.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { DevicesFile } from '../playbook/devices-file.ts';
 import { buildFolder, fileError, writeWholeFile } from '../storage/write-file.ts';
-import { Interruption } from './interrupts.ts';
+import type { Caller, SessionOptions } from './caller.ts';
 import { folderPlaybooks } from './named-playbook.ts';
 import { readDevices } from './open-devices.ts';
+import { REHEARSAL_LIMITS, type Rehearsal, type RehearsedDevice } from './rehearsal.ts';
 import { type Original, readOriginals } from './rehearsal-originals.ts';
 import { compareTwins, fillTwins, type Twins } from './rehearsal-twins.ts';
-import { noticeWriter } from './screen.ts';
-import type { CommonOptions, Shell } from './shell.ts';
-import { REHEARSAL_LIMITS, type Rehearsal, type RehearsedDevice, rehearsalReadme } from './views/rehearsal-view.ts';
+import { DEVICES_FILE } from './starter.ts';
 
 export interface RehearseOptions {
   readonly fingerprint: boolean;
@@ -25,17 +25,16 @@ export interface RehearseOptions {
   readonly seed: number;
 }
 
-export const DEVICES_FILE = 'devices.yaml';
-
 /** Rejects with `usage` if the folder exists and is not empty. Nothing of it is left if this fails. */
 export async function createRehearsal(
-  shell: Shell,
+  caller: Caller,
   dir: string,
-  options: CommonOptions & RehearseOptions,
+  options: SessionOptions & RehearseOptions,
+  readme: (devices: readonly RehearsedDevice[], without: readonly string[]) => string,
 ): Promise<Rehearsal> {
   const path = resolve(dir);
   await requireUnused(path, dir);
-  const file = await readDevices(shell, options);
+  const file = await readDevices(caller, options);
   const builders = await twinBuilders(file);
   const without = Object.keys(file.devices).filter((name) => !builders.has(name));
   if (builders.size === 0)
@@ -43,10 +42,10 @@ export async function createRehearsal(
       hint: 'Name a devices file with other devices: -d FILE',
     });
   const playbooks = [...(await folderPlaybooks())].filter(([name]) => name !== DEVICES_FILE);
-  const notice = noticeWriter(shell.io, options.json);
+  const notice = caller.notice;
   const sayInterrupted = (): Promise<void> => notice(`Interrupted: ${dir} was not written.`);
-  const releaseReading = shell.interrupts.onInterrupt(sayInterrupted);
-  const originals = await readOriginals(shell, options, { file, names: [...builders.keys()] }).finally(releaseReading);
+  const releaseReading = caller.onInterrupt(sayInterrupted);
+  const originals = await readOriginals(caller, options, { file, names: [...builders.keys()] }).finally(releaseReading);
   let devices: readonly RehearsedDevice[] = [];
   const stop = new AbortController();
   const building = buildFolder(path, async (draft) => {
@@ -55,15 +54,15 @@ export async function createRehearsal(
     const faults = options.faults ? { seed: options.seed, keys: movable } : null;
     await writeDevicesFile(inDraft.devices, { file, originals, builders, faults });
     const filling = { originals, builders, signal: stop.signal };
-    const notes = await fillTwins(shell, inDraft, filling);
-    devices = await compareTwins(shell, inDraft, { ...filling, notes });
+    const notes = await fillTwins(caller, inDraft, filling);
+    devices = await compareTwins(caller, inDraft, { ...filling, notes });
     stop.signal.throwIfAborted();
     // It has only what opening the simulated devices has left.
     await rm(inDraft.home, { recursive: true });
     for (const [name, bytes] of playbooks) await writeWholeFile(join(draft, name), bytes);
-    await writeWholeFile(join(draft, 'README.md'), rehearsalReadme(devices, without));
+    await writeWholeFile(join(draft, 'README.md'), readme(devices, without));
   });
-  const release = shell.interrupts.onInterrupt(async () => {
+  const release = caller.onInterrupt(async () => {
     stop.abort(new Interruption());
     await building.catch(sayInterrupted);
   });

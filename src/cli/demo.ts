@@ -7,9 +7,10 @@ import { join } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { UNCHANGED } from '../plan/compare-inventory.ts';
 import { newRunId } from '../storage/run-id.ts';
+import { freshFolder } from '../storage/write-file.ts';
 import { verifyRun } from '../workflows/verify-run.ts';
 import { type BoundPlaybook, bindPlaybook } from './bound-playbook.ts';
-import { freshFolder, readStarter, writeStarter } from './init.ts';
+import { following } from './follow-run.ts';
 import { readPlaybook } from './named-playbook.ts';
 import { namedDevice, readDevicesFile } from './open-devices.ts';
 import { changesOnlySimulators, isBlocked, planFor } from './plan.ts';
@@ -20,6 +21,7 @@ import { createScreen, type Screen } from './screen.ts';
 import { type CommonOptions, carriedOptions, type Shell } from './shell.ts';
 import { fillDevice } from './simulator-fill.ts';
 import { start } from './start-run.ts';
+import { readStarter, writeStarter } from './starter.ts';
 import { planView } from './views/plan-view.ts';
 import { countVerified, verifyView } from './views/verify-view.ts';
 
@@ -95,17 +97,13 @@ async function migrate(shell: Shell, { bound, guide, playbook, options, question
   const { total, move, skip, block, duplicate } = plan.head.summary;
   let isVerified = true;
   const ready = { ...UNCHANGED, bound, run: newRunId(), plan };
-  const result = await start(
-    shell,
-    ready,
-    { devices: options.devices, home: options.home, json: options.json, carried: options.carried },
-    async ({ run, error }) => {
-      if (error !== null || !options.json) return {};
-      const verified = await verifyAgain(run, bound, options.home);
-      isVerified = verified.different === 0;
-      return { plan: { total, move, skip, block, duplicate }, verified, dir };
-    },
-  );
+  const follow = following(shell, options, async ({ run, error }) => {
+    if (error !== null || !options.json) return {};
+    const verified = await verifyAgain(run, bound, options.home);
+    isVerified = verified.different === 0;
+    return { plan: { total, move, skip, block, duplicate }, verified, dir };
+  });
+  const result = await start(ready, { devices: options.devices, home: options.home }, follow);
   if (result.exitCode !== 0) return result.exitCode;
   if (!options.json) {
     await guide.step('keyferry compares every key with its source again', ['keyferry verify']);

@@ -7,10 +7,9 @@ import type { PlanHead } from '../plan/model.ts';
 import { losesKeys } from '../plan/plan-findings.ts';
 import type { DevicesFile } from '../playbook/devices-file.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
+import type { Caller, SessionOptions } from './caller.ts';
 import { runsIn } from './find-run.ts';
 import { readRun } from './read-run.ts';
-import { noticeWriter } from './screen.ts';
-import type { CommonOptions, Shell } from './shell.ts';
 
 type Roles = Readonly<Record<string, string>>;
 
@@ -21,9 +20,9 @@ const ROLES = ['source', 'target'];
  * people must name their devices.
  */
 export async function rolesOfEarlierRuns(
-  shell: Shell,
+  caller: Caller,
   playbook: Playbook,
-  { file, options }: { readonly file: DevicesFile; readonly options: CommonOptions },
+  { file, options }: { readonly file: DevicesFile; readonly options: SessionOptions },
 ): Promise<Roles> {
   const roles = ROLES.filter((role) => Object.hasOwn(playbook.devices, role));
   const isNamed = ROLES.some((role) => Object.hasOwn(file.devices, role) || Object.hasOwn(options.device, role));
@@ -48,7 +47,7 @@ export async function rolesOfEarlierRuns(
   });
   if (!isFit) return {};
   const text = Object.entries(names).map(([role, name]) => `${name} as ${role}`);
-  await noticeWriter(shell.io, options.json)(`Using ${text.join(' and ')}, as in run ${first.run}.`);
+  await caller.notice(`Using ${text.join(' and ')}, as in run ${first.run}.`);
   return names;
 }
 

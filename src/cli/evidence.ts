@@ -6,6 +6,7 @@ import { createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join, resolve, sep } from 'node:path';
 import { quoted } from '../encoding/shell-word.ts';
+import { Interruption } from '../errors/interruption.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Journal } from '../journal/journal.ts';
 import { lockRun } from '../journal/run-lock.ts';
@@ -40,7 +41,6 @@ import { pemFrom, readNamedFile, readRegularFile } from '../storage/read-file.ts
 import { requireTrustworthy } from '../storage/trusted-file.ts';
 import { type NewFile, writeWholeFile, writeWholeFolder } from '../storage/write-file.ts';
 import { findRun, runsIn } from './find-run.ts';
-import { Interruption } from './interrupts.ts';
 import { canAsk } from './prompt.ts';
 import { knownRuns, overviewIn } from './read-ledger.ts';
 import { readRun } from './read-run.ts';

@@ -11,12 +11,12 @@ import { Ledger } from '../ledger/ledger.ts';
 import { addFolders } from '../ledger/run-facts.ts';
 import type { PlanFindings } from '../plan/plan-findings.ts';
 import type { Playbook } from '../playbook/model.ts';
+import type { Caller } from './caller.ts';
 import { type OpenDevice, openDevices } from './open-devices.ts';
 import { forEachRun } from './read-ledger.ts';
-import type { Shell } from './shell.ts';
 
 interface FolderContext {
-  readonly shell: Shell;
+  readonly caller: Caller;
   readonly home: string;
   /** Maps the roles of the playbook to open devices. */
   readonly devices: ReadonlyMap<string, BoundDevice>;
@@ -28,13 +28,13 @@ interface FolderContext {
 /** Returns the error of a device that cannot be opened or read, because a failed look is no answer. */
 async function lookAt<T>(
   settings: DeviceSettings,
-  { shell, devices, open }: Pick<FolderContext, 'shell' | 'open'> & Partial<FolderContext>,
+  { caller, devices, open }: Pick<FolderContext, 'caller' | 'open'> & Partial<FolderContext>,
   look: (device: BoundDevice) => Promise<T>,
 ): Promise<T | KeyferryError> {
   try {
     const bound = [...(devices?.values() ?? [])].find((device) => device.settings.name === settings.name);
     if (bound !== undefined) return await look(bound);
-    const opened = await openDevices(shell, new Map([[settings.name, settings]]), open);
+    const opened = await openDevices(caller, new Map([[settings.name, settings]]), open);
     try {
       return await look(opened.devices.get(settings.name) as BoundDevice);
     } finally {
@@ -48,7 +48,7 @@ async function lookAt<T>(
 
 /** Returns the function with which the gate looks at every folder of the devices file. */
 export const folderOpener =
-  (context: Pick<FolderContext, 'shell' | 'known' | 'open'>): OpenFolders =>
+  (context: Pick<FolderContext, 'caller' | 'known' | 'open'>): OpenFolders =>
   async (look) => {
     const failures: [string, string][] = [];
     for (const settings of Object.values(context.known).filter(({ adapter }) => adapter === 'parcel')) {

@@ -9,7 +9,7 @@ import { publicState, runMachine } from '../workflows/run.machine.ts';
 import { type SequenceSpec, sequenceMachine, sequenceStates } from '../workflows/sequence.machine.ts';
 import { readPlaybook, sayUnusedFiles } from './named-playbook.ts';
 import { writeReport } from './report.ts';
-import { createScreen, noticeWriter } from './screen.ts';
+import { createScreen } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
 import { playbookPicture } from './views/playbook-picture.ts';
 
@@ -21,7 +21,7 @@ export interface GraphOptions {
 
 export async function graph(shell: Shell, file: string, options: CommonOptions & GraphOptions): Promise<number> {
   const playbook = await readPlaybook(file, { isOnlyShown: true });
-  await sayUnusedFiles(playbook, noticeWriter(shell.io, options.json));
+  await sayUnusedFiles(playbook, shell.notice);
   const text = playbookGraph(playbook, options.format);
   if (options.out !== undefined) {
     await writeReport(options.out, [text.trimEnd()], text.slice(0, START));

@@ -3,17 +3,10 @@
  * the second stops the run at once, and the third ends the process. Without a run, the first signal closes the open
  * devices and ends the command.
  */
+import { Interruption } from '../errors/interruption.ts';
 
 /** The exit code of interrupted commands. */
 export const INTERRUPTED = 130;
-
-/** Thrown into a command that was interrupted while it had no run. */
-export class Interruption extends Error {
-  constructor() {
-    super('interrupted');
-    this.name = 'Interruption';
-  }
-}
 
 export interface Interruptible {
   readonly run: string;

@@ -29,6 +29,8 @@ export interface Io {
   hideFromPrograms(variables: readonly string[]): void;
   /** `CommonOptions.carried`, as soon as the command line is parsed. */
   carried?: string;
+  /** The option `--json`, as soon as the command line is parsed. */
+  isJson?: boolean;
   /** The options `-i` that say where the secrets of the playbook come from. No plan or run stores them. */
   secretInputs?: string;
 }

@@ -10,7 +10,6 @@ import { compileKeyCondition } from '../playbook/condition.ts';
 import { deviceOpener, namedDevice, openDevices, readDevices } from './open-devices.ts';
 import { createScreen } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
-import { readingDisplay } from './terminal/progress-display.ts';
 import { keysView } from './views/keys-view.ts';
 
 export interface KeysOptions {
@@ -28,7 +27,7 @@ export async function keys(shell: Shell, name: string, options: CommonOptions & 
     const device = devices.get(name)?.device;
     if (device === undefined) throw new Error(`device "${name}" was opened and is not there`);
     const records: KeyRecord[] = [];
-    const display = await readingDisplay(shell.io, options.json, 'keys');
+    const display = await shell.showReading('keys');
     try {
       let count = 0;
       for await (const batch of device.inventory({ kcv: options.kcv })) {

@@ -17,9 +17,7 @@ import type { ObjectShape } from '../schema/shape.ts';
 import { openHome } from '../storage/home.ts';
 import { decodeText, readSource } from '../storage/text.ts';
 import { requireTrustworthy } from '../storage/trusted-file.ts';
-import { noticeWriter } from './screen.ts';
-import { promptSecret } from './secret-prompt.ts';
-import type { CommonOptions, Shell } from './shell.ts';
+import type { Caller, SessionOptions } from './caller.ts';
 
 /** Loads the adapters that a playbook or a devices file names under `devices`. */
 export function adaptersOf(document: SourceNode | undefined): Promise<AdapterRegistry> {
@@ -48,10 +46,10 @@ export async function readDevicesFile(path: string): Promise<DevicesFile> {
  * Reads the devices file. Environment variables that hold secrets of devices or inputs are then hidden from all modules
  * and programs that start later, so that the tools of one device cannot read the PIN of another.
  */
-export async function readDevices(shell: Shell, { devices, input }: CommonOptions): Promise<DevicesFile> {
+export async function readDevices(caller: Caller, { devices, input }: SessionOptions): Promise<DevicesFile> {
   const file = await readDevicesFile(devices);
   const ofInputs = Object.values(input).flatMap((given) => /^env:(.+)$/.exec(given)?.[1] ?? []);
-  shell.io.hideFromPrograms([...secretVariables(file.devices), ...ofInputs]);
+  caller.hideFromPrograms([...secretVariables(file.devices), ...ofInputs]);
   return file;
 }
 
@@ -77,7 +75,7 @@ export function namedDevice(
 export type OpenDevice = (role: string, settings: DeviceSettings) => Promise<BoundDevice>;
 
 export interface OpenOptions {
-  readonly options: CommonOptions;
+  readonly options: SessionOptions;
   /** Sessions that may work at the same time on each device. */
   readonly sessions: number;
   readonly wrapMechanisms?: OpenContext['wrapMechanisms'];
@@ -93,13 +91,13 @@ export interface OpenOptions {
   readonly needed?: 'all' | 'any';
 }
 
-export async function deviceOpener(shell: Shell, request: OpenOptions): Promise<OpenDevice> {
+export async function deviceOpener(caller: Caller, request: OpenOptions): Promise<OpenDevice> {
   const { options, sessions, wrapMechanisms, order = [], needed = 'all' } = request;
   // The home folder records refused PINs. If others could change it, they could make keyferry repeat a wrong PIN until
   // the token is locked.
   await openHome(options.home);
   const openings = new Map<string, Promise<BoundDevice>>();
-  const notice = noticeWriter(shell.io, options.json);
+  const notice = caller.notice;
   /**
    * Waits for the devices before this one in `order`. Devices open in parallel, but PINs are asked for one at a time: a
    * PIN typed for the wrong device costs a login attempt.
@@ -125,13 +123,13 @@ export async function deviceOpener(shell: Shell, request: OpenOptions): Promise<
         const reference = secretSettingOf(settings, setting);
         if ('prompt' in reference) await awaitTurn(settings.name);
         return await resolveSecret(reference, {
-          env: shell.io.env,
+          env: caller.env,
           prompt: async (question) => {
             const label = `${question} (${setting} of ${settings.name})`;
             // Two devices files can have different devices with one name.
             const place = `${options.devices}\n${label}`;
-            const secret = shell.typedSecrets?.get(place) ?? (await promptSecret(shell.io, shell.interrupts, label));
-            shell.typedSecrets?.set(place, secret);
+            const secret = caller.typedSecrets?.get(place) ?? (await caller.askSecret(label));
+            caller.typedSecrets?.set(place, secret);
             return secret;
           },
         }).catch((error: unknown) => {
@@ -141,7 +139,7 @@ export async function deviceOpener(shell: Shell, request: OpenOptions): Promise<
     };
     let device: KeyDevice;
     if (settings.remote === undefined) {
-      await endFormerHosts(options.home, settings.name, notice);
+      await endFormerHosts(options.home, settings.name, (text) => void notice(text));
       device = await openHere(settings, context);
     } else
       device = await (await import('./remote-device.ts')).openRemoteDevice(settings, settings.remote, context, notice);
@@ -201,7 +199,7 @@ export interface OpenedDevices {
  * includes the other errors.
  */
 export async function openDevices(
-  shell: Shell,
+  caller: Caller,
   bound: ReadonlyMap<string, DeviceSettings>,
   open: OpenDevice,
 ): Promise<OpenedDevices> {
@@ -218,7 +216,7 @@ export async function openDevices(
     };
     await Promise.allSettled([...byName.values()].map(closeOne));
   };
-  const release = shell.interrupts.onInterrupt(close);
+  const release = caller.onInterrupt(close);
 
   for (const [role, settings] of bound) {
     if (!byName.has(settings.name)) byName.set(settings.name, open(role, settings));

@@ -14,7 +14,6 @@ import { packageVersion } from './package-files.ts';
 import { writeReport } from './report.ts';
 import { createScreen, resultLines, type Screen } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
-import { readingDisplay } from './terminal/progress-display.ts';
 import { showUnfinishedRuns } from './unfinished-runs.ts';
 import { planView } from './views/plan-view.ts';
 
@@ -48,7 +47,7 @@ export async function planFor(
   options: { readonly fingerprint: boolean; readonly json: boolean; readonly override?: string },
 ): Promise<Plan> {
   const nouns = bound.playbook.over?.kind === 'files' ? 'files' : 'keys';
-  const display = await readingDisplay(shell.io, options.json, nouns);
+  const display = await shell.showReading(nouns);
   try {
     return await makePlan({
       playbook: bound.playbook,

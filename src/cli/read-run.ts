@@ -9,8 +9,7 @@ import { openRunStore, refreshRun } from '../journal/run-store.ts';
 import { openJournal } from '../journal/sqlite/sqlite-journal.ts';
 import { type RunRecord, readRunRecord } from '../report/run-record.ts';
 import { openHome } from '../storage/home.ts';
-import { createScreen } from './screen.ts';
-import type { CommonOptions, Shell } from './shell.ts';
+import type { Caller, SessionOptions } from './caller.ts';
 
 /**
  * Opens the run's journal, passes it to `use` and closes it. `isOwned` is true while a process works on the run.
@@ -64,13 +63,17 @@ export const recordOf = (home: string, run: string): Promise<RunRecord> =>
   readRun(home, run, async (journal, isOwned) => readRunRecord(journal, isOwned));
 
 /** Without `--devices`, a command uses the devices file with which this computer worked on the run last. */
-export async function withDevicesOf(shell: Shell, options: CommonOptions, journal: Journal): Promise<CommonOptions> {
+export async function withDevicesOf(
+  caller: Caller,
+  options: SessionOptions,
+  journal: Journal,
+): Promise<SessionOptions> {
   if (options.hasDevices) return options;
   let devices = options.devices;
   for (const { entry } of journal.entries({ kinds: ['owner'] }))
     if (entry.kind === 'owner' && entry.event === 'started' && entry.host === hostname() && entry.devicesFile)
       devices = resolve(options.home, entry.devicesFile);
   if (devices === options.devices || !existsSync(devices)) return options;
-  if (!options.json) await createScreen(shell.io).note(`Using the devices file of this run: ${devices}`);
+  await caller.mention(`Using the devices file of this run: ${devices}`);
   return { ...options, devices };
 }

@@ -9,10 +9,9 @@ import type { ErrorCode } from '../errors/codes.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import type { DevicesFile } from '../playbook/devices-file.ts';
+import type { Caller, SessionOptions } from './caller.ts';
 import { readComparableKeys } from './comparable-keys.ts';
 import { deviceOpener, openDevices } from './open-devices.ts';
-import type { CommonOptions, Shell } from './shell.ts';
-import { readingDisplay } from './terminal/progress-display.ts';
 
 /** More sessions than any run uses, so that the simulated devices get the limits of the real ones. */
 export const SESSIONS = 64;
@@ -30,17 +29,17 @@ const MEASURED = 5;
 
 /** The fingerprints of the real keys stay in memory. */
 export async function readOriginals(
-  shell: Shell,
-  options: CommonOptions & { readonly fingerprint: boolean },
+  caller: Caller,
+  options: SessionOptions & { readonly fingerprint: boolean },
   { file, names }: { readonly file: DevicesFile; readonly names: readonly string[] },
 ): Promise<readonly Original[]> {
-  const open = await deviceOpener(shell, { options, sessions: SESSIONS, order: Object.keys(file.devices) });
+  const open = await deviceOpener(caller, { options, sessions: SESSIONS, order: Object.keys(file.devices) });
   const wanted = names.flatMap((name) => {
     const settings = file.devices[name];
     return settings === undefined ? [] : [[name, settings] as const];
   });
-  const { devices, close } = await openDevices(shell, new Map(wanted), open);
-  const display = await readingDisplay(shell.io, options.json, 'keys');
+  const { devices, close } = await openDevices(caller, new Map(wanted), open);
+  const display = await caller.showReading('keys');
   try {
     const salt = options.fingerprint ? new Uint8Array(randomBytes(32)) : null;
     const all = [...devices.values()];

@@ -5,11 +5,11 @@ import { type KeyRecord, locatorName } from '../keys/key-record.ts';
 import { listedRecord } from '../plan/digest.ts';
 import { RandomKeys } from '../simulators/random-keys.ts';
 import { TwinCertificates } from '../simulators/twin-certificates.ts';
+import type { Caller, SessionOptions } from './caller.ts';
 import { deviceOpener, type OpenedDevices, openDevices, readDevicesFile } from './open-devices.ts';
+import type { RehearsedDevice } from './rehearsal.ts';
 import { type Original, SESSIONS } from './rehearsal-originals.ts';
-import type { CommonOptions, Shell } from './shell.ts';
 import { differencesOf } from './twin-differences.ts';
-import type { RehearsedDevice } from './views/rehearsal-view.ts';
 
 /** Keys that are generated and stored together. */
 const BATCH = 1_000;
@@ -36,12 +36,12 @@ interface FilledTwin {
  * different users. Such a device gets each key once.
  */
 export async function fillTwins(
-  shell: Shell,
-  options: CommonOptions,
+  caller: Caller,
+  options: SessionOptions,
   { originals, builders, signal }: Filling,
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   const randomKeys = new RandomKeys();
-  const opened = await openTwins(shell, options);
+  const opened = await openTwins(caller, options);
   await opened.close();
   const twins: FilledTwin[] = [];
   const stored = new Map<string, Set<string>>();
@@ -67,7 +67,7 @@ export async function fillTwins(
     }
     twins.push(filled);
   }
-  return await furnishTwins(twins, () => copiesIn(shell, options, twins));
+  return await furnishTwins(twins, () => copiesIn(caller, options, twins));
 }
 
 async function furnishTwins(
@@ -110,11 +110,11 @@ async function furnishTwins(
  * which.
  */
 async function copiesIn(
-  shell: Shell,
-  options: CommonOptions,
+  caller: Caller,
+  options: SessionOptions,
   twins: readonly FilledTwin[],
 ): Promise<readonly TwinCopy[]> {
-  const { devices, close } = await openTwins(shell, options);
+  const { devices, close } = await openTwins(caller, options);
   try {
     const copies: TwinCopy[] = [];
     for (const { original, keys } of twins) {
@@ -135,19 +135,19 @@ async function copiesIn(
 const nameOf = ({ locator }: KeyRecord): string => locatorName({ ...locator, serial: '' });
 
 /** Opens all devices of a rehearsal. */
-async function openTwins(shell: Shell, options: CommonOptions): Promise<OpenedDevices> {
+async function openTwins(caller: Caller, options: SessionOptions): Promise<OpenedDevices> {
   const { devices } = await readDevicesFile(options.devices);
-  const open = await deviceOpener(shell, { options, sessions: SESSIONS });
-  return await openDevices(shell, new Map(Object.entries<DeviceSettings>(devices)), open);
+  const open = await deviceOpener(caller, { options, sessions: SESSIONS });
+  return await openDevices(caller, new Map(Object.entries<DeviceSettings>(devices)), open);
 }
 
 /** Reads the twins as every later command will, and returns what is not as on the real devices. */
 export async function compareTwins(
-  shell: Shell,
-  options: CommonOptions,
+  caller: Caller,
+  options: SessionOptions,
   { originals, builders, signal, notes }: Filling & { readonly notes: ReadonlyMap<string, readonly string[]> },
 ): Promise<readonly RehearsedDevice[]> {
-  const { devices, close } = await openTwins(shell, options);
+  const { devices, close } = await openTwins(caller, options);
   try {
     const result: RehearsedDevice[] = [];
     for (const { settings, description, keys } of originals) {

@@ -5,20 +5,21 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve, sep } from 'node:path';
+import { Interruption } from '../errors/interruption.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Playbook } from '../playbook/model.ts';
 import { expandPath } from '../playbook/source-tree.ts';
 import { readComparableKeys } from './comparable-keys.ts';
-import { createRehearsal, DEVICES_FILE, type RehearseOptions } from './create-rehearsal.ts';
-import { Interruption } from './interrupts.ts';
+import { createRehearsal, type RehearseOptions } from './create-rehearsal.ts';
 import { readPlaybook, sayUnusedFiles } from './named-playbook.ts';
 import { deviceOpener, openDevices, readDevicesFile } from './open-devices.ts';
 import { namedPlaybook } from './package-files.ts';
-import { createScreen, noticeWriter } from './screen.ts';
+import { createScreen } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
+import { DEVICES_FILE } from './starter.ts';
 import { requireSimulated } from './trial-folder.ts';
 import { runTrials, type Trial, type TrialOptions, type TrialsRequest } from './trials.ts';
-import { rehearsalView, trialsView } from './views/rehearsal-view.ts';
+import { rehearsalReadme, rehearsalView, trialsView } from './views/rehearsal-view.ts';
 
 type RehearseCommandOptions = CommonOptions & RehearseOptions & Omit<TrialOptions, 'trials' | 'playbook'>;
 
@@ -34,19 +35,19 @@ export async function rehearse(
     });
   const screen = createScreen(shell.io);
   if (trials === undefined || playbook === undefined) {
-    await rehearsalView(screen, options.json).show(await createRehearsal(shell, dir, options));
+    await rehearsalView(screen, options.json).show(await createRehearsal(shell, dir, options, rehearsalReadme));
     return 0;
   }
   const path = namedPlaybook(playbook);
   if (!existsSync(path)) throw new KeyferryError('file-unreadable', `The playbook ${path} does not exist.`);
   const named = await readPlaybook(playbook);
-  await sayUnusedFiles(named, noticeWriter(shell.io, options.json));
+  await sayUnusedFiles(named, shell.notice);
   const { inputs } = named;
   requireOwnInputs(dir, inputs, options.input);
   if (existsSync(join(dir, DEVICES_FILE))) {
     await requireSimulated(dir);
   } else {
-    const rehearsal = await createRehearsal(shell, dir, options);
+    const rehearsal = await createRehearsal(shell, dir, options, rehearsalReadme);
     if (!options.json) await rehearsalView(screen, false).show(rehearsal);
   }
   const secretInputs = Object.keys(inputs).filter((name) => inputs[name]?.type === 'secret');

@@ -13,9 +13,8 @@ import {
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { itemFiles } from '../plan/sources.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
+import type { Caller } from './caller.ts';
 import { type OpenDevice, type OpenedDevices, openDevices } from './open-devices.ts';
-import { createScreen } from './screen.ts';
-import type { Shell } from './shell.ts';
 
 interface ResultDevices {
   readonly playbook: Playbook;
@@ -32,16 +31,16 @@ const FIRST = ['target', 'source'];
 
 /** A device that cannot be opened is named, and the plan then blocks the files that need it. */
 export async function withResultDevices(
-  shell: Shell,
+  caller: Caller,
   opened: OpenedDevices,
   { known, open, ...work }: ResultDevices,
 ): Promise<OpenedDevices> {
-  return await withDevicesBySerial(shell, opened, { serials: await serialsOfResults(work), known, open });
+  return await withDevicesBySerial(caller, opened, { serials: await serialsOfResults(work), known, open });
 }
 
 /** Adds the devices of the devices file that have these serial numbers to those that are open. */
 export async function withDevicesBySerial(
-  shell: Shell,
+  caller: Caller,
   opened: OpenedDevices,
   { serials, known, open }: Pick<ResultDevices, 'known' | 'open'> & { readonly serials: ReadonlySet<string> },
 ): Promise<OpenedDevices> {
@@ -55,7 +54,7 @@ export async function withDevicesBySerial(
     const isOpen = [...devices.values()].some((device) => device.settings.name === name);
     if (missing.size === 0 || settings === undefined || isOpen) continue;
     try {
-      const more = await openDevices(shell, new Map([[name, settings]]), open);
+      const more = await openDevices(caller, new Map([[name, settings]]), open);
       const [device] = more.devices.values();
       if (device === undefined || !missing.delete(device.description.serial)) {
         await more.close();
@@ -67,7 +66,7 @@ export async function withDevicesBySerial(
       devices.set(role, { ...device, role });
     } catch (error) {
       if (!(error instanceof KeyferryError)) throw error;
-      await createScreen(shell.io).note(`Device ${name} was not opened, so it cannot prove anything: ${error.message}`);
+      await caller.notice(`Device ${name} was not opened, so it cannot prove anything: ${error.message}`);
     }
   }
   return { devices, close: async () => void (await Promise.allSettled(all.map((each) => each.close()))) };

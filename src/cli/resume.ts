@@ -2,10 +2,10 @@
  * The command `resume`: continues a run that was interrupted, paused or killed. continue-run.ts takes the run and opens
  * its devices. Then `resumeRun` in src/workflows/engine.ts decides where the run continues.
  */
-import { continueRun } from './continue-run.ts';
+
 import { findRun, unfinishedRuns } from './find-run.ts';
+import { continueAndFollow } from './follow-run.ts';
 import { canAsk, choose } from './prompt.ts';
-import { noticeWriter } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
 import { runInWords } from './unfinished-runs.ts';
 
@@ -20,7 +20,7 @@ export async function resume(
   options: CommonOptions & ResumeCommandOptions,
 ): Promise<number> {
   const run = requestedRun === undefined ? await chooseRun(shell, options) : await findRun(options.home, requestedRun);
-  return await continueRun(shell, options, {
+  return await continueAndFollow(shell, options, {
     run,
     mode: 'resume',
     concurrency: options.concurrency ?? null,
@@ -29,7 +29,7 @@ export async function resume(
 }
 
 /** With several unfinished runs, the operator chooses. Scripts get the latest one, and a notice about the others. */
-async function chooseRun({ io }: Shell, { home, json }: CommonOptions): Promise<string> {
+async function chooseRun({ io, notice }: Shell, { home, json }: CommonOptions): Promise<string> {
   const say = (text: string): Promise<void> => (json ? Promise.resolve() : io.stderr.write(`${text}\n`));
   const [latest, ...others] = await unfinishedRuns(home, say);
   if (others.length > 0 && canAsk(io) && !json) {
@@ -39,9 +39,6 @@ async function chooseRun({ io }: Shell, { home, json }: CommonOptions): Promise<
   }
   await say(`Resuming run ${latest.run}, the latest unfinished one.`);
   for (const other of others)
-    await noticeWriter(
-      io,
-      json,
-    )(`Run ${runInWords(other)} is unfinished too. To resume it, add its id to the command.`);
+    await notice(`Run ${runInWords(other)} is unfinished too. To resume it, add its id to the command.`);
   return latest.run;
 }

@@ -4,8 +4,8 @@
  */
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isOver, type RunRecord, retryable } from '../report/run-record.ts';
-import { continueRun } from './continue-run.ts';
 import { findRun } from './find-run.ts';
+import { continueAndFollow } from './follow-run.ts';
 import { changesOnlySimulators } from './plan.ts';
 import { confirm } from './prompt.ts';
 import { recordOf } from './read-run.ts';
@@ -33,7 +33,7 @@ export async function retry(
     await confirm(shell.io, again === 1 ? 'Retry 1 key?' : `Retry ${again} keys?`, {
       isEnterYes: changesOnlySimulators(record.plan),
     });
-  return await continueRun(shell, options, { run, mode: 'retry', concurrency: options.concurrency ?? null });
+  return await continueAndFollow(shell, options, { run, mode: 'retry', concurrency: options.concurrency ?? null });
 }
 
 function hint(run: string, { state, counts }: RunRecord): string {

@@ -6,16 +6,16 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { nounOf, verbsOf, workOf } from '../plan/work.ts';
 import { isOver } from '../report/run-record.ts';
 import { previewRollback, resumeRun } from '../workflows/engine.ts';
-import { continueRun, takeRun } from './continue-run.ts';
+import { takeRun } from './continue-run.ts';
 import { findRun } from './find-run.ts';
-import { followRun } from './follow-run.ts';
+import { continueAndFollow, following } from './follow-run.ts';
 import { laterCopies } from './key-history.ts';
 import { changesOnlySimulators } from './plan.ts';
 import { confirm } from './prompt.ts';
 import { recordOf } from './read-run.ts';
 import { createScreen } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
-import { readingDisplay, withProgress } from './terminal/progress-display.ts';
+import { withProgress } from './terminal/progress-display.ts';
 import { quantity } from './terminal/quantities.ts';
 import { rollbackView } from './views/rollback-view.ts';
 
@@ -50,7 +50,7 @@ export async function rollback(
     const pending =
       counts.pending === 0 ? '' : ` ${quantity(counts.pending, nounOf(plan))} will not be ${verbsOf(plan).not}.`;
     if (!options.yes) await confirm(shell.io, `Run ${run} has not ended. Cancel it first?${pending}`, { isEnterYes });
-    const exitCode = await continueRun(shell, options, { run, mode: 'cancel', concurrency: null });
+    const exitCode = await continueAndFollow(shell, options, { run, mode: 'cancel', concurrency: null });
     if (!isOver((await recordOf(options.home, run)).state)) return exitCode;
   }
   return await takeRun(shell, options, { run, concurrency: null, isMoving: true, isAlone: true }, async (taken) => {
@@ -62,7 +62,7 @@ export async function rollback(
       noun: nounOf(plan),
     });
     const isShown = !options.json || options.dryRun;
-    const display = await readingDisplay(shell.io, options.json, `${nounOf(plan)}s`);
+    const display = await shell.showReading(`${nounOf(plan)}s`);
     const items = withProgress(await previewRollback(ready), display, counts.total);
     const { keys, staying } = await view.plan(run, items, isShown);
     if (keys.length === 0 && staying > 0) {
@@ -73,9 +73,10 @@ export async function rollback(
     }
     if (options.dryRun || keys.length === 0) return 0;
     if (!options.yes) await confirm(shell.io, `Roll back ${quantity(keys.length, nounOf(plan))}?`, { isEnterYes });
-    const result = await followRun(shell, { options }, (observer) =>
-      resumeRun({ ...ready, observer, mode: 'rollback', rollback: keys }),
-    );
+    const result = await following(
+      shell,
+      options,
+    )((observer) => resumeRun({ ...ready, observer, mode: 'rollback', rollback: keys }));
     return result.exitCode;
   });
 }

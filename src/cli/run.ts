@@ -12,7 +12,7 @@ import { requireStatements } from '../playbook/inputs.ts';
 import type { RunRecord } from '../report/run-record.ts';
 import { newRunId } from '../storage/run-id.ts';
 import { bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
-import { continueRun } from './continue-run.ts';
+import { continueAndFollow, following } from './follow-run.ts';
 import { readPlaybook } from './named-playbook.ts';
 import { namedPlaybook } from './package-files.ts';
 import { changesOnlySimulators, isBlocked, planFor, runPlan } from './plan.ts';
@@ -58,7 +58,7 @@ export async function run(shell: Shell, name: string, options: CommonOptions & R
   const { inputs } = await pinnedPlaybook(outcome.plan);
   const input = Object.fromEntries(Object.entries(options.input).filter(([each]) => inputs[each]?.type === 'secret'));
   const { concurrency = null, wait } = options;
-  return await continueRun(
+  return await continueAndFollow(
     shell,
     { ...options, input, device: {} },
     { run: outcome.run, mode: 'resume', concurrency, wait },
@@ -177,7 +177,7 @@ async function checkedRun(shell: Shell, ready: ReadyRun, options: CommonOptions 
   }
   const asked = `${onlyHereText(plan.head)} ${question(plan.head, ready.stale.size + ready.arrived.size)}`.trim();
   if (!options.yes) await confirm(shell.io, asked, { isEnterYes: changesOnlySimulators(plan.head) });
-  return (await start(shell, ready, options)).exitCode;
+  return (await start(ready, options, following(shell, options))).exitCode;
 }
 
 /**

@@ -53,15 +53,6 @@ export function createScreen(io: Io, carried = io.carried ?? ''): Screen {
   };
 }
 
-/**
- * Returns a function that writes sentences to stderr while a command works. With --json, each is an object with the
- * field `notice`.
- */
-export const noticeWriter =
-  (io: Io, isJson: boolean) =>
-  (text: string): Promise<void> =>
-    createScreen(io).note(isJson ? JSON.stringify({ notice: text }) : escapeControls(text));
-
 /** Writes tables and data to stdout. Their lines are never broken. */
 export async function resultLines(screen: Screen, lines: AsyncIterable<string> | Iterable<string>): Promise<void> {
   let pending: string[] = [];

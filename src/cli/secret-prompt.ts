@@ -1,7 +1,9 @@
 /** Asks for a secret on the terminal, without echo. */
+
+import { Interruption } from '../errors/interruption.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { Secret } from '../keys/secret.ts';
-import { Interruption, type Interrupts } from './interrupts.ts';
+import type { Interrupts } from './interrupts.ts';
 import type { Io } from './io.ts';
 import { canAsk } from './prompt.ts';
 

@@ -3,35 +3,44 @@ import { resolve } from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';
 import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import type { Secret } from '../keys/secret.ts';
 import { whyNoStatement } from '../keys/statement.ts';
+import type { Caller, SessionOptions } from './caller.ts';
 import type { Interrupts } from './interrupts.ts';
 import type { Io } from './io.ts';
+import { createScreen } from './screen.ts';
+import { escapeControls } from './terminal/display-width.ts';
 
 export { quoted };
 
-export interface Shell {
+export interface Shell extends Caller {
   readonly io: Io;
   readonly interrupts: Interrupts;
   /** The exit code of the process. The command sets it. */
   exitCode: number;
-  /** Set by a command that opens devices several times. It keeps typed secrets, so that each is asked for once. */
-  readonly typedSecrets?: Map<string, Secret>;
 }
 
-export interface CommonOptions {
-  readonly devices: string;
-  /** False if `devices` is only the default. */
-  readonly hasDevices: boolean;
-  /** Maps roles in the playbook to names in the devices file. */
-  readonly device: Readonly<Record<string, string>>;
-  /** Maps names of inputs to the values from the command line. */
-  readonly input: Readonly<Record<string, string>>;
-  readonly home: string;
-  /** The address of a database. */
-  readonly journal?: string;
+/** The prompt and the progress line are loaded when they are needed, so that `--help` starts fast. */
+export const createShell = (io: Io, interrupts: Interrupts): Shell => ({
+  io,
+  interrupts,
+  exitCode: 0,
+  env: io.env,
+  askSecret: async (label) => (await import('./secret-prompt.ts')).promptSecret(io, interrupts, label),
+  hideFromPrograms: (variables) => io.hideFromPrograms(variables),
+  onSecretInputs(references) {
+    const options = Object.entries(references).map(([name, text]) => ` -i ${quoted(`${name}=${text}`)}`);
+    io.secretInputs = options.join('');
+  },
+  // With --json, each notice is an object with the field `notice`.
+  notice: (text) => createScreen(io).note(io.isJson ? JSON.stringify({ notice: text }) : escapeControls(text)),
+  mention: async (text) => (io.isJson ? undefined : await createScreen(io).note(escapeControls(text))),
+  showReading: async (nouns) =>
+    (await import('./terminal/progress-display.ts')).readingDisplay(io, io.isJson === true, nouns),
+  onInterrupt: (close) => interrupts.onInterrupt(close),
+});
+
+export interface CommonOptions extends SessionOptions {
   readonly json: boolean;
-  readonly retryPin: boolean;
   /** `--devices`, `--home` and `--journal` as typed, to be repeated in suggested commands. Empty if none was given. */
   readonly carried: string;
 }

@@ -1,14 +1,12 @@
-/** Starts a run whose plan and devices are ready, and follows it. Used by `run` and `demo`. */
+/** Starts a run whose plan and devices are ready. */
 import { relative } from 'node:path';
 import { openRunStore } from '../journal/run-store.ts';
 import type { InventoryComparison } from '../plan/compare-inventory.ts';
 import { type Plan, releaseItems } from '../plan/model.ts';
-import { type RunResult, startRun } from '../workflows/engine.ts';
+import { type RunHandle, type RunObserver, type RunResult, startRun } from '../workflows/engine.ts';
 import type { BoundPlaybook } from './bound-playbook.ts';
-import { type FollowOptions, followRun } from './follow-run.ts';
+import type { SessionOptions } from './caller.ts';
 import { packageVersion } from './package-files.ts';
-import type { RunOptions } from './run.ts';
-import type { CommonOptions, Shell } from './shell.ts';
 import { takeInventory } from './take-inventory.ts';
 
 export interface ReadyRun extends InventoryComparison {
@@ -18,18 +16,22 @@ export interface ReadyRun extends InventoryComparison {
   readonly plan: Plan;
 }
 
+/** Lets a run begin with an observer, and waits for its end. */
+export type Follow = (begin: (observer: RunObserver) => Promise<RunHandle>) => Promise<RunResult>;
+
+export interface StartOptions extends Pick<SessionOptions, 'devices' | 'home' | 'journal'> {
+  /** Default: that of the playbook. */
+  readonly concurrency?: number;
+  /** If true, the run waits for missing approvals. Otherwise it ends. */
+  readonly wait?: boolean;
+}
+
 /** Releases the items of the plan as soon as the journal has them. */
-export async function start(
-  shell: Shell,
-  ready: ReadyRun,
-  options: Pick<CommonOptions & RunOptions, 'devices' | 'home' | 'journal' | 'json' | 'carried' | 'concurrency'> &
-    Partial<Pick<RunOptions, 'wait'>>,
-  extra?: FollowOptions['extra'],
-): Promise<RunResult> {
+export async function start(ready: ReadyRun, options: StartOptions, follow: Follow): Promise<RunResult> {
   const { bound, run, plan, stale, finished } = ready;
   const store = await openRunStore(options.home, {}, options.journal);
   await takeInventory(options.home, bound, plan.head);
-  return await followRun(shell, { options, extra }, async (observer) => {
+  return await follow(async (observer) => {
     const handle = await startRun({
       store,
       version: packageVersion(),

@@ -10,8 +10,8 @@ import { loadAdapters } from '../adapters/registry.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { newKeyPair } from '../keys/new-key-pair.ts';
 import type { DevicesFile } from '../playbook/devices-file.ts';
-import { DEVICES_FILE } from './init.ts';
 import { readDevicesFile } from './open-devices.ts';
+import { DEVICES_FILE } from './starter.ts';
 
 /** The faults of a trial are chosen to fit these devices and their number of keys. */
 export interface RehearsedKeys {

@@ -6,11 +6,11 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isOver, retryable } from '../report/run-record.ts';
 import { seededRandom } from '../simulators/planned-faults.ts';
+import { freshFolder } from '../storage/write-file.ts';
+import type { SessionOptions } from './caller.ts';
 import { type DeviceKeys, deviations, repeatedArrivals } from './end-state.ts';
 import { runsIn } from './find-run.ts';
-import { freshFolder } from './init.ts';
 import { changedResults, falseResults, type RunResults, readResults } from './reported-results.ts';
-import type { CommonOptions } from './shell.ts';
 import { signRequests } from './trial-approvals.ts';
 import { createTrialFolder, type RehearsedKeys, type TrialFolder } from './trial-folder.ts';
 import { type CommandOptions, type Kill, runCommand } from './trial-process.ts';
@@ -39,7 +39,7 @@ export interface Trial {
 export interface TrialsRequest {
   /** The folder of the rehearsal. */
   readonly dir: string;
-  readonly options: Pick<CommonOptions, 'input' | 'device'> & TrialOptions;
+  readonly options: Pick<SessionOptions, 'input' | 'device'> & TrialOptions;
   /** The names of the inputs that a resume needs again. */
   readonly secretInputs: readonly string[];
   readonly env: CommandOptions['env'];
@@ -194,7 +194,7 @@ function startOf({
   ];
 }
 
-const inputsOf = (input: CommonOptions['input']): readonly string[] =>
+const inputsOf = (input: SessionOptions['input']): readonly string[] =>
   Object.entries(input).flatMap(([name, value]) => ['-i', `${name}=${value}`]);
 
 /** Null if nothing is left to do. */

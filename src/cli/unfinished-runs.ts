@@ -11,7 +11,6 @@ import { nounOf } from '../plan/work.ts';
 import { isOver, type RunRecord, readRunRecord } from '../report/run-record.ts';
 import { runsIn } from './find-run.ts';
 import { readRun } from './read-run.ts';
-import { noticeWriter } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
 import { escapeControls } from './terminal/display-width.ts';
 import { count } from './terminal/quantities.ts';
@@ -41,7 +40,7 @@ export async function showUnfinishedRuns(
       if (!(error instanceof KeyferryError)) throw error;
     });
   }
-  const notice = noticeWriter(shell.io, options.json);
+  const notice = shell.notice;
   for (const record of records) {
     const what = plan.items.length === 0 ? 'steps' : `${nounOf(plan.head)}s`;
     const difference = isSameWork(record.plan, plan.head) ? '' : ', with another playbook, devices or inputs';

@@ -1,7 +1,7 @@
 /** The command `validate`: lists all problems in playbooks with file, line and column. It needs no device. */
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { readPlaybook, sayUnusedFiles } from './named-playbook.ts';
-import { createScreen, noticeWriter } from './screen.ts';
+import { createScreen } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
 import type { CheckedPlaybook } from './views/validate-view.ts';
 import { validateView } from './views/validate-view.ts';
@@ -11,7 +11,7 @@ export async function validate(shell: Shell, files: readonly string[], options: 
   for (const file of files) {
     try {
       const playbook = await readPlaybook(file, { isOnlyShown: true });
-      await sayUnusedFiles(playbook, noticeWriter(shell.io, options.json));
+      await sayUnusedFiles(playbook, shell.notice);
       checked.push({ file, title: playbook.title, error: null });
     } catch (error) {
       if (!(error instanceof KeyferryError)) throw error;

@@ -18,7 +18,7 @@ import { knownRuns } from './read-ledger.ts';
 import { annotateRun, withDevicesOf } from './read-run.ts';
 import { createScreen } from './screen.ts';
 import type { CommonOptions, Shell } from './shell.ts';
-import { readingDisplay, withProgress } from './terminal/progress-display.ts';
+import { withProgress } from './terminal/progress-display.ts';
 import { type UnverifiedRun, verifyAllView, verifyView } from './views/verify-view.ts';
 
 export interface VerifyOptions {
@@ -113,7 +113,7 @@ async function withComparison<Shown>(
       const { playbook, devices } = bound;
       const items = verifyRun({ journal, playbook, devices, ledger: bound.ledger, isRecorded, isChosen, notice });
       const noun = nounOf(plan);
-      const display = await readingDisplay(shell.io, options.json, `${noun}s`);
+      const display = await shell.showReading(`${noun}s`);
       const { migrated, replaced = 0 } = journal.counts();
       const shown = await show(withProgress(items, display, migrated + replaced), noun);
       if (!isRecorded && !options.json)

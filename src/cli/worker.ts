@@ -6,7 +6,8 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { fetchSharedRuns } from '../journal/run-store.ts';
 import { isForWorkers, type RunRecord } from '../report/run-record.ts';
 import { helpRun } from '../workflows/help-run.ts';
-import { continueRun, takeRun } from './continue-run.ts';
+import { takeRun } from './continue-run.ts';
+import { continueAndFollow } from './follow-run.ts';
 import { INTERRUPTED } from './interrupts.ts';
 import { readDevicesFile } from './open-devices.ts';
 import { packageVersion } from './package-files.ts';
@@ -73,7 +74,7 @@ export async function worker(shell: Shell, given: CommonOptions & WorkerOptions)
         if (isForWorkers(record)) {
           requireSameVersion(record);
           await screen.note(`This machine continues run ${run}, because ${record.reason}.`);
-          const end = await continueRun(shell, nextOptions(), {
+          const end = await continueAndFollow(shell, nextOptions(), {
             run,
             mode: 'resume',
             concurrency: null,

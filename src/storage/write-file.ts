@@ -313,3 +313,12 @@ export function fileError(error: unknown, what: string): unknown {
   if (code === undefined || !UNWRITABLE.has(code)) return error;
   return new KeyferryError('state-unwritable', `${what}: ${error.message}.`, { native: { name: code }, cause: error });
 }
+
+/** Returns `base`, or the first of `base-2`, `base-3`, … that does not exist. */
+export async function freshFolder(base: string): Promise<string> {
+  for (let number = 1; ; number += 1) {
+    const folder = number === 1 ? base : `${base}-${number}`;
+    // If the name cannot be looked up, whoever creates the folder reports why.
+    if (!(await pathExists(folder).catch(() => false))) return folder;
+  }
+}

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { runCommandLine } from '../../src/cli/command-line.ts';
 import { createInterrupts } from '../../src/cli/interrupts.ts';
+import { createShell } from '../../src/cli/shell.ts';
 import { filesToReencrypt, PlaybookSite, REENCRYPTING, RETIREMENT, withAccount } from '../support/playbook-site.ts';
 import { aSiteWithKeys, changeKey, generateKey, setUse } from '../support/site-changes.ts';
 import { aTerminal } from '../support/terminal-input.ts';
@@ -211,7 +212,10 @@ describe('a migration with several runs', () => {
     const terminal = aTerminal();
     terminal.type('1234\n');
     terminal.end();
-    const shell = { io: terminal.io, interrupts: createInterrupts(() => undefined), exitCode: 0 };
+    const shell = createShell(
+      terminal.io,
+      createInterrupts(() => undefined),
+    );
     const places = ['-d', join(site.dir, site.devices), '--home', join(site.dir, '.keyferry')];
     await runCommandLine(['verify', '--all', '--json', ...places], shell);
     expect([shell.exitCode, terminal.asked()]).toEqual([0, 'PIN (pin of target): \n']);

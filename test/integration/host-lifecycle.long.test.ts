@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { ActionResult, InventoryQuery, KeyDevice } from '../../src/adapters/adapter.ts';
 import { type HostedDeviceOptions, openHostedDevice } from '../../src/adapters/pkcs11/host/hosted-device.ts';
 import type { Pkcs11Profile } from '../../src/adapters/pkcs11/profile.ts';
-import { Interruption } from '../../src/cli/interrupts.ts';
+import { Interruption } from '../../src/errors/interruption.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { KeyRef } from '../../src/keys/key-record.ts';
 import { Secret } from '../../src/keys/secret.ts';

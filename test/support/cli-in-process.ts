@@ -7,7 +7,7 @@ import { runCommandLine } from '../../src/cli/command-line.ts';
 import { createInterrupts } from '../../src/cli/interrupts.ts';
 import type { Output } from '../../src/cli/io.ts';
 import { withOptions } from '../../src/cli/printed-commands.ts';
-import type { Shell } from '../../src/cli/shell.ts';
+import { createShell } from '../../src/cli/shell.ts';
 import { createStyles, wantsColour } from '../../src/cli/terminal/styles.ts';
 import { failureJson, failureText } from '../../src/cli/views/failure-view.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
@@ -58,11 +58,10 @@ export async function keyferry(args: readonly string[], columns: number | null =
   const hideFromPrograms = (variables: readonly string[]): void => {
     for (const name of variables) delete process.env[name];
   };
-  const shell: Shell = {
-    io: { stdin: Readable.from([]) as NodeJS.ReadStream, stdout, stderr, env, hideFromPrograms },
-    interrupts: createInterrupts(() => undefined),
-    exitCode: 0,
-  };
+  const shell = createShell(
+    { stdin: Readable.from([]) as NodeJS.ReadStream, stdout, stderr, env, hideFromPrograms },
+    createInterrupts(() => undefined),
+  );
   let code: number;
   try {
     await runCommandLine(args, shell);

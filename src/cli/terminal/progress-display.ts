@@ -3,8 +3,9 @@
  * second. Otherwise a line is printed for each change of phase, and at most every 2 seconds in between. With --json
  * there is no progress, because stderr is reserved for the error.
  */
-import type { PlanProgress } from '../../plan/plan-items.ts';
+
 import type { Progress } from '../../workflows/engine.ts';
+import type { ReadingDisplay } from '../caller.ts';
 import type { Io } from '../io.ts';
 import { withOptions } from '../printed-commands.ts';
 import { laidOut, truncate } from './display-width.ts';
@@ -119,11 +120,6 @@ export async function progressDisplay(io: Io, isJson: boolean): Promise<Progress
   });
   spinner.start();
   return new SpinnerProgress({ spinner, write, columns: () => io.stderr.columns(), now });
-}
-
-export interface ReadingDisplay {
-  readonly show: PlanProgress;
-  stop(): void;
 }
 
 /** Shows how many keys or files were read, and then how many of them the planner has checked. */

@@ -1,31 +1,11 @@
 /** Says what a rehearsal shows and what it cannot know: on the screen, and in the folder itself. */
 
 import { quoted } from '../../encoding/shell-word.ts';
+import { REHEARSAL_LIMITS, type Rehearsal, type RehearsedDevice } from '../rehearsal.ts';
 import type { Screen } from '../screen.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { duration, quantity } from '../terminal/quantities.ts';
 import type { Trial } from '../trials.ts';
-
-/** The first line of everything that `rehearse` writes. */
-export const REHEARSAL_LIMITS =
-  'A rehearsal cannot know how fast the real devices are, which changes they refuse, or what other programs do there.';
-
-export interface RehearsedDevice {
-  readonly name: string;
-  readonly keys: number;
-  /** Sentences about what is not as on the real device. */
-  readonly differences: readonly string[];
-}
-
-export interface Rehearsal {
-  /** As the user typed it. */
-  readonly dir: string;
-  readonly devices: readonly RehearsedDevice[];
-  /** Names of devices that the folder does not have. */
-  readonly without: readonly string[];
-  /** Names of the files that were copied from the operator's folder. */
-  readonly playbooks: readonly string[];
-}
 
 const withoutTwin = (names: readonly string[]): readonly string[] =>
   names.length === 0 ? [] : [`Not simulated, so no playbook can use them here: ${names.join(', ')}`];

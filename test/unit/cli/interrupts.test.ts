@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { createInterrupts, Interruption } from '../../../src/cli/interrupts.ts';
+import { createInterrupts } from '../../../src/cli/interrupts.ts';
+import { Interruption } from '../../../src/errors/interruption.ts';
 
 function aRun() {
   const calls: string[] = [];

@@ -3,9 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { BoundDevice, DeviceSettings } from '../../../src/adapters/adapter.ts';
-import { createInterrupts, Interruption } from '../../../src/cli/interrupts.ts';
+import { createInterrupts } from '../../../src/cli/interrupts.ts';
 import { deviceOpener, openDevices } from '../../../src/cli/open-devices.ts';
-import type { CommonOptions, Shell } from '../../../src/cli/shell.ts';
+import { type CommonOptions, createShell } from '../../../src/cli/shell.ts';
+import { Interruption } from '../../../src/errors/interruption.ts';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import { keyferry } from '../../support/cli-in-process.ts';
 import { fakeDevice } from '../../support/fake-device.ts';
@@ -63,7 +64,10 @@ describe('programs that a devices file names', () => {
 const settings = (name: string): DeviceSettings => ({ name, adapter: 'fake', driver: 'simulated', values: {} });
 
 function aBench() {
-  const shell: Shell = { io: aTerminal().io, interrupts: createInterrupts(() => undefined), exitCode: 0 };
+  const shell = createShell(
+    aTerminal().io,
+    createInterrupts(() => undefined),
+  );
   const opened: string[] = [];
   const closed: string[] = [];
   const open = async (role: string, of: DeviceSettings): Promise<BoundDevice> => {
@@ -141,7 +145,10 @@ describe('PIN prompts', () => {
     const home = mkdtempSync(join(tmpdir(), 'keyferry-pins-'));
     onTestFinished(() => rmSync(home, { recursive: true, force: true }));
     const terminal = aTerminal();
-    const shell: Shell = { io: terminal.io, interrupts: createInterrupts(() => undefined), exitCode: 0 };
+    const shell = createShell(
+      terminal.io,
+      createInterrupts(() => undefined),
+    );
     const options = { home, retryPin: false } as CommonOptions;
     const open = await deviceOpener(shell, { options, sessions: 2, order: ['classic', 'cluster'] });
     const prompted = (name: string, adapter: string): DeviceSettings => ({

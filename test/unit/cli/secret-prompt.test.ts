@@ -1,8 +1,9 @@
 import { setImmediate } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { describe, expect, test } from 'vitest';
-import { createInterrupts, Interruption } from '../../../src/cli/interrupts.ts';
+import { createInterrupts } from '../../../src/cli/interrupts.ts';
 import { promptSecret } from '../../../src/cli/secret-prompt.ts';
+import { Interruption } from '../../../src/errors/interruption.ts';
 import { aTerminal } from '../../support/terminal-input.ts';
 
 const interrupts = () => createInterrupts(() => undefined);

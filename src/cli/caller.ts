@@ -1,0 +1,48 @@
+/**
+ * What the work on devices and runs needs from whoever has asked for it. It never prints, and knows no terminal and no
+ * signal.
+ */
+import type { Secret } from '../keys/secret.ts';
+import type { PlanProgress } from '../plan/plan-items.ts';
+
+export interface Caller {
+  /** The variables that devices files and inputs can name. */
+  readonly env: Readonly<Record<string, string | undefined>>;
+  /** Asks for a PIN or another secret. Rejects with `secret-unavailable` if nobody can answer. */
+  askSecret(label: string): Promise<Secret>;
+  /** Set by a command that opens devices several times. It keeps typed secrets, so that each is asked for once. */
+  readonly typedSecrets?: Map<string, Secret>;
+  /** These variables hold secrets. Programs that start later must not inherit them. */
+  hideFromPrograms(variables: readonly string[]): void;
+  /** Gets the references, such as `env:VAR`, of the secret inputs by their names. No plan or run stores them. */
+  onSecretInputs(references: Readonly<Record<string, string>>): void;
+  /** Passes on a sentence about the work. */
+  notice(text: string): Promise<void>;
+  /** Like `notice`, for a sentence that only people need. */
+  mention(text: string): Promise<void>;
+  /** Begins to show how far the reading of a device is. */
+  showReading(nouns: 'keys' | 'files' | 'objects'): Promise<ReadingDisplay>;
+  /** Registers a function to be called when the work is interrupted. Call the returned function to remove it. */
+  onInterrupt(close: () => Promise<void>): () => void;
+}
+
+export interface ReadingDisplay {
+  readonly show: PlanProgress;
+  stop(): void;
+}
+
+export interface SessionOptions {
+  /** The absolute path of the devices file. */
+  readonly devices: string;
+  /** False if `devices` is only the default. */
+  readonly hasDevices: boolean;
+  /** Maps roles in the playbook to names in the devices file. */
+  readonly device: Readonly<Record<string, string>>;
+  /** Maps names of inputs to their values, as they are written on a command line. */
+  readonly input: Readonly<Record<string, string>>;
+  /** The absolute path of the home folder. */
+  readonly home: string;
+  /** The address of a database. */
+  readonly journal?: string;
+  readonly retryPin: boolean;
+}

@@ -1,0 +1,7 @@
+/** Thrown into work that was interrupted while it had no run. */
+export class Interruption extends Error {
+  constructor() {
+    super('interrupted');
+    this.name = 'Interruption';
+  }
+}
