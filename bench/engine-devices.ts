@@ -1,12 +1,13 @@
 /** Opens the two devices of a playbook for the benchmark. */
-import type { BoundDevice, DeviceSettings, KeyDevice, OpenContext } from '../src/adapters/adapter.ts';
+
 import { CLOUDHSM_PROFILE } from '../src/adapters/cloudhsm/profile.ts';
 import { LUNA_CLASSIC_PROFILE } from '../src/adapters/luna-classic/profile.ts';
 import { NEUTRAL_PROFILE } from '../src/adapters/pkcs11/adapter.ts';
 import { openHostedDevice } from '../src/adapters/pkcs11/host/hosted-device.ts';
 import type { Pkcs11Profile } from '../src/adapters/pkcs11/profile.ts';
-import { driverOf } from '../src/adapters/registry.ts';
+import type { BoundDevice, DeviceSettings, KeyDevice, OpenContext } from '../src/device/adapter.ts';
 import { Secret } from '../src/keys/secret.ts';
+import { driverOf } from '../src/session/registry.ts';
 import { SOFTHSM_MODULE } from '../test/support/softhsm.ts';
 import type { EngineRequest } from './engine-messages.ts';
 import { BENCH_PIN } from './softhsm-tokens.ts';

@@ -4,13 +4,13 @@
  */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { loadAdapters } from '../src/adapters/registry.ts';
 import { limitHeapGrowth } from '../src/cli/heap-growth.ts';
 import { openRunStore } from '../src/journal/run-store.ts';
 import { makePlan } from '../src/plan/make-plan.ts';
 import { usableMechanisms } from '../src/plan/routes.ts';
 import { resolveInputs } from '../src/playbook/inputs.ts';
 import { loadPlaybook } from '../src/playbook/parse-playbook.ts';
+import { loadAdapters } from '../src/session/registry.ts';
 import { startRun } from '../src/workflows/engine.ts';
 import { fillSource, openEngineDevices, routeOf } from './engine-devices.ts';
 import type { EngineMessage, EngineReply, EngineRequest } from './engine-messages.ts';

@@ -5,13 +5,13 @@
  */
 import { runCommandLine } from './cli/command-line.ts';
 import { limitHeapGrowth } from './cli/heap-growth.ts';
-import { createInterrupts, INTERRUPTED } from './cli/interrupts.ts';
-import { createOutput, type Io } from './cli/io.ts';
-import { loadFailure } from './cli/package-files.ts';
 import { createShell } from './cli/shell.ts';
+import { createInterrupts, INTERRUPTED } from './cli/terminal/interrupts.ts';
+import { createOutput, type Io } from './cli/terminal/io.ts';
 import { ERROR_CODES } from './errors/codes.ts';
 import { Interruption } from './errors/interruption.ts';
 import { KeyferryError } from './errors/keyferry-error.ts';
+import { loadFailure } from './session/package-files.ts';
 
 const BUG = 70;
 const OUTPUT_LOST = ERROR_CODES['output-unwritable'].exitCode;
@@ -59,7 +59,7 @@ async function errorText(error: unknown): Promise<string> {
     const [{ failureJson, failureText }, { laidOut }, { withOptions }] = await Promise.all([
       import('./cli/views/failure-view.ts'),
       import('./cli/terminal/display-width.ts'),
-      import('./cli/printed-commands.ts'),
+      import('./cli/terminal/printed-commands.ts'),
     ]);
     const text = withOptions(isJson ? failureJson(error) : failureText(error, stderr.styles), shell.io);
     return isJson ? text : laidOut(text, stderr.columns());

@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { BUILT_INS } from '../src/adapters/files/adapter.ts';
+import { BUILT_INS } from '../src/device/files/adapter.ts';
 import {
   type ArchitectureExceptions,
   checkCommentWidths,
@@ -34,7 +34,7 @@ const EXCEPTIONS: ArchitectureExceptions = {
     'src/journal/postgres/password.ts':
       'the PostgreSQL client reads its password from the environment, where the programs that keyferry starts would find it too',
   },
-  vendorNames: {},
+  vendorNames: { 'src/session/registry.ts': 'the list of all adapters' },
 };
 
 function sources(folder: string): Map<string, string> {
@@ -52,7 +52,7 @@ const files = sources('src');
 describe('the architecture', () => {
   test('the search finds the source files', () => {
     expect([...files.keys()]).toEqual(
-      expect.arrayContaining(['src/process.ts', 'src/adapters/adapter.ts', 'src/journal/journal.ts']),
+      expect.arrayContaining(['src/process.ts', 'src/device/adapter.ts', 'src/journal/journal.ts']),
     );
   });
 
@@ -88,7 +88,7 @@ describe('the architecture', () => {
     ]);
     // Plans of earlier releases record no facts, so their converter has to know the names.
     const others = [...files].filter(
-      ([path]) => !path.startsWith('src/adapters/files/') && path !== 'src/plan/facts.ts',
+      ([path]) => !path.startsWith('src/device/files/') && path !== 'src/plan-model/facts.ts',
     );
     expect(
       others.flatMap(([path, text]) =>

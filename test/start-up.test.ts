@@ -39,13 +39,13 @@ const ALLOWED = new Set([
   'commander',
   'src/process.ts',
   'src/cli/command-line.ts',
-  'src/cli/commands.ts',
-  'src/cli/interrupts.ts',
-  'src/cli/io.ts',
+  'src/cli/main-commands.ts',
+  'src/cli/terminal/interrupts.ts',
+  'src/cli/terminal/io.ts',
   'src/cli/laboratory-commands.ts',
-  'src/cli/package-files.ts',
-  'src/cli/printed-commands.ts',
-  'src/cli/screen.ts',
+  'src/session/package-files.ts',
+  'src/cli/terminal/printed-commands.ts',
+  'src/cli/terminal/screen.ts',
   'src/cli/shell.ts',
   'src/cli/signature-commands.ts',
   // V8 must get its flag before the memory grows.
@@ -99,10 +99,10 @@ describe('the search for imports', () => {
   });
 
   it.each([
-    ['src/adapters/registry.ts', true],
-    ['src/cli/run.ts', true],
+    ['src/session/registry.ts', true],
+    ['src/cli/commands/run.ts', true],
     ['yaml', true],
-    ['src/cli/commands.ts', false],
+    ['src/cli/main-commands.ts', false],
     ['commander', false],
   ])('decides whether %s is unnecessary at the start: %s', (module, expected) => {
     expect(isTooMuch(module)).toBe(expected);

@@ -14,7 +14,7 @@ import { cell } from './shape-table.ts';
 
 const INTRODUCTION = `# The command line
 
-<!-- Generated from src/cli/commands.ts by: npm run generate -->
+<!-- Generated from src/cli/main-commands.ts by: npm run generate -->
 
 On this page you find every command, exit code and JSON field. Scripts can rely on them: later versions may add names, exit codes and fields,
 but never change or remove any. \`keyferry COMMAND --help\` shows the same with examples.

@@ -1,7 +1,7 @@
 /**
  * The generated parts of docs/devices-file.md and docs/simulated-devices.md: the settings of every adapter and driver.
  */
-import type { Adapter } from '../../src/adapters/adapter.ts';
+import type { Adapter } from '../../src/device/adapter.ts';
 import { HOST_SETTINGS } from '../../src/playbook/devices-file.ts';
 import type { ObjectShape, Shape } from '../../src/schema/shape.ts';
 import type { GeneratedFile } from './error-docs.ts';

@@ -1,5 +1,5 @@
 /** Every generated document, for scripts/generate.ts and for the test that compares them with what is checked in. */
-import { loadAdapters } from '../../src/adapters/registry.ts';
+import { loadAdapters } from '../../src/session/registry.ts';
 import { generateActionDocs } from './action-docs.ts';
 import { generateCommandLineDocs } from './command-line-docs.ts';
 import { generateDevicesFileDocs } from './devices-file-docs.ts';

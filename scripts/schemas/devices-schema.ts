@@ -1,5 +1,5 @@
 /** schema/devices.schema.json: the devices file, with every adapter's drivers and their settings. */
-import type { AdapterSpec } from '../../src/adapters/adapter.ts';
+import type { AdapterSpec } from '../../src/device/adapter.ts';
 import { DEVICE_ENTRY, DEVICES, HOST_SETTINGS } from '../../src/playbook/devices-file.ts';
 import { SECRET_SOURCES } from '../../src/playbook/secret-reference.ts';
 import type { ObjectShape } from '../../src/schema/shape.ts';

@@ -1,7 +1,7 @@
 /** schema/playbook.schema.json: the playbook's shape, and the arguments of every action that a step may name. */
-import type { ActionSpec } from '../../src/adapters/action-spec.ts';
-import type { AdapterSpec } from '../../src/adapters/adapter.ts';
-import { BUILT_INS } from '../../src/adapters/files/adapter.ts';
+import type { ActionSpec } from '../../src/device/action-spec.ts';
+import type { AdapterSpec } from '../../src/device/adapter.ts';
+import { BUILT_INS } from '../../src/device/files/adapter.ts';
 import { CANARY, PLAYBOOK, STEP } from '../../src/playbook/shape.ts';
 import type { GeneratedFile } from '../docs/error-docs.ts';
 import { type JsonSchema, objectSchema, shapeSchema } from './shape-schema.ts';

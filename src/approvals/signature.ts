@@ -1,7 +1,7 @@
 /** Decides whether the signatures of approvers count. */
-import { createHash, createPublicKey, type KeyObject } from 'node:crypto';
+
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { isSignatureOf, keyProblem } from '../keys/signing-key.ts';
+import { type ApproverKey, isSignatureOf, keyProblem } from '../keys/signing-key.ts';
 import {
   type ApprovalGround,
   type ApprovalRecord,
@@ -11,28 +11,6 @@ import {
   statementSha256,
   statementText,
 } from './statement.ts';
-
-export interface ApproverKey {
-  readonly key: KeyObject;
-  /** SubjectPublicKeyInfo, DER. */
-  readonly spki: Uint8Array;
-  /** SHA-256 of `spki`, hex. The plan pins this value. */
-  readonly sha256: string;
-}
-
-/** Returns null if the bytes are not a public key. */
-export function readApproverKey(spki: Uint8Array): ApproverKey | null {
-  try {
-    return approverKey(createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' }));
-  } catch {
-    return null;
-  }
-}
-
-export function approverKey(key: KeyObject): ApproverKey {
-  const spki = new Uint8Array(key.export({ type: 'spki', format: 'der' }));
-  return { key, spki, sha256: createHash('sha256').update(spki).digest('hex') };
-}
 
 /** A signature that an approver submits. */
 export interface SubmittedSignature {

@@ -1,22 +1,16 @@
 /**
  * The state of approvals: which steps wait for signatures, who has signed, and whether a step may begin. It is
  * computed from the run's journal. Each time it is computed, all signatures are verified again with the keys that the
- * plan pins. So nobody can fake an approval by changing the journal. src/workflows/approval-gate.ts makes a run wait
- * for its approvals.
+ * plan pins. So nobody can fake an approval by changing the journal. src/workflows/run/approval-gate.ts makes a run
+ * wait for its approvals.
  */
 import { assign, getInitialSnapshot, setup, transition } from 'xstate';
 import type { Entry } from '../journal/entry.ts';
 import type { Journal } from '../journal/journal.ts';
-import { isSignatureOf } from '../keys/signing-key.ts';
-import type { PlanHead } from '../plan/model.ts';
+import { type ApproverKey, isSignatureOf, readApproverKey } from '../keys/signing-key.ts';
+import type { PlanHead } from '../plan-model/model.ts';
 import type { Step } from '../playbook/model.ts';
-import {
-  type AcceptedSignature,
-  type ApproverKey,
-  acceptSignature,
-  readApproverKey,
-  type SubmittedSignature,
-} from './signature.ts';
+import { type AcceptedSignature, acceptSignature, type SubmittedSignature } from './signature.ts';
 import {
   type ApprovalGround,
   type ApprovalRecord,

@@ -6,9 +6,9 @@ import { fileURLToPath } from 'node:url';
 import { type Argument, Command, CommanderError, Help, type Option } from 'commander';
 import { ERROR_CODES, type ErrorCode } from '../errors/codes.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { addLookCommands, addMoveCommands, addRecordCommands, addStartCommands } from './commands.ts';
+import { packageVersion } from '../session/package-files.ts';
 import { addLaboratoryCommands } from './laboratory-commands.ts';
-import { packageVersion } from './package-files.ts';
+import { addLookCommands, addMoveCommands, addRecordCommands, addStartCommands } from './main-commands.ts';
 import { addCommonOptions, type CommonOptions, carriedBy, type Shell } from './shell.ts';
 import { addSignatureCommands } from './signature-commands.ts';
 import { folded } from './terminal/display-width.ts';
@@ -19,7 +19,7 @@ export async function runCommandLine(args: readonly string[], shell: Shell): Pro
     const program = createProgram(shell);
     const [first, name = '-'] = args;
     if (first === 'help' && Object.hasOwn(ERROR_CODES, name))
-      return await (await import('./explain-error.ts')).explainError(shell, name as ErrorCode);
+      return await (await import('./commands/explain-error.ts')).explainError(shell, name as ErrorCode);
     // For an unknown command, commander would print the help of keyferry itself. The command alone gets an error and a
     // suggestion.
     const isUnknown =

@@ -3,11 +3,11 @@
  * work of the commands.
  */
 import { Argument, type Command, InvalidArgumentError, Option } from 'commander';
-import type { FillRequest } from '../adapters/adapter.ts';
+import type { FillRequest } from '../device/adapter.ts';
 import { EDITIONS, type EditionName } from '../simulators/consoles/editions.ts';
 import { CONSOLE_TOOLS } from '../simulators/consoles/tools.ts';
 import { SERVED_SIMULATORS } from '../simulators/served.ts';
-import { execute } from './commands.ts';
+import { execute } from './main-commands.ts';
 import { example, optionsOf, type Shell, share, wholeNumber } from './shell.ts';
 
 const FILL_TYPES = [
@@ -32,7 +32,7 @@ export function addLaboratoryCommands(program: Command, shell: Shell): void {
   program
     .command('device-host', { hidden: true })
     .summary('serve a device to a keyferry on another host, which starts this command by ssh')
-    .action(execute(shell, async () => (await import('./device-host.ts')).deviceHost(shell)));
+    .action(execute(shell, async () => (await import('./commands/device-host.ts')).deviceHost(shell)));
   program
     .command('rehearse')
     .summary('practise a migration on simulated copies of your devices')
@@ -67,7 +67,7 @@ export function addLaboratoryCommands(program: Command, shell: Shell): void {
     )
     .action(
       execute(shell, async (command, dir: string, playbook: string | undefined) =>
-        (await import('./rehearse.ts')).rehearse(shell, { dir, playbook }, optionsOf(command)),
+        (await import('./commands/rehearse.ts')).rehearse(shell, { dir, playbook }, optionsOf(command)),
       ),
     );
   const [tool = '', otherTool = '', currentTool = ''] = Object.keys(CONSOLE_TOOLS);
@@ -90,7 +90,7 @@ export function addLaboratoryCommands(program: Command, shell: Shell): void {
     )
     .action(
       execute(shell, async (command, file: string) =>
-        (await import('./runbook.ts')).runbook(shell, file, optionsOf(command)),
+        (await import('./commands/runbook.ts')).runbook(shell, file, optionsOf(command)),
       ),
     );
   program
@@ -122,7 +122,7 @@ export function addLaboratoryCommands(program: Command, shell: Shell): void {
     .action(
       execute(shell, async (command, name: string, words: readonly string[]) => {
         const options = optionsOf<{ readonly script?: string; readonly edition: EditionName }>(command, 'device-name');
-        return await (await import('./console.ts')).openConsole(shell, options, {
+        return await (await import('./commands/console.ts')).openConsole(shell, options, {
           ...{ tool: name, words, edition: options.edition, script: options.script },
           isDevicesFileNamed: command.getOptionValueSourceWithGlobals('devices') === 'cli',
         });
@@ -143,8 +143,8 @@ export function addLaboratoryCommands(program: Command, shell: Shell): void {
     )
     .action(
       execute(shell, async (_command, name: (typeof SHELLS)[number]) => {
-        const { completionScript, readCommands } = await import('./completion-script.ts');
-        const { packagedPlaybooks } = await import('./package-files.ts');
+        const { completionScript, readCommands } = await import('./commands/completion-script.ts');
+        const { packagedPlaybooks } = await import('../session/package-files.ts');
         await shell.io.stdout.write(completionScript(name, readCommands(program), packagedPlaybooks()));
         return 0;
       }),
@@ -175,7 +175,7 @@ function addSimulatorCommands(program: Command, shell: Shell): void {
     )
     .action(
       execute(shell, async (command, device: string) =>
-        (await import('./simulator-fill.ts')).simulatorFill(shell, device, optionsOf(command)),
+        (await import('./commands/simulator-fill.ts')).simulatorFill(shell, device, optionsOf(command)),
       ),
     );
   simulator
@@ -190,7 +190,7 @@ function addSimulatorCommands(program: Command, shell: Shell): void {
     .addHelpText('after', example('keyferry simulator encrypt classic --count 20 --dir data'))
     .action(
       execute(shell, async (command, device: string) =>
-        (await import('./simulator-fill.ts')).simulatorEncrypt(shell, device, optionsOf(command)),
+        (await import('./commands/simulator-fill.ts')).simulatorEncrypt(shell, device, optionsOf(command)),
       ),
     );
   const simulatorNames = Object.keys(SERVED_SIMULATORS);
@@ -215,7 +215,7 @@ function addSimulatorCommands(program: Command, shell: Shell): void {
     .addHelpText('after', example(`keyferry simulator serve ${simulatorNames[0]} --port 8000 --state .keyferry/served`))
     .action(
       execute(shell, async (command, tool: string) =>
-        (await import('./simulator-serve.ts')).simulatorServe(shell, tool, optionsOf(command)),
+        (await import('./commands/simulator-serve.ts')).simulatorServe(shell, tool, optionsOf(command)),
       ),
     );
 }

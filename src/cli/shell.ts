@@ -4,11 +4,11 @@ import { type Command, InvalidArgumentError } from 'commander';
 import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { whyNoStatement } from '../keys/statement.ts';
-import type { Caller, SessionOptions } from './caller.ts';
-import type { Interrupts } from './interrupts.ts';
-import type { Io } from './io.ts';
-import { createScreen } from './screen.ts';
+import type { Caller, SessionOptions } from '../session/caller.ts';
 import { escapeControls } from './terminal/display-width.ts';
+import type { Interrupts } from './terminal/interrupts.ts';
+import type { Io } from './terminal/io.ts';
+import { createScreen } from './terminal/screen.ts';
 
 export { quoted };
 
@@ -25,7 +25,7 @@ export const createShell = (io: Io, interrupts: Interrupts): Shell => ({
   interrupts,
   exitCode: 0,
   env: io.env,
-  askSecret: async (label) => (await import('./secret-prompt.ts')).promptSecret(io, interrupts, label),
+  askSecret: async (label) => (await import('./terminal/secret-prompt.ts')).promptSecret(io, interrupts, label),
   hideFromPrograms: (variables) => io.hideFromPrograms(variables),
   onSecretInputs(references) {
     const options = Object.entries(references).map(([name, text]) => ` -i ${quoted(`${name}=${text}`)}`);

@@ -3,7 +3,7 @@
  * work of the commands.
  */
 import type { Command } from 'commander';
-import { execute, RUN, RUN_ARGUMENT } from './commands.ts';
+import { execute, RUN, RUN_ARGUMENT } from './main-commands.ts';
 import { example, optionsOf, type Shell } from './shell.ts';
 
 export function addSignatureCommands(program: Command, shell: Shell): void {
@@ -21,7 +21,7 @@ export function addSignatureCommands(program: Command, shell: Shell): void {
     .addHelpText('after', example(`keyferry approval-request ${RUN} --out to-sign`))
     .action(
       execute(shell, async (command, run: string | undefined) =>
-        (await import('./approval-request.ts')).approvalRequest(shell, run, optionsOf(command)),
+        (await import('./commands/approval-request.ts')).approvalRequest(shell, run, optionsOf(command)),
       ),
     );
   program
@@ -37,7 +37,7 @@ export function addSignatureCommands(program: Command, shell: Shell): void {
     .addHelpText('after', example(`keyferry approve ${RUN} --as alice --signature alice.sig`))
     .action(
       execute(shell, async (command, run: string | undefined) =>
-        (await import('./approve.ts')).approve(shell, run, optionsOf(command)),
+        (await import('./commands/approve.ts')).approve(shell, run, optionsOf(command)),
       ),
     );
   const evidence = program
@@ -64,7 +64,7 @@ export function addSignatureCommands(program: Command, shell: Shell): void {
     )
     .action(
       execute(shell, async (command, run: string | undefined) =>
-        (await import('./evidence.ts')).evidence(shell, run, optionsOf(command)),
+        (await import('./commands/evidence.ts')).evidence(shell, run, optionsOf(command)),
       ),
     );
   evidence
@@ -80,7 +80,7 @@ export function addSignatureCommands(program: Command, shell: Shell): void {
     .addHelpText('after', example('keyferry evidence verify evidence --key operator.pub'))
     .action(
       execute(shell, async (command, folder: string) =>
-        (await import('./evidence.ts')).verifyEvidence(shell, folder, optionsOf(command)),
+        (await import('./commands/evidence.ts')).verifyEvidence(shell, folder, optionsOf(command)),
       ),
     );
 }

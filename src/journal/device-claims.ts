@@ -3,13 +3,13 @@
  * a key, and both would create it. A run first claims its devices, then its keys, as soon as its plan names them.
  * Claims in the home folder name their run. Those in the folder that all accounts share also keep runs from other home
  * folders apart. Runs in containers and on other computers are found only at the end of a run (see
- * src/workflows/repeated-keys.ts).
+ * src/workflows/checks/repeated-keys.ts).
  */
 import { realpathSync } from 'node:fs';
 import { hostname } from 'node:os';
-import type { BoundDevice } from '../adapters/adapter.ts';
+import type { BoundDevice } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import type { DeviceUse, UsedObject } from '../plan/model.ts';
+import type { DeviceUse, UsedObject } from '../plan-model/model.ts';
 import { type ClaimFolder, claim, earlierClaims, type Refusal, sharedClaims } from '../storage/claims.ts';
 import { type Home, openHome } from '../storage/home.ts';
 import { type Lock, lockOwner } from '../storage/lock.ts';

@@ -2,7 +2,7 @@
  * Defines what a journal can record: one kind of entry for each thing that happens in a run. Journals of all versions
  * have to stay readable, so a field that is missing in older ones is optional.
  */
-import type { Expectation, Outputs } from '../adapters/adapter.ts';
+import type { Expectation, Outputs } from '../device/adapter.ts';
 import type { ErrorRecord } from '../errors/keyferry-error.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 

@@ -5,7 +5,7 @@
  */
 import type { ErrorRecord } from '../errors/keyferry-error.ts';
 import { isKeyRef, type KeyRef } from '../keys/key-record.ts';
-import type { PlanItem } from '../plan/model.ts';
+import type { PlanItem } from '../plan-model/model.ts';
 import type { Entry, EntryScope, ItemState, Verification } from './entry.ts';
 
 export interface StoredEntry {

@@ -1,5 +1,5 @@
 /** How a process gets a run to work on: with its journal, its inbox, and its lock. run-store.ts implements this. */
-import type { PlanItem } from '../plan/model.ts';
+import type { PlanItem } from '../plan-model/model.ts';
 import type { Entry } from './entry.ts';
 import type { Journal } from './journal.ts';
 import type { SharedWork } from './shared-work.ts';

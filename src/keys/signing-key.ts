@@ -2,7 +2,7 @@
  * Checks signatures of people, and the keys that make them. keyferry accepts what `openssl dgst -sha256 -sign` writes:
  * RSA PKCS#1 v1.5 (RFC 8017 §8.2) with at least 2048 bits, and ECDSA in DER (RFC 3279 §2.2.3).
  */
-import { type KeyObject, verify } from 'node:crypto';
+import { createHash, createPublicKey, type KeyObject, verify } from 'node:crypto';
 import { bytesInFile } from '../encoding/text-form.ts';
 
 const MIN_RSA_BITS = 2048;
@@ -50,4 +50,26 @@ export function isSignatureOf(text: string, signature: Uint8Array, key: KeyObjec
 export function signatureBytes(file: Uint8Array): Uint8Array | null {
   if (file.length === 0 || file.length > MAX_SIGNATURE_BYTES) return null;
   return new Uint8Array(bytesInFile(file) ?? file);
+}
+
+export interface ApproverKey {
+  readonly key: KeyObject;
+  /** SubjectPublicKeyInfo, DER. */
+  readonly spki: Uint8Array;
+  /** SHA-256 of `spki`, hex. The plan pins this value. */
+  readonly sha256: string;
+}
+
+/** Returns null if the bytes are not a public key. */
+export function readApproverKey(spki: Uint8Array): ApproverKey | null {
+  try {
+    return approverKey(createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' }));
+  } catch {
+    return null;
+  }
+}
+
+export function approverKey(key: KeyObject): ApproverKey {
+  const spki = new Uint8Array(key.export({ type: 'spki', format: 'der' }));
+  return { key, spki, sha256: createHash('sha256').update(spki).digest('hex') };
 }

@@ -2,7 +2,7 @@
  * Holds the facts about one object of a device. Every fact has a time, because a rollback, a retry or `verify` can
  * change an old run after newer runs have ended. The newest fact counts.
  */
-import type { OtherObject } from '../adapters/adapter.ts';
+import type { OtherObject } from '../device/adapter.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import {
   isOtherKcv,
@@ -15,7 +15,7 @@ import {
   type Usage,
   usesIn,
 } from '../keys/key-record.ts';
-import type { PlanDevice } from '../plan/model.ts';
+import type { PlanDevice } from '../plan-model/model.ts';
 
 export type NamedDevice = Pick<PlanDevice, 'name' | 'adapter' | 'serial'>;
 

@@ -4,7 +4,7 @@
  */
 import { opensBackup, withoutBackupMark } from '../keys/backup-mark.ts';
 import { type Locator, labelText, locatorName } from '../keys/key-record.ts';
-import type { PlanDevice } from '../plan/model.ts';
+import type { PlanDevice } from '../plan-model/model.ts';
 
 /** The private key of a pair that a run has generated for a folder. */
 export interface Opener {

@@ -3,12 +3,12 @@
  * file is CSV as people and spreadsheets save it. Rows above the heading and other columns are ignored.
  */
 
-import { addTo } from '../collections/lists-by-key.ts';
 import { hexDigits } from '../encoding/hex.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { Problems, summarise } from '../errors/problems.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import { whyNoStatement } from '../keys/statement.ts';
+import { addTo } from '../lists-by-key.ts';
 import { type CsvRecord, csvRecords, SEPARATOR_LINE } from '../storage/csv.ts';
 import { readNamedFile } from '../storage/read-file.ts';
 import { decodeText, stripByteOrderMark } from '../storage/text.ts';

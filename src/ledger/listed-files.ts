@@ -5,7 +5,7 @@
  */
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import type { Locator } from '../keys/key-record.ts';
-import type { PlanHead } from '../plan/model.ts';
+import type { PlanHead } from '../plan-model/model.ts';
 
 /**
  * old: only the old key can read the file. ready: its result lies beside it. in-place: applications read it with the

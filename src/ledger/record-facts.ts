@@ -1,6 +1,6 @@
 /** Turns an inventory, a check or a refusal into facts of the ledger. Add them after the runs, oldest first. */
-import type { OtherObject } from '../adapters/adapter.ts';
-import { plannedLocator } from '../plan/digest.ts';
+import type { OtherObject } from '../device/adapter.ts';
+import { plannedLocator } from '../plan-model/digest.ts';
 import { type Dated, type KeyEntry, type KeyView, newer, type ObjectEntry, type Witness } from './entry.ts';
 import { FINDINGS, isCleared } from './gate/findings.ts';
 import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';

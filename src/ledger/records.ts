@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { OtherObject } from '../adapters/adapter.ts';
+import type { OtherObject } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Locator } from '../keys/key-record.ts';
 import { createPrivateFolder, fileError, pathExists, writeWholeFile } from '../storage/write-file.ts';

@@ -2,17 +2,17 @@
  * Turns the journal of a run into facts of the ledger. An item establishes only the facts that its steps declare, and
  * only if it has finished. So a run that declares nothing changes nothing.
  */
-import type { Fact } from '../adapters/action-spec.ts';
-import { addTo } from '../collections/lists-by-key.ts';
+import type { Fact } from '../device/action-spec.ts';
 import { isAlreadyThere, type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, type Locator } from '../keys/key-record.ts';
 import { markText } from '../keys/run-mark.ts';
 import { whyNoStatement } from '../keys/statement.ts';
-import { pinnedDocument, plannedLocator } from '../plan/digest.ts';
-import { factLines, namedDifferences } from '../plan/facts.ts';
-import type { PlanDevice, PlanHead, PlanStepLine } from '../plan/model.ts';
-import { workOf } from '../plan/work.ts';
+import { addTo } from '../lists-by-key.ts';
+import { pinnedDocument, plannedLocator } from '../plan-model/digest.ts';
+import { factLines, namedDifferences } from '../plan-model/facts.ts';
+import type { PlanDevice, PlanHead, PlanStepLine } from '../plan-model/model.ts';
+import { workOf } from '../plan-model/work.ts';
 import {
   type Arrival,
   type Dated,

@@ -1,9 +1,8 @@
 /** Finds out what has changed on the devices since a plan was made. */
 
-import { arrivalOf } from '../adapters/action-spec.ts';
-import type { BoundDevice, Outputs } from '../adapters/adapter.ts';
-import type { SourceFile } from '../adapters/files/source-files.ts';
-import { groupBy } from '../collections/lists-by-key.ts';
+import { arrivalOf } from '../device/action-spec.ts';
+import type { BoundDevice, Outputs } from '../device/adapter.ts';
+import type { SourceFile } from '../device/files/source-files.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
 import {
@@ -18,14 +17,15 @@ import {
   locatorName,
 } from '../keys/key-record.ts';
 import { RESTRICTION_NAMES } from '../keys/restrictions.ts';
+import { groupBy } from '../lists-by-key.ts';
+import { type Plan, type PlanHead, type PlanItem, summaryOf } from '../plan-model/model.ts';
+import { workOf } from '../plan-model/work.ts';
 import type { Playbook, Scope } from '../playbook/model.ts';
 import { decideItems } from './decide-items.ts';
 import type { MakePlanOptions } from './make-plan.ts';
-import { type Plan, type PlanHead, type PlanItem, summaryOf } from './model.ts';
 import { routesOf } from './routes.ts';
 import { itemFiles, type OverFiles, type OverKeys, readSourceKeys, type SourceKey } from './sources.ts';
 import { type PreviewOptions, previewContext } from './step-preview.ts';
-import { workOf } from './work.ts';
 
 /**
  * Compares the devices that are in use with those of the plan. Throws `plan-devices` with a list of all differences.

@@ -10,16 +10,16 @@
  *    for its id if ids are unique there. Otherwise the key gets a note.
  */
 
-import type { Finding } from '../adapters/adapter.ts';
-import { SamePaths } from '../adapters/files/same-path.ts';
-import { groupBy } from '../collections/lists-by-key.ts';
+import type { Finding } from '../device/adapter.ts';
+import { SamePaths } from '../device/files/same-path.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
+import { groupBy } from '../lists-by-key.ts';
+import type { PlanItem } from '../plan-model/model.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { gateFindings, noteFoundSuccessor, noteRefutation } from './gate-findings.ts';
-import type { PlanItem } from './model.ts';
 import { mayRun, previewArguments } from './preview-arguments.ts';
 import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './routes.ts';
 import { adoptOutputs, compareLocators, itemScope, keyScope } from './sources.ts';

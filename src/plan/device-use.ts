@@ -3,11 +3,11 @@
  * objects there from different source keys. A run needs a device for itself if it retires or deletes keys, or if only
  * the run will know what its new objects are called.
  */
-import { arrivalOf } from '../adapters/action-spec.ts';
-import type { BoundDevice } from '../adapters/adapter.ts';
+import { arrivalOf } from '../device/action-spec.ts';
+import type { BoundDevice } from '../device/adapter.ts';
 import { isKeyRef, labelHex, locatorName } from '../keys/key-record.ts';
+import type { DeviceUse, PlanItem, UsedObject } from '../plan-model/model.ts';
 import type { Playbook, Scope, Step, Template } from '../playbook/model.ts';
-import type { DeviceUse, PlanItem, UsedObject } from './model.ts';
 import { isKnown, isTemplateKnown, mayRun, templateReferences, templateValue } from './preview-arguments.ts';
 import { deletesSource, isDeletedAgain, isKept } from './routes.ts';
 import { itemScope, keyScope } from './sources.ts';

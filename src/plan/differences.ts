@@ -1,7 +1,8 @@
 /** Counts the attributes that will differ on the copies of a plan, and puts them into sentences. */
-import { groupBy } from '../collections/lists-by-key.ts';
+
 import { type Difference, isHistory } from '../keys/differences.ts';
-import type { CountedDifference } from './model.ts';
+import { groupBy } from '../lists-by-key.ts';
+import type { CountedDifference } from '../plan-model/model.ts';
 
 export class DifferenceCounter {
   readonly #counted = new Map<string, CountedDifference>();

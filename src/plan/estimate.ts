@@ -1,9 +1,9 @@
 /** Estimates how long a run will take. The plan shows the estimate, and says what it is based on. */
 
-import type { ActionSpec } from '../adapters/action-spec.ts';
-import type { BoundDevice, Capabilities, Trust } from '../adapters/adapter.ts';
+import type { ActionSpec } from '../device/action-spec.ts';
+import type { BoundDevice, Capabilities, Trust } from '../device/adapter.ts';
+import type { PlanItem } from '../plan-model/model.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
-import type { PlanItem } from './model.ts';
 import { mayRun, previewArguments } from './preview-arguments.ts';
 import { batchesOf } from './ramp.ts';
 

@@ -1,5 +1,5 @@
 /** Asks the gate while a plan is made, so that the run has no surprise. */
-import type { Finding } from '../adapters/adapter.ts';
+import type { Finding } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isKeyRef, type KeyRecord, locatorName } from '../keys/key-record.ts';
 import { FINDINGS } from '../ledger/gate/findings.ts';

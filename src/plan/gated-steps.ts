@@ -2,8 +2,8 @@
  * Says which fact a step establishes in its playbook, and which steps have to pass the gate. Plans and runs both use
  * this file, so they ask the gate the same question.
  */
-import type { Fact } from '../adapters/action-spec.ts';
-import { FILES } from '../adapters/files/adapter.ts';
+import type { Fact } from '../device/action-spec.ts';
+import { FILES } from '../device/files/adapter.ts';
 import type { KeyQuestion } from '../ledger/gate/gate.ts';
 import type { FreshArrival } from '../ledger/gate/other-ways.ts';
 import { statementIn } from '../ledger/run-facts.ts';

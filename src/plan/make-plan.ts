@@ -1,19 +1,19 @@
 /** Makes a plan: what a run would do with every key, and why. The planner reads devices but never changes them. */
 
 import { randomBytes } from 'node:crypto';
-import type { Fact } from '../adapters/action-spec.ts';
-import type { BoundDevice } from '../adapters/adapter.ts';
+import type { Fact } from '../device/action-spec.ts';
+import type { BoundDevice } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
 import { Ledger } from '../ledger/ledger.ts';
+import { digestDocument, documentDigest, type HeadWithoutDigest, hashItems, planDevice } from '../plan-model/digest.ts';
+import { PLAN_FORMAT, type Plan, type PlanItem, type PlanStepLine, summaryOf } from '../plan-model/model.ts';
 import type { Json, Playbook, Scope, Step, Template } from '../playbook/model.ts';
-import { digestDocument, documentDigest, type HeadWithoutDigest, hashItems, planDevice } from './digest.ts';
 import { roomWarnings } from './disk-room.ts';
 import { estimate, fileEstimate } from './estimate.ts';
 import { differencesOf, factOf, isArrivalFact } from './gated-steps.ts';
 import { emptyPlanBlocks } from './missed-keys.ts';
-import { PLAN_FORMAT, type Plan, type PlanItem, type PlanStepLine, summaryOf } from './model.ts';
 import { moreCanaries } from './more-canaries.ts';
 import { openDataWarnings } from './open-data.ts';
 import { type PlanFindings, planFindings } from './plan-findings.ts';

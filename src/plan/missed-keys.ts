@@ -4,10 +4,10 @@
  */
 
 import { isAlreadyThere, type StoredItem } from '../journal/journal.ts';
+import { pinnedDocument } from '../plan-model/digest.ts';
+import type { PlanHead } from '../plan-model/model.ts';
+import { nounOf, verbsOf } from '../plan-model/work.ts';
 import type { Playbook } from '../playbook/model.ts';
-import { pinnedDocument } from './digest.ts';
-import type { PlanHead } from './model.ts';
-import { nounOf, verbsOf } from './work.ts';
 
 type RecordedItem = Pick<StoredItem, 'item' | 'state' | 'reason'>;
 type Plan = Partial<Pick<PlanHead, 'document'>>;

@@ -1,6 +1,7 @@
 /** Chooses the canaries that a run sends after the one of its playbook: one for each other kind of key that moves. */
+
+import type { PlanItem } from '../plan-model/model.ts';
 import { type CanaryKind, canaryKindOf, canaryName, canaryStep } from '../playbook/canary-kinds.ts';
-import type { PlanItem } from './model.ts';
 import { previewArguments } from './preview-arguments.ts';
 import { type PreviewContext, previewCalls } from './step-preview.ts';
 

@@ -6,8 +6,8 @@ import type { KeyEntry } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { isDataDone, type OldData } from '../ledger/listed-files.ts';
 import { statementIn } from '../ledger/run-facts.ts';
+import type { PlanHead, PlanItem } from '../plan-model/model.ts';
 import type { Playbook } from '../playbook/model.ts';
-import type { PlanHead, PlanItem } from './model.ts';
 import { deletesSource } from './routes.ts';
 
 /** The warning names at most this many keys. */

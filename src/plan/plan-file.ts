@@ -7,11 +7,18 @@
 import { closeSync, readSync } from 'node:fs';
 import { canonicalJson } from '../encoding/canonical-json.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import {
+  digestDocument,
+  documentDigest,
+  ItemsHash,
+  itemLine,
+  pinnedDocument,
+  plannedRecord,
+} from '../plan-model/digest.ts';
+import { PLAN_FORMAT, type Plan, type PlanHead, type PlanItem, summaryOf } from '../plan-model/model.ts';
 import type { Json } from '../playbook/model.ts';
 import { openRegularFile, readNamedFile, textFrom } from '../storage/read-file.ts';
 import { writeWholeFile } from '../storage/write-file.ts';
-import { digestDocument, documentDigest, ItemsHash, itemLine, pinnedDocument, plannedRecord } from './digest.ts';
-import { PLAN_FORMAT, type Plan, type PlanHead, type PlanItem, summaryOf } from './model.ts';
 
 const LINK_DIGITS = 16;
 const SUFFIX = /,"link":"([0-9a-f]{16})"\}$/;

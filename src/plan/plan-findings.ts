@@ -1,14 +1,14 @@
 /** Finds problems that concern the whole plan instead of single keys: steps, devices, approvers and the canary. */
-import type { BoundDevice, Finding } from '../adapters/adapter.ts';
-import { COMPARISON } from '../adapters/files/adapter.ts';
+import type { BoundDevice, Finding } from '../device/adapter.ts';
+import { COMPARISON } from '../device/files/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { EXPOSED, TO_PEOPLE } from '../plan-model/work.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { gateFindings } from './gate-findings.ts';
 import { mayRun, previewArguments } from './preview-arguments.ts';
 import { arrivalDevices, deletesOnlyTemporaryObjects, isRouteFixed, routeProblems } from './routes.ts';
 import { type PreviewContext, previewCalls } from './step-preview.ts';
 import { placesOf, prepareProblems } from './target-room.ts';
-import { EXPOSED, TO_PEOPLE } from './work.ts';
 
 export interface PlanFindings {
   readonly blocks: readonly string[];

@@ -2,11 +2,11 @@
 import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { type KeyRecord, locatorDigest } from '../keys/key-record.ts';
+import type { CountedDifference, PlanHead, PlanItem } from '../plan-model/model.ts';
 import type { Step } from '../playbook/model.ts';
 import { AMBIGUOUS, type Candidate, type Draft, decideItems, exposesKeys, PREVIEW_ITEMS } from './decide-items.ts';
 import { DifferenceCounter } from './differences.ts';
 import { leftOutWarnings } from './left-out-keys.ts';
-import type { CountedDifference, PlanHead, PlanItem } from './model.ts';
 import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './sources.ts';
 import type { PreviewContext } from './step-preview.ts';
 

@@ -3,7 +3,7 @@
  * secrets and most outputs of other steps. If any part of an argument is unknown, the whole argument becomes NotYet. So
  * devices need not search maps and lists for missing values.
  */
-import { notYet } from '../adapters/adapter.ts';
+import { notYet } from '../device/adapter.ts';
 import type { Expression, Reference, Scope, Step, Template } from '../playbook/model.ts';
 import type { ValueType } from '../schema/shape.ts';
 

@@ -1,6 +1,6 @@
 /**
  * The ramp of a playbook lets a run begin with small batches, so that a fault harms few keys. This file has the sizes
- * of the batches, and src/workflows/mover.ts follows them.
+ * of the batches, and src/workflows/run/mover.ts follows them.
  */
 import type { Policy } from '../playbook/model.ts';
 

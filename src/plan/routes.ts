@@ -2,8 +2,8 @@
  * Finds the routes of keys through a playbook: which step wraps a key, which step unwraps it and with which mechanism,
  * and which keys stay on which device. Also checks that the devices support the mechanism.
  */
-import { arrivalOf } from '../adapters/action-spec.ts';
-import type { BoundDevice, Capabilities } from '../adapters/adapter.ts';
+import { arrivalOf } from '../device/action-spec.ts';
+import type { BoundDevice, Capabilities } from '../device/adapter.ts';
 import { FINGERPRINT_METHODS, type FingerprintMethod } from '../keys/fingerprint.ts';
 import type { Playbook, Scope, Step, Template } from '../playbook/model.ts';
 import {

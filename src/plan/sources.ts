@@ -4,14 +4,14 @@
  */
 
 import { basename } from 'node:path';
-import type { BoundDevice, InventoryQuery, Outputs } from '../adapters/adapter.ts';
-import { manifestFiles, type SourceFile, sourceFiles } from '../adapters/files/source-files.ts';
+import type { BoundDevice, InventoryQuery, Outputs } from '../device/adapter.ts';
+import { manifestFiles, type SourceFile, sourceFiles } from '../device/files/source-files.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, type KeyRef, type Locator, locatorName } from '../keys/key-record.ts';
+import { plannedRecord } from '../plan-model/digest.ts';
 import { keyScope as fieldScope } from '../playbook/key-scope.ts';
 import type { ItemScope, KeyScope, Over, Playbook, Scope } from '../playbook/model.ts';
 import { expandPath } from '../playbook/source-tree.ts';
-import { plannedRecord } from './digest.ts';
 import { templateValue } from './preview-arguments.ts';
 import { arrivalDevices, commonFingerprints } from './routes.ts';
 

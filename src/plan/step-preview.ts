@@ -1,6 +1,6 @@
 /** Lets the devices of a plan say what each step would do. */
-import type { BoundDevice, Device, Finding } from '../adapters/adapter.ts';
-import { withFiles } from '../adapters/files/adapter.ts';
+import type { BoundDevice, Device, Finding } from '../device/adapter.ts';
+import { withFiles } from '../device/files/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { sameFingerprint } from '../keys/fingerprint.ts';
 import { isKeyRef, type KeyRecord } from '../keys/key-record.ts';

@@ -3,10 +3,10 @@
  * keys may use an id or name that must be unique. Keys from `prepare` stay for the whole run. Each item adds the keys
  * that `each` creates and does not delete.
  */
-import { arrivalOf } from '../adapters/action-spec.ts';
-import type { BoundDevice } from '../adapters/adapter.ts';
-import { writtenFiles } from '../adapters/files/adapter.ts';
-import type { SamePaths } from '../adapters/files/same-path.ts';
+import { arrivalOf } from '../device/action-spec.ts';
+import type { BoundDevice } from '../device/adapter.ts';
+import { writtenFiles } from '../device/files/adapter.ts';
+import type { SamePaths } from '../device/files/same-path.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { isTemplateKnown, mayRun, previewArguments, templateValue } from './preview-arguments.ts';

@@ -2,9 +2,9 @@
  * Finds the action that a step names, for example `cluster.unwrap-key`, in the adapters of the playbook's devices and
  * among the built-in actions.
  */
-import type { ActionSpec } from '../adapters/action-spec.ts';
-import type { AdapterSpec } from '../adapters/adapter.ts';
-import { BUILT_INS } from '../adapters/files/adapter.ts';
+import type { ActionSpec } from '../device/action-spec.ts';
+import type { AdapterSpec } from '../device/adapter.ts';
+import { BUILT_INS } from '../device/files/adapter.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { ACTION_PATTERN } from './shape.ts';
 import { entriesOf, fieldOf, type Problems, type SourceNode, textOf } from './source-tree.ts';

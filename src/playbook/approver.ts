@@ -1,7 +1,6 @@
 /** Reads the public keys of the people who may sign approvals. */
 import { createPublicKey, type KeyObject } from 'node:crypto';
-import { approverKey } from '../approvals/signature.ts';
-import { keyProblem } from '../keys/signing-key.ts';
+import { approverKey, keyProblem } from '../keys/signing-key.ts';
 import { pemFrom, readRegularFile } from '../storage/read-file.ts';
 import type { Problems, SourcePlace } from './source-tree.ts';
 

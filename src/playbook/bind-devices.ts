@@ -1,5 +1,5 @@
 /** Finds the device of the devices file that stands for each role of a playbook. */
-import type { DeviceSettings } from '../adapters/adapter.ts';
+import type { DeviceSettings } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { suggestion } from '../schema/nearest.ts';
 import type { DevicesFile } from './devices-file.ts';

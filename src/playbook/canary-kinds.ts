@@ -2,7 +2,7 @@
  * The canary of a playbook is one key, but a device can accept that kind of key and refuse another. So a run sends one
  * more canary for each other kind in its plan. This file has the kinds, and the steps that generate them.
  */
-import type { AdapterSpec } from '../adapters/adapter.ts';
+import type { AdapterSpec } from '../device/adapter.ts';
 import { CURVES, type Curve, type KeyRecord } from '../keys/key-record.ts';
 import type { Json, Playbook, Step } from './model.ts';
 

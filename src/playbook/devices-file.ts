@@ -5,7 +5,7 @@
  */
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import type { AdapterSpec, DeviceSettings, RemoteHost } from '../adapters/adapter.ts';
+import type { AdapterSpec, DeviceSettings, RemoteHost } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { ANYTHING, type ObjectShape, optional, path, required, type Shape } from '../schema/shape.ts';

@@ -1,5 +1,5 @@
 /** The data of a checked playbook. It is plain data except for the compiled expressions. */
-import type { ActionSpec } from '../adapters/action-spec.ts';
+import type { ActionSpec } from '../device/action-spec.ts';
 import type { ValueType } from '../schema/shape.ts';
 
 export interface Place {

@@ -3,7 +3,7 @@
  * defines the order of the checks. Most checks are in files of their own.
  */
 
-import type { AdapterSpec } from '../adapters/adapter.ts';
+import type { AdapterSpec } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { decodeText, readSource } from '../storage/text.ts';

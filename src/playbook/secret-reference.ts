@@ -2,7 +2,7 @@
  * References to secrets in a devices file, for example `{ env: CLASSIC_PIN }`. They say where a secret is stored. They
  * may be printed and written to the journal, but the secrets never.
  */
-import type { DeviceSettings } from '../adapters/adapter.ts';
+import type { DeviceSettings } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { type Problems, type SourceNode, textOf } from './source-tree.ts';

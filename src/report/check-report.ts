@@ -1,9 +1,10 @@
 /** Sums up the result of `keyferry check`, for its screen and for the evidence of a whole migration. */
-import { groupBy } from '../collections/lists-by-key.ts';
+
 import { labelText, shownLabel } from '../keys/key-record.ts';
 import type { Decision } from '../ledger/entry.ts';
 import { FINDINGS, type Finding, isCleared } from '../ledger/gate/findings.ts';
 import type { CheckResult, ListedObject, RecordHead } from '../ledger/records.ts';
+import { groupBy } from '../lists-by-key.ts';
 import { count, keys } from './page.ts';
 
 export interface CheckRow {

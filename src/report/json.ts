@@ -4,7 +4,7 @@
  */
 import type { Counts, SkippedBy, StoredItem } from '../journal/journal.ts';
 import { missedCount } from '../plan/missed-keys.ts';
-import type { PlanHead } from '../plan/model.ts';
+import type { PlanHead } from '../plan-model/model.ts';
 import { type RecordedObject, type RunRecord, targetOf, verificationsOf, type WorkSession } from './run-record.ts';
 
 /**

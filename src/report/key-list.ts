@@ -1,5 +1,5 @@
 /** Lists keys on the part of a page that is printed, and for which people sign. */
-import { addTo } from '../collections/lists-by-key.ts';
+import { addTo } from '../lists-by-key.ts';
 import { html, type Markup } from './markup.ts';
 import { count, keys, tableCells } from './page.ts';
 

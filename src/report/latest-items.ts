@@ -5,8 +5,8 @@
 import type { StoredItem } from '../journal/journal.ts';
 import { targetKeyOf } from '../journal/journal.ts';
 import { locatorName } from '../keys/key-record.ts';
-import { plannedLocator, plannedRecord } from '../plan/digest.ts';
-import { outcomeWord, workOf } from '../plan/work.ts';
+import { plannedLocator, plannedRecord } from '../plan-model/digest.ts';
+import { outcomeWord, workOf } from '../plan-model/work.ts';
 import type { RunRecord } from './run-record.ts';
 
 export interface LatestItem {

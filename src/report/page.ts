@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import { readable, shownLabel } from '../keys/key-record.ts';
-import type { PlanItem } from '../plan/model.ts';
+import type { PlanItem } from '../plan-model/model.ts';
 import { countsBar, type Share } from './charts.ts';
 import { type Content, embeddedJson, html, Markup } from './markup.ts';
 import { PAGE_SCRIPT, PAGE_STYLE } from './page-assets.ts';

@@ -4,6 +4,7 @@
  */
 import { keyKind } from '../keys/key-record.ts';
 import { differenceSentences } from '../plan/differences.ts';
+import { isAboutOpenData } from '../plan/open-data.ts';
 import {
   type Plan,
   type PlanHead,
@@ -11,9 +12,8 @@ import {
   type PlanStepLine,
   playbookFileText,
   unusedFileNotes,
-} from '../plan/model.ts';
-import { isAboutOpenData } from '../plan/open-data.ts';
-import { EXPOSED, FOR_PEOPLE, isForPeople, nothingToDo, nounOf, sourceFate, verbsOf } from '../plan/work.ts';
+} from '../plan-model/model.ts';
+import { EXPOSED, FOR_PEOPLE, isForPeople, nothingToDo, nounOf, sourceFate, verbsOf } from '../plan-model/work.ts';
 import { simulatedNote } from './html.ts';
 import { keyList, PRINTED_KEYS } from './key-list.ts';
 import { html, type Markup } from './markup.ts';

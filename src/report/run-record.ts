@@ -17,8 +17,8 @@ import { type Counts, isAlreadyThere, type Journal, type SkippedBy, type StoredI
 import type { Ownership } from '../journal/owned-run.ts';
 import { clockError } from '../journal/shared-work.ts';
 import { isKeyRef, labelText } from '../keys/key-record.ts';
-import type { PlanDevice, PlanHead } from '../plan/model.ts';
-import { nounOf, workOf } from '../plan/work.ts';
+import type { PlanDevice, PlanHead } from '../plan-model/model.ts';
+import { nounOf, workOf } from '../plan-model/work.ts';
 
 /** An object that the run created on a device. */
 export interface RecordedObject {

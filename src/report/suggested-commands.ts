@@ -1,9 +1,10 @@
 /** Writes the commands that the overview suggests, with the names of this folder's devices. */
-import { addTo } from '../collections/lists-by-key.ts';
+
 import { quoted } from '../encoding/shell-word.ts';
 import type { NamedDevice, Witness } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { outcomeOf, type PlacedKey } from '../ledger/places.ts';
+import { addTo } from '../lists-by-key.ts';
 
 /** The folder of a handover. It stands for the HSM at the other place, and has no keys of its own. */
 export const PARCEL = 'parcel';

@@ -1,5 +1,5 @@
 /** Writes a part of a runbook as a script that `keyferry console` can carry out. */
-import type { RunbookLine } from '../adapters/runbook.ts';
+import type { RunbookLine } from '../device/runbook.ts';
 import { readable } from '../keys/key-record.ts';
 import { partTitle, type Runbook, type RunbookPart } from './runbook.ts';
 

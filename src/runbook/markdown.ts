@@ -1,5 +1,5 @@
 /** Formats a runbook as Markdown, for a ceremony on paper. */
-import type { RunbookLine } from '../adapters/runbook.ts';
+import type { RunbookLine } from '../device/runbook.ts';
 import { readable } from '../keys/key-record.ts';
 import { partTitle, type Runbook, type RunbookPart } from './runbook.ts';
 

@@ -4,8 +4,8 @@
  * single key.
  */
 
-import type { RunbookLine, RunbookTool } from '../adapters/runbook.ts';
-import type { PlanDevice, PlanHead, PlanItem } from '../plan/model.ts';
+import type { RunbookLine, RunbookTool } from '../device/runbook.ts';
+import type { PlanDevice, PlanHead, PlanItem } from '../plan-model/model.ts';
 
 /** One step of the playbook. Steps of `each` have an entry for each key. */
 export interface RunbookEntry {

@@ -4,13 +4,13 @@
  * that are only known during the ceremony stay blank. Pacing, retries and `stop-when` are left out.
  */
 
-import { isRunbookKey, type RunbookKey } from '../adapters/runbook.ts';
-import { addTo } from '../collections/lists-by-key.ts';
+import { isRunbookKey, type RunbookKey } from '../device/runbook.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type KeyRecord, labelText, readable } from '../keys/key-record.ts';
-import type { Plan, PlanDevice, PlanItem } from '../plan/model.ts';
+import { addTo } from '../lists-by-key.ts';
 import { effectivePlaybook } from '../plan/routes.ts';
 import { itemScope as fileScope } from '../plan/sources.ts';
+import type { Plan, PlanDevice, PlanItem } from '../plan-model/model.ts';
 import { keyScope } from '../playbook/key-scope.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import type { Runbook, RunbookBlock, RunbookEntry, RunbookPart } from './runbook.ts';

@@ -1,5 +1,5 @@
 /** The interface between a run and its caller: how to start, resume, watch and interrupt a run, and what it returns. */
-import type { BoundDevice } from '../adapters/adapter.ts';
+import type { BoundDevice } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { RunEnding } from '../journal/entry.ts';
 import type { Counts, Journal, SkippedBy, StoredItem } from '../journal/journal.ts';
@@ -7,15 +7,15 @@ import type { OwnedRun, RunStore } from '../journal/owned-run.ts';
 import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { type ArrivedCopy, checkPlanDevices } from '../plan/compare-inventory.ts';
-import type { Plan, PlanHead, PlanItem } from '../plan/model.ts';
+import type { Plan, PlanHead, PlanItem } from '../plan-model/model.ts';
 import type { Playbook } from '../playbook/model.ts';
+import { removeLateObjects } from './cleanup/late-calls.ts';
+import { type LaterCopies, planRollback, type RollbackItem, recordRollback } from './cleanup/rollback.ts';
 import type { CallClock } from './clock.ts';
-import { type LastPhase, lastPhase } from './last-phase.ts';
-import { removeLateObjects } from './late-calls.ts';
-import { type LaterCopies, planRollback, type RollbackItem, recordRollback } from './rollback.ts';
-import { ENDING_EVENTS } from './run.machine.ts';
-import { RunContext } from './run-context.ts';
-import { RunOwner } from './run-owner.ts';
+import { type LastPhase, lastPhase } from './run/last-phase.ts';
+import { ENDING_EVENTS } from './run/run.machine.ts';
+import { RunContext } from './run/run-context.ts';
+import { RunOwner } from './run/run-owner.ts';
 
 export type RunState =
   | 'planned'

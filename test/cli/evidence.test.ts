@@ -20,7 +20,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { newRequest, statementSha256, statementText } from '../../src/approvals/statement.ts';
-import { type EvidenceOptions, evidence } from '../../src/cli/evidence.ts';
+import { type EvidenceOptions, evidence } from '../../src/cli/commands/evidence.ts';
 import type { CommonOptions, Shell } from '../../src/cli/shell.ts';
 import { Interruption } from '../../src/errors/interruption.ts';
 import type { Entry } from '../../src/journal/entry.ts';

@@ -39,7 +39,7 @@ function without<Result>(part: string, work: () => Result): Result {
 test.each([
   ['the command line', 'dist/cli/command-line.js'],
   ['the composition root', 'dist/process.js'],
-  ['the code of the command', 'dist/cli/status.js'],
+  ['the code of the command', 'dist/cli/commands/status.js'],
   ['the view for errors, which the command uses too', 'dist/cli/views/failure-view.js'],
   ['the version', 'package.json'],
 ])('without %s, a command says what is missing and exits with 8', (_name, part) => {
@@ -57,7 +57,7 @@ test('without the view for errors, an error keeps its message and its exit code'
 });
 
 test('a part of another version is reported as such', () => {
-  const part = 'dist/cli/status.js';
+  const part = 'dist/cli/commands/status.js';
   const { code, stderr } = without(part, () => {
     writeFileSync(
       join(copy, part),

@@ -2,7 +2,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { withOptions } from '../../src/cli/printed-commands.ts';
+import { withOptions } from '../../src/cli/terminal/printed-commands.ts';
 import { PlaybookSite, withSpareHsm, withTokens } from '../support/playbook-site.ts';
 
 const io = { env: {}, carried: ' --home H' };

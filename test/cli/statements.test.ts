@@ -2,8 +2,8 @@
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { digestDocument, documentDigest, pinnedDocument } from '../../src/plan/digest.ts';
 import { readPlanFile, writePlanFile } from '../../src/plan/plan-file.ts';
+import { digestDocument, documentDigest, pinnedDocument } from '../../src/plan-model/digest.ts';
 import { runCli } from '../support/cli-in-process.ts';
 import { simulatedMigration } from '../support/simulated-migration.ts';
 

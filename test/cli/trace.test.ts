@@ -2,10 +2,10 @@
 import { mkdirSync, readFileSync, statSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
-import { CKA, CKM } from '../../src/adapters/pkcs11/constants.ts';
-import type { Cryptoki } from '../../src/adapters/pkcs11/cryptoki.ts';
-import { encodeTemplate } from '../../src/adapters/pkcs11/nested-template.ts';
-import { tracedModule } from '../../src/adapters/pkcs11/traced-module.ts';
+import { CKA, CKM } from '../../src/adapters/pkcs11/module/constants.ts';
+import type { Cryptoki } from '../../src/adapters/pkcs11/module/cryptoki.ts';
+import { encodeTemplate } from '../../src/adapters/pkcs11/module/nested-template.ts';
+import { tracedModule } from '../../src/adapters/pkcs11/module/traced-module.ts';
 import { endTrace, startTrace, traced } from '../../src/storage/trace.ts';
 import { badModule } from '../support/bad-modules/compile.ts';
 import { installCli, REPOSITORY } from '../support/built-cli.ts';

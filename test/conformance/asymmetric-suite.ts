@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { DeviceDescription, KeyDevice } from '../../src/adapters/adapter.ts';
+import type { DeviceDescription, KeyDevice } from '../../src/device/adapter.ts';
 import { fingerprintOf, PROBE_MESSAGE } from '../../src/keys/fingerprint.ts';
 import { CURVES, type KeyRef, usesIn } from '../../src/keys/key-record.ts';
 

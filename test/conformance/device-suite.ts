@@ -5,9 +5,9 @@
  */
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { DeviceDescription, KeyDevice, Trust } from '../../src/adapters/adapter.ts';
-import { DATA_CIPHERS, type DataCipherName } from '../../src/encrypted-data/data-cipher.ts';
+import type { DeviceDescription, KeyDevice, Trust } from '../../src/device/adapter.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
+import { DATA_CIPHERS, type DataCipherName } from '../../src/formats/encrypted-data/data-cipher.ts';
 import type { KeyRef } from '../../src/keys/key-record.ts';
 import {
   listKeys,

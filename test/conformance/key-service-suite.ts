@@ -11,7 +11,7 @@ import {
   randomBytes,
 } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { DeviceDescription, KeyDevice, Trust } from '../../src/adapters/adapter.ts';
+import type { DeviceDescription, KeyDevice, Trust } from '../../src/device/adapter.ts';
 import { fingerprintOf, PROBE_MESSAGE } from '../../src/keys/fingerprint.ts';
 import type { KeyRef } from '../../src/keys/key-record.ts';
 import { caught } from '../support/kms-device-errors.ts';

@@ -1,5 +1,5 @@
 import { beforeEach, vi } from 'vitest';
-import type { KeyDevice } from '../../src/adapters/adapter.ts';
+import type { KeyDevice } from '../../src/device/adapter.ts';
 import { serveKms } from '../../src/simulators/kms/kms-server.ts';
 import { openKmsService } from '../../src/simulators/kms/kms-service.ts';
 import { openDevice } from '../support/adapters.ts';

@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { KeyDevice, OpenContext } from '../../src/adapters/adapter.ts';
+import type { KeyDevice, OpenContext } from '../../src/device/adapter.ts';
 import type { KeyRef } from '../../src/keys/key-record.ts';
 import { Secret } from '../../src/keys/secret.ts';
 import { openDevice } from '../support/adapters.ts';

@@ -15,7 +15,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { Finding, KeyDevice } from '../../src/adapters/adapter.ts';
+import type { Finding, KeyDevice } from '../../src/device/adapter.ts';
 import { wrapKw, wrapKwp } from '../../src/keys/aes-key-wrap.ts';
 import type { KeyRef } from '../../src/keys/key-record.ts';
 import { type PlaceValues, placeValues } from '../../src/keys/place-values.ts';

@@ -4,7 +4,7 @@ import { createCipheriv, createPrivateKey } from 'node:crypto';
 import { copyFileSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { CKA } from '../../src/adapters/pkcs11/constants.ts';
+import { CKA } from '../../src/adapters/pkcs11/module/constants.ts';
 import { lastJson } from '../support/built-cli.ts';
 import { aPair, aSecret, see, write } from '../support/object-kinds.ts';
 import { ParcelSite } from '../support/parcel-site.ts';

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { openRemoteDevice } from '../../src/cli/remote-device.ts';
 import { Secret } from '../../src/keys/secret.ts';
+import { openRemoteDevice } from '../../src/session/remote-device.ts';
 import { isAlive, markOf } from '../../src/storage/process-mark.ts';
 import { installCli, REPOSITORY } from '../support/built-cli.ts';
 

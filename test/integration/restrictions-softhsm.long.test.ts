@@ -7,11 +7,11 @@ import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from '
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { ulongBytes } from '../../src/adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKK, CKM, CKO, CKU } from '../../src/adapters/pkcs11/constants.ts';
-import type { Cryptoki, Handle } from '../../src/adapters/pkcs11/cryptoki.ts';
+import { ulongBytes } from '../../src/adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKK, CKM, CKO, CKU } from '../../src/adapters/pkcs11/module/constants.ts';
+import type { Cryptoki, Handle } from '../../src/adapters/pkcs11/module/cryptoki.ts';
+import { encodeTemplate } from '../../src/adapters/pkcs11/module/nested-template.ts';
 import { loadNativeModule } from '../../src/adapters/pkcs11/native/native-module.ts';
-import { encodeTemplate } from '../../src/adapters/pkcs11/nested-template.ts';
 import { parametersOf } from '../../src/keys/curve.ts';
 import { lastJson, REPOSITORY } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';

@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { KeyDevice } from '../../src/adapters/adapter.ts';
+import type { KeyDevice } from '../../src/device/adapter.ts';
 import type { KeyRef } from '../../src/keys/key-record.ts';
 import { Secret } from '../../src/keys/secret.ts';
 import { loadDevicesFile } from '../../src/playbook/devices-file.ts';

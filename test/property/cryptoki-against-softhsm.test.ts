@@ -5,9 +5,9 @@
 import { generateKeyPairSync } from 'node:crypto';
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { ulongBytes } from '../../src/adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKG, CKK, CKM, CKO, CKU } from '../../src/adapters/pkcs11/constants.ts';
-import type { Cryptoki, Handle, Mechanism } from '../../src/adapters/pkcs11/cryptoki.ts';
+import { ulongBytes } from '../../src/adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKG, CKK, CKM, CKO, CKU } from '../../src/adapters/pkcs11/module/constants.ts';
+import type { Cryptoki, Handle, Mechanism } from '../../src/adapters/pkcs11/module/cryptoki.ts';
 import { loadNativeModule } from '../../src/adapters/pkcs11/native/native-module.ts';
 import { inPromises } from '../../src/simulators/pkcs11/direct-cryptoki.ts';
 import { aModule, oaep } from '../support/cryptoki-module.ts';

@@ -2,7 +2,7 @@
  * Lists where the simulated module may answer differently from SoftHSM 2.6.1, with the reasons. The test fails for all
  * other differences.
  */
-import { CKR } from '../../src/adapters/pkcs11/constants.ts';
+import { CKR } from '../../src/adapters/pkcs11/module/constants.ts';
 
 export interface Difference {
   readonly call: string;

@@ -3,8 +3,8 @@
  * deletes something.
  */
 import { describe, expect, it } from 'vitest';
-import { CKR } from '../../src/adapters/pkcs11/constants.ts';
-import { type Cryptoki, CryptokiError } from '../../src/adapters/pkcs11/cryptoki.ts';
+import { CKR } from '../../src/adapters/pkcs11/module/constants.ts';
+import { type Cryptoki, CryptokiError } from '../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { Playbook, Step } from '../../src/playbook/model.ts';
 import type { FaultKind } from '../../src/simulators/pkcs11/faults.ts';
 import { expectMigrated } from '../support/engine-end-state.ts';

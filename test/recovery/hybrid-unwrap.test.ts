@@ -3,7 +3,7 @@
  * the home folder and both devices, as a power failure would leave them.
  */
 import { expect, it } from 'vitest';
-import { CKM } from '../../src/adapters/pkcs11/constants.ts';
+import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
 import { expectMigrated } from '../support/engine-end-state.ts';
 import { changed, mainPlaybook, resume, run } from '../support/engine-harness.ts';
 import { type ModuleOptions, openModules } from '../support/engine-modules.ts';

@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { CKA, CKK, CKO } from '../../src/adapters/pkcs11/constants.ts';
+import { CKA, CKK, CKO } from '../../src/adapters/pkcs11/module/constants.ts';
 import { CANARY_ITEM } from '../../src/journal/entry.ts';
 import { openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
 import { REPOSITORY } from '../support/built-cli.ts';

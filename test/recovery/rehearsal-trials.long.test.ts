@@ -54,7 +54,7 @@ interface Bug {
 const BUGS: readonly Bug[] = [
   {
     name: 'repeats a call whose reply was lost',
-    file: 'adapters/actions/acting-device.js',
+    file: 'device/kit/acting-device.js',
     changes: [
       [
         "return await action.reconcile(this.#connection, this.#prepared(action, call, 'reconcile'), source);",
@@ -66,7 +66,7 @@ const BUGS: readonly Bug[] = [
   },
   {
     name: 'writes the intent after the call',
-    file: 'workflows/device-call.js',
+    file: 'workflows/step/device-call.js',
     changes: [
       ["await run.journal.append({ kind: 'intent'", "const intend = () => run.journal.append({ kind: 'intent'"],
       ['device.perform(run.inTime(request))', 'device.perform(run.inTime(request)).finally(intend)'],
@@ -77,14 +77,14 @@ const BUGS: readonly Bug[] = [
   },
   {
     name: 'believes without a login that a key is absent',
-    file: 'adapters/pkcs11/connection.js',
+    file: 'adapters/pkcs11/login/connection.js',
     changes: [["name !== 'findObjects' || (await this.#couldSeeAll(session, answer))", 'true']],
     seed: 698,
     problem: /key-\d+ was reported as already there, and without kills as moved/,
   },
   {
     name: 'compares keys by their names',
-    file: 'adapters/pkcs11/duplicates.js',
+    file: 'adapters/pkcs11/objects/duplicates.js',
     changes: [
       ['${locator.type}/${fingerprint.value}', '${locator.type}/${locator.label}'],
       ['${facts.type}/${fingerprint.value}', '${facts.type}/${parseName(name).label}'],

@@ -16,9 +16,9 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { KeyDevice } from '../../src/adapters/adapter.ts';
 import { ORIGIN, objectTypeName } from '../../src/adapters/yubihsm/wire/objects.ts';
 import { decodeWrappedObject, openCcm } from '../../src/adapters/yubihsm/wire/wrapped-object.ts';
+import type { KeyDevice } from '../../src/device/adapter.ts';
 import { Secret } from '../../src/keys/secret.ts';
 import type { StoredObject } from '../../src/simulators/yubihsm/device-state.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';

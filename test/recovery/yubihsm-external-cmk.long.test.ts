@@ -6,9 +6,9 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import type { KeyDevice } from '../../src/adapters/adapter.ts';
 import { ALGORITHM } from '../../src/adapters/yubihsm/wire/algorithms.ts';
 import { capabilityNames } from '../../src/adapters/yubihsm/wire/capabilities.ts';
+import type { KeyDevice } from '../../src/device/adapter.ts';
 import { journalOf } from '../support/engine-harness.ts';
 import { keysInKms } from '../support/kms-route-witness.ts';
 import {

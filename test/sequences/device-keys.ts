@@ -2,7 +2,7 @@
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { CKA, CKK, CKO } from '../../src/adapters/pkcs11/constants.ts';
+import { CKA, CKK, CKO } from '../../src/adapters/pkcs11/module/constants.ts';
 import { FLAG } from '../../src/simulators/pkcs11/attributes.ts';
 import { type PackedObject, packObject } from '../../src/simulators/pkcs11/packed-object.ts';
 import { StateFile } from '../../src/simulators/state-file.ts';

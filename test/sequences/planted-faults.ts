@@ -66,7 +66,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     name: 'a second commit writes the old IV of a file that the application has written',
     replacements: [
       atStartOf(
-        'adapters/files/current-rows.js',
+        'device/files/current-rows.js',
         'async function rewrittenCells(file, record, onUnproven)',
         'return null;',
       ),
@@ -123,7 +123,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     replacements: [
       atStartOf(GATE, 'async #whyClosed(folder, opener)', 'return null;'),
       // Without the key pair, this second look at the copies fails too.
-      ['workflows/rollback-judgement.js', 'await remaining(run, context, recorded)', 'recorded'],
+      ['workflows/cleanup/rollback-judgement.js', 'await remaining(run, context, recorded)', 'recorded'],
     ],
     theme: 'handover',
     seed: 138,
@@ -132,7 +132,11 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   {
     name: 'check clears every key',
     replacements: [
-      atStartOf('workflows/check-device.js', 'async judgeKey(record)', "return { finding: 'same', reason: '' };"),
+      atStartOf(
+        'workflows/checks/check-device.js',
+        'async judgeKey(record)',
+        "return { finding: 'same', reason: '' };",
+      ),
     ],
     theme: 'move',
     seed: 41,

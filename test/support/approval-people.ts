@@ -4,7 +4,7 @@ import { createPublicKey } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type ApproverKey, approverKey } from '../../src/approvals/signature.ts';
+import { type ApproverKey, approverKey } from '../../src/keys/signing-key.ts';
 
 const openssl = (args: readonly string[], input?: string): Buffer =>
   execFileSync('openssl', args, { stdio: ['pipe', 'pipe', 'ignore'], ...(input === undefined ? {} : { input }) });

@@ -3,7 +3,7 @@
  * on purpose.
  */
 import { createPrivateKey } from 'node:crypto';
-import { CKO } from '../../src/adapters/pkcs11/constants.ts';
+import { CKO } from '../../src/adapters/pkcs11/module/constants.ts';
 import { objectsIn } from './canary-device-state.ts';
 import type { Canary } from './canary-search.ts';
 

@@ -4,10 +4,10 @@
  */
 import { Readable } from 'node:stream';
 import { runCommandLine } from '../../src/cli/command-line.ts';
-import { createInterrupts } from '../../src/cli/interrupts.ts';
-import type { Output } from '../../src/cli/io.ts';
-import { withOptions } from '../../src/cli/printed-commands.ts';
 import { createShell } from '../../src/cli/shell.ts';
+import { createInterrupts } from '../../src/cli/terminal/interrupts.ts';
+import type { Output } from '../../src/cli/terminal/io.ts';
+import { withOptions } from '../../src/cli/terminal/printed-commands.ts';
 import { createStyles, wantsColour } from '../../src/cli/terminal/styles.ts';
 import { failureJson, failureText } from '../../src/cli/views/failure-view.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';

@@ -1,12 +1,12 @@
 /** Opens a device for a simulated cluster together with the simulated administration tool, without a devices file. */
 
-import type { ActionCall, ActionResult, KeyDevice } from '../../src/adapters/adapter.ts';
 import { type AdminTool, ToolFailure } from '../../src/adapters/cloudhsm/admin/admin-tool.ts';
 import { administeredDevice } from '../../src/adapters/cloudhsm/admin/administered-device.ts';
 import { Administration, type NodeAgreement } from '../../src/adapters/cloudhsm/admin/administration.ts';
 import { CLOUDHSM_PROFILE } from '../../src/adapters/cloudhsm/profile.ts';
-import { CKU } from '../../src/adapters/pkcs11/constants.ts';
+import { CKU } from '../../src/adapters/pkcs11/module/constants.ts';
 import { openPkcs11Device } from '../../src/adapters/pkcs11/open-device.ts';
+import type { ActionCall, ActionResult, KeyDevice } from '../../src/device/adapter.ts';
 import { Secret } from '../../src/keys/secret.ts';
 import type { SimulatedCluster } from '../../src/simulators/cluster/cluster.ts';
 import { clusterAgreement } from '../../src/simulators/cluster/driver.ts';

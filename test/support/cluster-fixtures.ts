@@ -3,8 +3,8 @@
  * and 5, as in the vendor's documents.
  */
 import { generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
-import { CKA, CKK, CKM, CKO, CKU } from '../../src/adapters/pkcs11/constants.ts';
-import type { Attribute } from '../../src/adapters/pkcs11/cryptoki.ts';
+import { CKA, CKK, CKM, CKO, CKU } from '../../src/adapters/pkcs11/module/constants.ts';
+import type { Attribute } from '../../src/adapters/pkcs11/module/cryptoki.ts';
 import {
   type ClusterOptions,
   type HsmNode,

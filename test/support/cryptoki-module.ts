@@ -2,8 +2,8 @@
  * Creates simulated PKCS#11 modules for tests. They are initialised and have one session in which the user is logged
  * in.
  */
-import { CKG, CKM, CKU } from '../../src/adapters/pkcs11/constants.ts';
-import type { Handle, Mechanism } from '../../src/adapters/pkcs11/cryptoki.ts';
+import { CKG, CKM, CKU } from '../../src/adapters/pkcs11/module/constants.ts';
+import type { Handle, Mechanism } from '../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { FaultPlan } from '../../src/simulators/pkcs11/faults.ts';
 import { GENERIC_PERSONALITY, type Personality } from '../../src/simulators/pkcs11/personality.ts';
 import { createSimulatedModule, type SimulatedModule } from '../../src/simulators/pkcs11/simulated-module.ts';

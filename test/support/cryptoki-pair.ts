@@ -3,14 +3,14 @@
  * `differences` collects the answers that do not agree. Each module has its own handles, so objects are identified by
  * their number in the sequence.
  */
-import { CKA, CKR, CKU, ckrName } from '../../src/adapters/pkcs11/constants.ts';
+import { CKA, CKR, CKU, ckrName } from '../../src/adapters/pkcs11/module/constants.ts';
 import {
   type Attribute,
   type Cryptoki,
   CryptokiError,
   type Handle,
   type Mechanism,
-} from '../../src/adapters/pkcs11/cryptoki.ts';
+} from '../../src/adapters/pkcs11/module/cryptoki.ts';
 
 export interface Side {
   readonly module: Cryptoki;

@@ -1,7 +1,7 @@
 /** Attribute templates for tests, by name: `template({ CLASS: CKO.SECRET_KEY, EXTRACTABLE: true, LABEL: 'k' })`. */
 
-import { CKA, CKK, CKO } from '../../src/adapters/pkcs11/constants.ts';
-import { type Attribute, CryptokiError } from '../../src/adapters/pkcs11/cryptoki.ts';
+import { CKA, CKK, CKO } from '../../src/adapters/pkcs11/module/constants.ts';
+import { type Attribute, CryptokiError } from '../../src/adapters/pkcs11/module/cryptoki.ts';
 import { boolValue, ulongValue } from '../../src/simulators/pkcs11/attributes.ts';
 
 export type AttributeKey = keyof typeof CKA;

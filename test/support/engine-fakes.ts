@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import type { ActionCall, ActionResult, BoundDevice, Forecast, Reconciliation } from '../../src/adapters/adapter.ts';
+import type { ActionCall, ActionResult, BoundDevice, Forecast, Reconciliation } from '../../src/device/adapter.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { StoredEntry } from '../../src/journal/journal.ts';
 import { openRunStore } from '../../src/journal/run-store.ts';
@@ -14,7 +14,7 @@ import type { JournalTuning } from '../../src/journal/sqlite/journal-writer.ts';
 import { openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
 import { isKeyRef, type KeyRef, labelText, locatorName } from '../../src/keys/key-record.ts';
 import { makePlan } from '../../src/plan/make-plan.ts';
-import type { Plan } from '../../src/plan/model.ts';
+import type { Plan } from '../../src/plan-model/model.ts';
 import type { Playbook, Step } from '../../src/playbook/model.ts';
 import type { CallClock } from '../../src/workflows/clock.ts';
 import {

@@ -6,12 +6,13 @@ import { openRunStore } from '../../src/journal/run-store.ts';
 import type { JournalTuning } from '../../src/journal/sqlite/journal-writer.ts';
 import { openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
 import type { Secret } from '../../src/keys/secret.ts';
-import { pinnedDocument } from '../../src/plan/digest.ts';
 import { makePlan } from '../../src/plan/make-plan.ts';
-import type { Plan, PlanHead } from '../../src/plan/model.ts';
+import { pinnedDocument } from '../../src/plan-model/digest.ts';
+import type { Plan, PlanHead } from '../../src/plan-model/model.ts';
 import { resolveInputs } from '../../src/playbook/inputs.ts';
 import type { Json, Playbook } from '../../src/playbook/model.ts';
 import { parsePlaybook, parsePlaybookDocument } from '../../src/playbook/parse-playbook.ts';
+import type { RollbackItem } from '../../src/workflows/cleanup/rollback.ts';
 import type { CallClock } from '../../src/workflows/clock.ts';
 import {
   previewRollback,
@@ -22,7 +23,6 @@ import {
   resumeRun,
   startRun,
 } from '../../src/workflows/engine.ts';
-import type { RollbackItem } from '../../src/workflows/rollback.ts';
 import { ADAPTERS } from './adapters.ts';
 import { type DeviceValues, type OpenedDevices, openDevices, type Site } from './engine-site.ts';
 

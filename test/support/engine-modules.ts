@@ -4,11 +4,11 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { BoundDevice } from '../../src/adapters/adapter.ts';
 import { CLOUDHSM_PROFILE } from '../../src/adapters/cloudhsm/profile.ts';
 import { LUNA_CLASSIC_PROFILE } from '../../src/adapters/luna-classic/profile.ts';
-import { CKU } from '../../src/adapters/pkcs11/constants.ts';
+import { CKU } from '../../src/adapters/pkcs11/module/constants.ts';
 import { openPkcs11Device } from '../../src/adapters/pkcs11/open-device.ts';
+import type { BoundDevice } from '../../src/device/adapter.ts';
 import { Secret } from '../../src/keys/secret.ts';
 import { cloudhsmPersonality } from '../../src/simulators/cluster/cloudhsm-personality.ts';
 import { lunaClassicPersonality } from '../../src/simulators/luna-classic/driver.ts';

@@ -3,7 +3,7 @@
  * and the results of its actions. All calls are recorded. A call that is not in the script throws a plain Error,
  * because the test has not prepared it.
  */
-import { groupRepeated } from '../../src/adapters/actions/repeated-keys.ts';
+
 import type {
   ActionCall,
   ActionResult,
@@ -17,7 +17,8 @@ import type {
   KeyDevice,
   Reconciliation,
   Trust,
-} from '../../src/adapters/adapter.ts';
+} from '../../src/device/adapter.ts';
+import { groupRepeated } from '../../src/device/kit/repeated-keys.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import {
   FINGERPRINT_METHODS,

@@ -1,10 +1,10 @@
 /** The program of a device host with a fake device. With it, device hosts can be tested without a PKCS#11 module. */
 import { appendFileSync, existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { KeyDevice } from '../../src/adapters/adapter.ts';
-import type { OpenDevice } from '../../src/adapters/hosting/device-server.ts';
 import type { HostSetup } from '../../src/adapters/pkcs11/host/host-setup.ts';
 import { serveParent } from '../../src/adapters/pkcs11/host/serve-parent.ts';
+import type { KeyDevice } from '../../src/device/adapter.ts';
+import type { OpenDevice } from '../../src/device/hosting/device-server.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 
 /** `wait` and `function` return when this file appears beside the log. */

@@ -2,7 +2,7 @@
  * A PKCS#11 profile without special rules for a vendor. It is used in device hosts with SoftHSM and with the
  * misbehaving modules.
  */
-import { CKG, CKM } from '../../src/adapters/pkcs11/constants.ts';
+import { CKG, CKM } from '../../src/adapters/pkcs11/module/constants.ts';
 import type { Pkcs11Profile } from '../../src/adapters/pkcs11/profile.ts';
 
 export const PLAIN_PROFILE: Pkcs11Profile = {

@@ -13,7 +13,7 @@ export interface Finding {
   readonly message: string;
 }
 
-/** Paths are relative to the repository, with forward slashes: `src/cli/run.ts`. */
+/** Paths are relative to the repository, with forward slashes: `src/cli/commands/run.ts`. */
 export type SourceFiles = ReadonlyMap<string, string>;
 
 interface Layer {
@@ -21,18 +21,27 @@ interface Layer {
   readonly reason: string;
 }
 
-const BASE = ['keys', 'schema', 'storage', 'encoding', 'collections', 'errors'];
+const BASE = ['keys', 'schema', 'storage', 'encoding', 'lists', 'errors'];
+
+const BELOW_SESSION = [
+  ...['workflows', 'report', 'plan', 'plan-model', 'ledger', 'journal', 'journal-port', 'playbook', 'approvals'],
+  ...['adapter-registry', 'adapter-port', 'files', 'hosting', ...BASE],
+];
 
 /** What devices and their simulators handle beside keys. Those above get it through the port. */
 const DEVICE_DATA = ['certificates', 'encrypted-data'];
 
-/** Folders of src/adapters that hold what devices of any kind share, each a layer. */
+/** Folders inside a folder that are layers of their own. */
 const ROOMS: Readonly<Record<string, string>> = {
-  'src/adapters/actions/': 'adapter-actions',
-  'src/adapters/files/': 'files',
-  'src/adapters/hosting/': 'hosting',
+  'src/device/kit/': 'kit',
+  'src/device/files/': 'files',
+  'src/device/hosting/': 'hosting',
+  'src/adapters/pkcs11/': 'pkcs11',
+  'src/formats/certificates/': 'certificates',
+  'src/formats/encrypted-data/': 'encrypted-data',
+  'src/formats/cloud-packages/': 'cloud-packages',
 };
-const ROOM_LAYERS = ['adapter-actions', 'hosting'];
+const ROOM_LAYERS = ['kit', 'hosting'];
 
 /** The adapters of devices behind PKCS#11: they alone build on what such devices share. */
 const PKCS11_ADAPTERS = ['src/adapters/luna-classic', 'src/adapters/cloudhsm'];
@@ -40,29 +49,24 @@ const PKCS11_ADAPTERS = ['src/adapters/luna-classic', 'src/adapters/cloudhsm'];
 /** A layer may always import itself. `adapter` means the own folder of one device. */
 const LAYERS: Readonly<Record<string, Layer>> = {
   main: {
-    may: ['cli', 'adapter-registry', 'adapter-port', ...BASE],
+    may: ['cli', 'session', ...BASE],
     reason: 'main hands the process (argv, environment, streams) to the commands and does no work of its own',
   },
   cli: {
-    may: [
-      'files',
-      'hosting',
-      'approvals',
-      'workflows',
-      'ledger',
-      'plan',
-      'plan-model',
-      'playbook',
-      'report',
-      'journal',
-      'journal-port',
-      'simulators',
-      'runbook',
-      'adapter-registry',
-      'adapter-port',
-      ...BASE,
-    ],
+    may: ['rehearsal', 'survey', 'session', 'simulators', 'runbook', ...BELOW_SESSION],
     reason: 'commands see devices through the adapter port and the registry, so that a new adapter changes no command',
+  },
+  rehearsal: {
+    may: ['session', 'simulators', ...BELOW_SESSION],
+    reason: 'a rehearsal is built and tried without a terminal, and only returns what it has found',
+  },
+  survey: {
+    may: ['session', ...BELOW_SESSION],
+    reason: 'a survey is made without a terminal, and only returns what it has found',
+  },
+  session: {
+    may: BELOW_SESSION,
+    reason: 'devices are opened and runs are started for any caller, so nothing here knows the command line',
   },
   approvals: {
     may: ['journal-port', 'plan-model', 'playbook', ...BASE],
@@ -85,7 +89,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'the journal and the report read it too, so it may not pull in the planner',
   },
   playbook: {
-    may: ['files', 'approvals', 'adapter-port', ...BASE],
+    may: ['files', 'adapter-port', ...BASE],
     reason: 'a playbook is checked before any device is open, from declarations alone',
   },
   report: {
@@ -128,14 +132,14 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'what the PKCS#11 adapters share must not know which of them is using it',
   },
   files: {
-    may: ['adapter-actions', 'adapter-port', 'cloud-packages', 'encrypted-data', ...BASE],
+    may: ['kit', 'adapter-port', 'cloud-packages', 'encrypted-data', ...BASE],
     reason: 'files are a device that every playbook has, so those above may know it, and it may know none of them',
   },
   hosting: {
-    may: ['adapter-actions', 'adapter-port', ...BASE],
+    may: ['kit', 'adapter-port', ...BASE],
     reason: 'a device in another process is reached through the port, so this works for every adapter and knows none',
   },
-  'adapter-actions': {
+  kit: {
     may: ['adapter-port', ...BASE],
     reason: 'an action of any device knows no device: what differs is handed to it',
   },
@@ -158,17 +162,9 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'storage is files, locks and SQLite; what they hold belongs to others',
   },
   encoding: { may: [], reason: 'how bytes become text does not depend on what they mean' },
-  collections: { may: [], reason: 'maps and lists do not depend on what they hold' },
+  lists: { may: [], reason: 'maps and lists do not depend on what they hold' },
   errors: { may: [], reason: 'errors are thrown everywhere, so they may depend on nothing' },
 };
-
-/** What adapters are to the rest: devices and their actions, and how the actions are done by hand. */
-const ADAPTER_PORTS = [
-  'src/adapters/adapter.ts',
-  'src/adapters/action-spec.ts',
-  'src/adapters/runbook.ts',
-  'src/adapters/twin.ts',
-];
 
 /** What the engine sees of a journal. The other files of the folder store it. */
 const JOURNAL_PORTS = [
@@ -178,16 +174,12 @@ const JOURNAL_PORTS = [
   'src/journal/shared-work.ts',
 ];
 
-/** The data of a plan, and what follows from it without a playbook or a device. */
-const PLAN_MODEL = ['model', 'digest', 'facts', 'work'].map((name) => `src/plan/${name}.ts`);
-
 export function layerOf(path: string): string | null {
   if (path === 'src/main.ts' || path === 'src/process.ts') return 'main';
-  if (ADAPTER_PORTS.includes(path)) return 'adapter-port';
-  if (path === 'src/adapters/registry.ts') return 'adapter-registry';
+  if (path === 'src/lists-by-key.ts') return 'lists';
+  if (posix.dirname(path) === 'src/device') return 'adapter-port';
+  if (path === 'src/session/registry.ts') return 'adapter-registry';
   if (JOURNAL_PORTS.includes(path)) return 'journal-port';
-  if (PLAN_MODEL.includes(path)) return 'plan-model';
-  if (path.startsWith('src/adapters/pkcs11/')) return 'pkcs11';
   const room = Object.keys(ROOMS).find((each) => path.startsWith(each));
   if (room !== undefined) return ROOMS[room] ?? null;
   const [, folder, inner] = path.split('/');
@@ -281,7 +273,7 @@ function layerProblem(path: string, layer: string, target: string): string | nul
       : 'no adapter imports another: what they share belongs into the port or into a room of all adapters';
   }
   if (layer === 'adapter' && other === 'pkcs11' && !PKCS11_ADAPTERS.includes(adapterFolder(path)))
-    return `only adapters of devices behind PKCS#11 build on it: what every device shares is in ${Object.keys(ROOMS).join(', ')}`;
+    return `only adapters of devices behind PKCS#11 build on it: what every device shares is in src/device/kit/`;
   if (layer === 'adapter-registry' && other === 'adapter' && !target.endsWith('/adapter.ts'))
     return 'the registry takes each adapter by its adapter.ts';
   if (layer === 'adapter-registry' && other === 'simulators' && !target.endsWith('/driver.ts'))
@@ -315,6 +307,12 @@ export function checkPackageHomes(files: SourceFiles): Finding[] {
   return findings;
 }
 
+/** The parts of these folders share the types of one context: the run, and the token. */
+const SHARING_TYPES = ['src/workflows/', 'src/adapters/pkcs11/'];
+
+const neighbourhood = (path: string): string =>
+  SHARING_TYPES.find((each) => path.startsWith(each)) ?? posix.dirname(path);
+
 /**
  * Import cycles, each reported once, from its first file. Type-only imports count too, since a cycle of types is a
  * cycle of ideas, but for neighbours in one folder: there a type may name its collaborator, and nothing of it is left
@@ -326,7 +324,7 @@ export function findCycles(files: SourceFiles): string[][] {
     const targets = source.imports.flatMap((use) => {
       const target = resolveImport(path, use.specifier);
       if (target === null) return [];
-      return use.isTypeOnly && posix.dirname(target) === posix.dirname(path) ? [] : [target];
+      return use.isTypeOnly && neighbourhood(target) === neighbourhood(path) ? [] : [target];
     });
     edges.set(
       path,
@@ -403,7 +401,15 @@ export function checkProcessUse(files: SourceFiles, exceptions: Exceptions = {})
 }
 
 const VENDOR_NAMES = /luna|cloudhsm|yubihsm|kms|softhsm/gi;
-const VENDOR_FREE = ['src/workflows/', 'src/plan/', 'src/cli/', 'src/runbook/'];
+const VENDOR_FREE = [
+  'src/workflows/',
+  'src/plan/',
+  'src/cli/',
+  'src/runbook/',
+  'src/session/',
+  'src/survey/',
+  'src/rehearsal/',
+];
 
 export function checkVendorNames(files: SourceFiles, exceptions: Exceptions = {}): Finding[] {
   const findings: Finding[] = [];

@@ -11,10 +11,10 @@ import {
   publicEncrypt,
   randomBytes,
 } from 'node:crypto';
-import type { ActionCall, ActionResult, DeviceSettings, KeyDevice, OpenContext } from '../../src/adapters/adapter.ts';
 import { type Comparison, KmsConnection, type Settle } from '../../src/adapters/kms/connection.ts';
 import { KmsDevice } from '../../src/adapters/kms/open-device.ts';
 import { openTransport } from '../../src/adapters/kms/transport.ts';
+import type { ActionCall, ActionResult, DeviceSettings, KeyDevice, OpenContext } from '../../src/device/adapter.ts';
 import type { ImportParameters } from '../../src/keys/import-parameters.ts';
 import { type KeyRecord, type KeyRef, type KeyType, labelHex } from '../../src/keys/key-record.ts';
 import type { PublicKey } from '../../src/keys/public-key.ts';

@@ -9,10 +9,10 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import type { BoundDevice } from '../../src/adapters/adapter.ts';
 import { KmsConnection } from '../../src/adapters/kms/connection.ts';
 import { KmsDevice } from '../../src/adapters/kms/open-device.ts';
 import { openTransport } from '../../src/adapters/kms/transport.ts';
+import type { BoundDevice } from '../../src/device/adapter.ts';
 import type { Playbook } from '../../src/playbook/model.ts';
 import { parsePlaybook } from '../../src/playbook/parse-playbook.ts';
 import { inProcessHandler } from '../../src/simulators/kms/driver.ts';

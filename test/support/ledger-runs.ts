@@ -1,10 +1,10 @@
 /** Creates the records of runs from which the ledger gets its facts. */
-import type { Fact } from '../../src/adapters/action-spec.ts';
+import type { Fact } from '../../src/device/action-spec.ts';
 import type { StoredEntry, StoredItem } from '../../src/journal/journal.ts';
 import type { KeyRecord } from '../../src/keys/key-record.ts';
 import { Ledger } from '../../src/ledger/ledger.ts';
 import { addRun, type RecordedRun } from '../../src/ledger/run-facts.ts';
-import type { PlanDevice, PlanHead, PlanStepLine } from '../../src/plan/model.ts';
+import type { PlanDevice, PlanHead, PlanStepLine } from '../../src/plan-model/model.ts';
 import { aPlanHead, aPlanItem } from './report-journal.ts';
 
 const aDevice = (name: string, serial: string): PlanDevice => {

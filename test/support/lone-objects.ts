@@ -1,7 +1,7 @@
 /** Puts objects that no key takes along on the simulated devices of a site, as an application does. */
 import { generateKeyPairSync } from 'node:crypto';
 import { join } from 'node:path';
-import { CKA, CKK, CKO } from '../../src/adapters/pkcs11/constants.ts';
+import { CKA, CKK, CKO } from '../../src/adapters/pkcs11/module/constants.ts';
 import { GENERIC_PERSONALITY } from '../../src/simulators/pkcs11/personality.ts';
 import { objectsIn } from './canary-device-state.ts';
 import { aModule } from './cryptoki-module.ts';

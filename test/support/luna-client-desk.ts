@@ -3,9 +3,9 @@
  * the output.
  */
 
-import { boolAttribute, ulongAttribute } from '../../src/adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKM, CKU } from '../../src/adapters/pkcs11/constants.ts';
-import type { Handle } from '../../src/adapters/pkcs11/cryptoki.ts';
+import { boolAttribute, ulongAttribute } from '../../src/adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKM, CKU } from '../../src/adapters/pkcs11/module/constants.ts';
+import type { Handle } from '../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { LineEnd } from '../../src/simulators/consoles/console.ts';
 import { openClassicOf } from '../../src/simulators/consoles/luna-client/luna-client.ts';
 import { openLunaClient } from '../../src/simulators/consoles/luna-client/open-luna-client.ts';

@@ -11,9 +11,9 @@ import {
   publicEncrypt,
   randomBytes,
 } from 'node:crypto';
-import { boolAttribute, ulongAttribute } from '../../src/adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKK, CKM, CKO } from '../../src/adapters/pkcs11/constants.ts';
-import type { Handle } from '../../src/adapters/pkcs11/cryptoki.ts';
+import { boolAttribute, ulongAttribute } from '../../src/adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKK, CKM, CKO } from '../../src/adapters/pkcs11/module/constants.ts';
+import type { Handle } from '../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { DirectCryptoki } from '../../src/simulators/pkcs11/direct-cryptoki.ts';
 
 const KWP_IV = Buffer.from('a65959a6', 'hex');

@@ -11,7 +11,7 @@ import {
   type KeyObject,
   privateDecrypt,
 } from 'node:crypto';
-import type { KeyDevice } from '../../src/adapters/adapter.ts';
+import type { KeyDevice } from '../../src/device/adapter.ts';
 import type { KeyRef } from '../../src/keys/key-record.ts';
 import type { WrappedKey } from '../../src/keys/wrapped-key.ts';
 

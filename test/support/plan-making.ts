@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { type MakePlanOptions, makePlan } from '../../src/plan/make-plan.ts';
-import type { Plan, PlanItem } from '../../src/plan/model.ts';
+import type { Plan, PlanItem } from '../../src/plan-model/model.ts';
 import { type FakeDevice, type FakeDeviceOptions, fakeDevice } from './fake-device.ts';
 import { aPlaybook } from './plan-playbook.ts';
 

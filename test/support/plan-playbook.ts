@@ -2,7 +2,7 @@
  * Builds the data of checked playbooks without the parser, so that errors in the parser do not make the planner's tests
  * fail.
  */
-import type { ActionSpec } from '../../src/adapters/action-spec.ts';
+import type { ActionSpec } from '../../src/device/action-spec.ts';
 import type { Expression, Json, Playbook, Reference, Scope, Step, Template } from '../../src/playbook/model.ts';
 import { type ObjectShape, optional, type Shape, type ValueType } from '../../src/schema/shape.ts';
 

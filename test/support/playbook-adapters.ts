@@ -3,10 +3,10 @@
  * some more with features that those do not use.
  */
 
-import type { ActionSpec, OutputSpec } from '../../src/adapters/action-spec.ts';
-import type { AdapterSpec } from '../../src/adapters/adapter.ts';
 import { RESTRICTION_ARGUMENTS } from '../../src/adapters/pkcs11/actions/arriving-restrictions.ts';
 import { keep } from '../../src/adapters/pkcs11/actions/arriving-traits.ts';
+import type { ActionSpec, OutputSpec } from '../../src/device/action-spec.ts';
+import type { AdapterSpec } from '../../src/device/adapter.ts';
 import {
   ANYTHING,
   type Field,

@@ -18,7 +18,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
-import { CKA } from '../../src/adapters/pkcs11/constants.ts';
+import { CKA } from '../../src/adapters/pkcs11/module/constants.ts';
 import { type CliResult, REPOSITORY } from './built-cli.ts';
 import { objectsIn } from './canary-device-state.ts';
 import { errorOf } from './canary-refusals.ts';

@@ -6,7 +6,7 @@ import type { Entry } from '../../src/journal/entry.ts';
 import type { Journal } from '../../src/journal/journal.ts';
 import { createJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
 import { type KeyRecord, labelHex } from '../../src/keys/key-record.ts';
-import { PLAN_FORMAT, type PlanHead, type PlanItem } from '../../src/plan/model.ts';
+import { PLAN_FORMAT, type PlanHead, type PlanItem } from '../../src/plan-model/model.ts';
 import { openHome } from '../../src/storage/home.ts';
 
 export const REPORT_RUN = '20261122-101530-abc123';

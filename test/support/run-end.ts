@@ -7,7 +7,7 @@ import { createHash, createPrivateKey, createPublicKey } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
-import { CKA, CKO } from '../../src/adapters/pkcs11/constants.ts';
+import { CKA, CKO } from '../../src/adapters/pkcs11/module/constants.ts';
 import { OBJECT_TYPE } from '../../src/adapters/yubihsm/wire/objects.ts';
 import { openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
 import { holdsCluster } from '../../src/simulators/cluster/cluster-store.ts';

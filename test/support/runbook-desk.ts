@@ -3,15 +3,14 @@
  * devices in a folder.
  */
 import { execFileSync } from 'node:child_process';
-import type { DeviceSettings } from '../../src/adapters/adapter.ts';
-import { pinnedPlaybook } from '../../src/cli/bound-playbook.ts';
+import type { DeviceSettings } from '../../src/device/adapter.ts';
 import { Secret } from '../../src/keys/secret.ts';
 import { readPlanFile } from '../../src/plan/plan-file.ts';
 import { partScript } from '../../src/runbook/console-script.ts';
 import type { Runbook, RunbookPart } from '../../src/runbook/runbook.ts';
 import { writersFor } from '../../src/runbook/step-writer.ts';
-
 import { writeRunbook } from '../../src/runbook/write-runbook.ts';
+import { pinnedPlaybook } from '../../src/session/bound-playbook.ts';
 import { EDITIONS } from '../../src/simulators/consoles/editions.ts';
 import { createScript, runConsole } from '../../src/simulators/consoles/terminals.ts';
 

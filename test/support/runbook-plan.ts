@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { type KeyRecord, labelHex } from '../../src/keys/key-record.ts';
 
-import type { Plan, PlanHead, PlanItem } from '../../src/plan/model.ts';
+import type { Plan, PlanHead, PlanItem } from '../../src/plan-model/model.ts';
 import type { Json, Playbook } from '../../src/playbook/model.ts';
 import { loadPlaybook } from '../../src/playbook/parse-playbook.ts';
 import { ADAPTERS } from './adapters.ts';

@@ -1,6 +1,6 @@
 /** A terminal for tests. It records the questions, types the answers, and says whether they were typed without echo. */
 import { PassThrough } from 'node:stream';
-import { createOutput, type Io } from '../../src/cli/io.ts';
+import { createOutput, type Io } from '../../src/cli/terminal/io.ts';
 
 export interface TestTerminal {
   readonly io: Io;

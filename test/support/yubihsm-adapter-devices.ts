@@ -3,7 +3,6 @@
  * replies a test can change. Tests read the content of the device through a separate session.
  */
 
-import type { KeyDevice, OpenContext } from '../../src/adapters/adapter.ts';
 import { yubihsm } from '../../src/adapters/yubihsm/adapter.ts';
 import type { Command } from '../../src/adapters/yubihsm/commands/command.ts';
 import { getDeviceInfo } from '../../src/adapters/yubihsm/commands/device.ts';
@@ -21,6 +20,7 @@ import { ALL_CAPABILITIES, type CapabilityName, capabilityMask } from '../../src
 import { messageLimit } from '../../src/adapters/yubihsm/wire/frame.ts';
 import { OBJECT_TYPE, type ObjectInfo, type ObjectTypeName } from '../../src/adapters/yubihsm/wire/objects.ts';
 import { authorityOf, YubiHsm } from '../../src/adapters/yubihsm/yubihsm.ts';
+import type { KeyDevice, OpenContext } from '../../src/device/adapter.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { KeyRef } from '../../src/keys/key-record.ts';
 import { Secret } from '../../src/keys/secret.ts';

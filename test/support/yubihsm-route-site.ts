@@ -10,9 +10,9 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import type { BoundDevice, KeyDevice } from '../../src/adapters/adapter.ts';
 import { ALGORITHM, isRsa } from '../../src/adapters/yubihsm/wire/algorithms.ts';
 import { OBJECT_TYPE } from '../../src/adapters/yubihsm/wire/objects.ts';
+import type { BoundDevice, KeyDevice } from '../../src/device/adapter.ts';
 import type { Playbook } from '../../src/playbook/model.ts';
 import { parsePlaybook } from '../../src/playbook/parse-playbook.ts';
 import { DeviceState, type StoredObject } from '../../src/simulators/yubihsm/device-state.ts';

@@ -7,7 +7,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { CKM } from '../../src/adapters/pkcs11/constants.ts';
+import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
 import { openKeyMgmtUtil } from '../../src/simulators/consoles/key-mgmt-util/open-key-mgmt-util.ts';
 import { openLunaClient } from '../../src/simulators/consoles/luna-client/open-luna-client.ts';
 import { createScript, runConsole } from '../../src/simulators/consoles/terminals.ts';

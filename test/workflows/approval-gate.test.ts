@@ -9,10 +9,10 @@ import type { Entry } from '../../src/journal/entry.ts';
 import type { Journal } from '../../src/journal/journal.ts';
 import { createJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
 import type { Block, Step } from '../../src/playbook/model.ts';
-import { ApprovalGate, type GateKeeper } from '../../src/workflows/approval-gate.ts';
-import { Suspension } from '../../src/workflows/run.machine.ts';
-import type { RunContext } from '../../src/workflows/run-context.ts';
-import { StopSwitch } from '../../src/workflows/stop-switch.ts';
+import { ApprovalGate, type GateKeeper } from '../../src/workflows/run/approval-gate.ts';
+import { Suspension } from '../../src/workflows/run/run.machine.ts';
+import type { RunContext } from '../../src/workflows/run/run-context.ts';
+import { StopSwitch } from '../../src/workflows/run/stop-switch.ts';
 
 import { type Person, people } from '../support/approval-people.ts';
 import { aHead, planItems } from '../support/journal-fixtures.ts';

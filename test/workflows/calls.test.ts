@@ -3,7 +3,7 @@
  * needs attention.
  */
 import { describe, expect, it } from 'vitest';
-import type { Reconciliation } from '../../src/adapters/adapter.ts';
+import type { Reconciliation } from '../../src/device/adapter.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { Playbook, Retry } from '../../src/playbook/model.ts';
 import {

@@ -3,8 +3,8 @@
  * quotas. The run uses a clock that skips all waiting times, so hours take seconds.
  */
 import { expect, it } from 'vitest';
-import type { BoundDevice, KeyDevice } from '../../src/adapters/adapter.ts';
 import { DEFAULT_QUOTAS } from '../../src/adapters/kms/settings.ts';
+import type { BoundDevice, KeyDevice } from '../../src/device/adapter.ts';
 import type { CallClock } from '../../src/workflows/clock.ts';
 import { changed, planOf, runPlan } from '../support/engine-harness.ts';
 import { keysOn } from '../support/engine-site.ts';

@@ -1,13 +1,13 @@
 /** Tests the order of items with the same name. A device could not distinguish them if they moved at the same time. */
 import { describe, expect, it } from 'vitest';
 import { createJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
-import type { PlanItem } from '../../src/plan/model.ts';
+import type { PlanItem } from '../../src/plan-model/model.ts';
 import { systemClock } from '../../src/workflows/clock.ts';
-import { ItemWaits } from '../../src/workflows/item-waits.ts';
-import type { MoveItem } from '../../src/workflows/move-item.ts';
-import { Mover } from '../../src/workflows/mover.ts';
-import type { RunContext } from '../../src/workflows/run-context.ts';
-import { StopSwitch } from '../../src/workflows/stop-switch.ts';
+import { ItemWaits } from '../../src/workflows/run/item-waits.ts';
+import type { MoveItem } from '../../src/workflows/run/move-item.ts';
+import { Mover } from '../../src/workflows/run/mover.ts';
+import type { RunContext } from '../../src/workflows/run/run-context.ts';
+import { StopSwitch } from '../../src/workflows/run/stop-switch.ts';
 import { routePlaybook } from '../support/engine-fakes.ts';
 import { A_RUN, aHead, anItem, planItem } from '../support/journal-fixtures.ts';
 import { aFolder } from '../support/journal-folder.ts';

@@ -3,7 +3,7 @@
  * moved because of the plan or because they have changed.
  */
 import { describe, expect, it } from 'vitest';
-import type { Finding } from '../../src/adapters/adapter.ts';
+import type { Finding } from '../../src/device/adapter.ts';
 import { isKeyRef, labelText } from '../../src/keys/key-record.ts';
 
 import type { Expression, Policy } from '../../src/playbook/model.ts';

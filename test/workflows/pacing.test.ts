@@ -1,12 +1,12 @@
 /** Tests the timing of the engine: quotas, backoff, retries of reads, and the speed that is shown to people. */
 import { describe, expect, it } from 'vitest';
-import type { ActionSpec } from '../../src/adapters/action-spec.ts';
-import type { DeviceDescription } from '../../src/adapters/adapter.ts';
+import type { ActionSpec } from '../../src/device/action-spec.ts';
+import type { DeviceDescription } from '../../src/device/adapter.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { CallClock } from '../../src/workflows/clock.ts';
-import { RateLimiter } from '../../src/workflows/quotas.ts';
-import { backoffMs, patiently, TRANSIENT_ATTEMPTS } from '../../src/workflows/retry.ts';
-import { FileBytes, SlidingRate } from '../../src/workflows/work-rate.ts';
+import { FileBytes, SlidingRate } from '../../src/workflows/run/work-rate.ts';
+import { RateLimiter } from '../../src/workflows/step/quotas.ts';
+import { backoffMs, patiently, TRANSIENT_ATTEMPTS } from '../../src/workflows/step/retry.ts';
 
 /** A clock that records each sleep and ends it at once. */
 function aClock(): CallClock & { readonly slept: number[]; advance(ms: number): void } {

@@ -1,11 +1,11 @@
 /** Tests values that can be used only once: import parameters and the wrapping key that belongs to them. */
 import { describe, expect, it } from 'vitest';
-import type { ActionResult, Reconciliation } from '../../src/adapters/adapter.ts';
+import type { ActionResult, Reconciliation } from '../../src/device/adapter.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import { type KeyRef, labelHex, labelText } from '../../src/keys/key-record.ts';
 import type { Playbook, Step } from '../../src/playbook/model.ts';
-import type { EarlierCall } from '../../src/workflows/earlier-calls.ts';
-import { ValueChain } from '../../src/workflows/expiring-values.ts';
+import type { EarlierCall } from '../../src/workflows/step/earlier-calls.ts';
+import { ValueChain } from '../../src/workflows/step/expiring-values.ts';
 import { done, fakeSite, keysNamed, lostReply, type Script, type Told } from '../support/engine-fakes.ts';
 import { ACTIONS, anAction, anOutput, aPlaybook, aStep, takes, theKey } from '../support/plan-playbook.ts';
 

@@ -12,7 +12,7 @@ import {
   type RunEffect,
   type RunEvent,
   runMachine,
-} from '../../src/workflows/run.machine.ts';
+} from '../../src/workflows/run/run.machine.ts';
 
 const FINAL = ['paused', 'waiting', 'done', 'failed', 'cancelled', 'rolled-back'];
 /** The events that can end any effect early. */

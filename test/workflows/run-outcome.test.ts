@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest';
 import type { ErrorCode } from '../../src/errors/codes.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { RunState } from '../../src/workflows/engine.ts';
-import type { RunContext } from '../../src/workflows/run-context.ts';
-import { resultOf } from '../../src/workflows/run-result.ts';
+import type { RunContext } from '../../src/workflows/run/run-context.ts';
+import { resultOf } from '../../src/workflows/run/run-result.ts';
 import { anItem } from '../support/journal-fixtures.ts';
 import { aJournal } from '../support/journal-folder.ts';
 

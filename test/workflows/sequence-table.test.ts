@@ -9,7 +9,7 @@ import {
   sequenceMachine,
   sequenceStates,
   VERDICTS,
-} from '../../src/workflows/sequence.machine.ts';
+} from '../../src/workflows/step/sequence.machine.ts';
 
 const SPEC: SequenceSpec = {
   steps: ['check', 'wrap', 'arrive'],

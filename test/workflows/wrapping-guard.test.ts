@@ -1,14 +1,14 @@
 /** Tests which keys are compared before the first key is wrapped, and which results the journal records. */
 import { describe, expect, it } from 'vitest';
-import type { BoundDevice } from '../../src/adapters/adapter.ts';
+import type { BoundDevice } from '../../src/device/adapter.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { Entry } from '../../src/journal/entry.ts';
 import type { Journal } from '../../src/journal/journal.ts';
 import type { KeyRef } from '../../src/keys/key-record.ts';
 import type { Playbook } from '../../src/playbook/model.ts';
+import { guardWrappingKeys } from '../../src/workflows/checks/wrapping-guard.ts';
 import { systemClock } from '../../src/workflows/clock.ts';
-import type { RunContext } from '../../src/workflows/run-context.ts';
-import { guardWrappingKeys } from '../../src/workflows/wrapping-guard.ts';
+import type { RunContext } from '../../src/workflows/run/run-context.ts';
 import { routePlaybook } from '../support/engine-fakes.ts';
 import { type FakeKey, fakeDevice, fakeRecord } from '../support/fake-device.ts';
 import { SALT } from '../support/plan-making.ts';

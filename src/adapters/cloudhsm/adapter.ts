@@ -2,7 +2,7 @@
  * AWS CloudHSM (hsm1.medium, hsm2m.medium) with Client SDK 5. Keys go through its PKCS#11 library, administration
  * through its tool cloudhsm-cli.
  */
-import type { Adapter } from '../adapter.ts';
+import type { Adapter } from '../../device/adapter.ts';
 import { PKCS11_ACTION_SPECS } from '../pkcs11/actions/actions.ts';
 import { NATIVE_DRIVER, openNative } from '../pkcs11/native-driver.ts';
 import { ADMIN_ACTION_SPECS } from './admin/actions/actions.ts';

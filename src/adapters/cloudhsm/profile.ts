@@ -3,8 +3,8 @@
  * awsdocs/aws-cloudhsm-user-guide `pkcs11-*`, the samples in aws-samples/aws-cloudhsm-pkcs11-examples,
  * Mastercard/pkcs11-tools MANUAL.
  */
-import { GCM_IV_BYTES, GCM_TAG_BYTES } from '../../encrypted-data/data-cipher.ts';
-import { CKG, CKM } from '../pkcs11/constants.ts';
+import { GCM_IV_BYTES, GCM_TAG_BYTES } from '../../formats/encrypted-data/data-cipher.ts';
+import { CKG, CKM } from '../pkcs11/module/constants.ts';
 import { oaepRule, type Pkcs11Profile } from '../pkcs11/profile.ts';
 
 export const CLOUDHSM_CKM = {

@@ -2,7 +2,7 @@
  * The adapter for AWS KMS. It works with keys whose material comes from outside KMS (origin EXTERNAL). The SDK is
  * loaded when a device is opened.
  */
-import type { Adapter } from '../adapter.ts';
+import type { Adapter } from '../../device/adapter.ts';
 import { KMS_ACTION_SPECS } from './actions/actions.ts';
 import { AWS_SETTINGS } from './settings.ts';
 

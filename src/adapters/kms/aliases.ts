@@ -4,9 +4,9 @@
  * to another key unless the playbook asks for it.
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
+import type { OutputSpec } from '../../device/action-spec.ts';
+import type { Finding } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { OutputSpec } from '../action-spec.ts';
-import type { Finding } from '../adapter.ts';
 import type { KmsConnection } from './connection.ts';
 import { isNamed } from './errors.ts';
 

@@ -6,9 +6,9 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type { KeyMetadata } from '@aws-sdk/client-kms';
+import { actionsOver } from '../../device/kit/action.ts';
 import type { ErrorCode } from '../../errors/codes.ts';
 import { type ErrorDetails, KeyferryError } from '../../errors/keyferry-error.ts';
-import { actionsOver } from '../actions/action.ts';
 import type { SdkError } from './error-meanings.ts';
 import { isForeignAnswer } from './error-meanings.ts';
 import { asKmsError, clockProblem, isDenied, isNamed } from './errors.ts';

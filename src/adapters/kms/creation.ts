@@ -1,8 +1,9 @@
 /** Reads the arguments of create-key and finds errors in them before KMS is called. */
+
+import { isLater } from '../../device/kit/check-arguments.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type KeyRef, labelText } from '../../keys/key-record.ts';
 import { ANYTHING, type LastingArgsOf, object, optional } from '../../schema/shape.ts';
-import { isLater } from '../actions/check-arguments.ts';
 import { aliasShape, arnsOf, likeField, text, textMapOf, textOr } from './actions/arguments.ts';
 import type { KmsConnection } from './connection.ts';
 import { partitionOf } from './identity.ts';

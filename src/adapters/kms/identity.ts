@@ -4,8 +4,8 @@
  * serial number before and after its first key is created.
  */
 import type { AliasListEntry } from '@aws-sdk/client-kms';
+import type { Trust } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Trust } from '../adapter.ts';
 import { isForeignAnswer, isLackingOperation } from './error-meanings.ts';
 import { asKmsError } from './errors.ts';
 import { type OperationName, type Output, UNKNOWN_KEY_ID } from './operations.ts';

@@ -5,8 +5,8 @@
  * out.
  */
 import type { AliasListEntry, KeyMetadata } from '@aws-sdk/client-kms';
+import { inParallel } from '../../device/kit/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { inParallel } from '../actions/in-parallel.ts';
 import type { KmsConnection } from './connection.ts';
 import { isDenied, isNamed } from './errors.ts';
 import { ATTEMPT_TAG, fromTagList, SOURCE_TAG, type Tags } from './key-tags.ts';

@@ -4,12 +4,6 @@
  */
 
 import type { KMSClientConfig } from '@aws-sdk/client-kms';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Fingerprint, FingerprintMethod } from '../../keys/fingerprint.ts';
-import { isKeyRef, type KeyRecord, type KeyRef, type Locator } from '../../keys/key-record.ts';
-import { ActingDevice } from '../actions/acting-device.ts';
-import { type Arguments, block, markerOf, type Source } from '../actions/action.ts';
-import { inParallel } from '../actions/in-parallel.ts';
 import type {
   ActionCall,
   ActionResult,
@@ -23,8 +17,14 @@ import type {
   OpenContext,
   Reconciliation,
   Trust,
-} from '../adapter.ts';
-import type { Surroundings } from '../twin.ts';
+} from '../../device/adapter.ts';
+import { ActingDevice } from '../../device/kit/acting-device.ts';
+import { type Arguments, block, markerOf, type Source } from '../../device/kit/action.ts';
+import { inParallel } from '../../device/kit/in-parallel.ts';
+import type { Surroundings } from '../../device/twin.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { Fingerprint, FingerprintMethod } from '../../keys/fingerprint.ts';
+import { isKeyRef, type KeyRecord, type KeyRef, type Locator } from '../../keys/key-record.ts';
 import { KMS_ACTIONS } from './actions/actions.ts';
 import { KmsConnection } from './connection.ts';
 import { repeatedKeys } from './earlier-copies.ts';

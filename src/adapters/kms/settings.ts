@@ -2,9 +2,10 @@
  * The settings of an AWS KMS device in the devices file. They never contain credentials: the AWS SDK finds them as in
  * every AWS program.
  */
+
+import type { DeviceSettings, OpenContext } from '../../device/adapter.ts';
 import { parseDuration } from '../../schema/duration.ts';
 import { type Field, type ObjectShape, optional, required } from '../../schema/shape.ts';
-import type { DeviceSettings, OpenContext } from '../adapter.ts';
 import type { Settle } from './connection.ts';
 
 /**

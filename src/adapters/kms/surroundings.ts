@@ -4,10 +4,10 @@
  */
 
 import type { KeyMetadata } from '@aws-sdk/client-kms';
-import { addTo } from '../../collections/lists-by-key.ts';
+import { inParallel } from '../../device/kit/in-parallel.ts';
+import type { KmsKeySurroundings, Surroundings } from '../../device/twin.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { inParallel } from '../actions/in-parallel.ts';
-import type { KmsKeySurroundings, Surroundings } from '../twin.ts';
+import { addTo } from '../../lists-by-key.ts';
 import type { KmsConnection } from './connection.ts';
 import { isDenied } from './errors.ts';
 import { isPendingDeletion } from './key-model.ts';

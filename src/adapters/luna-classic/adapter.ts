@@ -2,7 +2,7 @@
  * AWS CloudHSM Classic and Luna 5 to 7 through PKCS#11, with the vendor's limits. keyferry does not clone keys between
  * Lunas, because that works only between the vendor's own devices. It names the vendor's command instead.
  */
-import type { Adapter } from '../adapter.ts';
+import type { Adapter } from '../../device/adapter.ts';
 import { PKCS11_ACTION_SPECS } from '../pkcs11/actions/actions.ts';
 import { nativeDriver } from '../pkcs11/native-driver.ts';
 import { LUNA_CLASSIC_PROFILE } from './profile.ts';

@@ -3,7 +3,7 @@
  * SHA-1. Partition policy 1, "private key wrapping", is off by default, and turning it on erases the partition.
  * Sources: thalesdocs.com, ThalesGroup/luna-samples.
  */
-import { CKG, CKM, LUNA_CKM } from '../pkcs11/constants.ts';
+import { CKG, CKM, LUNA_CKM } from '../pkcs11/module/constants.ts';
 import { oaepRule, type Pkcs11Profile, type WrapRule } from '../pkcs11/profile.ts';
 
 /** Luna 7 has these hashes. The list of mechanisms does not say so. */

@@ -3,10 +3,7 @@
  * the client's menu ckdemo, so the runbook describes those calls in words. Each description is followed by a command of
  * keyferry's own, which replaces the call in a rehearsal with `keyferry console luna_client`.
  */
-import { bringPublicKey } from '../pkcs11/runbook/carried-files.ts';
-import { inWords } from '../pkcs11/runbook/in-words.ts';
-import { fileOf, keyOf, outputsOf, textOf } from '../pkcs11/runbook/outputs.ts';
-import { isTypeable, nameInBlank } from '../pkcs11/runbook/typed-line.ts';
+
 import {
   type RunbookBlank,
   type RunbookCall,
@@ -14,7 +11,11 @@ import {
   type RunbookLine,
   type RunbookWriter,
   words,
-} from '../runbook.ts';
+} from '../../device/runbook.ts';
+import { bringPublicKey } from '../pkcs11/runbook/carried-files.ts';
+import { inWords } from '../pkcs11/runbook/in-words.ts';
+import { fileOf, keyOf, outputsOf, textOf } from '../pkcs11/runbook/outputs.ts';
+import { isTypeable, nameInBlank } from '../pkcs11/runbook/typed-line.ts';
 
 const LUNA_CLIENT = 'luna_client';
 

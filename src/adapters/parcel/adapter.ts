@@ -1,8 +1,9 @@
 /**
  * The adapter for parcels: folders with wrapped keys, which people carry from one HSM to another or keep as a backup.
  */
+
+import type { Adapter } from '../../device/adapter.ts';
 import { object, optional, path, required } from '../../schema/shape.ts';
-import type { Adapter } from '../adapter.ts';
 import { PARCEL_ACTION_SPECS } from './actions/actions.ts';
 
 export const parcel: Adapter = {

@@ -3,15 +3,6 @@
  * answers come from its files.
  */
 import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
-import { carriesMark, type KeyRecord, type KeyRef, type Locator } from '../../keys/key-record.ts';
-import { spkiFromPem } from '../../keys/public-key.ts';
-import { EVIDENCE_CURVES, keyProblem } from '../../keys/signing-key.ts';
-import { pemFrom, readNamedFile } from '../../storage/read-file.ts';
-import { requireTrustworthy } from '../../storage/trusted-file.ts';
-import { ActingDevice } from '../actions/acting-device.ts';
-import { groupRepeated } from '../actions/repeated-keys.ts';
 import type {
   DeviceDescription,
   DeviceSettings,
@@ -20,7 +11,16 @@ import type {
   InventoryQuery,
   KeyDevice,
   OpenContext,
-} from '../adapter.ts';
+} from '../../device/adapter.ts';
+import { ActingDevice } from '../../device/kit/acting-device.ts';
+import { groupRepeated } from '../../device/kit/repeated-keys.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
+import { carriesMark, type KeyRecord, type KeyRef, type Locator } from '../../keys/key-record.ts';
+import { spkiFromPem } from '../../keys/public-key.ts';
+import { EVIDENCE_CURVES, keyProblem } from '../../keys/signing-key.ts';
+import { pemFrom, readNamedFile } from '../../storage/read-file.ts';
+import { requireTrustworthy } from '../../storage/trusted-file.ts';
 import { PARCEL_ACTIONS } from './actions/actions.ts';
 import { confirmedAt, hasReceipt } from './actions/receipts.ts';
 import { PACKING_MECHANISMS } from './p11wrap-form.ts';

@@ -4,9 +4,9 @@
  * or a disk.
  */
 import { createHash } from 'node:crypto';
-import type { Certificate } from '../../certificates/certificates.ts';
 import { pemBlock } from '../../encoding/pem.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { Certificate } from '../../formats/certificates/certificates.ts';
 import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
 import {
   ATTRIBUTE_NAMES,

@@ -3,8 +3,9 @@
  * stays. Then the key gets another file, a revision: `NAME.2.wrap` after `NAME.wrap`. No file is overwritten, and the
  * newest intact revision stands for the key.
  */
-import { addTo } from '../../collections/lists-by-key.ts';
+
 import { type KeyRecord, type Locator, locatorName } from '../../keys/key-record.ts';
+import { addTo } from '../../lists-by-key.ts';
 import { KEY_FILE } from './contents.ts';
 
 /** A key in the parcel. */

@@ -7,8 +7,8 @@
 import { appendFileSync, readFileSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { addTo } from '../../collections/lists-by-key.ts';
 import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
+import { addTo } from '../../lists-by-key.ts';
 import { fileExists } from '../../storage/read-file.ts';
 import { createPrivateFile, fileError } from '../../storage/write-file.ts';
 

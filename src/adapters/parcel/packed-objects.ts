@@ -4,10 +4,10 @@
  * that nobody gets an outdated value without noticing.
  */
 import { join } from 'node:path';
-import { addTo } from '../../collections/lists-by-key.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type Locator, labelHex } from '../../keys/key-record.ts';
 import { contentFingerprint, objectRecord, sha256Hex } from '../../keys/other-object.ts';
+import { addTo } from '../../lists-by-key.ts';
 import { readNamedFile } from '../../storage/read-file.ts';
 import { type Contents, KEY_FILE, sha256Of } from './contents.ts';
 import { keyFileName } from './key-file.ts';

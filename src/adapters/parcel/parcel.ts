@@ -6,6 +6,7 @@
 import { createHash, createPublicKey, type KeyObject, sign } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { ActingConnection } from '../../device/kit/acting-device.ts';
 import type { ErrorCode, ErrorScope } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { ADDRESS_FILE } from '../../keys/address-fingerprint.ts';
@@ -29,7 +30,6 @@ import {
   unreadableFile,
 } from '../../storage/read-file.ts';
 import { fileError, writeWholeFile } from '../../storage/write-file.ts';
-import type { ActingConnection } from '../actions/acting-device.ts';
 import { Contents, KEY_FILE, newList, sha256Of, signatureOf } from './contents.ts';
 import { isGuessable, keyFileAsWritten, keyFileName, type PackedKey, readKeyFile, writeKeyFile } from './key-file.ts';
 import { KeyIndex, type Packed, revisionOf } from './key-index.ts';

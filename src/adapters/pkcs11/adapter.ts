@@ -3,9 +3,9 @@
  * assumes nothing about the device. It lists all numbers that vendors use for a mechanism, and wrap-probe.ts tests
  * which of them the device has and what they do.
  */
-import type { Adapter } from '../adapter.ts';
+import type { Adapter } from '../../device/adapter.ts';
 import { PKCS11_ACTION_SPECS } from './actions/actions.ts';
-import { CKG, CKM, LUNA_CKM } from './constants.ts';
+import { CKG, CKM, LUNA_CKM } from './module/constants.ts';
 import { nativeDriver } from './native-driver.ts';
 import { oaepRule, type Pkcs11Profile } from './profile.ts';
 import { inWords } from './runbook/in-words.ts';

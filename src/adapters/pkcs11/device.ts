@@ -2,21 +2,7 @@
  * Pkcs11Device implements the interface Device for one token, and turns module errors into errors for operators. The
  * actions are in the folder actions.
  */
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Fingerprint } from '../../keys/fingerprint.ts';
-import {
-  carriesMark,
-  isKeyRef,
-  isObjectClass,
-  KEY_CLASSES,
-  type KeyRecord,
-  type KeyRef,
-  type Locator,
-} from '../../keys/key-record.ts';
-import { objectInWords } from '../../keys/other-object.ts';
-import { ActingDevice } from '../actions/acting-device.ts';
-import type { Arguments } from '../actions/action.ts';
-import { asObject } from '../actions/arguments.ts';
+
 import type {
   ChallengeKind,
   CryptRequest,
@@ -30,28 +16,43 @@ import type {
   Mark,
   OtherObject,
   StoredCertificate,
-} from '../adapter.ts';
-import type { Surroundings } from '../twin.ts';
+} from '../../device/adapter.ts';
+import { ActingDevice } from '../../device/kit/acting-device.ts';
+import type { Arguments } from '../../device/kit/action.ts';
+import { asObject } from '../../device/kit/arguments.ts';
+import type { Surroundings } from '../../device/twin.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { Fingerprint } from '../../keys/fingerprint.ts';
+import {
+  carriesMark,
+  isKeyRef,
+  isObjectClass,
+  KEY_CLASSES,
+  type KeyRecord,
+  type KeyRef,
+  type Locator,
+} from '../../keys/key-record.ts';
+import { objectInWords } from '../../keys/other-object.ts';
 import { PKCS11_ACTIONS } from './actions/actions.ts';
-import { allCertificates, repeatedCertificates } from './certificates.ts';
-import { answerChallenge, makeChallenge } from './challenge.ts';
-import { asKeyferryError } from './ckr-errors.ts';
-import { cryptData } from './data-encryption.ts';
-import { countKeys, type KeyCounts, repeatedKeys } from './duplicates.ts';
 import { fillToken } from './fill.ts';
-import { checkAndFingerprint, checkValue, fingerprintKey } from './fingerprints.ts';
-import type { KeyFacts } from './key-facts.ts';
-import { recordOf } from './key-record.ts';
-import { withLabelLimit } from './label-limit.ts';
-import { inWords, locate } from './locate.ts';
-import { parseName, put } from './object-index.ts';
-import { locateObject, loneObjects, recordOfObject } from './object-store.ts';
-import { otherObjects } from './other-objects.ts';
-import { isPair } from './pair-proof.ts';
-import { spkiOf } from './public-half.ts';
+import { asKeyferryError } from './module/ckr-errors.ts';
+import { allCertificates, repeatedCertificates } from './objects/certificates.ts';
+import { countKeys, type KeyCounts, repeatedKeys } from './objects/duplicates.ts';
+import type { KeyFacts } from './objects/key-facts.ts';
+import { recordOf } from './objects/key-record.ts';
+import { inWords, locate } from './objects/locate.ts';
+import { parseName, put } from './objects/object-index.ts';
+import { locateObject, loneObjects, recordOfObject } from './objects/object-store.ts';
+import { otherObjects } from './objects/other-objects.ts';
+import { spkiOf } from './objects/public-half.ts';
+import { hasUnnamed, isUnfinished } from './objects/unfinished.ts';
+import { answerChallenge, makeChallenge } from './operations/challenge.ts';
+import { cryptData } from './operations/data-encryption.ts';
+import { checkAndFingerprint, checkValue, fingerprintKey } from './operations/fingerprints.ts';
+import { isPair } from './operations/pair-proof.ts';
+import { withLabelLimit } from './probes/label-limit.ts';
+import { withWriteProtection } from './probes/write-protection.ts';
 import { ENUMERATION_BATCH, type Token } from './token.ts';
-import { hasUnnamed, isUnfinished } from './unfinished.ts';
-import { withWriteProtection } from './write-protection.ts';
 
 export interface Pkcs11DeviceOptions {
   readonly token: Token;

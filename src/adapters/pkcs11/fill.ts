@@ -2,18 +2,18 @@
  * Generates sample keys on a simulated device with the device's own functions. Key pairs get a self-signed certificate.
  */
 import { randomBytes } from 'node:crypto';
-import { withSignature } from '../../certificates/certificate-request.ts';
-import { certificateToSign } from '../../certificates/sample-certificate.ts';
+import type { FillRequest, PairType } from '../../device/adapter.ts';
+import { withSignature } from '../../formats/certificates/certificate-request.ts';
+import { certificateToSign } from '../../formats/certificates/sample-certificate.ts';
 import { type KeyType, labelHex } from '../../keys/key-record.ts';
-import type { FillRequest, PairType } from '../adapter.ts';
 import { ecKind, generatePair, type NewPair, pairAttributes, pairGenerator, rsaKind } from './actions/key-pair.ts';
-import { ulongAttribute } from './attribute-codec.ts';
-import { createCertificate } from './certificates.ts';
-import { CKA, CKM } from './constants.ts';
-import { CryptokiError } from './cryptoki.ts';
-import { spkiAt } from './public-half.ts';
-import { canSign, sign } from './signature.ts';
-import { templateOf } from './template.ts';
+import { ulongAttribute } from './module/attribute-codec.ts';
+import { CKA, CKM } from './module/constants.ts';
+import { CryptokiError } from './module/cryptoki.ts';
+import { createCertificate } from './objects/certificates.ts';
+import { spkiAt } from './objects/public-half.ts';
+import { templateOf } from './objects/template.ts';
+import { canSign, sign } from './operations/signature.ts';
 import { ENUMERATION_BATCH, type Token } from './token.ts';
 
 type SecretType = Exclude<FillRequest['type'], PairType>;

@@ -3,12 +3,12 @@
  * the same settings. The device host and all native code are loaded only when a device is opened.
  */
 
+import type { DeviceSettings, Driver, KeyDevice, OpenContext } from '../../device/adapter.ts';
 import { Secret } from '../../keys/secret.ts';
 import { parseDuration } from '../../schema/duration.ts';
 import { type Field, type ObjectShape, optional, program, required } from '../../schema/shape.ts';
-import type { DeviceSettings, Driver, KeyDevice, OpenContext } from '../adapter.ts';
+import type { TokenSelector } from './login/select-token.ts';
 import type { CapabilityOverrides, Pkcs11Profile } from './profile.ts';
-import type { TokenSelector } from './select-token.ts';
 
 const NAMES = { kind: 'list', of: { kind: 'string' } } as const;
 

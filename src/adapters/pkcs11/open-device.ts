@@ -4,29 +4,29 @@
  * finalises it afterwards.
  */
 
+import type { Capabilities, DeviceDescription, OpenContext, Trust } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import type { KeyType } from '../../keys/key-record.ts';
 import type { Secret } from '../../keys/secret.ts';
-import type { Capabilities, DeviceDescription, OpenContext, Trust } from '../adapter.ts';
-import { KEY_GENERATION } from './attribute-codec.ts';
-import { asKeyferryError } from './ckr-errors.ts';
-import { Connection } from './connection.ts';
-import { CKF, CKM, CKR, CKU } from './constants.ts';
-import { type Cryptoki, CryptokiError, type TokenInfo } from './cryptoki.ts';
-import { dataCiphers } from './data-encryption.ts';
 import { Pkcs11Device } from './device.ts';
-import { fingerprintMethods, probeDigest } from './fingerprints.ts';
-import { onlyDecryptsTripleDes } from './key-limits.ts';
-import type { LoginGuard } from './login.ts';
+import { Connection } from './login/connection.ts';
+import type { LoginGuard } from './login/login.ts';
+import { selectToken, type TokenSelector } from './login/select-token.ts';
+import { SessionPool } from './login/session-pool.ts';
+import { KEY_GENERATION } from './module/attribute-codec.ts';
+import { asKeyferryError } from './module/ckr-errors.ts';
+import { CKF, CKM, CKR, CKU } from './module/constants.ts';
+import { type Cryptoki, CryptokiError, type TokenInfo } from './module/cryptoki.ts';
+import { withRetriedReads } from './module/retried-reads.ts';
+import { dataCiphers } from './operations/data-encryption.ts';
+import { fingerprintMethods, probeDigest } from './operations/fingerprints.ts';
+import { findSessionKeyWay } from './operations/session-keys.ts';
+import { onlyDecryptsTripleDes } from './probes/key-limits.ts';
+import { RestrictionMemory } from './probes/restriction-memory.ts';
+import { type ResolvedWrap, resolveWrapMechanisms } from './probes/wrap-probe.ts';
 import type { CapabilityOverrides, Pkcs11Profile } from './profile.ts';
-import { RestrictionMemory } from './restriction-memory.ts';
-import { withRetriedReads } from './retried-reads.ts';
-import { selectToken, type TokenSelector } from './select-token.ts';
-import { findSessionKeyWay } from './session-keys.ts';
-import { SessionPool } from './session-pool.ts';
 import { Token } from './token.ts';
-import { type ResolvedWrap, resolveWrapMechanisms } from './wrap-probe.ts';
 
 export interface OpenPkcs11Options {
   readonly name: string;

@@ -3,9 +3,9 @@
  * device host. It says which mechanisms to try, and in which order. When a device is opened, wrap-probe.ts tests what
  * they really do.
  */
-import type { DataCipherName } from '../../encrypted-data/data-cipher.ts';
+import type { DataCipherName } from '../../formats/encrypted-data/data-cipher.ts';
 import type { WrapMechanismName } from '../../keys/wrap-mechanism.ts';
-import { CKM } from './constants.ts';
+import { CKM } from './module/constants.ts';
 
 export interface WrapRule {
   /**

@@ -2,15 +2,17 @@
  * One token that is logged in, as the actions see it: its module, its sessions, its objects, and what keyferry has
  * learnt about it.
  */
+
+import { actionsOver } from '../../device/kit/action.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Fingerprint } from '../../keys/fingerprint.ts';
 import { KEY_CLASSES, type KeyClass, type KeyRef } from '../../keys/key-record.ts';
-import { actionsOver } from '../actions/action.ts';
-import { boolAttribute, CKO_OF, hexOf, ulongAttribute } from './attribute-codec.ts';
-import { asKeyferryError, type CallContext, isGone, isUnexplained } from './ckr-errors.ts';
-import { confirmed } from './confirmed-failure.ts';
-import { RenewedLogin } from './connection.ts';
-import { CKA, ckrName } from './constants.ts';
+import { RenewedLogin } from './login/connection.ts';
+import type { SessionPool } from './login/session-pool.ts';
+import { boolAttribute, CKO_OF, hexOf, ulongAttribute } from './module/attribute-codec.ts';
+import { asKeyferryError, type CallContext, isGone, isUnexplained } from './module/ckr-errors.ts';
+import { confirmed } from './module/confirmed-failure.ts';
+import { CKA, ckrName } from './module/constants.ts';
 import {
   type Attribute,
   type AttributeReading,
@@ -18,15 +20,22 @@ import {
   CryptokiError,
   type Handle,
   type TokenInfo,
-} from './cryptoki.ts';
-import { checkValueIn, type FactsRequest, type KeyFacts, NAMING, nameIn, RecentFacts, readFacts } from './key-facts.ts';
-import { ObjectIndex, type ObjectName, parseName, put } from './object-index.ts';
+} from './module/cryptoki.ts';
+import { type PartialReading, partialReadings, UnreadAttributes } from './module/retried-reads.ts';
+import {
+  checkValueIn,
+  type FactsRequest,
+  type KeyFacts,
+  NAMING,
+  nameIn,
+  RecentFacts,
+  readFacts,
+} from './objects/key-facts.ts';
+import { ObjectIndex, type ObjectName, parseName, put } from './objects/object-index.ts';
+import type { SessionKeyWay } from './operations/session-keys.ts';
+import type { RestrictionMemory } from './probes/restriction-memory.ts';
+import type { ResolvedWrap } from './probes/wrap-probe.ts';
 import type { Pkcs11Profile } from './profile.ts';
-import type { RestrictionMemory } from './restriction-memory.ts';
-import { type PartialReading, partialReadings, UnreadAttributes } from './retried-reads.ts';
-import type { SessionKeyWay } from './session-keys.ts';
-import type { SessionPool } from './session-pool.ts';
-import type { ResolvedWrap } from './wrap-probe.ts';
 
 const NAMELESS = { type: 'other', id: '', label: '' } as const;
 

@@ -2,7 +2,7 @@
  * The adapter for the YubiHSM 2. It speaks the device's own protocol through Yubico's connector. The client is loaded
  * when a device is opened.
  */
-import type { Adapter } from '../adapter.ts';
+import type { Adapter } from '../../device/adapter.ts';
 import { YUBIHSM_ACTION_SPECS } from './actions/actions.ts';
 import { CONNECTOR_SETTINGS } from './settings.ts';
 

@@ -1,17 +1,6 @@
 /** Implements the methods of Device for one YubiHSM. The actions are in the folder actions/. */
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Fingerprint } from '../../keys/fingerprint.ts';
-import {
-  carriesMark,
-  KEY_CLASSES,
-  type KeyRecord,
-  type KeyRef,
-  type KeyType,
-  type Locator,
-} from '../../keys/key-record.ts';
-import type { ActionSpec } from '../action-spec.ts';
-import { ActingDevice } from '../actions/acting-device.ts';
-import { type Arguments, block } from '../actions/action.ts';
+
+import type { ActionSpec } from '../../device/action-spec.ts';
 import type {
   Capabilities,
   ChallengeKind,
@@ -23,7 +12,19 @@ import type {
   InventoryQuery,
   KeyDevice,
   Trust,
-} from '../adapter.ts';
+} from '../../device/adapter.ts';
+import { ActingDevice } from '../../device/kit/acting-device.ts';
+import { type Arguments, block } from '../../device/kit/action.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { Fingerprint } from '../../keys/fingerprint.ts';
+import {
+  carriesMark,
+  KEY_CLASSES,
+  type KeyRecord,
+  type KeyRef,
+  type KeyType,
+  type Locator,
+} from '../../keys/key-record.ts';
 import { YUBIHSM_ACTIONS } from './actions/actions.ts';
 import { getStorageInfo } from './commands/device.ts';
 import { getOpaque } from './commands/objects.ts';

@@ -1,6 +1,7 @@
 /** Generates sample keys on a simulated YubiHSM with the device's own commands. */
+
+import type { FillRequest } from '../../device/adapter.ts';
 import { type Curve, labelHex } from '../../keys/key-record.ts';
-import type { FillRequest } from '../adapter.ts';
 import { generateAsymmetricKey, generateSymmetricKey } from './commands/keys.ts';
 import { AES_ALGORITHM, CURVE_ALGORITHM, RSA_ALGORITHM } from './objects/key-model.ts';
 import { headerOf } from './objects/request-checks.ts';

@@ -3,11 +3,12 @@
  * refused secret is remembered and not tried again until it changes. This rule holds for all devices, although a
  * YubiHSM does not count failed logins.
  */
+
+import type { DeviceSettings, KeyDevice, OpenContext } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { parseDuration } from '../../schema/duration.ts';
 import { pemFrom, readRegularFile } from '../../storage/read-file.ts';
 import { RefusedPins } from '../../storage/refused-pins.ts';
-import type { DeviceSettings, KeyDevice, OpenContext } from '../adapter.ts';
 import { getDeviceInfo } from './commands/device.ts';
 import { type Connector, ConnectorFailure } from './connector/connector.ts';
 import { YubiHsmDevice } from './device.ts';

@@ -1,8 +1,9 @@
 /** The settings of a YubiHSM 2 in the devices file: how keyferry reaches the device, and how it logs in. */
+
+import type { DeviceSettings, OpenContext } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { Secret } from '../../keys/secret.ts';
 import { type Field, type ObjectShape, optional, path, withDefault } from '../../schema/shape.ts';
-import type { DeviceSettings, OpenContext } from '../adapter.ts';
 import { type AsymmetricLogin, type Login, passwordLogin } from './session/login.ts';
 import { objectIdOf } from './wire/object-names.ts';
 

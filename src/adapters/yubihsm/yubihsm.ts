@@ -5,9 +5,9 @@
 
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { actionsOver } from '../../device/kit/action.ts';
 import type { ErrorCode } from '../../errors/codes.ts';
 import { type ErrorDetails, KeyferryError } from '../../errors/keyferry-error.ts';
-import { actionsOver } from '../actions/action.ts';
 import type { LogEntry } from './commands/audit-log.ts';
 import type { Command } from './commands/command.ts';
 import {

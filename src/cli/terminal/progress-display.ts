@@ -4,11 +4,11 @@
  * there is no progress, because stderr is reserved for the error.
  */
 
+import type { ReadingDisplay } from '../../session/caller.ts';
 import type { Progress } from '../../workflows/engine.ts';
-import type { ReadingDisplay } from '../caller.ts';
-import type { Io } from '../io.ts';
-import { withOptions } from '../printed-commands.ts';
 import { laidOut, truncate } from './display-width.ts';
+import type { Io } from './io.ts';
+import { withOptions } from './printed-commands.ts';
 import { bytesText, count, duration } from './quantities.ts';
 
 export interface ProgressDisplay {

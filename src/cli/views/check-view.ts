@@ -1,8 +1,8 @@
 /** Shows the result of `keyferry check`. */
 import { type CheckReport, type CheckRow, checkJson } from '../../report/check-report.ts';
-import { resultLines, type Screen } from '../screen.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { count } from '../terminal/quantities.ts';
+import { resultLines, type Screen } from '../terminal/screen.ts';
 import { tableLines } from '../terminal/table.ts';
 import { LABEL, REASON_COLUMN } from './item-table.ts';
 

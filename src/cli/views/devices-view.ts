@@ -1,9 +1,9 @@
 /** Shows devices: identity, trust and capabilities, or why a device cannot be used. */
-import type { DeviceDescription, DeviceSettings } from '../../adapters/adapter.ts';
+import type { DeviceDescription, DeviceSettings } from '../../device/adapter.ts';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Screen } from '../screen.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { count } from '../terminal/quantities.ts';
+import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { failureText } from './failure-view.ts';
 

@@ -1,6 +1,6 @@
 /** Table columns and cells that the views of plans, keys and runs share. */
 import { type KeyRecord, shownLabel } from '../../keys/key-record.ts';
-import type { PlanItem } from '../../plan/model.ts';
+import type { PlanItem } from '../../plan-model/model.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Cell, Column, Paint } from '../terminal/table.ts';
 

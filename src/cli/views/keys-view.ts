@@ -1,7 +1,7 @@
 /** Shows the keys of a device. */
 import { ATTRIBUTE_NAMES, type KeyRecord, kebabName, keyKind } from '../../keys/key-record.ts';
-import { resultLines, type Screen } from '../screen.ts';
 import { quantity } from '../terminal/quantities.ts';
+import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';
 import { LABEL, labelOfKey, paintedCell, REASON_COLUMN } from './item-table.ts';

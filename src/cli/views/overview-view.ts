@@ -5,9 +5,9 @@
 import type { Place } from '../../ledger/places.ts';
 import { type Concern, type Overview, PLACES } from '../../report/overview.ts';
 import { overviewJson, placeRows } from '../../report/overview-parts.ts';
-import { resultLines, type Screen } from '../screen.ts';
 import { escapeControls, folded } from '../terminal/display-width.ts';
 import { count, quantity } from '../terminal/quantities.ts';
+import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { type Paint, tableLines } from '../terminal/table.ts';
 import { LABEL, paintedCell } from './item-table.ts';

@@ -5,8 +5,8 @@
 
 import { keyKind } from '../../keys/key-record.ts';
 import { differenceSentences } from '../../plan/differences.ts';
-import { pinnedDocument } from '../../plan/digest.ts';
 import { asksForAll } from '../../plan/missed-keys.ts';
+import { pinnedDocument } from '../../plan-model/digest.ts';
 import {
   type Plan,
   type PlanDevice,
@@ -15,13 +15,13 @@ import {
   type PlanStepLine,
   playbookFileText,
   unusedFileNotes,
-} from '../../plan/model.ts';
-import { exposureOf, nothingToDo, nounOf, sourceFate, verbsOf } from '../../plan/work.ts';
+} from '../../plan-model/model.ts';
+import { exposureOf, nothingToDo, nounOf, sourceFate, verbsOf } from '../../plan-model/work.ts';
 import { canaryName } from '../../playbook/canary-kinds.ts';
-import type { Screen } from '../screen.ts';
-import { resultLines } from '../screen.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { count, duration, quantity } from '../terminal/quantities.ts';
+import type { Screen } from '../terminal/screen.ts';
+import { resultLines } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { type Cell, type Column, tableLines } from '../terminal/table.ts';
 import { LABEL, labelOfItem, REASON_COLUMN } from './item-table.ts';

@@ -1,11 +1,11 @@
 /** Says what a rehearsal shows and what it cannot know: on the screen, and in the folder itself. */
 
 import { quoted } from '../../encoding/shell-word.ts';
-import { REHEARSAL_LIMITS, type Rehearsal, type RehearsedDevice } from '../rehearsal.ts';
-import type { Screen } from '../screen.ts';
+import { REHEARSAL_LIMITS, type Rehearsal, type RehearsedDevice } from '../../rehearsal/rehearsal.ts';
+import type { Trial } from '../../rehearsal/trials.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { duration, quantity } from '../terminal/quantities.ts';
-import type { Trial } from '../trials.ts';
+import type { Screen } from '../terminal/screen.ts';
 
 const withoutTwin = (names: readonly string[]): readonly string[] =>
   names.length === 0 ? [] : [`Not simulated, so no playbook can use them here: ${names.join(', ')}`];

@@ -1,7 +1,7 @@
 /** Shows what `keyferry rollback` will delete, what stays, and why. */
-import type { RollbackItem } from '../../workflows/rollback.ts';
-import { resultLines, type Screen } from '../screen.ts';
+import type { RollbackItem } from '../../workflows/cleanup/rollback.ts';
 import { count, quantity } from '../terminal/quantities.ts';
+import { resultLines, type Screen } from '../terminal/screen.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';
 import { LABEL, paintedCell } from './item-table.ts';
 

@@ -1,15 +1,14 @@
 /** Shows the progress of a run and its result. */
 
 import { missedCount } from '../../plan/missed-keys.ts';
-import { nothingToDo, nounOf, outcomeWord, TRIAL, verbsOf, workOf } from '../../plan/work.ts';
+import { nothingToDo, nounOf, outcomeWord, TRIAL, verbsOf, workOf } from '../../plan-model/work.ts';
 import { summaryJson } from '../../report/json.ts';
 import { HELD, isOver, nothingLeft, retryable } from '../../report/run-record.ts';
 import type { RunObserver, RunResult } from '../../workflows/engine.ts';
-import type { Screen } from '../screen.ts';
-
 import { escapeControls } from '../terminal/display-width.ts';
 import { type ProgressDisplay, phaseWords } from '../terminal/progress-display.ts';
 import { count, duration, quantity } from '../terminal/quantities.ts';
+import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { failureJson, failureText } from './failure-view.ts';
 import { labelOfItem } from './item-table.ts';

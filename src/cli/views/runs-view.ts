@@ -2,9 +2,8 @@
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import { summaryJson } from '../../report/json.ts';
 import { isOver, type RunRecord } from '../../report/run-record.ts';
-import { resultLines, type Screen } from '../screen.ts';
-
 import { count, dateTime, quantity } from '../terminal/quantities.ts';
+import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';
 import { paintedCell } from './item-table.ts';

@@ -5,7 +5,7 @@ import type { ApprovalRecord } from '../../approvals/statement.ts';
 import type { StoredItem } from '../../journal/journal.ts';
 import { keyKind } from '../../keys/key-record.ts';
 import { missedCount, missedKeys } from '../../plan/missed-keys.ts';
-import { nounOf, verbsOf, workOf } from '../../plan/work.ts';
+import { nounOf, verbsOf, workOf } from '../../plan-model/work.ts';
 import { itemJson, summaryJson } from '../../report/json.ts';
 import type { Overview } from '../../report/overview.ts';
 import {
@@ -18,11 +18,10 @@ import {
   verificationsOf,
 } from '../../report/run-record.ts';
 import type { Progress } from '../../workflows/engine.ts';
-import { resultLines, type Screen } from '../screen.ts';
-
 import { escapeControls } from '../terminal/display-width.ts';
 import type { ProgressDisplay } from '../terminal/progress-display.ts';
 import { count, dateTime, duration, quantity } from '../terminal/quantities.ts';
+import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';
 import { approvalJson, approvalLine } from './approval-view.ts';

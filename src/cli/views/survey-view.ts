@@ -1,15 +1,15 @@
 /** Shows a survey: a summary that fits on a screen, or every key as a page, CSV or JSON. */
 
 import { createHash } from 'node:crypto';
-import type { BoundDevice } from '../../adapters/adapter.ts';
-import { groupBy } from '../../collections/lists-by-key.ts';
+import type { BoundDevice } from '../../device/adapter.ts';
 import { keyKind, shownLabel } from '../../keys/key-record.ts';
-import { SURVEY_ROUTES, type SurveyedKey, type SurveyRoute } from '../../plan/survey.ts';
+import { groupBy } from '../../lists-by-key.ts';
 import { type CsvColumns, csvHeading, csvLine } from '../../report/csv.ts';
-import { resultLines, type Screen } from '../screen.ts';
-import type { SurveyCommand } from '../survey-commands.ts';
+import { SURVEY_ROUTES, type SurveyedKey, type SurveyRoute } from '../../survey/survey.ts';
+import type { SurveyCommand } from '../../survey/survey-commands.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { count, quantity } from '../terminal/quantities.ts';
+import { resultLines, type Screen } from '../terminal/screen.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';
 import { keyJson } from './keys-view.ts';
 
@@ -144,7 +144,7 @@ async function* htmlLines(result: SurveyResult): AsyncIterable<string> {
   const { source, targets, keys } = result;
   const list = createHash('sha256');
   for (const line of csvLines(result)) list.update(`${line}\n`);
-  const { surveyPage } = await import('../../report/survey-page.ts');
+  const { surveyPage } = await import('../../survey/survey-page.ts');
   yield* surveyPage({
     device: source.description,
     targets: targets.map((each) => each.settings.name),

@@ -1,7 +1,7 @@
 /** Shows which playbooks are valid. Problems are the result of this command, so they go to stdout. */
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Screen } from '../screen.ts';
 import { escapeControls } from '../terminal/display-width.ts';
+import type { Screen } from '../terminal/screen.ts';
 import { failureText } from './failure-view.ts';
 
 export interface CheckedPlaybook {

@@ -1,10 +1,10 @@
 /** Shows the result of `keyferry verify`. */
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { VerifiedCounts } from '../../journal/entry.ts';
-import { countVerdict, NONE_VERIFIED, type VerifiedItem, verdictOf } from '../../workflows/verify-run.ts';
-import { resultLines, type Screen } from '../screen.ts';
+import { countVerdict, NONE_VERIFIED, type VerifiedItem, verdictOf } from '../../workflows/checks/verify-run.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { count, quantity } from '../terminal/quantities.ts';
+import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { tableLines } from '../terminal/table.ts';
 import { LABEL, paintedCell, REASON_COLUMN } from './item-table.ts';

@@ -3,7 +3,7 @@
  * database was restored from an older backup, it gets its lost entries back from here.
  */
 import { join } from 'node:path';
-import type { PlanItem } from '../../plan/model.ts';
+import type { PlanItem } from '../../plan-model/model.ts';
 import { openSqlite, type SqliteDatabase } from '../../storage/sqlite.ts';
 import type { Entry } from '../entry.ts';
 import { type GroupEffect, GroupWriter, openForWriting } from '../sqlite/commit-group.ts';

@@ -1,5 +1,5 @@
 /** The JSON text of a journal entry, as it is stored. */
-import type { Outputs } from '../../adapters/adapter.ts';
+import type { Outputs } from '../../device/adapter.ts';
 import type { Entry } from '../entry.ts';
 
 /** Outputs may contain bytes. In JSON they are written as `{"$bytes": base64}`. */

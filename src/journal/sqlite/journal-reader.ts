@@ -3,7 +3,7 @@
  * while the caller works, and the run's owner can commit at any time. All returned data is on disk.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { PlanItem } from '../../plan/model.ts';
+import type { PlanItem } from '../../plan-model/model.ts';
 import type { SqliteDatabase, SqliteRow, SqliteStatement, SqliteValue } from '../../storage/sqlite.ts';
 import type { Entry, ItemState } from '../entry.ts';
 import type { Counts, ItemOrder, ItemRange, Journal, SkippedBy, StoredEntry, StoredItem } from '../journal.ts';

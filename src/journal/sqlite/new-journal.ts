@@ -8,7 +8,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { PlanItem } from '../../plan/model.ts';
+import type { PlanItem } from '../../plan-model/model.ts';
 import { openSqlite, type SqliteDatabase, stateError } from '../../storage/sqlite.ts';
 import { createPrivateFile, fileError, pathExists, publishFile } from '../../storage/write-file.ts';
 import type { Entry } from '../entry.ts';

@@ -9,7 +9,7 @@
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { PlanItem } from '../../plan/model.ts';
+import type { PlanItem } from '../../plan-model/model.ts';
 import { openSqlite } from '../../storage/sqlite.ts';
 import { fileError, pathExists } from '../../storage/write-file.ts';
 import type { Entry, ItemState } from '../entry.ts';

@@ -1,7 +1,7 @@
 /** Says what depends on a key that is about to go, and has no other way: files, or a key service. */
 import { existsSync } from 'node:fs';
-import type { BoundDevice } from '../../adapters/adapter.ts';
-import { whyChangedUnreadable } from '../../adapters/files/changed-file.ts';
+import type { BoundDevice } from '../../device/adapter.ts';
+import { whyChangedUnreadable } from '../../device/files/changed-file.ts';
 import {
   isFile,
   originalPath,
@@ -9,8 +9,8 @@ import {
   resultPath,
   stateOf,
   statIfThere,
-} from '../../adapters/files/reencrypted-file.ts';
-import { whyUnreadable } from '../../adapters/files/result-proof.ts';
+} from '../../device/files/reencrypted-file.ts';
+import { whyUnreadable } from '../../device/files/result-proof.ts';
 import { type Locator, locatorName } from '../../keys/key-record.ts';
 import { isOff } from '../entry.ts';
 import type { Ledger } from '../ledger.ts';

@@ -2,11 +2,11 @@
  * Finds the keys of a device that may be the copy of a key, by name or by material. Each list is read once, when it is
  * first needed. It only suggests keys: the gate reads each of them again before it relies on one.
  */
-import type { BoundDevice, OtherObject } from '../../adapters/adapter.ts';
-import { addTo, groupBy } from '../../collections/lists-by-key.ts';
+import type { BoundDevice, OtherObject } from '../../device/adapter.ts';
 import type { Locator } from '../../keys/key-record.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
-import { plannedLocator } from '../../plan/digest.ts';
+import { addTo, groupBy } from '../../lists-by-key.ts';
+import { plannedLocator } from '../../plan-model/digest.ts';
 import { type Material, refOn, saltBytes } from './material.ts';
 
 type Keys = ReadonlyMap<string, readonly Locator[]>;

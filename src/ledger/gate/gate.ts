@@ -12,9 +12,9 @@
  *
  * All answers are the end of a sentence about the key or file. A call that fails is no answer, so its error is thrown.
  */
-import type { BoundDevice } from '../../adapters/adapter.ts';
-import { readsOriginal } from '../../adapters/files/changed-file.ts';
-import { readRecord } from '../../adapters/files/reencrypted-file.ts';
+import type { BoundDevice } from '../../device/adapter.ts';
+import { readsOriginal } from '../../device/files/changed-file.ts';
+import { readRecord } from '../../device/files/reencrypted-file.ts';
 import { canReadData, isOtherKcv, type KeyRecord, type KeyRef, usesIn } from '../../keys/key-record.ts';
 import { isOff } from '../entry.ts';
 import type { Ledger } from '../ledger.ts';

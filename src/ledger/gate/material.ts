@@ -1,6 +1,6 @@
 /** Asks devices whether their keys have certain material now. Nothing here trusts a name. */
 import { randomBytes } from 'node:crypto';
-import type { BoundDevice, ChallengeKind } from '../../adapters/adapter.ts';
+import type { BoundDevice, ChallengeKind } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type Fingerprint, sameFingerprint } from '../../keys/fingerprint.ts';
 import type { KeyRecord, KeyRef, Locator } from '../../keys/key-record.ts';

@@ -3,7 +3,7 @@
  * longer compute a fingerprint, so then the records count: first that of the step that switched it off, then that of
  * the move, and at last the check value that the device shows.
  */
-import type { BoundDevice } from '../../adapters/adapter.ts';
+import type { BoundDevice } from '../../device/adapter.ts';
 import { FINGERPRINT_METHODS, type FingerprintMethod, sameFingerprint } from '../../keys/fingerprint.ts';
 import { isOtherKcv, type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../../keys/key-record.ts';
 import type { Arrival, KeyEntry, Mark } from '../entry.ts';

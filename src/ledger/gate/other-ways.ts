@@ -2,7 +2,7 @@
  * Looks for another way to an old key on the devices that are open: a usable copy, a receipt from another site, or a
  * successor. Every key that it relies on is read just now.
  */
-import type { BoundDevice } from '../../adapters/adapter.ts';
+import type { BoundDevice } from '../../device/adapter.ts';
 import { type KeyRecord, type Locator, locatorName, type Usage, usesIn } from '../../keys/key-record.ts';
 import { namesOf } from '../../keys/restrictions.ts';
 import type { Arrival } from '../entry.ts';

@@ -4,8 +4,8 @@
  */
 import { createPublicKey, sign } from 'node:crypto';
 import type { AttestationStatement } from '../../adapters/cloudhsm/admin/admin-tool.ts';
-import { keyTypeOf } from '../../adapters/pkcs11/attribute-codec.ts';
-import { CKO } from '../../adapters/pkcs11/constants.ts';
+import { keyTypeOf } from '../../adapters/pkcs11/module/attribute-codec.ts';
+import { CKO } from '../../adapters/pkcs11/module/constants.ts';
 import { canonicalJson } from '../../encoding/canonical-json.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
 import { FLAG } from '../pkcs11/attributes.ts';

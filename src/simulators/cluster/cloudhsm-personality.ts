@@ -3,7 +3,7 @@
  * limits. Where no source gives the vendor's return value, the simulator uses the closest one in the standard.
  */
 import { CLOUDHSM_CKM, CLOUDHSM_PROFILE } from '../../adapters/cloudhsm/profile.ts';
-import { CKA, CKF_MECHANISM, CKK, CKM, CKO, CKR } from '../../adapters/pkcs11/constants.ts';
+import { CKA, CKF_MECHANISM, CKK, CKM, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
 import type { PersonalityOptions } from '../pkcs11/driver.ts';
 import { ECDSA_MECHANISMS, type MechanismRow, mechanismsWithout, vendorAesWrap } from '../pkcs11/mechanism-table.ts';
 import {

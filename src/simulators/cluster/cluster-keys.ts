@@ -3,7 +3,7 @@
  * handle of a key are vendor-defined attributes that nobody can read. Management tools can change attributes on a
  * single node. `onNode` returns a key with the changes of one node.
  */
-import { CKA, CKO, CKR } from '../../adapters/pkcs11/constants.ts';
+import { CKA, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
 import { attributeRow } from '../pkcs11/attributes.ts';
 import { Refusal } from '../pkcs11/direct-cryptoki.ts';
 import type { Partition } from '../pkcs11/partition.ts';

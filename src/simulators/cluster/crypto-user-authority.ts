@@ -4,7 +4,7 @@
  * calls go to the first HSM that is up. The real library distributes its calls over all HSMs, so differences between
  * HSMs show more often there. The delay with which real keys reach the other HSMs is not simulated.
  */
-import { CKF, CKR } from '../../adapters/pkcs11/constants.ts';
+import { CKF, CKR } from '../../adapters/pkcs11/module/constants.ts';
 import { FLAG } from '../pkcs11/attributes.ts';
 import { refuse } from '../pkcs11/direct-cryptoki.ts';
 import { copyOf, type SimulatedObject } from '../pkcs11/simulated-object.ts';

@@ -3,7 +3,7 @@
  * user. With `nodes`, it simulates a cluster whose users, sharing and quorum are managed through the same actions that
  * drive the vendor's tool.
  */
-import type { Driver, KeyDevice } from '../../adapters/adapter.ts';
+
 import { ToolRefusal } from '../../adapters/cloudhsm/admin/admin-tool.ts';
 import { administeredDevice } from '../../adapters/cloudhsm/admin/administered-device.ts';
 import { Administration, type NodeAgreement } from '../../adapters/cloudhsm/admin/administration.ts';
@@ -16,6 +16,7 @@ import {
   rememberingSecrets,
 } from '../../adapters/cloudhsm/admin/settings.ts';
 import { CLOUDHSM_PROFILE } from '../../adapters/cloudhsm/profile.ts';
+import type { Driver, KeyDevice } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { optional, path, withDefault } from '../../schema/shape.ts';
 import { type ModuleRequest, openSimulated, SIMULATED_SETTINGS, type SourcedModule } from '../pkcs11/driver.ts';

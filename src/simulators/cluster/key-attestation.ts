@@ -4,8 +4,8 @@
  */
 import { randomBytes, type X509Certificate } from 'node:crypto';
 import { statSync } from 'node:fs';
-import type { KeyDevice } from '../../adapters/adapter.ts';
 import type { KeyAttestation } from '../../adapters/cloudhsm/admin/admin-tool.ts';
+import type { KeyDevice } from '../../device/adapter.ts';
 import type { ErrorCode } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { KeyRef } from '../../keys/key-record.ts';

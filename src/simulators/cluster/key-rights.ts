@@ -4,7 +4,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import { CKA, CKK } from '../../adapters/pkcs11/constants.ts';
+import { CKA, CKK } from '../../adapters/pkcs11/module/constants.ts';
 import { attributeRow, CLASS_BIT, FLAG } from '../pkcs11/attributes.ts';
 import { Refusal } from '../pkcs11/direct-cryptoki.ts';
 import { has, readAttribute, type SimulatedObject } from '../pkcs11/simulated-object.ts';

@@ -2,7 +2,7 @@
  * A management session on one HSM of the cluster: who is logged in, what each type of user may do, and which keys the
  * user may use. Refusals have the vendor's error number only where a document gives it.
  */
-import { CKA } from '../../adapters/pkcs11/constants.ts';
+import { CKA } from '../../adapters/pkcs11/module/constants.ts';
 import type { SimulatedObject } from '../pkcs11/simulated-object.ts';
 import { type Attestation, signStatement } from './attestation.ts';
 import {

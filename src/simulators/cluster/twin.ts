@@ -11,7 +11,7 @@ import type {
   TwinBuilder,
   TwinKey,
   TwinOriginal,
-} from '../../adapters/twin.ts';
+} from '../../device/twin.ts';
 import { newKeyPair } from '../../keys/new-key-pair.ts';
 import { objectLike, PKCS11_TWIN, storeObjects } from '../pkcs11/twin.ts';
 import { seededRandom } from '../planned-faults.ts';

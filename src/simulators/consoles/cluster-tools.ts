@@ -2,8 +2,8 @@
  * Code that the simulated tools for a cluster share: opening the cluster (a device from the devices file, or a
  * temporary one in memory), and the tables and names with which the tools show users, certificates and key attributes.
  */
-import { CKA } from '../../adapters/pkcs11/constants.ts';
-import { decodeTemplate } from '../../adapters/pkcs11/nested-template.ts';
+import { CKA } from '../../adapters/pkcs11/module/constants.ts';
+import { decodeTemplate } from '../../adapters/pkcs11/module/nested-template.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { HSM_TYPES } from '../cluster/cloudhsm-personality.ts';
 import { type HsmCertificates, HsmRefusal, type HsmUser, type SimulatedCluster } from '../cluster/cluster.ts';

@@ -2,7 +2,7 @@
  * The interface of a simulated vendor tool. Output has the vendor's words where a source shows them. All other messages
  * are marked as keyferry's own, so that nobody takes them for the vendor's.
  */
-import type { DeviceSettings } from '../../adapters/adapter.ts';
+import type { DeviceSettings } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Secret } from '../../keys/secret.ts';
 import type { SimulatedCluster } from '../cluster/cluster.ts';

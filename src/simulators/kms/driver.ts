@@ -3,7 +3,6 @@
  * socket.
  */
 import type { KMSClientConfig } from '@aws-sdk/client-kms';
-import type { DeviceSettings, Driver } from '../../adapters/adapter.ts';
 import type { OpenedTransport } from '../../adapters/kms/open-device.ts';
 import {
   ACCOUNT,
@@ -15,6 +14,7 @@ import {
   SHARED_SETTINGS,
 } from '../../adapters/kms/settings.ts';
 import type { ClientOptions } from '../../adapters/kms/transport.ts';
+import type { DeviceSettings, Driver } from '../../device/adapter.ts';
 import { type ObjectShape, optional, withDefault } from '../../schema/shape.ts';
 import { FAULT_SEED } from '../planned-faults.ts';
 import { STATE_SETTING } from '../state-file.ts';

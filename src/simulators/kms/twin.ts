@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { KEY_SPECS, type KeyUsage, SPEC_BY_CURVE, specModel } from '../../adapters/kms/key-model.ts';
 import { ATTEMPT_TAG, SOURCE_TAG, sourceDigest, type Tags } from '../../adapters/kms/key-tags.ts';
 import { DEFAULT_QUOTAS } from '../../adapters/kms/settings.ts';
-import type { KmsKeySurroundings, TwinBuilder, TwinCopy, TwinKey, TwinOriginal } from '../../adapters/twin.ts';
+import type { KmsKeySurroundings, TwinBuilder, TwinCopy, TwinKey, TwinOriginal } from '../../device/twin.ts';
 import { type KeyRecord as DeviceKey, labelText } from '../../keys/key-record.ts';
 import { seededRandom } from '../planned-faults.ts';
 import type { Place } from './arn.ts';

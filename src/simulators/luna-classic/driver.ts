@@ -2,9 +2,10 @@
  * The driver `simulated` of the adapter luna-classic: one partition, or an HA group with `ha-members` partitions.
  * Where Luna's behaviour is not known, the simulator follows the PKCS#11 standard.
  */
-import type { DeviceSettings, Driver } from '../../adapters/adapter.ts';
+
 import { LUNA_CLASSIC_PROFILE } from '../../adapters/luna-classic/profile.ts';
-import { CKA, CKM, CKO, LUNA_CKM } from '../../adapters/pkcs11/constants.ts';
+import { CKA, CKM, CKO, LUNA_CKM } from '../../adapters/pkcs11/module/constants.ts';
+import type { DeviceSettings, Driver } from '../../device/adapter.ts';
 import { optional } from '../../schema/shape.ts';
 import { openSimulated, type PersonalityOptions, SIMULATED_SETTINGS, type SimulatedDevice } from '../pkcs11/driver.ts';
 import { type MechanismRow, mechanismsWithout, vendorAesWrap } from '../pkcs11/mechanism-table.ts';

@@ -1,7 +1,7 @@
 /** AES-GCM to wrap keys and to encrypt data, with the parameters of its PKCS#11 mechanisms. */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
-import { CKR } from '../../adapters/pkcs11/constants.ts';
-import type { Mechanism } from '../../adapters/pkcs11/cryptoki.ts';
+import { CKR } from '../../adapters/pkcs11/module/constants.ts';
+import type { Mechanism } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { refuse } from './direct-cryptoki.ts';
 import type { MechanismRow } from './mechanism-table.ts';
 

@@ -2,7 +2,7 @@
  * The attributes of simulated keys and certificates: their types, the rules for changing them, and how their values are
  * encoded.
  */
-import { CKA, CKO } from '../../adapters/pkcs11/constants.ts';
+import { CKA, CKO } from '../../adapters/pkcs11/module/constants.ts';
 import type { Way } from './personality.ts';
 
 /**

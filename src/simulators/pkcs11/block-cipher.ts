@@ -3,8 +3,8 @@
  * 3DES. Node 20 has no `des-ecb`. Its `des-ede3` is three-key 3DES in ECB mode.
  */
 import { constants, createCipheriv, createDecipheriv, type KeyObject, privateDecrypt } from 'node:crypto';
-import { CKR } from '../../adapters/pkcs11/constants.ts';
-import type { Mechanism } from '../../adapters/pkcs11/cryptoki.ts';
+import { CKR } from '../../adapters/pkcs11/module/constants.ts';
+import type { Mechanism } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { refuse } from './direct-cryptoki.ts';
 
 export type Cipher = 'aes' | 'des3';

@@ -4,8 +4,8 @@
  */
 import { generateKeyPair, type KeyObject, randomBytes } from 'node:crypto';
 import { promisify } from 'node:util';
-import { CKA, CKK, CKO, CKR } from '../../adapters/pkcs11/constants.ts';
-import type { Attribute } from '../../adapters/pkcs11/cryptoki.ts';
+import { CKA, CKK, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
+import type { Attribute } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { CURVE_PARAMETERS, curveOfParameters } from '../../keys/curve.ts';
 import { CURVES, type NamedCurve } from '../../keys/key-record.ts';
 import { readUlong } from './attributes.ts';

@@ -2,8 +2,8 @@
  * The Cryptoki port as the simulated module implements it, and the error with which the module refuses a call.
  * Only slow functions return promises, because the simulated consoles need most results directly.
  */
-import { ckrName } from '../../adapters/pkcs11/constants.ts';
-import { type Cryptoki, CryptokiError } from '../../adapters/pkcs11/cryptoki.ts';
+import { ckrName } from '../../adapters/pkcs11/module/constants.ts';
+import { type Cryptoki, CryptokiError } from '../../adapters/pkcs11/module/cryptoki.ts';
 
 type Slow = 'encrypt' | 'decrypt' | 'sign' | 'C_GenerateKey' | 'C_GenerateKeyPair' | 'C_WrapKey' | 'C_UnwrapKey';
 

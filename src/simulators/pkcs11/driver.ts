@@ -5,10 +5,10 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { DeviceSettings, Driver, KeyDevice, OpenContext } from '../../adapters/adapter.ts';
 import { NEUTRAL_PROFILE } from '../../adapters/pkcs11/adapter.ts';
-import { CKO } from '../../adapters/pkcs11/constants.ts';
-import { createLoginGuard } from '../../adapters/pkcs11/login.ts';
+import { createLoginGuard } from '../../adapters/pkcs11/login/login.ts';
+import { CKO } from '../../adapters/pkcs11/module/constants.ts';
+import { tracedModule } from '../../adapters/pkcs11/module/traced-module.ts';
 import {
   CAPABILITIES_SHAPE,
   readCapabilities,
@@ -18,7 +18,7 @@ import {
 } from '../../adapters/pkcs11/native-driver.ts';
 import { openPkcs11Device } from '../../adapters/pkcs11/open-device.ts';
 import type { CapabilityOverrides, Pkcs11Profile } from '../../adapters/pkcs11/profile.ts';
-import { tracedModule } from '../../adapters/pkcs11/traced-module.ts';
+import type { DeviceSettings, Driver, KeyDevice, OpenContext } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { Secret } from '../../keys/secret.ts';
 import { type ObjectShape, optional } from '../../schema/shape.ts';

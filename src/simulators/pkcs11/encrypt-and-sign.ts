@@ -2,8 +2,8 @@
  * C_Encrypt, C_Decrypt and C_Sign for each mechanism: ECB, CBC, CMAC, HMAC, RSA and ECDSA. Only single-part operations.
  */
 import { constants, createHmac, privateEncrypt, publicEncrypt, sign } from 'node:crypto';
-import { CKK, CKO, CKR } from '../../adapters/pkcs11/constants.ts';
-import type { Mechanism } from '../../adapters/pkcs11/cryptoki.ts';
+import { CKK, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
+import type { Mechanism } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { decryptGcm, encryptGcm, gcmParameter } from './aes-gcm.ts';
 import { BLOCK_BYTES, type Cipher, cbc, cmac, type Direction, ecb, initialisationVector } from './block-cipher.ts';
 import type { CryptoPool } from './crypto-pool.ts';

@@ -2,7 +2,7 @@
  * Carries out planned faults in a simulated PKCS#11 module. Functions have their names from the standard. `C_Encrypt`
  * also covers C_EncryptInit and C_EncryptUpdate.
  */
-import { CKR } from '../../adapters/pkcs11/constants.ts';
+import { CKR } from '../../adapters/pkcs11/module/constants.ts';
 import { required } from '../../schema/shape.ts';
 import { type FaultPlan as AnyFaultPlan, FaultChooser, faultsSetting, type PlannedFault } from '../planned-faults.ts';
 import { refuse } from './direct-cryptoki.ts';

@@ -3,9 +3,10 @@
  * the device host. The simulated module runs in this process and must not block it, so its calls fail immediately. This
  * wrapper delays their errors until the time at which a device host would have ended the module.
  */
-import { deviceOver, methodsOf } from '../../adapters/actions/device-methods.ts';
-import type { KeyDevice } from '../../adapters/adapter.ts';
+
 import { PKCS11_ACTION_SPECS } from '../../adapters/pkcs11/actions/actions.ts';
+import type { KeyDevice } from '../../device/adapter.ts';
+import { deviceOver, methodsOf } from '../../device/kit/device-methods.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 
 /** `hang` resolves when the hang ends. It is null while the module answers. */

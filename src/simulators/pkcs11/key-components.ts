@@ -3,8 +3,8 @@
  * node:crypto. The conversion goes through JWK, which has the same components in base64url.
  */
 import { createPrivateKey, createPublicKey, type JsonWebKey, type KeyObject, sign, verify } from 'node:crypto';
-import { CKA, CKK, CKO } from '../../adapters/pkcs11/constants.ts';
-import type { Attribute, Handle } from '../../adapters/pkcs11/cryptoki.ts';
+import { CKA, CKK, CKO } from '../../adapters/pkcs11/module/constants.ts';
+import type { Attribute, Handle } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { curveOfParameters, ecFromSpki, isDerPoint, parametersOf, spkiFromPoint } from '../../keys/curve.ts';
 import { CURVES } from '../../keys/key-record.ts';
 import { spkiFromPem } from '../../keys/public-key.ts';

@@ -1,5 +1,5 @@
 /** The mechanisms that simulated devices can have, with their key sizes and the operation that each performs. */
-import { CKK, CKM, CKF_MECHANISM as F } from '../../adapters/pkcs11/constants.ts';
+import { CKK, CKM, CKF_MECHANISM as F } from '../../adapters/pkcs11/module/constants.ts';
 
 /**
  * The operation that a mechanism performs. It cannot be derived from the CKM_… number, because two vendors may use the

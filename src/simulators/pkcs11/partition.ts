@@ -1,6 +1,6 @@
 /** The contents of one token: its PINs with their failure counters, and its objects. */
 import { createHash, randomBytes } from 'node:crypto';
-import { CKA, CKR } from '../../adapters/pkcs11/constants.ts';
+import { CKA, CKR } from '../../adapters/pkcs11/module/constants.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { StateFile, type StateValue } from '../state-file.ts';
 import { refuse } from './direct-cryptoki.ts';

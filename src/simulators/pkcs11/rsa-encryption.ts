@@ -1,7 +1,7 @@
 /** RSA encryption with OAEP and PKCS#1 v1.5, to wrap keys and to encrypt data. */
 import { constants, publicEncrypt } from 'node:crypto';
-import { CKG, CKM } from '../../adapters/pkcs11/constants.ts';
-import type { Mechanism } from '../../adapters/pkcs11/cryptoki.ts';
+import { CKG, CKM } from '../../adapters/pkcs11/module/constants.ts';
+import type { Mechanism } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { refuse } from './direct-cryptoki.ts';
 import type { MechanismRow } from './mechanism-table.ts';
 import { asymmetricKey, type SimulatedObject } from './simulated-object.ts';

@@ -1,6 +1,6 @@
 /** The open PKCS#11 sessions of one process, and the logins that belong to their tokens. */
-import { CKF, CKR, CKU } from '../../adapters/pkcs11/constants.ts';
-import type { Authorise, Handle, SlotId, TokenInfo } from '../../adapters/pkcs11/cryptoki.ts';
+import { CKF, CKR, CKU } from '../../adapters/pkcs11/module/constants.ts';
+import type { Authorise, Handle, SlotId, TokenInfo } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { FLAG } from './attributes.ts';
 import { refuse } from './direct-cryptoki.ts';
 import { has } from './simulated-object.ts';

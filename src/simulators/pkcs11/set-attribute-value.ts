@@ -2,8 +2,8 @@
  * C_SetAttributeValue: which attributes may change, in which direction and by whom (pkcs11-base v2.40 §4.1.1, §4.4 and
  * the key tables).
  */
-import { CKA, CKR } from '../../adapters/pkcs11/constants.ts';
-import type { Attribute } from '../../adapters/pkcs11/cryptoki.ts';
+import { CKA, CKR } from '../../adapters/pkcs11/module/constants.ts';
+import type { Attribute } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { type AttributeRow, attributeRow, CLASS_BIT, FLAG } from './attributes.ts';
 import { refuse } from './direct-cryptoki.ts';
 import type { Personality } from './personality.ts';

@@ -5,7 +5,7 @@
  * derivation, multi-part operations and read-only sessions.
  */
 import { randomBytes } from 'node:crypto';
-import { CKA, CKF_MECHANISM, CKR } from '../../adapters/pkcs11/constants.ts';
+import { CKA, CKF_MECHANISM, CKR } from '../../adapters/pkcs11/module/constants.ts';
 import type {
   Attribute,
   AttributeReading,
@@ -15,7 +15,7 @@ import type {
   MechanismInfo,
   SlotId,
   TokenInfo,
-} from '../../adapters/pkcs11/cryptoki.ts';
+} from '../../adapters/pkcs11/module/cryptoki.ts';
 import { seededRandom } from '../planned-faults.ts';
 import { FLAG } from './attributes.ts';
 import { type CreationContext, checkPair, createFromTemplate, generateSecret, makePair } from './create-key.ts';

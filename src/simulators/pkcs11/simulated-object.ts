@@ -1,6 +1,6 @@
 /** A key or certificate on a simulated device, and the attribute values that C_GetAttributeValue returns for it. */
 import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
-import { CKA, CKK, CKO } from '../../adapters/pkcs11/constants.ts';
+import { CKA, CKK, CKO } from '../../adapters/pkcs11/module/constants.ts';
 import { attributeRow, boolValue, CLASS_BIT, FLAG, readUlong, ulongValue, type ValueList } from './attributes.ts';
 import { ecb } from './block-cipher.ts';
 import { privateComponent, RSA_SECRETS } from './key-components.ts';

@@ -3,8 +3,8 @@
  * and their handles. An HA slot has its own handles. Objects created through it are stored on every member, and the
  * objects of all members are visible.
  */
-import { CKA, CKR } from '../../adapters/pkcs11/constants.ts';
-import type { Attribute, Handle } from '../../adapters/pkcs11/cryptoki.ts';
+import { CKA, CKR } from '../../adapters/pkcs11/module/constants.ts';
+import type { Attribute, Handle } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { FLAG, readUlong, sameBytes } from './attributes.ts';
 import { refuse } from './direct-cryptoki.ts';
 import type { HandleSpace, Partition } from './partition.ts';

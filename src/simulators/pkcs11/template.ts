@@ -5,9 +5,9 @@
  * CKR_TEMPLATE_INCONSISTENT if two values contradict each other, CKR_TEMPLATE_INCOMPLETE if an attribute is missing.
  */
 import { randomBytes } from 'node:crypto';
-import { CKA, CKK, CKO, CKR } from '../../adapters/pkcs11/constants.ts';
-import type { Attribute } from '../../adapters/pkcs11/cryptoki.ts';
-import { decodeTemplate } from '../../adapters/pkcs11/nested-template.ts';
+import { CKA, CKK, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
+import type { Attribute } from '../../adapters/pkcs11/module/cryptoki.ts';
+import { decodeTemplate } from '../../adapters/pkcs11/module/nested-template.ts';
 import {
   type AttributeRow,
   attributeRow,

@@ -3,13 +3,13 @@
  * of PKCS#11 sets attributes such as CKA_LOCAL, and because a token can have keys that nobody could create on it today.
  */
 import { createPrivateKey, createPublicKey } from 'node:crypto';
-import { bytesOf, CKA_OF, CKO_OF, ckkOf, ulongBytes } from '../../adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKO } from '../../adapters/pkcs11/constants.ts';
-import { numberOfAlgorithm } from '../../adapters/pkcs11/key-algorithms.ts';
-import { restrictionAttributes } from '../../adapters/pkcs11/restrictions.ts';
-import type { TwinBuilder, TwinDevice, TwinKey, TwinOriginal } from '../../adapters/twin.ts';
-import { certificateFields } from '../../certificates/certificate-fields.ts';
-import type { Certificate } from '../../certificates/certificates.ts';
+import { bytesOf, CKA_OF, CKO_OF, ckkOf, ulongBytes } from '../../adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKO } from '../../adapters/pkcs11/module/constants.ts';
+import { numberOfAlgorithm } from '../../adapters/pkcs11/objects/key-algorithms.ts';
+import { restrictionAttributes } from '../../adapters/pkcs11/objects/restrictions.ts';
+import type { TwinBuilder, TwinDevice, TwinKey, TwinOriginal } from '../../device/twin.ts';
+import { certificateFields } from '../../formats/certificates/certificate-fields.ts';
+import type { Certificate } from '../../formats/certificates/certificates.ts';
 import { ATTRIBUTE_NAMES, type KeyRecord } from '../../keys/key-record.ts';
 import { HIDDEN } from '../../keys/restrictions.ts';
 import { seededRandom } from '../planned-faults.ts';

@@ -2,9 +2,9 @@
  * C_WrapKey and C_UnwrapKey: which key may wrap which other key. Where the standard does not define the order of the
  * checks, the simulator uses the order of SoftHSM 2.6.1.
  */
-import { CKA, CKK, CKO, CKR } from '../../adapters/pkcs11/constants.ts';
-import type { Attribute, Handle, Mechanism } from '../../adapters/pkcs11/cryptoki.ts';
-import { decodeTemplate } from '../../adapters/pkcs11/nested-template.ts';
+import { CKA, CKK, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
+import type { Attribute, Handle, Mechanism } from '../../adapters/pkcs11/module/cryptoki.ts';
+import { decodeTemplate } from '../../adapters/pkcs11/module/nested-template.ts';
 import { FLAG, readUlong, sameBytes } from './attributes.ts';
 import { type CreationContext, curveIn } from './create-key.ts';
 import type { CryptoPool } from './crypto-pool.ts';

@@ -1,7 +1,7 @@
 /** Wraps and unwraps key material with each mechanism. wrap-key.ts decides whether a key may be wrapped. */
 import { randomBytes } from 'node:crypto';
-import { CKR } from '../../adapters/pkcs11/constants.ts';
-import type { Mechanism } from '../../adapters/pkcs11/cryptoki.ts';
+import { CKR } from '../../adapters/pkcs11/module/constants.ts';
+import type { Mechanism } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { unwrapKw, unwrapKwPkcs5, unwrapKwp, wrapKw, wrapKwPkcs5, wrapKwp } from '../../keys/aes-key-wrap.ts';
 import { encryptGcm, gcmParameter, unwrapGcm } from './aes-gcm.ts';
 import { cbc, initialisationVector } from './block-cipher.ts';

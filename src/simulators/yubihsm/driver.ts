@@ -3,9 +3,9 @@
  * connector would carry.
  */
 import { createHash } from 'node:crypto';
-import type { DeviceSettings, Driver } from '../../adapters/adapter.ts';
 import type { Connector } from '../../adapters/yubihsm/connector/connector.ts';
 import { LOGIN_SETTINGS, readNumber, readText } from '../../adapters/yubihsm/settings.ts';
+import type { DeviceSettings, Driver } from '../../device/adapter.ts';
 import { type ObjectShape, optional, withDefault } from '../../schema/shape.ts';
 import { FAULT_SEED } from '../planned-faults.ts';
 import { STATE_SETTING } from '../state-file.ts';

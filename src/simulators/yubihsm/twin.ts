@@ -1,5 +1,5 @@
 /** Makes a simulated YubiHSM look like a real one. Its only authentication key is that of the factory. */
-import type { TwinBuilder, TwinKey, TwinOriginal } from '../../adapters/twin.ts';
+
 import {
   AES_ALGORITHM,
   algorithmOfCurve,
@@ -12,6 +12,7 @@ import { type CapabilityName, capabilityMask } from '../../adapters/yubihsm/wire
 import { objectIdOf } from '../../adapters/yubihsm/wire/object-names.ts';
 import { ALL_DOMAINS, isObjectTypeName, OBJECT_TYPE, ORIGIN } from '../../adapters/yubihsm/wire/objects.ts';
 import { encodeHmacBody } from '../../adapters/yubihsm/wire/wrapped-object.ts';
+import type { TwinBuilder, TwinKey, TwinOriginal } from '../../device/twin.ts';
 import type { KeyRecord } from '../../keys/key-record.ts';
 import { seededRandom } from '../planned-faults.ts';
 import { DeviceState, hasDelegated, type StoredObject } from './device-state.ts';

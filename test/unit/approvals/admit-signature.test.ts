@@ -7,7 +7,6 @@ import {
   statementSha256,
   statementText,
 } from '../../../src/approvals/statement.ts';
-
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import { type Person, people } from '../../support/approval-people.ts';
 

@@ -1,7 +1,12 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { afterAll, describe, expect, test } from 'vitest';
-import { readApproverKey } from '../../../src/approvals/signature.ts';
-import { isSignatureOf, keyProblem, MAX_SIGNATURE_BYTES, signatureBytes } from '../../../src/keys/signing-key.ts';
+import {
+  isSignatureOf,
+  keyProblem,
+  MAX_SIGNATURE_BYTES,
+  readApproverKey,
+  signatureBytes,
+} from '../../../src/keys/signing-key.ts';
 import { people } from '../../support/approval-people.ts';
 
 const { person, remove } = people();

@@ -3,7 +3,7 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import type { BoundDevice } from '../../../src/adapters/adapter.ts';
+import type { BoundDevice } from '../../../src/device/adapter.ts';
 import { claimDevices } from '../../../src/journal/device-claims.ts';
 
 type Trust = BoundDevice['description']['trust'];

@@ -1,7 +1,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import type { BoundDevice } from '../../../src/adapters/adapter.ts';
+import type { BoundDevice } from '../../../src/device/adapter.ts';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import type { KeyRef } from '../../../src/keys/key-record.ts';
 import { checkPlanDevices, compareInventory, UNCHANGED } from '../../../src/plan/compare-inventory.ts';

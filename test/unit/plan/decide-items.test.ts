@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Finding } from '../../../src/adapters/adapter.ts';
+import type { Finding } from '../../../src/device/adapter.ts';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import type { KeyRef } from '../../../src/keys/key-record.ts';
 import type { Step } from '../../../src/playbook/model.ts';

@@ -1,10 +1,10 @@
 /** What a run says about its devices decides which other runs may work at the same time. */
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import type { BoundDevice } from '../../../src/adapters/adapter.ts';
-import { readPlaybook } from '../../../src/cli/named-playbook.ts';
+import type { BoundDevice } from '../../../src/device/adapter.ts';
 import { deviceUses, usedObjects } from '../../../src/plan/device-use.ts';
 import type { Playbook } from '../../../src/playbook/model.ts';
+import { readPlaybook } from '../../../src/session/named-playbook.ts';
 import { fakeRecord } from '../../support/fake-device.ts';
 import { PLAYBOOKS } from '../../support/playbook-site.ts';
 

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import type { Capabilities } from '../../../src/adapters/adapter.ts';
 import { DEFAULT_QUOTAS } from '../../../src/adapters/kms/settings.ts';
+import type { Capabilities } from '../../../src/device/adapter.ts';
 import { estimate } from '../../../src/plan/estimate.ts';
 import { mayRun } from '../../../src/plan/preview-arguments.ts';
 import type { Step } from '../../../src/playbook/model.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { isNotYet } from '../../../src/adapters/adapter.ts';
+import { isNotYet } from '../../../src/device/adapter.ts';
 import { isKnown, mayRun, previewArguments, templateReferences } from '../../../src/plan/preview-arguments.ts';
 import type { Scope, Template } from '../../../src/playbook/model.ts';
 import { withDefault } from '../../../src/schema/shape.ts';

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import type { BoundDevice } from '../../../src/adapters/adapter.ts';
-import { readPlaybook } from '../../../src/cli/named-playbook.ts';
+import type { BoundDevice } from '../../../src/device/adapter.ts';
 import { lockedDevices, routeProblems, routesOf, usableMechanisms } from '../../../src/plan/routes.ts';
+import { readPlaybook } from '../../../src/session/named-playbook.ts';
 import { ACTIONS, aPlaybook, aStep, literal } from '../../support/plan-playbook.ts';
 import { PLAYBOOKS, PlaybookSite } from '../../support/playbook-site.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { DeviceSettings } from '../../../src/adapters/adapter.ts';
+import type { DeviceSettings } from '../../../src/device/adapter.ts';
 import { bindDevices } from '../../../src/playbook/bind-devices.ts';
 
 const settings = (name: string, adapter: string): DeviceSettings => ({

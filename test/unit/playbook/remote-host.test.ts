@@ -2,9 +2,9 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { loadAdapters } from '../../../src/adapters/registry.ts';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import { loadDevicesFile } from '../../../src/playbook/devices-file.ts';
+import { loadAdapters } from '../../../src/session/registry.ts';
 
 const adapters = await loadAdapters();
 

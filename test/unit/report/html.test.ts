@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { type Entry, VERIFY_CHECK } from '../../../src/journal/entry.ts';
-import type { PlanItem } from '../../../src/plan/model.ts';
+import type { PlanItem } from '../../../src/plan-model/model.ts';
 import { csvReport } from '../../../src/report/csv.ts';
 import { htmlReport } from '../../../src/report/html.ts';
 import { readRunRecord } from '../../../src/report/run-record.ts';

@@ -20,14 +20,14 @@ const places = (findings: readonly Finding[]): string[] => findings.map((finding
 describe('layers', () => {
   test.each([
     ['src/main.ts', 'main'],
-    ['src/adapters/adapter.ts', 'adapter-port'],
-    ['src/adapters/registry.ts', 'adapter-registry'],
+    ['src/device/adapter.ts', 'adapter-port'],
+    ['src/session/registry.ts', 'adapter-registry'],
     ['src/adapters/pkcs11/host/host-main.ts', 'pkcs11'],
     ['src/adapters/cloudhsm/adapter.ts', 'adapter'],
-    ['src/adapters/actions/find-keys.ts', 'adapter-actions'],
+    ['src/device/kit/find-keys.ts', 'kit'],
     ['src/storage/lock.ts', 'storage'],
     ['src/simulators/state-file.ts', 'simulators'],
-    ['src/plan/model.ts', 'plan-model'],
+    ['src/plan-model/model.ts', 'plan-model'],
     ['src/plan/planner.ts', 'plan'],
     ['src/journal/sqlite/journal-writer.ts', 'journal'],
     ['src/elsewhere/thing.ts', null],
@@ -41,20 +41,21 @@ describe('layers', () => {
     const tree = files({
       'src/main.ts': "import { run } from './cli/run.ts';",
       'src/cli/run.ts':
-        "import { a } from '../workflows/run.ts';\nimport { ADAPTERS } from '../adapters/registry.ts';\nimport '../errors/codes.ts';",
+        "import { a } from '../workflows/run.ts';\nimport { ADAPTERS } from '../session/registry.ts';\nimport '../errors/codes.ts';",
       'src/workflows/run.ts':
-        "import type { Journal } from '../journal/journal.ts';\nimport type { Device } from '../adapters/adapter.ts';",
-      'src/adapters/registry.ts':
-        "import { one } from './one/adapter.ts';\nimport { two } from './luna-classic/adapter.ts';",
-      'src/adapters/one/adapter.ts': "import { done } from '../actions/action.ts';\nimport { own } from './own.ts';",
+        "import type { Journal } from '../journal/journal.ts';\nimport type { Device } from '../device/adapter.ts';",
+      'src/session/registry.ts':
+        "import { one } from '../adapters/one/adapter.ts';\nimport { two } from '../adapters/luna-classic/adapter.ts';",
+      'src/adapters/one/adapter.ts':
+        "import { done } from '../../device/kit/action.ts';\nimport { own } from './own.ts';",
       'src/adapters/one/own.ts': "import { withLock } from '../../storage/lock.ts';",
       'src/adapters/luna-classic/adapter.ts': "import { open } from '../pkcs11/open.ts';",
       'src/adapters/pkcs11/open.ts':
-        "export * from '../adapter.ts';\nimport '../actions/action.ts';\nimport '../../storage/refused-pins.ts';",
-      'src/adapters/actions/action.ts': "import type { Device } from '../adapter.ts';",
+        "export * from '../../device/adapter.ts';\nimport '../../device/kit/action.ts';\nimport '../../storage/refused-pins.ts';",
+      'src/device/kit/action.ts': "import type { Device } from '../adapter.ts';",
       'src/storage/lock.ts': '',
       'src/storage/refused-pins.ts': "import '../errors/codes.ts';",
-      'src/adapters/adapter.ts': '',
+      'src/device/adapter.ts': '',
       'src/journal/journal.ts': '',
       'src/errors/codes.ts': '',
     });
@@ -86,8 +87,8 @@ describe('layers', () => {
     [
       'the engine into the registry',
       'src/workflows/run.ts',
-      '../adapters/registry.ts',
-      'src/adapters/registry.ts',
+      '../session/registry.ts',
+      'src/session/registry.ts',
       'workflows may not import adapter-registry',
     ],
     [
@@ -109,7 +110,7 @@ describe('layers', () => {
       'src/adapters/one/actions/wrap.ts',
       '../../pkcs11/actions/wrap-key.ts',
       'src/adapters/pkcs11/actions/wrap-key.ts',
-      'what every device shares is in src/adapters/actions/',
+      'what every device shares is in src/device/kit/',
     ],
     [
       'the shared core into an adapter',
@@ -120,10 +121,10 @@ describe('layers', () => {
     ],
     [
       'an action of any device into PKCS#11',
-      'src/adapters/actions/find-keys.ts',
-      '../pkcs11/token.ts',
+      'src/device/kit/find-keys.ts',
+      '../../adapters/pkcs11/token.ts',
       'src/adapters/pkcs11/token.ts',
-      'adapter-actions may not import pkcs11',
+      'kit may not import pkcs11',
     ],
     [
       'an adapter into its simulator',
@@ -134,7 +135,7 @@ describe('layers', () => {
     ],
     [
       'the registry into the inside of a simulator',
-      'src/adapters/registry.ts',
+      'src/session/registry.ts',
       '../simulators/one/faults.ts',
       'src/simulators/one/faults.ts',
       'by its driver.ts',
@@ -162,15 +163,15 @@ describe('layers', () => {
     ],
     [
       'the port into a layer',
-      'src/adapters/adapter.ts',
+      'src/device/adapter.ts',
       '../playbook/model.ts',
       'src/playbook/model.ts',
       'adapter-port may not import playbook',
     ],
     [
       'the registry into an inside',
-      'src/adapters/registry.ts',
-      './one/actions/wrap.ts',
+      'src/session/registry.ts',
+      '../adapters/one/actions/wrap.ts',
       'src/adapters/one/actions/wrap.ts',
       'by its adapter.ts',
     ],

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { PKCS11_ACTION_SPECS } from '../../../src/adapters/pkcs11/actions/actions.ts';
-import { readEarlierCalls } from '../../../src/workflows/earlier-calls.ts';
+import { readEarlierCalls } from '../../../src/workflows/step/earlier-calls.ts';
 
 test('the deletion of the second half of a pair is reconciled after the first half was deleted', async () => {
   const call = (scope: string, step: string) => ({ generation: 1, scope, item: 0, step, attempt: 1 });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
-import { verdictOf, verifyRun } from '../../../src/workflows/verify-run.ts';
+import { verdictOf, verifyRun } from '../../../src/workflows/checks/verify-run.ts';
 import { fakeDevice } from '../../support/fake-device.ts';
 import { anItem, collect } from '../../support/journal-fixtures.ts';
 import { planned } from '../../support/plan-making.ts';

@@ -2,11 +2,12 @@
  * Combines the PKCS#11 device and the administration tool of a cluster into one Device. The name of an action decides
  * which of the two carries it out.
  */
+
+import type { Finding, KeyDevice } from '../../../device/adapter.ts';
+import { ActingDevice } from '../../../device/kit/acting-device.ts';
+import { block, note } from '../../../device/kit/action.ts';
+import { methodsOf } from '../../../device/kit/device-methods.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { ActingDevice } from '../../actions/acting-device.ts';
-import { block, note } from '../../actions/action.ts';
-import { methodsOf } from '../../actions/device-methods.ts';
-import type { Finding, KeyDevice } from '../../adapter.ts';
 import { ADMIN_ACTIONS } from './actions/actions.ts';
 import type { Administration } from './administration.ts';
 import { KeyRights } from './key-rights.ts';

@@ -4,13 +4,12 @@
  * HSMs keep a change that one HSM refused.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { actionsOver } from '../../../device/kit/action.ts';
 import type { ErrorCode } from '../../../errors/codes.ts';
 import { type ErrorDetails, KeyferryError } from '../../../errors/keyferry-error.ts';
 import { type KeyRef, labelText } from '../../../keys/key-record.ts';
-
 import type { Secret } from '../../../keys/secret.ts';
-import { actionsOver } from '../../actions/action.ts';
-import { inWords } from '../../pkcs11/locate.ts';
+import { inWords } from '../../pkcs11/objects/locate.ts';
 import {
   type AdminTool,
   isFields,

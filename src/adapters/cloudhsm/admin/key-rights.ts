@@ -3,11 +3,12 @@
  * own, and does not show a quorum. Sources: AWS CloudHSM user guide, `cloudhsm_cli-key-share` and
  * `key-quorum-auth-chsm-cli-service-names`.
  */
-import { addTo } from '../../../collections/lists-by-key.ts';
+
+import type { Finding } from '../../../device/adapter.ts';
+import { type Arguments, block, note } from '../../../device/kit/action.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { isKeyRef, type KeyRef, labelHex } from '../../../keys/key-record.ts';
-import { type Arguments, block, note } from '../../actions/action.ts';
-import type { Finding } from '../../adapter.ts';
+import { addTo } from '../../../lists-by-key.ts';
 import { sameUser, type ToolKey } from './admin-tool.ts';
 import { type Administration, idOf } from './administration.ts';
 

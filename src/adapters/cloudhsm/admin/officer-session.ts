@@ -5,9 +5,9 @@
  * the token in an interactive session. keyferry shows the commands, waits, and asks the cluster for the result.
  */
 import { resolve } from 'node:path';
+import type { ActionResult, Reconciliation } from '../../../device/adapter.ts';
+import { ABSENT, done } from '../../../device/kit/action.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { ABSENT, done } from '../../actions/action.ts';
-import type { ActionResult, Reconciliation } from '../../adapter.ts';
 import { typed } from '../../pkcs11/runbook/typed-line.ts';
 import { isFields, sameUser, type ToolRole } from './admin-tool.ts';
 import type { Administration } from './administration.ts';

@@ -3,10 +3,10 @@
  * them.
  */
 import { existsSync } from 'node:fs';
+import type { DeviceSettings, KeyDevice, OpenContext } from '../../../device/adapter.ts';
 import type { Secret } from '../../../keys/secret.ts';
 import { parseDuration } from '../../../schema/duration.ts';
 import { type Field, optional, program, withDefault } from '../../../schema/shape.ts';
-import type { DeviceSettings, KeyDevice, OpenContext } from '../../adapter.ts';
 import { CLOUDHSM_PROFILE } from '../profile.ts';
 import { administeredDevice } from './administered-device.ts';
 import { Administration, type AdministrationOptions } from './administration.ts';

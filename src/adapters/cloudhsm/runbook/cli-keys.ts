@@ -3,6 +3,16 @@
  * `cloudhsm_cli-key-*`). New keys get their label, id and attributes in one command. The tool reads and writes no
  * secret key in clear, so keys in clear travel under an RSA key to and from openssl.
  */
+
+import {
+  type RunbookBlank,
+  type RunbookCall,
+  type RunbookFile,
+  type RunbookKey,
+  type RunbookLine,
+  type RunbookStep,
+  words,
+} from '../../../device/runbook.ts';
 import { idleUses } from '../../../keys/idle-uses.ts';
 import { type AttributeName, attributeFromKebab, kebabName } from '../../../keys/key-record.ts';
 import {
@@ -14,15 +24,6 @@ import {
 } from '../../pkcs11/runbook/carried-files.ts';
 import { fileOf, keyOf, outputsOf, textOf } from '../../pkcs11/runbook/outputs.ts';
 import { isPlainWord, labelOf, typed } from '../../pkcs11/runbook/typed-line.ts';
-import {
-  type RunbookBlank,
-  type RunbookCall,
-  type RunbookFile,
-  type RunbookKey,
-  type RunbookLine,
-  type RunbookStep,
-  words,
-} from '../../runbook.ts';
 import { asUser, COMPARE_BY_MAC, filterOf, lacksCheckValue, REFUSED } from './cloudhsm-cli.ts';
 
 /** The commands that wrap and unwrap with each mechanism. */

@@ -3,6 +3,15 @@
  * cli-keys.ts creates and moves keys. The lines name keys by a filter and users by name, so nobody has to copy handles
  * or ids.
  */
+
+import {
+  type RunbookBlank,
+  type RunbookCall,
+  type RunbookKey,
+  type RunbookLine,
+  type RunbookStep,
+  words,
+} from '../../../device/runbook.ts';
 import {
   type AttributeName,
   attributeFromKebab,
@@ -13,14 +22,6 @@ import {
 } from '../../../keys/key-record.ts';
 import { keyOf, numberOf, outputsOf, textOf } from '../../pkcs11/runbook/outputs.ts';
 import { isTypeable, isValue, nameInBlank, typed } from '../../pkcs11/runbook/typed-line.ts';
-import {
-  type RunbookBlank,
-  type RunbookCall,
-  type RunbookKey,
-  type RunbookLine,
-  type RunbookStep,
-  words,
-} from '../../runbook.ts';
 
 export const CLOUDHSM_CLI = 'cloudhsm-cli';
 /** The same tool, with an admin logged in. */

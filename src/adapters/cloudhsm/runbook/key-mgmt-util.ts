@@ -4,8 +4,17 @@
  * lines of cloudhsm-cli change them before the key is used.
  */
 
+import {
+  isRunbookKey,
+  type RunbookCall,
+  type RunbookFile,
+  type RunbookKey,
+  type RunbookLine,
+  type RunbookStep,
+  words,
+} from '../../../device/runbook.ts';
 import { type AttributeName, attributeFromKebab, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
-import { CKA_OF, CKO_OF } from '../../pkcs11/attribute-codec.ts';
+import { CKA_OF, CKO_OF } from '../../pkcs11/module/attribute-codec.ts';
 import {
   bringPublicKey,
   bringWrappedKey,
@@ -15,15 +24,6 @@ import {
 } from '../../pkcs11/runbook/carried-files.ts';
 import { fileOf, keyOf, outputsOf, textOf } from '../../pkcs11/runbook/outputs.ts';
 import { isPlainWord } from '../../pkcs11/runbook/typed-line.ts';
-import {
-  isRunbookKey,
-  type RunbookCall,
-  type RunbookFile,
-  type RunbookKey,
-  type RunbookLine,
-  type RunbookStep,
-  words,
-} from '../../runbook.ts';
 import { COMPARE_BY_MAC, lacksCheckValue, setRights } from './cloudhsm-cli.ts';
 import {
   blankText,

@@ -1,10 +1,16 @@
 /** The parts that lines of key_mgmt_util consist of: its numbers, the search for a key, and the name of a new key. */
 
-import { CKO_OF } from '../../pkcs11/attribute-codec.ts';
-import { CKK } from '../../pkcs11/constants.ts';
+import {
+  type RunbookBlank,
+  type RunbookCall,
+  type RunbookKey,
+  type RunbookLine,
+  words,
+} from '../../../device/runbook.ts';
+import { CKO_OF } from '../../pkcs11/module/attribute-codec.ts';
+import { CKK } from '../../pkcs11/module/constants.ts';
 import { keyOf, textOf } from '../../pkcs11/runbook/outputs.ts';
 import { isValue, labelOf, nameInBlank, type TypedLabel, typed } from '../../pkcs11/runbook/typed-line.ts';
-import { type RunbookBlank, type RunbookCall, type RunbookKey, type RunbookLine, words } from '../../runbook.ts';
 import { lacksCheckValue, REFUSED } from './cloudhsm-cli.ts';
 
 /** Returns null if the id is not text or cannot be typed. */

@@ -3,8 +3,9 @@
  * 3, which does not work with hsm2m.medium (AWS CloudHSM user guide, `sdk3-hsm-types`), so its lines are written only
  * on request.
  */
+
+import { type RunbookLine, type RunbookTool, type RunbookWriter, words } from '../../../device/runbook.ts';
 import { inWords } from '../../pkcs11/runbook/in-words.ts';
-import { type RunbookLine, type RunbookTool, type RunbookWriter, words } from '../../runbook.ts';
 import { checkValue, cliKeyStep } from './cli-keys.ts';
 import { CLOUDHSM_CLI, CLOUDHSM_CLI_ADMIN, cloudhsmCliStep } from './cloudhsm-cli.ts';
 import { checkInFile, keyMgmtUtilStep } from './key-mgmt-util.ts';

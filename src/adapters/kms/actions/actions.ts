@@ -2,7 +2,7 @@
  * The list of all actions of AWS KMS. There is no delete-key: on other devices, delete-key deletes a key at once, which
  * KMS does not allow.
  */
-import { specsOf, tableOf } from '../../actions/action.ts';
+import { specsOf, tableOf } from '../../../device/kit/action.ts';
 import type { KmsConnection } from '../connection.ts';
 import { checkEnvelopeUse } from './check-envelope-use.ts';
 import { checkUsable } from './check-usable.ts';

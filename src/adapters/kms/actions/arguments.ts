@@ -2,9 +2,10 @@
  * The shapes of arguments that several actions of AWS KMS share, and the meaning of values that people may also write
  * as text.
  */
+
+import { optionalKey } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { Shape } from '../../../schema/shape.ts';
-import { optionalKey } from '../../actions/arguments.ts';
 
 export const aliasShape = {
   kind: 'string',

@@ -5,11 +5,11 @@
  * https://docs.aws.amazon.com/ebs/latest/userguide/how-ebs-encryption-works.html
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
+import type { Violation } from '../../../device/adapter.ts';
+import { ABSENT, blocks, done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { object, optional, withDefault } from '../../../schema/shape.ts';
-import { ABSENT, blocks, done } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
-import type { Violation } from '../../adapter.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { isDenied, isNamed } from '../errors.ts';
 import { NOT_READY } from '../fingerprints.ts';

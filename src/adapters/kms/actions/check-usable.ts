@@ -4,12 +4,12 @@
  */
 import { createPublicKey, diffieHellman, randomBytes } from 'node:crypto';
 import type { KeyMetadata, MacAlgorithmSpec, SigningAlgorithmSpec } from '@aws-sdk/client-kms';
+import { done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import type { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { newKeyPair } from '../../../keys/new-key-pair.ts';
 import { object, optional } from '../../../schema/shape.ts';
-import { done } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { NOT_READY, publicKeyOf } from '../fingerprints.ts';
 import { hasMaterial } from '../key-model.ts';

@@ -3,13 +3,14 @@
  * source key again. KMS compares the imported material with the material of the key. It refuses different material, and
  * the key stays as it is. refuse-other-material tests that the service really refuses.
  */
+
+import type { ActionResult } from '../../../device/adapter.ts';
+import { ABSENT, done } from '../../../device/kit/action.ts';
+import { artifact, key } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { isImportParameters } from '../../../keys/import-parameters.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { object, optional } from '../../../schema/shape.ts';
-import { ABSENT, done } from '../../actions/action.ts';
-import { artifact, key } from '../../actions/arguments.ts';
-import type { ActionResult } from '../../adapter.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { isNamed } from '../errors.ts';
 import { currentExpiry } from '../expiry.ts';

@@ -1,9 +1,10 @@
 /** create-alias: creates an alias for a KMS key. An alias that exists is not changed; point-alias can move it. */
+
+import type { ActionResult } from '../../../device/adapter.ts';
+import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
-import { ABSENT, ambiguous, applied, block, done, note } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
-import type { ActionResult } from '../../adapter.ts';
 import {
   aliasInPlace,
   aliasTarget,

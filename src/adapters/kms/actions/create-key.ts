@@ -4,10 +4,10 @@
  * the call. Two keys with the same mark can only come from outside keyferry.
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
+import type { ActionResult, Finding, Violation } from '../../../device/adapter.ts';
+import { ambiguous, applied, block, done, markerOf, note } from '../../../device/kit/action.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { labelHex } from '../../../keys/key-record.ts';
-import { ambiguous, applied, block, done, markerOf, note } from '../../actions/action.ts';
-import type { ActionResult, Finding, Violation } from '../../adapter.ts';
 import { aliasTarget, CUT_OVER, createAlias, cutOverOf, newAliasProblems } from '../aliases.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import {

@@ -1,7 +1,8 @@
 /** delete-alias: deletes an alias. The key that it pointed to is not changed. Applications that use the alias fail. */
+
+import { ABSENT, applied, done } from '../../../device/kit/action.ts';
+import { optionalKey } from '../../../device/kit/arguments.ts';
 import { object, required } from '../../../schema/shape.ts';
-import { ABSENT, applied, done } from '../../actions/action.ts';
-import { optionalKey } from '../../actions/arguments.ts';
 import { aliasTarget, findTarget } from '../aliases.ts';
 import { kmsAction } from '../connection.ts';
 import { isNamed } from '../errors.ts';

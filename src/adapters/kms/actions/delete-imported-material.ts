@@ -2,9 +2,10 @@
  * delete-imported-material: deletes the material of a KMS key. The key cannot be used until the same material is
  * imported again, which is possible as long as the source still has it.
  */
+
+import { ABSENT, applied, done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import { object } from '../../../schema/shape.ts';
-import { ABSENT, applied, done } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
 import { kmsAction } from '../connection.ts';
 import { describeKey, inWords } from '../locate.ts';
 import { deleteMaterial } from '../materials.ts';

@@ -2,10 +2,11 @@
  * delete-new-material: takes back import-new-material, as long as the KMS key was not rotated to the new material. It
  * also deletes the material that import-into-replicas gave to the replicas.
  */
+
+import { ABSENT, applied, done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
-import { ABSENT, applied, done } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
 import { kmsAction } from '../connection.ts';
 import { isPendingDeletion } from '../key-model.ts';
 import { describeKey, inWords } from '../locate.ts';

@@ -1,8 +1,9 @@
 /** describe-key: reads what only KMS has about a key: its state, spec, material and dates. */
+
+import type { OutputSpec } from '../../../device/action-spec.ts';
+import { done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import { object } from '../../../schema/shape.ts';
-import type { OutputSpec } from '../../action-spec.ts';
-import { done } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
 import { kmsAction } from '../connection.ts';
 import { currentExpiry } from '../expiry.ts';
 import { describeKey } from '../locate.ts';

@@ -1,7 +1,8 @@
 /** enable-key and disable-key: allow or forbid the use of a KMS key. KMS refuses both for a key without material. */
+
+import { ABSENT, applied, done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import { object } from '../../../schema/shape.ts';
-import { ABSENT, applied, done } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
 import { kmsAction } from '../connection.ts';
 import { inWords, keyIdOf } from '../locate.ts';
 

@@ -3,10 +3,10 @@
  * unique names in KMS; several keys can have the same label or tag.
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
+import type { Finding } from '../../../device/adapter.ts';
+import { block, done, note } from '../../../device/kit/action.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
-import { block, done, note } from '../../actions/action.ts';
-import type { Finding } from '../../adapter.ts';
 import { findTarget } from '../aliases.ts';
 import { kmsAction } from '../connection.ts';
 import { importableSpec, isPendingDeletion, labelOf } from '../key-model.ts';

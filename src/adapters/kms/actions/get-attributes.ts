@@ -1,5 +1,5 @@
 /** get-attributes: reads the attributes that keys of all devices have. describe-key reads what only KMS has. */
-import { getAttributesBy } from '../../actions/get-attributes.ts';
+import { getAttributesBy } from '../../../device/kit/get-attributes.ts';
 import type { KmsConnection } from '../connection.ts';
 import { recordOf } from '../key-model.ts';
 import { describeKey } from '../locate.ts';

@@ -3,13 +3,14 @@
  * for one import into one KMS key, for 24 hours. The quota allows only one call in four seconds, so everything that
  * could make the result useless is checked first.
  */
+
+import { blocks, done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { ImportParameters } from '../../../keys/import-parameters.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { modulusBits, type PublicKey, pemFromSpki, rsaFromSpki, spkiSha256 } from '../../../keys/public-key.ts';
 import { object, required, withDefault } from '../../../schema/shape.ts';
-import { blocks, done } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { EARLY } from '../import-call.ts';
 import { type ImportableSpec, importableSpec, isPendingDeletion } from '../key-model.ts';

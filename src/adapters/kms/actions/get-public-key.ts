@@ -1,8 +1,9 @@
 /** get-public-key: reads the public key of an asymmetric KMS key. */
+
+import { done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import { pemFromSpki, spkiSha256 } from '../../../keys/public-key.ts';
 import { object } from '../../../schema/shape.ts';
-import { done } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
 import { kmsAction } from '../connection.ts';
 import { publicKeyOf } from '../fingerprints.ts';
 import { inWords, keyIdOf } from '../locate.ts';

@@ -2,12 +2,13 @@
  * get-replica-parameters: like get-import-parameters, for all replicas of a primary key that is about to be rotated.
  * KMS does not copy imported material, so each replica needs an import of its own.
  */
+
+import { blocks, done, note } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import type { ImportParameters } from '../../../keys/import-parameters.ts';
 import { placeValues } from '../../../keys/place-values.ts';
 import { type PublicKey, pemFromSpki } from '../../../keys/public-key.ts';
 import { object, required, withDefault } from '../../../schema/shape.ts';
-import { blocks, done, note } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
 import { kmsAction } from '../connection.ts';
 import { describeKey } from '../locate.ts';
 import { materialIdOf } from '../materials.ts';

@@ -4,6 +4,9 @@
  * private keys leave every device wrapped.
  */
 import { constants, createPublicKey, publicEncrypt } from 'node:crypto';
+import { block } from '../../../device/kit/action.ts';
+import { artifact, key } from '../../../device/kit/arguments.ts';
+import { allowLost } from '../../../device/kit/lost-restrictions.ts';
 import { materialProblem } from '../../../keys/check-clear-key.ts';
 import { type ClearKey, isClearKey } from '../../../keys/clear-key.ts';
 import { type ImportParameters, isImportParameters } from '../../../keys/import-parameters.ts';
@@ -11,9 +14,6 @@ import type { KeyRef } from '../../../keys/key-record.ts';
 import { isPublicKey, type PublicKey, spkiFromPem, spkiSha256 } from '../../../keys/public-key.ts';
 import { WRAP_MECHANISMS } from '../../../keys/wrap-mechanism.ts';
 import { object } from '../../../schema/shape.ts';
-import { block } from '../../actions/action.ts';
-import { artifact, key } from '../../actions/arguments.ts';
-import { allowLost } from '../../actions/lost-restrictions.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { checkImport, type Import } from '../import-call.ts';
 import { importableSpec, specModel } from '../key-model.ts';

@@ -2,12 +2,13 @@
  * import-into-replicas: gives all replicas of a primary key its new material. KMS rotates the primary key only after
  * this. delete-new-material takes the material back in all Regions, so this action needs no way back of its own.
  */
+
+import { ABSENT, applied, done } from '../../../device/kit/action.ts';
+import { artifact, key } from '../../../device/kit/arguments.ts';
 import { isImportParameters } from '../../../keys/import-parameters.ts';
 import { isForPlaces } from '../../../keys/place-values.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { object, required } from '../../../schema/shape.ts';
-import { ABSENT, applied, done } from '../../actions/action.ts';
-import { artifact, key } from '../../actions/arguments.ts';
 import { kmsAction } from '../connection.ts';
 import { expiresOn, parseExpiry } from '../expiry.ts';
 import { checkImport, sendImport } from '../import-call.ts';

@@ -3,16 +3,16 @@
  * imported again. KMS compares it with the first material of the key, and refuses different material.
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
+import type { OutputSpec } from '../../../device/action-spec.ts';
+import type { ActionCall, ActionResult, Finding, Reconciliation, Violation } from '../../../device/adapter.ts';
+import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/kit/action.ts';
+import { artifact, key } from '../../../device/kit/arguments.ts';
+import { allowLost } from '../../../device/kit/lost-restrictions.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { isImportParameters } from '../../../keys/import-parameters.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { object, optional } from '../../../schema/shape.ts';
-import type { OutputSpec } from '../../action-spec.ts';
-import { ABSENT, ambiguous, applied, block, done, note } from '../../actions/action.ts';
-import { artifact, key } from '../../actions/arguments.ts';
-import { allowLost } from '../../actions/lost-restrictions.ts';
-import type { ActionCall, ActionResult, Finding, Reconciliation, Violation } from '../../adapter.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { isDenied, isNamed } from '../errors.ts';
 import {

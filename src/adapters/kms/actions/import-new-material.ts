@@ -2,13 +2,14 @@
  * import-new-material: gives a KMS key new material, which waits until rotate-key makes it the current one. Until then,
  * KMS does not use it, and delete-new-material takes it back.
  */
+
+import type { ActionResult, Finding } from '../../../device/adapter.ts';
+import { ABSENT, ambiguous, applied, block, blocks, done, note } from '../../../device/kit/action.ts';
+import { artifact, key } from '../../../device/kit/arguments.ts';
 import { isImportParameters } from '../../../keys/import-parameters.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { object } from '../../../schema/shape.ts';
-import { ABSENT, ambiguous, applied, block, blocks, done, note } from '../../actions/action.ts';
-import { artifact, key } from '../../actions/arguments.ts';
-import type { ActionResult, Finding } from '../../adapter.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { isDenied, isNamed } from '../errors.ts';
 import { expiresOn, expiryInWords, parseExpiry } from '../expiry.ts';

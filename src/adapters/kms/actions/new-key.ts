@@ -2,10 +2,11 @@
  * Does what create-key and replicate-key have in common. Both create a KMS key without material. The key may appear
  * late, and a run that fails gives it up.
  */
+
+import type { Finding, Reconciliation } from '../../../device/adapter.ts';
+import { ABSENT, block } from '../../../device/kit/action.ts';
+import { inParallel } from '../../../device/kit/in-parallel.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
-import { ABSENT, block } from '../../actions/action.ts';
-import { inParallel } from '../../actions/in-parallel.ts';
-import type { Finding, Reconciliation } from '../../adapter.ts';
 import type { KmsConnection } from '../connection.ts';
 import { sourceDigest } from '../key-tags.ts';
 import { missingPermissions } from '../missing-permissions.ts';

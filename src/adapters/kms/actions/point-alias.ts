@@ -4,12 +4,12 @@
  * playbook names or that comes from the same source, unless `replace` is true.
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
+import type { ActionResult } from '../../../device/adapter.ts';
+import { ABSENT, ambiguous, applied, block, done, markerOf, note } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
+import { isLater } from '../../../device/kit/check-arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { type LastingArgsOf, object, optional, required } from '../../../schema/shape.ts';
-import { ABSENT, ambiguous, applied, block, done, markerOf, note } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
-import { isLater } from '../../actions/check-arguments.ts';
-import type { ActionResult } from '../../adapter.ts';
 import {
   aliasInPlace,
   aliasTarget,

@@ -5,13 +5,13 @@
  */
 import { constants, createPublicKey, publicEncrypt, randomBytes } from 'node:crypto';
 import type { KeyMetadata } from '@aws-sdk/client-kms';
+import type { ActionResult } from '../../../device/adapter.ts';
+import { ABSENT, done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { object } from '../../../schema/shape.ts';
-import { ABSENT, done } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
-import type { ActionResult } from '../../adapter.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { isNamed } from '../errors.ts';
 import { currentExpiry } from '../expiry.ts';

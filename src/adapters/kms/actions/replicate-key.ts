@@ -4,8 +4,7 @@
  * this device also calls AWS KMS there.
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
-import { type KeyRef, labelText } from '../../../keys/key-record.ts';
-import { type LastingArgsOf, object, optional } from '../../../schema/shape.ts';
+import type { ActionResult, Finding } from '../../../device/adapter.ts';
 import {
   ABSENT,
   ambiguous,
@@ -16,10 +15,11 @@ import {
   done,
   markerOf,
   note,
-} from '../../actions/action.ts';
-import { optionalKey } from '../../actions/arguments.ts';
-import { isLater } from '../../actions/check-arguments.ts';
-import type { ActionResult, Finding } from '../../adapter.ts';
+} from '../../../device/kit/action.ts';
+import { optionalKey } from '../../../device/kit/arguments.ts';
+import { isLater } from '../../../device/kit/check-arguments.ts';
+import { type KeyRef, labelText } from '../../../keys/key-record.ts';
+import { type LastingArgsOf, object, optional } from '../../../schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { type PolicyRequest, policyOf, RIGHTS_FIELDS } from '../creation.ts';
 import { isNamed } from '../errors.ts';

@@ -1,5 +1,5 @@
 /** require-attribute: checks an attribute of a KMS key. It follows from the spec, usage and origin of the key. */
-import { requireAttributeBy } from '../../actions/require-attribute.ts';
+import { requireAttributeBy } from '../../../device/kit/require-attribute.ts';
 import type { KmsConnection } from '../connection.ts';
 import { recordOf } from '../key-model.ts';
 import { describeKey, inWords } from '../locate.ts';

@@ -2,8 +2,9 @@
  * restore-alias: points an alias back to its previous key, or deletes it if it was new. An alias that somebody else has
  * moved since is not changed.
  */
+
+import { ABSENT, ambiguous, applied, done } from '../../../device/kit/action.ts';
 import { object, required } from '../../../schema/shape.ts';
-import { ABSENT, ambiguous, applied, done } from '../../actions/action.ts';
 import { aliasTarget, awaitTarget, findTarget } from '../aliases.ts';
 import { kmsAction } from '../connection.ts';
 

@@ -2,12 +2,13 @@
  * rotate-key: makes new material the current one. From then on, KMS encrypts with it, and decrypts old data with the
  * earlier materials. KMS cannot take this back.
  */
+
+import type { ActionResult } from '../../../device/adapter.ts';
+import { ABSENT, ambiguous, applied, done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
-import { ABSENT, ambiguous, applied, done } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
-import type { ActionResult } from '../../adapter.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { isDenied, isNamed } from '../errors.ts';
 import { describeKey, inWords, keyIdOf } from '../locate.ts';

@@ -5,10 +5,11 @@
  * off in between is repeated. The plan says when the key was used last. AWS advises to disable a key first and to watch
  * who misses it, because some uses are rare.
  */
+
+import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object, optional, withDefault } from '../../../schema/shape.ts';
-import { ABSENT, applied, block, done, note } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { markGivenUp } from '../earlier-copies.ts';
 import { isDenied, isNamed } from '../errors.ts';

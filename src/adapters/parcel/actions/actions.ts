@@ -1,5 +1,5 @@
 /** All actions on parcels. */
-import { specsOf, tableOf } from '../../actions/action.ts';
+import { specsOf, tableOf } from '../../../device/kit/action.ts';
 import { checkAddress, checkCustodiansAddress, readAddress } from './address.ts';
 import { checkVersion } from './check-version.ts';
 import { checkContents, writeList } from './contents.ts';

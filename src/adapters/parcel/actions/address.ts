@@ -4,11 +4,11 @@
  * check-custodians-address also takes a key that may be outside any device.
  */
 import { accessSync, constants } from 'node:fs';
+import type { Outputs } from '../../../device/adapter.ts';
+import { block, done } from '../../../device/kit/action.ts';
 import { type Keeper, keeperOf, readFingerprint } from '../../../keys/address-fingerprint.ts';
 import { pemFromSpki } from '../../../keys/public-key.ts';
 import { object, required } from '../../../schema/shape.ts';
-import { block, done } from '../../actions/action.ts';
-import type { Outputs } from '../../adapter.ts';
 import type { Parcel } from '../parcel.ts';
 import { parcelAction } from './parcel-action.ts';
 

@@ -4,11 +4,11 @@
  */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Finding } from '../../../device/adapter.ts';
+import { block, done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object, withDefault } from '../../../schema/shape.ts';
-import { block, done } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
-import type { Finding } from '../../adapter.ts';
 import type { Packed } from '../key-index.ts';
 import type { Parcel } from '../parcel.ts';
 import { parcelAction } from './parcel-action.ts';

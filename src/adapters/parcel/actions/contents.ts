@@ -3,10 +3,11 @@
  * key for them. It blocks if the folder has no key. write-list names the files that this side has written, with its
  * signature if the devices file has a signing key.
  */
+
+import type { Finding } from '../../../device/adapter.ts';
+import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
 import { isPublicKey, spkiFromPem } from '../../../keys/public-key.ts';
 import { object, optional } from '../../../schema/shape.ts';
-import { ABSENT, applied, block, done, note } from '../../actions/action.ts';
-import type { Finding } from '../../adapter.ts';
 import { KEY_FILE, namesIn } from '../contents.ts';
 import type { Parcel } from '../parcel.ts';
 import { parcelAction } from './parcel-action.ts';

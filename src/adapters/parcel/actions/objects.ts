@@ -2,15 +2,16 @@
  * put-object writes a certificate, a public key or a data object to a file of a backup, and remove-object undoes this.
  * take-object reads the file. The value of a data object is in the folder only encrypted.
  */
+
+import type { Outputs } from '../../../device/adapter.ts';
+import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
+import { artifact, asObject, key } from '../../../device/kit/arguments.ts';
 import { sameFingerprint } from '../../../keys/fingerprint.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { isObjectContent, sealContent } from '../../../keys/other-object.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
 import { traitsText } from '../../../keys/traits.ts';
 import { object } from '../../../schema/shape.ts';
-import { ABSENT, applied, block, done, note } from '../../actions/action.ts';
-import { artifact, asObject, key } from '../../actions/arguments.ts';
-import type { Outputs } from '../../adapter.ts';
 import type { Packed } from '../key-index.ts';
 import type { Parcel } from '../parcel.ts';
 import { parcelAction } from './parcel-action.ts';

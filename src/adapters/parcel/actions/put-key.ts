@@ -3,7 +3,10 @@
  * fingerprint, is packed again only if its certificates or attributes have changed. Then it gets another file, as does
  * other material under the same name.
  */
-import { type Certificate, isCertificates } from '../../../certificates/certificates.ts';
+
+import { ABSENT, applied, done, note } from '../../../device/kit/action.ts';
+import { artifact, key } from '../../../device/kit/arguments.ts';
+import { type Certificate, isCertificates } from '../../../formats/certificates/certificates.ts';
 import { sameFingerprint } from '../../../keys/fingerprint.ts';
 import { ATTRIBUTE_NAMES, type AttributeName, type KeyRef, kebabName, labelText } from '../../../keys/key-record.ts';
 import { isPublicKey, spkiSha256 } from '../../../keys/public-key.ts';
@@ -12,8 +15,6 @@ import { sealFingerprint } from '../../../keys/sealed-fingerprint.ts';
 import { traitsText } from '../../../keys/traits.ts';
 import { isWrappedKey, type WrappedKey } from '../../../keys/wrapped-key.ts';
 import { type ArgsOf, object, optional } from '../../../schema/shape.ts';
-import { ABSENT, applied, done, note } from '../../actions/action.ts';
-import { artifact, key } from '../../actions/arguments.ts';
 import { isGuessable, type PackedKey } from '../key-file.ts';
 import type { Packed } from '../key-index.ts';
 import { isPackingMechanism } from '../p11wrap-form.ts';

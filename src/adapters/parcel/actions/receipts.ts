@@ -4,13 +4,13 @@
  * an old key is destroyed, a receipt has to answer it. A receipt is about the material in one file, never about a name.
  */
 import { join } from 'node:path';
-import { isCertificates } from '../../../certificates/certificates.ts';
+import { ABSENT, applied, block, done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
+import { isCertificates } from '../../../formats/certificates/certificates.ts';
 import { type FingerprintMethod, sameFingerprint } from '../../../keys/fingerprint.ts';
 import { type AttributeName, type KeyRef, labelText } from '../../../keys/key-record.ts';
 import { object, optional, required } from '../../../schema/shape.ts';
 import { pathExists } from '../../../storage/write-file.ts';
-import { ABSENT, applied, block, done } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
 import { RECEIPT } from '../contents.ts';
 import { type Packed, revisionOf } from '../key-index.ts';
 import type { Parcel } from '../parcel.ts';

@@ -3,14 +3,14 @@
  * its way blocks its key alone.
  */
 
-import type { Certificates } from '../../../certificates/certificates.ts';
+import type { Outputs } from '../../../device/adapter.ts';
+import { block, done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import type { Certificates } from '../../../formats/certificates/certificates.ts';
 import { type KeyRef, usageOf } from '../../../keys/key-record.ts';
 import type { SealedFingerprint } from '../../../keys/sealed-fingerprint.ts';
 import { object } from '../../../schema/shape.ts';
-import { block, done } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
-import type { Outputs } from '../../adapter.ts';
 import type { PackedKey } from '../key-file.ts';
 import type { Parcel } from '../parcel.ts';
 import { parcelAction } from './parcel-action.ts';

@@ -1,6 +1,7 @@
 /** write-readme explains the folder to people who find it without keyferry. */
+
+import { ABSENT, done } from '../../../device/kit/action.ts';
 import { object, withDefault } from '../../../schema/shape.ts';
-import { ABSENT, done } from '../../actions/action.ts';
 import { textAsWritten } from '../carried-files.ts';
 import { KEY_FILE } from '../contents.ts';
 import { mechanismOf, type PackingMechanism } from '../p11wrap-form.ts';

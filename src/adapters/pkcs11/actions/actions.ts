@@ -1,5 +1,5 @@
 /** All actions of devices behind PKCS#11. */
-import { specsOf, tableOf } from '../../actions/action.ts';
+import { specsOf, tableOf } from '../../../device/kit/action.ts';
 import type { Token } from '../token.ts';
 import { deleteCertificates, exportCertificates, importCertificates, reportCertificates } from './certificates.ts';
 import { compareSealed } from './compare-sealed.ts';

@@ -3,16 +3,17 @@
  * cannot do this, and the run reads the restrictions back. A key never arrives with fewer restrictions unless
  * `allow-lost` names them.
  */
+
+import type { Finding, Mark, Violation } from '../../../device/adapter.ts';
+import { block } from '../../../device/kit/action.ts';
+import { allowedLosses, allowing, allowLost, lossFindings } from '../../../device/kit/lost-restrictions.ts';
 import type { KeyClass, KeyRef } from '../../../keys/key-record.ts';
 import { namesOf, type RestrictionName, type Restrictions, withoutRestrictions } from '../../../keys/restrictions.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { optional } from '../../../schema/shape.ts';
-import { block } from '../../actions/action.ts';
-import { allowedLosses, allowing, allowLost, lossFindings } from '../../actions/lost-restrictions.ts';
-import type { Finding, Mark, Violation } from '../../adapter.ts';
-import { type Attribute, CryptokiError, type Handle } from '../cryptoki.ts';
-import { isLost, type KeyKind } from '../restriction-probe.ts';
-import { restrictionAttributes } from '../restrictions.ts';
+import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
+import { restrictionAttributes } from '../objects/restrictions.ts';
+import { isLost, type KeyKind } from '../probes/restriction-probe.ts';
 import type { Token } from '../token.ts';
 
 /** The arguments of actions that create a key like another one. */

@@ -2,18 +2,19 @@
  * Gives the copy of a secret or private key the other attributes of its source, and says which ones differ. keyferry
  * protects a copy more strictly than its source may be, unless the argument `keep` names the attribute.
  */
+
+import type { Finding, Mark } from '../../../device/adapter.ts';
+import { block } from '../../../device/kit/action.ts';
 import { type Difference, keyDifference, unavoidableDifferences, whyNeverCopied } from '../../../keys/differences.ts';
 import { type KeyAttributes, type KeyRecord, type KeyRef, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
 import type { TraitName, Traits } from '../../../keys/traits.ts';
 import { optional } from '../../../schema/shape.ts';
-import { block } from '../../actions/action.ts';
-import type { Finding, Mark } from '../../adapter.ts';
-import { boolAttribute, CKA_OF } from '../attribute-codec.ts';
-import type { Attribute } from '../cryptoki.ts';
-import { idleDifferences } from '../key-limits.ts';
-import { temporaryKey } from '../restriction-probe.ts';
+import { boolAttribute, CKA_OF } from '../module/attribute-codec.ts';
+import type { Attribute } from '../module/cryptoki.ts';
+import { idleDifferences } from '../probes/key-limits.ts';
+import { temporaryKey } from '../probes/restriction-probe.ts';
+import { type ArrivingTraits, arrivingTraits, fateOn, type Sample } from '../probes/trait-probe.ts';
 import type { Token } from '../token.ts';
-import { type ArrivingTraits, arrivingTraits, fateOn, type Sample } from '../trait-probe.ts';
 
 /** The consequences of the values that keyferry gives to a copy on purpose. */
 const TIGHTENED = {

@@ -5,14 +5,13 @@
  * report-certificates names what no key takes along.
  */
 import { X509Certificate } from 'node:crypto';
-import { type Certificate, type Certificates, isCertificates } from '../../../certificates/certificates.ts';
+import type { ActionResult, OtherObject, Violation } from '../../../device/adapter.ts';
+import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
+import { artifact, key } from '../../../device/kit/arguments.ts';
+import { type Certificate, type Certificates, isCertificates } from '../../../formats/certificates/certificates.ts';
 import type { Difference } from '../../../keys/differences.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
-import { ABSENT, applied, block, done, note } from '../../actions/action.ts';
-import { artifact, key } from '../../actions/arguments.ts';
-import type { ActionResult, OtherObject, Violation } from '../../adapter.ts';
-import { certificateRefusal } from '../certificate-probe.ts';
 import {
   allCertificates,
   arrivingCertificate,
@@ -24,10 +23,11 @@ import {
   inTurn,
   isOnToken,
   issuersOnToken,
-} from '../certificates.ts';
-import { inWords, locate } from '../locate.ts';
-import { otherObjects } from '../other-objects.ts';
-import { findSpki } from '../public-half.ts';
+} from '../objects/certificates.ts';
+import { inWords, locate } from '../objects/locate.ts';
+import { otherObjects } from '../objects/other-objects.ts';
+import { findSpki } from '../objects/public-half.ts';
+import { certificateRefusal } from '../probes/certificate-probe.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 
 const read = (token: Token, key: KeyRef, isFresh = false): Promise<Certificates> =>

@@ -4,18 +4,19 @@
  * twice. After a handover is closed, nothing can open the seal. Then the fingerprint that the home folder has recorded
  * at the arrival of the key counts.
  */
+
+import { block, done, note } from '../../../device/kit/action.ts';
+import { artifact, key, optionalKey } from '../../../device/kit/arguments.ts';
 import { type Fingerprint, fingerprintOf, PROBE_MESSAGE, sameFingerprint } from '../../../keys/fingerprint.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { answerFor, isSealedFingerprint, SEALING, type SealedFingerprint } from '../../../keys/sealed-fingerprint.ts';
 import { object } from '../../../schema/shape.ts';
-import { block, done, note } from '../../actions/action.ts';
-import { artifact, key, optionalKey } from '../../actions/arguments.ts';
-import { CKM } from '../constants.ts';
-import type { Handle } from '../cryptoki.ts';
-import { duplicatesOn } from '../duplicates.ts';
-import { fingerprintKey } from '../fingerprints.ts';
-import { inWords, locate } from '../locate.ts';
-import { nameOf } from '../object-index.ts';
+import { CKM } from '../module/constants.ts';
+import type { Handle } from '../module/cryptoki.ts';
+import { duplicatesOn } from '../objects/duplicates.ts';
+import { inWords, locate } from '../objects/locate.ts';
+import { nameOf } from '../objects/object-index.ts';
+import { fingerprintKey } from '../operations/fingerprints.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 import { withDataKey } from './rewrap-key.ts';
 import { wrappingFacts } from './wrap-key.ts';

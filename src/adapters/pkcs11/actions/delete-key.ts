@@ -2,10 +2,11 @@
  * delete-key destroys one object. It reads the object again just before that, so that an outdated handle never destroys
  * another object.
  */
+
+import { ABSENT, ambiguous, applied, done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import { object } from '../../../schema/shape.ts';
-import { ABSENT, ambiguous, applied, done } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
-import { findByName, inWords, isNamesake, locate, lookRepeatedly, withFingerprint } from '../locate.ts';
+import { findByName, inWords, isNamesake, locate, lookRepeatedly, withFingerprint } from '../objects/locate.ts';
 import { pkcs11Action } from '../token.ts';
 
 export const deleteKey = pkcs11Action({

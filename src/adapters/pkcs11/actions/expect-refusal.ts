@@ -4,13 +4,14 @@
  * `unwrap`, it first wraps the session key under the tested key, and then tries to unwrap it. Only a refusal because of
  * permissions counts, because another error proves nothing. All temporary keys are destroyed, whatever the device does.
  */
+
+import { block, done } from '../../../device/kit/action.ts';
+import { key, mechanism } from '../../../device/kit/arguments.ts';
 import { object, required } from '../../../schema/shape.ts';
-import { block, done } from '../../actions/action.ts';
-import { key, mechanism } from '../../actions/arguments.ts';
-import { boolAttribute, CKA_OF, CKO_OF, ulongAttribute } from '../attribute-codec.ts';
-import { CKA, CKK, CKM, CKR, ckrName } from '../constants.ts';
-import { type Attribute, CryptokiError, type Handle } from '../cryptoki.ts';
-import { inWords, locate } from '../locate.ts';
+import { boolAttribute, CKA_OF, CKO_OF, ulongAttribute } from '../module/attribute-codec.ts';
+import { CKA, CKK, CKM, CKR, ckrName } from '../module/constants.ts';
+import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
+import { inWords, locate } from '../objects/locate.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 
 /** Errors that say that the key does not permit the operation (pkcs11-base v2.40 §5.1.6). */

@@ -3,6 +3,9 @@
  * device wraps the key under an RSA key pair that keyferry creates for this one call. keyferry then compares the bytes
  * with the key on the device.
  */
+
+import { block, blocks, done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import {
   CLEAR_KEY_TYPES,
   ClearKey,
@@ -12,12 +15,10 @@ import {
 } from '../../../keys/clear-key.ts';
 import { type KeyRef, usageOf } from '../../../keys/key-record.ts';
 import { object } from '../../../schema/shape.ts';
-import { block, blocks, done } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
-import { fingerprintKey, fingerprintMethods } from '../fingerprints.ts';
-import type { KeyFacts } from '../key-facts.ts';
-import { whyNotExportable } from '../key-record.ts';
-import { inWords, locate } from '../locate.ts';
+import type { KeyFacts } from '../objects/key-facts.ts';
+import { whyNotExportable } from '../objects/key-record.ts';
+import { inWords, locate } from '../objects/locate.ts';
+import { fingerprintKey, fingerprintMethods } from '../operations/fingerprints.ts';
 import { exportClearKey, transportOut } from '../plaintext/clear-transport.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 

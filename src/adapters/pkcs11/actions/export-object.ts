@@ -2,6 +2,9 @@
  * export-object reads a certificate or a public key that no private key takes along. PKCS#11 cannot wrap a data object,
  * and applications keep secrets in them. So export-data-object and open-data-object count as plaintext.
  */
+
+import { block, blocks, done, note } from '../../../device/kit/action.ts';
+import { artifact, asObject, key } from '../../../device/kit/arguments.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import {
   isSealedContent,
@@ -12,10 +15,8 @@ import {
 } from '../../../keys/other-object.ts';
 import { SEALING } from '../../../keys/sealed-fingerprint.ts';
 import { object } from '../../../schema/shape.ts';
-import { block, blocks, done, note } from '../../actions/action.ts';
-import { artifact, asObject, key } from '../../actions/arguments.ts';
-import { CKM } from '../constants.ts';
-import { hasContent, locateObject, namesakesOf, whyUncopyable } from '../object-store.ts';
+import { CKM } from '../module/constants.ts';
+import { hasContent, locateObject, namesakesOf, whyUncopyable } from '../objects/object-store.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 import { otherContent } from './import-object.ts';
 import { withDataKey } from './rewrap-key.ts';

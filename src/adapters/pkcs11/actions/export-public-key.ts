@@ -2,13 +2,14 @@
  * export-public-key for PKCS#11 tokens. It also reads the name and the attributes of the public half, so that
  * import-public-half can give them to the copy. The plan already reads the public half, because it may be missing.
  */
+
+import type { Finding } from '../../../device/adapter.ts';
+import { block, note } from '../../../device/kit/action.ts';
+import { exportPublicKeyBy, publicKeyOutputs, type ShownKey } from '../../../device/kit/export-public-key.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { type KeyRef, locatorName } from '../../../keys/key-record.ts';
-import { block, note } from '../../actions/action.ts';
-import { exportPublicKeyBy, publicKeyOutputs, type ShownKey } from '../../actions/export-public-key.ts';
-import type { Finding } from '../../adapter.ts';
-import { inWords, locate } from '../locate.ts';
-import { publicHalfOf, spkiOf } from '../public-half.ts';
+import { inWords, locate } from '../objects/locate.ts';
+import { publicHalfOf, spkiOf } from '../objects/public-half.ts';
 import type { Token } from '../token.ts';
 
 const read = (token: Token, key: KeyRef): Promise<ShownKey> =>

@@ -2,15 +2,16 @@
  * find-key returns the one secret or private key with a given name. Manifests name keys in this way: by their label, or
  * by their id in hex.
  */
-import { addTo } from '../../../collections/lists-by-key.ts';
+
+import { block, done } from '../../../device/kit/action.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { opensBackup, withoutBackupMark } from '../../../keys/backup-mark.ts';
 import { formsOfKey, formsOfName } from '../../../keys/key-name.ts';
 import { labelHex } from '../../../keys/key-record.ts';
+import { addTo } from '../../../lists-by-key.ts';
 import { object, required } from '../../../schema/shape.ts';
-import { block, done } from '../../actions/action.ts';
-import { inWords } from '../locate.ts';
-import { type IndexMark, type ObjectIndex, type ObjectName, parseName } from '../object-index.ts';
+import { inWords } from '../objects/locate.ts';
+import { type IndexMark, type ObjectIndex, type ObjectName, parseName } from '../objects/object-index.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 
 /**

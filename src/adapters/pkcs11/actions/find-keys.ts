@@ -2,9 +2,9 @@
  * find-keys for PKCS#11 tokens. It refreshes the token's index and searches there, so that it does not have to read
  * each of a million keys.
  */
-import { wantedId } from '../../actions/arguments.ts';
-import { findKeysBy } from '../../actions/find-keys.ts';
-import { parseName } from '../object-index.ts';
+import { wantedId } from '../../../device/kit/arguments.ts';
+import { findKeysBy } from '../../../device/kit/find-keys.ts';
+import { parseName } from '../objects/object-index.ts';
 import type { Token } from '../token.ts';
 
 export const findKeys = findKeysBy<Token>({

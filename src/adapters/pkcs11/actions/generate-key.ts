@@ -1,18 +1,19 @@
 /** generate-key generates a symmetric key on the device. The key is extractable only if the playbook says so. */
+
+import { block, done } from '../../../device/kit/action.ts';
+import { attributes, extractable, id, keyAttributes, label } from '../../../device/kit/arguments.ts';
+import { planArguments } from '../../../device/kit/check-arguments.ts';
+import { CREATES_KEY } from '../../../device/kit/create-object.ts';
 import { type KeyAttributes, type KeyType, labelHex, labelText, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
 import { type LastingArgsOf, object, optional, required } from '../../../schema/shape.ts';
-import { block, done } from '../../actions/action.ts';
-import { attributes, extractable, id, keyAttributes, label } from '../../actions/arguments.ts';
-import { planArguments } from '../../actions/check-arguments.ts';
-import { CREATES_KEY } from '../../actions/create-object.ts';
-import { KEY_GENERATION, ulongAttribute } from '../attribute-codec.ts';
-import { CKA, CKM } from '../constants.ts';
-import { pkcs11Creation } from '../creation.ts';
-import type { Attribute, Handle } from '../cryptoki.ts';
-import { sameLabelNotes } from '../locate.ts';
-import { differences, makeWith, type Template, templateOf } from '../template.ts';
+import { KEY_GENERATION, ulongAttribute } from '../module/attribute-codec.ts';
+import { CKA, CKM } from '../module/constants.ts';
+import type { Attribute, Handle } from '../module/cryptoki.ts';
+import { pkcs11Creation } from '../objects/creation.ts';
+import { sameLabelNotes } from '../objects/locate.ts';
+import { differences, makeWith, type Template, templateOf } from '../objects/template.ts';
+import { TRANSIT_KEK } from '../objects/wrapping-attributes.ts';
 import type { Token } from '../token.ts';
-import { TRANSIT_KEK } from '../wrapping-attributes.ts';
 
 export const NO_USAGE: KeyAttributes = Object.fromEntries(USAGE_ATTRIBUTES.map((name) => [name, false]));
 

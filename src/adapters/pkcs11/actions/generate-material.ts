@@ -4,15 +4,15 @@
  * a second call with the same label finds the first key.
  */
 import { createHash } from 'node:crypto';
+import type { Finding } from '../../../device/adapter.ts';
+import { block, done, note } from '../../../device/kit/action.ts';
+import { key, label } from '../../../device/kit/arguments.ts';
+import { CREATES_KEY } from '../../../device/kit/create-object.ts';
 import { labelHex, locatorName } from '../../../keys/key-record.ts';
 import { type LastingArgsOf, object } from '../../../schema/shape.ts';
-import { block, done, note } from '../../actions/action.ts';
-import { key, label } from '../../actions/arguments.ts';
-import { CREATES_KEY } from '../../actions/create-object.ts';
-import type { Finding } from '../../adapter.ts';
-import { pkcs11Creation } from '../creation.ts';
-import { labelUses, nameOf, type ObjectName } from '../object-index.ts';
-import { differences } from '../template.ts';
+import { pkcs11Creation } from '../objects/creation.ts';
+import { labelUses, nameOf, type ObjectName } from '../objects/object-index.ts';
+import { differences } from '../objects/template.ts';
 import type { Token } from '../token.ts';
 import {
   generateSecretKey,

@@ -4,22 +4,23 @@
  * keys stay RSA and EC keys stay EC, so that applications can use the new key as they used the old one. As in
  * generate-successor, a key has one successor at most.
  */
+
+import type { Finding } from '../../../device/adapter.ts';
+import { block, done, note } from '../../../device/kit/action.ts';
+import { attributes, key, keyAttributes } from '../../../device/kit/arguments.ts';
 import { CURVE_PARAMETERS } from '../../../keys/curve.ts';
 import { CURVES, type Curve, type KeyAttributes } from '../../../keys/key-record.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
 import { type LastingArgsOf, object, withDefault } from '../../../schema/shape.ts';
-import { block, done, note } from '../../actions/action.ts';
-import { attributes, key, keyAttributes } from '../../actions/arguments.ts';
-import type { Finding } from '../../adapter.ts';
-import { bytesOf } from '../attribute-codec.ts';
-import { certificatesWithId } from '../certificates.ts';
-import { CKA } from '../constants.ts';
-import { pkcs11Creation } from '../creation.ts';
-import { successorFindings } from '../key-limits.ts';
-import { inWords } from '../locate.ts';
-import { spkiAt } from '../public-half.ts';
-import { canSign } from '../signature.ts';
-import { differences } from '../template.ts';
+import { bytesOf } from '../module/attribute-codec.ts';
+import { CKA } from '../module/constants.ts';
+import { certificatesWithId } from '../objects/certificates.ts';
+import { pkcs11Creation } from '../objects/creation.ts';
+import { inWords } from '../objects/locate.ts';
+import { spkiAt } from '../objects/public-half.ts';
+import { differences } from '../objects/template.ts';
+import { canSign } from '../operations/signature.ts';
+import { successorFindings } from '../probes/key-limits.ts';
 import type { Token } from '../token.ts';
 import {
   lostRestrictions,

@@ -4,19 +4,20 @@
  * otherwise. A key has one successor at most: a key of the same label and id that is on the device already counts as
  * the successor, and no other one is generated.
  */
-import { addTo } from '../../../collections/lists-by-key.ts';
+
+import type { Finding, Outputs } from '../../../device/adapter.ts';
+import { block, done, note } from '../../../device/kit/action.ts';
+import { attributes, key, keyAttributes } from '../../../device/kit/arguments.ts';
+import { CREATES_KEY } from '../../../device/kit/create-object.ts';
 import { type KeyRecord, type KeyRef, type KeyType, usageOf } from '../../../keys/key-record.ts';
+import { addTo } from '../../../lists-by-key.ts';
 import { type LastingArgsOf, object, withDefault } from '../../../schema/shape.ts';
-import { block, done, note } from '../../actions/action.ts';
-import { attributes, key, keyAttributes } from '../../actions/arguments.ts';
-import { CREATES_KEY } from '../../actions/create-object.ts';
-import type { Finding, Outputs } from '../../adapter.ts';
-import { pkcs11Creation } from '../creation.ts';
-import type { Handle } from '../cryptoki.ts';
-import { successorFindings } from '../key-limits.ts';
-import { inWords } from '../locate.ts';
-import { nameOf, type ObjectIndex, type ObjectName, parseName } from '../object-index.ts';
-import { differences } from '../template.ts';
+import type { Handle } from '../module/cryptoki.ts';
+import { pkcs11Creation } from '../objects/creation.ts';
+import { inWords } from '../objects/locate.ts';
+import { nameOf, type ObjectIndex, type ObjectName, parseName } from '../objects/object-index.ts';
+import { differences } from '../objects/template.ts';
+import { successorFindings } from '../probes/key-limits.ts';
 import type { Token } from '../token.ts';
 import {
   lostRestrictions,

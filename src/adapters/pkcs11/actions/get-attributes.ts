@@ -1,8 +1,8 @@
 /** get-attributes for PKCS#11 tokens. */
-import { getAttributesBy } from '../../actions/get-attributes.ts';
-import { checkValue } from '../fingerprints.ts';
-import { recordOf } from '../key-record.ts';
-import { inWords, locate } from '../locate.ts';
+import { getAttributesBy } from '../../../device/kit/get-attributes.ts';
+import { recordOf } from '../objects/key-record.ts';
+import { inWords, locate } from '../objects/locate.ts';
+import { checkValue } from '../operations/fingerprints.ts';
 import type { Token } from '../token.ts';
 
 export const getAttributes = getAttributesBy<Token>({

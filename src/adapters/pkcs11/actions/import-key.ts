@@ -3,6 +3,12 @@
  * receives the key wrapped with RSA-OAEP, never as CKA_VALUE. keyferry compares the fingerprint of the new key with
  * that of the bytes, and never imports the same key twice.
  */
+
+import type { ActionCall, Finding, Violation } from '../../../device/adapter.ts';
+import { block, blocksOnError, done, note, type Source } from '../../../device/kit/action.ts';
+import { attributes, id, keyAttributes, optionalKey } from '../../../device/kit/arguments.ts';
+import { isLater } from '../../../device/kit/check-arguments.ts';
+import { IMPORT_KEY } from '../../../device/kit/create-object.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import {
   CLEAR_KEY_TYPES,
@@ -15,24 +21,19 @@ import {
 } from '../../../keys/clear-key.ts';
 import { type KeyAttributes, labelHex } from '../../../keys/key-record.ts';
 import { type LastingArgsOf, object, optional, path } from '../../../schema/shape.ts';
-import { block, blocksOnError, done, note, type Source } from '../../actions/action.ts';
-import { attributes, id, keyAttributes, optionalKey } from '../../actions/arguments.ts';
-import { isLater } from '../../actions/check-arguments.ts';
-import { IMPORT_KEY } from '../../actions/create-object.ts';
-import type { ActionCall, Finding, Violation } from '../../adapter.ts';
-import { bytesOf } from '../attribute-codec.ts';
-import { CKA } from '../constants.ts';
-import { nameFor, pkcs11Creation, type Target } from '../creation.ts';
-import { duplicatesOn } from '../duplicates.ts';
-import { fingerprintKey, fingerprintMethods } from '../fingerprints.ts';
-import { tripleDesFindings } from '../key-limits.ts';
-import { inWords } from '../locate.ts';
+import { bytesOf } from '../module/attribute-codec.ts';
+import { CKA } from '../module/constants.ts';
+import { nameFor, pkcs11Creation, type Target } from '../objects/creation.ts';
+import { duplicatesOn } from '../objects/duplicates.ts';
+import { inWords } from '../objects/locate.ts';
+import { differences, templateOf } from '../objects/template.ts';
+import { TRANSIT_KEK } from '../objects/wrapping-attributes.ts';
+import { fingerprintKey, fingerprintMethods } from '../operations/fingerprints.ts';
 import { importClearKey, transportIn, transportPair } from '../plaintext/clear-transport.ts';
 import { readKeyFile, requireFit } from '../plaintext/key-file.ts';
 import { materialOn } from '../plaintext/material-search.ts';
-import { differences, templateOf } from '../template.ts';
+import { tripleDesFindings } from '../probes/key-limits.ts';
 import { pkcs11Action, type Token } from '../token.ts';
-import { TRANSIT_KEK } from '../wrapping-attributes.ts';
 import {
   lostRestrictions,
   RESTRICTION_ARGUMENTS,

@@ -2,6 +2,10 @@
  * import-object creates a certificate, a public key or a data object with the name and the attributes of its source,
  * and reads it back. delete-object undoes this. An object that the device has already stays as it is.
  */
+
+import type { Outputs, Violation } from '../../../device/adapter.ts';
+import { ABSENT, ambiguous, applied, blocks, done } from '../../../device/kit/action.ts';
+import { artifact, asObject, key } from '../../../device/kit/arguments.ts';
 import { ecFromSpki } from '../../../keys/curve.ts';
 import type { KeyRef, Locator } from '../../../keys/key-record.ts';
 import {
@@ -13,19 +17,16 @@ import {
   sha256Hex,
 } from '../../../keys/other-object.ts';
 import { object } from '../../../schema/shape.ts';
-import { ABSENT, ambiguous, applied, blocks, done } from '../../actions/action.ts';
-import { artifact, asObject, key } from '../../actions/arguments.ts';
-import type { Outputs, Violation } from '../../adapter.ts';
-import { boolAttribute, bytesOf, ulongAttribute } from '../attribute-codec.ts';
-import { certificateRefusal } from '../certificate-probe.ts';
-import { arrivingCertificate, expireCertificates } from '../certificates.ts';
-import { CKA, CKO } from '../constants.ts';
-import { lookRepeatedly } from '../locate.ts';
-import { hasContent, namesakesOf, noteCreated, readObject } from '../object-store.ts';
-import { publicTemplate } from '../public-template.ts';
-import { createObject, type Template } from '../template.ts';
+import { boolAttribute, bytesOf, ulongAttribute } from '../module/attribute-codec.ts';
+import { CKA, CKO } from '../module/constants.ts';
+import { arrivingCertificate, expireCertificates } from '../objects/certificates.ts';
+import { lookRepeatedly } from '../objects/locate.ts';
+import { hasContent, namesakesOf, noteCreated, readObject } from '../objects/object-store.ts';
+import { publicTemplate } from '../objects/public-template.ts';
+import { createObject, type Template } from '../objects/template.ts';
+import { certificateRefusal } from '../probes/certificate-probe.ts';
+import { type ArrivingObject, fateOn, sampleOf, templateWith } from '../probes/trait-probe.ts';
 import { pkcs11Action, type Token } from '../token.ts';
-import { type ArrivingObject, fateOn, sampleOf, templateWith } from '../trait-probe.ts';
 
 type ObjectRef = ReturnType<typeof asObject>;
 

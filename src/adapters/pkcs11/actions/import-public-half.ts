@@ -3,19 +3,20 @@
  * through its public half, and a moved EC private key does not show its point. If the device has the public half
  * already, it stays as it is.
  */
+
+import type { Violation } from '../../../device/adapter.ts';
+import { block, done, type Source } from '../../../device/kit/action.ts';
+import { artifact, key } from '../../../device/kit/arguments.ts';
 import { fingerprintOf } from '../../../keys/fingerprint.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { isPublicKey, type PublicKey, spkiFromPem, spkiSha256 } from '../../../keys/public-key.ts';
 import { object } from '../../../schema/shape.ts';
-import { block, done, type Source } from '../../actions/action.ts';
-import { artifact, key } from '../../actions/arguments.ts';
-import type { Violation } from '../../adapter.ts';
-import { pkcs11Creation, type Target } from '../creation.ts';
-import { inWords, withFingerprint } from '../locate.ts';
-import { nameOf } from '../object-index.ts';
-import { spkiOf } from '../public-half.ts';
-import { publicTemplate } from '../public-template.ts';
-import { createObject, differences, templateOf } from '../template.ts';
+import { pkcs11Creation, type Target } from '../objects/creation.ts';
+import { inWords, withFingerprint } from '../objects/locate.ts';
+import { nameOf } from '../objects/object-index.ts';
+import { spkiOf } from '../objects/public-half.ts';
+import { publicTemplate } from '../objects/public-template.ts';
+import { createObject, differences, templateOf } from '../objects/template.ts';
 import type { Token } from '../token.ts';
 import { publicUsageFor } from './key-pair.ts';
 

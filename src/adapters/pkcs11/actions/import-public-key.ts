@@ -2,17 +2,18 @@
  * import-public-key copies the public half of another device's wrapping key pair to this device. The new key can only
  * wrap.
  */
+
+import type { Violation } from '../../../device/adapter.ts';
+import { done } from '../../../device/kit/action.ts';
+import { artifact, id, label } from '../../../device/kit/arguments.ts';
 import { labelHex } from '../../../keys/key-record.ts';
 import { isPublicKey, type PublicKey, rsaFromSpki, spkiFromPem, spkiSha256 } from '../../../keys/public-key.ts';
 import { object, required } from '../../../schema/shape.ts';
-import { done } from '../../actions/action.ts';
-import { artifact, id, label } from '../../actions/arguments.ts';
-import type { Violation } from '../../adapter.ts';
-import { pkcs11Creation } from '../creation.ts';
-import { publicNumbers, spkiAt } from '../public-half.ts';
-import { differences, makeWith, type Template, templateOf } from '../template.ts';
+import { pkcs11Creation } from '../objects/creation.ts';
+import { publicNumbers, spkiAt } from '../objects/public-half.ts';
+import { differences, makeWith, type Template, templateOf } from '../objects/template.ts';
+import { WRAPPING_PUBLIC } from '../objects/wrapping-attributes.ts';
 import type { Token } from '../token.ts';
-import { WRAPPING_PUBLIC } from '../wrapping-attributes.ts';
 
 function template(token: Token, { pem }: PublicKey, id: string, label: string): Template {
   return templateOf(token, {

@@ -5,6 +5,8 @@
  * extractable then, so that it can be moved.
  */
 
+import { type Action, block, done, note } from '../../../device/kit/action.ts';
+import { planArguments } from '../../../device/kit/check-arguments.ts';
 import type { ErrorCode } from '../../../errors/codes.ts';
 import { BACKUP_MARK } from '../../../keys/backup-mark.ts';
 import { CURVE_PARAMETERS, parametersOf } from '../../../keys/curve.ts';
@@ -18,19 +20,17 @@ import {
 } from '../../../keys/key-record.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
 import type { LastingArgsOf, ObjectShape } from '../../../schema/shape.ts';
-import { type Action, block, done, note } from '../../actions/action.ts';
-import { planArguments } from '../../actions/check-arguments.ts';
-import { ulongAttribute } from '../attribute-codec.ts';
-import { CKA, CKM } from '../constants.ts';
-import { pkcs11Creation } from '../creation.ts';
-import type { Attribute, Cryptoki } from '../cryptoki.ts';
-import { lacksCurve, missingCurve } from '../curve-probe.ts';
-import { marksLocalKeys, originOf } from '../local-keys.ts';
-import { sameLabelNotes } from '../locate.ts';
-import { spkiAt } from '../public-half.ts';
-import { differences, makeWith, templateOf } from '../template.ts';
+import { ulongAttribute } from '../module/attribute-codec.ts';
+import { CKA, CKM } from '../module/constants.ts';
+import type { Attribute, Cryptoki } from '../module/cryptoki.ts';
+import { pkcs11Creation } from '../objects/creation.ts';
+import { marksLocalKeys, originOf } from '../objects/local-keys.ts';
+import { sameLabelNotes } from '../objects/locate.ts';
+import { spkiAt } from '../objects/public-half.ts';
+import { differences, makeWith, templateOf } from '../objects/template.ts';
+import { UNWRAPPING_PRIVATE, WRAPPING_PUBLIC } from '../objects/wrapping-attributes.ts';
+import { lacksCurve, missingCurve } from '../probes/curve-probe.ts';
 import type { Token } from '../token.ts';
-import { UNWRAPPING_PRIVATE, WRAPPING_PUBLIC } from '../wrapping-attributes.ts';
 
 /** The algorithm of a key pair, and its strength. */
 interface PairKind {

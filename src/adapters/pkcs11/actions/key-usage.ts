@@ -4,6 +4,10 @@
  * the same uses on again. What was on before comes from the plan, so a crash between the call and its journal entry
  * loses nothing.
  */
+
+import type { ActionResult, Finding } from '../../../device/adapter.ts';
+import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import {
   DECRYPTING,
   ENCRYPTING,
@@ -14,12 +18,9 @@ import {
   usesIn,
 } from '../../../keys/key-record.ts';
 import { type ArgsOf, object, required } from '../../../schema/shape.ts';
-import { ABSENT, ambiguous, applied, block, done, note } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
-import type { ActionResult, Finding } from '../../adapter.ts';
-import { boolAttribute, CKA_OF } from '../attribute-codec.ts';
-import type { Handle } from '../cryptoki.ts';
-import { findByName, findInIndex, inWords, locate, lookRepeatedly } from '../locate.ts';
+import { boolAttribute, CKA_OF } from '../module/attribute-codec.ts';
+import type { Handle } from '../module/cryptoki.ts';
+import { findByName, findInIndex, inWords, locate, lookRepeatedly } from '../objects/locate.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 
 /** `encrypt, wrap and sign` */

@@ -3,17 +3,18 @@
  * Other keys keep their ids, because applications may look for them, and custodians have a copy of an imported key. A
  * device that refuses the change is no reason to fail a trial or a restore.
  */
+
+import { ABSENT, done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import { BACKUP_MARK, opensBackup, withoutBackupMark } from '../../../keys/backup-mark.ts';
 import { type Locator, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
 import { object } from '../../../schema/shape.ts';
-import { ABSENT, done } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
-import { bytesOf } from '../attribute-codec.ts';
-import { hadNoEffect, isUnexplained } from '../ckr-errors.ts';
-import { CKA } from '../constants.ts';
-import { CryptokiError, type Handle } from '../cryptoki.ts';
-import { findByName, inWords } from '../locate.ts';
-import type { ObjectName } from '../object-index.ts';
+import { bytesOf } from '../module/attribute-codec.ts';
+import { hadNoEffect, isUnexplained } from '../module/ckr-errors.ts';
+import { CKA } from '../module/constants.ts';
+import { CryptokiError, type Handle } from '../module/cryptoki.ts';
+import { findByName, inWords } from '../objects/locate.ts';
+import type { ObjectName } from '../objects/object-index.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 
 /** keyferry chooses ids of 16 bytes. */

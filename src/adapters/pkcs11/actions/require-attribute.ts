@@ -1,7 +1,7 @@
 /** require-attribute for PKCS#11 tokens. It uses attributes that were read a moment ago, if there are any. */
-import { requireAttributeBy } from '../../actions/require-attribute.ts';
-import { whyNotExportable } from '../key-record.ts';
-import { inWords, locate } from '../locate.ts';
+import { requireAttributeBy } from '../../../device/kit/require-attribute.ts';
+import { whyNotExportable } from '../objects/key-record.ts';
+import { inWords, locate } from '../objects/locate.ts';
 import type { Token } from '../token.ts';
 
 export const requireAttribute = requireAttributeBy<Token>({

@@ -5,21 +5,21 @@
  * one.
  */
 
-import { isCertificates } from '../../../certificates/certificates.ts';
+import type { Finding } from '../../../device/adapter.ts';
+import { block, done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
+import { inParallel } from '../../../device/kit/in-parallel.ts';
+import { isCertificates } from '../../../formats/certificates/certificates.ts';
 import { KEY_TYPES, type KeyRef, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
 import { type LastingArgsOf, object, optional } from '../../../schema/shape.ts';
-import { block, done } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
-import { inParallel } from '../../actions/in-parallel.ts';
-import type { Finding } from '../../adapter.ts';
-import { bytesOf } from '../attribute-codec.ts';
-import { CKA } from '../constants.ts';
-import type { Handle } from '../cryptoki.ts';
-import { duplicatesOn } from '../duplicates.ts';
-import type { KeyFacts } from '../key-facts.ts';
-import { findByName, inWords } from '../locate.ts';
-import { nameOf, type ObjectName } from '../object-index.ts';
-import { isCertified } from '../public-half.ts';
+import { bytesOf } from '../module/attribute-codec.ts';
+import { CKA } from '../module/constants.ts';
+import type { Handle } from '../module/cryptoki.ts';
+import { duplicatesOn } from '../objects/duplicates.ts';
+import type { KeyFacts } from '../objects/key-facts.ts';
+import { findByName, inWords } from '../objects/locate.ts';
+import { nameOf, type ObjectName } from '../objects/object-index.ts';
+import { isCertified } from '../objects/public-half.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 
 const input = object({

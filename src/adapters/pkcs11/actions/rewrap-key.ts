@@ -3,28 +3,34 @@
  * is a session object, so the device never stores it. Two devices that use this action one after the other carry a data
  * key from the old key of an application to its new key: the first one wraps it under a public key of the second one.
  */
-import { possibleDataKeys } from '../../../encrypted-data/data-key.ts';
+
+import type { Finding } from '../../../device/adapter.ts';
+import { blocks, done } from '../../../device/kit/action.ts';
+import { artifact, key } from '../../../device/kit/arguments.ts';
+import { possibleDataKeys } from '../../../formats/encrypted-data/data-key.ts';
 import { type Fingerprint, type FingerprintMethod, sameFingerprint } from '../../../keys/fingerprint.ts';
 import { isPublicKey, spkiFromPem } from '../../../keys/public-key.ts';
 import { isWrappedKey, type WrappedKey } from '../../../keys/wrapped-key.ts';
 import { type ArgsOf, object, optional, required } from '../../../schema/shape.ts';
-import { blocks, done } from '../../actions/action.ts';
-import { artifact, key } from '../../actions/arguments.ts';
-import type { Finding } from '../../adapter.ts';
-import { boolAttribute, bytesOf, ckkOf, hexOf, ulongAttribute } from '../attribute-codec.ts';
-import { isUndecryptable, isUnexplained } from '../ckr-errors.ts';
-import { confirmed } from '../confirmed-failure.ts';
-import { CKA, CKK, CKM, CKO, CKR } from '../constants.ts';
-import { type Attribute, CryptokiError, type Handle } from '../cryptoki.ts';
-import { type DataKeyMechanism, type Direction, dataKeyMechanism, dataKeyRefusal } from '../data-key-mechanisms.ts';
-import { fingerprintKey } from '../fingerprints.ts';
-import type { KeyFacts } from '../key-facts.ts';
-import { inWords } from '../locate.ts';
-import { publicNumbers, spkiOf } from '../public-half.ts';
-import { paddingRefusal } from '../secret-padding.ts';
+import { boolAttribute, bytesOf, ckkOf, hexOf, ulongAttribute } from '../module/attribute-codec.ts';
+import { isUndecryptable, isUnexplained } from '../module/ckr-errors.ts';
+import { confirmed } from '../module/confirmed-failure.ts';
+import { CKA, CKK, CKM, CKO, CKR } from '../module/constants.ts';
+import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
+import type { KeyFacts } from '../objects/key-facts.ts';
+import { inWords } from '../objects/locate.ts';
+import { publicNumbers, spkiOf } from '../objects/public-half.ts';
+import { fingerprintKey } from '../operations/fingerprints.ts';
+import { unwrap } from '../operations/unwrap.ts';
+import {
+  type DataKeyMechanism,
+  type Direction,
+  dataKeyMechanism,
+  dataKeyRefusal,
+} from '../probes/data-key-mechanisms.ts';
+import { paddingRefusal } from '../probes/secret-padding.ts';
+import { attempt } from '../probes/wrap-probe.ts';
 import { pkcs11Action, type Token } from '../token.ts';
-import { unwrap } from '../unwrap.ts';
-import { attempt } from '../wrap-probe.ts';
 import { wrappingFacts } from './wrap-key.ts';
 
 const input = object({

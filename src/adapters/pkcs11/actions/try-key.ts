@@ -3,23 +3,24 @@
  * and the device destroys it. The key is a session object: the device never stores it, and it disappears with the
  * connection if keyferry is killed.
  */
+
+import { done } from '../../../device/kit/action.ts';
+import { artifact, key, mechanism } from '../../../device/kit/arguments.ts';
 import { sameFingerprint } from '../../../keys/fingerprint.ts';
 import { spkiFromPem } from '../../../keys/public-key.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { type ArgsOf, object, optional } from '../../../schema/shape.ts';
-import { done } from '../../actions/action.ts';
-import { artifact, key, mechanism } from '../../actions/arguments.ts';
-import { boolAttribute } from '../attribute-codec.ts';
-import { isUndecryptable, isUnexplained } from '../ckr-errors.ts';
-import { confirmed } from '../confirmed-failure.ts';
-import { CKA } from '../constants.ts';
-import { fingerprintKey } from '../fingerprints.ts';
-import type { KeyFacts } from '../key-facts.ts';
-import { inWords } from '../locate.ts';
-import { isPair } from '../pair-proof.ts';
-import { differences, templateOf } from '../template.ts';
+import { boolAttribute } from '../module/attribute-codec.ts';
+import { isUndecryptable, isUnexplained } from '../module/ckr-errors.ts';
+import { confirmed } from '../module/confirmed-failure.ts';
+import { CKA } from '../module/constants.ts';
+import type { KeyFacts } from '../objects/key-facts.ts';
+import { inWords } from '../objects/locate.ts';
+import { differences, templateOf } from '../objects/template.ts';
+import { fingerprintKey } from '../operations/fingerprints.ts';
+import { isPair } from '../operations/pair-proof.ts';
+import { unwrap } from '../operations/unwrap.ts';
 import { pkcs11Action, type Token } from '../token.ts';
-import { unwrap } from '../unwrap.ts';
 import { matchSealed } from './compare-sealed.ts';
 import { useOnce } from './rewrap-key.ts';
 import { arrivingAttributes, mechanismFor, unwrapBlocks } from './unwrap-key.ts';

@@ -1,30 +1,31 @@
 /**
  * unwrap-key creates a key from a wrapped key, inside the device. The new key gets the name and usage of the key in
  * `like`. It is sensitive and not extractable, unless the playbook says otherwise. All requested attributes are read
- * back. src/adapters/actions/create-object.ts calls the functions below in the right order.
+ * back. src/device/kit/create-object.ts calls the functions below in the right order.
  */
+
+import type { Finding, Violation } from '../../../device/adapter.ts';
+import { block, done } from '../../../device/kit/action.ts';
+import { artifact, attributes, id, key, keyAttributes, mechanism } from '../../../device/kit/arguments.ts';
+import { UNWRAP_KEY } from '../../../device/kit/create-object.ts';
+import { inParallel } from '../../../device/kit/in-parallel.ts';
 import { type KeyRef, labelHex } from '../../../keys/key-record.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { type ArgsOf, type LastingArgsOf, object, optional } from '../../../schema/shape.ts';
-import { block, done } from '../../actions/action.ts';
-import { artifact, attributes, id, key, keyAttributes, mechanism } from '../../actions/arguments.ts';
-import { UNWRAP_KEY } from '../../actions/create-object.ts';
-import { inParallel } from '../../actions/in-parallel.ts';
-import type { Finding, Violation } from '../../adapter.ts';
-import { nameFor, pkcs11Creation, type Target } from '../creation.ts';
-import type { Handle } from '../cryptoki.ts';
-import { lacksCurve, missingCurve } from '../curve-probe.ts';
-import { duplicatesOn } from '../duplicates.ts';
-import { mechanismOfAlgorithm, whyUnmovable } from '../key-algorithms.ts';
-import { lengthFindings, tripleDesFindings } from '../key-limits.ts';
-import { inWords, locate, sameLabelNotes } from '../locate.ts';
-import type { ObjectName } from '../object-index.ts';
-import { isPair } from '../pair-proof.ts';
-import { differencesAfterSetting, templateOf } from '../template.ts';
+import type { Handle } from '../module/cryptoki.ts';
+import { nameFor, pkcs11Creation, type Target } from '../objects/creation.ts';
+import { duplicatesOn } from '../objects/duplicates.ts';
+import { mechanismOfAlgorithm, whyUnmovable } from '../objects/key-algorithms.ts';
+import { inWords, locate, sameLabelNotes } from '../objects/locate.ts';
+import type { ObjectName } from '../objects/object-index.ts';
+import { differencesAfterSetting, templateOf } from '../objects/template.ts';
+import { isPair } from '../operations/pair-proof.ts';
+import { unwrap } from '../operations/unwrap.ts';
+import { lacksCurve, missingCurve } from '../probes/curve-probe.ts';
+import { lengthFindings, tripleDesFindings } from '../probes/key-limits.ts';
+import { hybridRefusal } from '../probes/unwrap-probe.ts';
+import type { ResolvedWrap } from '../probes/wrap-probe.ts';
 import type { Token } from '../token.ts';
-import { unwrap } from '../unwrap.ts';
-import { hybridRefusal } from '../unwrap-probe.ts';
-import type { ResolvedWrap } from '../wrap-probe.ts';
 import {
   lostRestrictions,
   RESTRICTION_ARGUMENTS,

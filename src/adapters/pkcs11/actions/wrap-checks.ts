@@ -6,12 +6,12 @@ import type { ErrorCode } from '../../../errors/codes.ts';
 import type { NamedCurve } from '../../../keys/key-record.ts';
 import { payloadSize } from '../../../keys/payload-size.ts';
 import { oaepCapacity } from '../../../keys/wrap-mechanism.ts';
-import type { KeyFacts } from '../key-facts.ts';
-import { UNTRUSTED, whyStaying } from '../key-record.ts';
-import { inWords } from '../locate.ts';
-import { curveVerdict, privateKeyVerdict } from '../private-key-probe.ts';
+import type { KeyFacts } from '../objects/key-facts.ts';
+import { UNTRUSTED, whyStaying } from '../objects/key-record.ts';
+import { inWords } from '../objects/locate.ts';
+import { curveVerdict, privateKeyVerdict } from '../probes/private-key-probe.ts';
+import type { ResolvedWrap } from '../probes/wrap-probe.ts';
 import type { Token } from '../token.ts';
-import type { ResolvedWrap } from '../wrap-probe.ts';
 
 export interface Refusal {
   readonly code: ErrorCode;

@@ -2,12 +2,13 @@
  * wrap-copies wraps a key once under each of several public keys, for a key service that needs the same key in several
  * places. The public keys are session objects: the device never stores them.
  */
+
+import { done } from '../../../device/kit/action.ts';
+import { artifact, key, mechanism } from '../../../device/kit/arguments.ts';
 import { isForPlaces, placeValues } from '../../../keys/place-values.ts';
 import { isPublicKey, spkiFromPem } from '../../../keys/public-key.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { object, required } from '../../../schema/shape.ts';
-import { done } from '../../actions/action.ts';
-import { artifact, key, mechanism } from '../../actions/arguments.ts';
 import { pkcs11Action } from '../token.ts';
 import { withPublicKey } from './rewrap-key.ts';
 import { previewWrap, wrapUnder } from './wrap-key.ts';

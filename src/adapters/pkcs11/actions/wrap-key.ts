@@ -1,17 +1,18 @@
 /** wrap-key encrypts a key under another key, inside the device. */
+
+import type { Finding } from '../../../device/adapter.ts';
+import { block, done, note } from '../../../device/kit/action.ts';
+import { key, mechanism } from '../../../device/kit/arguments.ts';
 import { type KeyRef, usageOf } from '../../../keys/key-record.ts';
 import { oaepCapacity } from '../../../keys/wrap-mechanism.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { object, optional, required } from '../../../schema/shape.ts';
-import { block, done, note } from '../../actions/action.ts';
-import { key, mechanism } from '../../actions/arguments.ts';
-import type { Finding } from '../../adapter.ts';
-import { wrapBy } from '../hybrid-wrap.ts';
-import type { KeyFacts } from '../key-facts.ts';
-import { inWords, locate } from '../locate.ts';
-import { paddingRefusal } from '../secret-padding.ts';
+import type { KeyFacts } from '../objects/key-facts.ts';
+import { inWords, locate } from '../objects/locate.ts';
+import { wrapBy } from '../operations/hybrid-wrap.ts';
+import { paddingRefusal } from '../probes/secret-padding.ts';
+import type { ResolvedWrap } from '../probes/wrap-probe.ts';
 import { pkcs11Action, type Token } from '../token.ts';
-import type { ResolvedWrap } from '../wrap-probe.ts';
 import {
   privateKeyNote,
   privateKeyRefusal,

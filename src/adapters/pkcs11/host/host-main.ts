@@ -3,13 +3,14 @@
  * engine. The process ignores signals from terminals and service managers, because the engine decides when it ends. If
  * the engine ends first, the process only finishes the module function that is running.
  */
+
+import type { OpenDevice } from '../../../device/hosting/device-server.ts';
 import { startTrace, trace } from '../../../storage/trace.ts';
-import type { OpenDevice } from '../../hosting/device-server.ts';
-import { createLoginGuard } from '../login.ts';
+import { createLoginGuard } from '../login/login.ts';
+import { tracedModule } from '../module/traced-module.ts';
 import { RunningCalls } from '../native/module-functions.ts';
 import { loadNativeModule } from '../native/native-module.ts';
 import { openPkcs11Device } from '../open-device.ts';
-import { tracedModule } from '../traced-module.ts';
 import { type HostSetup, TRACE_DESCRIPTOR } from './host-setup.ts';
 import { hasParent, serveParent } from './serve-parent.ts';
 

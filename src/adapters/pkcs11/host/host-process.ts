@@ -10,13 +10,13 @@ import { extname } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { Outbox } from '../../../device/hosting/device-server.ts';
+import type { DeviceHost } from '../../../device/hosting/hosted-device.ts';
+import { LastLines } from '../../../device/hosting/last-lines.ts';
+import { type FromHost, fromFailure, type HostRequest, type ToHost } from '../../../device/hosting/messages.ts';
 import { type CallOutcome, KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { Secret } from '../../../keys/secret.ts';
 import { isTracing, trace, traceDescriptor, writeTraceLine } from '../../../storage/trace.ts';
-import { Outbox } from '../../hosting/device-server.ts';
-import type { DeviceHost } from '../../hosting/hosted-device.ts';
-import { LastLines } from '../../hosting/last-lines.ts';
-import { type FromHost, fromFailure, type HostRequest, type ToHost } from '../../hosting/messages.ts';
 import { LAST_CALL_MS, registerHost, unregisterHost } from './host-register.ts';
 import { type HostSetup, TRACE_DESCRIPTOR } from './host-setup.ts';
 

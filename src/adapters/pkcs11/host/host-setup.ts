@@ -1,5 +1,5 @@
 /** Defines what the engine tells a device host before the host opens its device. */
-import type { OpenContext } from '../../adapter.ts';
+import type { OpenContext } from '../../../device/adapter.ts';
 import type { CapabilityOverrides, Pkcs11Profile } from '../profile.ts';
 
 /**

@@ -2,9 +2,10 @@
  * Opens a device whose module runs in a process of its own, so that a crash or hang of the module cannot harm the
  * engine.
  */
+
+import type { KeyDevice } from '../../../device/adapter.ts';
+import { HostedDevice } from '../../../device/hosting/hosted-device.ts';
 import type { Secret } from '../../../keys/secret.ts';
-import type { KeyDevice } from '../../adapter.ts';
-import { HostedDevice } from '../../hosting/hosted-device.ts';
 import { PKCS11_ACTION_SPECS } from '../actions/actions.ts';
 import type { Pkcs11Device } from '../device.ts';
 import { HostProcess } from './host-process.ts';

@@ -5,8 +5,8 @@
  * it looks at the device (host-register.ts).
  */
 import { Worker } from 'node:worker_threads';
-import { DeviceServer, type OpenDevice, Outbox } from '../../hosting/device-server.ts';
-import type { FromHost, ToHost } from '../../hosting/messages.ts';
+import { DeviceServer, type OpenDevice, Outbox } from '../../../device/hosting/device-server.ts';
+import type { FromHost, ToHost } from '../../../device/hosting/messages.ts';
 import { LAST_CALL_MS } from './host-register.ts';
 import type { HostSetup } from './host-setup.ts';
 

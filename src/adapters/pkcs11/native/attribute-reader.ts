@@ -4,10 +4,10 @@
  * (pkcs11-base v2.40 §5.7). Every other error is thrown, and retried-reads.ts deals with it. Mozilla NSS ignores the
  * lengths of the buffers for session objects and writes past their end, so it is asked for the lengths first.
  */
-import { CKA_OF } from '../attribute-codec.ts';
-import { CKA, CKR } from '../constants.ts';
-import { type AttributeReading, CryptokiError, type Handle } from '../cryptoki.ts';
-import { encodeTemplate, NESTED_TEMPLATES } from '../nested-template.ts';
+import { CKA_OF } from '../module/attribute-codec.ts';
+import { CKA, CKR } from '../module/constants.ts';
+import { type AttributeReading, CryptokiError, type Handle } from '../module/cryptoki.ts';
+import { encodeTemplate, NESTED_TEMPLATES } from '../module/nested-template.ts';
 import { CK_ATTRIBUTE_BYTES, type ModuleFunctions } from './module-functions.ts';
 
 export interface ObjectToRead {

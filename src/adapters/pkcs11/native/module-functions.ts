@@ -3,10 +3,10 @@
  * 8 bytes, as on all 64-bit Unix systems. Windows has other structures and is not supported.
  */
 import type * as Koffi from 'koffi';
-import { CKG, CKM, CKR, ckrName } from '../constants.ts';
-import { type Attribute, CryptokiError, type Mechanism } from '../cryptoki.ts';
-import { decodeTemplate, NESTED_TEMPLATES } from '../nested-template.ts';
-import { tracedFunction } from '../traced-module.ts';
+import { CKG, CKM, CKR, ckrName } from '../module/constants.ts';
+import { type Attribute, CryptokiError, type Mechanism } from '../module/cryptoki.ts';
+import { decodeTemplate, NESTED_TEMPLATES } from '../module/nested-template.ts';
+import { tracedFunction } from '../module/traced-module.ts';
 
 /** For each function: its place in CK_FUNCTION_LIST (pkcs11f.h, v2.40), and the number of its arguments. */
 const FUNCTIONS = {

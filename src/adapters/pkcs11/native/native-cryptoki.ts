@@ -3,8 +3,8 @@
  * loaded module. Multi-part operations are left out. The module is initialised with CKF_OS_LOCKING_OK: without it,
  * overlapping calls failed in 3 of 4 runs on SoftHSM. Calls may overlap if each uses a session of its own.
  */
-import { boolOf } from '../attribute-codec.ts';
-import { CKA, CKR } from '../constants.ts';
+import { boolOf } from '../module/attribute-codec.ts';
+import { CKA, CKR } from '../module/constants.ts';
 import {
   type Attribute,
   type AttributeReading,
@@ -16,7 +16,7 @@ import {
   type MechanismInfo,
   type SlotId,
   type TokenInfo,
-} from '../cryptoki.ts';
+} from '../module/cryptoki.ts';
 import { readAttributes } from './attribute-reader.ts';
 import type { FunctionName, ModuleFunctions, Place } from './module-functions.ts';
 

@@ -5,8 +5,8 @@
  */
 import type * as Koffi from 'koffi';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { CKR, ckrName } from '../constants.ts';
-import { type Cryptoki, CryptokiError } from '../cryptoki.ts';
+import { CKR, ckrName } from '../module/constants.ts';
+import { type Cryptoki, CryptokiError } from '../module/cryptoki.ts';
 import { ModuleFunctions, RunningCalls } from './module-functions.ts';
 import { NativeCryptoki } from './native-cryptoki.ts';
 

@@ -14,15 +14,15 @@ import {
 } from 'node:crypto';
 import { promisify } from 'node:util';
 import type { ClearKey } from '../../../keys/clear-key.ts';
-import { boolAttribute, ulongAttribute } from '../attribute-codec.ts';
-import { CKA, CKR } from '../constants.ts';
-import { CryptokiError, type Handle } from '../cryptoki.ts';
-import type { KeyFacts } from '../key-facts.ts';
-import { spkiAt } from '../public-half.ts';
-import type { Template } from '../template.ts';
+import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
+import { CKA, CKR } from '../module/constants.ts';
+import { CryptokiError, type Handle } from '../module/cryptoki.ts';
+import type { KeyFacts } from '../objects/key-facts.ts';
+import { spkiAt } from '../objects/public-half.ts';
+import type { Template } from '../objects/template.ts';
+import { unwrap } from '../operations/unwrap.ts';
+import { type ResolvedWrap, wrappingKeyTemplate } from '../probes/wrap-probe.ts';
 import type { Token } from '../token.ts';
-import { unwrap } from '../unwrap.ts';
-import { type ResolvedWrap, wrappingKeyTemplate } from '../wrap-probe.ts';
 
 const BITS = 2048;
 

@@ -3,13 +3,14 @@
  * and later searches only read new keys. This also finds files of one plan that hold the same key, because nothing else
  * would prevent a second import.
  */
-import { addTo } from '../../../collections/lists-by-key.ts';
+
 import { type ClearKey, type ClearMethod, fingerprintClearKey } from '../../../keys/clear-key.ts';
-import { isGone } from '../ckr-errors.ts';
-import type { Handle } from '../cryptoki.ts';
-import { fingerprintKey, fingerprintMethods } from '../fingerprints.ts';
-import { isStill } from '../locate.ts';
-import { type IndexMark, type ObjectName, parseName } from '../object-index.ts';
+import { addTo } from '../../../lists-by-key.ts';
+import { isGone } from '../module/ckr-errors.ts';
+import type { Handle } from '../module/cryptoki.ts';
+import { isStill } from '../objects/locate.ts';
+import { type IndexMark, type ObjectName, parseName } from '../objects/object-index.ts';
+import { fingerprintKey, fingerprintMethods } from '../operations/fingerprints.ts';
 import { inBatches, type Token } from '../token.ts';
 
 const METHODS: readonly ClearMethod[] = ['encrypt-ecb', 'decrypt-ecb', 'wrap-kw'];

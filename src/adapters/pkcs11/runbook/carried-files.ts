@@ -1,5 +1,5 @@
 /** Writes the sentences of runbooks about files that people carry: public keys, wrapped keys and keys in clear. */
-import { type RunbookBlank, type RunbookCall, type RunbookLine, words } from '../../runbook.ts';
+import { type RunbookBlank, type RunbookCall, type RunbookLine, words } from '../../../device/runbook.ts';
 import { fileOf } from './outputs.ts';
 
 const PUBLIC_KEY_FILE: RunbookBlank = { name: 'file with the public key', lookup: null };

@@ -3,14 +3,7 @@
  * standard's names for mechanisms and attributes (OASIS PKCS#11 3.1). It does not describe key presses, because they
  * differ between tools.
  */
-import {
-  ATTRIBUTE_NAMES,
-  attributeFromKebab,
-  DECRYPTING,
-  ENCRYPTING,
-  type KeyAttributes,
-} from '../../../keys/key-record.ts';
-import { WRAP_MECHANISMS, type WrapMechanism } from '../../../keys/wrap-mechanism.ts';
+
 import {
   isRunbookKey,
   type RunbookCall,
@@ -19,7 +12,15 @@ import {
   type RunbookStep,
   type RunbookWriter,
   words,
-} from '../../runbook.ts';
+} from '../../../device/runbook.ts';
+import {
+  ATTRIBUTE_NAMES,
+  attributeFromKebab,
+  DECRYPTING,
+  ENCRYPTING,
+  type KeyAttributes,
+} from '../../../keys/key-record.ts';
+import { WRAP_MECHANISMS, type WrapMechanism } from '../../../keys/wrap-mechanism.ts';
 import { arrivingAttributes, fileOf, generatedAttributes, keyOf, numberOf, outputsOf, textOf } from './outputs.ts';
 
 const ckaName = (name: string): string => `CKA_${name.replaceAll(/([A-Z])/g, '_$1').toUpperCase()}`;

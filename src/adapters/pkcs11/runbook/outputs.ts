@@ -1,4 +1,12 @@
 /** Describes the outputs of the PKCS#11 actions for a runbook, as far as they are known before the ceremony. */
+
+import {
+  isRunbookFile,
+  isRunbookKey,
+  type RunbookCall,
+  type RunbookFile,
+  type RunbookKey,
+} from '../../../device/runbook.ts';
 import { CURVE_PARAMETERS } from '../../../keys/curve.ts';
 import {
   attributeFromKebab,
@@ -8,11 +16,9 @@ import {
   type KeyType,
   USAGE_ATTRIBUTES,
 } from '../../../keys/key-record.ts';
-
-import { isRunbookFile, isRunbookKey, type RunbookCall, type RunbookFile, type RunbookKey } from '../../runbook.ts';
 import { KEY_GENERATION_USAGE } from '../actions/generate-key.ts';
 import { pairAttributes } from '../actions/key-pair.ts';
-import { TRANSIT_KEK, WRAPPING_PUBLIC } from '../wrapping-attributes.ts';
+import { TRANSIT_KEK, WRAPPING_PUBLIC } from '../objects/wrapping-attributes.ts';
 
 type Args = RunbookCall['args'];
 

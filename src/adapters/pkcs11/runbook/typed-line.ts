@@ -1,5 +1,5 @@
 /** How people type keys and texts in the lines of the vendors' tools. */
-import { type RunbookBlank, type RunbookKey, type RunbookLine, words } from '../../runbook.ts';
+import { type RunbookBlank, type RunbookKey, type RunbookLine, words } from '../../../device/runbook.ts';
 
 /**
  * True if the text is safe in a line of the tool and in a script: no quotes, no angle brackets, no unprintable

@@ -2,7 +2,7 @@
  * The list of all actions of a YubiHSM. Some actions are in it twice: under keyferry's general name and under Yubico's
  * name.
  */
-import { specsOf, tableOf } from '../../actions/action.ts';
+import { specsOf, tableOf } from '../../../device/kit/action.ts';
 import type { YubiHsm } from '../yubihsm.ts';
 import { attest } from './attest.ts';
 import { deleteKey, deleteObject } from './delete-key.ts';

@@ -2,10 +2,11 @@
  * Describes the object that a wrapped key will become, for unwrap-key. The facts come from the source key, the wrapped
  * key and the playbook. Each of them may be missing.
  */
+
+import { keyAttributes } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { type KeyRef, labelHex } from '../../../keys/key-record.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
-import { keyAttributes } from '../../actions/arguments.ts';
 import { AES_ALGORITHM, algorithmOfCurve, CURVE_ALGORITHM, RSA_ALGORITHM } from '../objects/key-model.ts';
 import type { ObjectRequest } from '../objects/request-checks.ts';
 import { capabilitiesFor, type ObjectRights, rightsFromText } from '../objects/rights.ts';

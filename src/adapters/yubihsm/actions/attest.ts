@@ -4,11 +4,11 @@
  * does not check that Yubico has issued the device's certificate. That check needs Yubico's root certificates.
  */
 import { X509Certificate } from 'node:crypto';
+import type { OutputSpec } from '../../../device/action-spec.ts';
+import { ABSENT, blocks, done } from '../../../device/kit/action.ts';
+import { key, optionalKey } from '../../../device/kit/arguments.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
 import { object } from '../../../schema/shape.ts';
-import type { OutputSpec } from '../../action-spec.ts';
-import { ABSENT, blocks, done } from '../../actions/action.ts';
-import { key, optionalKey } from '../../actions/arguments.ts';
 import { getOpaque, signAttestationCertificate, unpackedCertificate } from '../commands/objects.ts';
 import { spkiOf } from '../objects/fingerprints.ts';
 import { type HsmObject, isLocal, labelHexOf, objectInWords } from '../objects/key-model.ts';

@@ -3,8 +3,9 @@
  * domains, capabilities, id and label of the key (docs.yubico.com, "YubiHSM 2 OIDs", arc 1.3.6.1.4.1.41482.4). Only the
  * X.509 extensions (RFC 5280 §4.1.2.9) are read here. node:crypto reads the rest and verifies the signature.
  */
-import { certificateFields } from '../../../certificates/certificate-fields.ts';
+
 import { contentOf, elementsOf, TAG } from '../../../encoding/der.ts';
+import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
 
 export interface CertificateFacts {
   /** For example `2.4.1`. Every field is null if the certificate does not contain it. */

@@ -2,11 +2,12 @@
  * delete-key and delete-object: delete one object, after reading it once more. The public half of a key pair is not an
  * object of its own: it is deleted together with the private half.
  */
+
+import type { ActionResult, Finding, Reconciliation } from '../../../device/adapter.ts';
+import { ABSENT, ambiguous, applied, blocks, done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object } from '../../../schema/shape.ts';
-import { ABSENT, ambiguous, applied, blocks, done } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
-import type { ActionResult, Finding, Reconciliation } from '../../adapter.ts';
 import { deleteObject as deleteCommand } from '../commands/objects.ts';
 import { type HsmObject, objectInWords } from '../objects/key-model.ts';
 import { inWords, locate, objectsNamed, withFingerprint } from '../objects/locate.ts';

@@ -1,7 +1,8 @@
 /** device-info: reads what the device says about itself. */
+
+import type { OutputSpec } from '../../../device/action-spec.ts';
+import { done } from '../../../device/kit/action.ts';
 import { object } from '../../../schema/shape.ts';
-import type { OutputSpec } from '../../action-spec.ts';
-import { done } from '../../actions/action.ts';
 import { getStorageInfo } from '../commands/device.ts';
 import { algorithmName } from '../wire/algorithms.ts';
 import { yubihsmAction } from '../yubihsm.ts';

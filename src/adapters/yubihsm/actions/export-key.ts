@@ -5,14 +5,14 @@
  */
 import { generateKeyPair, type KeyObject, randomBytes } from 'node:crypto';
 import { promisify } from 'node:util';
+import type { Finding } from '../../../device/adapter.ts';
+import { blocks, done, note } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { ClearKey, fingerprintClearKey, isClearMethod } from '../../../keys/clear-key.ts';
 import { usageOf } from '../../../keys/key-record.ts';
 import { rsaFromSpki } from '../../../keys/public-key.ts';
 import { object } from '../../../schema/shape.ts';
-import { blocks, done, note } from '../../actions/action.ts';
-import { key } from '../../actions/arguments.ts';
-import type { Finding } from '../../adapter.ts';
 import { putPublicWrapKey } from '../commands/keys.ts';
 import { getRsaWrappedKey } from '../commands/wrapping.ts';
 import { fingerprintKey, fingerprintMethods } from '../objects/fingerprints.ts';

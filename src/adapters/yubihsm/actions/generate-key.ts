@@ -2,11 +2,12 @@
  * generate-key: generates an AES, HMAC, RSA, EC or Ed25519 key on the device, or an AES wrap key. The key can never
  * leave the device unless `extractable` is true.
  */
+
+import { extractable } from '../../../device/kit/arguments.ts';
+import { CREATES_KEY } from '../../../device/kit/create-object.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { CURVES, type Curve, type KeyType } from '../../../keys/key-record.ts';
 import { type LastingArgsOf, object, optional, required } from '../../../schema/shape.ts';
-import { extractable } from '../../actions/arguments.ts';
-import { CREATES_KEY } from '../../actions/create-object.ts';
 import { generateAsymmetricKey, generateHmacKey, generateSymmetricKey, generateWrapKey } from '../commands/keys.ts';
 import { AES_ALGORITHM, CURVE_ALGORITHM, HMAC_ALGORITHM, RSA_ALGORITHM, WRAP_ALGORITHM } from '../objects/key-model.ts';
 import { refOf } from '../objects/locate.ts';

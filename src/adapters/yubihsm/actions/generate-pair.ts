@@ -3,11 +3,12 @@
  * the purpose `wrapping`, it is an RSA wrap key (firmware 2.4), which can only import what was wrapped under its public
  * half. With `signing`, it is an asymmetric key.
  */
+
+import type { ActionSpec } from '../../../device/action-spec.ts';
+import { extractablePair } from '../../../device/kit/arguments.ts';
 import { CURVES } from '../../../keys/key-record.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
 import { object, required, withDefault } from '../../../schema/shape.ts';
-import type { ActionSpec } from '../../action-spec.ts';
-import { extractablePair } from '../../actions/arguments.ts';
 import { generateAsymmetricKey, generateWrapKey } from '../commands/keys.ts';
 import { spkiOf } from '../objects/fingerprints.ts';
 import { CURVE_ALGORITHM, type HsmObject, isLocal, RSA_ALGORITHM } from '../objects/key-model.ts';

@@ -2,9 +2,10 @@
  * get-random: gets random bytes from the device's generator, for use as a key. Every call returns other bytes, so steps
  * that used the old bytes run again.
  */
+
+import { blocks, done } from '../../../device/kit/action.ts';
 import { ClearKey } from '../../../keys/clear-key.ts';
 import { object, required } from '../../../schema/shape.ts';
-import { blocks, done } from '../../actions/action.ts';
 import { getPseudoRandom } from '../commands/device.ts';
 import { sessionLacks } from '../objects/request-checks.ts';
 import { yubihsmAction } from '../yubihsm.ts';

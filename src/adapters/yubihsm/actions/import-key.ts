@@ -3,6 +3,13 @@
  * key travels inside the encrypted session. The new key is compared with the bytes. After a crash the bytes are lost,
  * so it is compared with the fingerprint in the journal.
  */
+
+import type { ActionCall, Violation } from '../../../device/adapter.ts';
+import { blocks, done, type Source, withName } from '../../../device/kit/action.ts';
+import { artifact, extractable, optionalKey } from '../../../device/kit/arguments.ts';
+import { isLater } from '../../../device/kit/check-arguments.ts';
+import { IMPORT_KEY } from '../../../device/kit/create-object.ts';
+import { allowLost } from '../../../device/kit/lost-restrictions.ts';
 import { checkClearKey } from '../../../keys/check-clear-key.ts';
 import {
   type ClearKey,
@@ -14,12 +21,6 @@ import {
 } from '../../../keys/clear-key.ts';
 import { labelHex } from '../../../keys/key-record.ts';
 import { type LastingArgsOf, object, optional } from '../../../schema/shape.ts';
-import { blocks, done, type Source, withName } from '../../actions/action.ts';
-import { artifact, extractable, optionalKey } from '../../actions/arguments.ts';
-import { isLater } from '../../actions/check-arguments.ts';
-import { IMPORT_KEY } from '../../actions/create-object.ts';
-import { allowLost } from '../../actions/lost-restrictions.ts';
-import type { ActionCall, Violation } from '../../adapter.ts';
 import { putSymmetricKey as putCommand } from '../commands/keys.ts';
 import { yubihsmCreation } from '../objects/creation.ts';
 import { duplicateFindings } from '../objects/duplicates.ts';

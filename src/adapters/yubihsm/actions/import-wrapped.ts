@@ -3,14 +3,15 @@
  * id, label and rights. Only the wrapped bytes say which object it is. If the playbook does not name it, the journal
  * stores a list of all objects before the call. After a lost reply, the object that is not in this list is the new one.
  */
+
+import type { ActionResult, Expectation, Finding, Reconciliation } from '../../../device/adapter.ts';
+import { ABSENT, ambiguous, applied, block, blocks, done, note } from '../../../device/kit/action.ts';
+import { artifact, key, optionalKey } from '../../../device/kit/arguments.ts';
 import { formsBeforeConversion } from '../../../encoding/text-form.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { object, optional } from '../../../schema/shape.ts';
-import { ABSENT, ambiguous, applied, block, blocks, done, note } from '../../actions/action.ts';
-import { artifact, key, optionalKey } from '../../actions/arguments.ts';
-import type { ActionResult, Expectation, Finding, Reconciliation } from '../../adapter.ts';
 import { importWrapped as importCcm, importRsaWrapped as importRsa } from '../commands/wrapping.ts';
 import { objectFinder, type Target } from '../objects/creation.ts';
 import { duplicateFindings } from '../objects/duplicates.ts';

@@ -1,16 +1,17 @@
 /**
  * Shared code of the actions that generate or put an object: their arguments, the rights of the new object, the reasons
  * for which the device would refuse it, and the comparison with the request. The order of the steps is in
- * src/adapters/actions/create-object.ts.
+ * src/device/kit/create-object.ts.
  */
+
+import type { ActionSpec } from '../../../device/action-spec.ts';
+import type { Outputs, Violation } from '../../../device/adapter.ts';
+import { type Action, blocks, done } from '../../../device/kit/action.ts';
+import { attributes, keyAttributes, label, optionalKey } from '../../../device/kit/arguments.ts';
+import { planArguments } from '../../../device/kit/check-arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { type KeyAttributes, type KeyRef, type KeyType, labelHex } from '../../../keys/key-record.ts';
 import type { ArgsOf, LastingArgsOf, ObjectShape } from '../../../schema/shape.ts';
-import type { ActionSpec } from '../../action-spec.ts';
-import { type Action, blocks, done } from '../../actions/action.ts';
-import { attributes, keyAttributes, label, optionalKey } from '../../actions/arguments.ts';
-import { planArguments } from '../../actions/check-arguments.ts';
-import type { Outputs, Violation } from '../../adapter.ts';
 import { yubihsmCreation } from '../objects/creation.ts';
 import { type HsmObject, kindOf } from '../objects/key-model.ts';
 import { locate } from '../objects/locate.ts';

@@ -3,12 +3,13 @@
  * Everybody with the capability get-opaque can read them in clear. So a key that the device supports should be stored
  * as a key instead.
  */
+
+import { blocks, done } from '../../../device/kit/action.ts';
+import { artifact, key } from '../../../device/kit/arguments.ts';
 import { ClearKey, isClearKey } from '../../../keys/clear-key.ts';
 import { isPublicKey, type PublicKey } from '../../../keys/public-key.ts';
 import { isWrappedKey, type WrappedKey } from '../../../keys/wrapped-key.ts';
 import { object, withDefault } from '../../../schema/shape.ts';
-import { blocks, done } from '../../actions/action.ts';
-import { artifact, key } from '../../actions/arguments.ts';
 import { getOpaque as getCommand, putOpaque as putCommand, unpackedCertificate } from '../commands/objects.ts';
 import { objectInWords } from '../objects/key-model.ts';
 import { locate, refOf } from '../objects/locate.ts';

@@ -3,6 +3,9 @@
  * which can then export keys under it (firmware 2.4). The device stores only the modulus, so the exponent must be
  * 65537.
  */
+
+import { withName } from '../../../device/kit/action.ts';
+import { artifact } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import {
   isPublicKey,
@@ -13,8 +16,6 @@ import {
   spkiSha256,
 } from '../../../keys/public-key.ts';
 import { object, required } from '../../../schema/shape.ts';
-import { withName } from '../../actions/action.ts';
-import { artifact } from '../../actions/arguments.ts';
 import { putPublicWrapKey as putCommand } from '../commands/keys.ts';
 import { PUBLIC_EXPONENT, spkiOf } from '../objects/fingerprints.ts';
 import { RSA_ALGORITHM } from '../objects/key-model.ts';

@@ -1,9 +1,9 @@
 /** The actions that only read: find-keys, get-attributes, require-attribute and export-public-key. */
-import { withName } from '../../actions/action.ts';
-import { exportPublicKeyBy } from '../../actions/export-public-key.ts';
-import { findKeysBy } from '../../actions/find-keys.ts';
-import { getAttributesBy } from '../../actions/get-attributes.ts';
-import { requireAttributeBy } from '../../actions/require-attribute.ts';
+import { withName } from '../../../device/kit/action.ts';
+import { exportPublicKeyBy } from '../../../device/kit/export-public-key.ts';
+import { findKeysBy } from '../../../device/kit/find-keys.ts';
+import { getAttributesBy } from '../../../device/kit/get-attributes.ts';
+import { requireAttributeBy } from '../../../device/kit/require-attribute.ts';
 import { checkValue, spkiOf } from '../objects/fingerprints.ts';
 import { attributesOf, locatorOf, recordOf, whyNotExportable } from '../objects/key-model.ts';
 import { inWords, keyObjects, locate, refOf } from '../objects/locate.ts';

@@ -3,10 +3,11 @@
  * before. Reading does not change the log. Acknowledging frees the places of the entries, and the device then no longer
  * has them. https://developers.yubico.com/YubiHSM2/Concepts/Logs.html
  */
+
+import type { OutputSpec } from '../../../device/action-spec.ts';
+import type { Finding, Violation } from '../../../device/adapter.ts';
+import { ABSENT, blocks, done, note } from '../../../device/kit/action.ts';
 import { object, optional, required, withDefault } from '../../../schema/shape.ts';
-import type { OutputSpec } from '../../action-spec.ts';
-import { ABSENT, blocks, done, note } from '../../actions/action.ts';
-import type { Finding, Violation } from '../../adapter.ts';
 import {
   type DeviceLog,
   encodeLogEntry,

@@ -3,13 +3,14 @@
  * and the usage of the key in `like`. It can never leave the device unless the playbook allows it. Whole objects are
  * imported with import-wrapped.
  */
+
+import type { Finding } from '../../../device/adapter.ts';
+import { blocks, blocksOnError, done, note } from '../../../device/kit/action.ts';
+import { artifact, attributes, key, mechanism } from '../../../device/kit/arguments.ts';
+import { UNWRAP_KEY } from '../../../device/kit/create-object.ts';
+import { allowLost } from '../../../device/kit/lost-restrictions.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { type ArgsOf, object, optional } from '../../../schema/shape.ts';
-import { blocks, blocksOnError, done, note } from '../../actions/action.ts';
-import { artifact, attributes, key, mechanism } from '../../actions/arguments.ts';
-import { UNWRAP_KEY } from '../../actions/create-object.ts';
-import { allowLost } from '../../actions/lost-restrictions.ts';
-import type { Finding } from '../../adapter.ts';
 import { putRsaWrappedKey } from '../commands/wrapping.ts';
 import { yubihsmCreation } from '../objects/creation.ts';
 import { type Arriving, duplicateFindings } from '../objects/duplicates.ts';

@@ -2,13 +2,14 @@
  * wrap-key, and the same action under Yubico's names: export-wrapped (a whole object under AES-CCM) and
  * export-rsa-wrapped (key material or a whole object under a public wrap key). The key also stays on the device.
  */
+
+import type { ActionSpec } from '../../../device/action-spec.ts';
+import type { ActionResult, Finding } from '../../../device/adapter.ts';
+import { block, done, note } from '../../../device/kit/action.ts';
+import { key, mechanism } from '../../../device/kit/arguments.ts';
 import { type KeyRef, usageOf } from '../../../keys/key-record.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { object, required, withDefault } from '../../../schema/shape.ts';
-import type { ActionSpec } from '../../action-spec.ts';
-import { block, done, note } from '../../actions/action.ts';
-import { key, mechanism } from '../../actions/arguments.ts';
-import type { ActionResult, Finding } from '../../adapter.ts';
 import {
   exportWrapped as exportCcm,
   exportRsaWrapped as exportObject,

@@ -1,12 +1,13 @@
 /**
  * Recognises new objects on a YubiHSM after a call. No two objects of one type have the same id, and the device never
  * overwrites an object. So the id, which is chosen before the call, marks the new object
- * (src/adapters/actions/create-object.ts).
+ * (src/device/kit/create-object.ts).
  */
+
+import type { Expectation } from '../../../device/adapter.ts';
+import { ABSENT, ambiguous, markerOf, type Source } from '../../../device/kit/action.ts';
+import { creationsBy, type ObjectFinder } from '../../../device/kit/create-object.ts';
 import type { KeyClass, KeyType } from '../../../keys/key-record.ts';
-import { ABSENT, ambiguous, markerOf, type Source } from '../../actions/action.ts';
-import { creationsBy, type ObjectFinder } from '../../actions/create-object.ts';
-import type { Expectation } from '../../adapter.ts';
 import { idHex, idText, type ObjectRef, objectIdOf } from '../wire/object-names.ts';
 import { objectTypeName } from '../wire/objects.ts';
 import type { YubiHsm } from '../yubihsm.ts';

@@ -3,11 +3,12 @@
  * several source keys have the same material, an object on the target counts for only one of them: first for the key
  * with the same name, else for the next key.
  */
-import { addTo } from '../../../collections/lists-by-key.ts';
+
+import type { Finding } from '../../../device/adapter.ts';
+import { groupRepeated } from '../../../device/kit/repeated-keys.ts';
 import { FINGERPRINT_METHODS, type FingerprintMethod } from '../../../keys/fingerprint.ts';
 import { type Locator, locatorName } from '../../../keys/key-record.ts';
-import { groupRepeated } from '../../actions/repeated-keys.ts';
-import type { Finding } from '../../adapter.ts';
+import { addTo } from '../../../lists-by-key.ts';
 import { idText } from '../wire/object-names.ts';
 import { objectTypeName } from '../wire/objects.ts';
 import type { YubiHsm } from '../yubihsm.ts';

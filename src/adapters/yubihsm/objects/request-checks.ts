@@ -3,7 +3,7 @@
  * device itself decides. These checks only tell people the reason before the call (Yubico's documentation:
  * "Capability", "Domain", "Delegated capabilities").
  */
-import type { Violation } from '../../adapter.ts';
+import type { Violation } from '../../../device/adapter.ts';
 import { algorithmName } from '../wire/algorithms.ts';
 import { LABEL_BYTES } from '../wire/bytes.ts';
 import {

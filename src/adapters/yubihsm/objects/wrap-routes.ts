@@ -4,9 +4,9 @@
  */
 
 import { createHash } from 'node:crypto';
+import type { Finding } from '../../../device/adapter.ts';
+import { note } from '../../../device/kit/action.ts';
 import type { ErrorCode } from '../../../errors/codes.ts';
-import { note } from '../../actions/action.ts';
-import type { Finding } from '../../adapter.ts';
 import { deleteObject } from '../commands/objects.ts';
 import type { OaepChoice } from '../commands/wrapping.ts';
 import { ALGORITHM, isRsa } from '../wire/algorithms.ts';

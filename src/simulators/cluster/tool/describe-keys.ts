@@ -1,6 +1,6 @@
 /** Prints keys as the tool does, for example in `key list --verbose`. */
-import { boolOf, CKA_OF } from '../../../adapters/pkcs11/attribute-codec.ts';
-import type { Handle } from '../../../adapters/pkcs11/cryptoki.ts';
+import { boolOf, CKA_OF } from '../../../adapters/pkcs11/module/attribute-codec.ts';
+import type { Handle } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import { ATTRIBUTE_NAMES, kebabName } from '../../../keys/key-record.ts';
 import { HsmRefusal } from '../cluster.ts';
 import type { KeyDesk } from './key-desk.ts';

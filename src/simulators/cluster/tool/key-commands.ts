@@ -8,9 +8,9 @@ import {
   CKA_OF,
   textAttribute,
   ulongAttribute,
-} from '../../../adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKK, CKM, CKO } from '../../../adapters/pkcs11/constants.ts';
-import type { Attribute } from '../../../adapters/pkcs11/cryptoki.ts';
+} from '../../../adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKK, CKM, CKO } from '../../../adapters/pkcs11/module/constants.ts';
+import type { Attribute } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import { parametersOf } from '../../../keys/curve.ts';
 import { attributeFromKebab } from '../../../keys/key-record.ts';
 import { HsmRefusal } from '../cluster.ts';

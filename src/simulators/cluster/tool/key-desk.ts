@@ -2,8 +2,8 @@
  * The PKCS#11 session of a crypto user in which a key command of the tool works. Session keys are not supported,
  * because each command opens its own session and closes it at the end.
  */
-import { CKU } from '../../../adapters/pkcs11/constants.ts';
-import type { Handle } from '../../../adapters/pkcs11/cryptoki.ts';
+import { CKU } from '../../../adapters/pkcs11/module/constants.ts';
+import type { Handle } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import type { DirectCryptoki } from '../../pkcs11/direct-cryptoki.ts';
 import { HsmRefusal } from '../cluster.ts';
 import type { ToolCall } from './tool-call.ts';

@@ -1,7 +1,14 @@
 /** Finds the keys that `--filter` describes, with their attributes. */
-import { boolOf, CKA_OF, hexOf, keyTypeOf, ulongAttribute, ulongOf } from '../../../adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKO } from '../../../adapters/pkcs11/constants.ts';
-import type { Handle } from '../../../adapters/pkcs11/cryptoki.ts';
+import {
+  boolOf,
+  CKA_OF,
+  hexOf,
+  keyTypeOf,
+  ulongAttribute,
+  ulongOf,
+} from '../../../adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKO } from '../../../adapters/pkcs11/module/constants.ts';
+import type { Handle } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import { ATTRIBUTE_NAMES, type AttributeName, kebabName } from '../../../keys/key-record.ts';
 import { HsmRefusal } from '../cluster.ts';
 import type { KeyDesk } from './key-desk.ts';

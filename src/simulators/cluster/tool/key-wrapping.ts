@@ -4,9 +4,9 @@
  * `-generate-file`.
  */
 import { CLOUDHSM_CKM } from '../../../adapters/cloudhsm/profile.ts';
-import { bytesOf } from '../../../adapters/pkcs11/attribute-codec.ts';
-import { CKG, CKK, CKM, CKO, CKR } from '../../../adapters/pkcs11/constants.ts';
-import { CryptokiError, type Mechanism } from '../../../adapters/pkcs11/cryptoki.ts';
+import { bytesOf } from '../../../adapters/pkcs11/module/attribute-codec.ts';
+import { CKG, CKK, CKM, CKO, CKR } from '../../../adapters/pkcs11/module/constants.ts';
+import { CryptokiError, type Mechanism } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import { readNamedFile, unusable, writeNamedFile } from '../../named-files.ts';
 import { publicTemplateFromPem, readPublicKey } from '../../pkcs11/key-components.ts';
 import { HsmRefusal, type SimulatedCluster } from '../cluster.ts';

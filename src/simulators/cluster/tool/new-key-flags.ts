@@ -5,9 +5,9 @@ import {
   CKA_OF,
   textAttribute,
   ulongAttribute,
-} from '../../../adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKO } from '../../../adapters/pkcs11/constants.ts';
-import type { Attribute } from '../../../adapters/pkcs11/cryptoki.ts';
+} from '../../../adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKO } from '../../../adapters/pkcs11/module/constants.ts';
+import type { Attribute } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import { attributeFromKebab } from '../../../keys/key-record.ts';
 import { HsmRefusal, type KeyGuard } from '../cluster.ts';
 import type { KeyDesk } from './key-desk.ts';

@@ -5,7 +5,7 @@
  */
 import { type AdminTool, ToolRefusal } from '../../../adapters/cloudhsm/admin/admin-tool.ts';
 import { KEY_QUORUM_SENTENCE, QUORUM_SENTENCE } from '../../../adapters/cloudhsm/admin/administration.ts';
-import { CryptokiError } from '../../../adapters/pkcs11/cryptoki.ts';
+import { CryptokiError } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import { FileProblem } from '../../named-files.ts';
 import { HsmRefusal, type SimulatedCluster } from '../cluster.ts';
 import { TOKEN_SECONDS } from '../quorum.ts';

@@ -10,10 +10,10 @@ import {
   textAttribute,
   ulongAttribute,
   ulongOf,
-} from '../../../adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKK, CKO } from '../../../adapters/pkcs11/constants.ts';
-import type { Attribute, Handle } from '../../../adapters/pkcs11/cryptoki.ts';
-import { readFacts } from '../../../adapters/pkcs11/key-facts.ts';
+} from '../../../adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKK, CKO } from '../../../adapters/pkcs11/module/constants.ts';
+import type { Attribute, Handle } from '../../../adapters/pkcs11/module/cryptoki.ts';
+import { readFacts } from '../../../adapters/pkcs11/objects/key-facts.ts';
 import { KEY_CLASSES } from '../../../keys/key-record.ts';
 import { spkiFromRsa, spkiSha256 } from '../../../keys/public-key.ts';
 import { AttestationRefusal, checkAttestation, readRoot, type ShownKey } from '../../cluster/attestation-check.ts';

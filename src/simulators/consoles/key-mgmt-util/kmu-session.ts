@@ -3,9 +3,9 @@
  * owners and sharing. All output goes through this class. It has the vendor's layout: paragraphs, each after an empty
  * line.
  */
-import { asKeyferryError } from '../../../adapters/pkcs11/ckr-errors.ts';
-import { CKA, CKR } from '../../../adapters/pkcs11/constants.ts';
-import { CryptokiError, type Handle } from '../../../adapters/pkcs11/cryptoki.ts';
+import { asKeyferryError } from '../../../adapters/pkcs11/module/ckr-errors.ts';
+import { CKA, CKR } from '../../../adapters/pkcs11/module/constants.ts';
+import { CryptokiError, type Handle } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { type HsmNode, HsmRefusal, type NodeSession, type SimulatedCluster } from '../../cluster/cluster.ts';
 import { FileProblem } from '../../named-files.ts';

@@ -1,6 +1,11 @@
 /** The commands of the simulated Luna client: cmu, vtl, and keyferry's own two, which replace a menu of ckdemo. */
-import { boolAttribute, boolOf, textAttribute, ulongAttribute } from '../../../adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKG, CKK, CKM, CKO } from '../../../adapters/pkcs11/constants.ts';
+import {
+  boolAttribute,
+  boolOf,
+  textAttribute,
+  ulongAttribute,
+} from '../../../adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKG, CKK, CKM, CKO } from '../../../adapters/pkcs11/module/constants.ts';
 import { readNamedFile, unusable, writeNamedFile } from '../../named-files.ts';
 import { publicTemplateFromPem } from '../../pkcs11/key-components.ts';
 import { flag } from '../command-flags.ts';

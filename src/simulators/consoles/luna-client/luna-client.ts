@@ -3,9 +3,9 @@
  * is a program of its own. Each command therefore logs in again and asks for the password.
  */
 
-import { asKeyferryError } from '../../../adapters/pkcs11/ckr-errors.ts';
-import { CKU } from '../../../adapters/pkcs11/constants.ts';
-import { CryptokiError, type Handle, type TokenInfo } from '../../../adapters/pkcs11/cryptoki.ts';
+import { asKeyferryError } from '../../../adapters/pkcs11/module/ckr-errors.ts';
+import { CKU } from '../../../adapters/pkcs11/module/constants.ts';
+import { CryptokiError, type Handle, type TokenInfo } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { LUNA_HA_MODEL, lunaClassicSimulator } from '../../luna-classic/driver.ts';
 import type { DirectCryptoki } from '../../pkcs11/direct-cryptoki.ts';

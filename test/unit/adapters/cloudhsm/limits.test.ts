@@ -1,6 +1,5 @@
 /** What the user guide of CloudHSM forbids, and both answers to the questions that it leaves open. */
 import { describe, expect, test } from 'vitest';
-import type { Finding, KeyDevice } from '../../../../src/adapters/adapter.ts';
 import { cloudhsm } from '../../../../src/adapters/cloudhsm/adapter.ts';
 import { listedTokens } from '../../../../src/adapters/cloudhsm/admin/officer-session.ts';
 import { CLOUDHSM_PROFILE } from '../../../../src/adapters/cloudhsm/profile.ts';
@@ -8,9 +7,10 @@ import { checkValue } from '../../../../src/adapters/cloudhsm/runbook/cli-keys.t
 import { filterOf } from '../../../../src/adapters/cloudhsm/runbook/cloudhsm-cli.ts';
 import { checkInFile } from '../../../../src/adapters/cloudhsm/runbook/key-mgmt-util.ts';
 import { NEUTRAL_PROFILE } from '../../../../src/adapters/pkcs11/adapter.ts';
-import { boolAttribute, ulongAttribute } from '../../../../src/adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKF, CKM, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import { type Attribute, CryptokiError } from '../../../../src/adapters/pkcs11/cryptoki.ts';
+import { boolAttribute, ulongAttribute } from '../../../../src/adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKF, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { type Attribute, CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
+import type { Finding, KeyDevice } from '../../../../src/device/adapter.ts';
 import { FINGERPRINT_METHODS } from '../../../../src/keys/fingerprint.ts';
 import { type KeyRecord, type KeyRef, labelHex, usesIn } from '../../../../src/keys/key-record.ts';
 import { cloudhsmPersonality } from '../../../../src/simulators/cluster/cloudhsm-personality.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type ActionCall, type KeyDevice, notYet } from '../../../../src/adapters/adapter.ts';
+import { type ActionCall, type KeyDevice, notYet } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { caught } from '../../../support/kms-device-errors.ts';
 import {

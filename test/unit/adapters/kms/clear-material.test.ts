@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { type ActionCall, type KeyDevice, notYet } from '../../../../src/adapters/adapter.ts';
+import { type ActionCall, type KeyDevice, notYet } from '../../../../src/device/adapter.ts';
 import { ClearKey } from '../../../../src/keys/clear-key.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { caught } from '../../../support/kms-device-errors.ts';

@@ -1,7 +1,7 @@
 /** Tests the action confirm-clear-material: KMS accepts the same key bytes again, but no others. */
 import { randomBytes } from 'node:crypto';
 import { expect, it } from 'vitest';
-import type { ActionCall, KeyDevice } from '../../../../src/adapters/adapter.ts';
+import type { ActionCall, KeyDevice } from '../../../../src/device/adapter.ts';
 import { ClearKey } from '../../../../src/keys/clear-key.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { caught } from '../../../support/kms-device-errors.ts';

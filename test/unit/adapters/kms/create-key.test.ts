@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { KeyDevice } from '../../../../src/adapters/adapter.ts';
+import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
 import { type KeyRef, labelText } from '../../../../src/keys/key-record.ts';
 

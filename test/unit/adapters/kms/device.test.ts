@@ -1,7 +1,7 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import type { KeyDevice } from '../../../../src/adapters/adapter.ts';
+import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRecord } from '../../../../src/keys/key-record.ts';
 import { ADAPTERS, openDevice } from '../../../support/adapters.ts';
 import { caught } from '../../../support/kms-device-errors.ts';

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { type KeyDevice, notYet } from '../../../../src/adapters/adapter.ts';
+import { type KeyDevice, notYet } from '../../../../src/device/adapter.ts';
 import { type KeyRef, labelHex } from '../../../../src/keys/key-record.ts';
 
 import { caught } from '../../../support/kms-device-errors.ts';

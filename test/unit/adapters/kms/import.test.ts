@@ -1,7 +1,7 @@
 import { createHmac, createPublicKey, generateKeyPairSync, type KeyObject, randomBytes } from 'node:crypto';
 import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import type { Finding } from '../../../../src/adapters/adapter.ts';
+import type { Finding } from '../../../../src/device/adapter.ts';
 import { fingerprintOf, PROBE_MESSAGE } from '../../../../src/keys/fingerprint.ts';
 import { ImportParameters } from '../../../../src/keys/import-parameters.ts';
 import { caught } from '../../../support/kms-device-errors.ts';

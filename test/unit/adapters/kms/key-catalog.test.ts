@@ -1,7 +1,7 @@
 /** Tests how the adapter handles an account with unexpected lists, tags and keys. */
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { CreationRecord, KeyDevice } from '../../../../src/adapters/adapter.ts';
+import type { CreationRecord, KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import type { HttpResponse } from '../../../../src/simulators/kms/kms-service.ts';
 import { caught } from '../../../support/kms-device-errors.ts';

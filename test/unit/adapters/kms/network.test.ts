@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import type { KeyDevice } from '../../../../src/adapters/adapter.ts';
+import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import { type KmsService, openKmsService } from '../../../../src/simulators/kms/kms-service.ts';
 import { openDevice } from '../../../support/adapters.ts';
 import { createdKey, kmsContext, kmsSettings, sourceKey } from '../../../support/kms-device-fixtures.ts';

@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { KeyDevice } from '../../../../src/adapters/adapter.ts';
+import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { create, createdKey, importInto, openKms, sourceKey } from '../../../support/kms-device-fixtures.ts';
 import { aKmsService } from '../../../support/kms-service-client.ts';

@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { ActionResult, KeyDevice } from '../../../../src/adapters/adapter.ts';
+import type { ActionResult, KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { type PlaceValues, placeValues } from '../../../../src/keys/place-values.ts';
 import type { PublicKey } from '../../../../src/keys/public-key.ts';

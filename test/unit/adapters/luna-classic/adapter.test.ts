@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { lunaClassic } from '../../../../src/adapters/luna-classic/adapter.ts';
 import { NEUTRAL_PROFILE } from '../../../../src/adapters/pkcs11/adapter.ts';
-import { CKA, CKM } from '../../../../src/adapters/pkcs11/constants.ts';
+import { CKA, CKM } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { lunaClassicPersonality } from '../../../../src/simulators/luna-classic/driver.ts';
 import { vendorAesWrap } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';

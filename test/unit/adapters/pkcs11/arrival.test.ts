@@ -1,8 +1,8 @@
 /** Tests devices that do not create a key as requested, and modules that need a different request. */
 import { describe, expect, it } from 'vitest';
-import type { KeyDevice } from '../../../../src/adapters/adapter.ts';
-import { CKA, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import { type Attribute, CryptokiError, type Handle } from '../../../../src/adapters/pkcs11/cryptoki.ts';
+import { CKA, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { type Attribute, CryptokiError, type Handle } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
+import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import type { DirectCryptoki } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';
 import {

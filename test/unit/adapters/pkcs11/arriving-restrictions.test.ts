@@ -2,8 +2,8 @@
  * Tests that a copy or a successor gets the restrictions of its key, and what happens if a device does not give them.
  */
 import { describe, expect, it } from 'vitest';
-import type { KeyDevice } from '../../../../src/adapters/adapter.ts';
-import { CKA, CKM, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
+import { CKA, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRecord, KeyRef } from '../../../../src/keys/key-record.ts';
 import type { Restrictions } from '../../../../src/keys/restrictions.ts';
 import {

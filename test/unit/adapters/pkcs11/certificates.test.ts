@@ -2,8 +2,8 @@
  * Tests certificates on a token: how often the device is asked for them, and what happens after a lost or wrong answer.
  */
 import { describe, expect, it } from 'vitest';
-import { CKA, CKO } from '../../../../src/adapters/pkcs11/constants.ts';
-import type { Attribute } from '../../../../src/adapters/pkcs11/cryptoki.ts';
+import { CKA, CKO } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import type { Attribute } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { aPair } from '../../../support/object-kinds.ts';
 import { makeKey, openBent } from '../../../support/pkcs11-devices.ts';
 

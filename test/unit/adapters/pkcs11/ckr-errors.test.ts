@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { asKeyferryError } from '../../../../src/adapters/pkcs11/ckr-errors.ts';
-import { CKR, ckrName } from '../../../../src/adapters/pkcs11/constants.ts';
-import { CryptokiError } from '../../../../src/adapters/pkcs11/cryptoki.ts';
+import { asKeyferryError } from '../../../../src/adapters/pkcs11/module/ckr-errors.ts';
+import { CKR, ckrName } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
 
 const converted = (value: number, effect: 'reading' | 'changing' | 'checking') =>

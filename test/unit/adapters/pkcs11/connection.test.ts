@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type { KeyDevice } from '../../../../src/adapters/adapter.ts';
-import { Connection } from '../../../../src/adapters/pkcs11/connection.ts';
-import { CKA, CKR, CKU } from '../../../../src/adapters/pkcs11/constants.ts';
-import { CryptokiError, type Handle } from '../../../../src/adapters/pkcs11/cryptoki.ts';
-import { createLoginGuard } from '../../../../src/adapters/pkcs11/login.ts';
+import { Connection } from '../../../../src/adapters/pkcs11/login/connection.ts';
+import { createLoginGuard } from '../../../../src/adapters/pkcs11/login/login.ts';
+import { CKA, CKR, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { CryptokiError, type Handle } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
+import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { Secret } from '../../../../src/keys/secret.ts';
 import { type DirectCryptoki, inPromises } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';

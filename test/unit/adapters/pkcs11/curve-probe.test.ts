@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { CKA, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import { CryptokiError } from '../../../../src/adapters/pkcs11/cryptoki.ts';
+import { CKA, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { curveOfParameters } from '../../../../src/keys/curve.ts';
 import type { NamedCurve } from '../../../../src/keys/key-record.ts';
 import { listKeys, openBent } from '../../../support/pkcs11-devices.ts';

@@ -2,8 +2,8 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { CKA } from '../../../../src/adapters/pkcs11/constants.ts';
 import type { Pkcs11Device } from '../../../../src/adapters/pkcs11/device.ts';
+import { CKA } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import {
   type BentOptions,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import { CryptokiError } from '../../../../src/adapters/pkcs11/cryptoki.ts';
+import { CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { listKeys, makeKey, openBent } from '../../../support/pkcs11-devices.ts';
 
 const both = { wrap: true, unwrap: true };

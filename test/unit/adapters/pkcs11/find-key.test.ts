@@ -1,6 +1,6 @@
 /** find-key accepts the spellings in which people and other programs write the name of a key. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { ObjectIndex } from '../../../../src/adapters/pkcs11/object-index.ts';
+import { ObjectIndex } from '../../../../src/adapters/pkcs11/objects/object-index.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { makeKey, openBent } from '../../../support/pkcs11-devices.ts';
 

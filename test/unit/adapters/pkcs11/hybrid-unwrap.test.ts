@@ -3,12 +3,12 @@
  * happens after wrong input.
  */
 import { describe, expect, it } from 'vitest';
-import type { KeyDevice } from '../../../../src/adapters/adapter.ts';
 import { NEUTRAL_PROFILE } from '../../../../src/adapters/pkcs11/adapter.ts';
-import { boolAttribute } from '../../../../src/adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKF_MECHANISM, CKM, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import { CryptokiError } from '../../../../src/adapters/pkcs11/cryptoki.ts';
-import { encodeTemplate } from '../../../../src/adapters/pkcs11/nested-template.ts';
+import { boolAttribute } from '../../../../src/adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKF_MECHANISM, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
+import { encodeTemplate } from '../../../../src/adapters/pkcs11/module/nested-template.ts';
+import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import type { WrappedKey } from '../../../../src/keys/wrapped-key.ts';
 import type { DirectCryptoki } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';

@@ -1,8 +1,8 @@
 import { createCipheriv } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { boolAttribute, ulongAttribute } from '../../../../src/adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKK, CKO, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import { CryptokiError } from '../../../../src/adapters/pkcs11/cryptoki.ts';
+import { boolAttribute, ulongAttribute } from '../../../../src/adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKK, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
 import { type BentOptions, listKeys, makeKey, openBent, refOf, SALT } from '../../../support/pkcs11-devices.ts';

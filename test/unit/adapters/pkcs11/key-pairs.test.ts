@@ -3,9 +3,9 @@
  * what they find after a crash.
  */
 import { describe, expect, it } from 'vitest';
-import type { ActionCall, KeyDevice } from '../../../../src/adapters/adapter.ts';
-import { CKA, CKM, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import { CryptokiError } from '../../../../src/adapters/pkcs11/cryptoki.ts';
+import { CKA, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
+import type { ActionCall, KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { GENERIC_MECHANISMS } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
 import { type BentOptions, listKeys, openBent } from '../../../support/pkcs11-devices.ts';

@@ -1,6 +1,6 @@
 import { createCipheriv, createDecipheriv } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { keyWrapFormat } from '../../../../src/adapters/pkcs11/key-wrap-format.ts';
+import { keyWrapFormat } from '../../../../src/adapters/pkcs11/probes/key-wrap-format.ts';
 
 const kek = Buffer.from('5840df6e29b02af1ab493b705bf16ea1ae8338f4dcc176a8', 'hex');
 const key = Buffer.from('00112233445566778899aabbccddeeff', 'hex');

@@ -6,7 +6,7 @@ import {
   type ObjectName,
   parseName,
   put,
-} from '../../../../src/adapters/pkcs11/object-index.ts';
+} from '../../../../src/adapters/pkcs11/objects/object-index.ts';
 
 const named = (id: string, label = '6b'): ObjectName => ({ class: 'secret', type: 'aes', id, label });
 

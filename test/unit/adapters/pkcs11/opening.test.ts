@@ -3,10 +3,10 @@
  * playbook.
  */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { Capabilities } from '../../../../src/adapters/adapter.ts';
 import { NEUTRAL_PROFILE } from '../../../../src/adapters/pkcs11/adapter.ts';
-import { CKA, CKM, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import { CryptokiError } from '../../../../src/adapters/pkcs11/cryptoki.ts';
+import { CKA, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
+import type { Capabilities } from '../../../../src/device/adapter.ts';
 import type { DirectCryptoki } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';
 import { mechanismsWithout } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
 import { type BentOptions, openBent } from '../../../support/pkcs11-devices.ts';

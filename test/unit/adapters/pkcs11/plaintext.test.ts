@@ -7,11 +7,11 @@ import { chmodSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import type { KeyDevice } from '../../../../src/adapters/adapter.ts';
 import { cloudhsm } from '../../../../src/adapters/cloudhsm/adapter.ts';
 import { lunaClassic } from '../../../../src/adapters/luna-classic/adapter.ts';
-import { CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import { CryptokiError } from '../../../../src/adapters/pkcs11/cryptoki.ts';
+import { CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
+import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import { ClearKey } from '../../../../src/keys/clear-key.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { listKeys, makeKey, openBent, openSimulated, SALT } from '../../../support/pkcs11-devices.ts';

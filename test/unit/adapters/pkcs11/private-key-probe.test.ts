@@ -3,8 +3,8 @@
  */
 import { describe, expect, it } from 'vitest';
 import { CLOUDHSM_PROFILE } from '../../../../src/adapters/cloudhsm/profile.ts';
-import { CKA, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import { CryptokiError } from '../../../../src/adapters/pkcs11/cryptoki.ts';
+import { CKA, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { clearOf, oaep, rsaKeyAt } from '../../../support/pkcs11-bent-wraps.ts';
 import { type BentOptions, openBent } from '../../../support/pkcs11-devices.ts';

@@ -3,8 +3,8 @@
  * to it. keyferry never guesses.
  */
 import { describe, expect, it } from 'vitest';
-import type { KeyDevice } from '../../../../src/adapters/adapter.ts';
-import { CKA, CKF_MECHANISM, CKM } from '../../../../src/adapters/pkcs11/constants.ts';
+import { CKA, CKF_MECHANISM, CKM } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { spkiSha256 } from '../../../../src/keys/public-key.ts';
 import { GENERIC_MECHANISMS } from '../../../../src/simulators/pkcs11/mechanism-table.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type KeyFacts, RecentFacts } from '../../../../src/adapters/pkcs11/key-facts.ts';
+import { type KeyFacts, RecentFacts } from '../../../../src/adapters/pkcs11/objects/key-facts.ts';
 
 const facts = (handle: bigint): KeyFacts => ({
   handle,

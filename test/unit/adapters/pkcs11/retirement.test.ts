@@ -3,7 +3,7 @@
  * must still notice what other programs have done.
  */
 import { expect, test } from 'vitest';
-import { CKA } from '../../../../src/adapters/pkcs11/constants.ts';
+import { CKA } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { makeKey, openBent, SALT } from '../../../support/pkcs11-devices.ts';
 

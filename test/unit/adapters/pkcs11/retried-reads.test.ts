@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { CKA, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import { CryptokiError } from '../../../../src/adapters/pkcs11/cryptoki.ts';
+import { CKA, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { listKeys, makeKey, makeRoute, openBent, SALT, wrapCall } from '../../../support/pkcs11-devices.ts';
 
 /** A device whose reads of one attribute, or whose encryptions and decryptions, fail as often as `fault` says. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type KeyDevice, notYet } from '../../../../src/adapters/adapter.ts';
+import { type KeyDevice, notYet } from '../../../../src/device/adapter.ts';
 import { makeKey, openBent, SALT } from '../../../support/pkcs11-devices.ts';
 
 async function withKey(label: string): Promise<KeyDevice> {

@@ -1,9 +1,9 @@
 /** Tests what keyferry does with secrets whose length is not a multiple of 8, on devices that pad them and others. */
 import { describe, expect, it } from 'vitest';
 import { CLOUDHSM_PROFILE } from '../../../../src/adapters/cloudhsm/profile.ts';
-import { boolAttribute, ulongAttribute } from '../../../../src/adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKK, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import { CryptokiError } from '../../../../src/adapters/pkcs11/cryptoki.ts';
+import { boolAttribute, ulongAttribute } from '../../../../src/adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKK, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { WrappedKey } from '../../../../src/keys/wrapped-key.ts';
 import { clearOf } from '../../../support/pkcs11-bent-wraps.ts';
 import {

@@ -2,9 +2,9 @@ import { createCipheriv, createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { cloudhsm } from '../../../../src/adapters/cloudhsm/adapter.ts';
 import { lunaClassic } from '../../../../src/adapters/luna-classic/adapter.ts';
-import { CKA, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import { CryptokiError } from '../../../../src/adapters/pkcs11/cryptoki.ts';
-import { wrapBlocks } from '../../../../src/adapters/pkcs11/key-wrap-format.ts';
+import { CKA, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
+import { wrapBlocks } from '../../../../src/adapters/pkcs11/probes/key-wrap-format.ts';
 import { FINGERPRINT_METHODS } from '../../../../src/keys/fingerprint.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import { CryptokiError, type Handle } from '../../../../src/adapters/pkcs11/cryptoki.ts';
-import { SessionPool } from '../../../../src/adapters/pkcs11/session-pool.ts';
+import { SessionPool } from '../../../../src/adapters/pkcs11/login/session-pool.ts';
+import { CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { CryptokiError, type Handle } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 
 function counted(limit: number, most = Number.POSITIVE_INFINITY) {
   let opened = 0;

@@ -3,9 +3,9 @@
  * name, they are distinguished, or left unchanged.
  */
 import { describe, expect, it } from 'vitest';
-import type { Expectation, KeyDevice } from '../../../../src/adapters/adapter.ts';
-import { CKA, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import { CryptokiError } from '../../../../src/adapters/pkcs11/cryptoki.ts';
+import { CKA, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
+import type { Expectation, KeyDevice } from '../../../../src/device/adapter.ts';
 import type { Fingerprint } from '../../../../src/keys/fingerprint.ts';
 import type { KeyRecord, KeyRef } from '../../../../src/keys/key-record.ts';
 import { secretKey } from '../../../support/cryptoki-templates.ts';

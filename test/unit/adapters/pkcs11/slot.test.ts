@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { CKF, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import { type Cryptoki, CryptokiError, type TokenInfo } from '../../../../src/adapters/pkcs11/cryptoki.ts';
-import { selectToken } from '../../../../src/adapters/pkcs11/select-token.ts';
+import { selectToken } from '../../../../src/adapters/pkcs11/login/select-token.ts';
+import { CKF, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { type Cryptoki, CryptokiError, type TokenInfo } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 
 const token = (slot: bigint, label: string, serial: string, flags: number = CKF.TOKEN_INITIALIZED): TokenInfo => ({
   slot,

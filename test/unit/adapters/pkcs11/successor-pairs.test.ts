@@ -4,11 +4,11 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import type { KeyDevice } from '../../../../src/adapters/adapter.ts';
-import { CKM, CKU } from '../../../../src/adapters/pkcs11/constants.ts';
-import type { LoginGuard } from '../../../../src/adapters/pkcs11/login.ts';
-import { spkiOfRequest } from '../../../../src/certificates/certificate-request.ts';
+import type { LoginGuard } from '../../../../src/adapters/pkcs11/login/login.ts';
+import { CKM, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
+import { spkiOfRequest } from '../../../../src/formats/certificates/certificate-request.ts';
 import { type KeyRecord, type KeyRef, labelHex } from '../../../../src/keys/key-record.ts';
 import { Secret } from '../../../../src/keys/secret.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';

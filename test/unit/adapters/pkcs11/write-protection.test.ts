@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { notYet } from '../../../../src/adapters/adapter.ts';
+import { notYet } from '../../../../src/device/adapter.ts';
 import { makeKey, openBent, temporaryHome } from '../../../support/pkcs11-devices.ts';
 
 const generate = { type: 'aes', bits: 256, label: 'new' };

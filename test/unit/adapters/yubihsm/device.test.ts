@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import type { InventoryQuery, KeyDevice } from '../../../../src/adapters/adapter.ts';
 import { ConnectorFailure } from '../../../../src/adapters/yubihsm/connector/connector.ts';
 import { COMMAND } from '../../../../src/adapters/yubihsm/wire/frame.ts';
+import type { InventoryQuery, KeyDevice } from '../../../../src/device/adapter.ts';
 import { fingerprintOf, PROBE_MESSAGE } from '../../../../src/keys/fingerprint.ts';
 import type { KeyRecord, KeyRef } from '../../../../src/keys/key-record.ts';
 import { listKeys as listObjects, SALT } from '../../../support/pkcs11-devices.ts';

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { describe, expect, test } from 'vitest';
-import type { KeyDevice } from '../../../../src/adapters/adapter.ts';
 import { cloudhsm } from '../../../../src/adapters/cloudhsm/adapter.ts';
+import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import { ClusterStore } from '../../../../src/simulators/cluster/cluster-store.ts';
 import { openDevice } from '../../../support/adapters.ts';
 import {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { CKA, CKR, CKU } from '../../../../src/adapters/pkcs11/constants.ts';
+import { CKA, CKR, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import {
   aCluster,
   aSigner,

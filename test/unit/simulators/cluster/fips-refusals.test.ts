@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { CKA, CKM, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
+import { CKA, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { ulongValue } from '../../../../src/simulators/pkcs11/attributes.ts';
 import { aCluster, flag, logIn } from '../../../support/cluster-fixtures.ts';
 

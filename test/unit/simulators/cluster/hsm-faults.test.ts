@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { CKM, CKR, CKU } from '../../../../src/adapters/pkcs11/constants.ts';
+import { CKM, CKR, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
 import type { HsmFault } from '../../../../src/simulators/cluster/hsm-faults.ts';
 import { aCluster, type Client, isListed, makeAes, PASSWORD } from '../../../support/cluster-fixtures.ts';

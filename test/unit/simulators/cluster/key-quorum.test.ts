@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { CLOUDHSM_CKM } from '../../../../src/adapters/cloudhsm/profile.ts';
-import { CKA, CKM, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
+import { CKA, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { KeyService, SimulatedCluster, TokenApproval } from '../../../../src/simulators/cluster/cluster.ts';
 import {
   aCluster,

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { CLOUDHSM_CKM } from '../../../../src/adapters/cloudhsm/profile.ts';
-import { CKA, CKM, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import { encodeTemplate } from '../../../../src/adapters/pkcs11/nested-template.ts';
+import { CKA, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { encodeTemplate } from '../../../../src/adapters/pkcs11/module/nested-template.ts';
 import {
   aCluster,
   cryptoUser,

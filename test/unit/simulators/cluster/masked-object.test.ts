@@ -3,7 +3,7 @@ import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { CKA, CKM } from '../../../../src/adapters/pkcs11/constants.ts';
+import { CKA, CKM } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
 import {
   aCluster,

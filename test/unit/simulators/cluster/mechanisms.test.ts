@@ -5,8 +5,8 @@
 import { createDecipheriv, createPublicKey, verify } from 'node:crypto';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { CLOUDHSM_CKM } from '../../../../src/adapters/cloudhsm/profile.ts';
-import { CKA, CKG, CKM, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import type { Mechanism } from '../../../../src/adapters/pkcs11/cryptoki.ts';
+import { CKA, CKG, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import type { Mechanism } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { parametersOf, spkiFromPoint } from '../../../../src/keys/curve.ts';
 import {
   aCluster,

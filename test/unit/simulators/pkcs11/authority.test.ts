@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { CKA, CKF, CKM, CKR, CKU } from '../../../../src/adapters/pkcs11/constants.ts';
-import type { Attribute } from '../../../../src/adapters/pkcs11/cryptoki.ts';
+import { CKA, CKF, CKM, CKR, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import type { Attribute } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { boolValue, FLAG, ulongValue } from '../../../../src/simulators/pkcs11/attributes.ts';
 import { refuse } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';
 import { HandleSpace, Partition } from '../../../../src/simulators/pkcs11/partition.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { CKK, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
+import { CKK, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { unwrapKw, unwrapKwPkcs5, unwrapKwp, wrapKw, wrapKwPkcs5, wrapKwp } from '../../../../src/keys/aes-key-wrap.ts';
 import { cmac } from '../../../../src/simulators/pkcs11/block-cipher.ts';
 import { aModule, makeAes, makeRsa, oaep } from '../../../support/cryptoki-module.ts';

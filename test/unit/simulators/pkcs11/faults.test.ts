@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import type { KeyDevice } from '../../../../src/adapters/adapter.ts';
 import { lunaClassic } from '../../../../src/adapters/luna-classic/adapter.ts';
-import { CKR, CKU } from '../../../../src/adapters/pkcs11/constants.ts';
+import { CKR, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { Fault } from '../../../../src/simulators/pkcs11/faults.ts';
 import { aModule, makeAes, USER_PIN } from '../../../support/cryptoki-module.ts';
 import { refusalOf, slowRefusalOf, template } from '../../../support/cryptoki-templates.ts';

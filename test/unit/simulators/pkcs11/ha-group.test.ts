@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { CKA, CKR, CKU } from '../../../../src/adapters/pkcs11/constants.ts';
+import { CKA, CKR, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
 import { GENERIC_PERSONALITY, type TokenPersonality } from '../../../../src/simulators/pkcs11/personality.ts';
 import { aModule, makeAes, makeRsa, shown, USER_PIN } from '../../../support/cryptoki-module.ts';

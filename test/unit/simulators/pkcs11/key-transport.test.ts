@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { CKA, CKG, CKK, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/constants.ts';
-import type { Handle, Mechanism } from '../../../../src/adapters/pkcs11/cryptoki.ts';
-import { encodeTemplate } from '../../../../src/adapters/pkcs11/nested-template.ts';
+import { CKA, CKG, CKK, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import type { Handle, Mechanism } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
+import { encodeTemplate } from '../../../../src/adapters/pkcs11/module/nested-template.ts';
 import { GENERIC_MECHANISMS } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
 import {
   aModule,

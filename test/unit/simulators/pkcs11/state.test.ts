@@ -3,7 +3,7 @@ import { chmodSync, mkdtempSync, readdirSync, readFileSync, statSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { CKA, CKF, CKR, CKU } from '../../../../src/adapters/pkcs11/constants.ts';
+import { CKA, CKF, CKR, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
 import { StateFile } from '../../../../src/simulators/state-file.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { CKA, CKK, CKM, CKO, CKR, CKU } from '../../../../src/adapters/pkcs11/constants.ts';
+import { CKA, CKK, CKM, CKO, CKR, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { readUlong, ulongValue } from '../../../../src/simulators/pkcs11/attributes.ts';
 import { aModule, isSet, makeAes, makeRsa, OFFICER_PIN, shown } from '../../../support/cryptoki-module.ts';
 import { refusalOf, secretKey, slowRefusalOf, template } from '../../../support/cryptoki-templates.ts';

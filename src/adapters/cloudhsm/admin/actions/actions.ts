@@ -1,5 +1,5 @@
 /** All administration actions of a cluster. */
-import { specsOf, tableOf } from '../../../actions/action.ts';
+import { specsOf, tableOf } from '../../../../device/kit/action.ts';
 import type { Administration } from '../administration.ts';
 import { approveQuorumToken } from './approve-quorum-token.ts';
 import { attest } from './attest.ts';

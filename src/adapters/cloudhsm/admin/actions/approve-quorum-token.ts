@@ -4,9 +4,10 @@
  * ended, an officer has to request a new one, and keyferry refuses signatures over the old one. The cluster receives
  * the signed file later, together with the operation that it approves.
  */
+
+import { ABSENT, applied, done } from '../../../../device/kit/action.ts';
 import type { KeyferryError } from '../../../../errors/keyferry-error.ts';
 import { object, path, required } from '../../../../schema/shape.ts';
-import { ABSENT, applied, done } from '../../../actions/action.ts';
 import { type Administration, adminAction } from '../administration.ts';
 import { endText, type ListedToken, registrationAt, tokenOfSession } from '../officer-session.ts';
 import {

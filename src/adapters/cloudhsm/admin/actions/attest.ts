@@ -3,11 +3,12 @@
  * facts about the key. Only simulated clusters support this action, because too little is known about how the tools of
  * a real cluster attest a key.
  */
+
+import type { OutputSpec } from '../../../../device/action-spec.ts';
+import { block, done } from '../../../../device/kit/action.ts';
+import { key } from '../../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../../errors/keyferry-error.ts';
 import { object, optional } from '../../../../schema/shape.ts';
-import type { OutputSpec } from '../../../action-spec.ts';
-import { block, done } from '../../../actions/action.ts';
-import { key } from '../../../actions/arguments.ts';
 import { adminAction } from '../administration.ts';
 
 const text = (description: string): OutputSpec => ({ type: 'string', lifetime: 'run', description });

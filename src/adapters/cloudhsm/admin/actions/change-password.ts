@@ -4,8 +4,9 @@
  * change-password gives a user a new password, typed at the tool's own prompt. If the answer is lost, nothing shows
  * which password is valid, and a trial login could lock the user. So a person has to find out.
  */
+
+import { ambiguous, block, done } from '../../../../device/kit/action.ts';
 import { object } from '../../../../schema/shape.ts';
-import { ambiguous, block, done } from '../../../actions/action.ts';
 import { sameUser, type ToolRole } from '../admin-tool.ts';
 import { adminAction } from '../administration.ts';
 import { changeInSession, type SessionChange, settleInSession } from '../officer-session.ts';

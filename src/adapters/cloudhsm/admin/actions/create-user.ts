@@ -2,9 +2,10 @@
  * create-user creates a user on every HSM of the cluster. The password is typed at the tool's own prompt. With an
  * approval, an officer creates the user and types the password.
  */
+
+import type { Expectation, Reconciliation } from '../../../../device/adapter.ts';
+import { ABSENT, ambiguous, applied, block, done } from '../../../../device/kit/action.ts';
 import { object } from '../../../../schema/shape.ts';
-import { ABSENT, ambiguous, applied, block, done } from '../../../actions/action.ts';
-import type { Expectation, Reconciliation } from '../../../adapter.ts';
 import { type Administration, adminAction } from '../administration.ts';
 import { changeInSession, type SessionChange, settleInSession } from '../officer-session.ts';
 import { approval, checkPassword, newPassword, role, username } from './arguments.ts';

@@ -1,7 +1,8 @@
 /** delete-user deletes a user from every HSM. The cluster refuses to delete a crypto user who owns keys. */
+
+import type { Reconciliation } from '../../../../device/adapter.ts';
+import { ABSENT, ambiguous, applied, done, note } from '../../../../device/kit/action.ts';
 import { object } from '../../../../schema/shape.ts';
-import { ABSENT, ambiguous, applied, done, note } from '../../../actions/action.ts';
-import type { Reconciliation } from '../../../adapter.ts';
 import type { ToolRole } from '../admin-tool.ts';
 import { type Administration, adminAction } from '../administration.ts';
 import { activeToken, changeInSession, type SessionChange, settleInSession } from '../officer-session.ts';

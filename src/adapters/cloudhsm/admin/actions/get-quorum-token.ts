@@ -5,9 +5,9 @@
  */
 import { mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { ABSENT, blocks, done } from '../../../../device/kit/action.ts';
 import { object } from '../../../../schema/shape.ts';
 import { fileError } from '../../../../storage/write-file.ts';
-import { ABSENT, blocks, done } from '../../../actions/action.ts';
 import { adminAction } from '../administration.ts';
 import { listedTokens, registrationAt, tokenOfSession } from '../officer-session.ts';
 import { renameEarlierFiles, toSignFile } from '../quorum-tokens.ts';

@@ -1,7 +1,8 @@
 /** key-info shows who owns a key and who may use it. */
+
+import { done } from '../../../../device/kit/action.ts';
+import { key } from '../../../../device/kit/arguments.ts';
 import { object } from '../../../../schema/shape.ts';
-import { done } from '../../../actions/action.ts';
-import { key } from '../../../actions/arguments.ts';
 import { adminAction } from '../administration.ts';
 
 export const keyInfo = adminAction({

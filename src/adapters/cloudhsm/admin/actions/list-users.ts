@@ -1,6 +1,7 @@
 /** list-users lists the users of the cluster. It needs no login. */
+
+import { done } from '../../../../device/kit/action.ts';
 import { object } from '../../../../schema/shape.ts';
-import { done } from '../../../actions/action.ts';
 import { adminAction } from '../administration.ts';
 
 export const listUsers = adminAction({

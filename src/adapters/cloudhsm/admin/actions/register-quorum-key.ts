@@ -1,6 +1,7 @@
 /** register-quorum-key registers the public key with which an officer signs quorum tokens. */
+
+import { ABSENT, ambiguous, applied, done } from '../../../../device/kit/action.ts';
 import { object, optional, path, required } from '../../../../schema/shape.ts';
-import { ABSENT, ambiguous, applied, done } from '../../../actions/action.ts';
 import { type Administration, adminAction } from '../administration.ts';
 
 const hasQuorumKey = async (admin: Administration): Promise<boolean> =>

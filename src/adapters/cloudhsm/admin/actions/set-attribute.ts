@@ -2,16 +2,17 @@
  * set-attribute through cloudhsm-cli, because Client SDK 5 cannot change attributes through PKCS#11. The contract is
  * the same as on other devices. Only an admin can set `trusted`. The owner of the key sets all other attributes.
  */
+
+import type { ActionResult, Violation } from '../../../../device/adapter.ts';
+import { ABSENT, ambiguous, applied, block, done, note } from '../../../../device/kit/action.ts';
 import { type KeyRef, labelHex } from '../../../../keys/key-record.ts';
-import { ABSENT, ambiguous, applied, block, done, note } from '../../../actions/action.ts';
-import type { ActionResult, Violation } from '../../../adapter.ts';
 import {
   attributeFinding,
   type ChangeArguments,
   isEarlierCopy,
   setAttribute as pkcs11SetAttribute,
 } from '../../../pkcs11/actions/set-attribute.ts';
-import { inWords } from '../../../pkcs11/locate.ts';
+import { inWords } from '../../../pkcs11/objects/locate.ts';
 import type { ToolKey } from '../admin-tool.ts';
 import { type Administration, adminAction, idOf } from '../administration.ts';
 

@@ -2,9 +2,10 @@
  * set-quorum-value sets how many officers must approve the operations of a service. The first value of a service needs
  * no approval. Once the service `quorum` has a value, every change needs approval.
  */
+
+import type { Reconciliation } from '../../../../device/adapter.ts';
+import { ABSENT, ambiguous, applied, done } from '../../../../device/kit/action.ts';
 import { object, required } from '../../../../schema/shape.ts';
-import { ABSENT, ambiguous, applied, done } from '../../../actions/action.ts';
-import type { Reconciliation } from '../../../adapter.ts';
 import { isFields } from '../admin-tool.ts';
 import { type Administration, adminAction } from '../administration.ts';
 import { changeInSession, type SessionChange, settleInSession } from '../officer-session.ts';

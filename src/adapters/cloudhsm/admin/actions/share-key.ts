@@ -3,12 +3,12 @@
  * other user can use the key, also for unwrapping, but can never export, delete, share or change it.
  */
 
+import type { Reconciliation } from '../../../../device/adapter.ts';
+import { ABSENT, ambiguous, applied, block, done } from '../../../../device/kit/action.ts';
+import { key } from '../../../../device/kit/arguments.ts';
 import type { KeyRef } from '../../../../keys/key-record.ts';
 import { object } from '../../../../schema/shape.ts';
-import { ABSENT, ambiguous, applied, block, done } from '../../../actions/action.ts';
-import { key } from '../../../actions/arguments.ts';
-import type { Reconciliation } from '../../../adapter.ts';
-import { inWords } from '../../../pkcs11/locate.ts';
+import { inWords } from '../../../pkcs11/objects/locate.ts';
 import { sameUser, type ToolKey } from '../admin-tool.ts';
 import { type Administration, adminAction } from '../administration.ts';
 import { changeInSession, type SessionChange, settleInSession } from '../officer-session.ts';

@@ -3,8 +3,9 @@
  * synchronise users, passwords, sharing, attributes and quorum values by itself. The vendor's tool can only show
  * differences, so sync-repair works only on simulated clusters.
  */
+
+import { ABSENT, applied, blocks, done, note } from '../../../../device/kit/action.ts';
 import { object, optional, withDefault } from '../../../../schema/shape.ts';
-import { ABSENT, applied, blocks, done, note } from '../../../actions/action.ts';
 import { ToolRefusal } from '../admin-tool.ts';
 import { type Administration, adminAction } from '../administration.ts';
 

@@ -3,9 +3,9 @@
  * listAttributes.
  */
 
-import { boolAttribute } from '../../../../adapters/pkcs11/attribute-codec.ts';
-import { CKA } from '../../../../adapters/pkcs11/constants.ts';
-import { encodeTemplate } from '../../../../adapters/pkcs11/nested-template.ts';
+import { boolAttribute } from '../../../../adapters/pkcs11/module/attribute-codec.ts';
+import { CKA } from '../../../../adapters/pkcs11/module/constants.ts';
+import { encodeTemplate } from '../../../../adapters/pkcs11/module/nested-template.ts';
 import { type HsmNode, HsmRefusal, type NodeSession } from '../../../cluster/cluster.ts';
 import { writeNamedFile } from '../../../named-files.ts';
 import {

@@ -1,5 +1,5 @@
 /** The command aesWrapUnwrap, which wraps any small file of the host under an AES key in the HSMs, and unwraps it. */
-import { hexOf } from '../../../../adapters/pkcs11/attribute-codec.ts';
+import { hexOf } from '../../../../adapters/pkcs11/module/attribute-codec.ts';
 import { readNamedFile, unusable, writeNamedFile } from '../../../named-files.ts';
 import { flag } from '../../command-flags.ts';
 import { Misuse } from '../../command-line.ts';

@@ -2,9 +2,14 @@
  * The commands that find keys and read or change their attributes. They see the user's own keys, shared keys and all
  * public keys.
  */
-import { boolAttribute, bytesOf, textAttribute, ulongAttribute } from '../../../../adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKO } from '../../../../adapters/pkcs11/constants.ts';
-import type { Attribute, Handle } from '../../../../adapters/pkcs11/cryptoki.ts';
+import {
+  boolAttribute,
+  bytesOf,
+  textAttribute,
+  ulongAttribute,
+} from '../../../../adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKO } from '../../../../adapters/pkcs11/module/constants.ts';
+import type { Attribute, Handle } from '../../../../adapters/pkcs11/module/cryptoki.ts';
 import { readNamedFile, unusable, writeNamedFile } from '../../../named-files.ts';
 import {
   ALL_ATTRIBUTES,

@@ -1,7 +1,7 @@
 /** The commands that generate keys, show their owners and delete them, and the list of curves. */
-import { boolAttribute, ulongAttribute } from '../../../../adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKK, CKM, CKO } from '../../../../adapters/pkcs11/constants.ts';
-import type { Attribute } from '../../../../adapters/pkcs11/cryptoki.ts';
+import { boolAttribute, ulongAttribute } from '../../../../adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKK, CKM, CKO } from '../../../../adapters/pkcs11/module/constants.ts';
+import type { Attribute } from '../../../../adapters/pkcs11/module/cryptoki.ts';
 import { parametersOf } from '../../../../keys/curve.ts';
 import type { Curve } from '../../../../keys/key-record.ts';
 import { flag } from '../../command-flags.ts';

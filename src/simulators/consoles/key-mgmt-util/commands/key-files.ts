@@ -5,8 +5,8 @@
  */
 import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { CLOUDHSM_CKM } from '../../../../adapters/cloudhsm/profile.ts';
-import { boolAttribute } from '../../../../adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKK, CKO } from '../../../../adapters/pkcs11/constants.ts';
+import { boolAttribute } from '../../../../adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKK, CKO } from '../../../../adapters/pkcs11/module/constants.ts';
 import { unwrapKwPkcs5, wrapKwPkcs5 } from '../../../../keys/aes-key-wrap.ts';
 import { readNamedFile, unusable, writeNamedFile } from '../../../named-files.ts';
 import { publicTemplateFromPem, readPublicKey } from '../../../pkcs11/key-components.ts';

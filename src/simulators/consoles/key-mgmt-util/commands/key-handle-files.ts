@@ -1,6 +1,6 @@
 /** The commands getCaviumPrivKey and IsValidKeyHandlefile, for files that name a private key in the HSMs. */
 import { createPrivateKey } from 'node:crypto';
-import { CKO } from '../../../../adapters/pkcs11/constants.ts';
+import { CKO } from '../../../../adapters/pkcs11/module/constants.ts';
 import { readNamedFile, writeNamedFile } from '../../../named-files.ts';
 import { flag } from '../../command-flags.ts';
 import { type KmuSession, kmuCommand, Refused, refusalOf } from '../kmu-session.ts';

@@ -1,6 +1,6 @@
 /** The commands loginHSM and logoutHSM, and those that need no key: listUsers, getCert and Error2String. */
-import { CKR, CKU } from '../../../../adapters/pkcs11/constants.ts';
-import { CryptokiError } from '../../../../adapters/pkcs11/cryptoki.ts';
+import { CKR, CKU } from '../../../../adapters/pkcs11/module/constants.ts';
+import { CryptokiError } from '../../../../adapters/pkcs11/module/cryptoki.ts';
 import { HsmRefusal, type NodeSession } from '../../../cluster/cluster.ts';
 import { writeNamedFile } from '../../../named-files.ts';
 import { CERTIFICATE_KINDS, KMU_USER_HEADER, kmuUserRow } from '../../cluster-tools.ts';

@@ -3,7 +3,7 @@
  * signatures have the form r ‖ s, as in PKCS#11. The form that the real tool writes is not documented.
  */
 import { createHash, verify as verifySignature } from 'node:crypto';
-import { CKA, CKK, CKM } from '../../../../adapters/pkcs11/constants.ts';
+import { CKA, CKK, CKM } from '../../../../adapters/pkcs11/module/constants.ts';
 import { readNamedFile, writeNamedFile } from '../../../named-files.ts';
 import { readPublicKey } from '../../../pkcs11/key-components.ts';
 import { type SignatureHash, withDigestInfo } from '../../../rsa-signatures.ts';

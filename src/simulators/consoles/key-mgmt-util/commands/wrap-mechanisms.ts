@@ -4,9 +4,9 @@
  * Mechanisms 9 (3DES key wrap) and 12 are missing, because no source of the vendor names them.
  */
 import { CLOUDHSM_CKM } from '../../../../adapters/cloudhsm/profile.ts';
-import { CKG, CKM } from '../../../../adapters/pkcs11/constants.ts';
-import type { Handle, Mechanism } from '../../../../adapters/pkcs11/cryptoki.ts';
-import { unwrapBlocks, wrapBlocks } from '../../../../adapters/pkcs11/key-wrap-format.ts';
+import { CKG, CKM } from '../../../../adapters/pkcs11/module/constants.ts';
+import type { Handle, Mechanism } from '../../../../adapters/pkcs11/module/cryptoki.ts';
+import { unwrapBlocks, wrapBlocks } from '../../../../adapters/pkcs11/probes/key-wrap-format.ts';
 import { readNamedFile } from '../../../named-files.ts';
 import { type Flags, flag } from '../../command-flags.ts';
 import { Misuse } from '../../command-line.ts';

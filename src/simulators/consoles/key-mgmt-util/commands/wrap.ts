@@ -2,9 +2,9 @@
  * The commands wrapKey and unWrapKey. They write keys to files and read keys from files. In the files, the keys are
  * encrypted under another key.
  */
-import { boolAttribute } from '../../../../adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKK, CKO, CKR } from '../../../../adapters/pkcs11/constants.ts';
-import { type Attribute, CryptokiError, type Handle } from '../../../../adapters/pkcs11/cryptoki.ts';
+import { boolAttribute } from '../../../../adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKK, CKO, CKR } from '../../../../adapters/pkcs11/module/constants.ts';
+import { type Attribute, CryptokiError, type Handle } from '../../../../adapters/pkcs11/module/cryptoki.ts';
 import { readNamedFile, unusable, writeNamedFile } from '../../../named-files.ts';
 import { type Flags, flag } from '../../command-flags.ts';
 import { Misuse } from '../../command-line.ts';

@@ -1,7 +1,7 @@
 /** The format of the files that wrapKey writes and unWrapKey reads. */
-import { CKA } from '../../../../adapters/pkcs11/constants.ts';
-import type { Attribute, Handle } from '../../../../adapters/pkcs11/cryptoki.ts';
-import { decodeTemplate, encodeTemplate } from '../../../../adapters/pkcs11/nested-template.ts';
+import { CKA } from '../../../../adapters/pkcs11/module/constants.ts';
+import type { Attribute, Handle } from '../../../../adapters/pkcs11/module/cryptoki.ts';
+import { decodeTemplate, encodeTemplate } from '../../../../adapters/pkcs11/module/nested-template.ts';
 import type { KmuSession } from '../kmu-session.ts';
 
 /**

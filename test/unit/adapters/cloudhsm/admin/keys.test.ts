@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { KeyDevice } from '../../../../../src/adapters/adapter.ts';
+import type { KeyDevice } from '../../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../../src/keys/key-record.ts';
 import { simulatedTool } from '../../../../../src/simulators/cluster/tool/simulated-tool.ts';
 import { administered, failingAt, perform, silentAfter } from '../../../../support/cluster-administration.ts';

@@ -3,7 +3,7 @@
  */
 import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import type { KeyDevice } from '../../../../../src/adapters/adapter.ts';
+import type { KeyDevice } from '../../../../../src/device/adapter.ts';
 import type { KeyferryError } from '../../../../../src/errors/keyferry-error.ts';
 import { Secret } from '../../../../../src/keys/secret.ts';
 import type { SimulatedCluster } from '../../../../../src/simulators/cluster/cluster.ts';

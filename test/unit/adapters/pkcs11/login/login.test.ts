@@ -2,9 +2,9 @@ import { mkdtempSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { CKF, CKR } from '../../../../../src/adapters/pkcs11/constants.ts';
-import { type Cryptoki, CryptokiError, type TokenInfo } from '../../../../../src/adapters/pkcs11/cryptoki.ts';
-import { createLoginGuard } from '../../../../../src/adapters/pkcs11/login.ts';
+import { createLoginGuard } from '../../../../../src/adapters/pkcs11/login/login.ts';
+import { CKF, CKR } from '../../../../../src/adapters/pkcs11/module/constants.ts';
+import { type Cryptoki, CryptokiError, type TokenInfo } from '../../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { KeyferryError } from '../../../../../src/errors/keyferry-error.ts';
 import { Secret } from '../../../../../src/keys/secret.ts';
 

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { CKA, CKR } from '../../../../../src/adapters/pkcs11/constants.ts';
-import { CryptokiError } from '../../../../../src/adapters/pkcs11/cryptoki.ts';
+import { CKA, CKR } from '../../../../../src/adapters/pkcs11/module/constants.ts';
+import { CryptokiError } from '../../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { readAttributes } from '../../../../../src/adapters/pkcs11/native/attribute-reader.ts';
 import { CallMemory } from '../../../../../src/adapters/pkcs11/native/module-functions.ts';
 

@@ -2,8 +2,14 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { CKA, CKF, CKG, CKK, CKM, CKO, CKR, CKU } from '../../../../../src/adapters/pkcs11/constants.ts';
-import type { Attribute, Cryptoki, Handle, Mechanism, TokenInfo } from '../../../../../src/adapters/pkcs11/cryptoki.ts';
+import { CKA, CKF, CKG, CKK, CKM, CKO, CKR, CKU } from '../../../../../src/adapters/pkcs11/module/constants.ts';
+import type {
+  Attribute,
+  Cryptoki,
+  Handle,
+  Mechanism,
+  TokenInfo,
+} from '../../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { RunningCalls } from '../../../../../src/adapters/pkcs11/native/module-functions.ts';
 import { loadNativeModule } from '../../../../../src/adapters/pkcs11/native/native-module.ts';
 import { badModule } from '../../../../support/bad-modules/compile.ts';

@@ -3,13 +3,13 @@
  * their public keys.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { KeyDevice } from '../../../../../src/adapters/adapter.ts';
 import { NEUTRAL_PROFILE } from '../../../../../src/adapters/pkcs11/adapter.ts';
-import { boolAttribute, ulongAttribute } from '../../../../../src/adapters/pkcs11/attribute-codec.ts';
-import { CKA, CKM, CKU } from '../../../../../src/adapters/pkcs11/constants.ts';
-import type { Attribute, Cryptoki, Handle } from '../../../../../src/adapters/pkcs11/cryptoki.ts';
+import { boolAttribute, ulongAttribute } from '../../../../../src/adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKM, CKU } from '../../../../../src/adapters/pkcs11/module/constants.ts';
+import type { Attribute, Cryptoki, Handle } from '../../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { loadNativeModule } from '../../../../../src/adapters/pkcs11/native/native-module.ts';
 import { openPkcs11Device } from '../../../../../src/adapters/pkcs11/open-device.ts';
+import type { KeyDevice } from '../../../../../src/device/adapter.ts';
 import { parametersOf } from '../../../../../src/keys/curve.ts';
 import type { Curve } from '../../../../../src/keys/key-record.ts';
 import { Secret } from '../../../../../src/keys/secret.ts';

@@ -6,7 +6,7 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { CKU } from '../../../../../src/adapters/pkcs11/constants.ts';
+import { CKU } from '../../../../../src/adapters/pkcs11/module/constants.ts';
 import { loadNativeModule } from '../../../../../src/adapters/pkcs11/native/native-module.ts';
 import { makeNssToken } from '../../../../support/nss.ts';
 

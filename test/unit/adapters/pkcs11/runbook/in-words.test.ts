@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { inWords } from '../../../../../src/adapters/pkcs11/runbook/in-words.ts';
-import type { RunbookCall, RunbookKey } from '../../../../../src/adapters/runbook.ts';
+import type { RunbookCall, RunbookKey } from '../../../../../src/device/runbook.ts';
 
 const call = (action: string, args: RunbookCall['args']): RunbookCall => ({
   action,

@@ -1,9 +1,9 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
 import { afterEach, describe, expect, it } from 'vitest';
-import type { KeyDevice } from '../../../../../src/adapters/adapter.ts';
 import { capabilityNames } from '../../../../../src/adapters/yubihsm/wire/capabilities.ts';
 import { COMMAND } from '../../../../../src/adapters/yubihsm/wire/frame.ts';
+import type { KeyDevice } from '../../../../../src/device/adapter.ts';
 import { ClearKey } from '../../../../../src/keys/clear-key.ts';
 import type { KeyRef } from '../../../../../src/keys/key-record.ts';
 import { pemFromSpki, spkiSha256 } from '../../../../../src/keys/public-key.ts';

@@ -1,11 +1,10 @@
 import { X509Certificate } from 'node:crypto';
 import { afterEach, describe, expect, it } from 'vitest';
-import type { KeyDevice } from '../../../../../src/adapters/adapter.ts';
 import { type DeviceLog, setLogIndex } from '../../../../../src/adapters/yubihsm/commands/audit-log.ts';
 import { OPTION, setOption } from '../../../../../src/adapters/yubihsm/commands/device.ts';
-
 import { EVIDENCE_COMMANDS } from '../../../../../src/adapters/yubihsm/objects/request-checks.ts';
 import { COMMAND } from '../../../../../src/adapters/yubihsm/wire/frame.ts';
+import type { KeyDevice } from '../../../../../src/device/adapter.ts';
 import { spkiSha256 } from '../../../../../src/keys/public-key.ts';
 import {
   type Bend,

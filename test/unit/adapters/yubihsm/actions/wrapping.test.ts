@@ -1,9 +1,9 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync } from 'node:crypto';
 import { afterEach, describe, expect, it } from 'vitest';
-import type { KeyDevice } from '../../../../../src/adapters/adapter.ts';
 import { type CapabilityName, capabilityNames } from '../../../../../src/adapters/yubihsm/wire/capabilities.ts';
 import { COMMAND } from '../../../../../src/adapters/yubihsm/wire/frame.ts';
 import { digestOfLabel, rsaUnwrap, rsaWrap } from '../../../../../src/adapters/yubihsm/wire/rsa-wrap.ts';
+import type { KeyDevice } from '../../../../../src/device/adapter.ts';
 
 import type { KeyRef } from '../../../../../src/keys/key-record.ts';
 import { pemFromSpki } from '../../../../../src/keys/public-key.ts';

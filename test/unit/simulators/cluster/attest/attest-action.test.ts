@@ -3,8 +3,8 @@ import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import type { KeyDevice } from '../../../../../src/adapters/adapter.ts';
 import { cloudhsm } from '../../../../../src/adapters/cloudhsm/adapter.ts';
+import type { KeyDevice } from '../../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../../src/keys/key-record.ts';
 import type { ClusterIdentity } from '../../../../../src/simulators/cluster/hsm-certificates.ts';
 import { hsmOf, identityOf, storedIdentity, storeIdentity } from '../../../../support/attestation-fixtures.ts';

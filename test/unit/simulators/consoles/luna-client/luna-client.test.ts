@@ -7,7 +7,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { CKA } from '../../../../../src/adapters/pkcs11/constants.ts';
+import { CKA } from '../../../../../src/adapters/pkcs11/module/constants.ts';
 import { aLunaDesk, anAesKey, importedHandle, type LunaDesk, PIN } from '../../../../support/luna-client-desk.ts';
 
 const BANNER =

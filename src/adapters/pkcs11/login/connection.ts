@@ -1,0 +1,372 @@
+/**
+ * The login to one token, and proof that it still exists. When the connection to an HSM breaks, all sessions end, and
+ * the login ends with them. New sessions are public: they find no private object and report no error (pkcs11-base §5.6
+ * and §5.7). So everything that says "this object does not exist" passes through this file. It counts only if the same
+ * session sees a private object afterwards. Otherwise keyferry logs in again, once for all sessions, and the caller
+ * gets a RenewedLogin. Handles carry the number of their login, because a device may give an old number to another
+ * object.
+ */
+import { type CallOutcome, KeyferryError } from '../../../errors/keyferry-error.ts';
+import { boolAttribute, boolOf, ulongAttribute } from '../module/attribute-codec.ts';
+import { asKeyferryError, isDoubtful, isNotLoggedIn, isSessionGone, isTemplateRefusal } from '../module/ckr-errors.ts';
+import { CKA, CKK, CKM, CKO, CKR } from '../module/constants.ts';
+import { type Attribute, type Cryptoki, CryptokiError, type Handle, type SlotId } from '../module/cryptoki.ts';
+
+/**
+ * A call that failed because the login had ended. keyferry has logged in again, so the work can be repeated from the
+ * names of its objects.
+ */
+export class RenewedLogin extends KeyferryError {}
+
+export interface ConnectionOptions {
+  /** Name in the devices file, for errors. */
+  readonly device: string;
+  readonly module: Cryptoki;
+  readonly slot: SlotId;
+  /** Logs in through this session, whose handle is the module's own. Does nothing if the token needs no login. */
+  readonly logIn: (session: Handle) => Promise<void>;
+  /** Logs in for one operation with a key that asks for the PIN at each use. */
+  readonly authorise: (session: Handle) => Promise<void>;
+  readonly isLoginRequired: boolean;
+  /** True if temporary session keys may be created. */
+  readonly isProbing: boolean;
+}
+
+/** Functions of the module that use no session. */
+const WITHOUT_SESSION: ReadonlySet<string> = new Set([
+  'C_Initialize',
+  'C_Finalize',
+  'C_GetSlotList',
+  'C_GetTokenInfo',
+  'isHardware',
+  'C_GetMechanismList',
+  'C_GetMechanismInfo',
+]);
+
+/** If the session ends during such a call, the device may have changed. */
+const CHANGES: ReadonlySet<string> = new Set([
+  'C_CreateObject',
+  'C_DestroyObject',
+  'C_SetAttributeValue',
+  'C_GenerateKey',
+  'C_GenerateKeyPair',
+  'C_UnwrapKey',
+  'C_DeriveKey',
+]);
+
+/** The functions that accept a login for one operation. */
+const AUTHORISED: ReadonlySet<string> = new Set(['sign', 'decrypt']);
+
+const PRIVATE_OBJECTS: readonly Attribute[] = [boolAttribute(CKA.TOKEN, true), boolAttribute(CKA.PRIVATE, true)];
+/** Several, because another call may be deleting the first one. */
+const WITNESSES = 4;
+
+const PRIVATE_SESSION_KEY: readonly Attribute[] = [
+  ulongAttribute(CKA.CLASS, CKO.SECRET_KEY),
+  ulongAttribute(CKA.KEY_TYPE, CKK.AES),
+  ulongAttribute(CKA.VALUE_LEN, 32),
+  boolAttribute(CKA.TOKEN, false),
+  boolAttribute(CKA.PRIVATE, true),
+  boolAttribute(CKA.ENCRYPT, true),
+];
+
+/** A module's own handles have 64 bits. The bits above hold the number of the login, which is 0 for the first one. */
+const HANDLE_BITS = 64;
+const loginOf = (handle: Handle): bigint => handle >> BigInt(HANDLE_BITS);
+const numbered = (handle: Handle, login: bigint): Handle => handle | (login << BigInt(HANDLE_BITS));
+const withoutLogin = (handle: Handle): Handle => BigInt.asUintN(HANDLE_BITS, handle);
+const ownHandle = (value: unknown): unknown => (typeof value === 'bigint' ? withoutLogin(value) : value);
+
+/** Adds the number of the login to each handle in the answer of a module. */
+function withLogin(answer: unknown, login: bigint): unknown {
+  if (login === 0n) return answer;
+  if (typeof answer === 'bigint') return numbered(answer, login);
+  if (Array.isArray(answer)) return answer.map((entry) => (typeof entry === 'bigint' ? numbered(entry, login) : entry));
+  if (typeof answer !== 'object' || answer === null || !('privateKey' in answer)) return answer;
+  return Object.fromEntries(Object.entries(answer).map(([name, handle]) => [name, withLogin(handle, login)]));
+}
+
+/** A call that failed because its session has ended, and perhaps the login with it. */
+interface Loss {
+  readonly isLoginLost: boolean;
+  readonly outcome: CallOutcome;
+}
+
+type ModuleCall = (...args: readonly unknown[]) => Promise<unknown>;
+
+export class Connection {
+  /** The module as all other code uses it. */
+  readonly module: Cryptoki;
+  /** Called when the login has ended. All handles are invalid then. */
+  onLoginLost: () => void = () => undefined;
+  readonly #options: ConnectionOptions;
+  readonly #sessions = new Set<Handle>();
+  /**
+   * The login is valid for all sessions of the process, and ends with the last one. So this session stays open and does
+   * no other work.
+   */
+  #anchor: Handle = 0n;
+  #login = 0n;
+  /** A private token object that this login has shown and that keyferry has not deleted. */
+  #witness: Handle | null = null;
+  /**
+   * Settles when the latest login has succeeded or failed. After a failure, every call fails: a PIN is never tried
+   * twice.
+   */
+  #isReady: Promise<void> = Promise.resolve();
+  #lastDeletion: Promise<unknown> = Promise.resolve();
+  #canSearchPrivate = true;
+  #callsUnderWay = 0;
+  #whenQuiet: () => void = () => undefined;
+
+  constructor(options: ConnectionOptions) {
+    this.#options = options;
+    const calls = new Map<string | symbol, ModuleCall>();
+    this.module = new Proxy<Cryptoki>(options.module, {
+      get: (module, name) => {
+        if (typeof Reflect.get(module, name) !== 'function') return undefined;
+        const call = calls.get(name) ?? this.#guarded(String(name));
+        calls.set(name, call);
+        return call;
+      },
+    });
+  }
+
+  /** Opens the first session and logs in. */
+  async open(): Promise<void> {
+    this.#anchor = await this.#openSession();
+    await this.#options.logIn(withoutLogin(this.#anchor));
+  }
+
+  /** False after the session was closed or lost. */
+  hasSession(session: Handle): boolean {
+    return this.#sessions.has(session);
+  }
+
+  async close(): Promise<void> {
+    const sessions = [...this.#sessions];
+    this.#sessions.clear();
+    // If the device is lost, its sessions are already closed.
+    await Promise.all(sessions.map((session) => this.#call('C_CloseSession', session).catch(ignoreCryptokiError)));
+  }
+
+  #guarded(name: string): ModuleCall {
+    if (name === 'C_OpenSession') return () => this.#isReady.then(() => this.#openSession());
+    if (name === 'C_CloseSession') return (session) => this.#closeSession(session as Handle);
+    if (WITHOUT_SESSION.has(name)) return (...args) => this.#isReady.then(() => this.#call(name, ...args));
+    return (session, ...args) => this.#useSession(name, session as Handle, args);
+  }
+
+  async #openSession(): Promise<Handle> {
+    const login = this.#login;
+    return await this.#counted(async () => {
+      const session = numbered((await this.#call('C_OpenSession', this.#options.slot)) as Handle, login);
+      this.#sessions.add(session);
+      return session;
+    });
+  }
+
+  /** A session that no longer exists counts as closed. */
+  async #closeSession(session: Handle): Promise<void> {
+    if (!this.#sessions.delete(session)) return;
+    await this.#counted(() => this.#call('C_CloseSession', session)).catch((error: unknown) => {
+      if (!isSessionGone(error)) throw error;
+    });
+  }
+
+  async #call(name: string, ...args: readonly unknown[]): Promise<unknown> {
+    const { module } = this.#options;
+    return await (Reflect.get(module, name) as ModuleCall).apply(module, args.map(ownHandle));
+  }
+
+  /** Sessions are not closed while `work` is using them, because some modules crash then. */
+  async #counted<T>(work: () => Promise<T>): Promise<T> {
+    this.#callsUnderWay += 1;
+    try {
+      return await work();
+    } finally {
+      this.#callsUnderWay -= 1;
+      if (this.#callsUnderWay === 0) this.#whenQuiet();
+    }
+  }
+
+  async #useSession(name: string, session: Handle, args: readonly unknown[]): Promise<unknown> {
+    const login = this.#login;
+    const isOutdated = (value: unknown): boolean => typeof value === 'bigint' && loginOf(value) !== login;
+    if (isOutdated(session) || args.some(isOutdated)) throw await this.#errorAfterLoss(name, 'not-applied');
+    if (name === 'C_DestroyObject' && args[0] === this.#witness) this.#witness = null;
+    const result = await this.#counted(() => this.#tryCall(name, session, args));
+    if ('answer' in result) return withLogin(result.answer, login);
+    if (result.isLoginLost) this.#logInAgain(login);
+    throw await this.#errorAfterLoss(name, result.outcome);
+  }
+
+  /**
+   * Throws the module's own error if the login still exists. The error is true then: the object does not exist, or the
+   * key asks for the PIN at each use. Such a key gets the PIN where PKCS#11 has a place for it.
+   */
+  async #tryCall(
+    name: string,
+    session: Handle,
+    args: readonly unknown[],
+  ): Promise<{ readonly answer: unknown } | Loss> {
+    try {
+      const answer = await this.#call(name, session, ...args);
+      const isTrue = name !== 'findObjects' || (await this.#couldSeeAll(session, answer as readonly Handle[]));
+      return isTrue ? { answer } : { isLoginLost: true, outcome: 'not-applied' };
+    } catch (error) {
+      if (!isDoubtful(error)) throw error;
+      if (!isSessionGone(error)) {
+        if (!(await this.#isLoggedIn(session))) return { isLoginLost: true, outcome: 'not-applied' };
+        if (!isNotLoggedIn(error) || !AUTHORISED.has(name)) throw error;
+        const authorise = () => this.#options.authorise(withoutLogin(session));
+        return { answer: await this.#call(name, session, ...args, authorise) };
+      }
+      this.#sessions.delete(session);
+      const outcome = CHANGES.has(name) ? 'unknown' : 'not-applied';
+      // If the device answers the proof with another error, the outcome of the call itself stays unknown.
+      const isLoggedIn = await this.#isLoggedIn(this.#anchor).catch(ignoreCryptokiError);
+      return { isLoginLost: isLoggedIn !== true, outcome };
+    }
+  }
+
+  /** The result of a search proves itself if it contains a private object. */
+  async #couldSeeAll(session: Handle, found: readonly Handle[]): Promise<boolean> {
+    if (!this.#options.isLoginRequired) return true;
+    const isWitnessFound = this.#witness !== null && found.includes(withoutLogin(this.#witness));
+    return isWitnessFound || (await this.#isLoggedIn(session));
+  }
+
+  /** True if this session sees a private object, which no public session does. */
+  async #isLoggedIn(session: Handle): Promise<boolean> {
+    try {
+      const objects = await this.#findWitnesses(session);
+      if (!this.#options.isLoginRequired) return true;
+      // Some modules cannot read every object, so another one may have to prove the login.
+      let failure: unknown = null;
+      for (const object of objects) {
+        const isPrivate = await this.#isPrivate(session, object).catch((error: unknown) => {
+          if (isDoubtful(error)) throw error;
+          failure = error;
+          return false;
+        });
+        if (!isPrivate) continue;
+        this.#witness = numbered(object, loginOf(session));
+        return true;
+      }
+      // This login has shown a private object before, and keyferry did not delete it.
+      if (this.#witness !== null && failure !== null) throw failure;
+      if (this.#witness !== null) return false;
+      return await this.#canCreatePrivateKey(session);
+    } catch (error) {
+      if (isDoubtful(error)) return false;
+      throw error;
+    }
+  }
+
+  /** Returns some token objects that are probably private. Not every module can search by CKA_PRIVATE. */
+  async #findWitnesses(session: Handle): Promise<readonly Handle[]> {
+    const find = async (template: readonly Attribute[]): Promise<readonly Handle[]> =>
+      (await this.#call('findObjects', session, template, WITNESSES)) as readonly Handle[];
+    if (this.#canSearchPrivate) {
+      try {
+        return await find(PRIVATE_OBJECTS);
+      } catch (error) {
+        const isBad = error instanceof CryptokiError && error.value === CKR.ARGUMENTS_BAD;
+        if (!isBad && !isTemplateRefusal(error)) throw error;
+        this.#canSearchPrivate = false;
+      }
+    }
+    const objects = this.#witness === null ? [] : [withoutLogin(this.#witness)];
+    for (const keyClass of [CKO.SECRET_KEY, CKO.PRIVATE_KEY])
+      objects.push(...(await find([boolAttribute(CKA.TOKEN, true), ulongAttribute(CKA.CLASS, keyClass)])));
+    return objects;
+  }
+
+  async #isPrivate(session: Handle, object: Handle): Promise<boolean> {
+    try {
+      const readings = await this.#call('C_GetAttributeValue', session, object, [CKA.PRIVATE]);
+      const [reading] = readings as Awaited<ReturnType<Cryptoki['C_GetAttributeValue']>>;
+      return boolOf(reading?.value ?? null) === true;
+    } catch (error) {
+      if (error instanceof CryptokiError && error.value === CKR.OBJECT_HANDLE_INVALID) return false;
+      throw error;
+    }
+  }
+
+  /**
+   * For a token without private objects. A public session cannot create a private session key. An existing one would
+   * prove nothing, because some modules keep session keys in their own memory. If the device allows no such key, the
+   * session that holds the login must at least still exist.
+   */
+  async #canCreatePrivateKey(session: Handle): Promise<boolean> {
+    if (this.#options.isProbing) {
+      try {
+        const key = await this.#call('C_GenerateKey', session, { type: CKM.AES_KEY_GEN }, PRIVATE_SESSION_KEY);
+        const isPrivate = await this.#isPrivate(session, key as Handle);
+        // Several searches can need this proof at the same time, but NSS 3.87 hangs if deletions overlap.
+        const deletion = this.#lastDeletion.then(() => this.#call('C_DestroyObject', session, key));
+        this.#lastDeletion = deletion.catch(() => undefined);
+        await deletion;
+        if (isPrivate) return true;
+      } catch (error) {
+        if (!(error instanceof CryptokiError) || isDoubtful(error)) throw error;
+      }
+    }
+    await this.#findWitnesses(this.#anchor);
+    return true;
+  }
+
+  /** Several calls may notice the same loss. Only the first one begins a new login. */
+  #logInAgain(lostLogin: bigint): void {
+    if (lostLogin !== this.#login) return;
+    this.#login += 1n;
+    this.#witness = null;
+    this.onLoginLost();
+    this.#isReady = this.#restore();
+    // Each later call reports the failure.
+    this.#isReady.catch(() => undefined);
+  }
+
+  async #restore(): Promise<void> {
+    const { device } = this.#options;
+    try {
+      const quiet = new Promise<void>((resolve) => {
+        this.#whenQuiet = resolve;
+      });
+      if (this.#callsUnderWay > 0) await quiet;
+      // A module may still believe in the old login. That ends when its last session is closed.
+      await this.close();
+      await this.open();
+      if (await this.#isLoggedIn(this.#anchor)) return;
+      throw new KeyferryError('device-lost', `${device}: the device accepts the login, but shows no private objects.`);
+    } catch (cause) {
+      const operation = 'log in again after the connection was lost';
+      const error = asKeyferryError(cause, { device, operation, effect: 'reading' });
+      if (!(error instanceof KeyferryError) || error.scope === 'run') throw error;
+      throw new KeyferryError('device-lost', error.message, { device, cause });
+    }
+  }
+
+  /** Waits for the new login. Returns the error for a call that the loss has stopped. */
+  async #errorAfterLoss(call: string, outcome: CallOutcome): Promise<Error> {
+    const { device } = this.#options;
+    const changed = outcome === 'unknown' ? ' The device may have changed.' : '';
+    try {
+      await this.#isReady;
+    } catch (error) {
+      if (!(error instanceof KeyferryError)) return error as Error;
+      return new KeyferryError(error.code, `${error.message}${changed}`, {
+        ...error.toRecord(),
+        outcome,
+        cause: error,
+      });
+    }
+    const message = `${device}: the connection was lost (${call}), and keyferry has logged in again.${changed}`;
+    return new RenewedLogin('device-busy', message, { device, operation: call, outcome });
+  }
+}
+
+function ignoreCryptokiError(error: unknown): void {
+  if (!(error instanceof CryptokiError)) throw error;
+}

@@ -1,0 +1,251 @@
+/**
+ * Logs in to PKCS#11 tokens without ever locking them. The token's flags are read before each attempt (pkcs11-base
+ * §3.2). After a refusal, no process with this home folder tries the same PIN again, until the operator changes it or
+ * gives --retry-pin. Each attempt is recorded before it is made. If keyferry crashes then, the token's flags decide,
+ * because they show whether a wrong PIN was counted. Some devices do not keep these flags, so the number of attempts
+ * without an answer is limited.
+ */
+
+import { createHash } from 'node:crypto';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { ErrorCode } from '../../../errors/codes.ts';
+import { type ErrorDetails, KeyferryError } from '../../../errors/keyferry-error.ts';
+import type { Secret } from '../../../keys/secret.ts';
+import { withLock } from '../../../storage/lock.ts';
+import { RefusedPins, type RememberedPin } from '../../../storage/refused-pins.ts';
+import { CKF, CKR, CKU, ckrName } from '../module/constants.ts';
+import { type Cryptoki, CryptokiError, type Handle, type TokenInfo } from '../module/cryptoki.ts';
+
+/** Logs in to a token, and remembers refused PINs. */
+export interface LoginGuard {
+  /**
+   * An empty `pin`: somebody enters the PIN at the device. `userType`: CKU.USER by default, or CKU.CONTEXT_SPECIFIC for
+   * one operation.
+   */
+  login(module: Cryptoki, session: Handle, token: TokenInfo, pin: Secret, userType?: number): Promise<void>;
+}
+
+export interface LoginGuardOptions {
+  /** Absolute path of the home folder. */
+  readonly home: string;
+  /** Name in the devices file, for errors. */
+  readonly device: string;
+  /**
+   * True with `--retry-pin`: a PIN that was refused before may be tried once more. A token with only one attempt left
+   * is still refused.
+   */
+  readonly retryPin: boolean;
+}
+
+/** A login over a network takes seconds. If a login hangs, the timeout of the device host ends it. */
+const LOCK_WAIT_MS = 30_000;
+
+const TOKEN_READ_PATIENCE_MS = 2_000;
+
+const REFUSED: ReadonlySet<number> = new Set([
+  CKR.PIN_INCORRECT,
+  CKR.PIN_INVALID,
+  CKR.PIN_LEN_RANGE,
+  CKR.PIN_EXPIRED,
+  CKR.PIN_LOCKED,
+]);
+
+/**
+ * After these errors, the device cannot have checked the PIN. After any other error, the attempt may have been counted.
+ */
+const NOT_TRIED: ReadonlySet<number> = new Set([
+  CKR.SLOT_ID_INVALID,
+  CKR.ARGUMENTS_BAD,
+  CKR.SESSION_CLOSED,
+  CKR.SESSION_HANDLE_INVALID,
+  CKR.TOKEN_NOT_PRESENT,
+  CKR.TOKEN_NOT_RECOGNIZED,
+  CKR.USER_PIN_NOT_INITIALIZED,
+  CKR.USER_TYPE_INVALID,
+  CKR.CRYPTOKI_NOT_INITIALIZED,
+  0x104, // CKR_USER_ANOTHER_ALREADY_LOGGED_IN
+]);
+
+/** Sources: CloudHSM user guide, "Authenticate to the PKCS #11 library"; Yubico, "YubiHSM 2 PKCS#11 module". */
+const PIN_FORMS =
+  'Write the secret of "pin:" in the form that the module needs. AWS CloudHSM: user:password. YubiHSM: the four hex digits of the ' +
+  'authentication key, then its password. Other devices: see the manual.';
+
+export function createLoginGuard(options: LoginGuardOptions): LoginGuard {
+  const refusedPins = new RefusedPins(options.home);
+  let { retryPin } = options;
+  return {
+    async login(module, session, token, pin, userType = CKU.USER) {
+      const memory = pin.reveal() === '' ? NO_MEMORY : refusedPins;
+      // A signing key that asks for a PIN at each use (CKU_CONTEXT_SPECIFIC) may have another PIN than the token. So
+      // its refusals are remembered separately.
+      const account = userType === CKU.USER ? token.serial : `${token.serial} at each use`;
+      const attempt = { module, session, token, pin, userType, account, memory, options: { ...options, retryPin } };
+      // --retry-pin is only for the first login. A login after a lost connection does not repeat a PIN that was
+      // refused.
+      retryPin = false;
+      const purpose = `the login of device ${options.device}`;
+      await withLock({ path: lockPath(options.home, token.serial), waitMs: LOCK_WAIT_MS, purpose }, () =>
+        guardedLogin(attempt),
+      );
+    },
+  };
+}
+
+type PinMemory = Pick<RefusedPins, 'recall' | 'remember' | 'forget'>;
+
+/** For PINs that somebody enters at the device, because keyferry does not know them. */
+const NO_MEMORY: PinMemory = {
+  recall: () => undefined,
+  remember: async () => undefined,
+  forget: async () => undefined,
+};
+
+/** Fewer attempts than any device allows before it locks the PIN: CloudHSM allows five, Luna ten. */
+const UNANSWERED_TRIES = 4;
+
+/**
+ * True if a process was probably killed before the device answered. The PIN may be tried again then, unlike a PIN that
+ * the device refused.
+ */
+const mayHaveCrashed = (remembered: RememberedPin): boolean =>
+  remembered.state === 'trying' && (remembered.unanswered ?? 1) < UNANSWERED_TRIES;
+
+interface Attempt {
+  readonly module: Cryptoki;
+  readonly session: Handle;
+  readonly token: TokenInfo;
+  readonly pin: Secret;
+  readonly userType: number;
+  /** The name under which `memory` has the PIN. */
+  readonly account: string;
+  readonly memory: PinMemory;
+  readonly options: LoginGuardOptions;
+}
+
+async function guardedLogin(attempt: Attempt): Promise<void> {
+  const { module, session, token, pin, userType, account, memory, options } = attempt;
+  const remembered = memory.recall(account, pin);
+  if (remembered !== undefined && !options.retryPin && !mayHaveCrashed(remembered))
+    throw rememberedError(attempt, remembered);
+  // The flags are read again, because another process may have used up attempts since `token` was read.
+  const { flags } = await duringOtherLogins(() => module.C_GetTokenInfo(token.slot));
+  if (memory === NO_MEMORY && !hasPinPad({ flags }))
+    throw loginError(attempt, 'secret-unavailable', 'needs a PIN, and the devices file has none', {
+      hint: 'Add it: pin: { env: … }',
+    });
+  checkFlags(attempt, flags);
+  await memory.remember(account, pin, options.device, 'trying');
+  try {
+    await module.C_Login(session, userType, pin.reveal());
+  } catch (error) {
+    if (!(error instanceof CryptokiError)) throw error;
+    if (error.value !== CKR.USER_ALREADY_LOGGED_IN) throw await settleFailure(attempt, error);
+  }
+  await memory.forget(account, pin);
+}
+
+/**
+ * Some tokens with a PIN pad refuse every PIN that a program gives, and others accept one, such as the challenge secret
+ * of a Luna.
+ */
+const PIN_PAD =
+  'This token has a PIN pad. If the PIN has to be entered there, delete "pin:" from its entry in the devices file.';
+
+const hasPinPad = ({ flags }: Pick<TokenInfo, 'flags'>): boolean => (flags & CKF.PROTECTED_AUTHENTICATION_PATH) !== 0;
+
+async function settleFailure(attempt: Attempt, error: CryptokiError): Promise<KeyferryError> {
+  const { token, pin, account, memory, options } = attempt;
+  const native = { name: ckrName(error.value), value: error.value };
+  const isPinUnwanted = memory !== NO_MEMORY && hasPinPad(token);
+  if (REFUSED.has(error.value)) {
+    await memory.remember(account, pin, options.device, 'refused');
+    if (error.value === CKR.PIN_LOCKED) return lockedError(attempt, native);
+    return loginError(attempt, 'login-refused', `refused the PIN (${native.name})`, {
+      native,
+      hint: `${isPinUnwanted ? `${PIN_PAD} ` : ''}Find out how many attempts are left, and correct the secret. Then run "keyferry devices --retry-pin" once. Until then, other machines may not log in to this token either.`,
+    });
+  }
+  if (NOT_TRIED.has(error.value)) {
+    await memory.forget(account, pin);
+    if (error.value === CKR.ARGUMENTS_BAD) {
+      const what = `does not accept a PIN of this form (${native.name}); the PIN was not tried`;
+      return loginError(attempt, 'login-refused', what, { native, hint: isPinUnwanted ? PIN_PAD : PIN_FORMS });
+    }
+    return loginError(attempt, 'device-unreachable', `refused the login (${native.name}) before it checked the PIN`, {
+      native,
+      ...(error.value === CKR.USER_PIN_NOT_INITIALIZED
+        ? { hint: 'Ask the security officer to set a PIN for this token.' }
+        : {}),
+    });
+  }
+  return loginError(
+    attempt,
+    'device-unreachable',
+    `failed during the login (${native.name}); the device may have counted an attempt`,
+    {
+      native,
+      outcome: 'unknown',
+      hint: 'Check that the device works and how many attempts are left, then pass --retry-pin.',
+    },
+  );
+}
+
+function checkFlags(attempt: Attempt, flags: number): void {
+  if ((flags & CKF.USER_PIN_LOCKED) !== 0) throw lockedError(attempt);
+  if ((flags & CKF.USER_PIN_FINAL_TRY) !== 0)
+    throw loginError(attempt, 'login-risky', 'has one attempt left before its PIN is locked, so keyferry tried no PIN');
+  if ((flags & CKF.USER_PIN_COUNT_LOW) !== 0 && !attempt.options.retryPin)
+    throw loginError(
+      attempt,
+      'login-risky',
+      'has counted a wrong PIN since the last successful login, perhaps from another machine, so keyferry tried no PIN',
+      {
+        hint: 'Correct the wrong PIN. Then run "keyferry devices --retry-pin" once on a machine whose PIN is right. This login resets the counter for all machines.',
+      },
+    );
+}
+
+function rememberedError(attempt: Attempt, remembered: RememberedPin): KeyferryError {
+  const what =
+    remembered.state === 'refused'
+      ? `refused this PIN on ${remembered.at}`
+      : `did not answer a login with this PIN on ${remembered.at}, so it may have been counted as wrong`;
+  const details = hasPinPad(attempt.token) ? { hint: `${PIN_PAD} If the PIN is right now, pass --retry-pin.` } : {};
+  return loginError(attempt, 'login-remembered', `${what}; it was not tried again`, details);
+}
+
+const lockedError = (attempt: Attempt, native?: { readonly name: string; readonly value: number }): KeyferryError =>
+  loginError(attempt, 'pin-locked', 'is locked', {
+    native,
+    hint: 'Ask the security officer to unlock the token. If the PIN stays the same, pass --retry-pin once afterwards.',
+  });
+
+function loginError(attempt: Attempt, code: ErrorCode, what: string, details: ErrorDetails = {}): KeyferryError {
+  const { token, options } = attempt;
+  const subject = `Device ${options.device}: token "${token.label}" (serial ${token.serial})`;
+  return new KeyferryError(code, `${subject} ${what}`, { device: options.device, operation: 'C_Login', ...details });
+}
+
+/** The file name is a hash, because a serial number can contain any character. */
+function lockPath(home: string, serial: string): string {
+  const name = createHash('sha256').update(serial).digest('hex').slice(0, 16);
+  return join(home, `login-${name}.lock.db`);
+}
+
+/**
+ * Repeats `read` for a short time after a general error. A login writes to the token, and SoftHSM cannot read a token
+ * that another process is writing.
+ */
+export async function duringOtherLogins<T>(read: () => Promise<T>): Promise<T> {
+  for (const deadline = Date.now() + TOKEN_READ_PATIENCE_MS; ; ) {
+    try {
+      return await read();
+    } catch (error) {
+      const mayPass = error instanceof CryptokiError && error.value === CKR.GENERAL_ERROR && Date.now() < deadline;
+      if (!mayPass) throw error;
+      await sleep(20);
+    }
+  }
+}

@@ -1,0 +1,96 @@
+/** Selects the token that the devices file names, among all tokens of a PKCS#11 module. */
+import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { asKeyferryError } from '../module/ckr-errors.ts';
+import { CKF, CKR } from '../module/constants.ts';
+import { type Cryptoki, CryptokiError, type TokenInfo } from '../module/cryptoki.ts';
+import type { Pkcs11Profile } from '../profile.ts';
+import { duringOtherLogins } from './login.ts';
+
+/** Selects a token. Slot numbers change when devices are added or removed, so a label or a serial number is better. */
+export interface TokenSelector {
+  readonly token?: string;
+  readonly slot?: number;
+  /** In decimal, or in hex after `0x`. A slot number has 64 bits, which a JavaScript number cannot hold. */
+  readonly slotText?: string;
+  readonly serial?: string;
+}
+
+const NO_TOKENS =
+  "Check with the vendor's tool that the device is connected and initialised, and that keyferry runs with the environment variables and the " +
+  'group that the module needs.';
+
+/** Rejects with `token-not-found`, whose message lists all tokens, or with `token-ambiguous`. */
+export async function selectToken(
+  name: string,
+  module: Cryptoki,
+  selector: TokenSelector,
+  { mayShareSerials }: Pick<Pkcs11Profile, 'mayShareSerials'> = {},
+): Promise<TokenInfo> {
+  const tokens = await listTokens(name, module);
+  const slot = selector.slotText ?? selector.slot;
+  const matches = tokens.filter(
+    (token) =>
+      (selector.token === undefined || token.label === selector.token) &&
+      (selector.serial === undefined || token.serial === selector.serial) &&
+      (slot === undefined || token.slot === BigInt(slot)),
+  );
+  const [only] = matches;
+  if (only === undefined) {
+    const isEmpty = tokens.length === 0;
+    const available = isEmpty
+      ? 'The module has no initialised token.'
+      : `The module has ${tokens.map(inWords).join(', ')}.`;
+    throw new KeyferryError('token-not-found', `${name}: no token is ${describeSelector(selector)}. ${available}`, {
+      device: name,
+      ...(isEmpty ? { hint: NO_TOKENS } : {}),
+    });
+  }
+  if (matches.length > 1) {
+    const message = `${name}: ${matches.length} tokens are ${describeSelector(selector)}: ${matches.map(inWords).join(', ')}.`;
+    throw new KeyferryError('token-ambiguous', message, { device: name });
+  }
+  const isShared = tokens.some(({ serial, slot }) => serial === only.serial && slot < only.slot);
+  // The first token keeps its identity when a second one is added to the module.
+  return mayShareSerials === true && isShared
+    ? { ...only, serial: `${only.serial}@${only.slot}`, shownSerial: only.serial }
+    : only;
+}
+
+async function listTokens(name: string, module: Cryptoki): Promise<TokenInfo[]> {
+  try {
+    const tokens: TokenInfo[] = [];
+    for (const slot of await module.C_GetSlotList(true)) {
+      const info = await duringOtherLogins(() => readToken(module, slot));
+      // SoftHSM always shows one additional token that is not initialised.
+      if (info !== null && (info.flags & CKF.TOKEN_INITIALIZED) !== 0) tokens.push(info);
+    }
+    return tokens;
+  } catch (error) {
+    throw asKeyferryError(error, { device: name, operation: 'list the tokens', effect: 'reading' });
+  }
+}
+
+/** Returns null if the token was removed in the meantime, or if the module does not recognise it. */
+async function readToken(module: Cryptoki, slot: bigint): Promise<TokenInfo | null> {
+  try {
+    return await module.C_GetTokenInfo(slot);
+  } catch (error) {
+    const isAbsent =
+      error instanceof CryptokiError &&
+      (error.value === CKR.TOKEN_NOT_PRESENT || error.value === CKR.TOKEN_NOT_RECOGNIZED);
+    if (isAbsent) return null;
+    throw error;
+  }
+}
+
+const inWords = (token: TokenInfo): string => `"${token.label}" (slot ${token.slot}, serial ${token.serial})`;
+
+function describeSelector(selector: TokenSelector): string {
+  const slot = selector.slotText ?? selector.slot;
+  const parts = [
+    ...(selector.token === undefined ? [] : [`labelled "${selector.token}"`]),
+    ...(selector.serial === undefined ? [] : [`of serial ${selector.serial}`]),
+    ...(slot === undefined ? [] : [`in slot ${slot}`]),
+  ];
+  return parts.length === 0 ? 'available, and the devices file has no label, serial or slot' : parts.join(' and ');
+}

@@ -1,0 +1,85 @@
+/**
+ * Finds out whether a failure without a reason comes from one object or its data, or from a busy device. Modules answer
+ * both with the same errors, and only the first says something about the object.
+ */
+
+import type { Token } from '../token.ts';
+import { boolAttribute, ulongAttribute } from './attribute-codec.ts';
+import { asKeyferryError, isUnexplained, mayPass } from './ckr-errors.ts';
+import { CKA, CKM } from './constants.ts';
+import { CryptokiError } from './cryptoki.ts';
+import { withRetry } from './retried-reads.ts';
+
+/** The work reads attributes, or it uses keys. A device may throttle only one of the two. */
+type Work = 'attributes' | 'keys';
+
+/**
+ * Rejects with the module's unexplained error only if `work` fails both before and after the device has done the same
+ * kind of work with another object. Otherwise such an error becomes `device-busy`. `work` may create session objects
+ * only.
+ */
+export async function confirmed<T>(token: Token, kind: Work, work: () => Promise<T>): Promise<T> {
+  try {
+    return await withRetry(work);
+  } catch (error) {
+    if (!isUnexplained(error)) throw error;
+    if (await isAnswering(token, kind)) return await withRetry(work);
+    const operation = kind === 'keys' ? 'use any key' : 'read any object';
+    throw asKeyferryError(error, { device: token.name, operation, effect: 'reading' });
+  }
+}
+
+/** Calls that fail at the same time share one test, so that the tests do not add to the load. */
+const TESTS: Readonly<Record<Work, WeakMap<Token, Promise<boolean>>>> = {
+  attributes: new WeakMap(),
+  keys: new WeakMap(),
+};
+
+function isAnswering(token: Token, kind: Work): Promise<boolean> {
+  const start = kind === 'keys' && token.isProbing ? canEncrypt : canReadAny;
+  const test = TESTS[kind].get(token) ?? start(token).finally(() => TESTS[kind].delete(token));
+  TESTS[kind].set(token, test);
+  return test;
+}
+
+/** Several, because some of them may be unreadable themselves. */
+const CONTROL_OBJECTS = 4;
+
+/** A client library may answer C_GetTokenInfo by itself, so only the attributes of an object count. */
+async function canReadAny(token: Token): Promise<boolean> {
+  const handles = await token.pool.use((session) => token.module.findObjects(session, [], CONTROL_OBJECTS));
+  for (const handle of handles) {
+    try {
+      await token.read(handle, [CKA.CLASS]);
+      return true;
+    } catch (error) {
+      if (!(error instanceof CryptokiError)) throw error;
+    }
+  }
+  return false;
+}
+
+const CONTROL_KEY = [
+  boolAttribute(CKA.TOKEN, false),
+  boolAttribute(CKA.ENCRYPT, true),
+  ulongAttribute(CKA.VALUE_LEN, 32),
+];
+
+/** A refusal with a reason is an answer too. */
+async function canEncrypt(token: Token): Promise<boolean> {
+  const { module, pool } = token;
+  try {
+    const key = await withRetry(() =>
+      pool.use((session) => module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, CONTROL_KEY)),
+    );
+    try {
+      await pool.use((session) => module.encrypt(session, { type: CKM.AES_ECB }, key, new Uint8Array(16)));
+    } finally {
+      await withRetry(() => token.destroy(key));
+    }
+    return true;
+  } catch (error) {
+    if (!(error instanceof CryptokiError)) throw error;
+    return !mayPass(error);
+  }
+}

@@ -1,0 +1,197 @@
+/**
+ * Finds source keys that are already on the target, under any name, and ids that are taken there. The target is read
+ * and fingerprinted once for all previews of a plan. If several source keys have the same key material, each copy on
+ * the target counts for only one of them. It counts for the source key with the same class, type, id and label, else
+ * for the next one. Source keys without a copy are moved.
+ */
+
+import type { Finding } from '../../../device/adapter.ts';
+import { groupRepeated } from '../../../device/kit/repeated-keys.ts';
+import { FINGERPRINT_METHODS, type FingerprintMethod } from '../../../keys/fingerprint.ts';
+import type { KeyClass, Locator } from '../../../keys/key-record.ts';
+import { addTo } from '../../../lists-by-key.ts';
+import type { Handle } from '../module/cryptoki.ts';
+import { fingerprintKey } from '../operations/fingerprints.ts';
+import { inBatches, type Token } from '../token.ts';
+import { inWords } from './locate.ts';
+import { nameOf, type ObjectName, parseName } from './object-index.ts';
+
+interface Copy {
+  readonly handle: Handle;
+  readonly name: string;
+  /** The source key (class, type, id and label) that this copy is counted for, or null. */
+  matchedSource: string | null;
+}
+
+const NO_SALT = new Uint8Array(0);
+const SEARCHES = new WeakMap<Token, DuplicateSearch>();
+
+/**
+ * Returns the search that all previews of a plan share. A new search begins when the token changes. Without a salt, no
+ * key is fingerprinted.
+ */
+export function duplicatesOn(token: Token, salt: Uint8Array | null): DuplicateSearch {
+  const searchSalt = salt ?? NO_SALT;
+  const earlierSearch = SEARCHES.get(token);
+  if (
+    earlierSearch !== undefined &&
+    earlierSearch.version === token.index.version &&
+    Buffer.compare(earlierSearch.salt, searchSalt) === 0
+  ) {
+    return earlierSearch;
+  }
+  const search = new DuplicateSearch(token, searchSalt);
+  SEARCHES.set(token, search);
+  return search;
+}
+
+/** Public keys are not counted, because they are not compared. */
+export type KeyCounts = Readonly<Record<'secret' | 'private', number>>;
+
+/**
+ * Finds keys that exist more than once. Public keys are left out, because they belong to pairs whose private halves are
+ * compared.
+ */
+export async function repeatedKeys(
+  token: Token,
+  salt: Uint8Array,
+  expected: KeyCounts | null,
+): Promise<readonly (readonly Locator[])[]> {
+  if (expected !== null && (await hasOnly(token, expected))) return [];
+  await token.catchUp();
+  const keys = [...token.index.entries()]
+    .map(([name, handle]) => ({ locator: token.ref(parseName(name)).locator, handle }))
+    .filter(({ locator }) => locator.class !== 'public');
+  return await groupRepeated(keys, async ({ locator, handle }) => {
+    const facts = await token.factsIfThere(handle, locator.class);
+    return facts === undefined
+      ? null
+      : await token.tryUse(() => fingerprintKey(token, facts, salt, FINGERPRINT_METHODS));
+  });
+}
+
+/**
+ * Returns null if the names do not prove that each key exists once: two keys have the same class, type and label, or
+ * the module shows a key without its type (see hosted-device.ts).
+ */
+export async function countKeys(token: Token): Promise<KeyCounts | null> {
+  await token.catchUp();
+  const counts = { secret: 0, private: 0 };
+  const names = new Set<string>();
+  for (const [name] of token.index.entries()) {
+    const { class: keyClass, type, label } = parseName(name);
+    if (keyClass !== 'secret' && keyClass !== 'private') continue;
+    if (type === 'other') return null;
+    counts[keyClass] += 1;
+    names.add(`${keyClass}/${type}/${label}`);
+  }
+  return names.size === counts.secret + counts.private ? counts : null;
+}
+
+async function hasOnly(token: Token, expected: KeyCounts): Promise<boolean> {
+  const found = await token.findAll(['secret', 'private']);
+  return found.get('secret')?.length === expected.secret && found.get('private')?.length === expected.private;
+}
+
+class DuplicateSearch {
+  readonly salt: Uint8Array;
+  /** Version of the index when the search began. If the index changes, a new search is necessary. */
+  readonly version: number;
+  readonly #token: Token;
+  readonly #copies = new Map<string, Copy[]>();
+  readonly #searched = new Map<string, Promise<void>>();
+  #ids: Map<string, string> | null = null;
+
+  constructor(token: Token, salt: Uint8Array) {
+    this.#token = token;
+    this.salt = salt;
+    this.version = token.index.version;
+  }
+
+  /** Returns one list of findings for each source key. `arriving` is the name that the key will have on the target. */
+  async findings(
+    sources: readonly { readonly locator: Locator; readonly arriving: ObjectName }[],
+  ): Promise<Finding[][]> {
+    for (const { locator } of sources) {
+      if (locator.fingerprint !== null && this.salt.length > 0)
+        await this.#search(locator.fingerprint.method, locator.class);
+    }
+    const claims = sources.map(({ locator, arriving }) => this.#claim(locator, arriving, true));
+    return sources.map(({ locator, arriving }, index) => {
+      const copy = claims[index] ?? this.#claim(locator, arriving, false);
+      if (copy !== null) {
+        const copyName = parseName(copy.name);
+        const reason = `already on ${this.#token.name} as ${inWords(copyName)}`;
+        // A copy with another name may belong to somebody else. Without outputs, later steps do not change it.
+        const isNamesake = copy.name === nameOf(arriving);
+        const outputs = { key: this.#token.ref(copyName, locator.fingerprint) };
+        return [{ level: 'duplicate', reason, ...(isNamesake ? { outputs } : {}) }];
+      }
+      return this.#collision(locator, arriving);
+    });
+  }
+
+  /** Returns the name of a key with the same material, or null. One copy may be the answer for several source keys. */
+  async copyOf({ fingerprint, class: keyClass, type }: Locator): Promise<ObjectName | null> {
+    if (fingerprint === null || this.salt.length === 0) return null;
+    await this.#search(fingerprint.method, keyClass);
+    const [copy] = this.#copies.get(`${fingerprint.method}/${keyClass}/${type}/${fingerprint.value}`) ?? [];
+    return copy === undefined ? null : parseName(copy.name);
+  }
+
+  #claim(locator: Locator, arriving: ObjectName, isExact: boolean): Copy | null {
+    const { fingerprint } = locator;
+    if (fingerprint === null) return null;
+    const copies =
+      this.#copies.get(`${fingerprint.method}/${locator.class}/${locator.type}/${fingerprint.value}`) ?? [];
+    const claimant = nameOf(locator);
+    const name = nameOf(arriving);
+    const copy = copies.find(
+      (candidate) =>
+        candidate.matchedSource === claimant ||
+        (candidate.matchedSource === null && (!isExact || candidate.name === name)),
+    );
+    if (copy === undefined) return null;
+    copy.matchedSource = claimant;
+    return copy;
+  }
+
+  #collision(locator: Locator, arriving: ObjectName): Finding[] {
+    if (arriving.id === '') return [];
+    const taken = this.#takenIds().get(`${arriving.class}/${arriving.id}`);
+    if (taken === undefined) return [];
+    const kind = locator.fingerprint === null ? 'a key that cannot be compared' : 'another key';
+    const reason = `id ${arriving.id} on ${this.#token.name} belongs to ${kind}: ${inWords(parseName(taken))}`;
+    return [{ level: this.#token.uniqueIds ? 'block' : 'note', reason }];
+  }
+
+  #takenIds(): Map<string, string> {
+    if (this.#ids === null) {
+      this.#ids = new Map();
+      for (const [name] of this.#token.index.entries()) {
+        const { class: keyClass, id } = parseName(name);
+        if (id !== '') this.#ids.set(`${keyClass}/${id}`, name);
+      }
+    }
+    return this.#ids;
+  }
+
+  #search(method: FingerprintMethod, keyClass: KeyClass): Promise<void> {
+    const scope = `${method}/${keyClass}`;
+    const running = this.#searched.get(scope) ?? this.#fingerprintAll(method, keyClass);
+    this.#searched.set(scope, running);
+    return running;
+  }
+
+  async #fingerprintAll(method: FingerprintMethod, keyClass: KeyClass): Promise<void> {
+    const entries = [...this.#token.index.entries()].filter(([name]) => name.startsWith(`${keyClass}/`));
+    await inBatches(entries, async ([name, handle]) => {
+      const facts = await this.#token.factsIfThere(handle, keyClass);
+      if (facts === undefined) return;
+      const fingerprint = await fingerprintKey(this.#token, facts, this.salt, [method]);
+      if (fingerprint === null) return;
+      const place = `${method}/${keyClass}/${facts.type}/${fingerprint.value}`;
+      addTo(this.#copies, place, { handle, name, matchedSource: null });
+    });
+  }
+}

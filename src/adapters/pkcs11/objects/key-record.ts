@@ -1,0 +1,85 @@
+/** Describes a key for people, plans and playbooks, and says whether it may leave the device. */
+import type { Fingerprint } from '../../../keys/fingerprint.ts';
+import { type KeyClass, type KeyRecord, labelText } from '../../../keys/key-record.ts';
+import { boolAttribute } from '../module/attribute-codec.ts';
+import { CKA, ckrName } from '../module/constants.ts';
+import { privateKeyPolicy } from '../probes/private-key-probe.ts';
+import type { Token } from '../token.ts';
+import { whyUnmovable } from './key-algorithms.ts';
+import type { KeyFacts } from './key-facts.ts';
+
+/**
+ * Returns the reason why the key itself says that it cannot leave, or null. `hasTrustedKey`: the wrapping key has
+ * CKA_TRUSTED.
+ */
+export function whyNotExportable(facts: KeyFacts, hasTrustedKey = false): string | null {
+  if (facts.failure !== undefined) return `has a type that the module cannot report (${facts.failure})`;
+  if (facts.unread !== undefined)
+    return `has an attribute that the module keeps failing to read: ${facts.unread.name} (${ckrName(facts.unread.failure)}); if the device is busy, try again later`;
+  if (facts.class === 'public') return null;
+  if (facts.attributes.extractable !== true) {
+    return facts.attributes.extractable === undefined
+      ? 'the device does not report it as extractable'
+      : 'not extractable';
+  }
+  if (facts.attributes.wrapWithTrusted === true && !hasTrustedKey) return UNTRUSTED;
+  return facts.type === 'other' ? whyUnmovable(facts.algorithm) : null;
+}
+
+/** Like `whyNotExportable`, but also considers what the device allows. Throws CryptokiError. */
+export async function whyStaying(token: Token, facts: KeyFacts, hasTrustedKey: boolean): Promise<string | null> {
+  return whyNotExportable(facts, hasTrustedKey) ?? (facts.class === 'private' ? await privateKeyPolicy(token) : null);
+}
+
+export const UNTRUSTED = 'only a trusted wrapping key may wrap it';
+
+const TRUSTED_WRAPPER = [boolAttribute(CKA.TRUSTED, true), boolAttribute(CKA.WRAP, true)];
+const TRUSTED_KEYS = new WeakMap<Token, { readonly version: number; readonly isThere: Promise<boolean> }>();
+
+/**
+ * True if the device has a key that may wrap those with CKA_WRAP_WITH_TRUSTED. The result is kept until the index
+ * changes.
+ */
+function hasTrustedKey(token: Token): Promise<boolean> {
+  const { version } = token.index;
+  const known = TRUSTED_KEYS.get(token);
+  if (known?.version === version) return known.isThere;
+  const find = (keyClass: KeyClass) => token.find(keyClass, TRUSTED_WRAPPER);
+  const isThere = Promise.all([find('secret'), find('public')]).then((handles) => handles.flat().length > 0);
+  TRUSTED_KEYS.set(token, { version, isThere });
+  isThere.catch(() => TRUSTED_KEYS.delete(token));
+  return isThere;
+}
+
+export async function recordOf(
+  token: Token,
+  facts: KeyFacts,
+  kcv: string | null,
+  fingerprint: Fingerprint | null,
+): Promise<KeyRecord> {
+  const text = labelText(facts.label);
+  const isTied = facts.attributes.wrapWithTrusted === true;
+  const reason = await whyStaying(token, facts, isTied && (await hasTrustedKey(token)));
+  return {
+    locator: {
+      ...token.ref(facts, fingerprint).locator,
+      ...(facts.uniqueId === undefined ? {} : { uniqueId: facts.uniqueId }),
+    },
+    handle: facts.handle.toString(),
+    label: text ?? facts.label,
+    labelIsHex: text === undefined,
+    id: facts.id,
+    class: facts.class,
+    type: facts.type,
+    bits: facts.bits,
+    algorithm: facts.algorithm,
+    curve: facts.curve,
+    kcv,
+    attributes: facts.attributes,
+    ...(facts.restrictions === undefined ? {} : { restrictions: facts.restrictions }),
+    ...(facts.traits === undefined ? {} : { traits: facts.traits }),
+    ...(facts.failure === undefined && facts.unread === undefined ? {} : { isUnclear: true }),
+    exportable: reason === null,
+    reason,
+  };
+}

@@ -1,0 +1,246 @@
+/**
+ * Finds the one object that a locator means. If several objects have the same name, their fingerprints decide. If no
+ * object or more than one remains, this is an error, never a guess. An object that will be changed or deleted is read
+ * again through its handle just before that.
+ */
+
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Finding } from '../../../device/adapter.ts';
+import type { KeyferryError } from '../../../errors/keyferry-error.ts';
+import type { Fingerprint } from '../../../keys/fingerprint.ts';
+import { type KeyClass, type KeyRef, type Locator, labelHex, labelText } from '../../../keys/key-record.ts';
+import { bytesOf } from '../module/attribute-codec.ts';
+import { isGone, isUnable } from '../module/ckr-errors.ts';
+import { CKA } from '../module/constants.ts';
+import type { Handle } from '../module/cryptoki.ts';
+import { fingerprintKey } from '../operations/fingerprints.ts';
+import type { Token } from '../token.ts';
+import { labelUses, nameOf, type ObjectName } from './object-index.ts';
+
+/** Names an object in messages, for example `secret key "payments-1" (id 0a)`. */
+export function inWords(object: ObjectName): string {
+  const text = labelText(object.label);
+  const label = text === undefined ? `label 0x${object.label}` : `"${text}"`;
+  return `${object.class} key ${label}${object.id === '' ? '' : ` (id ${object.id})`}`;
+}
+
+/**
+ * Rejects with `key-not-found` or `key-ambiguous`. For `change`, the object is read again and must be the only one that
+ * matches.
+ */
+export async function locate(token: Token, key: KeyRef, purpose: 'use' | 'change' = 'use'): Promise<Handle> {
+  const { locator } = key;
+  if (locator.serial !== token.serial) {
+    throw token.fail('key-not-found', `${inWords(locator)} is on the token ${locator.serial}, not on ${token.serial}.`);
+  }
+  await token.ensureIndexed();
+  const name = nameOf(locator);
+  let handles = token.index.handles(name);
+  if (purpose === 'change') {
+    const isSame = await Promise.all(handles.map((handle) => isStill(token, handle, locator)));
+    handles = handles.filter((_, index) => isSame[index]);
+  }
+  if (handles.length === 0) handles = await findByName(token, locator);
+  const [only] = handles;
+  if (only === undefined) throw await missing(token, locator);
+  if (handles.length === 1) return only;
+  return (await withUniqueId(token, locator, handles)) ?? (await chooseByFingerprint(token, key, handles, purpose));
+}
+
+/** Returns the object with the unique id of the locator, if the device has such ids. */
+async function withUniqueId(
+  token: Token,
+  { uniqueId }: Locator,
+  handles: readonly Handle[],
+): Promise<Handle | undefined> {
+  if (uniqueId === undefined) return undefined;
+  const ids = await Promise.all(handles.map((handle) => token.uniqueIdOf(handle)));
+  return handles[ids.indexOf(uniqueId)];
+}
+
+/**
+ * True if an object with the name of a key is certainly not this key. An object without a fingerprint may be the key,
+ * because the key may have lost the use that the fingerprint needs.
+ */
+export async function isNamesake(token: Token, locator: Locator, handle: Handle): Promise<boolean> {
+  const { uniqueId, fingerprint } = locator;
+  const ownId = uniqueId === undefined ? null : await token.uniqueIdOf(handle);
+  if (ownId !== null) return ownId !== uniqueId;
+  if (fingerprint === null || token.salt === null) return false;
+  token.fingerprints.delete(handle);
+  const own = await cachedFingerprint(token, locator, handle, fingerprint, token.salt);
+  return own !== null && own.value !== fingerprint.value;
+}
+
+/** If the module cannot read the type of an object with this name, that object may be the missing key. */
+async function missing(token: Token, name: ObjectName): Promise<KeyferryError> {
+  if (name.type === 'other' || (await findByName(token, { ...name, type: 'other' })).length === 0)
+    return token.fail('key-not-found', `the device has no ${inWords(name)}.`);
+  return token.fail(
+    'device-refused',
+    `the device has a ${inWords(name)}, but the module can no longer report its type.`,
+  );
+}
+
+async function chooseByFingerprint(
+  token: Token,
+  key: KeyRef,
+  handles: readonly Handle[],
+  purpose: 'use' | 'change',
+): Promise<Handle> {
+  const { locator } = key;
+  const ambiguous = (why: string) =>
+    token.fail('key-ambiguous', `${handles.length} objects have the name ${inWords(locator)} and ${why}.`);
+  if (locator.fingerprint === null) throw ambiguous('cannot be told apart, because the key has no fingerprint');
+  const salt = key.salt === undefined ? token.salt : bytesOf(key.salt);
+  if (salt === null) throw ambiguous('cannot be told apart without the fingerprints of a plan');
+  if (purpose === 'change') for (const handle of handles) token.fingerprints.delete(handle);
+  const same = await withFingerprint(token, locator, handles, locator.fingerprint, salt);
+  const [only] = same;
+  if (only === undefined)
+    throw token.fail('key-not-found', `no ${inWords(locator)} on the device has the key's fingerprint.`);
+  if (same.length === 1) return only;
+  if (purpose === 'change') throw ambiguous('have the same fingerprint');
+  // If the key is only used, it does not matter which copy is taken, as long as all copies have the same attributes.
+  const copies = await Promise.all(same.map((handle) => token.facts(handle, locator.class)));
+  if (new Set(copies.map(({ attributes }) => JSON.stringify(attributes))).size > 1)
+    throw ambiguous('have the same fingerprint, but not the same attributes');
+  return only;
+}
+
+/** Returns the handles whose key has this fingerprint. The fingerprint is computed only once per key and salt. */
+export async function withFingerprint(
+  token: Token,
+  object: Pick<ObjectName, 'class'>,
+  handles: readonly Handle[],
+  expected: Fingerprint,
+  salt: Uint8Array,
+): Promise<Handle[]> {
+  const same: Handle[] = [];
+  for (const handle of handles) {
+    const fingerprint = await cachedFingerprint(token, object, handle, expected, salt);
+    if (fingerprint?.value === expected.value) same.push(handle);
+  }
+  return same;
+}
+
+export async function cachedFingerprint(
+  token: Token,
+  object: Pick<ObjectName, 'class'>,
+  handle: Handle,
+  wanted: Pick<Fingerprint, 'method'>,
+  salt: Uint8Array,
+): Promise<Fingerprint | null> {
+  const cached = token.fingerprints.get(handle);
+  if (cached !== undefined && cached.method === wanted.method && Buffer.compare(cached.salt, salt) === 0) {
+    return cached.fingerprint;
+  }
+  try {
+    const fingerprint = await fingerprintKey(token, await token.facts(handle, object.class), salt, [wanted.method]);
+    token.fingerprints.set(handle, { salt, fingerprint, method: wanted.method });
+    return fingerprint;
+  } catch (error) {
+    // The object was deleted in the meantime, or its key cannot be used. So it is not the right one.
+    if (isUnable(error) || isGone(error)) return null;
+    throw error;
+  }
+}
+
+/** True if the handle still belongs to the object with this name. */
+export async function isStill(token: Token, handle: Handle, object: ObjectName): Promise<boolean> {
+  try {
+    return nameOf(await token.nameAt(handle, object.class)) === nameOf(object);
+  } catch (error) {
+    if (isGone(error)) return false;
+    throw error;
+  }
+}
+
+/**
+ * Searches the device, not the index, and updates the index with the result. Empty ids and labels are not part of the
+ * search. They are compared here.
+ */
+export async function findByName(token: Token, object: ObjectName): Promise<Handle[]> {
+  const searchTemplate = [
+    ...(object.label === '' ? [] : [{ type: CKA.LABEL, value: bytesOf(object.label) }]),
+    ...(object.id === '' ? [] : [{ type: CKA.ID, value: bytesOf(object.id) }]),
+  ];
+  const name = nameOf(object);
+  const indexed = [...token.index.handles(name)];
+  const candidates = await token.find(object.class, searchTemplate);
+  const names = await Promise.all(candidates.map((handle) => token.nameIfThere(handle, object.class)));
+  const handles = candidates.filter((_, index) => {
+    const actualName = names[index];
+    return actualName !== undefined && nameOf(actualName) === name;
+  });
+  // Objects that other calls have created or deleted during the search are already right in the index.
+  if (token.index.isLoaded) {
+    for (const handle of indexed) if (!handles.includes(handle)) token.index.remove(object, handle);
+    for (const handle of handles) if (!indexed.includes(handle)) token.index.add(object, handle);
+  }
+  return handles;
+}
+
+/** The index may lack changes by other programs for this long. */
+const INDEX_AGE_MS = 10_000;
+const updates = new WeakMap<Token, { readonly at: number; readonly end: Promise<void> }>();
+
+/**
+ * Like `findByName`, but searches the device only from time to time, for all names at once. Each object is read again
+ * through its handle.
+ */
+export async function findInIndex(token: Token, object: ObjectName): Promise<Handle[]> {
+  let update = updates.get(token);
+  if (update === undefined || performance.now() - update.at > INDEX_AGE_MS) {
+    update = { at: performance.now(), end: token.catchUp() };
+    updates.set(token, update);
+    update.end.catch(() => updates.delete(token));
+  }
+  await update.end;
+  const handles = token.index.handles(nameOf(object));
+  const isSame = await Promise.all(handles.map((handle) => isStill(token, handle, object)));
+  return handles.filter((_, index) => isSame[index]);
+}
+
+/**
+ * Tells a plan which labels of new keys already exist on the token. This is allowed, but applications that search by
+ * label then find two keys. The usual reason is that a run is repeated, or that an earlier run has left keys behind.
+ * Returns one list per call, which is empty if the label is not known yet.
+ */
+export async function sameLabelNotes(
+  token: Token,
+  calls: readonly ({ readonly label?: string } | null)[],
+  classes: readonly KeyClass[],
+): Promise<Finding[][]> {
+  const newLabels = calls.map((call) => (call?.label ? labelHex(call.label) : null));
+  if (newLabels.some((label) => label !== null)) await token.ensureIndexed();
+  return newLabels.map((label) => {
+    const all = label === null ? [] : (token.index.derived(labelUses).get(label) ?? []);
+    const uses = all.filter(({ first }) => classes.includes(first.class));
+    const first = uses[0]?.first;
+    if (first === undefined) return [];
+    const count = uses.reduce((sum, use) => sum + use.count, 0);
+    const others = count > 1 ? ` and ${count - 1} more with this label` : '';
+    return [
+      {
+        level: 'note',
+        reason: `${token.name} already has the ${inWords(first)}${others}; the new key will have the same label`,
+      },
+    ];
+  });
+}
+
+/**
+ * Calls `look` until it returns something, or until enough reads have shown that there is nothing. A device that
+ * synchronises may not show a new object at once.
+ */
+export async function lookRepeatedly<T>(
+  token: Token,
+  look: () => Promise<T | undefined> | T | undefined,
+): Promise<T | undefined> {
+  for (let read = 1; ; read += 1) {
+    const result = await look();
+    if (result !== undefined || read >= token.settle.reads) return result;
+    await delay(token.settle.intervalMs);
+  }
+}

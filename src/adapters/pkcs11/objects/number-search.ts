@@ -1,0 +1,95 @@
+/**
+ * Finds keys by their modulus or point. Yubico's module finds nothing by these attributes and reports no error. So
+ * after a search without a result, keyferry looks for a key that is certainly there. If the module does not find that
+ * key either, keyferry reads the keys of the token itself.
+ */
+import { addTo } from '../../../lists-by-key.ts';
+import { hexOf } from '../module/attribute-codec.ts';
+import { CKA } from '../module/constants.ts';
+import type { Attribute, Handle } from '../module/cryptoki.ts';
+import { inBatches, type Token } from '../token.ts';
+import type { KeyFacts } from './key-facts.ts';
+import type { IndexMark, ObjectIndex } from './object-index.ts';
+
+type HalfClass = 'public' | 'private';
+type NumberType = typeof CKA.MODULUS | typeof CKA.EC_POINT;
+
+export interface KeyNumber extends Attribute {
+  readonly type: NumberType;
+}
+
+const numberIn = ({ numbers }: KeyFacts, type: NumberType): Uint8Array | null =>
+  (type === CKA.MODULUS ? numbers?.modulus : numbers?.point) ?? null;
+
+/** Throws CryptokiError. */
+export async function findByNumber(token: Token, keyClass: HalfClass, number: KeyNumber): Promise<readonly Handle[]> {
+  const handles = await token.find(keyClass, [number]);
+  if (handles.length > 0 || (await canSearch(token, keyClass, number.type))) return handles;
+  return await listedWith(token, keyClass, number);
+}
+
+const ABILITIES = new WeakMap<Token, Map<string, boolean>>();
+
+async function canSearch(token: Token, keyClass: HalfClass, type: NumberType): Promise<boolean> {
+  const abilities = ABILITIES.get(token) ?? new Map<string, boolean>();
+  ABILITIES.set(token, abilities);
+  const known = abilities.get(`${keyClass}/${type}`);
+  if (known !== undefined) return known;
+  for (const handle of await handlesOf(token, keyClass, type)) {
+    const facts = await token.factsIfThere(handle, keyClass);
+    const value = facts === undefined ? null : numberIn(facts, type);
+    if (value === null || value.length === 0) continue;
+    const isFound = (await token.find(keyClass, [{ type, value }])).includes(handle);
+    abilities.set(`${keyClass}/${type}`, isFound);
+    return isFound;
+  }
+  // No key shows such a number, so there is nothing to find.
+  return true;
+}
+
+/** Returns the keys that can have such a number. */
+async function handlesOf(token: Token, keyClass: HalfClass, type: NumberType): Promise<readonly Handle[]> {
+  await token.ensureIndexed();
+  return token.index.derived(handlesByKind).get(kindOf(keyClass, type)) ?? [];
+}
+
+/** The beginning of the names of such keys in the index. */
+const kindOf = (keyClass: HalfClass, type: NumberType): string => `${keyClass}/${type === CKA.MODULUS ? 'rsa' : 'ec'}`;
+
+function handlesByKind(index: ObjectIndex): ReadonlyMap<string, readonly Handle[]> {
+  const handles = new Map<string, Handle[]>();
+  for (const [name, handle] of index.entries()) addTo(handles, name.split('/', 2).join('/'), handle);
+  return handles;
+}
+
+interface NumberList {
+  readonly mark: IndexMark;
+  /** Maps numbers in hex to entries of the index. Entries stay after their objects were deleted. */
+  readonly entries: Map<string, (readonly [string, Handle])[]>;
+}
+
+const LISTS = new WeakMap<Token, Map<string, NumberList>>();
+
+/** Finds keys in a list of all numbers. After the first call, only the keys that were added since are read. */
+async function listedWith(token: Token, keyClass: HalfClass, { type, value }: KeyNumber): Promise<readonly Handle[]> {
+  await token.ensureIndexed();
+  const lists = LISTS.get(token) ?? new Map<string, NumberList>();
+  LISTS.set(token, lists);
+  const kind = kindOf(keyClass, type);
+  const known = lists.get(kind);
+  const { entries: added, mark } = token.index.since(known?.mark ?? null);
+  const entries: NumberList['entries'] = known?.mark.additions === mark.additions ? known.entries : new Map();
+  await inBatches(
+    added.filter(([name]) => name.startsWith(`${kind}/`)),
+    async (entry) => {
+      const facts = await token.factsIfThere(entry[1], keyClass);
+      const number = facts === undefined ? '' : hexOf(numberIn(facts, type));
+      if (number !== '') addTo(entries, number, entry);
+    },
+  );
+  lists.set(kind, { mark, entries });
+  const existing = (entries.get(hexOf(value)) ?? []).filter(([name, handle]) =>
+    token.index.handles(name).includes(handle),
+  );
+  return [...new Set(existing.map(([, handle]) => handle))];
+}

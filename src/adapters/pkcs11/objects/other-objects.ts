@@ -1,0 +1,83 @@
+/**
+ * Lists the objects of a token besides its keys: certificates, public keys of partners, and data objects. Those that no
+ * private key takes along would be lost with the device.
+ */
+import { createHash } from 'node:crypto';
+import type { OtherObject } from '../../../device/adapter.ts';
+import { labelText } from '../../../keys/key-record.ts';
+import { spkiSha256 } from '../../../keys/public-key.ts';
+import { boolAttribute, hexOf, ulongAttribute } from '../module/attribute-codec.ts';
+import { CKA, CKO } from '../module/constants.ts';
+import type { Handle } from '../module/cryptoki.ts';
+import type { Token } from '../token.ts';
+import { allCertificates, digestOf, issuersOnToken, nameIn, spkiOfCertificate } from './certificates.ts';
+import { type ObjectName, parseName } from './object-index.ts';
+import { findSpki, privateKeyOf } from './public-half.ts';
+
+/** Throws CryptokiError. */
+export async function otherObjects(token: Token, salt: Uint8Array | null): Promise<readonly OtherObject[]> {
+  await token.ensureIndexed();
+  const pairIds = new Set<string>();
+  const publicKeys: (ObjectName & { readonly handle: Handle })[] = [];
+  for (const [name, handle] of token.index.entries()) {
+    const object = parseName(name);
+    if (object.class === 'private' && object.id !== '') pairIds.add(object.id);
+    if (object.class === 'public') publicKeys.push({ ...object, handle });
+  }
+  const [found, data] = await Promise.all([certificates(token, pairIds), dataObjects(token, salt)]);
+  for (const { handle, id, label } of publicKeys.filter((key) => !pairIds.has(key.id))) {
+    const half = await findSpki(token, await token.recentFacts(handle, 'public'));
+    if ('spki' in half && (await privateKeyOf(token, half.spki)) !== null) continue;
+    const digest = 'spki' in half ? spkiSha256(half.spki) : null;
+    found.push({ kind: 'public-key', id, label, name: nameOf({ label, id }), digest, owners: [] });
+  }
+  return [...found, ...data];
+}
+
+const nameOf = ({ label, id }: Pick<ObjectName, 'label' | 'id'>): string =>
+  label === '' ? `id ${id === '' ? 'unknown' : id}` : `"${labelText(label) ?? label}"`;
+
+/** The certificate of an issuer belongs to every key whose certificate it has signed. */
+async function certificates(token: Token, pairIds: ReadonlySet<string>): Promise<OtherObject[]> {
+  const owners = new Map<string, Set<string>>();
+  const found: (Omit<OtherObject, 'owners'> & { readonly digest: string })[] = [];
+  for (const [id, stored] of await allCertificates(token, true)) {
+    for (const certificate of stored) {
+      const { der, label } = certificate;
+      const spki = spkiOfCertificate(der);
+      const owner = pairIds.has(id) ? id : spki === null ? undefined : (await privateKeyOf(token, spki))?.id;
+      if (owner !== undefined)
+        for (const each of [certificate, ...(await issuersOnToken(token, certificate))])
+          owners.set(digestOf(each), (owners.get(digestOf(each)) ?? new Set<string>()).add(owner));
+      const name = label === '' ? nameIn({ der }) : `${nameOf({ label, id: '' })} (${nameIn({ der })})`;
+      const publicKey = spki === null ? {} : { publicKey: spkiSha256(spki) };
+      found.push({ kind: 'certificate', id, label, name, digest: digestOf(certificate), ...publicKey });
+    }
+  }
+  return found.map((object) => ({ ...object, owners: [...(owners.get(object.digest) ?? [])] }));
+}
+
+async function dataObjects(token: Token, salt: Uint8Array | null): Promise<readonly OtherObject[]> {
+  const template = [ulongAttribute(CKA.CLASS, CKO.DATA), boolAttribute(CKA.TOKEN, true)];
+  const handles = await token.pool.use((session) => token.module.findObjects(session, template));
+  const found: OtherObject[] = [];
+  for (const handle of handles) {
+    const attributes = await token.read(handle, [CKA.LABEL, CKA.APPLICATION]);
+    const [label = '', id = ''] = attributes.map((attribute) => hexOf(attribute?.value ?? null));
+    const text = label || id;
+    const name = text === '' ? 'one without a name' : `"${labelText(text) ?? text}"`;
+    const digest = salt === null ? null : await contentDigest(token, handle, salt);
+    found.push({ kind: 'data', id, label, name, digest, owners: [] });
+  }
+  return found;
+}
+
+/** Applications keep secrets in data objects, so the content is wiped here. Returns null if the token hides it. */
+async function contentDigest(token: Token, handle: Handle, salt: Uint8Array): Promise<string | null> {
+  const [content] = await token.read(handle, [CKA.VALUE]);
+  const value = content?.value ?? null;
+  if (value === null) return null;
+  const digest = createHash('sha256').update(salt).update(value).digest('hex');
+  value.fill(0);
+  return digest;
+}

@@ -1,0 +1,271 @@
+/**
+ * Finds the public key of an asymmetric object, as SubjectPublicKeyInfo. Some devices show only a part of it for a
+ * private key. The rest then comes from the public object of the pair. For RSA, that object has the same modulus, which
+ * proves that it belongs to the key. Most devices do not show the point of an EC private key. Then id and curve of the
+ * public object have to match. If no object matches, or several different ones, the key signs twice, and its signatures
+ * show the public key.
+ */
+import { createPublicKey, randomBytes } from 'node:crypto';
+import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { barePoint, ecFromSpki, parametersOf, spkiFromPoint } from '../../../keys/curve.ts';
+import { type Fingerprint, fingerprintOf } from '../../../keys/fingerprint.ts';
+import type { KeyType, Locator, NamedCurve } from '../../../keys/key-record.ts';
+import { rsaFromSpki, spkiFromRsa } from '../../../keys/public-key.ts';
+import { recoverPublicKey } from '../../../keys/public-key-recovery.ts';
+import { boolOf, bytesOf } from '../module/attribute-codec.ts';
+import { isGone, isUnable } from '../module/ckr-errors.ts';
+import { CKA } from '../module/constants.ts';
+import type { Attribute, Handle } from '../module/cryptoki.ts';
+import { sign } from '../operations/signature.ts';
+import type { Token } from '../token.ts';
+import { certificatesWithId, spkiOfCertificate } from './certificates.ts';
+import type { KeyFacts, PublicNumbers } from './key-facts.ts';
+import { findByNumber, type KeyNumber } from './number-search.ts';
+import { nameOf, type ObjectIndex, parseName } from './object-index.ts';
+
+type SpkiResult = { readonly spki: Uint8Array } | { readonly lacking: string };
+
+/** Throws `capability-missing` if the device does not show the public key. */
+export async function spkiOf(token: Token, object: KeyFacts): Promise<Uint8Array> {
+  const result = await findSpki(token, object);
+  if ('spki' in result) return result.spki;
+  throw token.fail('capability-missing', `${result.lacking}.`);
+}
+
+/** Like `spkiOf`, but reads the facts of the object first. */
+export async function spkiAt(token: Token, handle: Handle, keyClass: 'public' | 'private'): Promise<Uint8Array> {
+  return await spkiOf(token, await token.facts(handle, keyClass));
+}
+
+/** Returns the public key, or what is missing. Throws CryptokiError. */
+export async function findSpki(token: Token, object: KeyFacts): Promise<SpkiResult> {
+  try {
+    return await shownSpki(token, object);
+  } catch (error) {
+    // The device shows numbers that are not a key, or a point that is not on the curve.
+    if (error instanceof KeyferryError && error.code === 'argument-invalid') {
+      return { lacking: 'the public half that the device shows is not a valid key' };
+    }
+    throw error;
+  }
+}
+
+async function shownSpki(token: Token, object: KeyFacts): Promise<SpkiResult> {
+  if (object.class === 'secret') return { lacking: 'a secret key has no public half' };
+  if (object.provenKey !== undefined) return { spki: object.provenKey };
+  if (object.type === 'rsa') return await rsaSpki(token, object);
+  if (object.type === 'ec' || object.curve !== undefined) return await ecSpki(token, object);
+  return { lacking: 'keyferry does not support the public half of this type of key' };
+}
+
+async function rsaSpki(token: Token, { numbers }: KeyFacts): Promise<SpkiResult> {
+  const { modulus, exponent } = numbers ?? NO_NUMBERS;
+  if (!modulus?.length) return { lacking: 'the device does not show the modulus of the key' };
+  if (exponent?.length) return { spki: spkiFromRsa({ modulus, exponent }) };
+  for (const half of await findByNumber(token, 'public', { type: CKA.MODULUS, value: modulus })) {
+    const { numbers: shown = NO_NUMBERS } = await token.recentFacts(half, 'public');
+    const isHalf = shown.modulus !== null && Buffer.compare(shown.modulus, modulus) === 0;
+    if (isHalf && shown.exponent?.length) return { spki: spkiFromRsa({ modulus, exponent: shown.exponent }) };
+  }
+  return { lacking: 'the device shows neither the public exponent of the key nor its public half' };
+}
+
+const NO_NUMBERS: PublicNumbers = { modulus: null, exponent: null, point: null };
+
+async function ecSpki(token: Token, object: KeyFacts): Promise<SpkiResult> {
+  const { class: keyClass, id, curve, numbers } = object;
+  if (curve === undefined) return { lacking: 'the device does not name a curve that keyferry knows' };
+  if (numbers?.point?.length) return { spki: spkiFromPoint(curve, numbers.point) };
+  if (keyClass === 'public') return { lacking: 'the device does not show the point of the key' };
+  const points = id === '' ? [] : await pointsWithId(token, id, curve);
+  const [only] = points;
+  if (only !== undefined && points.length === 1) return { spki: spkiFromPoint(curve, only) };
+  const spki = await signersKey(token, object, curve);
+  if (spki !== null) return { spki };
+  const rest = 'the key shows no point, and it cannot sign to prove its public key';
+  if (id === '') return { lacking: `the key has no id by which its public half could be found, ${rest}` };
+  if (only === undefined) return { lacking: `the device has no public key on ${curve} with its id ${id}, ${rest}` };
+  return { lacking: `${points.length} different public keys on ${curve} have its id ${id}, ${rest}` };
+}
+
+/** Returns null if the key cannot make ECDSA signatures, or if the device wants the PIN again for each of them. */
+async function signersKey(token: Token, key: KeyFacts, curve: NamedCurve): Promise<Uint8Array | null> {
+  if (key.type !== 'ec' || key.attributes.sign !== true) return null;
+  try {
+    const [asksForPin] = await token.read(key.handle, [CKA.ALWAYS_AUTHENTICATE]);
+    if (boolOf(asksForPin?.value ?? null) === true) return null;
+    const signature = async () => {
+      const data = randomBytes(32);
+      return { data, signature: await sign(token, key, data) };
+    };
+    const spki = recoverPublicKey(curve, await signature(), await signature());
+    if (spki !== null) token.rememberProof(key, spki);
+    return spki;
+  } catch (error) {
+    if (isUnable(error)) return null;
+    throw error;
+  }
+}
+
+/**
+ * Returns each point only once, because the same public key may be stored twice. If there is no public key, the
+ * certificates of the key are read.
+ */
+async function pointsWithId(token: Token, id: string, curve: NamedCurve): Promise<Uint8Array[]> {
+  const points = new Map<string, Uint8Array>();
+  for (const half of await publicKeysWithId(token, id)) {
+    const point = half.curve === curve ? half.numbers?.point : null;
+    if (point?.length) points.set(Buffer.from(spkiFromPoint(curve, point)).toString('hex'), point);
+  }
+  for (const { der } of points.size === 0 ? await certificatesWithId(token, id) : []) {
+    const spki = spkiOfCertificate(der);
+    const ec = spki === null ? null : ecFromSpki(spki);
+    if (ec?.curve === curve) points.set(Buffer.from(ec.point).toString('hex'), ec.point);
+  }
+  return [...points.values()];
+}
+
+/** Returns the public key objects that hold this key (SPKI, DER), whatever their names are. Throws CryptokiError. */
+async function publicObjectsOf(token: Token, spki: Uint8Array): Promise<readonly Handle[]> {
+  const ec = ecFromSpki(spki);
+  // Some devices store the point without the OCTET STRING around it.
+  const searches: readonly KeyNumber[] =
+    ec === null
+      ? [{ type: CKA.MODULUS, value: rsaFromSpki(spki).modulus }]
+      : [ec.point, barePoint(ec.curve, ec.point) ?? ec.point].map((value) => ({ type: CKA.EC_POINT, value }));
+  for (const search of searches) {
+    const handles = await findByNumber(token, 'public', search);
+    if (handles.length > 0) return handles;
+  }
+  return [];
+}
+
+/**
+ * Returns the public object of a pair, or null if the device has none with this key. Some programs give the two halves
+ * different names. If the device has several, the one that has the private key's own id and label counts.
+ */
+export async function publicHalfOf(token: Token, key: KeyFacts, spki: Uint8Array): Promise<KeyFacts | null> {
+  const namesakes = token.index.handles(nameOf({ ...key, class: 'public' }));
+  for (const half of await Promise.all(namesakes.map((handle) => token.recentFacts(handle, 'public')))) {
+    const shown = await findSpki(token, half);
+    if ('spki' in shown && Buffer.compare(shown.spki, spki) === 0) return half;
+  }
+  const [half] = await publicObjectsOf(token, spki);
+  return half === undefined ? null : await token.recentFacts(half, 'public');
+}
+
+/**
+ * Finds the private key that belongs to a public key (SPKI, DER), whatever the names of both are. Most devices show the
+ * point of an EC key only in its public object. So the keys with the id of that object are tried first, then those
+ * without a public object. Returns null if there is none. Throws CryptokiError.
+ */
+export async function privateKeyOf(token: Token, spki: Uint8Array): Promise<KeyFacts | null> {
+  const ec = ecFromSpki(spki);
+  if (ec === null && !isRsa(spki)) return null;
+  const tried = new Set<Handle>();
+  const ownerAmong = async (handles: readonly Handle[]): Promise<KeyFacts | null> => {
+    for (const handle of handles.filter((each) => !tried.has(each))) {
+      tried.add(handle);
+      const facts = await token.recentFacts(handle, 'private');
+      const shown = ec?.curve === facts.curve ? await findSpki(token, facts) : null;
+      if (shown !== null && 'spki' in shown && Buffer.compare(shown.spki, spki) === 0) return facts;
+    }
+    return null;
+  };
+  if (ec === null)
+    return await ownerAmong(
+      await findByNumber(token, 'private', { type: CKA.MODULUS, value: rsaFromSpki(spki).modulus }),
+    );
+  for (const half of await publicObjectsOf(token, spki)) {
+    const { id } = await token.nameAt(half, 'public');
+    const owner = await ownerAmong(await token.find('private', [{ type: CKA.ID, value: bytesOf(id) }]));
+    if (owner !== null) return owner;
+  }
+  await token.ensureIndexed();
+  return await ownerAmong(token.index.derived(withoutPublicObject));
+}
+
+/** Returns the private keys whose id no public key has. */
+function withoutPublicObject(index: ObjectIndex): readonly Handle[] {
+  const handles: Handle[] = [];
+  for (const [name, handle] of index.entries())
+    if (name.startsWith('private/') && index.publicKeys(parseName(name).id).length === 0) handles.push(handle);
+  return handles;
+}
+
+function isRsa(spki: Uint8Array): boolean {
+  try {
+    return createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' }).asymmetricKeyType === 'rsa';
+  } catch {
+    // Node.js does not know this type of key.
+    return false;
+  }
+}
+
+/** True if the private key has a certificate with its id and its public key. Throws CryptokiError. */
+export async function isCertified(token: Token, facts: KeyFacts): Promise<boolean> {
+  const certificates = await certificatesWithId(token, facts.id);
+  const half = certificates.length === 0 ? null : await findSpki(token, facts);
+  if (half === null || !('spki' in half)) return false;
+  return certificates.some(({ der }) => Buffer.compare(spkiOfCertificate(der) ?? der, half.spki) === 0);
+}
+
+/** Searches the device only if the index has no such key, or if another program has changed one of them. */
+async function publicKeysWithId(token: Token, id: string): Promise<KeyFacts[]> {
+  const read = (handles: readonly Handle[]) =>
+    Promise.all(handles.map((handle) => token.recentFacts(handle, 'public')));
+  try {
+    const indexed = await read(token.index.publicKeys(id));
+    if (indexed.length > 0 && indexed.every((facts) => facts.id === id)) return indexed;
+  } catch (error) {
+    if (!isGone(error)) throw error;
+  }
+  return await read(await token.find('public', [{ type: CKA.ID, value: bytesOf(id) }]));
+}
+
+/**
+ * Returns the attributes that hold the key itself in a public key object. Throws `argument-invalid` if the key is of
+ * another type.
+ */
+export function publicNumbers(type: KeyType, spki: Uint8Array): readonly Attribute[] {
+  const ec = type === 'rsa' ? null : ecFromSpki(spki);
+  if (ec !== null) {
+    return [
+      { type: CKA.EC_PARAMS, value: parametersOf(ec.curve) },
+      { type: CKA.EC_POINT, value: ec.point },
+    ];
+  }
+  const { modulus, exponent } = rsaFromSpki(spki);
+  return [
+    { type: CKA.MODULUS, value: modulus },
+    { type: CKA.PUBLIC_EXPONENT, value: exponent },
+  ];
+}
+
+/** Finds a public half that has another id than its private key. The fingerprint is that of the public key. */
+async function pointWith(token: Token, wanted: Fingerprint | null, curve: NamedCurve): Promise<Uint8Array | undefined> {
+  const { salt } = token;
+  if (wanted?.method !== 'public-key' || salt === null) return undefined;
+  for (const handle of await token.find('public', [{ type: CKA.EC_PARAMS, value: parametersOf(curve) }])) {
+    const point = (await token.recentFacts(handle, 'public')).numbers?.point;
+    const isWanted =
+      point?.length && fingerprintOf(wanted.method, salt, spkiFromPoint(curve, point)).value === wanted.value;
+    if (isWanted) return point;
+  }
+  return undefined;
+}
+
+/**
+ * NSS creates an EC private key only if the template has this attribute with the public key. The public half is on the
+ * device already. Returns null if it is not.
+ */
+export async function nssPublicValue(
+  token: Token,
+  { id, fingerprint }: Pick<Locator, 'id' | 'fingerprint'>,
+  curve: NamedCurve,
+): Promise<Attribute | null> {
+  const [sameId] = id === '' ? [] : await pointsWithId(token, id, curve);
+  const point = sameId ?? (await pointWith(token, fingerprint, curve));
+  const value = point === undefined ? null : barePoint(curve, point);
+  return value === null ? null : { type: CKA.NSS_DB, value };
+}

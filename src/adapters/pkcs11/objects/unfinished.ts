@@ -1,0 +1,106 @@
+/**
+ * Finds objects that a module did not finish because its process ended. SoftHSM 2.6.1 writes an object in three steps:
+ * first without a name, then with label, id and permissions, and last the key itself. After the second step, the object
+ * looks like a key but cannot be used.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { FINGERPRINT_METHODS, type FingerprintMethod } from '../../../keys/fingerprint.ts';
+import { KEY_CLASSES } from '../../../keys/key-record.ts';
+import { CKO_OF, ulongAttribute } from '../module/attribute-codec.ts';
+import { isGone } from '../module/ckr-errors.ts';
+import { CKA, CKO, CKR } from '../module/constants.ts';
+import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
+import { canUse, fingerprintKey, isForbidden, type KeyUse, worksWithOthers } from '../operations/fingerprints.ts';
+import type { Token } from '../token.ts';
+import type { KeyFacts } from './key-facts.ts';
+
+const NO_SALT = new Uint8Array(0);
+
+/**
+ * A secret key is unfinished if it refuses a method that its attributes allow, while the method works with other keys
+ * of its type. A key whose use the device forbids is finished. A public or private key is unfinished if the device
+ * shows its numbers as empty. Throws CryptokiError.
+ */
+export async function isUnfinished(
+  token: Token,
+  facts: KeyFacts,
+  methods: readonly FingerprintMethod[] = FINGERPRINT_METHODS,
+): Promise<boolean> {
+  if (facts.class !== 'secret') return await hasEmptyNumbers(token, facts);
+  const uses = methods.filter((method): method is KeyUse => method !== 'public-key' && canUse(token, facts, method));
+  if (uses.length === 0 || (await fingerprintKey(token, facts, NO_SALT, uses)) !== null) return false;
+  for (const use of uses) {
+    if (await isForbidden(token, facts, use)) continue;
+    if (token.provenUses.has(`${facts.type}/${use}`) || (await worksWithOthers(token, facts.type, use))) return true;
+  }
+  return false;
+}
+
+async function hasEmptyNumbers(token: Token, { handle, class: keyClass, type }: KeyFacts): Promise<boolean> {
+  if (type !== 'rsa' && type !== 'ec') return false;
+  const number = type === 'rsa' ? CKA.MODULUS : keyClass === 'private' ? CKA.EC_PARAMS : CKA.EC_POINT;
+  const [reading] = await token.read(handle, [number]);
+  return reading?.value?.length === 0;
+}
+
+/** A process that is still creating an object gives it a name within a much shorter time. */
+const MAKING_MS = 1_000;
+const NO_NAME: readonly Attribute[] = [CKA.LABEL, CKA.ID].map((type) => ({ type, value: new Uint8Array(0) }));
+const SEARCHES = new WeakMap<Token, Promise<boolean>>();
+
+/**
+ * True if the token has objects without label and id that contain no key. Some do not even have a class. Killed
+ * processes leave such objects, and SoftHSM also leaves one when it reports an error. New ones can appear at any time,
+ * so the result is remembered only if it is true.
+ */
+export function hasUnnamed(token: Token): Promise<boolean> {
+  const search = SEARCHES.get(token) ?? searchUnnamed(token);
+  SEARCHES.set(token, search);
+  const forget = (): boolean => SEARCHES.delete(token);
+  search.then((isFound) => isFound || forget(), forget);
+  return search;
+}
+
+async function searchUnnamed(token: Token): Promise<boolean> {
+  const first = await unnamed(token);
+  if (first.length === 0) return false;
+  await delay(MAKING_MS);
+  const second = new Set(await unnamed(token));
+  return first.some((handle) => second.has(handle));
+}
+
+/**
+ * Reads only objects that may be empty, because a token may have many keys. The searches do not name CKA_TOKEN: SoftHSM
+ * 2.6.1 first writes each object of the token as if it were an object of the session.
+ */
+async function unnamed(token: Token): Promise<Handle[]> {
+  const { module, pool } = token;
+  const candidates = new Set(await pool.use((session) => module.findObjects(session, [])));
+  for (const number of Object.values(CKO)) {
+    const template = [ulongAttribute(CKA.CLASS, number)];
+    for (const handle of await pool.use((session) => module.findObjects(session, template))) candidates.delete(handle);
+  }
+  const emptyObjects: Handle[] = [];
+  for (const handle of candidates)
+    if (await pool.use((session) => isWithoutClass(module, session, handle))) emptyObjects.push(handle);
+  for (const keyClass of KEY_CLASSES) {
+    const template = [ulongAttribute(CKA.CLASS, CKO_OF[keyClass]), ...NO_NAME];
+    for (const handle of await pool.use((session) => module.findObjects(session, template))) {
+      const facts = await token.factsIfThere(handle, keyClass);
+      if (facts !== undefined && (await isUnfinished(token, facts))) emptyObjects.push(handle);
+    }
+  }
+  return emptyObjects;
+}
+
+async function isWithoutClass(module: Token['module'], session: Handle, handle: Handle): Promise<boolean> {
+  try {
+    const readings = await module.C_GetAttributeValue(session, handle, [CKA.CLASS, CKA.LABEL, CKA.ID]);
+    return readings.every(({ value }) => value === null || value.length === 0);
+  } catch (error) {
+    // SoftHSM returns this for an object whose class is not written yet.
+    if (error instanceof CryptokiError && error.value === CKR.ATTRIBUTE_VALUE_INVALID) return true;
+    if (isGone(error)) return false;
+    throw error;
+  }
+}

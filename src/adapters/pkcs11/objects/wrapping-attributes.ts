@@ -1,0 +1,35 @@
+/**
+ * Attributes for `purpose: wrapping`. A wrapping key can only wrap, and an unwrapping key can only unwrap. Many devices
+ * also let the private half decrypt by default, and that would reveal every wrapped key in clear.
+ */
+import type { KeyAttributes } from '../../../keys/key-record.ts';
+
+export const UNWRAPPING_PRIVATE: KeyAttributes = {
+  private: true,
+  sensitive: true,
+  extractable: false,
+  unwrap: true,
+  decrypt: false,
+  sign: false,
+  derive: false,
+};
+
+export const WRAPPING_PUBLIC: KeyAttributes = {
+  wrap: true,
+  encrypt: false,
+  verify: false,
+  derive: false,
+};
+
+export const TRANSIT_KEK: KeyAttributes = {
+  private: true,
+  sensitive: true,
+  extractable: false,
+  wrap: true,
+  unwrap: true,
+  encrypt: false,
+  decrypt: false,
+  sign: false,
+  verify: false,
+  derive: false,
+};

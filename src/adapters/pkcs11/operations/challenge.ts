@@ -1,0 +1,103 @@
+/**
+ * Compares two copies of a key that have no fingerprint method in common. One device encrypts or wraps random data that
+ * is not secret, and the other device reverses it. `encrypt` uses 32 bytes in ECB mode. `wrap` uses RFC 3394 with the
+ * random data as a session key.
+ */
+import { createCipheriv } from 'node:crypto';
+import type { ChallengeKind } from '../../../device/adapter.ts';
+import { PROBE_BLOCKS } from '../../../keys/fingerprint.ts';
+import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
+import { CKA, CKK, CKM, CKO, CKR } from '../module/constants.ts';
+import { CryptokiError, type Handle } from '../module/cryptoki.ts';
+import type { KeyFacts } from '../objects/key-facts.ts';
+import type { Token } from '../token.ts';
+import { isProbeRefused } from './fingerprints.ts';
+import { createSessionKey } from './session-keys.ts';
+
+const ECB: Readonly<Record<string, number>> = { aes: CKM.AES_ECB, des3: CKM.DES3_ECB };
+
+/** Returns null if this key cannot encrypt or wrap. */
+export async function makeChallenge(
+  token: Token,
+  facts: KeyFacts,
+  kind: ChallengeKind,
+  data: Uint8Array,
+): Promise<Uint8Array | null> {
+  const { module, pool } = token;
+  const ecb = ECB[facts.type];
+  const keyWrap = token.wrap.get('aes-kw');
+  return await nullIfRefused(async () => {
+    if (kind === 'encrypt') {
+      if (facts.attributes.encrypt !== true || ecb === undefined || !token.mechanisms.has(ecb)) return null;
+      return await pool.use((session) => module.encrypt(session, { type: ecb }, facts.handle, data));
+    }
+    if (facts.attributes.wrap !== true || facts.type !== 'aes' || keyWrap === undefined) return null;
+    if (token.sessionKeyWay === null) return null;
+    const sessionKey = await createSessionKey(token, data);
+    try {
+      return await pool.use((session) => module.C_WrapKey(session, keyWrap.mechanism, facts.handle, sessionKey));
+    } finally {
+      await token.destroy(sessionKey);
+    }
+  });
+}
+
+/** Returns true if the two keys are equal, or null if this key cannot decrypt or unwrap. */
+export async function answerChallenge(
+  token: Token,
+  facts: KeyFacts,
+  request: { readonly kind: ChallengeKind; readonly challenge: Uint8Array; readonly data: Uint8Array },
+): Promise<boolean | null> {
+  const { module, pool } = token;
+  const ecb = ECB[facts.type];
+  const keyWrap = token.unwrap.get('aes-kw');
+  return await nullIfRefused(async () => {
+    if (request.kind === 'encrypt') {
+      if (facts.attributes.decrypt !== true || ecb === undefined || !token.mechanisms.has(ecb)) return null;
+      const opened = await pool.use((session) =>
+        module.decrypt(session, { type: ecb }, facts.handle, request.challenge),
+      );
+      return Buffer.compare(opened, request.data) === 0;
+    }
+    if (facts.attributes.unwrap !== true || facts.type !== 'aes' || keyWrap === undefined) return null;
+    const template = [
+      ulongAttribute(CKA.CLASS, CKO.SECRET_KEY),
+      ulongAttribute(CKA.KEY_TYPE, CKK.AES),
+      boolAttribute(CKA.TOKEN, false),
+      boolAttribute(CKA.ENCRYPT, true),
+    ];
+    let opened: Handle;
+    try {
+      opened = await pool.use((session) =>
+        module.C_UnwrapKey(session, keyWrap.mechanism, facts.handle, request.challenge, template),
+      );
+    } catch (error) {
+      // The integrity check of RFC 3394 failed, so a different key wrapped the data.
+      if (error instanceof CryptokiError && WRONG_KEY.has(error.value)) return false;
+      throw error;
+    }
+    try {
+      const actual = await pool.use((session) => module.encrypt(session, { type: CKM.AES_ECB }, opened, PROBE_BLOCKS));
+      const expected = createCipheriv('aes-128-ecb', request.data, null).setAutoPadding(false).update(PROBE_BLOCKS);
+      return expected.equals(actual);
+    } finally {
+      await token.destroy(opened);
+    }
+  });
+}
+
+const WRONG_KEY: ReadonlySet<number> = new Set([
+  CKR.WRAPPED_KEY_INVALID,
+  CKR.ENCRYPTED_DATA_INVALID,
+  CKR.GENERAL_ERROR,
+  CKR.FUNCTION_FAILED,
+]);
+
+async function nullIfRefused<T>(work: () => Promise<T | null>): Promise<T | null> {
+  try {
+    return await work();
+  } catch (error) {
+    if (isProbeRefused(error)) return null;
+    throw error;
+  }
+}

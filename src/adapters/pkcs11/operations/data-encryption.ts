@@ -1,0 +1,129 @@
+/**
+ * Encrypts and decrypts data with a key of the token. Each piece is one C_Encrypt or C_Decrypt of its own, so any
+ * session can take the next one, and no device has to keep a state. This works for CBC because the last encrypted block
+ * of a piece is the IV of the next piece.
+ */
+
+import type { CryptRequest, CryptResult } from '../../../device/adapter.ts';
+import { DATA_CIPHERS, type DataCipherName, GCM_TAG_BYTES } from '../../../formats/encrypted-data/data-cipher.ts';
+import { isUnexplained } from '../module/ckr-errors.ts';
+import { confirmed } from '../module/confirmed-failure.ts';
+import { CKM, CKR } from '../module/constants.ts';
+import { CryptokiError, type Handle, type Mechanism } from '../module/cryptoki.ts';
+import type { Token } from '../token.ts';
+
+const MECHANISMS: Readonly<Record<DataCipherName, number>> = {
+  'aes-gcm': CKM.AES_GCM,
+  'aes-cbc': CKM.AES_CBC,
+  'des3-cbc': CKM.DES3_CBC,
+};
+
+/** GCM data is in memory as a whole, on this computer too. */
+const MOST_GCM_BYTES = 64 * 1024 * 1024;
+
+/**
+ * SoftHSM 2.6.1 needs two to four times as long for each byte if a call has a megabyte, because its memory is locked
+ * and wiped.
+ */
+const CALL_BYTES = 128 * 1024;
+
+/** Returns how many bytes of data fit into one file, for each algorithm that the token has. Null: any number. */
+export function dataCiphers(
+  token: Pick<Token, 'mechanisms' | 'profile'>,
+): Partial<Record<DataCipherName, number | null>> {
+  const names = Object.keys(MECHANISMS) as DataCipherName[];
+  const limit = token.profile.callBytes?.['aes-gcm'] ?? MOST_GCM_BYTES;
+  return Object.fromEntries(
+    names
+      .filter((name) => token.mechanisms.has(MECHANISMS[name]))
+      .map((name) => [name, DATA_CIPHERS[name].block === 0 ? limit : null]),
+  );
+}
+
+export async function cryptData(token: Token, key: Handle, request: CryptRequest): Promise<CryptResult> {
+  if (!token.mechanisms.has(MECHANISMS[request.algorithm]))
+    throw token.fail('capability-missing', `the device does not have ${request.algorithm}.`);
+  try {
+    return await confirmed(token, 'keys', async () =>
+      request.algorithm === 'aes-gcm'
+        ? await cryptGcm(token, key, request)
+        : { iv: request.iv, data: await cryptCbc(token, key, request) },
+    );
+  } catch (error) {
+    if (request.direction === 'decrypt' && isWrongData(error))
+      throw token.fail(
+        'data-invalid',
+        `${request.algorithm}: the device cannot decrypt the data with this key and IV.`,
+      );
+    throw error;
+  }
+}
+
+const WRONG_DATA: ReadonlySet<number> = new Set([
+  CKR.ENCRYPTED_DATA_INVALID,
+  CKR.ENCRYPTED_DATA_LEN_RANGE,
+  CKR.AEAD_DECRYPT_FAILED,
+]);
+
+/** Devices have several errors for a wrong GCM tag. SoftHSM 2.6.1 returns CKR_GENERAL_ERROR. */
+function isWrongData(error: unknown): boolean {
+  if (!(error instanceof CryptokiError) || error.call !== 'C_Decrypt') return false;
+  return WRONG_DATA.has(error.value) || isUnexplained(error);
+}
+
+async function cryptGcm(token: Token, key: Handle, { direction, iv, aad, data }: CryptRequest): Promise<CryptResult> {
+  const tagBits = 8 * GCM_TAG_BYTES;
+  const { ownGcm } = token.profile;
+  if (direction === 'encrypt' && ownGcm !== undefined && token.mechanisms.has(ownGcm.mechanism)) {
+    const mechanism: Mechanism = { type: ownGcm.mechanism, parameter: { kind: 'gcm', aad, tagBits } };
+    const output = await token.pool.use((session) => token.module.encrypt(session, mechanism, key, data));
+    return { iv: output.subarray(0, ownGcm.ivBytes), data: output.subarray(ownGcm.ivBytes) };
+  }
+  const useIv = (given?: Uint8Array): Promise<Uint8Array> => {
+    const mechanism: Mechanism = { type: CKM.AES_GCM, parameter: { kind: 'gcm', iv: given, aad, tagBits } };
+    return token.pool.use((session) => token.module[direction](session, mechanism, key, data));
+  };
+  if (direction === 'decrypt') return { iv, data: await useIv(iv) };
+  let isIvRefused = false;
+  const output = await useIv(iv).catch((error: unknown) => {
+    isIvRefused = error instanceof CryptokiError && IV_REFUSED.has(error.value);
+    if (!isIvRefused) throw error;
+    return useIv();
+  });
+  // A Luna in FIPS mode and ProtectServer create the IV themselves and put it after the tag (thalesdocs.com,
+  // CKM_AES_GCM and CKM_AES_GCM_OLD).
+  const end = data.length + GCM_TAG_BYTES;
+  if (isIvRefused && output.length <= end)
+    throw token.fail(
+      'capability-missing',
+      'aes-gcm: the device accepts no IV, and does not return the one that it has created.',
+    );
+  return output.length > end ? { iv: output.subarray(end), data: output.subarray(0, end) } : { iv, data: output };
+}
+
+/** With these errors, a device may say that it accepts no IV, because it creates the IV itself. */
+const IV_REFUSED: ReadonlySet<number> = new Set([CKR.MECHANISM_PARAM_INVALID, CKR.ARGUMENTS_BAD]);
+
+async function cryptCbc(
+  token: Token,
+  key: Handle,
+  { direction, algorithm, iv, data }: CryptRequest,
+): Promise<Uint8Array> {
+  const type = MECHANISMS[algorithm];
+  const { block } = DATA_CIPHERS[algorithm];
+  const atOnce = token.profile.callBytes?.[algorithm] ?? CALL_BYTES;
+  const cryptPiece = (piece: Uint8Array, value: Uint8Array): Promise<Uint8Array> =>
+    token.pool.use((session) =>
+      token.module[direction](session, { type, parameter: { kind: 'bytes', value } }, key, piece),
+    );
+  if (data.length <= atOnce) return await cryptPiece(data, iv);
+  const pieces: Uint8Array[] = [];
+  for (let start = 0; start < data.length; start += atOnce) pieces.push(data.subarray(start, start + atOnce));
+  const lastBlock = (encrypted: Uint8Array | undefined): Uint8Array => encrypted?.subarray(-block) ?? iv;
+  // All encrypted blocks are known when data is decrypted, so the sessions can work at the same time.
+  if (direction === 'decrypt')
+    return Buffer.concat(await Promise.all(pieces.map((piece, at) => cryptPiece(piece, lastBlock(pieces[at - 1])))));
+  const encrypted: Uint8Array[] = [];
+  for (const piece of pieces) encrypted.push(await cryptPiece(piece, lastBlock(encrypted.at(-1))));
+  return Buffer.concat(encrypted);
+}

@@ -1,0 +1,279 @@
+/**
+ * Computes fingerprints and check values of keys on a token, as src/keys/fingerprint.ts defines them. Each computation
+ * uses the key once. Only three bytes of the encrypted zero block leave this file. The rest is wiped, because E(0) is
+ * the hash key of GCM.
+ */
+
+import { createHash } from 'node:crypto';
+import {
+  FINGERPRINT_METHODS,
+  type Fingerprint,
+  type FingerprintMethod,
+  fingerprintOf,
+  PROBE_BLOCKS,
+  PROBE_MESSAGE,
+  PROBE_SESSION_KEY,
+} from '../../../keys/fingerprint.ts';
+import type { AttributeName, KeyType } from '../../../keys/key-record.ts';
+
+import { boolAttribute, CKA_OF, KEY_GENERATION, ulongAttribute } from '../module/attribute-codec.ts';
+import { isGone, isTemplateRefusal, isUnable } from '../module/ckr-errors.ts';
+import { CKA, CKM, CKR } from '../module/constants.ts';
+import { CryptokiError } from '../module/cryptoki.ts';
+import { mechanismOfAlgorithm } from '../objects/key-algorithms.ts';
+import type { KeyFacts } from '../objects/key-facts.ts';
+import { findSpki } from '../objects/public-half.ts';
+import type { Token } from '../token.ts';
+import { createSessionKey } from './session-keys.ts';
+
+const ECB: Readonly<Record<string, number>> = { aes: CKM.AES_ECB, des3: CKM.DES3_ECB };
+const MAC: Readonly<Record<string, number>> = {
+  aes: CKM.AES_CMAC,
+  des3: CKM.DES3_CMAC,
+  'generic-secret': CKM.SHA256_HMAC,
+};
+
+/** Methods that use the key. The method `public-key` only reads it. */
+export type KeyUse = Exclude<FingerprintMethod, 'public-key'>;
+
+/** Returns the methods that the token has mechanisms for. */
+export function fingerprintMethods(token: Token): FingerprintMethod[] {
+  const hasAny = (numbers: Readonly<Record<string, number>>): boolean =>
+    Object.values(numbers).some((number) => token.mechanisms.has(number));
+  const isSupported: Readonly<Record<FingerprintMethod, boolean>> = {
+    'encrypt-ecb': hasAny(ECB),
+    'decrypt-ecb': hasAny(ECB),
+    mac: hasAny(MAC),
+    'wrap-kw': token.sessionKeyWay !== null && token.wrap.has('aes-kw'),
+    digest: token.canDigestKeys,
+    'public-key': true,
+  };
+  return FINGERPRINT_METHODS.filter((method) => isSupported[method]);
+}
+
+/** Returns the mechanism with which this key supports the method, or undefined if the key does not support it. */
+function mechanismFor(token: Token, facts: KeyFacts, method: KeyUse): number | undefined {
+  const listed = (number: number | undefined): number | undefined =>
+    number !== undefined && token.mechanisms.has(number) ? number : undefined;
+  const mac = facts.type === 'other' ? mechanismOfAlgorithm(facts.algorithm) : MAC[facts.type];
+  if (facts.class !== 'secret') return undefined;
+  switch (method) {
+    case 'encrypt-ecb':
+      if (facts.type === 'des3' && token.onlyDecryptsTripleDes) return undefined;
+      return facts.attributes.encrypt === true ? listed(ECB[facts.type]) : undefined;
+    case 'decrypt-ecb':
+      return facts.attributes.decrypt === true ? listed(ECB[facts.type]) : undefined;
+    case 'mac':
+      return facts.attributes.sign === true ? listed(mac) : undefined;
+    case 'digest':
+      return facts.type !== 'des3' && token.canDigestKeys ? CKM.SHA256 : undefined;
+    case 'wrap-kw':
+      return facts.attributes.wrap === true && facts.type === 'aes' && token.sessionKeyWay !== null
+        ? token.wrap.get('aes-kw')?.mechanism.type
+        : undefined;
+  }
+}
+
+/** True if the key's attributes and the token's mechanisms allow the method. The key may still refuse it. */
+export const canUse = (token: Token, facts: KeyFacts, method: KeyUse): boolean =>
+  mechanismFor(token, facts, method) !== undefined;
+
+/** Uses the first method that the key supports. Returns null if there is none. */
+export async function fingerprintKey(
+  token: Token,
+  facts: KeyFacts,
+  salt: Uint8Array,
+  methods: readonly FingerprintMethod[],
+): Promise<Fingerprint | null> {
+  for (const method of methods) {
+    if (method === 'public-key') {
+      const publicKey = await findSpki(token, facts);
+      if ('spki' in publicKey) return fingerprintOf(method, salt, publicKey.spki);
+      continue;
+    }
+    const number = mechanismFor(token, facts, method);
+    if (number === undefined) continue;
+    const bytes = await runUnlessRefused(token, facts, method, number);
+    if (bytes === null) continue;
+    token.provenUses.add(`${facts.type}/${method}`);
+    return fingerprintOf(method, salt, bytes);
+  }
+  return null;
+}
+
+/**
+ * True for an error that does not say whether the key is the cause. SoftHSM returns CKR_GENERAL_ERROR if a key without
+ * a value has to wrap. CKR_FUNCTION_FAILED does not count here, because a cluster may return it until it has copied the
+ * key to a second HSM.
+ */
+const isVague = (error: unknown): boolean => error instanceof CryptokiError && error.value === CKR.GENERAL_ERROR;
+
+/**
+ * Returns null if the key refuses the method. After a vague error, the method is tried with another key. If that works
+ * and this key fails again, this counts as a refusal.
+ */
+async function runUnlessRefused(
+  token: Token,
+  facts: KeyFacts,
+  method: KeyUse,
+  type: number,
+): Promise<Uint8Array | null> {
+  for (let isSecondTry = false; ; isSecondTry = true) {
+    try {
+      return await runMethod(token, facts, method, type);
+    } catch (error) {
+      if (isProbeRefused(error) || (isSecondTry && isVague(error))) return null;
+      if (!isVague(error) || !(await worksWithOthers(token, facts.type, method))) throw error;
+    }
+  }
+}
+
+/**
+ * True if the device says that the key may not be used like this, for example because somebody is changing its
+ * attributes on a cluster.
+ */
+export async function isForbidden(token: Token, facts: KeyFacts, method: KeyUse): Promise<boolean> {
+  const type = mechanismFor(token, facts, method);
+  if (type === undefined) return true;
+  try {
+    await runMethod(token, facts, method, type);
+    return false;
+  } catch (error) {
+    return error instanceof CryptokiError && error.value === CKR.KEY_FUNCTION_NOT_PERMITTED;
+  }
+}
+
+const PERMISSION: Readonly<Record<KeyUse, AttributeName>> = {
+  'encrypt-ecb': 'encrypt',
+  'decrypt-ecb': 'decrypt',
+  digest: 'sign',
+  mac: 'sign',
+  'wrap-kw': 'wrap',
+};
+
+/**
+ * True if the method works at the moment with a temporary key of this type. False if the device cannot create such a
+ * key.
+ */
+export async function worksWithOthers(token: Token, type: KeyType, method: KeyUse): Promise<boolean> {
+  const generator = KEY_GENERATION[type];
+  if (!token.isProbing || generator === undefined) return false;
+  const { module, pool } = token;
+  const attributes = { [PERMISSION[method]]: true };
+  const template = [
+    boolAttribute(CKA.TOKEN, false),
+    boolAttribute(CKA_OF[PERMISSION[method]], true),
+    ...(type === 'des3' ? [] : [ulongAttribute(CKA.VALUE_LEN, 32)]),
+  ];
+  try {
+    const handle = await pool.use((session) => module.C_GenerateKey(session, { type: generator }, template));
+    const other = { handle, class: 'secret', type, id: '', label: '', bits: 0, attributes, checkValue: null } as const;
+    try {
+      const number = mechanismFor(token, other, method);
+      return number !== undefined && (await runMethod(token, other, method, number)).length > 0;
+    } finally {
+      await token.destroy(handle);
+    }
+  } catch (error) {
+    if (error instanceof CryptokiError) return false;
+    throw error;
+  }
+}
+
+const EMPTY = createHash('sha256').digest();
+
+/**
+ * True if the module can compute digests of keys. Some modules can, but do not list the mechanism. So this function
+ * asks for the digest of a key that does not exist. A module with C_DigestKey answers that the key does not exist.
+ */
+export async function probeDigest(token: Token): Promise<boolean> {
+  try {
+    await token.pool.use((session) => token.module.digestKey(session, { type: CKM.SHA256 }, 0n));
+    return false;
+  } catch (error) {
+    if (!(error instanceof CryptokiError)) throw error;
+    return isGone(error);
+  }
+}
+
+async function runMethod(token: Token, facts: KeyFacts, method: KeyUse, type: number): Promise<Uint8Array> {
+  const { module, pool } = token;
+  switch (method) {
+    case 'encrypt-ecb':
+      return await pool.use((session) => module.encrypt(session, { type }, facts.handle, PROBE_BLOCKS));
+    case 'decrypt-ecb':
+      return await pool.use((session) => module.decrypt(session, { type }, facts.handle, PROBE_BLOCKS));
+    case 'mac':
+      return await pool.use((session) => module.sign(session, { type }, facts.handle, PROBE_MESSAGE));
+    case 'digest': {
+      const digest = await pool.use((session) => module.digestKey(session, { type }, facts.handle));
+      // An object that a killed process did not finish has no value.
+      if (EMPTY.equals(digest)) throw new CryptokiError('C_DigestKey', CKR.KEY_SIZE_RANGE);
+      return digest;
+    }
+    case 'wrap-kw': {
+      const probe = await createSessionKey(token, PROBE_SESSION_KEY);
+      try {
+        return await pool.use((session) => module.C_WrapKey(session, { type }, facts.handle, probe));
+      } finally {
+        await token.destroy(probe);
+      }
+    }
+  }
+}
+
+/**
+ * Reads the check value and the fingerprint with one encryption, because each call to a real device takes milliseconds.
+ * ECB encrypts every block on its own, so the values are the same as from two calls. Returns null if this key does not
+ * allow it. `checkValue` and `fingerprintKey` then find out why.
+ */
+export async function checkAndFingerprint(
+  token: Token,
+  facts: KeyFacts,
+  salt: Uint8Array,
+  [method]: readonly FingerprintMethod[],
+): Promise<{ readonly kcv: string; readonly fingerprint: Fingerprint } | null> {
+  const type = mechanismFor(token, facts, 'encrypt-ecb');
+  if (method !== 'encrypt-ecb' || type === undefined) return null;
+  const zero = zeroBlock(facts);
+  const data = Buffer.concat([zero, PROBE_BLOCKS]);
+  try {
+    const bytes = await token.pool.use((session) => token.module.encrypt(session, { type }, facts.handle, data));
+    token.provenUses.add(`${facts.type}/${method}`);
+    const fingerprint = fingerprintOf(method, salt, bytes.subarray(zero.length));
+    return { kcv: takeCheckValue(bytes), fingerprint };
+  } catch (error) {
+    if (error instanceof CryptokiError) return null;
+    throw error;
+  }
+}
+
+const zeroBlock = (facts: KeyFacts): Uint8Array => new Uint8Array(facts.type === 'des3' ? 8 : 16);
+
+/** Wipes `encrypted`, which begins with E(0). */
+function takeCheckValue(encrypted: Uint8Array): string {
+  const value = Buffer.from(encrypted.subarray(0, 3)).toString('hex');
+  encrypted.fill(0);
+  return value;
+}
+
+/**
+ * Returns six hex digits. They are computed from E(0) if the key may encrypt. Otherwise this is the value that the
+ * device shows, or null.
+ */
+export async function checkValue(token: Token, facts: KeyFacts): Promise<string | null> {
+  const type = mechanismFor(token, facts, 'encrypt-ecb');
+  if (type === undefined) return await token.shownCheckValue(facts);
+  const zero = zeroBlock(facts);
+  try {
+    return takeCheckValue(
+      await token.pool.use((session) => token.module.encrypt(session, { type }, facts.handle, zero)),
+    );
+  } catch (error) {
+    if (isUnable(error)) return await token.shownCheckValue(facts);
+    throw error;
+  }
+}
+
+/** True if the key cannot use the method, or if the device's policy forbids the session key that the method needs. */
+export const isProbeRefused = (error: unknown): boolean => isUnable(error) || isTemplateRefusal(error);

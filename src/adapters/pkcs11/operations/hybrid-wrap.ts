@@ -1,0 +1,236 @@
+/**
+ * Calls C_WrapKey and C_UnwrapKey with a resolved mechanism. Some devices cannot do the RSA-AES hybrid in one call
+ * (CKM_RSA_AES_KEY_WRAP, pkcs11-curr v3.0 §2.1.21). For them, keyferry combines several calls. To wrap, the device
+ * creates a one-use AES-256 key in the session, wraps it under the RSA key, and wraps the payload under the one-use
+ * key. To unwrap, the device opens both parts in the same order. Neither key leaves the device in clear, and the
+ * one-use key is destroyed afterwards.
+ */
+import type { ErrorCode, ErrorScope } from '../../../errors/codes.ts';
+import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import type { KeyAttributes } from '../../../keys/key-record.ts';
+import { boolAttribute, CKA_OF, CKO_OF, ulongAttribute } from '../module/attribute-codec.ts';
+import { asKeyferryError, hadNoEffect, isGone, isUndecryptable, isUnexplained } from '../module/ckr-errors.ts';
+import { CKA, CKK, CKM, ckrName } from '../module/constants.ts';
+import { type Attribute, CryptokiError, type Handle, type Mechanism } from '../module/cryptoki.ts';
+import { differences, makeWith, type Template } from '../objects/template.ts';
+import type { ResolvedWrap } from '../probes/wrap-probe.ts';
+import type { Token } from '../token.ts';
+
+const ONE_USE_BYTES = 32;
+
+/** A one-use key that could decrypt, or leave the device in clear, would give the payload away. */
+const oneUseTemplate = (uses: KeyAttributes, required: readonly Attribute[] = []): Template => ({
+  required: [
+    ulongAttribute(CKA.CLASS, CKO_OF.secret),
+    ulongAttribute(CKA.KEY_TYPE, CKK.AES),
+    boolAttribute(CKA.TOKEN, false),
+    ...Object.entries({
+      private: true,
+      sensitive: true,
+      encrypt: false,
+      decrypt: false,
+      sign: false,
+      verify: false,
+      ...uses,
+    }).map(([name, value]) => boolAttribute(CKA_OF[name as keyof typeof CKA_OF], value)),
+    ...required,
+  ],
+  optional: [boolAttribute(CKA.DERIVE, false)],
+});
+
+const ONE_USE_LENGTH = ulongAttribute(CKA.VALUE_LEN, ONE_USE_BYTES);
+/** Can only wrap and be wrapped. */
+const WRAPS_ONCE = oneUseTemplate({ extractable: true, wrap: true, unwrap: false }, [ONE_USE_LENGTH]);
+/** Can only unwrap. */
+const UNWRAPS_ONCE = oneUseTemplate({ extractable: false, wrap: false, unwrap: true });
+
+export interface WrapHandles {
+  readonly wrapping: Handle;
+  readonly payload: Handle;
+}
+
+/** Throws CryptokiError, or a KeyferryError if the device gives the one-use key other attributes than requested. */
+export async function wrapBy(token: Token, wrap: ResolvedWrap, handles: WrapHandles): Promise<Uint8Array> {
+  return await token.pool.use(async (session) =>
+    wrap.keyWrap === undefined
+      ? await token.module.C_WrapKey(session, wrap.mechanism, handles.wrapping, handles.payload)
+      : await wrapInTwoCalls(token, session, { oaep: wrap.mechanism, keyWrap: wrap.keyWrap, ...handles }),
+  );
+}
+
+interface Composition extends WrapHandles {
+  readonly oaep: Mechanism;
+  readonly keyWrap: Mechanism;
+}
+
+async function wrapInTwoCalls(token: Token, session: Handle, composition: Composition): Promise<Uint8Array> {
+  const { oaep, keyWrap, wrapping, payload } = composition;
+  const { module } = token;
+  const oneUse = await makeOneUseKey(token, session);
+  try {
+    await requireAttributes(token, session, oneUse, WRAPS_ONCE, 'nothing was wrapped');
+    const head = await module.C_WrapKey(session, oaep, wrapping, oneUse);
+    const tail = await module.C_WrapKey(session, keyWrap, oneUse, payload);
+    return new Uint8Array(Buffer.concat([head, tail]));
+  } finally {
+    await destroy(token, session, oneUse);
+  }
+}
+
+/** The device must not give the one-use key more rights than requested. */
+async function requireAttributes(
+  token: Token,
+  session: Handle,
+  oneUse: Handle,
+  template: Template,
+  consequence: string,
+): Promise<void> {
+  const [widened] = await differences(token, oneUse, template, undefined, session);
+  if (widened === undefined) return;
+  const what = 'the one-use key of the hybrid wrap does not have the requested attributes';
+  throw token.fail('wrapping-key-widened', `${what}; ${consequence}. ${widened.message}`);
+}
+
+async function makeOneUseKey(token: Token, session: Handle): Promise<Handle> {
+  const type = CKM.AES_KEY_GEN;
+  try {
+    return await makeWith(token, [WRAPS_ONCE], ([attributes = []]) =>
+      token.module.C_GenerateKey(session, { type }, attributes),
+    );
+  } catch (error) {
+    // The device may have created the key without returning its handle. Closing the session deletes it.
+    if (error instanceof CryptokiError) await token.module.C_CloseSession(session);
+    throw error;
+  }
+}
+
+/** If the key cannot be destroyed, the session is closed, which deletes the key. */
+async function destroy(token: Token, session: Handle, oneUse: Handle): Promise<void> {
+  try {
+    await token.module.C_DestroyObject(session, oneUse);
+  } catch (error) {
+    if (!(error instanceof CryptokiError)) throw error;
+    if (!isGone(error)) await token.module.C_CloseSession(session);
+  }
+}
+
+export type UnwrapMechanism = Pick<ResolvedWrap, 'name' | 'mechanism' | 'keyWrap' | 'valueLenOnUnwrap'>;
+
+/**
+ * Creates the key in `bytes` with exactly these attributes. Throws CryptokiError, or a KeyferryError if the one-use key
+ * cannot be opened.
+ */
+export async function unwrapBy(
+  token: Token,
+  wrap: UnwrapMechanism,
+  unwrapping: Handle,
+  bytes: Uint8Array,
+  attributes: readonly Attribute[],
+): Promise<Handle> {
+  const { keyWrap } = wrap;
+  if (keyWrap === undefined)
+    return await token.pool.use((session) =>
+      token.module.C_UnwrapKey(session, wrap.mechanism, unwrapping, bytes, attributes),
+    );
+  const headLength = await modulusBytes(token, unwrapping);
+  if (bytes.length < headLength + SHORTEST_TAIL) {
+    const expected = `an RSA key of ${headLength * 8} bits needs at least ${headLength + SHORTEST_TAIL}`;
+    throw token.fail(
+      'device-refused',
+      `the wrapped key is too short: it has ${bytes.length} bytes, and ${expected}. ${NOTHING_CREATED}`,
+      WRAP_AGAIN,
+    );
+  }
+  return await token.pool.use(async (session) => {
+    const oneUse = await openOneUseKey(token, session, wrap, unwrapping, bytes.subarray(0, headLength));
+    try {
+      await requireAttributes(token, session, oneUse, UNWRAPS_ONCE, 'nothing was created');
+      return await token.module.C_UnwrapKey(session, keyWrap, oneUse, bytes.subarray(headLength), attributes);
+    } catch (error) {
+      // After an unexplained failure, the device may have created the key all the same.
+      throw isUndecryptable(error) ? undecryptable(token, error) : error;
+    } finally {
+      await discard(token, session, oneUse);
+    }
+  });
+}
+
+/** RFC 5649 §4.1: one block of 8 bytes for the key, and one for the integrity check. */
+const SHORTEST_TAIL = 16;
+const NOTHING_CREATED = 'Nothing was created.';
+const WRAP_AGAIN = 'Wrap the key again under the public half of the unwrapping key, then repeat the step.';
+
+/** Returns the length of the first part, which is as long as the modulus. */
+async function modulusBytes(token: Token, unwrapping: Handle): Promise<number> {
+  const facts = token.wrappingKeys.get(unwrapping) ?? (await token.facts(unwrapping, 'private'));
+  token.wrappingKeys.set(unwrapping, facts);
+  const refuse = (code: ErrorCode, reason: string): KeyferryError =>
+    token.fail(code, `the unwrapping key cannot open the RSA-AES hybrid: ${reason}. ${NOTHING_CREATED}`);
+  if (facts.type !== 'rsa') throw refuse('argument-invalid', 'it is not an RSA private key');
+  if (facts.bits === 0) throw refuse('capability-missing', 'the device does not show its length');
+  if (facts.restrictions?.['unwrap-template'] !== undefined) {
+    const reason = 'the device would apply its unwrap template to the one-use key, and not to the new key';
+    throw refuse('key-not-permitted', reason);
+  }
+  return Math.ceil(facts.bits / 8);
+}
+
+async function openOneUseKey(
+  token: Token,
+  session: Handle,
+  { name, mechanism, valueLenOnUnwrap }: UnwrapMechanism,
+  unwrapping: Handle,
+  head: Uint8Array,
+): Promise<Handle> {
+  const length = { name: `${name}/one-use`, isLikely: valueLenOnUnwrap, read: async () => ONE_USE_LENGTH };
+  try {
+    return await makeWith(
+      token,
+      [UNWRAPS_ONCE],
+      ([attributes = []]) => token.module.C_UnwrapKey(session, mechanism, unwrapping, head, attributes),
+      length,
+    );
+  } catch (error) {
+    if (!(error instanceof CryptokiError)) throw error;
+    // The device may have created the key without returning its handle. Closing the session deletes it.
+    if (!hadNoEffect(error)) await token.module.C_CloseSession(session);
+    throw openingFailure(token, error);
+  }
+}
+
+/**
+ * The failed call could create only a session object, which no longer exists. So the outcome is certain even if the
+ * device gives no reason.
+ */
+function openingFailure(token: Token, error: CryptokiError): unknown {
+  // A busy device may fail without a reason too, so the call is repeated.
+  if (isUnexplained(error)) return undecryptable(token, error, 'transient');
+  if (isUndecryptable(error)) return undecryptable(token, error);
+  const operation = 'unwrap the one-use key, which is the first part of the wrapped key';
+  return asKeyferryError(error, { device: token.name, operation, effect: 'reading' });
+}
+
+function undecryptable(token: Token, error: CryptokiError, scope?: ErrorScope): KeyferryError {
+  const why = 'it is damaged, or it was wrapped under another RSA key or with another hash';
+  const message = `the wrapped key cannot be decrypted: ${why} (${error.call}: ${ckrName(error.value)})`;
+  return new KeyferryError('device-refused', `${token.name}: ${message}. ${NOTHING_CREATED}`, {
+    device: token.name,
+    operation: error.call,
+    native: { name: ckrName(error.value), value: error.value },
+    hint: WRAP_AGAIN,
+    scope,
+    cause: error,
+  });
+}
+
+/**
+ * Like `destroy`, but after a call that creates a key. A lost connection deletes the one-use key too, and its error
+ * must not hide whether the key was created.
+ */
+async function discard(token: Token, session: Handle, oneUse: Handle): Promise<void> {
+  try {
+    await destroy(token, session, oneUse);
+  } catch (error) {
+    if (!(error instanceof CryptokiError || error instanceof KeyferryError)) throw error;
+  }
+}

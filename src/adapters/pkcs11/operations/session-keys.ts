@@ -1,0 +1,112 @@
+/**
+ * Creates session keys whose value is known, such as public constants and challenges. Another key wraps them, and the
+ * result shows what that key does. Some devices accept no secret key in clear. There, the value is wrapped under a
+ * temporary key as in RFC 3394, and the device unwraps it.
+ */
+import { createCipheriv } from 'node:crypto';
+import { PROBE_SESSION_KEY } from '../../../keys/fingerprint.ts';
+import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
+import { CKA, CKK, CKM, CKO } from '../module/constants.ts';
+import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
+import { wrapBlocks } from '../probes/key-wrap-format.ts';
+import { attempt, discard, importProbeKey, openProbe, type ResolvedWrap } from '../probes/wrap-probe.ts';
+import type { Token } from '../token.ts';
+
+/**
+ * create: the device accepts the value in clear.
+ * unwrap: the value has to be wrapped first.
+ */
+export type SessionKeyWay = 'create' | 'unwrap';
+
+const AES_SESSION_KEY: readonly Attribute[] = [
+  ulongAttribute(CKA.CLASS, CKO.SECRET_KEY),
+  ulongAttribute(CKA.KEY_TYPE, CKK.AES),
+  boolAttribute(CKA.TOKEN, false),
+];
+
+/** Returns null if the device refuses both ways. */
+export async function findSessionKeyWay(token: Token): Promise<SessionKeyWay | null> {
+  for (const way of ['create', 'unwrap'] as const) {
+    if (way === 'unwrap' && !(token.unwrap.has('aes-kw') && token.mechanisms.has(CKM.AES_ECB))) continue;
+    const handle = await attempt(() => make(token, way, PROBE_SESSION_KEY, CKA.ENCRYPT));
+    if (handle === null) continue;
+    await discard(token, handle);
+    return way;
+  }
+  return null;
+}
+
+/**
+ * `value` has 16 bytes, and `use` is the attribute that says what the key can do. The caller destroys the key;
+ * otherwise it exists until its session ends. Throws CryptokiError.
+ */
+export async function createSessionKey(token: Token, value: Uint8Array, use: number = CKA.ENCRYPT): Promise<Handle> {
+  return await make(token, token.sessionKeyWay ?? 'create', value, use);
+}
+
+async function make(token: Token, way: SessionKeyWay, value: Uint8Array, use: number): Promise<Handle> {
+  const { module } = token;
+  if (way === 'create') {
+    const template = [
+      ...AES_SESSION_KEY,
+      boolAttribute(CKA.SENSITIVE, false),
+      boolAttribute(CKA.EXTRACTABLE, true),
+      boolAttribute(use, true),
+      { type: CKA.VALUE, value },
+    ];
+    return await token.pool.use((session) => module.C_CreateObject(session, template));
+  }
+  const oaep = [...token.wrap.values()].find(({ kind, isProven }) => kind === 'rsa-oaep' && isProven);
+  return await token.pool.use(async (session) => {
+    const kek = await module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, [
+      ...AES_SESSION_KEY,
+      ulongAttribute(CKA.VALUE_LEN, 16),
+      boolAttribute(CKA.ENCRYPT, true),
+      boolAttribute(CKA.UNWRAP, true),
+      ...(oaep === undefined ? [] : [boolAttribute(CKA.EXTRACTABLE, true)]),
+    ]);
+    try {
+      const kekBytes = oaep === undefined ? null : await takeOut(token, session, kek, oaep);
+      const wrapped = await wrapBlocks(value, async (block) =>
+        kekBytes === null
+          ? await module.encrypt(session, { type: CKM.AES_ECB }, kek, block)
+          : createCipheriv('aes-128-ecb', kekBytes, null).setAutoPadding(false).update(block),
+      );
+      kekBytes?.fill(0);
+      const mechanism = token.unwrap.get('aes-kw')?.mechanism ?? { type: CKM.AES_KEY_WRAP };
+      return await module.C_UnwrapKey(session, mechanism, kek, wrapped, [
+        ...AES_SESSION_KEY,
+        boolAttribute(CKA.EXTRACTABLE, true),
+        boolAttribute(use, true),
+      ]);
+    } finally {
+      await module.C_DestroyObject(session, kek);
+    }
+  });
+}
+
+/**
+ * Returns the bytes of the temporary key, or null if the device does not wrap it under RSA-OAEP. With the bytes, this
+ * process computes the 12 blocks of RFC 3394, for which the device would need 24 calls. The key only protects values
+ * that are known anyway.
+ */
+async function takeOut(
+  token: Token,
+  session: Handle,
+  kek: Handle,
+  { mechanism, kind, hash = 'sha1' }: ResolvedWrap,
+): Promise<Uint8Array | null> {
+  const { module } = token;
+  try {
+    const publicKey = await importProbeKey(token, session);
+    try {
+      const wrapped = await module.C_WrapKey(session, mechanism, publicKey, kek);
+      return await openProbe(wrapped, { kind, hash });
+    } finally {
+      await module.C_DestroyObject(session, publicKey);
+    }
+  } catch (error) {
+    if (!(error instanceof CryptokiError)) throw error;
+    return null;
+  }
+}

@@ -1,0 +1,59 @@
+/**
+ * Calls C_UnwrapKey. Modules disagree about one attribute of its template: some need it, and others refuse it. For
+ * secret keys this is CKA_VALUE_LEN, for EC private keys CKA_NSS_DB. A refused template has created nothing, so
+ * `makeWith` can try the next one.
+ */
+import type { Fingerprint } from '../../../keys/fingerprint.ts';
+import type { WrappedKey } from '../../../keys/wrapped-key.ts';
+import { hexOf, ulongAttribute } from '../module/attribute-codec.ts';
+import { CKA } from '../module/constants.ts';
+import type { Attribute, Handle } from '../module/cryptoki.ts';
+import { nssPublicValue } from '../objects/public-half.ts';
+import { makeWith, type Template } from '../objects/template.ts';
+import type { Token } from '../token.ts';
+import { type UnwrapMechanism, unwrapBy } from './hybrid-wrap.ts';
+
+const formName = ({ name }: Pick<UnwrapMechanism, 'name'>, keyClass: string): string => `${name}/${keyClass}`;
+
+/** True if C_UnwrapKey needs CKA_VALUE_LEN for secret keys, as far as anybody knows. */
+export const needsLength = (token: Token, wrap: Pick<UnwrapMechanism, 'name' | 'valueLenOnUnwrap'>): boolean =>
+  token.disputedForms.get(formName(wrap, 'secret')) ?? wrap.valueLenOnUnwrap;
+
+/**
+ * `fingerprint`: that of the key in `wrapped`, if it is known. It finds a public half with another id. Throws
+ * CryptokiError.
+ */
+export async function unwrap(
+  token: Token,
+  wrap: UnwrapMechanism,
+  { payload, bytes }: WrappedKey,
+  unwrapping: Handle,
+  template: Template,
+  fingerprint: Fingerprint | null = null,
+): Promise<Handle> {
+  const disputed = {
+    name: formName(wrap, payload?.class ?? ''),
+    isLikely: payload?.class === 'secret' && wrap.valueLenOnUnwrap,
+    read: () => disputedAttribute(token, payload, template, fingerprint),
+  };
+  return await makeWith(
+    token,
+    [template],
+    ([attributes = []]) => unwrapBy(token, wrap, unwrapping, bytes, attributes),
+    disputed,
+  );
+}
+
+/** Returns null if there is no such attribute for this key, or if its value is not known. */
+async function disputedAttribute(
+  token: Token,
+  payload: WrappedKey['payload'],
+  { required }: Template,
+  fingerprint: Fingerprint | null,
+): Promise<Attribute | null> {
+  if (payload?.class === 'secret' && payload.type !== 'des3' && payload.bits > 0)
+    return ulongAttribute(CKA.VALUE_LEN, payload.bits / 8);
+  if (payload?.class !== 'private' || payload.curve === undefined) return null;
+  const id = hexOf(required.find(({ type }) => type === CKA.ID)?.value ?? null);
+  return await nssPublicValue(token, { id, fingerprint }, payload.curve);
+}

@@ -1,0 +1,45 @@
+/**
+ * Finds out whether a device has a curve. PKCS#11 has no list of curves, so the device generates a temporary pair, once
+ * for each curve. Some devices refuse an unknown curve with CKR_CURVE_NOT_SUPPORTED, others with any error about the
+ * template. So the refusal counts only if P-256 works.
+ */
+import type { NamedCurve } from '../../../keys/key-record.ts';
+import { isTemplateRefusal, isUnable } from '../module/ckr-errors.ts';
+import { CKM } from '../module/constants.ts';
+import { CryptokiError } from '../module/cryptoki.ts';
+import { makeSessionPair } from '../objects/local-keys.ts';
+import type { Token } from '../token.ts';
+import { discard } from './wrap-probe.ts';
+
+const LACKING = new WeakMap<Token, Map<NamedCurve, Promise<boolean>>>();
+
+/** True only if a test has shown that the device does not have the curve. */
+export function lacksCurve(token: Token, curve: NamedCurve): Promise<boolean> {
+  if (!token.isProbing || !token.mechanisms.has(CKM.EC_KEY_PAIR_GEN)) return Promise.resolve(false);
+  const results = LACKING.get(token) ?? new Map<NamedCurve, Promise<boolean>>();
+  LACKING.set(token, results);
+  const result = results.get(curve) ?? probe(token, curve);
+  results.set(curve, result);
+  result.catch(() => results.delete(curve));
+  return result;
+}
+
+async function probe(token: Token, curve: NamedCurve): Promise<boolean> {
+  return curve !== 'P-256' && (await refuses(token, curve)) && !(await refuses(token, 'P-256'));
+}
+
+async function refuses(token: Token, curve: NamedCurve): Promise<boolean> {
+  try {
+    const pair = await makeSessionPair(token, curve);
+    await discard(token, pair.publicKey);
+    await discard(token, pair.privateKey);
+    return false;
+  } catch (error) {
+    if (!(error instanceof CryptokiError)) throw error;
+    return isUnable(error) || isTemplateRefusal(error);
+  }
+}
+
+/** For plans: says that the device lacks the curve, and what to do. */
+export const missingCurve = (token: Token, curve: NamedCurve): string =>
+  `${token.name} does not have the curve ${curve}; leave out the keys on this curve, or create new keys on another one`;

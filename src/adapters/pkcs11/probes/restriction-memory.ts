@@ -1,0 +1,55 @@
+/**
+ * Remembers which restrictions a token has not given to a new key, so that the next plan blocks such keys before
+ * anything happens. A test with a temporary key cannot show this on every device: some keep an attribute in memory, but
+ * not on the token.
+ */
+import { appendFileSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { KeyClass } from '../../../keys/key-record.ts';
+import type { RestrictionName } from '../../../keys/restrictions.ts';
+import { fileError } from '../../../storage/write-file.ts';
+import type { TokenInfo } from '../module/cryptoki.ts';
+
+export class RestrictionMemory {
+  /** null: nothing is stored, and the memory ends with the connection. */
+  readonly #path: string | null;
+  readonly #token: string;
+  readonly #lost: Set<string>;
+
+  /** `home`: absolute path of the home folder. After an update of its firmware, a token counts as a new one. */
+  constructor(home: string | undefined, { serial, model, firmware }: TokenInfo) {
+    this.#path = home === undefined ? null : join(home, 'lost-restrictions.txt');
+    this.#token = JSON.stringify([serial, model, firmware]);
+    this.#lost = new Set(this.#path === null ? [] : linesOf(this.#path));
+  }
+
+  hasLost(keyClass: KeyClass, name: RestrictionName): boolean {
+    return this.#lost.has(this.#line(keyClass, name));
+  }
+
+  /** Throws `file-unwritable` or a similar KeyferryError if the home folder cannot be written. */
+  add(keyClass: KeyClass, name: RestrictionName): void {
+    const line = this.#line(keyClass, name);
+    if (this.#lost.has(line)) return;
+    this.#lost.add(line);
+    if (this.#path === null) return;
+    try {
+      appendFileSync(this.#path, `${line}\n`, { mode: 0o600 });
+    } catch (error) {
+      throw fileError(error, `${this.#path} cannot be written`);
+    }
+  }
+
+  #line(keyClass: KeyClass, name: RestrictionName): string {
+    return `${this.#token} ${keyClass} ${name}`;
+  }
+}
+
+function linesOf(path: string): readonly string[] {
+  try {
+    return readFileSync(path, 'utf8').split('\n');
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
+    throw fileError(error, `${path} cannot be read`);
+  }
+}

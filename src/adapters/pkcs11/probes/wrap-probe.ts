@@ -1,0 +1,354 @@
+/**
+ * Finds out what the wrapping mechanisms of a module really do. A mechanism number says nothing about hash or padding:
+ * the same number means RFC 5649 in one module and PKCS#5 padding in another. So when a device is opened, it wraps a
+ * temporary key under other temporary keys, and this file unwraps and checks the result. A mechanism that does
+ * something else is not offered. If the device does not allow temporary keys, keyferry trusts the module's list of
+ * mechanisms, except for ambiguous numbers. Each test costs calls to the device. So for a playbook, keyferry tests only
+ * the mechanisms that the playbook can use.
+ */
+import {
+  constants,
+  createCipheriv,
+  createDecipheriv,
+  generateKeyPair,
+  type KeyObject,
+  privateDecrypt,
+} from 'node:crypto';
+import { promisify } from 'node:util';
+import { PROBE_BLOCKS } from '../../../keys/fingerprint.ts';
+import { WRAP_MECHANISMS, type WrapMechanism, type WrapMechanismName } from '../../../keys/wrap-mechanism.ts';
+import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
+import { CKA, CKF_MECHANISM, CKK, CKM, CKO } from '../module/constants.ts';
+import { type Attribute, CryptokiError, type Handle, type Mechanism } from '../module/cryptoki.ts';
+import { withRetry } from '../module/retried-reads.ts';
+import type { WrapRule } from '../profile.ts';
+import type { Token } from '../token.ts';
+import { type KeyWrapFormat, keyWrapFormat } from './key-wrap-format.ts';
+
+export interface ResolvedWrap {
+  readonly name: string;
+  readonly kind: WrapMechanism['kind'];
+  readonly hash?: WrapMechanism['hash'];
+  /**
+   * Wraps or unwraps the key in one call. If `keyWrap` is set, this is the first of two calls: RSA-OAEP for a one-use
+   * AES key.
+   */
+  readonly mechanism: Mechanism;
+  /** The second call: RFC 5649 for the payload, under the one-use key. */
+  readonly keyWrap?: Mechanism;
+  readonly valueLenOnUnwrap: boolean;
+  /** True if a test has confirmed what the mechanism does. */
+  readonly isProven: boolean;
+}
+
+const MECHANISMS: readonly WrapMechanism[] = Object.values(WRAP_MECHANISMS);
+const NAMES = Object.keys(WRAP_MECHANISMS);
+
+/**
+ * Sets `token.wrap` and `token.unwrap`. All temporary objects are destroyed. `named` lists the mechanisms that the
+ * playbook can use; undefined stands for all. If the device lacks one of them, all others are tested too, so that the
+ * error message can say what the device has instead.
+ */
+export async function resolveWrapMechanisms(token: Token, named?: readonly string[]): Promise<void> {
+  const probe = new WrapProbe(token);
+  // Fingerprints of keys that can only wrap need aes-kw.
+  const isNamed = ({ name }: WrapMechanism): boolean => named?.includes(name) !== false || name === 'aes-kw';
+  const isOaep = ({ kind }: WrapMechanism): boolean => kind === 'rsa-oaep';
+  try {
+    for (const mechanism of MECHANISMS) if (isOaep(mechanism) && isNamed(mechanism)) await probe.test(mechanism);
+    // Without any RSA-OAEP, the tests of the AES mechanisms take many more calls.
+    for (const mechanism of MECHANISMS) if (isOaep(mechanism) && !probe.hasOaep) await probe.test(mechanism);
+    for (const mechanism of MECHANISMS) if (isNamed(mechanism)) await probe.test(mechanism);
+    if (named?.some((name) => !probe.wrap.has(name) || !probe.unwrap.has(name)))
+      for (const mechanism of MECHANISMS) await probe.test(mechanism);
+  } finally {
+    await probe.cleanUp();
+  }
+  token.wrap = inOrder(withHybrids(probe.wrap, token.mechanisms.has(CKM.AES_KEY_GEN)));
+  token.unwrap = inOrder(withHybrids(probe.unwrap));
+}
+
+/** Sorts the mechanisms as in WRAP_MECHANISMS, so that messages do not depend on the order of the tests. */
+const inOrder = (resolved: ReadonlyMap<string, ResolvedWrap>): Map<string, ResolvedWrap> =>
+  new Map([...resolved].toSorted(([one], [other]) => NAMES.indexOf(one) - NAMES.indexOf(other)));
+
+const MODULUS_BYTES = 256;
+/** RFC 5649 §3. */
+export const KWP_IV = Buffer.from('a65959a6', 'hex');
+
+let pair: Promise<{ readonly publicKey: KeyObject; readonly privateKey: KeyObject }> | undefined;
+/**
+ * An RSA key pair of this process. A device wraps temporary keys under its public half, and this process opens the
+ * result to see what the mechanism does. All tests of a process share the pair. It protects only keys that exist for
+ * milliseconds.
+ */
+const probePair = () => {
+  pair ??= promisify(generateKeyPair)('rsa', { modulusLength: MODULUS_BYTES * 8 });
+  return pair;
+};
+
+/** The template of a session object with an RSA public key that only wraps. */
+export function wrappingKeyTemplate(publicKey: KeyObject): readonly Attribute[] {
+  const { n = '', e = '' } = publicKey.export({ format: 'jwk' });
+  return [
+    ulongAttribute(CKA.CLASS, CKO.PUBLIC_KEY),
+    ulongAttribute(CKA.KEY_TYPE, CKK.RSA),
+    boolAttribute(CKA.TOKEN, false),
+    boolAttribute(CKA.WRAP, true),
+    { type: CKA.MODULUS, value: new Uint8Array(Buffer.from(n, 'base64url')) },
+    { type: CKA.PUBLIC_EXPONENT, value: new Uint8Array(Buffer.from(e, 'base64url')) },
+  ];
+}
+
+/**
+ * Creates the public half of the probe pair as a session object. The caller destroys it, and may lend its own session.
+ * Throws CryptokiError.
+ */
+export async function importProbeKey(token: Token, ownSession?: Handle): Promise<Handle> {
+  const template = wrappingKeyTemplate((await probePair()).publicKey);
+  const createIn = (session: Handle) => token.module.C_CreateObject(session, template);
+  return await (ownSession === undefined ? token.pool.use(createIn) : createIn(ownSession));
+}
+
+/** `kind` is `rsa-oaep` or the RSA-AES hybrid. */
+export interface RsaFormat {
+  readonly kind: WrapMechanism['kind'];
+  readonly hash: NonNullable<WrapMechanism['hash']>;
+}
+
+/**
+ * Returns the bytes that were wrapped under the probe pair, or null if they have another format. The caller wipes them.
+ */
+export async function openProbe(wrapped: Uint8Array, { kind, hash }: RsaFormat): Promise<Uint8Array | null> {
+  const { privateKey } = await probePair();
+  const oaep = (bytes: Uint8Array): Buffer =>
+    privateDecrypt({ key: privateKey, padding: constants.RSA_PKCS1_OAEP_PADDING, oaepHash: hash }, bytes);
+  try {
+    if (kind === 'rsa-oaep') return oaep(wrapped);
+    // The one-use key must be AES-256, because the name of the hybrid says so and AWS KMS requires it.
+    const oneUse = oaep(wrapped.subarray(0, MODULUS_BYTES));
+    const cipher = createDecipheriv('id-aes256-wrap-pad', oneUse, KWP_IV);
+    oneUse.fill(0);
+    return Buffer.concat([cipher.update(wrapped.subarray(MODULUS_BYTES)), cipher.final()]);
+  } catch {
+    return null;
+  }
+}
+
+/** Returns null if the device refuses the call, or keeps failing it. */
+export async function attempt<T>(call: () => Promise<T>): Promise<T | null> {
+  try {
+    return await withRetry(call);
+  } catch (error) {
+    if (!(error instanceof CryptokiError)) throw error;
+    return null;
+  }
+}
+
+/** If the object cannot be destroyed, it is deleted when its session ends. */
+export async function discard(token: Token, object: Handle): Promise<void> {
+  try {
+    await token.destroy(object);
+  } catch (error) {
+    if (!(error instanceof CryptokiError)) throw error;
+  }
+}
+
+const AMBIGUOUS: ReadonlySet<number> = new Set([CKM.AES_KEY_WRAP_PAD]);
+
+type Verdict = 'proven' | 'other' | 'unknown';
+
+/** Adds each RSA-AES hybrid that the device cannot do in one call, but with two of its other mechanisms. */
+function withHybrids(resolved: ReadonlyMap<string, ResolvedWrap>, canCombine = true): Map<string, ResolvedWrap> {
+  const all = new Map(resolved);
+  const tail = resolved.get('aes-kwp');
+  for (const { name, kind, hash } of MECHANISMS) {
+    const head = resolved.get(`rsa-oaep-${hash}`);
+    if (kind !== 'rsa-aes-kwp' || !canCombine || all.has(name) || head === undefined || tail === undefined) continue;
+    const isProven = head.isProven && tail.isProven;
+    const { valueLenOnUnwrap } = tail;
+    all.set(name, { name, kind, hash, mechanism: head.mechanism, keyWrap: tail.mechanism, valueLenOnUnwrap, isProven });
+  }
+  return all;
+}
+
+class WrapProbe {
+  readonly wrap = new Map<string, ResolvedWrap>();
+  readonly unwrap = new Map<string, ResolvedWrap>();
+  readonly #token: Token;
+  readonly #tested = new Set<string>();
+  /** CKF_… bits by mechanism number. RSA-OAEP has one number for all hashes. */
+  readonly #flags = new Map<number, number>();
+  readonly #made: Handle[] = [];
+  readonly #formats = new Map<number, KeyWrapFormat | 'none' | 'unknown'>();
+  #payload: Promise<{ readonly handle: Handle; readonly ciphertext: Uint8Array } | null> | undefined;
+  #kek: Promise<Handle | null> | undefined;
+  #publicKey: Promise<Handle | null> | undefined;
+  /** RSA-OAEP, once a test has proven it. */
+  #oaep: { readonly mechanism: Mechanism; readonly format: RsaFormat; readonly publicKey: Handle } | undefined;
+  #kekBytes: Promise<Uint8Array | null> | undefined;
+
+  constructor(token: Token) {
+    this.#token = token;
+  }
+
+  /** True if a test has proven RSA-OAEP with some hash. */
+  get hasOaep(): boolean {
+    return this.#oaep !== undefined;
+  }
+
+  /**
+   * Adds the mechanism to `wrap` and `unwrap` if the device has it. A second test of the same mechanism does nothing.
+   */
+  async test(mechanism: WrapMechanism): Promise<void> {
+    const rule = this.#token.profile.wrap[mechanism.name as WrapMechanismName];
+    if (rule === undefined || this.#tested.has(mechanism.name)) return;
+    this.#tested.add(mechanism.name);
+    const resolved = await this.#resolve(mechanism, rule);
+    if (resolved === null) return;
+    const flags = await this.#flagsOf(resolved.mechanism.type);
+    // Some modules set neither flag for a mechanism that works. Then the result of the test counts.
+    const isProvenWithoutFlags = (flags & (CKF_MECHANISM.WRAP | CKF_MECHANISM.UNWRAP)) === 0 && resolved.isProven;
+    if (isProvenWithoutFlags || (flags & CKF_MECHANISM.WRAP) !== 0) this.wrap.set(mechanism.name, resolved);
+    if (isProvenWithoutFlags || (flags & CKF_MECHANISM.UNWRAP) !== 0) this.unwrap.set(mechanism.name, resolved);
+  }
+
+  async #flagsOf(number: number): Promise<number> {
+    const { module, info } = this.#token;
+    const flags = this.#flags.get(number) ?? (await module.C_GetMechanismInfo(info.slot, number)).flags;
+    this.#flags.set(number, flags);
+    return flags;
+  }
+
+  async #resolve(descriptor: WrapMechanism, rule: WrapRule): Promise<ResolvedWrap | null> {
+    for (const number of rule.numbers) {
+      if (!this.#token.mechanisms.has(number)) continue;
+      const mechanism: Mechanism =
+        rule.oaep === undefined ? { type: number } : { type: number, parameter: { kind: 'oaep', ...rule.oaep } };
+      const verdict = this.#token.isProbing ? await this.#judge(descriptor, mechanism) : 'unknown';
+      const isAmbiguous = AMBIGUOUS.has(number) || rule.onlyIfProven?.includes(number) === true;
+      const needsProof = isAmbiguous || descriptor.kind === 'rsa-aes-kwp';
+      if (verdict === 'other' || (verdict === 'unknown' && needsProof)) continue;
+      return {
+        name: descriptor.name,
+        kind: descriptor.kind,
+        hash: descriptor.hash,
+        mechanism,
+        valueLenOnUnwrap: rule.valueLenOnUnwrap,
+        isProven: verdict === 'proven',
+      };
+    }
+    return null;
+  }
+
+  async #judge(descriptor: WrapMechanism, mechanism: Mechanism): Promise<Verdict> {
+    const { kind, hash } = descriptor;
+    if (hash !== undefined) return await this.#judgeRsa(mechanism, { kind, hash });
+    const format = this.#formats.get(mechanism.type) ?? (await this.#format(mechanism));
+    this.#formats.set(mechanism.type, format);
+    if (format === 'unknown') return 'unknown';
+    return format === descriptor.kind ? 'proven' : 'other';
+  }
+
+  async #judgeRsa(mechanism: Mechanism, format: RsaFormat): Promise<Verdict> {
+    const payload = await this.#payloadKey();
+    if (payload === null) return 'unknown';
+    this.#publicKey ??= attempt(() => importProbeKey(this.#token));
+    const publicKey = await this.#publicKey;
+    if (publicKey === null) return 'unknown';
+    // Some modules keep objects that were created with CKA_TOKEN=false, so every object is destroyed.
+    if (!this.#made.includes(publicKey)) this.#made.push(publicKey);
+    const { module, pool } = this.#token;
+    const wrapped = await attempt(() =>
+      pool.use((session) => module.C_WrapKey(session, mechanism, publicKey, payload.handle)),
+    );
+    if (wrapped === null) return 'other';
+    const keyBytes = await openProbe(wrapped, format);
+    if (keyBytes === null || !isKeyOf(keyBytes, payload.ciphertext)) return 'other';
+    if (format.kind === 'rsa-oaep') this.#oaep ??= { mechanism, format, publicKey };
+    return 'proven';
+  }
+
+  async #format(mechanism: Mechanism): Promise<KeyWrapFormat | 'none' | 'unknown'> {
+    this.#kek ??= this.#generate([
+      boolAttribute(CKA.WRAP, true),
+      boolAttribute(CKA.DECRYPT, true),
+      boolAttribute(CKA.EXTRACTABLE, true),
+    ]);
+    const kek = await this.#kek;
+    const payload = await this.#payloadKey();
+    if (kek === null || payload === null) return 'unknown';
+    const { module, pool } = this.#token;
+    const wrapped = await attempt(() =>
+      pool.use((session) => module.C_WrapKey(session, mechanism, kek, payload.handle)),
+    );
+    if (wrapped === null) return 'none';
+    this.#kekBytes ??= this.#takeOut(kek);
+    const kekBytes = await this.#kekBytes;
+    const decryptBlock = async (block: Uint8Array): Promise<Uint8Array> =>
+      kekBytes === null
+        ? await pool.use((session) => module.decrypt(session, { type: CKM.AES_ECB }, kek, block))
+        : createDecipheriv('aes-128-ecb', kekBytes, null).setAutoPadding(false).update(block);
+    const read = await attempt(() => keyWrapFormat(wrapped, 16, decryptBlock));
+    if (read === null) return 'unknown';
+    return read.format !== null && isKeyOf(read.key, payload.ciphertext) ? read.format : 'none';
+  }
+
+  /**
+   * Returns the bytes of the temporary wrapping key, which saves 24 calls for each format, or null if the device does
+   * not wrap it under RSA.
+   */
+  async #takeOut(kek: Handle): Promise<Uint8Array | null> {
+    if (this.#oaep === undefined) return null;
+    const { mechanism, format, publicKey } = this.#oaep;
+    const { module, pool } = this.#token;
+    const wrapped = await attempt(() => pool.use((session) => module.C_WrapKey(session, mechanism, publicKey, kek)));
+    return wrapped === null ? null : await openProbe(wrapped, format);
+  }
+
+  #payloadKey(): Promise<{ readonly handle: Handle; readonly ciphertext: Uint8Array } | null> {
+    this.#payload ??= (async () => {
+      const handle = await this.#generate([boolAttribute(CKA.ENCRYPT, true), boolAttribute(CKA.EXTRACTABLE, true)]);
+      if (handle === null) return null;
+      const { module, pool } = this.#token;
+      const ciphertext = await attempt(() =>
+        pool.use((session) => module.encrypt(session, { type: CKM.AES_ECB }, handle, PROBE_BLOCKS)),
+      );
+      return ciphertext === null ? null : { handle, ciphertext };
+    })();
+    return this.#payload;
+  }
+
+  async #generate(usage: readonly Attribute[]): Promise<Handle | null> {
+    const { module, pool, mechanisms } = this.#token;
+    if (!mechanisms.has(CKM.AES_KEY_GEN) || !mechanisms.has(CKM.AES_ECB)) return null;
+    const template = [
+      ulongAttribute(CKA.CLASS, CKO.SECRET_KEY),
+      ulongAttribute(CKA.KEY_TYPE, CKK.AES),
+      ulongAttribute(CKA.VALUE_LEN, 16),
+      boolAttribute(CKA.TOKEN, false),
+      boolAttribute(CKA.PRIVATE, true),
+      boolAttribute(CKA.SENSITIVE, true),
+      ...usage,
+    ];
+    const handle = await attempt(() =>
+      pool.use((session) => module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, template)),
+    );
+    if (handle !== null) this.#made.push(handle);
+    return handle;
+  }
+
+  async cleanUp(): Promise<void> {
+    (await this.#kekBytes)?.fill(0);
+    // One after the other, because each call at the same time would open another session.
+    for (const handle of this.#made) await discard(this.#token, handle);
+  }
+}
+
+/** True if `key` is the AES-128 key that encrypted the probe blocks to `ciphertext`. Wipes `key`. */
+function isKeyOf(key: Uint8Array, ciphertext: Uint8Array): boolean {
+  if (key.length !== 16) return false;
+  const actual = createCipheriv('aes-128-ecb', key, null).setAutoPadding(false).update(PROBE_BLOCKS);
+  key.fill(0);
+  return actual.equals(ciphertext);
+}

@@ -1,0 +1,372 @@
+/**
+ * The command `evidence`: writes a signed folder about a run or a whole migration for an auditor, and checks such a
+ * folder. It needs no device.
+ */
+import { createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 'node:crypto';
+import { existsSync, readdirSync, statSync } from 'node:fs';
+import { join, resolve, sep } from 'node:path';
+import { quoted } from '../../encoding/shell-word.ts';
+import { Interruption } from '../../errors/interruption.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { Journal } from '../../journal/journal.ts';
+import { lockRun } from '../../journal/run-lock.ts';
+import { refreshRun } from '../../journal/run-store.ts';
+import { openJournal } from '../../journal/sqlite/sqlite-journal.ts';
+import type { Secret } from '../../keys/secret.ts';
+import { EVIDENCE_CURVES, keyProblem, MAX_SIGNATURE_BYTES, signatureBytes } from '../../keys/signing-key.ts';
+import { secretReference } from '../../playbook/inputs.ts';
+import { resolveSecret } from '../../playbook/resolve-secret.ts';
+import { AllRuns } from '../../report/all-runs.ts';
+import {
+  type JournalProof,
+  LIST,
+  runFiles,
+  SIGNATURE,
+  type Subject,
+  subjectOfRun,
+  timeStampRequest,
+  withList,
+} from '../../report/evidence.ts';
+import { checkEvidence } from '../../report/evidence-check.ts';
+import {
+  type MigrationState,
+  migrationFiles,
+  type OpenRun,
+  stateOf,
+  subjectOfMigration,
+} from '../../report/evidence-of-migration.ts';
+import { isOver, type RunRecord, readRunRecord } from '../../report/run-record.ts';
+import { findRun, runsIn } from '../../session/find-run.ts';
+import { knownRuns, overviewIn } from '../../session/read-ledger.ts';
+import { readRun } from '../../session/read-run.ts';
+import { openHome } from '../../storage/home.ts';
+import { pemFrom, readNamedFile, readRegularFile } from '../../storage/read-file.ts';
+import { requireTrustworthy } from '../../storage/trusted-file.ts';
+import { type NewFile, writeWholeFile, writeWholeFolder } from '../../storage/write-file.ts';
+import type { CommonOptions, Shell } from '../shell.ts';
+import { escapeControls } from '../terminal/display-width.ts';
+import { canAsk } from '../terminal/prompt.ts';
+import { quantity } from '../terminal/quantities.ts';
+import { createScreen } from '../terminal/screen.ts';
+import { promptSecret } from '../terminal/secret-prompt.ts';
+
+export interface EvidenceOptions {
+  readonly all?: boolean;
+  readonly key?: string;
+  readonly passphrase?: string;
+  readonly out?: string;
+  readonly signature?: string;
+  readonly timeStamp?: string;
+}
+
+export async function evidence(
+  shell: Shell,
+  requestedRun: string | undefined,
+  options: CommonOptions & EvidenceOptions,
+): Promise<number> {
+  const { key: keyFile, out, signature, timeStamp } = options;
+  if (keyFile === undefined || out === undefined) throw missing(out === undefined ? '--out <FOLDER>' : '--key <FILE>');
+  if (options.all && requestedRun !== undefined)
+    throw new KeyferryError('usage', '--all covers every run, so it cannot be combined with the name of a run.');
+  const key = await readKey(shell, keyFile, options.passphrase);
+  const run = options.all ? null : await findRun(options.home, requestedRun);
+  const folder = resolve(out);
+  if (signature !== undefined) await addSignature(signature, { folder, run, key });
+  const assignment = { home: options.home, folder, run, key, timeStamp };
+  const state = signature === undefined ? await writeEvidence(shell, assignment) : null;
+  const isSigned = key.type === 'private' || signature !== undefined;
+  const screen = createScreen(shell.io);
+  if (options.json) {
+    await screen.json({ run, folder, isSigned, ...state });
+    return 0;
+  }
+  for (const line of state?.checks ?? []) await screen.result(escapeControls(line));
+  for (const line of [...(state?.warnings ?? []), ...(state?.overrides ?? [])])
+    await screen.result(screen.styles.yellow(escapeControls(line)));
+  const shownOut = escapeControls(out);
+  if (isSigned) {
+    const isPublic = key.type === 'public' ? '-pubin ' : '';
+    await screen.result(`Evidence of ${nameOf(run)} is in ${shownOut}, signed.`);
+    await screen.result('Give the auditor your public key too, but not together with the folder:');
+    await screen.text(`  openssl pkey ${isPublic}-in ${quoted(keyFile)} -pubout -out operator.pub\n`);
+    await screen.next(`evidence verify ${quoted(out)} --key operator.pub`);
+  } else {
+    await screen.result(`Evidence of ${nameOf(run)} is in ${shownOut}. It is not signed yet.`);
+    await screen.result(`Sign ${shownOut}/${LIST} with the private key: SHA-256 with RSA (PKCS #1 v1.5) or ECDSA.`);
+    await screen.next(`evidence ${run ?? '--all'} --key ${quoted(keyFile)} --out ${quoted(out)} --signature FILE`);
+  }
+  if (timeStamp !== undefined)
+    await screen.result(
+      `Send ${escapeControls(timeStamp)} to a time-stamp authority, and save its answer as ${shownOut}/${LIST}.tsr.`,
+    );
+  return 0;
+}
+
+interface Assignment {
+  /** Absolute path. */
+  readonly folder: string;
+  /** Null for the whole migration. */
+  readonly run: string | null;
+  readonly key: KeyObject;
+}
+
+const nameOf = (run: string | null): string => (run === null ? 'the whole migration' : `run ${run}`);
+
+async function writeEvidence(
+  shell: Shell,
+  { home, folder, run, key, timeStamp }: Assignment & { readonly home: string; readonly timeStamp?: string },
+): Promise<MigrationState | null> {
+  requireUnused(folder, timeStamp);
+  const write = (files: AsyncIterable<NewFile>, subject: Subject): Promise<void> =>
+    writeFolder(shell, folder, withSignature(withList(files, subject, Date.now()), key));
+  try {
+    const state = run === null ? await writeMigration(home, write) : await writeRun(home, run, write);
+    if (timeStamp === undefined) return state;
+    const request = timeStampRequest(readRegularFile(join(folder, LIST)));
+    await writeWholeFile(timeStamp, request, { replace: false, mode: 0o644 });
+    return state;
+  } catch (error) {
+    if (error instanceof KeyferryError || !(error instanceof Error) || !('code' in error)) throw error;
+    throw new KeyferryError('output-unwritable', `The evidence cannot be written: ${error.message}`, {
+      hint: 'Choose another folder with --out, or free some space.',
+      cause: error,
+    });
+  }
+}
+
+type Write = (files: AsyncIterable<NewFile>, subject: Subject) => Promise<void>;
+
+async function writeRun(home: string, run: string, write: Write): Promise<null> {
+  // This comes first, because the lock would make the run look as if it were still at work.
+  const whole = await overviewIn(home);
+  const { record, proof, close } = await openFinishedRun(home, run);
+  await write(runFiles(record, proof, whole), subjectOfRun(proof)).finally(close);
+  return null;
+}
+
+/** Nobody can change the journal until `close` is called. Rejects with `run-held` if a process works on the run. */
+async function openFinishedRun(home: string, run: string): Promise<OpenRun> {
+  const dir = await (await openHome(home)).runDir(run);
+  await refreshRun(dir, run);
+  const lock = await lockRun(dir, run);
+  let journal: Journal | undefined;
+  const close = async (): Promise<void> => {
+    try {
+      await journal?.close();
+    } finally {
+      lock.release();
+    }
+  };
+  try {
+    journal = await openJournal({ dir, run, readOnly: true });
+    const record = readRunRecord(journal, false);
+    requireFinished(record);
+    const { entries, head } = await journal.verifyChain();
+    return { record, proof: { run, plan: record.plan.digest, entries, hash: head }, close };
+  } catch (error) {
+    await close();
+    throw error;
+  }
+}
+
+function requireFinished({ run, state }: RunRecord): void {
+  if (!isOver(state))
+    throw new KeyferryError('run-unfinished', `Run ${run} is not finished (${state}). Nothing was written.`);
+}
+
+async function writeMigration(home: string, write: Write): Promise<MigrationState> {
+  const all = new AllRuns();
+  const known = await knownRuns(home, (record) => all.add(record));
+  if (known.unreadable.length > 0)
+    throw new KeyferryError('journal-damaged', `${known.unreadable.join(' ')} Nothing was written.`, {
+      hint: 'Restore what cannot be read from a backup of the state directory, or write the evidence of single runs.',
+    });
+  if (known.records.length + known.ledger.checks.size === 0) await findRun(home);
+  known.records.forEach(requireFinished);
+  const state = stateOf(known);
+  const openRun = (run: string): Promise<OpenRun> => openFinishedRun(home, run);
+  await write(migrationFiles({ home, known, all, state, openRun }), subjectOfMigration(state));
+  return state;
+}
+
+/**
+ * If `key` is a private key, signs the list with it. If it is a public key, the operator signs the list later, for
+ * example with an HSM.
+ */
+async function* withSignature(files: AsyncIterable<NewFile>, key: KeyObject): AsyncIterable<NewFile> {
+  for await (const file of files) {
+    yield file;
+    if (file.name === LIST && key.type === 'private')
+      yield { name: SIGNATURE, content: sign('sha256', Buffer.from(file.content), key) };
+  }
+}
+
+/** After Ctrl-C, waits until the unfinished folder is deleted. */
+async function writeFolder({ interrupts }: Shell, folder: string, files: AsyncIterable<NewFile>): Promise<void> {
+  let isInterrupted = false;
+  async function* untilInterrupted(): AsyncIterable<NewFile> {
+    for await (const file of files) {
+      if (isInterrupted) throw new Interruption();
+      yield file;
+    }
+  }
+  const writing = writeWholeFolder(folder, untilInterrupted());
+  const release = interrupts.onInterrupt(async () => {
+    isInterrupted = true;
+    await writing.catch(() => undefined);
+  });
+  await writing.finally(release);
+}
+
+/** Existing evidence is never replaced, because somebody may rely on it. Only an empty folder may be used again. */
+function requireUnused(folder: string, timeStamp: string | undefined): void {
+  const isUsed = existsSync(folder) && !(statSync(folder).isDirectory() && readdirSync(folder).length === 0);
+  const used = isUsed ? folder : timeStamp !== undefined && existsSync(timeStamp) ? timeStamp : null;
+  if (used !== null)
+    throw new KeyferryError('file-unreadable', `${used} already exists and was left as it is.`, {
+      hint: 'Choose another name, or move the old folder or file away.',
+    });
+  if (timeStamp !== undefined && resolve(timeStamp).startsWith(`${folder}${sep}`))
+    throw new KeyferryError('usage', 'The time-stamp request must not be in the folder with the evidence.', {
+      hint: 'Name a file outside the folder. Only the answer of the authority belongs into the folder.',
+    });
+}
+
+/**
+ * Adds a signature that was created outside keyferry, for example with an HSM. First checks the whole folder with this
+ * signature.
+ */
+async function addSignature(file: string, { folder, run, key }: Assignment): Promise<void> {
+  const signature = signatureBytes(readNamedFile(file, 'The file', MAX_SIGNATURE_BYTES));
+  if (signature === null)
+    throw new KeyferryError('file-unreadable', `${file} is empty or too long for a signature. Nothing was changed.`);
+  if (existsSync(join(folder, SIGNATURE)))
+    throw new KeyferryError('file-unreadable', `The evidence in ${folder} is already signed. Nothing was changed.`, {
+      hint: `VERIFY.txt in that folder says how a witness adds a signature.`,
+    });
+  const bytes = opensslSignature(readNamedFile(join(folder, LIST)), signature, key);
+  const checked = await checkEvidence(folder, key, bytes);
+  if (checked.run !== run)
+    throw new KeyferryError('usage', `${folder} is the evidence of ${nameOf(checked.run)}, not of ${nameOf(run)}.`);
+  await writeWholeFile(join(folder, SIGNATURE), bytes, { replace: false });
+}
+
+/**
+ * Many HSMs return an ECDSA signature as two numbers of equal length (PKCS #11 v3.0 §2.3.1). `openssl` needs them as
+ * DER (RFC 3279 §2.2.3).
+ */
+function opensslSignature(list: Uint8Array, signature: Uint8Array, key: KeyObject): Uint8Array {
+  if (key.asymmetricKeyType !== 'ec' || !verify('sha256', list, { key, dsaEncoding: 'ieee-p1363' }, signature))
+    return signature;
+  const half = signature.length / 2;
+  const numbers = [signature.subarray(0, half), signature.subarray(half)].flatMap((number) => {
+    const digits = number.subarray(number.findIndex((byte) => byte !== 0));
+    // A leading zero keeps the number positive.
+    const content = (digits[0] ?? 0) > 0x7f ? [0, ...digits] : [...digits];
+    return [0x02, content.length, ...content];
+  });
+  return Uint8Array.from([0x30, ...(numbers.length > 0x7f ? [0x81] : []), numbers.length, ...numbers]);
+}
+
+export async function verifyEvidence(
+  shell: Shell,
+  folder: string,
+  options: CommonOptions & Pick<EvidenceOptions, 'key'> & { readonly withJournal: boolean },
+): Promise<number> {
+  if (options.key === undefined) throw missing('--key <FILE>');
+  const checked = await checkEvidence(folder, readPublicKey(options.key));
+  const { run, proofs, files, approvals, signature, others } = checked;
+  for (const proof of options.withJournal ? proofs : []) await compareJournal(options.home, proof);
+  const runs = proofs.map((proof) => proof.run);
+  const isWhole = run === null;
+  const laterRuns =
+    isWhole && options.withJournal ? (await runsIn(options.home)).filter((id) => !runs.includes(id)) : undefined;
+  const screen = createScreen(shell.io);
+  if (options.json) {
+    await screen.json({ run, signature, files, approvals, others, ...(isWhole ? { runs, laterRuns } : {}) });
+    return 0;
+  }
+  const signed = approvals === 0 ? '' : `, with ${quantity(approvals, 'valid approval')}`;
+  await screen.result(
+    `${screen.styles.green('Valid:')} the owner of the key signed all ${files} files about ${nameOf(run)}${signed}.`,
+  );
+  if (options.withJournal)
+    await screen.result(
+      `The ${isWhole ? 'journals in the state directory match' : 'journal in the home folder matches'} the evidence.`,
+    );
+  if (laterRuns?.length) await screen.result(`These runs are not in the evidence: ${laterRuns.join(', ')}.`);
+  if (others.length > 0)
+    await screen.result(`Not checked with this key: ${others.join(', ')}. VERIFY.txt says how to check them.`);
+  return 0;
+}
+
+/**
+ * Rejects unless the journal contains the entry that the evidence names as the last one. Newer entries are allowed, for
+ * example from `keyferry verify`.
+ */
+async function compareJournal(home: string, { run, entries, hash }: JournalProof): Promise<void> {
+  await readRun(home, run, async (journal) => {
+    await journal.verifyChain();
+    for (const entry of journal.entries()) if (entry.seq === entries && entry.hash === hash) return;
+    throw new KeyferryError('evidence-altered', `The evidence does not match the journal of run ${run} in ${home}.`);
+  });
+}
+
+/** Reads a PEM file with a private key, or with only the public key if the private key is stored elsewhere. */
+async function readKey(shell: Shell, path: string, passphrase: string | undefined): Promise<KeyObject> {
+  const pem = pemFrom(readNamedFile(path));
+  const key = pem.includes('PRIVATE KEY-----')
+    ? await readPrivateKey(shell, path, { pem, passphrase })
+    : readPublicKey(path);
+  const problem = keyProblem(key, EVIDENCE_CURVES);
+  if (problem === null) return key;
+  throw new KeyferryError('usage', `The key in ${path} cannot sign evidence: ${problem}.`, {
+    hint: 'Name another key with --key.',
+  });
+}
+
+async function readPrivateKey(
+  { io, interrupts }: Shell,
+  path: string,
+  { pem, passphrase = 'prompt' }: { readonly pem: string; readonly passphrase?: string },
+): Promise<KeyObject> {
+  requireTrustworthy(path, { isSecret: true });
+  if (pem.includes('OPENSSH PRIVATE KEY'))
+    throw new KeyferryError(
+      'file-unreadable',
+      `The private key in ${path} has the form of ssh-keygen, which cannot be read.`,
+      {
+        hint: `Write a copy in another form: cp ${path} ${path}.pem && ssh-keygen -p -m PKCS8 -f ${path}.pem`,
+      },
+    );
+  let secret: Secret | undefined;
+  if (pem.includes('ENCRYPTED')) {
+    const reference = secretReference(passphrase, `Passphrase of ${path}`);
+    if (reference === undefined || ('prompt' in reference && !canAsk(io)))
+      throw new KeyferryError('secret-unavailable', `The key in ${path} needs a passphrase.`, {
+        hint: 'Say where keyferry finds the passphrase: --passphrase env:VAR, file:PATH or prompt.',
+      });
+    const prompt = (question: string) => promptSecret(io, interrupts, question);
+    secret = await resolveSecret(reference, { env: io.env, prompt });
+  }
+  try {
+    return createPrivateKey({ key: pem, passphrase: secret?.reveal() });
+  } catch (cause) {
+    const what = secret === undefined ? 'is damaged' : 'is damaged, or the passphrase is wrong';
+    throw new KeyferryError('file-unreadable', `The private key in ${path} ${what}.`, { cause });
+  }
+}
+
+function readPublicKey(path: string): KeyObject {
+  try {
+    return createPublicKey(pemFrom(readNamedFile(path)));
+  } catch (cause) {
+    if (cause instanceof KeyferryError) throw cause;
+    throw new KeyferryError('file-unreadable', `${path} is not a public key in PEM format.`, {
+      hint: 'The operator creates this file with: openssl pkey -in operator.pem -pubout -out operator.pub',
+      cause,
+    });
+  }
+}
+
+const missing = (option: string): KeyferryError => new KeyferryError('usage', `Option '${option}' is missing.`);

@@ -1,0 +1,47 @@
+/**
+ * The command `keys`: lists the keys of a device. It computes no fingerprints. Computing the check values (KCV) uses
+ * each key once.
+ */
+
+import type { KeyRecord } from '../../keys/key-record.ts';
+import { compareLocators, keyScope } from '../../plan/sources.ts';
+import { listedRecord } from '../../plan-model/digest.ts';
+import { compileKeyCondition } from '../../playbook/condition.ts';
+import { deviceOpener, namedDevice, openDevices, readDevices } from '../../session/open-devices.ts';
+import type { CommonOptions, Shell } from '../shell.ts';
+import { createScreen } from '../terminal/screen.ts';
+import { keysView } from '../views/keys-view.ts';
+
+export interface KeysOptions {
+  readonly where?: string;
+  readonly kcv: boolean;
+}
+
+export async function keys(shell: Shell, name: string, options: CommonOptions & KeysOptions): Promise<number> {
+  const settings = namedDevice(await readDevices(shell, options), name);
+  const condition = options.where === undefined ? null : compileKeyCondition(options.where);
+  const matchesWhere = (record: KeyRecord): boolean => condition === null || condition(keyScope(record, name));
+  const open = await deviceOpener(shell, { options, sessions: 4 });
+  const { devices, close } = await openDevices(shell, new Map([[name, settings]]), open);
+  try {
+    const device = devices.get(name)?.device;
+    if (device === undefined) throw new Error(`device "${name}" was opened and is not there`);
+    const records: KeyRecord[] = [];
+    const display = await shell.showReading('keys');
+    try {
+      let count = 0;
+      for await (const batch of device.inventory({ kcv: options.kcv })) {
+        for (const record of batch) if (matchesWhere(record)) records.push(listedRecord(record));
+        count += batch.length;
+        display.show(count, null);
+      }
+    } finally {
+      display.stop();
+    }
+    records.sort((a, b) => compareLocators(a.locator, b.locator));
+    await keysView(createScreen(shell.io), options.json).show(records);
+    return 0;
+  } finally {
+    await close();
+  }
+}

@@ -1,0 +1,168 @@
+/** The command `plan`: reads the devices and shows what a run would do with every key, and why. It changes nothing. */
+
+import { quoted } from '../../encoding/shell-word.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { makePlan } from '../../plan/make-plan.ts';
+import { readPlanFile, writePlanFile } from '../../plan/plan-file.ts';
+import type { Plan, PlanHead } from '../../plan-model/model.ts';
+import type { BoundPlaybook } from '../../session/bound-playbook.ts';
+import { bindPlaybook } from '../../session/bound-playbook.ts';
+import { readPlaybook } from '../../session/named-playbook.ts';
+import { packageVersion } from '../../session/package-files.ts';
+import { loadAdapters } from '../../session/registry.ts';
+import type { CommonOptions, Shell } from '../shell.ts';
+import { createScreen, resultLines, type Screen } from '../terminal/screen.ts';
+import { showOpenHandovers } from '../views/open-handovers.ts';
+import { planView } from '../views/plan-view.ts';
+import { showUnfinishedRuns } from '../views/unfinished-runs.ts';
+import { writeReport } from './report.ts';
+
+export interface PlanOptions {
+  readonly out?: string;
+  readonly force: boolean;
+  readonly fingerprint: boolean;
+  readonly items: boolean;
+  /** The path of an HTML file to which the plan is also written. */
+  readonly html?: string;
+  /** `html`: only the page is written, to `out` or to stdout. */
+  readonly format?: 'html';
+  /** Set by `run --dry-run`. Absent: the playbook's concurrency. */
+  readonly concurrency?: number;
+}
+
+export const isBlocked = (head: PlanHead): boolean => head.summary.block > 0 || head.blocks.length > 0;
+
+/** True if every step that changes something does so on a simulated device. Files count as real. */
+export function changesOnlySimulators(head: PlanHead): boolean {
+  const simulated = new Set(head.devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name));
+  const { prepare, canary, each, afterEach = [], finally: last } = head;
+  return [...prepare, ...(canary ? [canary] : []), ...each, ...afterEach, ...last].every(
+    ({ effect, device }) => effect === 'read' || simulated.has(device),
+  );
+}
+
+export async function planFor(
+  shell: Shell,
+  bound: BoundPlaybook,
+  options: { readonly fingerprint: boolean; readonly json: boolean; readonly override?: string },
+): Promise<Plan> {
+  const nouns = bound.playbook.over?.kind === 'files' ? 'files' : 'keys';
+  const display = await shell.showReading(nouns);
+  try {
+    return await makePlan({
+      playbook: bound.playbook,
+      inputs: bound.inputs,
+      devices: bound.devices,
+      approvers: bound.approvers,
+      ledger: bound.ledger,
+      override: options.override,
+      onInventory: (keys) => {
+        bound.inventory.keys = keys;
+      },
+      openFolders: bound.openFolders,
+      lookAround: bound.lookAround,
+      fingerprint: options.fingerprint,
+      version: packageVersion(),
+      onProgress: display.show,
+    });
+  } finally {
+    display.stop();
+  }
+}
+
+export async function runPlan(shell: Shell, file: string, options: CommonOptions & PlanOptions): Promise<number> {
+  const bound = await bindPlaybook(shell, await readPlaybook(file), {
+    options,
+    concurrency: options.concurrency ?? null,
+    secrets: 'unused',
+  });
+  try {
+    const plan = await planFor(shell, bound, options);
+    const screen = createScreen(shell.io);
+    if (options.format === 'html') return await onlyPage(screen, plan, options.out);
+    if (options.out !== undefined) {
+      await writePlanFile(options.out, plan, { force: options.force });
+    }
+    await planView(screen, { isJson: options.json, allItems: options.items }).show(plan);
+    if (options.out !== undefined && !options.json)
+      await screen.note(
+        `Plan written to ${options.out}. Run it with: keyferry ${runOf(options.out, bound, plan, shell)}`,
+      );
+    await writePage(screen, plan, options.html);
+    await showUnfinishedRuns(shell, plan, options);
+    if (!options.json) {
+      await showOtherRoutes(screen, plan, bound);
+      await showOpenHandovers(screen, options.home);
+    }
+    return isBlocked(plan.head) ? 3 : 0;
+  } finally {
+    await bound.close();
+  }
+}
+
+/**
+ * Returns the command that runs a plan file. The file has the devices and inputs, but no secrets and no permissions.
+ */
+function runOf(file: string, { playbook }: BoundPlaybook, { head }: Plan, { io }: Shell): string {
+  const given = io.secretInputs ?? '';
+  const missing = Object.keys(playbook.inputs).filter(
+    (name) => playbook.inputs[name]?.type === 'secret' && !new RegExp(` -i '?${name}=`).test(given),
+  );
+  return [
+    `run ${quoted(file.startsWith('-') ? `./${file}` : file)}${given}`,
+    ...missing.map((name) => `-i ${name}=prompt`),
+    ...(head.override === undefined ? [] : [`--override ${quoted(head.override)}`]),
+    ...(head.exposesPlaintext ? ['--allow-plaintext'] : []),
+  ].join(' ');
+}
+
+/**
+ * If some keys cannot leave their device, but the vendor's tools may copy them to the other one, shows the command that
+ * says how.
+ */
+async function showOtherRoutes(screen: Screen, plan: Plan, { playbook, devices }: BoundPlaybook): Promise<void> {
+  const source = playbook.over?.kind === 'keys' ? devices.get(playbook.over.from)?.settings : undefined;
+  const target = [...devices.values()].find(
+    ({ settings }) => settings.adapter === source?.adapter && settings.name !== source.name,
+  );
+  const isHeld = plan.items.some(
+    ({ action, source: item }) => action === 'skip' && item.kind === 'key' && !item.record.exportable,
+  );
+  if (source === undefined || target === undefined || !isHeld) return;
+  const adapters = await loadAdapters((name) => name === source.adapter);
+  if (adapters[source.adapter]?.cloning === undefined) return;
+  const command = `survey ${quoted(source.name)} --to ${quoted(target.settings.name)}`;
+  await screen.next(command, 'see whether the tools of the vendor can copy the keys that cannot leave');
+}
+
+export async function showPlan(
+  shell: Shell,
+  file: string,
+  options: CommonOptions & Pick<PlanOptions, 'items' | 'html' | 'format' | 'out'>,
+): Promise<number> {
+  if (options.out !== undefined && options.format === undefined)
+    throw new KeyferryError('usage', '--out needs --format html, because the plan is already in a file.');
+  const plan = await readPlanFile(file);
+  const screen = createScreen(shell.io);
+  if (options.format === 'html') return await onlyPage(screen, plan, options.out);
+  await planView(screen, { isJson: options.json, allItems: options.items }).show(plan);
+  await writePage(screen, plan, options.html);
+  return isBlocked(plan.head) ? 3 : 0;
+}
+
+/** Returns the exit code of the command. */
+async function onlyPage(screen: Screen, plan: Plan, path: string | undefined): Promise<number> {
+  if (path === undefined) await resultLines(screen, (await import('../../report/plan-page.ts')).planPage(plan));
+  else await writePage(screen, plan, path);
+  return isBlocked(plan.head) ? 3 : 0;
+}
+
+async function writePage(screen: Screen, plan: Plan, path: string | undefined): Promise<void> {
+  if (path === undefined) return;
+  const [{ planPage }, { PAGE_START }] = await Promise.all([
+    import('../../report/plan-page.ts'),
+    import('../../report/page.ts'),
+  ]);
+  await writeReport(path, planPage(plan), PAGE_START);
+  await screen.note(`Page written to ${path}`);
+}

@@ -1,0 +1,44 @@
+/**
+ * The command `resume`: continues a run that was interrupted, paused or killed. continue-run.ts takes the run and opens
+ * its devices. Then `resumeRun` in src/workflows/engine.ts decides where the run continues.
+ */
+
+import { findRun, unfinishedRuns } from '../../session/find-run.ts';
+import type { CommonOptions, Shell } from '../shell.ts';
+import { canAsk, choose } from '../terminal/prompt.ts';
+import { continueAndFollow } from '../views/follow-run.ts';
+import { runInWords } from '../views/unfinished-runs.ts';
+
+export interface ResumeCommandOptions {
+  readonly concurrency?: number;
+  readonly wait: boolean;
+}
+
+export async function resume(
+  shell: Shell,
+  requestedRun: string | undefined,
+  options: CommonOptions & ResumeCommandOptions,
+): Promise<number> {
+  const run = requestedRun === undefined ? await chooseRun(shell, options) : await findRun(options.home, requestedRun);
+  return await continueAndFollow(shell, options, {
+    run,
+    mode: 'resume',
+    concurrency: options.concurrency ?? null,
+    wait: options.wait,
+  });
+}
+
+/** With several unfinished runs, the operator chooses. Scripts get the latest one, and a notice about the others. */
+async function chooseRun({ io, notice }: Shell, { home, json }: CommonOptions): Promise<string> {
+  const say = (text: string): Promise<void> => (json ? Promise.resolve() : io.stderr.write(`${text}\n`));
+  const [latest, ...others] = await unfinishedRuns(home, say);
+  if (others.length > 0 && canAsk(io) && !json) {
+    const choiceOf = (record: typeof latest) => ({ run: record.run, title: runInWords(record) });
+    const question = `${others.length + 1} runs are unfinished. Which one do you want to resume?`;
+    return (await choose(io, question, [choiceOf(latest), ...others.map(choiceOf)])).run;
+  }
+  await say(`Resuming run ${latest.run}, the latest unfinished one.`);
+  for (const other of others)
+    await notice(`Run ${runInWords(other)} is unfinished too. To resume it, add its id to the command.`);
+  return latest.run;
+}

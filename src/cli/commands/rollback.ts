@@ -1,0 +1,82 @@
+/**
+ * The command `rollback`: shows which objects of a run will be deleted and which stay, and then deletes them. If the
+ * run is unfinished, it is cancelled first.
+ */
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { nounOf, verbsOf, workOf } from '../../plan-model/work.ts';
+import { isOver } from '../../report/run-record.ts';
+import { takeRun } from '../../session/continue-run.ts';
+import { findRun } from '../../session/find-run.ts';
+import { laterCopies } from '../../session/key-history.ts';
+import { recordOf } from '../../session/read-run.ts';
+import { previewRollback, resumeRun } from '../../workflows/engine.ts';
+import type { CommonOptions, Shell } from '../shell.ts';
+import { withProgress } from '../terminal/progress-display.ts';
+import { confirm } from '../terminal/prompt.ts';
+import { quantity } from '../terminal/quantities.ts';
+import { createScreen } from '../terminal/screen.ts';
+import { continueAndFollow, following } from '../views/follow-run.ts';
+import { rollbackView } from '../views/rollback-view.ts';
+import { changesOnlySimulators } from './plan.ts';
+
+export interface RollbackOptions {
+  readonly yes: boolean;
+  readonly dryRun: boolean;
+  readonly items: boolean;
+  readonly override?: string;
+}
+
+export async function rollback(
+  shell: Shell,
+  requestedRun: string | undefined,
+  options: CommonOptions & RollbackOptions,
+): Promise<number> {
+  const run = await findRun(options.home, requestedRun);
+  // With --yes, nobody confirms the run. Without a name, the latest run could be a different one than the operator
+  // means.
+  if (options.yes && !options.dryRun && (requestedRun === undefined || !run.startsWith(requestedRun))) {
+    throw new KeyferryError('usage', 'With --yes, rollback needs the name of the run. Nothing was changed.', {
+      hint: `If you mean the latest run: keyferry rollback ${run} --yes`,
+    });
+  }
+  const { state, isRollback, counts, plan } = await recordOf(options.home, run);
+  const isEnterYes = changesOnlySimulators(plan);
+  if (!isOver(state) && !isRollback) {
+    if (options.dryRun) {
+      throw new KeyferryError('usage', `Run ${run} has not ended, so there is no plan to roll it back yet.`, {
+        hint: `End it first: keyferry cancel ${run}`,
+      });
+    }
+    const pending =
+      counts.pending === 0 ? '' : ` ${quantity(counts.pending, nounOf(plan))} will not be ${verbsOf(plan).not}.`;
+    if (!options.yes) await confirm(shell.io, `Run ${run} has not ended. Cancel it first?${pending}`, { isEnterYes });
+    const exitCode = await continueAndFollow(shell, options, { run, mode: 'cancel', concurrency: null });
+    if (!isOver((await recordOf(options.home, run)).state)) return exitCode;
+  }
+  return await takeRun(shell, options, { run, concurrency: null, isMoving: true, isAlone: true }, async (taken) => {
+    const ready = { ...taken, override: options.override, laterCopies: await laterCopies(options.home, run) };
+    const view = rollbackView(createScreen(shell.io), {
+      isJson: options.json,
+      allItems: options.items,
+      kind: workOf(plan).undoes,
+      noun: nounOf(plan),
+    });
+    const isShown = !options.json || options.dryRun;
+    const display = await shell.showReading(`${nounOf(plan)}s`);
+    const items = withProgress(await previewRollback(ready), display, counts.total);
+    const { keys, staying } = await view.plan(run, items, isShown);
+    if (keys.length === 0 && staying > 0) {
+      if (options.dryRun) return 3;
+      throw new KeyferryError('plan-blocked', `Nothing of run ${run} can be rolled back. Nothing was changed.`, {
+        hint: `See why: keyferry rollback ${run} --dry-run --items`,
+      });
+    }
+    if (options.dryRun || keys.length === 0) return 0;
+    if (!options.yes) await confirm(shell.io, `Roll back ${quantity(keys.length, nounOf(plan))}?`, { isEnterYes });
+    const result = await following(
+      shell,
+      options,
+    )((observer) => resumeRun({ ...ready, observer, mode: 'rollback', rollback: keys }));
+    return result.exitCode;
+  });
+}

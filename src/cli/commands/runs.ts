@@ -1,0 +1,59 @@
+/**
+ * The commands `runs`, which lists the runs in the home folder, and `runs prune`, which deletes the journals of
+ * finished runs.
+ */
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { isOver, retryable } from '../../report/run-record.ts';
+import { runsIn } from '../../session/find-run.ts';
+import { ledgerIn } from '../../session/read-ledger.ts';
+import { recordOf } from '../../session/read-run.ts';
+import { openHome } from '../../storage/home.ts';
+import type { CommonOptions, Shell } from '../shell.ts';
+import { confirm } from '../terminal/prompt.ts';
+import { createScreen } from '../terminal/screen.ts';
+import { showOpenHandovers } from '../views/open-handovers.ts';
+import type { ListedRun } from '../views/runs-view.ts';
+import { runsView } from '../views/runs-view.ts';
+
+export interface PruneOptions {
+  readonly keep: number;
+  readonly yes: boolean;
+}
+
+async function listedRuns(home: string): Promise<readonly ListedRun[]> {
+  const listed: ListedRun[] = [];
+  for (const run of await runsIn(home)) {
+    try {
+      listed.push({ run, record: await recordOf(home, run), error: null });
+    } catch (error) {
+      if (!(error instanceof KeyferryError)) throw error;
+      listed.push({ run, record: null, error });
+    }
+  }
+  return listed;
+}
+
+export async function list(shell: Shell, options: CommonOptions): Promise<number> {
+  const screen = createScreen(shell.io);
+  await runsView(screen, options.json).show(await listedRuns(options.home));
+  if (!options.json) await showOpenHandovers(screen, options.home);
+  return 0;
+}
+
+/** Deletes no run that `overview`, reports or later plans need, because nobody could say then where its keys are. */
+export async function prune(shell: Shell, options: CommonOptions & PruneOptions): Promise<number> {
+  const home = await openHome(options.home);
+  const over = (await listedRuns(options.home)).filter(
+    ({ record }) => record !== null && isOver(record.state) && !record.isOwned && retryable(record) === 0,
+  );
+  const { neededRuns } = await ledgerIn(options.home);
+  const needed = over.filter(({ run }) => neededRuns.has(run)).length;
+  const old = over
+    .filter(({ run }) => !neededRuns.has(run))
+    .slice(options.keep)
+    .map(({ run }) => run);
+  if (old.length > 0 && !options.yes) await confirm(shell.io, `Delete the records of ${old.length} runs?`);
+  await home.deleteRuns(old);
+  await runsView(createScreen(shell.io), options.json).pruned(old, needed);
+  return 0;
+}

@@ -1,0 +1,443 @@
+/**
+ * Declares the everyday commands: their arguments, options and help. The work of each command is in the file with its
+ * name in this folder. That file is loaded only when the command runs, so that `--help` stays fast.
+ * signature-commands.ts and laboratory-commands.ts declare the other commands. docs/command-line.md is generated from
+ * all three.
+ */
+import { type Command, Option } from 'commander';
+import { assignment, example, listed, optionsOf, type Shell, statement, wholeNumber } from './shell.ts';
+
+/**
+ * Wraps a command as a commander action and stores its exit code. Commander passes the arguments, then the command's
+ * own options, then the command.
+ */
+export const execute =
+  <Given extends readonly unknown[]>(shell: Shell, run: (command: Command, ...given: Given) => Promise<number>) =>
+  async (...passed: readonly unknown[]): Promise<void> => {
+    const command = passed.at(-1) as Command;
+    const { home, journal, trace } = command.optsWithGlobals<{ home: string; journal?: string; trace?: string }>();
+    if (journal !== undefined) await (await import('../journal/run-store.ts')).fetchSharedRuns(home, journal);
+    const work = (): Promise<number> => run(command, ...(passed.slice(0, -2) as unknown as Given));
+    shell.exitCode =
+      trace === undefined ? await work() : await (await import('./trace.ts')).withTrace(trace, command.name(), work);
+  };
+
+const CONCURRENCY = ['--concurrency <N>', "keys that move at once, instead of the playbook's", wholeNumber] as const;
+const OVERRIDE = [
+  '--override <REASON>',
+  'go on although keys or files may be lost; the journal and the evidence record your reason',
+  statement,
+] as const;
+const planFormat = (): Option =>
+  new Option('--format <FORMAT>', 'html: write only the page, to --out FILE or to stdout').choices(['html']);
+const PLAN_PAGE = ['--html <FILE>', 'also write the plan as a page to read, print and sign'] as const;
+const PLAYBOOK_ARGUMENT = 'a file, or the name of a playbook that comes with keyferry, such as hsm-to-hsm';
+export const RUN_ARGUMENT = 'a run, the beginning of its name, or latest (the default)';
+/** The run that all examples use. The commands accept the beginning of a run's id. */
+export const RUN = '20261122-10';
+
+export function addStartCommands(program: Command, shell: Shell): void {
+  program
+    .command('demo')
+    .summary('show a complete migration on simulated devices')
+    .description(
+      'Creates a folder with a devices file and a playbook, fills a simulated HSM with keys, and moves them to another HSM: plan, run, verify.\n' +
+        'Prints the command for each step. No real device is touched.',
+    )
+    .option('-y, --yes', 'do not ask', false)
+    .option('--dir <DIR>', 'the folder to create; a number is added if it exists already', 'keyferry-demo')
+    .addHelpText('after', example('keyferry demo --yes'))
+    .action(execute(shell, async (command) => (await import('./commands/demo.ts')).demo(shell, optionsOf(command))));
+  program
+    .command('init')
+    .summary('write a starter devices file and playbook')
+    .description(
+      'Asks which keys you want to move. Then writes a commented devices file (simulated devices, with an example of real ones) and a playbook.\n' +
+        'Overwrites nothing. Without a terminal, or with --from or --to, it does not ask.',
+    )
+    .argument('[DIR]', 'where to', '.')
+    .option('-y, --yes', 'do not ask; write the files for the first kind of migration', false)
+    .option('--from <ADAPTER>', 'the adapter of the device that has the keys, for example pkcs11')
+    .option('--to <ADAPTER>', 'the adapter of the device that gets the keys')
+    .option(
+      '--host <NAME=HOST>',
+      'the device NAME is on HOST, which ssh can reach (repeatable)',
+      assignment('NAME=HOST'),
+      {},
+    )
+    .addHelpText(
+      'after',
+      example(
+        'keyferry init migration',
+        'keyferry init --from pkcs11 --to pkcs11',
+        'keyferry init --host classic=operator@classic-client',
+      ),
+    )
+    .action(
+      execute(shell, async (command, dir: string) =>
+        (await import('./commands/init.ts')).init(shell, dir, optionsOf(command)),
+      ),
+    );
+}
+
+export function addLookCommands(program: Command, shell: Shell): void {
+  program
+    .command('devices')
+    .summary('check the devices and show what they support')
+    .description(
+      'Logs in to the devices in the devices file and shows what they support. Exit code 7 if a device cannot be used.',
+    )
+    .argument('[NAME...]', 'only these devices')
+    .addHelpText('after', example('keyferry devices', 'keyferry devices --devices lab.yaml --json'))
+    .action(
+      execute(shell, async (command, names: readonly string[]) =>
+        (await import('./commands/devices.ts')).devices(shell, names, optionsOf(command)),
+      ),
+    );
+  program
+    .command('keys')
+    .summary('list the keys of a device and which can be exported')
+    .description("Lists a device's keys: label, id, type, attributes, KCV, and whether each may leave the device.")
+    .argument('<DEVICE>', 'name in the devices file')
+    .option('-w, --where <CEL>', 'only keys for which this expression is true')
+    .option('--no-kcv', 'do not compute check values (KCV), so that no key is used')
+    .addHelpText(
+      'after',
+      example('keyferry keys classic', `keyferry keys classic --where 'key.type == "aes" && key.bits == 256'`),
+    )
+    .action(
+      execute(shell, async (command, device: string) =>
+        (await import('./commands/keys.ts')).keys(shell, device, optionsOf(command)),
+      ),
+    );
+  program
+    .command('survey')
+    .summary('show how every key of a device can move, or how to replace it')
+    .description(
+      "Chooses the best route for every key of a device and says why: the key moves, the vendor's tool copies it, or a new key must replace it.\n" +
+        'Also names weak keys and certificates that expire soon. Changes nothing on any device.',
+    )
+    .argument('<DEVICE>', 'name in the devices file')
+    .option('--to <DEVICE>', 'a device that the keys may go to (repeatable)', listed, [])
+    .addOption(new Option('--format <FORMAT>', 'every key instead of a summary').choices(['csv', 'json', 'html']))
+    .option(
+      '-o, --out <FILE>',
+      'write every key to a file, as CSV unless --format says more; replaces an earlier survey',
+    )
+    .addHelpText(
+      'after',
+      example('keyferry survey classic', 'keyferry survey classic --to cluster --format html --out survey.html'),
+    )
+    .action(
+      execute(shell, async (command, device: string) =>
+        (await import('./commands/survey.ts')).survey(shell, device, optionsOf(command)),
+      ),
+    );
+  program
+    .command('validate')
+    .summary('check playbooks and list all problems')
+    .description(
+      'Checks playbooks and lists all problems, each as file:line:column. Needs no device. Exit code 2 if a playbook has problems.',
+    )
+    .argument('<PLAYBOOK...>', PLAYBOOK_ARGUMENT)
+    .addHelpText('after', example('keyferry validate playbook.yaml'))
+    .action(
+      execute(shell, async (command, files: readonly string[]) =>
+        (await import('./commands/validate.ts')).validate(shell, files, optionsOf(command)),
+      ),
+    );
+  program
+    .command('graph')
+    .summary('draw the state machine of a playbook')
+    .description(
+      "Writes a playbook's state machine: as Mermaid, for documents, or as an XState machine, for stately.ai. With svg it draws the steps as a picture. Needs no device.",
+    )
+    .argument('<PLAYBOOK>', PLAYBOOK_ARGUMENT)
+    .addOption(
+      new Option('--format <FORMAT>', 'the content of the file')
+        .choices(['mermaid', 'svg', 'html', 'xstate'])
+        .default('mermaid'),
+    )
+    .option('-o, --out <FILE>', 'write to a file; replaces an earlier picture')
+    .addHelpText('after', example('keyferry graph playbook.yaml --format html --out playbook.html'))
+    .action(
+      execute(shell, async (command, file: string) =>
+        (await import('./commands/graph.ts')).graph(shell, file, optionsOf(command)),
+      ),
+    );
+  const plan = program
+    .command('plan')
+    .summary('show what a run would do with every key, and why')
+    .description(
+      'Reads the devices and shows what a run would do to every key, and why. Changes nothing on any device.\nExit code 3 if something blocks.',
+    )
+    .argument('<PLAYBOOK>', PLAYBOOK_ARGUMENT)
+    .option('-o, --out <FILE>', 'write the plan to a file, to be reviewed and run later')
+    .option('--force', 'replace the file of --out if it exists', false)
+    .option(...OVERRIDE)
+    .option('--no-fingerprint', 'do not use any key; the plan then does not find keys that exist already')
+    .option('--items', 'list all items', false)
+    .option(...PLAN_PAGE)
+    .addOption(planFormat())
+    .addHelpText(
+      'after',
+      example(
+        'keyferry plan playbook.yaml --out friday.plan',
+        'keyferry plan show friday.plan',
+        'keyferry run friday.plan',
+      ),
+    )
+    .action(
+      execute(shell, async (command, playbook: string) =>
+        (await import('./commands/plan.ts')).runPlan(shell, playbook, optionsOf(command)),
+      ),
+    );
+  plan
+    .command('show')
+    .summary('show a plan file')
+    .description('Checks a plan file against its own digest and shows it. Needs no device.')
+    .argument('<FILE>', 'a plan file')
+    .option('-o, --out <FILE>', 'with --format html: the file of the page')
+    .option('--items', 'list all items', false)
+    .option(...PLAN_PAGE)
+    .addOption(planFormat())
+    .addHelpText(
+      'after',
+      example('keyferry plan show friday.plan --items', 'keyferry plan show friday.plan --html friday.html'),
+    )
+    .action(
+      execute(shell, async (command, file: string) =>
+        (await import('./commands/plan.ts')).showPlan(shell, file, optionsOf(command)),
+      ),
+    );
+}
+
+export function addMoveCommands(program: Command, shell: Shell): void {
+  program
+    .command('run')
+    .summary('make a plan, ask for confirmation, and run the plan')
+    .description(
+      'Makes a plan, shows it, asks for confirmation, and runs it. A plan file is checked against its digest and the devices, then run as it was ' +
+        'reviewed.\nSafe to interrupt at any time: after one Ctrl-C the running calls finish, after two it stops at once. resume continues the run.\n' +
+        'If an unfinished run works on the same keys, run names it and offers to resume it. With --yes, it names it and starts a new run.',
+    )
+    .argument('<PLAYBOOK|PLANFILE>', `${PLAYBOOK_ARGUMENT}, or a file that plan --out wrote`)
+    .option('-y, --yes', 'do not ask', false)
+    .option('--dry-run', 'only plan', false)
+    .option('--allow-plaintext', 'allow steps that expose key bytes in clear to this computer', false)
+    .option('--skip-blocked', 'leave out the keys that the plan blocks, and move the others', false)
+    .option(...OVERRIDE)
+    .option(...CONCURRENCY)
+    .option('--wait', 'wait for missing approvals instead of stopping', false)
+    .option('--expect-digest <DIGEST>', 'refuse the plan if its digest is different')
+    .option('--no-fingerprint', 'do not use any key while planning')
+    .option('--items', 'list all items of the plan', false)
+    .option('-o, --out <FILE>', 'with --dry-run: write the plan to a file')
+    .option('--force', 'with --out: replace the file if it exists', false)
+    .addHelpText('after', example('keyferry run playbook.yaml', 'keyferry run friday.plan --yes --expect-digest 3b1f…'))
+    .action(
+      execute(shell, async (command, file: string) =>
+        (await import('./commands/run.ts')).run(shell, file, optionsOf(command)),
+      ),
+    );
+  program
+    .command('worker')
+    .summary('help with the runs of other machines')
+    .description(
+      'Works on the runs whose journals are in a database, until it is stopped. Moves keys together with other machines, and continues a run whose machine is dead. Start one on each host that can reach the devices, each with a home folder of its own.',
+    )
+    .option('--once', 'end when no run needs help', false)
+    .addHelpText('after', example('keyferry worker --journal postgres://keyferry@db.example/keyferry -d devices.yaml'))
+    .action(
+      execute(shell, async (command) => (await import('./commands/worker.ts')).worker(shell, optionsOf(command))),
+    );
+  program
+    .command('resume')
+    .summary('continue a run that was interrupted or paused')
+    .description(
+      'Continues a run that was interrupted, paused or killed. First it asks the devices about calls without an answer, so no key is moved twice.',
+    )
+    .argument(
+      '[RUN]',
+      'a run, the beginning of its name, or latest; by default the latest unfinished one. If there are several, keyferry asks at a terminal',
+    )
+    .option(...CONCURRENCY)
+    .option('--wait', 'wait for missing approvals instead of stopping', false)
+    .addHelpText('after', example('keyferry resume', `keyferry resume ${RUN}`))
+    .action(
+      execute(shell, async (command, run: string | undefined) =>
+        (await import('./commands/resume.ts')).resume(shell, run, optionsOf(command)),
+      ),
+    );
+  program
+    .command('retry')
+    .summary('retry the failed keys of a run')
+    .description(
+      'Retries the keys that failed or need attention. prepare runs again. Keys that arrived stay as they are.',
+    )
+    .argument('[RUN]', RUN_ARGUMENT)
+    .option('-y, --yes', 'do not ask', false)
+    .option(...CONCURRENCY)
+    .addHelpText('after', example(`keyferry status ${RUN} --items`, `keyferry retry ${RUN}`))
+    .action(
+      execute(shell, async (command, run: string | undefined) =>
+        (await import('./commands/retry.ts')).retry(shell, run, optionsOf(command)),
+      ),
+    );
+  program
+    .command('cancel')
+    .summary('end a run for good and clean up')
+    .description(
+      'Ends a run for good: keys that arrived stay, unfinished keys are undone, no further key is moved, and the steps in finally delete what ' +
+        'the run created for itself. If another process works on the run, keyferry asks that process to end it.',
+    )
+    .argument('[RUN]', RUN_ARGUMENT)
+    .option('-y, --yes', 'do not ask', false)
+    .addHelpText('after', example(`keyferry cancel ${RUN}`))
+    .action(
+      execute(shell, async (command, run: string | undefined) =>
+        (await import('./commands/cancel.ts')).cancel(shell, run, optionsOf(command)),
+      ),
+    );
+  program
+    .command('rollback')
+    .summary('delete what a run created')
+    .description(
+      'Shows which copies a run created on its devices, asks for confirmation, and deletes them: newest first, and only if nobody has changed ' +
+        'them and their source keys still exist and work. Everything else stays, with a reason. An interrupted rollback continues with resume.\n' +
+        'Exit code 1 if something stays, 3 if nothing can be deleted.',
+    )
+    .argument('[RUN]', `${RUN_ARGUMENT}; required with --yes`)
+    .option('-y, --yes', 'do not ask', false)
+    .option('--dry-run', 'only show what would be deleted', false)
+    .option(...OVERRIDE)
+    .option('--items', 'list all keys', false)
+    .addHelpText('after', example(`keyferry rollback ${RUN} --dry-run`, `keyferry rollback ${RUN}`))
+    .action(
+      execute(shell, async (command, run: string | undefined) =>
+        (await import('./commands/rollback.ts')).rollback(shell, run, optionsOf(command)),
+      ),
+    );
+}
+
+export function addRecordCommands(program: Command, shell: Shell): void {
+  program
+    .command('overview')
+    .summary('show the whole migration on one screen')
+    .description(
+      'Shows where all objects of the old device are after all runs, what needs attention, and the next command. Reads only the home folder, so only check says whether the device can go. As a page to read, print and sign: report --all --format html.',
+    )
+    .option('--items', 'list all keys', false)
+    .addHelpText('after', example('keyferry overview', 'keyferry overview --items', 'keyferry overview --json'))
+    .action(
+      execute(shell, async (command) => (await import('./commands/overview.ts')).overview(shell, optionsOf(command))),
+    );
+  program
+    .command('status')
+    .summary('show the state of a run and of its keys')
+    .description(
+      'Shows the phase of a run, how many keys arrived, what failed and why, and which temporary objects are still on the devices.',
+    )
+    .argument('[RUN]', RUN_ARGUMENT)
+    .option('--items', 'list all keys', false)
+    .option('--watch', 'follow the run until it stops', false)
+    .option('--html', 'with --watch: also show it as a page in a browser on this computer', false)
+    .addHelpText(
+      'after',
+      example('keyferry status', `keyferry status ${RUN} --items`, 'keyferry status --watch --html'),
+    )
+    .action(
+      execute(shell, async (command, run: string | undefined) =>
+        (await import('./commands/status.ts')).status(shell, run, optionsOf(command)),
+      ),
+    );
+  const runs = program
+    .command('runs')
+    .summary('list the runs')
+    .description('Lists the runs of the home folder, newest first.')
+    .addHelpText('after', example('keyferry runs', 'keyferry runs prune --keep 20'))
+    .action(execute(shell, async (command) => (await import('./commands/runs.ts')).list(shell, optionsOf(command))));
+  runs
+    .command('prune')
+    .summary('delete the journals of old runs')
+    .description(
+      'Deletes the journals of finished runs except the newest ones. Unfinished runs, runs with failed keys, and all runs that know where keys and files are stay. No device is touched.',
+    )
+    .option('--keep <N>', 'number of runs to keep', wholeNumber, 10)
+    .option('-y, --yes', 'do not ask', false)
+    .addHelpText('after', example('keyferry runs prune --keep 20'))
+    .action(execute(shell, async (command) => (await import('./commands/runs.ts')).prune(shell, optionsOf(command))));
+  program
+    .command('verify')
+    .summary('compare every key on the target with its source again')
+    .description(
+      'Compares every key that a run moved, or found on the target, with its source again: its material, its usage and its restrictions. ' +
+        'Changes nothing on the devices, and records the result for status and report. ' +
+        'Keys that fail then need attention, and retry moves missing keys again. Exit code 5 if a key fails.',
+    )
+    .argument(
+      '[RUN]',
+      'a run, the beginning of its name, or latest; by default the newest run with something to compare',
+    )
+    .option('--all', 'compare the keys and re-encrypted files of all runs, each once', false)
+    .option('--without <ROLE>', 'do not open this device, because it no longer exists; compare with the plan instead')
+    .addHelpText(
+      'after',
+      example('keyferry verify --all', `keyferry verify ${RUN}`, `keyferry verify ${RUN} --without classic`),
+    )
+    .action(
+      execute(shell, async (command, run: string | undefined) =>
+        (await import('./commands/verify.ts')).verify(shell, run, optionsOf(command)),
+      ),
+    );
+  program
+    .command('check')
+    .summary('say whether the old device can go')
+    .description(
+      'Reads the devices as they are now, and compares every object of the old one by material, usage and restrictions. It needs no run, so it ' +
+        'also checks keys that other tools have moved. Runs add what devices cannot show: successors, files and receipts. Changes nothing on ' +
+        'the devices, and records the result.\nExit code 0 only if every object has another way or is left behind by a decision, else 5.',
+    )
+    .argument('<OLD>', 'the name of the old device in the devices file')
+    .argument('<NEW...>', 'the devices that have its keys now')
+    .option('--leave <FILE>', 'a table of the objects that stay behind, with the columns label or id, by and reason')
+    .option('--items', 'list all objects', false)
+    .addHelpText('after', example('keyferry check classic cluster', 'keyferry check classic cluster --leave leave.csv'))
+    .action(
+      execute(shell, async (command, old: string, others: readonly string[]) =>
+        (await import('./commands/check.ts')).check(shell, { old, others }, optionsOf(command)),
+      ),
+    );
+  program
+    .command('report')
+    .summary('write the result of every key as a page, CSV or JSON')
+    .description(
+      'Writes the result of every key of a run: a page to read, print and sign (html), one row for each key (csv), or everything (json).\n' +
+        'mapping lists the old and new id, ARN and alias of each key, and env writes them as variables for applications. Needs no device.',
+    )
+    .argument('[RUN]', RUN_ARGUMENT)
+    .addOption(
+      new Option('--format <FORMAT>', 'default: csv, or json with --json').choices([
+        'csv',
+        'json',
+        'html',
+        'mapping',
+        'env',
+      ]),
+    )
+    .option('-o, --out <FILE>', 'write to a file; replaces an earlier report')
+    .option('--all', 'the latest state of each key, over all runs', false)
+    .addHelpText(
+      'after',
+      example(
+        'keyferry report --format html --out friday.html',
+        'keyferry report --all --format html --out keys.html',
+        `keyferry report ${RUN} --format csv > friday.csv`,
+      ),
+    )
+    .action(
+      execute(shell, async (command, run: string | undefined) =>
+        (await import('./commands/report.ts')).report(shell, run, optionsOf(command)),
+      ),
+    );
+}

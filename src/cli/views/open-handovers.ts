@@ -1,0 +1,14 @@
+/** Reminds people of handovers that are still open. */
+import { Ledger } from '../../ledger/ledger.ts';
+import { addFolders } from '../../ledger/run-facts.ts';
+import { closingOf, openHandoverText } from '../../report/concerns.ts';
+import { forEachRun } from '../../session/read-ledger.ts';
+import type { Screen } from '../terminal/screen.ts';
+
+/** Oldest first. Runs that cannot be read are left out; `runs` lists them. */
+export async function showOpenHandovers(screen: Screen, home: string): Promise<void> {
+  const ledger = new Ledger();
+  await forEachRun(home, (record) => addFolders(ledger, record));
+  for (const handover of ledger.folders.openHandovers)
+    await screen.note(`${openHandoverText(handover).replace(/\.$/, '')}: keyferry ${closingOf(handover)}`);
+}

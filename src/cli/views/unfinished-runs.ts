@@ -1,0 +1,70 @@
+/**
+ * Finds runs that are not finished. People repeat a command after an interruption, as with other tools. A second run
+ * would create its own wrapping keys and ask for its own approvals, so `plan` and `run` name the first one.
+ */
+import { canonicalJson } from '../../encoding/canonical-json.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { locatorName } from '../../keys/key-record.ts';
+import { pinnedDocument } from '../../plan-model/digest.ts';
+import type { Plan, PlanHead, PlanItem } from '../../plan-model/model.ts';
+import { nounOf } from '../../plan-model/work.ts';
+import { isOver, type RunRecord, readRunRecord } from '../../report/run-record.ts';
+import { runsIn } from '../../session/find-run.ts';
+import { readRun } from '../../session/read-run.ts';
+import type { CommonOptions, Shell } from '../shell.ts';
+import { escapeControls } from '../terminal/display-width.ts';
+import { count } from '../terminal/quantities.ts';
+
+/** Says enough about a run to tell it from others. */
+export function runInWords({ run, plan, state, counts, isOwned, isRollback }: RunRecord): string {
+  const where = isOwned ? 'at work' : isRollback ? 'its rollback was interrupted' : state;
+  const left = counts.total === 0 ? '' : `, ${count(counts.pending)} of ${count(counts.total)} ${nounOf(plan)}s to do`;
+  return `${run} (${escapeControls(plan.playbook)}, ${where}${left})`;
+}
+
+/**
+ * Names the unfinished runs that work on keys or files of the plan, and returns them, newest first. Runs that cannot be
+ * read are left out; `runs` lists them.
+ */
+export async function showUnfinishedRuns(
+  shell: Shell,
+  plan: Plan,
+  options: CommonOptions,
+): Promise<readonly RunRecord[]> {
+  const records: RunRecord[] = [];
+  for (const run of await runsIn(options.home)) {
+    await readRun(options.home, run, async (journal, isOwned) => {
+      const record = readRunRecord(journal, isOwned);
+      if (!isOver(record.state) && (await overlaps(record, plan))) records.push(record);
+    }).catch((error: unknown) => {
+      if (!(error instanceof KeyferryError)) throw error;
+    });
+  }
+  const notice = shell.notice;
+  for (const record of records) {
+    const what = plan.items.length === 0 ? 'steps' : `${nounOf(plan.head)}s`;
+    const difference = isSameWork(record.plan, plan.head) ? '' : ', with another playbook, devices or inputs';
+    const [verb, command] = record.isOwned ? ['Follow', 'status --watch'] : ['Continue', 'resume'];
+    await notice(
+      `The unfinished run ${runInWords(record)} works on the same ${what}${difference}. ${verb} it with: keyferry ${command} ${record.run}`,
+    );
+  }
+  return records;
+}
+
+async function overlaps(record: RunRecord, { head, items }: Plan): Promise<boolean> {
+  // Some playbooks only have steps that run once.
+  if (items.length === 0) return isSameWork(record.plan, head);
+  const names = new Set(items.map(nameOf));
+  for await (const { item } of record.items()) if (item.action === 'move' && names.has(nameOf(item))) return true;
+  return false;
+}
+
+const nameOf = ({ source }: PlanItem): string =>
+  source.kind === 'key' ? locatorName(source.record.locator) : source.path;
+
+function isSameWork(a: PlanHead, b: PlanHead): boolean {
+  const workOf = (head: PlanHead): string =>
+    canonicalJson([pinnedDocument(head), head.inputs, head.devices.map(({ role, serial }) => [role, serial])]);
+  return workOf(a) === workOf(b);
+}

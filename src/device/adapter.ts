@@ -1,0 +1,477 @@
+/**
+ * Defines what a device is for the rest of keyferry. Workflows, plans and commands know devices only through these
+ * types.
+ *
+ * An Adapter describes one kind of device: its settings, its drivers and its actions. A Driver opens a KeyDevice. A
+ * playbook's step is one call of an action, and a run takes each call through these methods of Device, in this order:
+ *   preview → the plan shows what would happen
+ *   expect → the journal stores how a new object will be recognised
+ *   perform → the device carries out the call, once
+ *   reconcile → only if the answer was lost: the device shows whether the call had its effect
+ * The methods take and return only values that can be cloned into another process, because vendor libraries run in a
+ * process of their own.
+ */
+import type { DataCipherName } from '../formats/encrypted-data/data-cipher.ts';
+import type { Difference } from '../keys/differences.ts';
+import type { Fingerprint, FingerprintMethod } from '../keys/fingerprint.ts';
+import type { KeyClass, KeyRecord, KeyRef, KeyType, Locator, ObjectClass } from '../keys/key-record.ts';
+import type { Secret } from '../keys/secret.ts';
+import type { ObjectShape, ValueType } from '../schema/shape.ts';
+import type { ActionSpec } from './action-spec.ts';
+import type { RunbookWriter } from './runbook.ts';
+import type { Surroundings, TwinBuilder } from './twin.ts';
+
+/**
+ * Everything on which a step can carry out its action: a device with keys, or the files of a run. Every method rejects
+ * with a KeyferryError and nothing else. Its `outcome` says whether the device may have changed. Methods may be called
+ * concurrently; the device queues calls above its number of sessions.
+ */
+export interface Device {
+  describe(): Promise<DeviceDescription>;
+  /** Rejects if the device does not answer, or is no longer the one that was opened. Uses no key. */
+  ping(): Promise<void>;
+  close(): Promise<void>;
+  /**
+   * Says what would happen to each call, without changing anything. Arguments that only the run will know are `NotYet`.
+   */
+  preview(
+    action: string,
+    calls: readonly Readonly<Record<string, unknown>>[],
+    salt: Uint8Array | null,
+  ): Promise<readonly (readonly Finding[])[]>;
+  /**
+   * Says for each call which attributes the copies that it creates will not share with their sources. Changes nothing.
+   * Absent: the device creates no copies.
+   */
+  differences?(
+    action: string,
+    calls: readonly Readonly<Record<string, unknown>>[],
+  ): Promise<readonly (readonly Difference[])[]>;
+  /**
+   * Called before an action creates something; changes nothing. `source` is the fingerprint of the key that will
+   * arrive, if known.
+   */
+  expect(call: ActionCall, source: SourceFingerprint | null): Promise<Forecast>;
+  /** Carries the action out, once. Only the engine repeats a call, and only if `outcome` allows it. */
+  perform(call: ActionCall): Promise<ActionResult>;
+  /** Finds out whether a call whose answer was lost had its effect, by looking at the device. Changes nothing. */
+  reconcile(call: ActionCall, source: SourceFingerprint | null): Promise<Reconciliation>;
+}
+
+/** A device that holds keys, as drivers open it. A device leaves out the optional methods that it does not need. */
+export interface KeyDevice extends Device {
+  /** Lists every key in batches. Each call reads the device again and refreshes what locators resolve to. */
+  inventory(query: InventoryQuery): AsyncIterable<readonly KeyRecord[]>;
+  /** Reads the key's attributes from the device. Rejects with `key-not-found` or `key-ambiguous`. */
+  read(key: KeyRef, options?: { readonly kcv?: boolean }): Promise<KeyRecord>;
+  /** The public key, or the public half of a private key, as SubjectPublicKeyInfo (DER). */
+  publicKey(key: KeyRef): Promise<Uint8Array>;
+  /**
+   * Finds keys that exist more than once and returns all copies of each, with their fingerprints. Different keys with
+   * the same class, type, id and label are a group too. Reads the device again, so copies by other programs are found
+   * too.
+   */
+  repeatedKeys(salt: Uint8Array): Promise<readonly (readonly Locator[])[]>;
+  /**
+   * Lists the certificates, the data objects, and the public keys without a private key. With a salt, data objects get
+   * a digest. Absent: the inventory has all objects of the device.
+   */
+  otherObjects?(salt: Uint8Array | null): Promise<readonly OtherObject[]>;
+  /** Finds certificates that a key has more than once. Absent: the device stores no certificates. */
+  repeatedCertificates?(): Promise<readonly StoredCertificate[]>;
+  /**
+   * True if the device has empty objects without label and id, which interrupted calls have left. Absent: calls on this
+   * device leave no such objects.
+   */
+  hasUnnamed?(): Promise<boolean>;
+  /**
+   * Finds all objects that carry one of these marks, in one search and without using the journal. On devices where
+   * labels can carry marks, a mark can also be a label.
+   */
+  marked(...marks: readonly string[]): Promise<readonly KeyRef[]>;
+  /**
+   * Tells the device which keys the run has created on it since the last call, on any machine. The device can then
+   * search for a key without reading these keys again. Changes nothing on the device. Absent if reading keys costs the
+   * device little.
+   */
+  noteCreations?(creations: readonly CreationRecord[]): Promise<void>;
+
+  /** Null: the key supports none of the methods. Rejects with `key-not-found` or `key-ambiguous`. */
+  fingerprint(request: FingerprintRequest): Promise<Fingerprint | null>;
+  /**
+   * For copies without a common fingerprint method: one device encrypts random data, the other decrypts it (`answer`).
+   * null: the key cannot do this.
+   */
+  challenge(request: ChallengeRequest): Promise<Uint8Array | null>;
+  answer(request: ChallengeRequest & { readonly challenge: Uint8Array }): Promise<boolean | null>;
+  /**
+   * Encrypts or decrypts data, for files whose key cannot leave the device. Changes nothing. Rejects with
+   * `data-invalid` if data cannot be decrypted. Absent: the device cannot do this. The caller sees the data in clear.
+   */
+  crypt?(request: CryptRequest): Promise<CryptResult>;
+  /**
+   * For devices that only know by receipts which keys another device has: when the newest receipt for a copy of this
+   * key was asked for, in milliseconds since the epoch, or 0 if nobody has asked. Null: there is no copy. Absent: the
+   * device itself shows its keys.
+   */
+  confirmedAt?(key: KeyRef): Promise<number | null>;
+  /** For the same devices: true if a signed receipt says that the other site has the key. */
+  hasReceipt?(key: KeyRef): Promise<boolean>;
+  /** Only for folders with wrapped keys. */
+  folder?(): Promise<FolderFacts>;
+  /**
+   * Reads what the device holds besides keys, so that a rehearsal can copy it. Changes nothing and reads no key
+   * material. Absent: a rehearsal copies only the keys.
+   */
+  surroundings?(): Promise<Surroundings>;
+  /** Only simulated devices have this method. It generates sample keys and returns their number. */
+  fill?(request: FillRequest): Promise<number>;
+}
+
+/** An object of a device that is neither a secret key nor a half of a key pair. */
+export interface OtherObject {
+  readonly kind: ObjectClass;
+  /** In hex. A data object has its application as its id. */
+  readonly id: string;
+  readonly label: string;
+  /** Names the object for people. */
+  readonly name: string;
+  /** The SHA-256 of the content, in hex, or null if it was not read. The salt comes before the content of data. */
+  readonly digest: string | null;
+  /** For certificates: the SHA-256 of the certified public key (SPKI), in hex. */
+  readonly publicKey?: string;
+  /** The ids of the private keys that take the object along when they move. Empty if the object stands alone. */
+  readonly owners: readonly string[];
+}
+
+export interface FolderFacts {
+  /** The public key of the pair that opens the folder (SPKI). */
+  readonly spki: Uint8Array;
+  /** False for a handover. */
+  readonly isBackup: boolean;
+}
+
+export interface StoredCertificate {
+  /** The id of its key, in hex. */
+  readonly id: string;
+  /** The name in the expectation of the action that stores certificates. */
+  readonly name: string;
+}
+
+export type Trust = 'simulated' | 'software' | 'hardware';
+
+export interface DeviceDescription {
+  readonly name: string;
+  readonly adapter: string;
+  readonly driver: string;
+  readonly trust: Trust;
+  /** Part of the plan's digest and of every locator, so a plan never runs on another device. */
+  readonly serial: string;
+  readonly label: string;
+  readonly manufacturer: string;
+  readonly model: string;
+  /** Empty for services without a version. */
+  readonly firmware: string;
+  readonly capabilities: Capabilities;
+  /** Set if the device knows fingerprints with one salt only, in hex. A plan with this device uses it. */
+  readonly salt?: string;
+  /** True if keys with the same name and without a fingerprint are versions, which their `uniqueId` tells apart. */
+  readonly keepsVersions?: true;
+  /** Only for a device on another host: the destination of ssh, and the versions there. */
+  readonly host?: { readonly name: string; readonly keyferry: string; readonly node: string };
+}
+
+export interface Capabilities {
+  /** keyferry's names of the wrapping mechanisms that both the device and keyferry support. */
+  readonly wrap: readonly string[];
+  readonly unwrap: readonly string[];
+  readonly generate: readonly KeyType[];
+  readonly fingerprints: readonly FingerprintMethod[];
+  /** For each algorithm of `crypt`: how many bytes of data the device can encrypt, or null if there is no limit. */
+  readonly ciphers?: Readonly<Partial<Record<DataCipherName, number | null>>>;
+  /** True if the device refuses a second object with the same id. */
+  readonly uniqueIds: boolean;
+  /** True if only the vendor's tool can switch off the uses of a key. */
+  readonly hasFixedUsage?: true;
+  /** True if triple-DES keys decrypt, but do not encrypt, as in FIPS mode. */
+  readonly onlyDecryptsTripleDes?: true;
+  readonly sessions: number;
+  /** How many more keys fit, or null if the device does not say. */
+  readonly capacity: number | null;
+  /**
+   * The settle rule: an object counts as absent if `reads` reads in a row do not find it. `intervalMs` is the pause
+   * between two reads.
+   */
+  readonly settle: { readonly reads: number; readonly intervalMs: number };
+  /**
+   * The quotas of the device: calls per second for each operation in `deviceCalls`. An operation that is not listed has
+   * no quota.
+   */
+  readonly rates: Readonly<Record<string, number>>;
+}
+
+/** Stands in a preview for a value that exists only during a run, such as a wrapped key. */
+export interface NotYet {
+  readonly kind: 'not-yet';
+  readonly type: ValueType;
+}
+export const notYet = (type: ValueType): NotYet => ({ kind: 'not-yet', type });
+export const isNotYet = (value: unknown): value is NotYet =>
+  typeof value === 'object' && value !== null && (value as { kind?: unknown }).kind === 'not-yet';
+
+/**
+ * One thing that a preview noticed about a call. skip: a check in the playbook fails for this key. block: the call
+ * would fail. note: people should know this. duplicate: the device already has the result of the call. missing: the key
+ * is there, but without the effect of this call.
+ */
+export interface Finding {
+  readonly level: 'skip' | 'block' | 'duplicate' | 'missing' | 'note';
+  readonly reason: string;
+  /** The outputs of the call, if they are known before the run. Later steps are previewed with these values. */
+  readonly outputs?: Outputs;
+}
+
+export interface ActionCall<Args = Readonly<Record<string, unknown>>> {
+  readonly action: string;
+  readonly args: Args;
+  /**
+   * For create actions: the result of `expect`, written to the journal before the call. The new object gets its marker
+   * as id.
+   */
+  readonly expectation?: Expectation;
+  /** The plan's salt. Fingerprints with this salt distinguish keys that share a name. */
+  readonly salt?: Uint8Array;
+  /**
+   * For create actions: the mark that the new object will carry, so that `KeyDevice.marked` finds the object without
+   * the journal.
+   */
+  readonly mark?: Mark;
+  /**
+   * The device refuses the call after this time, in seconds since the computer started. Another machine may then do
+   * this work. Set only if several machines can work on the run.
+   */
+  readonly until?: number | undefined;
+  /**
+   * For `reconcile`: the call was answered long ago, so its object cannot still be on its way. The device may look for
+   * it in a list that it has read a moment ago. A search for each of many thousand objects would never end.
+   */
+  readonly wasAnswered?: true;
+}
+
+/**
+ * Identifies an object that a run creates for itself, such as a wrapping key. Its id begins with the mark where
+ * keyferry chooses the id.
+ */
+export interface Mark {
+  /** Hex digits, derived from the run. */
+  readonly text: string;
+  /** True if the run deletes the object later. Then its label may carry the mark if the id cannot. */
+  readonly isTemporary: boolean;
+}
+
+export type Outputs = Readonly<Record<string, unknown>>;
+
+export interface ActionResult {
+  readonly outputs: Outputs;
+  /**
+   * Differences between what was asked and what the device did. The action counts as applied; the key or the run then
+   * fails.
+   */
+  readonly violations: readonly Violation[];
+}
+
+export interface Violation {
+  readonly code:
+    | 'attribute-mismatch'
+    | 'wrapping-key-widened'
+    | 'wrapping-key-not-local'
+    | 'wrapping-key-swapped'
+    | 'verification-failed';
+  readonly message: string;
+}
+
+export interface SourceFingerprint {
+  readonly fingerprint: Fingerprint;
+  readonly salt: Uint8Array;
+}
+
+/**
+ * Written to the journal before an object is created, so that the object can be recognised after a crash.
+ * marker: the unique id that the new object will have. Used if the playbook sets no id.
+ * count: how many objects with this name existed before, and how many of them had the same fingerprint.
+ * named: the same count for objects that are not keys, such as users.
+ */
+export type Expectation =
+  | { readonly kind: 'marker'; readonly id: string }
+  | { readonly kind: 'count'; readonly locator: Locator; readonly named: number; readonly same: number }
+  | { readonly kind: 'named'; readonly name: string; readonly count: number };
+
+/** A call that has created something, as the journal knows it. */
+export type CreationRecord = Pick<ActionCall, 'expectation'> & Pick<ActionResult, 'outputs'>;
+
+/**
+ * `already`: an object with the same name and fingerprint that exists before the call, or null. `outputs`: the action's
+ * outputs for that object.
+ */
+export interface Forecast {
+  readonly expectation: Expectation;
+  readonly already: KeyRef | null;
+  readonly outputs?: Outputs;
+}
+
+/**
+ * absent: the call had no effect. `hasUnnamed`: the device has unusable objects without label and id, which an
+ * interrupted call has left. `appearsWithinMs`: the device may show a new object only so long after the call. Until
+ * then, the object may still appear, and the call is not repeated. unfinished: an interrupted call has left objects
+ * that cannot be used. Undoing the action deletes them.
+ */
+export type Reconciliation =
+  | { readonly state: 'absent'; readonly hasUnnamed?: true; readonly appearsWithinMs?: number }
+  | { readonly state: 'unfinished'; readonly outputs: Outputs }
+  | { readonly state: 'done'; readonly outputs: Outputs; readonly violations: readonly Violation[] }
+  | { readonly state: 'ambiguous'; readonly reason: string };
+
+export interface InventoryQuery {
+  readonly classes?: readonly KeyClass[];
+  /** Lists the objects that no key takes along, instead of the keys. Devices without such objects list their keys. */
+  readonly objects?: true;
+  /** Fingerprint each key with the first method that it supports. Absent: no fingerprints. */
+  readonly fingerprint?: { readonly salt: Uint8Array; readonly methods: readonly FingerprintMethod[] };
+  /** Prefer `decrypt-ecb` for triple-DES keys, because another device cannot encrypt with their copies. */
+  readonly decryptsTripleDes?: boolean;
+  /** Compute check values, which uses each key once. Default: true. */
+  readonly kcv?: boolean;
+}
+
+export interface FingerprintRequest {
+  readonly key: KeyRef;
+  readonly salt: Uint8Array;
+  readonly methods: readonly FingerprintMethod[];
+  /**
+   * Also use a private key once, to prove that it belongs to its public key. If it does not, this rejects with
+   * `verification-failed`.
+   */
+  readonly byUse?: boolean;
+}
+
+/** encrypt: the key encrypts 32 random bytes. wrap: it wraps a 16-byte session key. */
+export type ChallengeKind = 'encrypt' | 'wrap';
+
+interface ChallengeRequest {
+  readonly key: KeyRef;
+  readonly kind: ChallengeKind;
+  readonly data: Uint8Array;
+}
+
+export interface CryptRequest {
+  readonly key: KeyRef;
+  readonly direction: 'encrypt' | 'decrypt';
+  readonly algorithm: DataCipherName;
+  readonly iv: Uint8Array;
+  /** Additional authenticated data. Only for GCM. */
+  readonly aad: Uint8Array;
+  /**
+   * For CBC: whole blocks, which the device neither pads nor unpads. For GCM: everything, with the tag at the end of
+   * the ciphertext.
+   */
+  readonly data: Uint8Array;
+}
+
+/** `iv` is the IV that was used. Some devices choose the IV for GCM themselves. */
+export type CryptResult = Readonly<Record<'iv' | 'data', Uint8Array>>;
+
+export interface FillRequest {
+  readonly count: number;
+  readonly type: 'aes-128' | 'aes-192' | 'aes-256' | 'des3' | PairType;
+  readonly prefix: string;
+  /** From 0 to 1: the share of keys that can never leave the device. */
+  readonly nonextractableShare: number;
+}
+
+/** Key pairs that a simulated device can generate as samples. */
+export type PairType = 'rsa-2048' | 'rsa-3072' | 'rsa-4096' | 'ec-p256' | 'ec-p384' | 'ec-p521';
+
+/**
+ * The part of an adapter that is known without opening a device. Playbooks and devices files are checked against it.
+ */
+export interface AdapterSpec {
+  readonly name: string;
+  /**
+   * The name of another adapter whose actions this adapter also has. A playbook that requires the other adapter also
+   * accepts devices of this one.
+   */
+  readonly extends?: string;
+  readonly summary: string;
+  readonly drivers: Readonly<Record<string, Pick<Driver, 'settings'>>>;
+  readonly actions: Readonly<Record<string, ActionSpec>>;
+  /**
+   * How the vendor's tools copy keys to another device of this kind. `condition` is the end of a sentence with "if".
+   */
+  readonly cloning?: Readonly<Record<'condition' | 'command', string>>;
+}
+
+/** One way to reach a device: through the vendor's library or service, or `simulated`. */
+export interface Driver {
+  /** The settings of a devices-file entry with this driver, without `adapter` and `driver`. */
+  readonly settings: ObjectShape;
+  open(settings: DeviceSettings, context: OpenContext): Promise<KeyDevice>;
+  /** Only for `simulated`. Absent: the simulator cannot look like a certain real device. */
+  readonly twin?: TwinBuilder;
+}
+
+export interface Adapter extends AdapterSpec {
+  readonly drivers: Readonly<Record<string, Driver>>;
+  /**
+   * Writes the actions as commands of the vendor's tools. Absent: keyferry knows no such tool, and a runbook says so.
+   */
+  readonly runbook?: RunbookWriter;
+}
+
+/** A checked entry of the devices file. Secrets are still references. */
+export interface DeviceSettings {
+  readonly name: string;
+  readonly adapter: string;
+  readonly extends?: AdapterSpec['extends'];
+  readonly driver: string;
+  /** Checked against the driver's settings. Paths are absolute. */
+  readonly values: Readonly<Record<string, unknown>>;
+  /** Only for a device on another host. `values` then contains paths as they are in the devices file. */
+  readonly remote?: RemoteHost;
+}
+
+/** The host on which a device is opened, and how keyferry is started there. */
+export interface RemoteHost {
+  /** The destination of ssh. */
+  readonly host: string;
+  readonly environment: Readonly<Record<string, string>>;
+  readonly command: string;
+}
+
+export interface OpenContext {
+  /** Resolves a secret setting such as `pin`. Called at most once for each setting. */
+  secret(setting: string): Promise<Secret>;
+  /** Absolute path of the home folder, which remembers refused PINs. */
+  readonly home: string;
+  /** True with `--retry-pin`: a PIN that was refused before may be tried again. */
+  readonly retryPin: boolean;
+  readonly sessions: number;
+  /**
+   * The wrapping mechanisms that the playbook can use. The device need not find out whether it has others. Undefined:
+   * it may use any.
+   */
+  readonly wrapMechanisms?: readonly string[] | undefined;
+  /**
+   * Returns the source keys that the runs of the home folder have packed last for the device with this serial number,
+   * with their fingerprints under this salt (hex). Absent: the journals are on another host.
+   */
+  packedKeys?(serial: string, salt: string): Promise<readonly Locator[]>;
+  /** Shows a sentence to the operator while the device is opened. */
+  notice?(text: string): void;
+}
+
+export interface BoundDevice<Kind extends Device = KeyDevice> {
+  readonly role: string;
+  readonly settings: DeviceSettings;
+  readonly description: DeviceDescription;
+  readonly device: Kind;
+}

@@ -1,0 +1,223 @@
+/**
+ * Builds certificate signing requests (PKCS#10, RFC 2986). The private key signs them inside its device, so this file
+ * only puts together the bytes around the signature. The subject and the extensions come from the certificate of an
+ * older key, or from text.
+ */
+import { isIP } from 'node:net';
+import { contentOf, derElement, derInteger, elementsOf, TAG } from '../../encoding/der.ts';
+import { pemBlock } from '../../encoding/pem.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { KeyAttributes } from '../../keys/key-record.ts';
+import { certificateFields } from './certificate-fields.ts';
+
+/** Says for whom the new certificate is requested, and what it should allow. */
+export interface RequestedIdentity {
+  /** An X.501 name, DER. */
+  readonly subject: Uint8Array;
+  /** DER of each extension. */
+  readonly extensions: readonly Uint8Array[];
+}
+
+const hex = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'hex'));
+const oid = (digits: string): Uint8Array => derElement(TAG.OID, hex(digits));
+
+/** Contents of object identifiers, in hex (RFC 5280 §4.2.1). */
+const KEY_USAGE = '551d0f';
+const ALTERNATIVE_NAMES = '551d11';
+const BASIC_CONSTRAINTS = '551d13';
+const EXTENDED_KEY_USAGE = '551d25';
+const COPIED_EXTENSIONS = [KEY_USAGE, ALTERNATIVE_NAMES, BASIC_CONSTRAINTS, EXTENDED_KEY_USAGE];
+
+/**
+ * Asks for a certificate like this one. Extensions that only the authority can know, such as its own key, are left out.
+ */
+export function identityOf(certificate: Uint8Array): RequestedIdentity {
+  const { subject, extensions } = certificateFields(certificate);
+  const isCopied = (extension: Uint8Array): boolean =>
+    COPIED_EXTENSIONS.includes(Buffer.from(contentOf(elementsOf(extension)[0] ?? extension)).toString('hex'));
+  return { subject, extensions: extensions.filter(isCopied) };
+}
+
+interface IdentityText {
+  /** An X.500 name as people write it (RFC 4514), for example `CN=shop, O=Example, C=CH`. */
+  readonly subject: string;
+  /** Host names, IP addresses, e-mail addresses and URIs, separated by commas. */
+  readonly names: string;
+  /** Replaces `{label}` in both texts. */
+  readonly label: string;
+  /** The uses that the private key allows. */
+  readonly attributes: KeyAttributes;
+  readonly isRsa: boolean;
+}
+
+/** Throws `argument-invalid` if a text is not in the right form. */
+export function identityFromText({ subject, names, label, attributes, isRsa }: IdentityText): RequestedIdentity {
+  const withLabel = (text: string): string => text.replaceAll('{label}', () => label);
+  const alternativeNames = names
+    .split(',')
+    .map((name) => withLabel(name.trim()))
+    .filter(Boolean)
+    .map(generalName);
+  return {
+    // A name begins with its last part in text, and with its first part in DER (RFC 4514 §2.1).
+    subject: derElement(
+      TAG.SEQUENCE,
+      ...partsOf(subject)
+        .map(([type, value]) => nameAttribute(type, withLabel(value)))
+        .toReversed(),
+    ),
+    extensions: [
+      usageExtension(attributes, isRsa),
+      ...(alternativeNames.length === 0
+        ? []
+        : [extension(ALTERNATIVE_NAMES, derElement(TAG.SEQUENCE, ...alternativeNames))]),
+    ],
+  };
+}
+
+const extension = (type: string, value: Uint8Array, ...critical: readonly Uint8Array[]): Uint8Array =>
+  derElement(TAG.SEQUENCE, oid(type), ...critical, derElement(TAG.OCTET_STRING, value));
+
+/**
+ * The first bit of KeyUsage is digitalSignature, the third keyEncipherment and the fifth keyAgreement (RFC 5280
+ * §4.2.1.3).
+ */
+function usageExtension({ sign, decrypt, unwrap, derive }: KeyAttributes, isRsa: boolean): Uint8Array {
+  const bits = (sign ? 0x80 : 0) | (isRsa && (decrypt || unwrap) ? 0x20 : 0) | (derive ? 0x08 : 0);
+  const unused = bits === 0 ? 0 : 31 - Math.clz32(bits & -bits);
+  const usage = derElement(TAG.BIT_STRING, Uint8Array.of(unused, bits));
+  return extension(KEY_USAGE, usage, derElement(TAG.BOOLEAN, Uint8Array.of(0xff)));
+}
+
+/**
+ * Types of name attributes: object identifier (contents, hex) and string type. RFC 4514 §3, RFC 4519 and RFC 5280
+ * appendix A.1.
+ */
+const NAME_TYPES: Readonly<Record<string, readonly [oid: string, tag: number]>> = {
+  CN: ['550403', TAG.UTF8_STRING],
+  O: ['55040a', TAG.UTF8_STRING],
+  OU: ['55040b', TAG.UTF8_STRING],
+  C: ['550406', TAG.PRINTABLE_STRING],
+  ST: ['550408', TAG.UTF8_STRING],
+  L: ['550407', TAG.UTF8_STRING],
+  STREET: ['550409', TAG.UTF8_STRING],
+  SERIALNUMBER: ['550405', TAG.PRINTABLE_STRING],
+  EMAILADDRESS: ['2a864886f70d010901', TAG.IA5_STRING],
+  UID: ['0992268993f22c640101', TAG.UTF8_STRING],
+  DC: ['0992268993f22c640119', TAG.IA5_STRING],
+};
+
+const noName = (why: string): KeyferryError =>
+  new KeyferryError(
+    'argument-invalid',
+    `the subject is not an X.500 name such as "CN=shop.example, O=Example, C=CH": ${why}`,
+  );
+
+/** Splits `CN=a, O="b, c"` into its types and values. A backslash or double quotes keep a comma in a value. */
+function partsOf(text: string): (readonly [type: string, value: string])[] {
+  const parts = text.match(/(?:\\.|"(?:\\.|[^"\\])*"|[^,"\\])+/gs) ?? [];
+  if (parts.join(',') !== text) throw noName(`"${text}" has an empty part or an open quotation mark`);
+  return parts.map((part) => {
+    const [, type, value] = /^\s*([A-Za-z]+)\s*=\s*(\S.*?)\s*$/s.exec(part) ?? [];
+    if (type === undefined || value === undefined) throw noName(`"${part.trim()}" is not of the form TYPE=VALUE`);
+    const quoted = /^"(.*)"$/s.exec(value)?.[1] ?? value;
+    return [type.toUpperCase(), quoted.replaceAll(/\\(.)/gs, '$1')];
+  });
+}
+
+function nameAttribute(type: string, value: string): Uint8Array {
+  const [digits, tag] = Object.hasOwn(NAME_TYPES, type) ? (NAME_TYPES[type] ?? []) : [];
+  if (digits === undefined || tag === undefined) {
+    throw noName(`it has the type ${type}, but keyferry supports only ${Object.keys(NAME_TYPES).join(', ')}`);
+  }
+  if (type === 'C' && !/^[A-Za-z]{2}$/.test(value))
+    throw noName(`C must be a country code of two letters, not "${value}"`);
+  const isFit =
+    tag === TAG.UTF8_STRING || (tag === TAG.IA5_STRING ? /^[ -~]+$/ : /^[A-Za-z0-9 '()+,./:=?-]+$/).test(value);
+  if (!isFit) throw noName(`${type} may not contain all characters of "${value}"`);
+  return derElement(TAG.SET, derElement(TAG.SEQUENCE, oid(digits), derElement(tag, Buffer.from(value, 'utf8'))));
+}
+
+/** Tags of GeneralName (RFC 5280 §4.2.1.6). */
+const NAME_TAGS = { email: 0x81, dns: 0x82, uri: 0x86, ip: 0x87 } as const;
+
+/** The kind of a name shows in its form. A prefix as in openssl's configuration, such as `DNS:`, is accepted. */
+function generalName(text: string): Uint8Array {
+  const name = text.replace(/^(DNS|IP|email|URI):/i, '');
+  if (isIP(name) !== 0) return derElement(NAME_TAGS.ip, addressBytes(name));
+  const kind = name.includes('://') ? 'uri' : name.includes('@') ? 'email' : 'dns';
+  const form = {
+    uri: /^[a-z][a-z0-9+.-]*:\/\/[!-~]+$/i,
+    email: /^[!-~]+@[a-z0-9.-]+$/i,
+    dns: /^(\*\.)?[a-z0-9_-]+(\.[a-z0-9_-]+)*$/i,
+  };
+  if (!form[kind].test(name)) {
+    const message = `"${text}" is not a host name, IP address, e-mail address or URI; separate several names with commas`;
+    throw new KeyferryError('argument-invalid', message);
+  }
+  return derElement(NAME_TAGS[kind], Buffer.from(name, 'latin1'));
+}
+
+function addressBytes(address: string): Uint8Array {
+  if (isIP(address) === 4) return Uint8Array.from(address.split('.').map(Number));
+  // The URL parser writes an IPv4 address at the end of an IPv6 address as two groups.
+  const [start = '', end] = new URL(`http://[${address}]`).hostname.slice(1, -1).split('::');
+  const groups = (text = ''): string[] => (text === '' ? [] : text.split(':'));
+  const zeros = Array<string>(8 - groups(start).length - groups(end).length).fill('0');
+  const all = end === undefined ? groups(start) : [...groups(start), ...zeros, ...groups(end)];
+  return hex(all.map((group) => group.padStart(4, '0')).join(''));
+}
+
+/** Returns CertificationRequestInfo (DER), which the private key has to sign. `spki` is its public key. */
+export function requestToSign({ subject, extensions }: RequestedIdentity, spki: Uint8Array): Uint8Array {
+  // extensionRequest (RFC 2985 §5.4.2) carries the extensions.
+  const attribute = [oid('2a864886f70d01090e'), derElement(TAG.SET, derElement(TAG.SEQUENCE, ...extensions))];
+  const attributes = extensions.length === 0 ? [] : [derElement(TAG.SEQUENCE, ...attribute)];
+  return derElement(TAG.SEQUENCE, derInteger(Uint8Array.of(0)), subject, spki, derElement(0xa0, ...attributes));
+}
+
+/** Object identifiers of signatures with RSA (PKCS#1 v1.5) and ECDSA (RFC 8017 appendix A.2.4, RFC 5758 §3.2). */
+const SIGNATURES = {
+  rsa: { sha256: '2a864886f70d01010b', sha384: '2a864886f70d01010c', sha512: '2a864886f70d01010d' },
+  ec: { sha256: '2a8648ce3d040302', sha384: '2a8648ce3d040303', sha512: '2a8648ce3d040304' },
+} as const;
+export type SignatureHash = keyof (typeof SIGNATURES)['rsa'];
+
+export interface Signature {
+  readonly type: 'rsa' | 'ec';
+  readonly hash: SignatureHash;
+  /** As PKCS#11 devices return it: for ECDSA, r and s one after the other. */
+  readonly signature: Uint8Array;
+}
+
+/** AlgorithmIdentifier (DER) of a signature. */
+export const signatureAlgorithm = ({ type, hash }: Omit<Signature, 'signature'>): Uint8Array =>
+  derElement(TAG.SEQUENCE, oid(SIGNATURES[type][hash]), ...(type === 'rsa' ? [derElement(TAG.NULL)] : []));
+
+/** Returns DER of the signed content, the algorithm and the signature. Requests and certificates have this form. */
+export function withSignature(toSign: Uint8Array, signed: Signature): Uint8Array {
+  const { type, signature } = signed;
+  const half = signature.length / 2;
+  const numbers = [signature.subarray(0, half), signature.subarray(half)].map(derInteger);
+  const value = type === 'rsa' ? signature : derElement(TAG.SEQUENCE, ...numbers);
+  return derElement(
+    TAG.SEQUENCE,
+    toSign,
+    signatureAlgorithm(signed),
+    derElement(TAG.BIT_STRING, Uint8Array.of(0), value),
+  );
+}
+
+/** Returns the whole request (PEM). */
+export const signedRequest = (toSign: Uint8Array, signed: Signature): string =>
+  pemBlock(LABEL, withSignature(toSign, signed));
+
+const LABEL = 'CERTIFICATE REQUEST';
+
+/** Returns the public key (SPKI, DER) of a request, or null if the text is not a request. */
+export function spkiOfRequest(pem: string): Uint8Array | null {
+  const [, body] = pem.split(`-----BEGIN ${LABEL}-----`);
+  const der = Buffer.from(body?.split(`-----END ${LABEL}-----`)[0] ?? '', 'base64');
+  const [toSign] = der.length === 0 ? [] : elementsOf(der);
+  return toSign === undefined ? null : (elementsOf(toSign)[2] ?? null);
+}

@@ -1,0 +1,22 @@
+/** The certificates of a key, as steps pass them on from one device to another. */
+import type { Traits } from '../../keys/traits.ts';
+
+export interface Certificate {
+  readonly der: Uint8Array;
+  /** Hex. */
+  readonly label: string;
+  /** Hex. Absent if the certificate has the id of its key. */
+  readonly id?: string;
+  /** The attributes of its object, if it comes from a PKCS#11 device. */
+  readonly traits?: Traits;
+}
+
+export interface Certificates {
+  readonly kind: 'certificates';
+  readonly certificates: readonly Certificate[];
+  /** The certificates of the issuers. Each has an id of its own. */
+  readonly issuers?: readonly Certificate[];
+}
+
+export const isCertificates = (value: unknown): value is Certificates =>
+  (value as { kind?: unknown } | null)?.kind === 'certificates';

@@ -1,0 +1,86 @@
+/**
+ * Files that hold an encrypted data key: the bytes themselves, the same as base64 or hex, or a CMS message whose
+ * content is encrypted with the data key. The IV may be in front of the encrypted key. A new encrypted data key is
+ * written back in the same form.
+ */
+import { charactersOf, isPrintable, LEAST_TEXT_BYTES, textFormOf } from '../../encoding/text-form.ts';
+import { type CmsRecipient, cmsRecipients, ENDS_EARLY, isEnvelopedData, replaceEncryptedKey } from './cms-recipient.ts';
+import { beginsWithIv, requireIvLength } from './data-cipher.ts';
+import type { DataKeyAlgorithmName } from './data-key.ts';
+
+/** How much of a file is read. The recipients of a CMS message are at its beginning. */
+export const HEAD_BYTES = 256 * 1024;
+
+/** No encrypted key is longer: RSA-16384 gives 2 KiB, which are 4 KiB in hex. */
+const MOST_KEY_BYTES = 5 * 1024;
+
+export interface DataKeyFile {
+  /** Null: the file does not say how its data key is encrypted. */
+  readonly algorithm: DataKeyAlgorithmName | null;
+  readonly bytes: Uint8Array;
+  /** The length of the data key, or 0 if the file does not show it. */
+  readonly bits: number;
+  /**
+   * Returns the new beginning of the file for another encrypted key. The rest of the file, from `rest` on, stays as it
+   * is.
+   */
+  withKey(key: Uint8Array, wrappingBits: number, iv?: Uint8Array): { readonly head: Uint8Array; readonly rest: number };
+}
+
+/**
+ * `head` is the beginning of the file, and `names` are the id and the label of the old key. Returns a reason if the
+ * file holds no encrypted data key.
+ */
+export function readDataKeyFile(head: Uint8Array, size: number, names: readonly Uint8Array[]): DataKeyFile | string {
+  if (isEnvelopedData(head)) return cmsFile(head, size, names);
+  if (size === 0) return 'it is empty';
+  const text = Buffer.from(head.subarray(0, MOST_KEY_BYTES)).toString('latin1');
+  const [start] = /^(-----BEGIN (CMS|PKCS7)|MIME-Version:)/.exec(text) ?? [];
+  if (start !== undefined) {
+    const form = start.startsWith('MIME') ? 'SMIME' : 'PEM';
+    return `it is a CMS message in text form; convert it with: openssl cms -cmsout -inform ${form} -outform DER -in FILE -out NEWFILE`;
+  }
+  if (size > MOST_KEY_BYTES)
+    return `it has ${size} bytes, and no encrypted key is so long; it is no CMS message either`;
+  const characters = charactersOf(head);
+  const isText = isPrintable(characters);
+  if (isText && characters.length <= head.length / 2) return 'it is text in UTF-16; save it as UTF-8';
+  // Some Windows programs put a byte order mark before the text.
+  const mark = head.subarray(0, head.length - characters.length);
+  const form = isText ? textFormOf(Buffer.from(characters).toString('latin1')) : null;
+  if (isText && form === null && size >= LEAST_TEXT_BYTES)
+    return 'it is text, but not an encrypted key in hex or base64';
+  return {
+    algorithm: null,
+    bytes: form?.bytes ?? head,
+    bits: 0,
+    withKey: (key) => ({ head: form === null ? key : Buffer.concat([mark, Buffer.from(form.write(key))]), rest: size }),
+  };
+}
+
+/**
+ * Many programs write the IV before the encrypted key. Returns the file without it. A new key gets its own IV there.
+ */
+export function behindIv(file: DataKeyFile, iv: Uint8Array = new Uint8Array(0)): DataKeyFile {
+  if (!beginsWithIv(file.bytes, iv)) return file;
+  const withKey: DataKeyFile['withKey'] = (key, wrappingBits, newIv = iv) => {
+    requireIvLength(newIv, iv);
+    return file.withKey(Buffer.concat([newIv, key]), wrappingBits);
+  };
+  return { ...file, bytes: file.bytes.subarray(iv.length), withKey };
+}
+
+function cmsFile(head: Uint8Array, size: number, names: readonly Uint8Array[]): DataKeyFile | string {
+  const recipients = cmsRecipients(head);
+  if (recipients === ENDS_EARLY && size > head.length)
+    return `it is a CMS message whose recipients take more than ${HEAD_BYTES / 1024} KiB, and keyferry reads no more`;
+  if (typeof recipients === 'string') return `it is a damaged CMS message: ${recipients}`;
+  const isNamed = ({ keyId }: CmsRecipient): boolean =>
+    keyId !== null && names.some((name) => Buffer.compare(name, keyId) === 0);
+  const named = recipients.filter(isNamed);
+  const [only, other] = named.length > 0 ? named : recipients;
+  if (only === undefined) return 'it is a CMS message, but keyferry cannot replace the key of any of its recipients';
+  if (other !== undefined) return 'it is a CMS message, but it does not show which of its recipients has the old key';
+  const { algorithm, bytes, dataKeyBits: bits } = only;
+  return { algorithm, bytes, bits, withKey: (key, wrappingBits) => replaceEncryptedKey(head, only, key, wrappingBits) };
+}

@@ -1,0 +1,67 @@
+/**
+ * Says which facts the steps of a stored plan establish. Plans of earlier releases do not record them, so this file
+ * converts their steps. No other file may recognise a step by the name of its action.
+ */
+import type { Fact } from '../device/action-spec.ts';
+import type { PlanHead, PlanStepLine } from './model.ts';
+
+/** The actions of the releases that recorded no facts. This table never changes. */
+const EARLIER_ACTIONS: ReadonlyMap<string, Fact> = new Map([
+  ['unwrap-key', 'copy'],
+  ['import-key', 'copy'],
+  ['import-wrapped', 'copy'],
+  ['import-key-material', 'service-copy'],
+  ['import-clear-material', 'service-copy'],
+  ['rotate-key', 'service-material'],
+  ['generate-successor', 'successor'],
+  ['generate-successor-pair', 'successor'],
+  ['request-certificate', 'certificate-request'],
+  ['store-certificate', 'certificate'],
+  ['write-package', 'package'],
+  ['put-key', 'packed'],
+  ['write-readme', 'backup'],
+  ['show-address', 'opener'],
+  ['try-key', 'trial'],
+  ['confirm-key', 'receipt'],
+  ['read-receipt', 'receipt'],
+  ['stop-encrypting', 'encryption-off'],
+  ['stop-decrypting', 'decryption-off'],
+  ['reencrypt', 'result'],
+  ['write-data-key', 'result'],
+  ['rewrap-in-clear', 'result'],
+  ['commit', 'result-in-place'],
+]);
+
+const EARLIER_WRAPS: readonly string[] = ['wrap-key', 'export-wrapped', 'export-rsa-wrapped'];
+const EARLIER_DELETIONS: readonly string[] = ['delete-key', 'delete-object', 'schedule-deletion', 'remove-key'];
+
+const actionOf = (line: PlanStepLine): string => line.do.slice(line.do.lastIndexOf('.') + 1);
+
+function earlierFact(line: PlanStepLine, block: readonly PlanStepLine[]): Fact | null {
+  const action = actionOf(line);
+  if (EARLIER_DELETIONS.includes(action)) return line.deletes === 'source' ? 'destroyed' : null;
+  if (action === 'write') return block.some((other) => EARLIER_WRAPS.includes(actionOf(other))) ? 'package' : null;
+  return EARLIER_ACTIONS.get(action) ?? null;
+}
+
+/** Returns the steps of a block that establish this fact. */
+export const factLines = (block: readonly PlanStepLine[], fact: Fact): readonly PlanStepLine[] =>
+  block.filter((line) => (line.establishes === undefined ? earlierFact(line, block) : line.establishes) === fact);
+
+/**
+ * Returns the uses and restrictions that the copies of a plan may lack on purpose. Earlier releases have them only in
+ * the playbook: the attributes of its steps, and the input `allow_lost`.
+ */
+export function namedDifferences({ each, inputs, document }: PlanHead): readonly string[] {
+  if (each.every(({ establishes }) => establishes !== undefined)) return each.flatMap(({ differs = [] }) => differs);
+  const steps = (document as { readonly playbook?: { readonly each?: readonly EarlierStep[] } }).playbook?.each ?? [];
+  const allowed = [inputs.allow_lost, ...steps.map((step) => step.with?.['allow-lost'])];
+  return [
+    ...steps.flatMap((step) => Object.keys(step.with?.attributes ?? {})),
+    ...allowed.flatMap((names) => (typeof names === 'string' ? names.split(/[\s,]+/) : [])),
+  ];
+}
+
+interface EarlierStep {
+  readonly with?: { readonly attributes?: object; readonly 'allow-lost'?: unknown } | null;
+}

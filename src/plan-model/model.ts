@@ -1,0 +1,206 @@
+/** The data of a plan: a playbook with its devices, its inputs and the keys that were found. */
+
+import { basename } from 'node:path';
+import type { Fact } from '../device/action-spec.ts';
+import type { BoundDevice, Trust } from '../device/adapter.ts';
+import type { FileRow } from '../device/files/source-files.ts';
+import type { Difference } from '../keys/differences.ts';
+import type { Fingerprint } from '../keys/fingerprint.ts';
+import type { KeyRecord } from '../keys/key-record.ts';
+import type { CanaryKind } from '../playbook/canary-kinds.ts';
+import type { Json, PlaybookFile } from '../playbook/model.ts';
+
+export const PLAN_FORMAT = 1;
+
+export type ItemAction = 'move' | 'skip' | 'block' | 'duplicate';
+
+export interface PlanItem {
+  /** Position in the plan, starting at 0. */
+  readonly index: number;
+  /**
+   * A short id that is unique in the plan: 16 hex digits, with `-2`, `-3`, … if several keys cannot be distinguished.
+   */
+  readonly key: string;
+  readonly label: string;
+  readonly action: ItemAction;
+  readonly reason: string | null;
+  /** Information that does not change the action. */
+  readonly notes: readonly string[];
+  /**
+   * The answer of the gate for a key that the run switches off or destroys. proven: it has another way. only-here: it
+   * has none, and the playbook claims none. overridden: the gate refused, and the operator overrode it.
+   */
+  readonly gate?: 'proven' | 'only-here' | 'overridden';
+  /** True if the plan saw that the copy or successor which earlier runs recorded is lost. */
+  readonly refutes?: true;
+  /** The fingerprint of a successor that the plan has found on the target. */
+  readonly successor?: Fingerprint;
+  readonly source:
+    | { readonly kind: 'key'; readonly record: KeyRecord }
+    | {
+        readonly kind: 'file';
+        readonly path: string;
+        readonly size: number;
+        /** Only for files that a manifest lists. */
+        readonly row?: FileRow;
+      };
+}
+
+export interface PlanDevice {
+  /** Role in the playbook. */
+  readonly role: string;
+  /** Name in the devices file. */
+  readonly name: string;
+  readonly adapter: string;
+  readonly driver: string;
+  readonly trust: Trust;
+  readonly serial: string;
+  readonly label: string;
+}
+
+/** A device that a run changes. */
+export interface DeviceUse {
+  readonly device: BoundDevice;
+  /** True if no other run may change the device at the same time. */
+  readonly isExclusive: boolean;
+}
+
+/**
+ * An object that a run creates on a device, or the source key from which it does so. Two runs must not use the same one
+ * at the same time.
+ */
+export interface UsedObject {
+  readonly device: BoundDevice;
+  /** For comparison only. */
+  readonly name: string;
+  /** The label of the item, or null for an object that is created once. */
+  readonly label: string | null;
+}
+
+export interface PlanSummary {
+  readonly total: number;
+  readonly move: number;
+  readonly skip: number;
+  readonly block: number;
+  readonly duplicate: number;
+}
+
+export interface PlanStepLine {
+  readonly id: string;
+  readonly do: string;
+  readonly summary: string;
+  readonly device: string;
+  readonly effect: string;
+  readonly pointOfNoReturn: boolean;
+  /** For steps that delete something: what they delete, in words. */
+  readonly object?: string;
+  /**
+   * For steps that delete something. `temporary`: only objects that the run creates for itself, such as wrapping keys.
+   * `source`: the key or file that is moved.
+   */
+  readonly deletes?: 'temporary' | 'source' | 'other';
+  /**
+   * Set if the step does something else with the items than to move them, for example if it generates successors for
+   * keys.
+   */
+  readonly work?:
+    | 'replace'
+    | 'certify'
+    | 'retire'
+    | 'destroy'
+    | 'reencrypt'
+    | 'pack'
+    | 'try'
+    | 'confirm'
+    | 'commit'
+    | 'rotate';
+  /** The fact that the step establishes, or null. Absent in plans of earlier releases: ask `factLines` in facts.ts. */
+  readonly establishes?: Fact | null;
+  /** For steps that create a copy: the uses and restrictions that the playbook changes or may lose on purpose. */
+  readonly differs?: readonly string[];
+  /** True if people who have a private key can read the keys. Other steps expose them to this computer. */
+  readonly isForPeople?: true;
+  /** How many approvers must sign before the step starts. Absent: no approval is needed. */
+  readonly quorum?: number;
+}
+
+export interface CountedDifference extends Omit<Difference, 'shared'> {
+  /** The number of objects with this difference. */
+  readonly count: number;
+}
+
+/** Everything in a plan except its items. */
+export interface PlanHead {
+  readonly format: typeof PLAN_FORMAT;
+  readonly playbook: string;
+  readonly title: string;
+  readonly digest: string;
+  /** The data that the digest covers. Its `items` field is the hash of all items. */
+  readonly document: Json;
+  readonly inputs: Readonly<Record<string, Json>>;
+  readonly devices: readonly PlanDevice[];
+  readonly approvers: Readonly<Record<string, string>>;
+  readonly summary: PlanSummary;
+  readonly prepare: readonly PlanStepLine[];
+  readonly finally: readonly PlanStepLine[];
+  readonly each: readonly PlanStepLine[];
+  readonly canary?: PlanStepLine | null;
+  /** The canaries that follow the one of the playbook. Absent: there are none. */
+  readonly moreCanaries?: readonly CanaryKind[];
+  readonly afterEach?: readonly PlanStepLine[];
+  readonly exposesPlaintext: boolean;
+  readonly estimateSeconds: number;
+  /** The salt of all fingerprints in this plan, in hex. */
+  readonly salt: string;
+  readonly fingerprinted: boolean;
+  readonly itemsHash: string;
+  /** Problems of the whole plan that prevent a run. */
+  readonly blocks: readonly string[];
+  readonly warnings: readonly string[];
+  /** The attributes that will differ on the copies. Absent if there are none, and in plans of earlier releases. */
+  readonly differences?: readonly CountedDifference[];
+  readonly version: string;
+  readonly createdAt: string;
+  /**
+   * How many keys the source device had, without public keys. Absent for plans over files, and in plans of earlier
+   * releases.
+   */
+  readonly inventory?: { readonly serial: string; readonly keys: number };
+  /**
+   * Where the playbook was read. The digest covers the playbook itself and not this field. Absent in plans of earlier
+   * releases.
+   */
+  readonly playbookFile?: PlaybookFile;
+  /** The reason that the operator gave with `--override`. */
+  readonly override?: string;
+  /** How many keys the run destroys that keyferry has not seen on another device. Absent if there are none. */
+  readonly onlyHere?: number;
+}
+
+export const playbookFileText = ({ path, isShipped }: PlaybookFile): string =>
+  isShipped ? `${basename(path)}, which comes with keyferry` : path;
+
+export const unusedFileNotes = (file: PlaybookFile | undefined): readonly string[] =>
+  (file?.unused ?? []).map(
+    (name) =>
+      `${name} in this folder is not used, and differs from the playbook that comes with keyferry; to use it, write its name with the extension`,
+  );
+
+export interface Plan {
+  readonly head: PlanHead;
+  readonly items: readonly PlanItem[];
+}
+
+/**
+ * Empties the list of items, for a plan whose items nobody reads any more. Functions that wait for a run still refer to
+ * its plan, so the items would stay in memory until the command ends.
+ */
+export function releaseItems(plan: Plan): void {
+  (plan.items as PlanItem[]).length = 0;
+}
+
+export function summaryOf(items: readonly PlanItem[]): PlanSummary {
+  const counts = { move: 0, skip: 0, block: 0, duplicate: 0 };
+  for (const { action } of items) counts[action] += 1;
+  return { total: items.length, ...counts };
+}

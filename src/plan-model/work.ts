@@ -1,0 +1,150 @@
+/**
+ * Says what kind of work a plan does, with the words and the properties of each kind. Code asks this table, and never
+ * compares the words.
+ */
+import type { Fact } from '../device/action-spec.ts';
+import { factLines } from './facts.ts';
+import type { PlanHead, PlanStepLine } from './model.ts';
+
+/** package: keys are wrapped into files. other: no step establishes anything about the items. */
+export type WorkKind = NonNullable<PlanStepLine['work']> | 'move' | 'package' | 'other';
+
+export interface Work {
+  readonly kind: WorkKind;
+  readonly noun: 'key' | 'file' | 'object';
+  /** The verb in a question (`ask`), after "will", after "not", and while the run goes on (`now`). */
+  readonly verbs: Readonly<Record<'ask' | 'will' | 'not' | 'now', string>>;
+  /** A rollback takes back copies of keys, the switched-off usage, results beside files, or replaced files. */
+  readonly undoes: 'copies' | 'usage' | 'results' | 'files';
+  /** True if the run works on objects where they are, so that `verify` refuses it. */
+  readonly isInPlace: boolean;
+  /** True if `verify` can compare what the run has created. */
+  readonly isComparable: boolean;
+}
+
+const verbs = (ask: string, done: string, now: string): Work['verbs'] => ({ ask, will: `be ${done}`, not: done, now });
+
+const ARRIVING = { noun: 'key', undoes: 'copies', isInPlace: false, isComparable: true } as const;
+const IN_PLACE = { ...ARRIVING, isInPlace: true, isComparable: false } as const;
+
+const WORKS: Readonly<Record<WorkKind, Omit<Work, 'kind'>>> = {
+  move: { ...ARRIVING, verbs: { ask: 'Move', will: 'move', not: 'moved', now: 'Moving keys' } },
+  replace: { ...ARRIVING, verbs: verbs('Replace', 'replaced', 'Replacing keys') },
+  pack: { ...ARRIVING, verbs: verbs('Pack', 'packed', 'Packing keys') },
+  confirm: { ...ARRIVING, verbs: verbs('Confirm', 'confirmed', 'Confirming keys') },
+  package: { ...ARRIVING, isComparable: false, verbs: verbs('Pack', 'packed', 'Packing keys') },
+  other: { ...ARRIVING, isComparable: false, verbs: verbs('Process', 'processed', 'Processing') },
+  retire: { ...IN_PLACE, undoes: 'usage', verbs: verbs('Retire', 'retired', 'Retiring keys') },
+  destroy: { ...IN_PLACE, undoes: 'usage', verbs: verbs('Destroy', 'destroyed', 'Destroying keys') },
+  try: { ...IN_PLACE, verbs: verbs('Try', 'tried', 'Trying keys') },
+  rotate: { ...IN_PLACE, verbs: verbs('Rotate', 'rotated', 'Rotating keys') },
+  certify: { ...IN_PLACE, noun: 'file', verbs: verbs('Store', 'stored', 'Storing certificates') },
+  reencrypt: {
+    ...ARRIVING,
+    noun: 'file',
+    undoes: 'results',
+    verbs: verbs('Re-encrypt', 're-encrypted', 'Re-encrypting files'),
+  },
+  commit: { ...ARRIVING, noun: 'file', undoes: 'files', verbs: verbs('Replace', 'replaced', 'Replacing files') },
+};
+
+const OBJECTS = {
+  move: { noun: 'object', verbs: verbs('Copy', 'copied', 'Copying objects') },
+  pack: { noun: 'object', verbs: verbs('Pack', 'packed', 'Packing objects') },
+} as const;
+
+type Steps = Pick<PlanHead, 'each'>;
+
+/** Views ask for every item. */
+const KNOWN = new WeakMap<Steps['each'], Work>();
+
+export function workOf({ each }: Steps): Work {
+  let work = KNOWN.get(each);
+  if (work === undefined) {
+    const kind = each.find((line) => line.work !== undefined)?.work ?? kindByFacts(each);
+    const isObjects = each.some(({ establishes }) => establishes === 'object-copy' || establishes === 'object-packed');
+    work = { kind, ...WORKS[kind], ...(isObjects ? OBJECTS[kind === 'pack' ? 'pack' : 'move'] : {}) };
+    KNOWN.set(each, work);
+  }
+  return work;
+}
+
+function kindByFacts(each: Steps['each']): WorkKind {
+  const has = (fact: Fact): boolean => factLines(each, fact).length > 0;
+  if (each.length === 0 || has('copy') || has('service-copy') || has('object-copy')) return 'move';
+  return has('package') ? 'package' : 'other';
+}
+
+export const nounOf = (head: Steps): Work['noun'] => workOf(head).noun;
+export const verbsOf = (head: Steps): Work['verbs'] => workOf(head).verbs;
+
+/** The word for a finished item that people see instead of `migrated` and `moved`, or null if those are true. */
+export function outcomeWord(head: Steps): string | null {
+  const { kind, verbs: words } = workOf(head);
+  return kind === 'move' || kind === 'replace' ? null : words.not;
+}
+
+const DELETION = ['deleted', 'it was no longer there', 'delete everything that the run created'] as const;
+
+const UNDO_WORDS = {
+  copies: DELETION,
+  results: DELETION,
+  usage: ['its usage is on again', 'its usage was on already', 'switch its usage on again'],
+  files: ['the old file is back', 'the old file was back already', 'put the old file back'],
+} as const;
+
+/** Says what a rollback has done with an item: now, earlier, and after "could not". */
+export const undoWords = (head: Steps): readonly [now: string, earlier: string, not: string] =>
+  UNDO_WORDS[workOf(head).undoes];
+
+/** True if a plan exposes keys to people who have a private key, and not to this computer. */
+export const isForPeople = ({ prepare }: Pick<PlanHead, 'prepare'>): boolean =>
+  prepare.some((line) => line.isForPeople === true);
+
+export const TO_PEOPLE = 'every key to the people who have the private key';
+export const FOR_PEOPLE = 'The people who have the private key can read every key.';
+
+export const EXPOSED = {
+  key: 'key bytes',
+  file: 'the content of the files',
+  object: 'the values of data objects',
+} as const;
+
+/** Says which bytes the steps of a plan expose, and to whom. */
+export function exposureOf(head: Pick<PlanHead, 'prepare' | 'each'>): string {
+  if (isForPeople(head)) return TO_PEOPLE;
+  return `${EXPOSED[nounOf(head)]} in clear to this computer`;
+}
+
+/** People read this at the end of a run that has tried keys. */
+export const TRIAL = 'This was a trial. It has left no key on the HSM.';
+
+/** A sentence for the plan and its question, or an empty text. */
+export function onlyHereText({ onlyHere = 0 }: Pick<PlanHead, 'onlyHere'>): string {
+  const keys = onlyHere === 1 ? '1 key exists' : `${onlyHere.toLocaleString('en-US')} keys exist`;
+  return onlyHere === 0 ? '' : `${keys} nowhere else, as far as keyferry can see.`;
+}
+
+/**
+ * Says what happens to the source keys. `text` is null if the plan cannot know it, because a step deletes something
+ * else.
+ */
+export function sourceFate(head: PlanHead): { readonly isDeleted: boolean; readonly text: string | null } {
+  const { prepare, each, afterEach = [], finally: last } = head;
+  const deleted = (text: string) => ({ isDeleted: true, text: `${text} ${onlyHereText(head)}`.trim() });
+  const { kind } = workOf(head);
+  if (kind === 'destroy')
+    return deleted(
+      'THIS DESTROYS THE KEYS FOR EVER. Nobody can bring them back, and everything that is still encrypted under them is lost.',
+    );
+  if (kind === 'rotate') return { isDeleted: false, text: 'The keys keep their ids and all their earlier material.' };
+  const deletions = [...prepare, ...each, ...afterEach, ...last].filter(({ effect }) => effect === 'destroy');
+  const ofSource = deletions.find(({ deletes }) => deletes === 'source');
+  if (ofSource !== undefined) return deleted(`Step ${ofSource.id} deletes source keys.`);
+  const isOnlyTemporary = deletions.every(({ deletes }) => deletes === 'temporary');
+  return { isDeleted: false, text: isOnlyTemporary ? `The source ${nounOf(head)}s stay where they are.` : null };
+}
+
+/** For plans without items: says whether no key was chosen, or the playbook only has steps that run once. */
+export const nothingToDo = (plan: Steps): string =>
+  plan.each.length === 0 ? 'no keys, only steps that run once' : `no ${nounOf(plan)}s to ${verbsOf(plan).will}`;

@@ -1,0 +1,203 @@
+/** Prepares a playbook for plan, run, resume and verify: resolves its inputs and opens its devices. */
+import type { BoundDevice } from '../device/adapter.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { claimDevices, type DeviceClaims } from '../journal/device-claims.ts';
+import type { KeyRecord } from '../keys/key-record.ts';
+import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
+import { Ledger } from '../ledger/ledger.ts';
+import { deviceUses, usedObjects } from '../plan/device-use.ts';
+import { needsLedger } from '../plan/gated-steps.ts';
+import type { PlanFindings } from '../plan/plan-findings.ts';
+import { lockedDevices, usableMechanisms } from '../plan/routes.ts';
+import { pinnedDocument } from '../plan-model/digest.ts';
+import type { PlanHead, PlanItem } from '../plan-model/model.ts';
+import { bindDevices } from '../playbook/bind-devices.ts';
+import { requireStatements, resolveInputs, type SecretsMode } from '../playbook/inputs.ts';
+import type { Json, Playbook } from '../playbook/model.ts';
+import { parsePlaybookDocument } from '../playbook/parse-playbook.ts';
+import { fromJson } from '../playbook/source-tree.ts';
+import type { Caller, SessionOptions } from './caller.ts';
+import { rolesOfEarlierRuns } from './earlier-roles.ts';
+import { folderOpener, pairFindings } from './folder-checks.ts';
+import { hasRetiredKeys } from './key-history.ts';
+import { adaptersOf, deviceOpener, type OpenedDevices, openDevices, readDevices } from './open-devices.ts';
+import { ledgerIn } from './read-ledger.ts';
+import type { AdapterRegistry } from './registry.ts';
+import { withResultDevices } from './result-devices.ts';
+
+export interface BoundPlaybook {
+  readonly playbook: Playbook;
+  readonly inputs: Readonly<Record<string, Json>>;
+  readonly secretInputs: Readonly<Record<string, unknown>>;
+  readonly devices: ReadonlyMap<string, BoundDevice>;
+  /** Maps the names of approvers to the SHA-256 of their public keys. */
+  readonly approvers: Readonly<Record<string, string>>;
+  /** What earlier runs have done. Empty if no step of the playbook depends on it. */
+  readonly ledger: Ledger;
+  /** All keys of the source device, as the newest plan has read them. `start` records and releases them. */
+  readonly inventory: { keys: readonly KeyRecord[] | null };
+  readonly openFolders: OpenFolders;
+  /** Looks for the key pair of a folder into which the playbook packs keys. The playbook does not name its device. */
+  lookAround(): Promise<PlanFindings>;
+  /**
+   * Keeps other runs away from these items, and from the objects that the run will create for them. Does nothing if the
+   * command moves no keys. Rejects with `target-held` if another run already works on one of them. Resolves with true
+   * if another run may have changed the devices since this process opened them, so that a plan is out of date. `items`
+   * is called several times. `hasReadKeys` is false if this process has not listed the keys of its devices yet, so that
+   * it knows nothing that can be out of date. Default: true.
+   */
+  claimItems(items: () => AsyncIterable<PlanItem> | Iterable<PlanItem>, hasReadKeys?: boolean): Promise<boolean>;
+  /** Closes the devices, and lets other runs use them. */
+  close(): Promise<void>;
+}
+
+export interface BindOptions {
+  readonly options: SessionOptions;
+  /** The value of `--concurrency`, or null to use the playbook's. */
+  readonly concurrency: number | null;
+  /**
+   * Set if the command uses a plan file or continues a recorded run. The devices and inputs are then taken from this
+   * plan.
+   */
+  readonly plan?: PlanHead;
+  /** Default: `needed`. */
+  readonly secrets?: SecretsMode;
+  /**
+   * Set if this command will change devices. They are claimed before they are read. Rejects with `target-held` if
+   * another run needs one of them for itself.
+   */
+  readonly run?: string;
+  /** True for a rollback. No other run may change the devices of the keys then. Default: the playbook decides. */
+  readonly isAlone?: boolean;
+  /** Set if the command has read the ledger already. */
+  readonly ledger?: Ledger | undefined;
+}
+
+/** Loads the adapters of the devices that the pinned playbook declares. */
+const adaptersOfPlan = (plan: PlanHead): Promise<AdapterRegistry> =>
+  adaptersOf(fromJson(pinnedDocument(plan), 'pinned playbook'));
+
+/** Parses the copy of the playbook that the plan contains. */
+export async function pinnedPlaybook(plan: PlanHead): Promise<Playbook> {
+  return parsePlaybookDocument(pinnedDocument(plan), await adaptersOfPlan(plan));
+}
+
+export async function bindPlaybook(caller: Caller, written: Playbook, bind: BindOptions): Promise<BoundPlaybook> {
+  const { options, plan } = bind;
+  const playbook = withConcurrency(written, bind.concurrency);
+  const planned = Object.fromEntries((plan?.devices ?? []).map((device) => [device.role, device.name]));
+  const { inputs, secrets } = await resolveInputs({
+    playbook,
+    given: options.input,
+    ...(plan === undefined ? {} : { pinned: plan.inputs }),
+    secrets: bind.secrets,
+    ports: { env: caller.env, prompt: caller.askSecret },
+  });
+  // These values are references such as env:VAR. `resolveInputs` has refused all others.
+  const references = Object.entries(options.input).filter(([name]) => playbook.inputs[name]?.type === 'secret');
+  caller.onSecretInputs(Object.fromEntries(references));
+  if (plan === undefined) requireStatements(playbook, inputs);
+  else requirePlannedInputs(plan, inputs);
+  const file = await readDevices(caller, options);
+  const isAsking = async () => bind.isAlone === true || needsLedger(playbook) || (await hasRetiredKeys(options.home));
+  const ledger = bind.ledger ?? ((await isAsking()) ? await ledgerIn(options.home) : new Ledger());
+  const earlier = plan === undefined ? await rolesOfEarlierRuns(caller, playbook, { file, options }) : {};
+  const bound = bindDevices({ playbook, file, overrides: { ...earlier, ...planned, ...options.device } });
+  const order = Object.keys(file.devices);
+  const open = await deviceOpener(caller, {
+    options,
+    sessions: playbook.policy.concurrency,
+    wrapMechanisms: usableMechanisms(playbook, inputs),
+    order,
+  });
+  const declared = await openDevices(caller, bound, open);
+  const opened = await withResultDevices(caller, declared, {
+    playbook,
+    inputs,
+    known: file.devices,
+    open,
+    isRollback: bind.isAlone === true,
+  });
+  const { devices } = opened;
+  const claims = await claimUntilClose(caller, { opened, playbook, inputs }, bind);
+  const approvers = Object.fromEntries(
+    Object.entries(file.approvers).map(([name, approver]) => [name, approver.spkiSha256]),
+  );
+  const around = { caller, home: options.home, devices, known: file.devices, open };
+  const folders = { openFolders: folderOpener(around), lookAround: () => pairFindings(playbook, around) };
+  return {
+    playbook,
+    inputs,
+    secretInputs: secrets,
+    devices,
+    approvers,
+    ledger,
+    inventory: { keys: null },
+    ...folders,
+    ...claims,
+  };
+}
+
+interface Claimant extends Pick<BoundPlaybook, 'playbook' | 'inputs'> {
+  readonly opened: OpenedDevices;
+}
+
+/** If `run` is set, claims the devices that the run changes. After the devices are closed, other runs can use them. */
+async function claimUntilClose(
+  caller: Caller,
+  { opened, playbook, inputs }: Claimant,
+  { options, run, isAlone = false }: BindOptions,
+): Promise<Pick<BoundPlaybook, 'claimItems' | 'close'>> {
+  const { devices, close } = opened;
+  if (run === undefined) return { claimItems: async () => false, close };
+  const uses = isAlone
+    ? lockedDevices(playbook, devices).map((device) => ({ device, isExclusive: true }))
+    : deviceUses(playbook, devices, inputs);
+  const notice = caller.notice;
+  let claims: DeviceClaims;
+  try {
+    claims = await claimDevices({ home: options.home, run, notice, journal: options.journal }, uses);
+  } catch (error) {
+    await close();
+    throw error;
+  }
+  return {
+    claimItems: async (items, hasReadKeys = true) => {
+      if (isAlone) return false;
+      const hasChanged = await claims.add(async function* () {
+        yield* usedObjects(playbook, devices, inputs, null);
+        for await (const item of items())
+          if (item.action === 'move') yield* usedObjects(playbook, devices, inputs, item);
+      });
+      // Devices remember the keys that they have read. The search for a mark reads those that are new.
+      if (hasChanged && hasReadKeys)
+        for (const { device } of uses) await device.device.marked(run).catch(ignoreMissingPermission);
+      return hasChanged;
+    },
+    close: () => close().finally(() => claims.release()),
+  };
+}
+
+/** The plan names permissions that are missing, and blocks. */
+function ignoreMissingPermission(error: unknown): void {
+  if (!(error instanceof KeyferryError) || error.code !== 'permission-missing') throw error;
+}
+
+/**
+ * Writes the value of `--concurrency` into the playbook's policy. The number of device sessions and the checks of the
+ * plan both depend on the policy.
+ */
+const withConcurrency = (playbook: Playbook, concurrency: number | null): Playbook =>
+  concurrency === null ? playbook : { ...playbook, policy: { ...playbook.policy, concurrency } };
+
+/** Rejects with `input-invalid` if an input on the command line differs from the plan's. */
+function requirePlannedInputs(plan: PlanHead, inputs: Readonly<Record<string, Json>>): void {
+  const changed = Object.keys(plan.inputs).filter(
+    (name) => JSON.stringify(inputs[name]) !== JSON.stringify(plan.inputs[name]),
+  );
+  if (changed.length === 0) return;
+  const was = changed.map((name) => `${name}=${JSON.stringify(plan.inputs[name])}`).join(', ');
+  throw new KeyferryError('input-invalid', `The plan was made with ${was}; nothing was done.`, {
+    hint: 'Leave these inputs out, or make a new plan with the new values.',
+  });
+}

@@ -1,0 +1,105 @@
+/**
+ * Reads the playbook that a command line names. A name without an extension means the playbook of the package, although
+ * the folder may have an edited copy with this name, such as the one that `init` writes. People then believe that their
+ * changes apply, so every command names such a copy, and none leaves out its approvals.
+ */
+import { readdirSync, statSync } from 'node:fs';
+import { basename, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { canonicalJson } from '../encoding/canonical-json.ts';
+import { quoted } from '../encoding/shell-word.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { isPlanFile } from '../plan/plan-file.ts';
+import { unusedFileNotes } from '../plan-model/model.ts';
+import type { Playbook } from '../playbook/model.ts';
+import { loadPlaybook } from '../playbook/parse-playbook.ts';
+import { readNamedFile, textFrom } from '../storage/read-file.ts';
+import { adaptersInFile } from './open-devices.ts';
+import { namedPlaybook, packagedPlaybook } from './package-files.ts';
+
+const isFile = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isFile() === true;
+
+/** Returns the files in this folder that have the name of a playbook of the package. */
+export const localCopies = (name: string): readonly string[] => [`${name}.yaml`, `${name}.yml`].filter(isFile);
+
+/**
+ * `name`: a path, or the name of a playbook of the package. Rejects with `usage` if it means the playbook of the
+ * package, and a file with its name in this folder asks for more approvals. With `isOnlyShown`, nothing will run, so
+ * such a file is only named.
+ */
+export async function readPlaybook(name: string, { isOnlyShown = false } = {}): Promise<Playbook> {
+  const file = namedPlaybook(name);
+  if (await isPlanFile(file))
+    throw new KeyferryError('usage', `${file} is a plan, not a playbook.`, {
+      hint: `See it again: keyferry run ${quoted(file)} --dry-run`,
+    });
+  const playbook = await load(file);
+  const unused: string[] = [];
+  for (const copy of file === name ? [] : localCopies(name)) {
+    const own = await loadIfValid(copy);
+    if (own !== null && canonicalJson(own.document) === canonicalJson(playbook.document)) continue;
+    unused.push(copy);
+    // A file with a mistake has no steps to compare, so every approval in it counts.
+    if (isOnlyShown || !(own === null ? mentionsApproval(copy) : hasMoreApprovals(own, playbook))) continue;
+    throw new KeyferryError(
+      'usage',
+      `${name} means the playbook that comes with keyferry, which lacks approvals that ${copy} in this folder asks for; nothing was done.`,
+      {
+        hint: `To use your file, write ${copy} in place of ${name}. To go without these approvals, write ${quoted(file)}`,
+      },
+    );
+  }
+  const path = resolve(file);
+  const isShipped = path === fileURLToPath(packagedPlaybook(encodeURIComponent(basename(path))));
+  return { ...playbook, file: { path, isShipped, unused } };
+}
+
+/** For commands that show no plan. Names the files that the operator may have meant. */
+export async function sayUnusedFiles({ file }: Playbook, say: (text: string) => Promise<void>): Promise<void> {
+  for (const note of unusedFileNotes(file)) await say(`${note}.`);
+}
+
+/** Returns the playbooks in this folder with their content. Those with mistakes count too. */
+export async function folderPlaybooks(): Promise<ReadonlyMap<string, Buffer>> {
+  const playbooks = new Map<string, Buffer>();
+  for (const name of readdirSync('.').sort()) {
+    if (!/\.ya?ml$/.test(name) || !isFile(name)) continue;
+    try {
+      const bytes = readNamedFile(name);
+      const isPlaybook = /^playbook\s*:/m.test(textFrom(bytes)) || (await loadIfValid(name)) !== null;
+      if (isPlaybook) playbooks.set(name, bytes);
+    } catch (error) {
+      // A file that this user cannot read, such as the devices file of somebody else, is no playbook for this user.
+      if (!(error instanceof KeyferryError)) throw error;
+    }
+  }
+  return playbooks;
+}
+
+const load = async (file: string): Promise<Playbook> => loadPlaybook(file, await adaptersInFile(file));
+
+/** Returns null if the file has mistakes. Rejects if it cannot be read. */
+const loadIfValid = (file: string): Promise<Playbook | null> =>
+  load(file).catch((error: unknown) => {
+    if (error instanceof KeyferryError && error.code === 'playbook-invalid') return null;
+    throw error;
+  });
+
+/** Ignores comments. */
+const mentionsApproval = (file: string): boolean => /^[^#\n]*\bapproval/m.test(textFrom(readNamedFile(file)));
+
+function hasMoreApprovals(own: Playbook, shipped: Playbook): boolean {
+  const quorums = quorumsOf(shipped);
+  return [...quorumsOf(own)].some(([step, quorum]) => quorum > (quorums.get(step) ?? 0));
+}
+
+/** Ids change when somebody adds a step. So a step is named by its block, its action and its rank among such steps. */
+function quorumsOf({ prepare, each, afterEach, finally: last }: Playbook): ReadonlyMap<string, number> {
+  const quorums = new Map<string, number>();
+  for (const { block, action, approval } of [...prepare, ...each, ...afterEach, ...last]) {
+    let rank = 0;
+    while (quorums.has(`${block} ${action} ${rank}`)) rank += 1;
+    quorums.set(`${block} ${action} ${rank}`, approval?.quorum ?? 0);
+  }
+  return quorums;
+}

@@ -1,0 +1,250 @@
+/**
+ * Reads the devices file, opens all devices of a command at the same time, and closes them when the command ends, fails
+ * or is interrupted. Variables with secrets are hidden from the programs that keyferry starts.
+ */
+import { existsSync } from 'node:fs';
+import type { BoundDevice, DeviceSettings, KeyDevice, OpenContext } from '../device/adapter.ts';
+import { endFormerHosts } from '../device/hosting/end-device-hosts.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { type DevicesFile, loadDevicesFile } from '../playbook/devices-file.ts';
+import { resolveSecret } from '../playbook/resolve-secret.ts';
+import { secretSettingOf, secretVariables } from '../playbook/secret-reference.ts';
+import { entriesOf, fieldOf, Problems, type SourceNode, textOf } from '../playbook/source-tree.ts';
+import { parseYaml } from '../playbook/yaml.ts';
+import { nearest } from '../schema/nearest.ts';
+import type { ObjectShape } from '../schema/shape.ts';
+import { openHome } from '../storage/home.ts';
+import { decodeText, readSource } from '../storage/text.ts';
+import { requireTrustworthy } from '../storage/trusted-file.ts';
+import type { Caller, SessionOptions } from './caller.ts';
+import { type AdapterRegistry, driverOf, loadAdapters } from './registry.ts';
+
+/** Loads the adapters that a playbook or a devices file names under `devices`. */
+export function adaptersOf(document: SourceNode | undefined): Promise<AdapterRegistry> {
+  const devices = entriesOf(fieldOf(document, 'devices'));
+  const names = devices.map(({ value }) => textOf(value) ?? textOf(fieldOf(value, 'adapter')));
+  return loadAdapters((name) => names.includes(name));
+}
+
+/** Like `adaptersOf`, for a file. Problems in the file are reported later, when it is read with these adapters. */
+export function adaptersInFile(path: string): Promise<AdapterRegistry> {
+  const problems = new Problems();
+  let text: string | undefined;
+  try {
+    text = decodeText(readSource(path), path, problems);
+  } catch {
+    // The next reader of the file reports why it cannot be read, with the right message and exit code.
+  }
+  return adaptersOf(text === undefined ? undefined : parseYaml(text, { file: path }, problems));
+}
+
+export async function readDevicesFile(path: string): Promise<DevicesFile> {
+  return loadDevicesFile({ path, adapters: await adaptersInFile(path) });
+}
+
+/**
+ * Reads the devices file. Environment variables that hold secrets of devices or inputs are then hidden from all modules
+ * and programs that start later, so that the tools of one device cannot read the PIN of another.
+ */
+export async function readDevices(caller: Caller, { devices, input }: SessionOptions): Promise<DevicesFile> {
+  const file = await readDevicesFile(devices);
+  const ofInputs = Object.values(input).flatMap((given) => /^env:(.+)$/.exec(given)?.[1] ?? []);
+  caller.hideFromPrograms([...secretVariables(file.devices), ...ofInputs]);
+  return file;
+}
+
+/** Finds a device by its name in the devices file. Throws `device-unknown` with the most similar name as a hint. */
+export function namedDevice(
+  file: { readonly devices: Readonly<Record<string, DeviceSettings>> },
+  name: string,
+): DeviceSettings {
+  const settings = Object.hasOwn(file.devices, name) ? file.devices[name] : undefined;
+  if (settings !== undefined) return settings;
+  const names = Object.keys(file.devices);
+  const near = nearest(name, names);
+  throw new KeyferryError(
+    'device-unknown',
+    `The devices file has no device "${name}"; it has: ${names.join(', ') || 'none'}.`,
+    {
+      ...(near === undefined ? {} : { hint: `Did you mean ${near}?` }),
+    },
+  );
+}
+
+/** Opens one device. Tests pass their own function. */
+export type OpenDevice = (role: string, settings: DeviceSettings) => Promise<BoundDevice>;
+
+export interface OpenOptions {
+  readonly options: SessionOptions;
+  /** Sessions that may work at the same time on each device. */
+  readonly sessions: number;
+  readonly wrapMechanisms?: OpenContext['wrapMechanisms'];
+  /**
+   * Device names in the order of the devices file. PINs are asked for in this order. A command that opens only one
+   * device omits it.
+   */
+  readonly order?: readonly string[];
+  /**
+   * `all`: after one device has failed, no further PINs are asked for. `any`: the other devices are still opened.
+   * Default: `all`.
+   */
+  readonly needed?: 'all' | 'any';
+}
+
+export async function deviceOpener(caller: Caller, request: OpenOptions): Promise<OpenDevice> {
+  const { options, sessions, wrapMechanisms, order = [], needed = 'all' } = request;
+  // The home folder records refused PINs. If others could change it, they could make keyferry repeat a wrong PIN until
+  // the token is locked.
+  await openHome(options.home);
+  const openings = new Map<string, Promise<BoundDevice>>();
+  const notice = caller.notice;
+  /**
+   * Waits for the devices before this one in `order`. Devices open in parallel, but PINs are asked for one at a time: a
+   * PIN typed for the wrong device costs a login attempt.
+   */
+  const awaitTurn = async (name: string): Promise<void> => {
+    const earlier = order.slice(0, Math.max(0, order.indexOf(name))).map((each) => openings.get(each));
+    for (const opened of await Promise.allSettled(earlier)) {
+      // With `all`, every failed device ends the questions. With `any`, only an unexpected error does, for example an
+      // interruption.
+      const isFinal = opened.status === 'rejected' && (needed === 'all' || !(opened.reason instanceof KeyferryError));
+      if (isFinal) throw opened.reason;
+    }
+  };
+  const open: OpenDevice = async (role, settings) => {
+    const context: OpenContext = {
+      home: options.home,
+      retryPin: options.retryPin,
+      sessions,
+      wrapMechanisms,
+      notice,
+      packedKeys: async (serial, salt) => (await import('./folder-history.ts')).packedKeys(options.home, serial, salt),
+      secret: async (setting) => {
+        const reference = secretSettingOf(settings, setting);
+        if ('prompt' in reference) await awaitTurn(settings.name);
+        return await resolveSecret(reference, {
+          env: caller.env,
+          prompt: async (question) => {
+            const label = `${question} (${setting} of ${settings.name})`;
+            // Two devices files can have different devices with one name.
+            const place = `${options.devices}\n${label}`;
+            const secret = caller.typedSecrets?.get(place) ?? (await caller.askSecret(label));
+            caller.typedSecrets?.set(place, secret);
+            return secret;
+          },
+        }).catch((error: unknown) => {
+          throw withDeviceName(error, settings, setting);
+        });
+      },
+    };
+    let device: KeyDevice;
+    if (settings.remote === undefined) {
+      await endFormerHosts(options.home, settings.name, (text) => void notice(text));
+      device = await openHere(settings, context);
+    } else
+      device = await (await import('./remote-device.ts')).openRemoteDevice(settings, settings.remote, context, notice);
+    return { role, settings, description: await device.describe(), device };
+  };
+  return (role, settings) => {
+    const opening = open(role, settings);
+    openings.set(settings.name, opening);
+    return opening;
+  };
+}
+
+/** Opens the device on this computer, with its adapter and driver. */
+export async function openHere(settings: DeviceSettings, context: OpenContext): Promise<KeyDevice> {
+  const driver = await driverOf(settings);
+  requirePrograms(driver.settings, settings);
+  return await driver.open(settings, context);
+}
+
+/**
+ * Checks that nobody else can change the device's module and tools, because they run with the operator's rights. The
+ * adapter reports missing files.
+ */
+function requirePrograms(shape: ObjectShape | undefined, settings: DeviceSettings): void {
+  for (const [setting, field] of Object.entries(shape?.fields ?? {})) {
+    const path = settings.values[setting];
+    const isProgram = field.shape.kind === 'string' && field.shape.format === 'program';
+    if (!isProgram || typeof path !== 'string' || !existsSync(path)) continue;
+    try {
+      requireTrustworthy(path, { isSecret: false });
+    } catch (error) {
+      throw withDeviceName(error, settings, setting);
+    }
+  }
+}
+
+/** Adds the device and the setting to the error message, because several devices may have a secret. */
+function withDeviceName(error: unknown, { name }: DeviceSettings, setting: string): unknown {
+  if (!(error instanceof KeyferryError) || error.device !== undefined) return error;
+  return new KeyferryError(error.code, `Device ${name}, ${setting}: ${error.message}`, {
+    ...error.toRecord(),
+    device: name,
+    cause: error,
+  });
+}
+
+/** After an interruption, a device that is still opening has this long to finish. It may hang. */
+const OPENING_WAIT_MS = 500;
+
+export interface OpenedDevices {
+  readonly devices: ReadonlyMap<string, BoundDevice>;
+  close(): Promise<void>;
+}
+
+/**
+ * Opens a device once, even if several roles use it. If devices fail, rejects with the first error; its message
+ * includes the other errors.
+ */
+export async function openDevices(
+  caller: Caller,
+  bound: ReadonlyMap<string, DeviceSettings>,
+  open: OpenDevice,
+): Promise<OpenedDevices> {
+  const byName = new Map<string, Promise<BoundDevice>>();
+  let isClosed = false;
+  const close = async (): Promise<void> => {
+    if (isClosed) return;
+    isClosed = true;
+    release();
+    const tooLate = new Promise<null>((resolve) => setTimeout(() => resolve(null), OPENING_WAIT_MS).unref());
+    const closeOne = async (opening: Promise<BoundDevice>): Promise<void> => {
+      const opened = await Promise.race([opening, tooLate]);
+      await opened?.device.close();
+    };
+    await Promise.allSettled([...byName.values()].map(closeOne));
+  };
+  const release = caller.onInterrupt(close);
+
+  for (const [role, settings] of bound) {
+    if (!byName.has(settings.name)) byName.set(settings.name, open(role, settings));
+  }
+  const settled = await Promise.allSettled(byName.values());
+  const failures = settled.flatMap((each) => (each.status === 'rejected' ? [each.reason] : []));
+  if (failures.length > 0) {
+    await close();
+    throw combinedError(failures);
+  }
+  const devices = new Map<string, BoundDevice>();
+  for (const [role, settings] of bound) {
+    const opened = await byName.get(settings.name);
+    if (opened !== undefined) devices.set(role, { ...opened, role });
+  }
+  return { devices, close };
+}
+
+/** Returns the error to throw: a bug if there is one, else the first error with the messages of the others. */
+function combinedError(failures: readonly unknown[]): unknown {
+  const bug = failures.find((failure) => !(failure instanceof KeyferryError));
+  if (bug !== undefined) return bug;
+  const [first, ...others] = failures.filter((failure) => failure instanceof KeyferryError);
+  if (first === undefined || others.length === 0) return first;
+  const messages = new Set([first, ...others].map((failure) => failure.message));
+  return new KeyferryError(first.code, [...messages].join('\nAlso: '), {
+    ...first.toRecord(),
+    diagnostics: first.diagnostics,
+    cause: first,
+  });
+}

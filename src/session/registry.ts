@@ -1,0 +1,70 @@
+/**
+ * Every adapter with its drivers, one line each. Nothing in workflows, plan or cli names a vendor, and no adapter knows
+ * its simulator. An adapter takes a tenth of a second to load, so a command loads only those that its files name.
+ */
+import type { Adapter, DeviceSettings, Driver } from '../device/adapter.ts';
+
+export type AdapterRegistry = Readonly<Record<string, Adapter>>;
+
+interface Loaders {
+  readonly real: () => Promise<Adapter>;
+  /** Absent if the real device is there on every computer. */
+  readonly simulated?: () => Promise<Driver>;
+}
+
+const ADAPTERS: Readonly<Record<string, Loaders>> = {
+  pkcs11: {
+    real: async () => (await import('../adapters/pkcs11/adapter.ts')).pkcs11,
+    simulated: async () => (await import('../simulators/pkcs11/driver.ts')).simulatedToken,
+  },
+  'luna-classic': {
+    real: async () => (await import('../adapters/luna-classic/adapter.ts')).lunaClassic,
+    simulated: async () => (await import('../simulators/luna-classic/driver.ts')).simulatedLuna,
+  },
+  cloudhsm: {
+    real: async () => (await import('../adapters/cloudhsm/adapter.ts')).cloudhsm,
+    simulated: async () => (await import('../simulators/cluster/driver.ts')).simulatedCloudhsm,
+  },
+  kms: {
+    real: async () => (await import('../adapters/kms/adapter.ts')).kms,
+    simulated: async () => (await import('../simulators/kms/driver.ts')).simulatedKms,
+  },
+  yubihsm: {
+    real: async () => (await import('../adapters/yubihsm/adapter.ts')).yubihsm,
+    simulated: async () => (await import('../simulators/yubihsm/driver.ts')).simulatedYubiHsm,
+  },
+  parcel: {
+    real: async () => (await import('../adapters/parcel/adapter.ts')).parcel,
+  },
+};
+
+const load = async ({ real, simulated }: Loaders): Promise<Adapter> => {
+  const [adapter, driver] = await Promise.all([real(), simulated?.()]);
+  return driver === undefined ? adapter : { ...adapter, drivers: { simulated: driver, ...adapter.drivers } };
+};
+
+/**
+ * Loads the wanted adapters. The result also contains the names of all others, for suggestions in messages. Reading an
+ * adapter that was not loaded is a bug and throws.
+ */
+export async function loadAdapters(isWanted: (name: string) => boolean = () => true): Promise<AdapterRegistry> {
+  const registry: Record<string, Adapter> = {};
+  for (const [name, loaders] of Object.entries(ADAPTERS)) {
+    if (isWanted(name)) registry[name] = await load(loaders);
+    else Object.defineProperty(registry, name, { enumerable: true, get: () => notLoaded(name) });
+  }
+  return registry;
+}
+
+function notLoaded(name: string): never {
+  throw new Error(`the adapter ${name} was asked for and not loaded`);
+}
+
+/** Returns the driver of a devices-file entry. The entry must be checked already. */
+export async function driverOf(settings: DeviceSettings): Promise<Driver> {
+  const loaders = ADAPTERS[settings.adapter];
+  const driver = loaders === undefined ? undefined : (await load(loaders)).drivers[settings.driver];
+  if (driver === undefined)
+    throw new Error(`no ${settings.adapter} with driver ${settings.driver} behind checked settings`);
+  return driver;
+}

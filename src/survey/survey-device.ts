@@ -1,0 +1,243 @@
+/** Asks a device and its destinations how each key can get there, or what must replace it. Changes nothing. */
+import { fileURLToPath } from 'node:url';
+import { type BoundDevice, type DeviceSettings, type Finding, notYet } from '../device/adapter.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { type KeyRecord, locatorName } from '../keys/key-record.ts';
+import { RESTRICTION_NAMES } from '../keys/restrictions.ts';
+import { type MakePlanOptions, makePlan } from '../plan/make-plan.ts';
+import { keyRefOf } from '../plan/sources.ts';
+import { listedRecord } from '../plan-model/digest.ts';
+import type { PlanItem } from '../plan-model/model.ts';
+import { resolveInputs } from '../playbook/inputs.ts';
+import type { Caller, SessionOptions } from '../session/caller.ts';
+import { readPlaybook } from '../session/named-playbook.ts';
+import { deviceOpener, namedDevice, openDevices, readDevices } from '../session/open-devices.ts';
+import { packagedPlaybook, packageVersion } from '../session/package-files.ts';
+import { ledgerIn } from '../session/read-ledger.ts';
+import { type AdapterRegistry, loadAdapters } from '../session/registry.ts';
+import { readStarter } from '../session/starter.ts';
+import { PlannedRoutes } from './planned-routes.ts';
+import {
+  type Destination,
+  type Successor,
+  type SurveyedKey,
+  type SurveyRequest,
+  survey as surveyKeys,
+} from './survey.ts';
+
+/** Sessions that may work at the same time on each device. */
+const SESSIONS = 16;
+
+export interface DeviceSurvey {
+  readonly source: BoundDevice;
+  readonly targets: readonly BoundDevice[];
+  readonly keys: readonly SurveyedKey[];
+}
+
+/** `to` has the names of the destinations. All devices are closed again when this resolves. */
+export async function surveyDevice(
+  caller: Caller,
+  name: string,
+  options: SessionOptions & { readonly to: readonly string[] },
+): Promise<DeviceSurvey> {
+  const file = await readDevices(caller, options);
+  if (options.to.includes(name)) {
+    throw new KeyferryError('usage', `${name} is the surveyed device, so it cannot be a destination.`);
+  }
+  const names = [name, ...new Set(options.to)];
+  const open = await deviceOpener(caller, { options, sessions: SESSIONS, order: Object.keys(file.devices) });
+  const { devices, close } = await openDevices(
+    caller,
+    new Map(names.map((each) => [each, namedDevice(file, each)])),
+    open,
+  );
+  const display = await caller.showReading('keys');
+  try {
+    const [source, ...targets] = [...devices.values()];
+    if (source === undefined) throw new Error(`device "${name}" was opened and is not there`);
+    const ledger = await ledgerIn(options.home);
+    const adapters = await loadAdapters((each) => each === source.settings.adapter);
+    const keys: KeyRecord[] = [];
+    for await (const batch of source.device.inventory({ kcv: false }))
+      display.show(keys.push(...batch.map(listedRecord)), null);
+    const certificates = await certificatesOf(source, keys, adapters);
+    const destinations: Destination[] = [];
+    for (const target of targets) {
+      const isSameKind = target.settings.adapter === source.settings.adapter;
+      const cloning = isSameKind ? adapters[source.settings.adapter]?.cloning : undefined;
+      destinations.push({
+        name: target.settings.name,
+        cloning: cloning ?? null,
+        successors: await successorsOn(source, target, { keys, certificates }),
+        ...(await routesTo(source, target, { keys, ledger, onProgress: display.show })),
+      });
+    }
+    const tested = targets.length === 0 ? await withWrapRefusals(source, keys) : keys;
+    return { source, targets, keys: surveyKeys({ keys: tested, destinations, certificates, ledger, now: new Date() }) };
+  } finally {
+    display.stop();
+    await close();
+  }
+}
+
+/**
+ * Makes one plan after the other for the packaged playbooks that move keys from `source` to `target`, until every key
+ * has a route. If a plan blocks keys with restrictions or certificates, a second one accepts losses.
+ */
+async function routesTo(
+  source: BoundDevice,
+  target: BoundDevice,
+  { keys, ...planning }: Pick<SurveyRequest, 'keys'> & Pick<MakePlanOptions, 'ledger' | 'onProgress'>,
+): Promise<Pick<Destination, 'planned' | 'throughFiles'>> {
+  const { routes, others } = await readStarter();
+  const fitting = [...routes, ...others].filter(({ from, to }) => is(source, from) && is(target, to));
+  const planned = new PlannedRoutes(target.settings.name);
+  for (const { playbook: file, ...route } of fitting) {
+    if ('then' in route && route.then !== undefined) {
+      const [by, then] = [file, route.then].map((name) => name.replace('.yaml', ''));
+      return { planned, throughFiles: [by ?? file, then ?? route.then] };
+    }
+    if (planned.hasRoutes(keys)) continue;
+    const playbook = await readPlaybook(fileURLToPath(packagedPlaybook(file)));
+    // With an empty prefix, the playbook selects all keys.
+    const given: Record<string, string> = 'prefix' in playbook.inputs ? { prefix: '' } : {};
+    const ports = { env: {}, prompt: () => Promise.reject(new Error('a packaged playbook asked for a secret')) };
+    const from = playbook.over?.kind === 'keys' ? playbook.over.from : null;
+    const roles = Object.keys(playbook.devices);
+    const devices = new Map(roles.map((role) => [role, { ...(role === from ? source : target), role }]));
+    /** Returns true if the plan blocks keys for what their copies would lack. The plan is then no longer in memory. */
+    const addPlan = async (isLossy: boolean): Promise<boolean> => {
+      const losses = Object.entries(LOSSES).filter(([name]) => isLossy && name in playbook.inputs);
+      const request = { ...given, ...Object.fromEntries(losses) };
+      const { inputs } = await resolveInputs({ playbook, given: request, secrets: 'unused', ports });
+      const plan = await makePlan({
+        playbook,
+        inputs,
+        devices,
+        ...planning,
+        approvers: {},
+        fingerprint: true,
+        version: packageVersion(),
+      });
+      if (isLossy) planned.addLossy(plan);
+      else planned.add(plan);
+      return plan.items.some(isBlockedForLoss);
+    };
+    if ((await addPlan(false)) && 'allow_lost' in playbook.inputs) await addPlan(true);
+  }
+  return { planned };
+}
+
+/** The inputs with which a playbook accepts all losses. */
+const LOSSES = { allow_lost: RESTRICTION_NAMES.join(','), without_certificates: 'true' } as const;
+
+const isBlockedForLoss = ({ action, source, reason }: PlanItem): boolean =>
+  action === 'block' &&
+  source.kind === 'key' &&
+  (source.record.restrictions !== undefined || reason?.includes('without_certificates') === true);
+
+/** Without a destination there is no plan, so the source is asked whether it wraps its private keys at all. */
+async function withWrapRefusals(source: BoundDevice, keys: readonly KeyRecord[]): Promise<readonly KeyRecord[]> {
+  const mechanism = 'aes-kwp';
+  if (!is(source, 'pkcs11') || !source.description.capabilities.wrap.includes(mechanism)) return keys;
+  const leaving = keys.filter((key) => key.class === 'private' && key.exportable);
+  const calls = leaving.map((key) => ({
+    key: keyRefOf(key, source.settings.name),
+    'wrapping-key': notYet('key'),
+    mechanism,
+  }));
+  const answers = await source.device.preview('wrap-key', calls, null);
+  const reasons = new Map(
+    leaving.map((key, index) => [key, answers[index]?.find(({ level }) => level === 'block')?.reason]),
+  );
+  return keys.map((key) => {
+    const reason = key.attributes.wrapWithTrusted === true ? undefined : reasons.get(key);
+    return reason === undefined ? key : { ...key, exportable: false, reason };
+  });
+}
+
+/** The playbooks that generate successors, and the action with which each of them does it. */
+const REPLACEMENTS = [
+  {
+    action: 'generate-successor',
+    by: 'replace-keys',
+    isFor: (key: KeyRecord) => key.class === 'secret' && key.attributes.extractable !== true,
+  },
+  {
+    action: 'generate-successor-pair',
+    by: 'replace-signing-keys',
+    isFor: (key: KeyRecord) => key.class === 'private' && key.attributes.sign === true,
+  },
+] as const;
+
+/** Asks the device `target` about a successor for each key that cannot leave. */
+async function successorsOn(
+  source: BoundDevice,
+  target: BoundDevice,
+  { keys, certificates }: Pick<SurveyRequest, 'keys' | 'certificates'>,
+): Promise<Destination['successors']> {
+  const successors = new Map<string, Successor>();
+  if (!is(source, 'pkcs11') || !is(target, 'pkcs11')) return successors;
+  for (const { action, by, isFor } of REPLACEMENTS) {
+    const staying = keys.filter(
+      (key) => isFor(key) && !key.exportable && (key.type !== 'other' || key.algorithm !== undefined),
+    );
+    const calls = staying.map((key) => ({ like: keyRefOf(key, source.settings.name) }));
+    const answers = await target.device.preview(action, calls, null);
+    for (const [index, { id, locator }] of staying.entries()) {
+      const isCertified = (certificates.get(id) ?? []).length > 0;
+      successors.set(locatorName(locator), await successorIn(target, answers[index] ?? [], { by, isCertified }));
+    }
+  }
+  return successors;
+}
+
+/** `isCertified`: the old key has a certificate, so its successor needs one too. */
+async function successorIn(
+  { device }: BoundDevice,
+  findings: readonly Finding[],
+  { by, isCertified }: { readonly by: string; readonly isCertified: boolean },
+): Promise<Successor> {
+  const refusal = findings.find(({ level }) => level === 'block');
+  if (refusal !== undefined) return { state: 'impossible', reason: refusal.reason };
+  const existing = findings.find(({ level }) => level === 'duplicate');
+  if (existing === undefined) return { state: 'possible', by };
+  const key = existing.outputs?.private_key;
+  if (!isCertified || key === undefined) return { state: 'there' };
+  const { outputs } = await device.perform({ action: CERTIFICATES, args: { key } });
+  if (outputs.pem !== '') return { state: 'there' };
+  const [storing = []] = await device.preview('store-certificate', [{ path: notYet('string') }], null);
+  return storing.some(({ level }) => level === 'block')
+    ? { state: 'certified-elsewhere' }
+    : { state: 'uncertified', by: 'store-certificates' };
+}
+
+const is = ({ settings }: { readonly settings: DeviceSettings }, adapter: string): boolean =>
+  settings.adapter === adapter || settings.extends === adapter;
+
+const CERTIFICATES = 'export-certificates';
+
+/**
+ * Maps the ids of private keys to their certificates (PEM). The map is empty if the device does not support
+ * certificates.
+ */
+async function certificatesOf(
+  { device, settings }: BoundDevice,
+  keys: readonly KeyRecord[],
+  adapters: AdapterRegistry,
+): Promise<ReadonlyMap<string, readonly string[]>> {
+  const certificates = new Map<string, readonly string[]>();
+  if (adapters[settings.adapter]?.actions[CERTIFICATES] === undefined) return certificates;
+  for (const { locator, id } of keys.filter((key) => key.class === 'private')) {
+    if (certificates.has(id)) continue;
+    const key = { kind: 'key', device: settings.name, locator };
+    const { outputs } = await device.perform({ action: CERTIFICATES, args: { key } });
+    certificates.set(
+      id,
+      String(outputs.pem)
+        .split(/(?<=-----END CERTIFICATE-----\n)/)
+        .filter(Boolean),
+    );
+  }
+  return certificates;
+}

@@ -1,0 +1,134 @@
+/**
+ * Takes the calls of a run through the gate. The plan has asked the same questions, but devices and files may have
+ * changed since, and `keyferry retry` makes no plan. Only the objects that the run has created for itself go past it.
+ */
+import type { ActionCall, Outputs } from '../../device/adapter.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { Entry } from '../../journal/entry.ts';
+import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts';
+import { isKeyRef, type KeyRecord, type KeyRef, locatorName } from '../../keys/key-record.ts';
+import type { Verdict } from '../../ledger/gate/gate.ts';
+import type { FreshArrival } from '../../ledger/gate/other-ways.ts';
+import { witnessOf } from '../../ledger/run-facts.ts';
+import { factOf, isArrivalFact, isGated, lossOf, questionOf } from '../../plan/gated-steps.ts';
+import { previewArguments } from '../../plan/preview-arguments.ts';
+import type { PlanItem } from '../../plan-model/model.ts';
+import type { Step } from '../../playbook/model.ts';
+import type { RunContext } from '../run/run-context.ts';
+import { boundDevice } from '../run/run-devices.ts';
+import { patiently } from '../step/retry.ts';
+import { type SequenceContext, sourceRole } from '../step/sequence-context.ts';
+
+/** The intent of a call records this about its passage. */
+export type Passage = Pick<Extract<Entry, { kind: 'intent' }>, 'compared' | 'overridden'>;
+
+/** Rejects with `data-at-risk` if the gate refuses the call. */
+export async function passGate(
+  run: RunContext,
+  step: Step,
+  context: SequenceContext,
+  args: ActionCall['args'],
+): Promise<Passage> {
+  if (context.scope === 'canary' || !isGated(step, run.playbook)) return {};
+  const { planned } = context;
+  const mayOverride = run.plan.override !== undefined && (planned === null || planned.gate === 'overridden');
+  const refuse = (label: string, reason: string): Passage => {
+    if (mayOverride) return { overridden: reason };
+    throw new KeyferryError('data-at-risk', `${label}: ${reason}. Nothing was changed.`);
+  };
+  const loss = lossOf(step, run.playbook);
+  const item = planned?.source.kind === 'key' ? planned.source.record : null;
+  if (loss === null) {
+    const reason = item && (await run.gate.judgeSuccessor(item));
+    return item === null || reason === null ? {} : refuse(item.label, reason);
+  }
+  let passage: Passage = {};
+  for (const key of Object.values(args).filter(isKeyRef)) {
+    if (key.locator.class === 'public' && loss === 'use') continue;
+    const record = await readNow(run, step, key);
+    const isItem = item !== null && locatorName(item.locator) === locatorName(key.locator);
+    const question = questionOf(step, run.playbook, context.values);
+    // The operator has agreed to a plan in which the key had another way.
+    const isClaimed = isItem && (question.isClaimed || planned?.gate === 'proven');
+    const fresh = isItem ? freshArrival(run, context) : undefined;
+    const verdict = await run.gate.judgeKey({ ...question, record, loss, isClaimed, fresh });
+    passage = { ...passage, ...(verdict.isBlocked ? refuse(record.label, verdict.reason) : {}) };
+    if (loss === 'use' && isItem) passage = { ...passage, ...comparedValue(run, verdict, record) };
+  }
+  return passage;
+}
+
+/** A step may have waited for approvals since the item began, so the key is read again. */
+async function readNow(run: RunContext, step: Step, key: KeyRef): Promise<KeyRecord> {
+  const { device, settings } = boundDevice(run.devices, step.target);
+  const planned = key.locator.fingerprint;
+  const methods = planned === null ? FINGERPRINT_METHODS : [planned.method];
+  const fingerprint = await device.fingerprint({ key, salt: run.salt, methods });
+  const record = await device.read(key);
+  if (planned !== null && fingerprint !== null && !sameFingerprint(planned, fingerprint)) {
+    const message = `the key "${record.label}" on ${settings.name} has different key material than when the plan was made`;
+    throw new KeyferryError('key-stale', message, { device: settings.name });
+  }
+  return { ...record, locator: { ...record.locator, fingerprint } };
+}
+
+/** Prefers the value that was compared with the copy, because the device of the copy can compute it again. */
+function comparedValue(run: RunContext, { copy, salt }: Verdict, { locator }: KeyRecord): Passage {
+  const compared = (salt === run.plan.salt ? copy?.fingerprint : null) ?? locator.fingerprint;
+  return compared === null ? {} : { compared };
+}
+
+function freshArrival(
+  run: RunContext,
+  { target, source, verification, steps }: SequenceContext,
+): FreshArrival | undefined {
+  const facts = run.playbook.each.flatMap((step) =>
+    step.id in steps && step.target === target?.device ? [factOf(step, run.playbook)] : [],
+  );
+  const kind = facts.findLast(isArrivalFact);
+  if (target === null || kind === undefined) return undefined;
+  const isCompared = verification?.result === 'same' && verification.strength === 'strong';
+  return {
+    by: witnessOf(run.id, run.plan),
+    kind,
+    locator: target.locator,
+    source: source?.fingerprint ?? null,
+    isCompared,
+  };
+}
+
+interface Undone {
+  readonly step: Step;
+  readonly outputs: Outputs;
+}
+
+/**
+ * Asks the gate before the results of these steps are taken back. Returns why they have to stay, or null.
+ * `isRollback`: applications may have changed over to the results since the run ended.
+ */
+export async function whyResultsStay(
+  run: RunContext,
+  { source }: PlanItem,
+  results: readonly Undone[],
+  { context, isRollback }: { readonly context: SequenceContext; readonly isRollback: boolean },
+): Promise<string | null> {
+  const facts = new Set(results.map(({ step }) => factOf(step, run.playbook)));
+  if (isRollback && facts.has('successor'))
+    return 'this successor is the only copy of its key, and data may be encrypted under it; if nobody uses it, delete it by hand';
+  if (source.kind === 'file') {
+    if (!isRollback || results.length === 0) return null;
+    if (!facts.has('result') && !facts.has('result-in-place')) return 'it came from a file that may no longer exist';
+    return await patiently(run.clock, () => run.gate.judgeFile(source.path));
+  }
+  const copy = results.find(({ step }) =>
+    ['copy', 'service-copy', 'packed'].includes(factOf(step, run.playbook) ?? ''),
+  );
+  if (copy === undefined) return null;
+  const needsUses = isRollback && !facts.has('encryption-off') && !facts.has('decryption-off');
+  const question = { device: sourceRole(run.playbook), planned: source.record, needsUses };
+  const { role } = copy.step.spec;
+  const opener = role?.kind === 'unwrap' ? previewArguments(copy.step, context.values)[role.unwrappingKey] : undefined;
+  return await patiently(run.clock, () =>
+    run.gate.judgeCopy({ ...question, opener: isKeyRef(opener) ? opener : undefined }),
+  );
+}

@@ -1,0 +1,388 @@
+/**
+ * Compares all keys of a run with their sources again, for `keyferry verify`, and records the result in the journal.
+ */
+import type { Fact } from '../../device/action-spec.ts';
+import type { BoundDevice } from '../../device/adapter.ts';
+import { verifyResult } from '../../device/files/reencryption.ts';
+import type { ErrorCode } from '../../errors/codes.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { VERIFY_CHECK, type Verification, type VerifiedCounts } from '../../journal/entry.ts';
+import { type Journal, type StoredItem, targetKeyOf } from '../../journal/journal.ts';
+import { FINGERPRINT_METHODS, type Fingerprint, sameFingerprint } from '../../keys/fingerprint.ts';
+import { isOtherKcv, type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../../keys/key-record.ts';
+import type { Witness } from '../../ledger/entry.ts';
+import { hasCode, hasMaterial, readIfThere, refOn, saltBytes } from '../../ledger/gate/material.ts';
+import { weaknessOf } from '../../ledger/gate/other-ways.ts';
+import type { Ledger } from '../../ledger/ledger.ts';
+import { witnessOf } from '../../ledger/run-facts.ts';
+import { type ArrivedCopy, copiesOnTarget } from '../../plan/compare-inventory.ts';
+import { keyRefOf } from '../../plan/sources.ts';
+import { factLines } from '../../plan-model/facts.ts';
+import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
+import { systemClock } from '../clock.ts';
+import type { RunContext } from '../run/run-context.ts';
+import { boundDevice, requireDevicesAfter } from '../run/run-devices.ts';
+import { compareKeys, verdict } from './comparison.ts';
+import { repeatedArrivals } from './repeated-keys.ts';
+
+/** The result of comparing one migrated key with its source again. */
+export interface VerifiedItem {
+  readonly key: string;
+  readonly label: string;
+  readonly verification: Verification | null;
+  readonly error: KeyferryError | null;
+  /** Set for a successor. Its material is new, so there is nothing to compare. `error` says if it is missing. */
+  readonly isReplaced?: true;
+  /** Set if the key was compared with the fingerprint that its run has recorded, and not with its source. */
+  readonly isByRecord?: true;
+}
+
+type Result = Omit<VerifiedItem, 'key' | 'label'>;
+
+type VerifyOptions = Pick<RunContext, 'journal' | 'playbook' | 'devices'> & {
+  /** What earlier runs have done. Default: nothing. */
+  readonly ledger?: Ledger;
+  /** False if another process owns the run, because only the owner may write to the journal. */
+  readonly isRecorded: boolean;
+  /** Shows one line of text to the operator. */
+  readonly notice?: (text: string) => void;
+  /** Chooses the items to compare. Default: all. */
+  readonly isChosen?: (stored: StoredItem) => boolean;
+};
+
+interface Verifying extends VerifyOptions {
+  readonly plan: PlanHead;
+  readonly salt: Uint8Array;
+  readonly witness: Witness;
+}
+
+/** The devices preview this many items in one call. */
+const BATCH = 256;
+
+/**
+ * Compares every key that the run moved, or that was already on the target, with its source again, in plan order.
+ * Changes nothing on the devices. If a key is missing, different, impossible to compare or there more than once, or if
+ * it has lost a use or a restriction, its result contains the error. The journal then records that the key needs
+ * attention, so that `keyferry retry` processes it again.
+ */
+export async function* verifyRun(options: VerifyOptions): AsyncIterable<VerifiedItem> {
+  const { journal, isRecorded } = options;
+  const verifying = verifyingOf(options);
+  let counts: VerifiedCounts = NONE_VERIFIED;
+  const repeated = new Map<number, KeyferryError>();
+  const observer = { notice: options.notice ?? (() => undefined) };
+  const search = { ...verifying, clock: systemClock(), observer };
+  for await (const { item, error } of repeatedArrivals(search)) repeated.set(item.item.index, error);
+  for await (const batch of batchesOf(itemsOnTarget(journal), options.isChosen)) {
+    const earlier = await earlierCopies(verifying, batch);
+    for (const stored of batch) {
+      const compared = await verifyStored(verifying, stored, earlier);
+      const verified = { ...compared, error: repeated.get(stored.item.index) ?? compared.error };
+      counts = countVerdict(counts, verified);
+      if (isRecorded) noteVerdict(journal, stored, verified);
+      yield verified;
+    }
+  }
+  const result = counts.different === 0 ? 'passed' : 'failed';
+  if (isRecorded) await journal.append({ kind: 'check', name: VERIFY_CHECK, result, detail: counts });
+}
+
+/** No step of a playbook can correct a lost use or restriction, or a source key with other material. */
+const BEYOND_RETRY: ReadonlySet<ErrorCode | undefined> = new Set(['attribute-mismatch', 'key-stale'] as const);
+
+/**
+ * For `keyferry retry`. The steps of a playbook would find a copy that has lost a use, and call it done. So if `verify`
+ * has recorded such an error and it still holds, this records it again and returns it. Otherwise it returns null.
+ */
+export async function keepLastingFailure(run: RunContext, item: PlanItem): Promise<KeyferryError | null> {
+  const { journal, playbook, devices, gate } = run;
+  const last = [...journal.entries({ kinds: ['item'], item: item.index })].at(-1)?.entry;
+  if (last?.kind !== 'item' || !last.wasMigrated || !BEYOND_RETRY.has(last.error?.code)) return null;
+  const stored = { ...last, item, at: null, wasMigrated: true, isRetried: true };
+  const verifying = verifyingOf({ journal, playbook, devices, ledger: gate.ledger, isRecorded: true });
+  const verified = await verifyStored(verifying, stored, await earlierCopies(verifying, [stored]));
+  if (!BEYOND_RETRY.has(verified.error?.code)) return null;
+  noteVerdict(journal, stored, verified);
+  return verified.error;
+}
+
+function verifyingOf(options: VerifyOptions): Verifying {
+  const plan = options.journal.head().plan as PlanHead;
+  return { ...options, plan, salt: saltBytes(plan.salt), witness: witnessOf(options.journal.run, plan) };
+}
+
+async function verifyStored(
+  run: Verifying,
+  stored: StoredItem,
+  earlier: ReadonlyMap<number, EarlierCopy>,
+): Promise<VerifiedItem> {
+  const { index, key, label } = stored.item;
+  const copy = earlier.get(index);
+  return {
+    key,
+    label,
+    ...(await (copy === undefined ? verifyItem(run, stored) : verifyEarlierCopy(run, stored, copy))),
+  };
+}
+
+/** Yields the items of a run that `verifyRun` compares. */
+export async function* itemsOnTarget(run: Pick<Journal, 'items'>): AsyncIterable<StoredItem> {
+  for await (const stored of run.items(['migrated', 'replaced', 'skipped', 'needs-attention']))
+    if (isOnTarget(stored)) yield stored;
+}
+
+async function* batchesOf(
+  items: AsyncIterable<StoredItem>,
+  isChosen: VerifyOptions['isChosen'],
+): AsyncIterable<readonly StoredItem[]> {
+  let batch: StoredItem[] = [];
+  for await (const stored of items) {
+    if (isChosen?.(stored) === false) continue;
+    batch.push(stored);
+    if (batch.length < BATCH) continue;
+    yield batch;
+    batch = [];
+  }
+  if (batch.length > 0) yield batch;
+}
+
+/** True for keys that should be on the target, because the run moved them or they were there before. */
+const isOnTarget = (stored: StoredItem): boolean =>
+  stored.state === 'migrated' ||
+  stored.state === 'replaced' ||
+  stored.wasMigrated ||
+  isEarlierCopy(stored) ||
+  (stored.target !== null && stored.reason?.startsWith('already-there: ') === true);
+
+/** True if the target had the key when the plan was made, so that the run has not touched it. */
+const isEarlierCopy = ({ item, target }: StoredItem): boolean =>
+  item.action === 'duplicate' && item.source.kind === 'key' && target === null;
+
+/** A key that was on the target before the run. Null: the target no longer has the key. */
+type EarlierCopy = ArrivedCopy | null;
+
+async function earlierCopies(
+  { playbook, devices, ledger, plan }: Verifying,
+  batch: readonly StoredItem[],
+): Promise<ReadonlyMap<number, EarlierCopy>> {
+  const { over } = playbook;
+  const items = batch.filter(isEarlierCopy).map(({ item }) => item);
+  if (items.length === 0 || over?.kind !== 'keys' || !devices.has(over.from)) return new Map();
+  const copies = await copiesOnTarget(plan, items, { devices, playbook, ledger }).catch((error: unknown) => {
+    // An auditor may be allowed to use keys, but not to list them. These keys then count as not comparable.
+    if (error instanceof KeyferryError && error.code === 'permission-missing') return null;
+    throw error;
+  });
+  if (copies === null) return new Map();
+  return new Map(items.map(({ index }) => [index, copies.get(index) ?? null]));
+}
+
+async function verifyEarlierCopy(run: Verifying, stored: StoredItem, copy: EarlierCopy): Promise<Result> {
+  const { label, source } = stored.item;
+  if (copy === null) {
+    const message = `"${label}" was on the target before the run, but no longer exists there`;
+    return { verification: null, error: new KeyferryError('key-not-found', message) };
+  }
+  if (copy.key !== null)
+    return await verifyItem(run, { ...stored, target: { ...copy.key, isReplaced: copy.isReplaced } });
+  // The preview finds a copy with another name only by its fingerprint.
+  const method = copy.comparedBy ?? (source.kind === 'key' ? source.record.locator.fingerprint?.method : undefined);
+  return { verification: method === undefined ? null : verdict(method, 'strong', true), error: null };
+}
+
+/**
+ * A key that cannot be compared is not a failure, because the playbook allows it. A different or missing key is a
+ * failure.
+ */
+export function verdictOf({ error, verification, isReplaced }: VerifiedItem): keyof VerifiedCounts {
+  if (error !== null || verification?.result === 'different') return 'different';
+  if (isReplaced) return 'replaced';
+  return verification?.result === 'same' ? 'same' : 'notCompared';
+}
+
+export const NONE_VERIFIED: VerifiedCounts = { same: 0, different: 0, notCompared: 0 };
+
+export function countVerdict(counts: VerifiedCounts, item: VerifiedItem): VerifiedCounts {
+  const verdictName = verdictOf(item);
+  const byRecord = verdictName === 'same' && item.isByRecord ? { byRecord: (counts.byRecord ?? 0) + 1 } : {};
+  return { ...counts, ...byRecord, [verdictName]: (counts[verdictName] ?? 0) + 1 };
+}
+
+/** Writes an entry only if the state of the key changes, or if the key is still missing or different. */
+function noteVerdict(journal: Journal, stored: StoredItem, verified: VerifiedItem): void {
+  const { error } = verified;
+  const isFailure = verdictOf(verified) === 'different';
+  if (!isFailure && stored.state !== 'needs-attention') return;
+  const isEarlier = isEarlierCopy(stored);
+  journal.note({
+    kind: 'item',
+    item: stored.item.index,
+    state: isFailure ? 'needs-attention' : isEarlier ? 'skipped' : verified.isReplaced ? 'replaced' : 'migrated',
+    reason: isFailure
+      ? `verify: ${error?.message ?? 'the key does not match its source'}`
+      : isEarlier
+        ? `already-there: ${stored.item.reason ?? 'on the target'}`
+        : null,
+    target: stored.target,
+    verification: verified.verification,
+    error: error?.toRecord() ?? null,
+    ...(isFailure ? { wasMigrated: true } : {}),
+  });
+}
+
+/** An error that concerns only this item becomes its result. */
+async function verifyItem(run: Verifying, stored: StoredItem): Promise<Result> {
+  const { source } = stored.item;
+  const { each, over } = run.playbook;
+  const target = targetKeyOf(stored);
+  const isData = each.some(({ spec }) => spec.establishes === 'result' || spec.establishes === 'result-in-place');
+  try {
+    if (source.kind === 'file' && target === null && isData)
+      return { verification: await verifyResult(run.devices, source.path), error: null };
+    if (target === null || (source.kind === 'key' && over?.kind !== 'keys')) return { verification: null, error: null };
+    return await verifyKey(run, stored, target);
+  } catch (error) {
+    return await failureOf(run, error);
+  }
+}
+
+/** Throws the error again if it concerns the whole run. */
+async function failureOf(run: Verifying, error: unknown): Promise<Result> {
+  await requireDevicesAfter(error, run);
+  if (error instanceof KeyferryError && error.scope !== 'run') return { verification: null, error };
+  throw error;
+}
+
+type Target = Pick<KeyRef, 'device' | 'locator'>;
+
+async function verifyKey(run: Verifying, stored: StoredItem, { device, locator }: Target): Promise<Result> {
+  const target = { kind: 'key', device, locator } as const;
+  const { source, label } = stored.item;
+  const planned = source.kind === 'key' ? source.record : null;
+  const isReplaced = (stored.target as { readonly isReplaced?: boolean }).isReplaced === true;
+  const comparing =
+    planned === null
+      ? compareRecorded(run, target, locator.fingerprint)
+      : compareMaterial(run, planned, target, isReplaced);
+  const compared = await comparing.catch((error: unknown) => failureOf(run, error));
+  if (compared.verification?.result === 'different' || compared.error?.code === 'key-not-found') return compared;
+  // A lost use can be the reason why the comparison has failed.
+  const weakness = await whyWeak(run, planned, target, isReplaced).catch((error: unknown) => {
+    if (compared.error === null) throw error;
+    return null;
+  });
+  if (weakness === null) return compared;
+  const { name } = boundDevice(run.devices, device).settings;
+  const message = `${isReplaced ? 'the successor of ' : ''}"${label}" on ${name} ${weakness}`;
+  const hint = 'Correct this on the device, then verify again.';
+  return { ...compared, error: new KeyferryError('attribute-mismatch', `${message}. ${hint}`, { hint }) };
+}
+
+async function compareMaterial(
+  run: Verifying,
+  planned: KeyRecord,
+  target: KeyRef,
+  isReplaced: boolean,
+): Promise<Result> {
+  const { over, verify } = run.playbook;
+  const entry = run.ledger?.find(planned);
+  const from = over?.kind === 'keys' && entry?.destroyed === undefined ? run.devices.get(over.from) : undefined;
+  const recorded = isReplaced ? target.locator.fingerprint : planned.locator.fingerprint;
+  let verification: Verification | null = null;
+  if (from !== undefined && !isReplaced) {
+    const source = keyRefOf(planned, from.role);
+    // The source key may have been retired or deleted since the run. An error about the copy is seen again below.
+    verification = await compareKeys(run, {
+      source,
+      target,
+      sourceFingerprint: null,
+      mayBeWeak: verify === 'weak',
+    }).catch((error: unknown) => failureOf(run, error).then(() => null));
+  }
+  const isSame = verification?.result === 'same';
+  if (isSame && (recorded === null || entry?.isSwitchedOff !== true)) return { verification, error: null };
+  const failure = (code: ErrorCode, message: string): Result => ({
+    verification,
+    error: new KeyferryError(code, message),
+  });
+  if (!isSame && from !== undefined && (await hasOtherMaterial(from, planned, run.plan.salt)))
+    return failure(
+      'key-stale',
+      `the source key "${planned.label}" on ${from.settings.name} has other material now than at the time of the run`,
+    );
+  if (verification?.result === 'different')
+    return failure('verification-failed', `"${planned.label}" on ${target.device} does not match its source`);
+  const result = await compareRecorded(run, target, recorded);
+  return isReplaced ? { verification: null, error: result.error, isReplaced } : result;
+}
+
+/** True if another key has taken the name of the source key. False if the key is gone, or nothing shows a change. */
+async function hasOtherMaterial(from: BoundDevice, { locator, kcv }: KeyRecord, salt: string): Promise<boolean> {
+  const { fingerprint } = locator;
+  const isSame = fingerprint && (await hasMaterial(from, locator, { fingerprint, salt }));
+  if (isSame === true) return false;
+  try {
+    const now = await readIfThere(from, refOn(from, { ...locator, fingerprint: null, uniqueId: undefined }), true);
+    return now !== null && (isSame === false || isOtherKcv(kcv, now.kcv));
+  } catch (error) {
+    if (hasCode(error, 'key-ambiguous')) return isSame === false;
+    throw error;
+  }
+}
+
+/** Says which use or restriction of the planned key the arrived key lacks, or returns null. */
+async function whyWeak(
+  run: Verifying,
+  planned: KeyRecord | null,
+  target: KeyRef,
+  isReplaced: boolean,
+): Promise<string | null> {
+  const { ledger, plan, witness } = run;
+  const holder = boundDevice(run.devices, target.device);
+  const has = (fact: Fact): boolean => factLines(plan.each, fact).some(({ device }) => device === holder.settings.name);
+  const kind = isReplaced ? 'successor' : (['service-copy', 'copy'] as const).find(has);
+  if (kind === undefined || hasMovedOn(ledger, target.locator)) return null;
+  const arrived = await holder.device.read({ ...target, salt: plan.salt }, { kcv: false });
+  const uses = usesIn(planned?.attributes ?? {});
+  const expected =
+    planned !== null && isReplaced
+      ? { uses: usesOfSuccessor(arrived, planned) }
+      : { uses, restrictions: planned?.restrictions };
+  // If the key was on the target before this run, the run that created it knows which differences were meant.
+  const creator =
+    planned && ledger?.find(planned)?.arrivals.find(({ locator }) => locator.serial === target.locator.serial);
+  const differs = [...witness.differs, ...(creator?.by.differs ?? [])];
+  return weaknessOf(arrived, expected, { kind, by: { differs } })?.reason ?? null;
+}
+
+/** A successor must decrypt and sign as the old key does. But a pair of another type, such as EC, cannot decrypt. */
+function usesOfSuccessor(successor: KeyRecord, old: KeyRecord): readonly Usage[] {
+  const canDecrypt = successor.class === 'secret' || successor.type === old.type;
+  return usesIn(old.attributes, canDecrypt ? ['decrypt', 'sign'] : ['sign']);
+}
+
+/** True if a later migration has brought this key to yet another device, and has retired it here. */
+export function hasMovedOn(ledger: Ledger | undefined, locator: Locator): boolean {
+  const entry = ledger?.find({ locator });
+  return entry?.arrival !== undefined && (entry.isSwitchedOff || entry.destroyed !== undefined);
+}
+
+/** Compares a key with a fingerprint from the journal, because its source may no longer exist. */
+async function compareRecorded(
+  { devices, salt }: Verifying,
+  key: KeyRef,
+  recorded: Fingerprint | null,
+): Promise<Result> {
+  const { device } = boundDevice(devices, key.device);
+  const current = recorded && (await device.fingerprint({ key, salt, methods: [recorded.method], byUse: true }));
+  if (recorded === null || current === null) {
+    // Without a fingerprint, keyferry can only check that the key exists and can be used.
+    await device.read(key, { kcv: false });
+    await device.fingerprint({ key, salt, methods: FINGERPRINT_METHODS });
+    return { verification: null, error: null };
+  }
+  const verification = verdict(current.method, 'strong', sameFingerprint(current, recorded));
+  const message = `the key on ${key.device} does not match the key that the run recorded`;
+  const error = verification.result === 'same' ? null : new KeyferryError('verification-failed', message);
+  return { verification, error, isByRecord: true };
+}

@@ -1,0 +1,112 @@
+/**
+ * Cleans up when a run is cancelled. Keys that have arrived on the target stay, and their remaining steps run. For all
+ * other items that were begun, the objects that the run created are deleted.
+ */
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { mayRun } from '../../plan/preview-arguments.ts';
+import type { PlanItem } from '../../plan-model/model.ts';
+import type { Scope, Step } from '../../playbook/model.ts';
+import { Suspension, suspensionOf } from '../run/run.machine.ts';
+import type { RunContext } from '../run/run-context.ts';
+import { readEarlierCalls } from '../step/earlier-calls.ts';
+import { recallSteps } from '../step/recall-steps.ts';
+import { itemContext, readSource, type SequenceContext, type SourceKey } from '../step/sequence-context.ts';
+import { Sequence } from '../step/step-runner.ts';
+import { listFiles, undo, whyFinal } from './undo.ts';
+
+/**
+ * Undoes the items that were begun but whose keys have not arrived. These items become pending again. Returns the
+ * indexes of the items whose keys have arrived, because the caller must finish them. `prepared`: the outputs of the
+ * `prepare` block.
+ */
+export async function undoItems(run: RunContext, prepared: Scope['steps']): Promise<ReadonlySet<number>> {
+  const arrivals = new Set<number>();
+  const { prepare, each, afterEach } = run.playbook;
+  const undoItem = async (item: PlanItem): Promise<void> => {
+    const query = { item: item.index, steps: [...each, ...afterEach], scopes: ['each', 'after-each'] } as const;
+    const earlierCalls = await readEarlierCalls(run, query);
+    const context = itemContext(run, item, { source: await sourceOf(run, item), prepared, earlierCalls });
+    context.doubt = await run.contestedKeys.doubt(item);
+    const unclear = await recallSteps(run, each, context);
+    // Another run may have continued with what this run left, for example with one half of a key pair.
+    const isArrived = unclear === null && (isComplete(each, context) || context.doubt !== null);
+    if (!isArrived) listFiles(run, each, context.steps);
+    if (isArrived) arrivals.add(item.index);
+    else if (unclear !== null) await parkItem(run, item.index, unclear);
+    else if (!(await undoSteps(run, context, afterEach)))
+      await parkItem(run, item.index, 'objects that the run created for it could not be deleted');
+  };
+  const items = await begunItems(run);
+  const ends = await Promise.allSettled(items.map(undoItem));
+  for (const end of ends) if (end.status === 'rejected') throw end.reason;
+  listFiles(run, prepare, prepared);
+  const count = items.length - arrivals.size;
+  if (count > 0)
+    run.observer.notice(`cancelled: the unfinished work on ${count} ${count === 1 ? 'key' : 'keys'} was undone`);
+  return arrivals;
+}
+
+/** Records that the item needs attention, and why. The run does nothing more with it. */
+export async function parkItem(run: RunContext, item: number, why: string, error?: KeyferryError): Promise<void> {
+  await run.journal.append({
+    kind: 'item',
+    item,
+    state: 'needs-attention',
+    reason: `it was unfinished when the run was cancelled: ${why}`,
+    target: null,
+    verification: null,
+    error: error?.toRecord() ?? null,
+  });
+}
+
+/** Returns the pending items for which an earlier process has already called a device. */
+async function begunItems(run: RunContext): Promise<readonly PlanItem[]> {
+  const indexes = new Set<number>();
+  for (const { entry } of run.journal.entries({ kinds: ['intent'], scopes: ['each', 'after-each'] })) {
+    if (entry.kind === 'intent' && entry.call.item !== null && entry.call.generation === run.generation)
+      indexes.add(entry.call.item);
+  }
+  const items: PlanItem[] = [];
+  if (indexes.size === 0) return items;
+  for await (const { item } of run.journal.items(['pending'])) if (indexes.has(item.index)) items.push(item);
+  return items;
+}
+
+/** Returns null if the source key can no longer be read. The gate then keeps a copy that has arrived. */
+async function sourceOf(run: RunContext, { source }: PlanItem): Promise<SourceKey | null> {
+  try {
+    return source.kind === 'key' ? await readSource(run, source.record) : null;
+  } catch (error) {
+    if (!(error instanceof KeyferryError)) throw error;
+    if (error.scope === 'run') throw suspensionOf(error);
+    return null;
+  }
+}
+
+/**
+ * True if every changing step has taken effect. The key is then in use, or soon will be. Also true if a step has
+ * deleted something on purpose, because the copy that this run created may then be the only one.
+ */
+export function isComplete(steps: readonly Step[], { values }: SequenceContext): boolean {
+  const isDone = ({ id }: Step): boolean => id in values.steps;
+  return (
+    steps.some((step) => step.spec.effect === 'destroy' && isDone(step)) ||
+    whyFinal({ each: steps }, new Set(Object.keys(values.steps))) !== null ||
+    steps.every((step) => step.spec.effect === 'read' || isDone(step) || !mayRun(step, values))
+  );
+}
+
+/**
+ * Undoes what the steps of the context created, then runs `after-each`. Returns false if an object could not be
+ * deleted. That object is then listed as a leftover.
+ */
+export async function undoSteps(
+  run: RunContext,
+  context: SequenceContext,
+  afterEach: readonly Step[] = [],
+): Promise<boolean> {
+  if (run.stop.isInterrupted) throw new Suspension('stopped', null);
+  const event = await undo(run, context);
+  await new Sequence({ onFailure: 'go-on', undo: false }, afterEach).walk(run, context);
+  return event === 'undone';
+}

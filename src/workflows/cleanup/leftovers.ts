@@ -1,0 +1,38 @@
+/** Lists the objects that a run could not delete. Each is listed once and stored in the journal. */
+import type { Journal } from '../../journal/journal.ts';
+import type { Step } from '../../playbook/model.ts';
+import type { Leftover } from '../engine.ts';
+
+/** The name under which a clean-up step that has failed is listed. */
+export const failedStep = ({ target, action, id }: Step): string => `${target}.${action} (step ${id})`;
+
+export class LeftoverList {
+  readonly #journal: Journal;
+  readonly #all = new Map<string, Leftover>();
+
+  constructor(journal: Journal) {
+    this.#journal = journal;
+    for (const { entry } of journal.entries({ kinds: ['leftover'] })) {
+      if (entry.kind !== 'leftover') continue;
+      const { device, object, reason } = entry;
+      if (reason === null) this.#all.delete(`${device} ${object}`);
+      else this.#all.set(`${device} ${object}`, { device, object, reason });
+    }
+  }
+
+  add(device: string, object: string, reason: string): void {
+    const name = `${device} ${object}`;
+    if (this.#all.has(name)) return;
+    this.#all.set(name, { device, object, reason });
+    this.#journal.note({ kind: 'leftover', device, object, reason });
+  }
+
+  /** Call this when the object was deleted after all, for example by a second rollback. */
+  remove(device: string, object: string): void {
+    if (this.#all.delete(`${device} ${object}`)) this.#journal.note({ kind: 'leftover', device, object, reason: null });
+  }
+
+  list(): Leftover[] {
+    return [...this.#all.values()].map(({ device, object, reason }) => ({ device, object, reason }));
+  }
+}

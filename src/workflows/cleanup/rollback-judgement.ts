@@ -1,0 +1,308 @@
+/**
+ * Decides what a rollback does with the objects of one key. An object is deleted only if the journal proves that this
+ * run created it, if it has not changed since, and if the gate lets it go. Everything else stays, with a reason.
+ */
+import { arrivalOf, isUndoable } from '../../device/action-spec.ts';
+import type { Expectation, Outputs } from '../../device/adapter.ts';
+import { FILES } from '../../device/files/adapter.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { CallId, Verification } from '../../journal/entry.ts';
+import { type StoredItem, targetKeyOf } from '../../journal/journal.ts';
+import { isKeyRef, type KeyRecord, type KeyRef, locatorName } from '../../keys/key-record.ts';
+import { hasMaterial } from '../../ledger/gate/material.ts';
+import { isTemplateKnown, namedSteps, previewArguments } from '../../plan/preview-arguments.ts';
+import { isKept } from '../../plan/routes.ts';
+import { adoptOutputs } from '../../plan/sources.ts';
+import type { PlanItem } from '../../plan-model/model.ts';
+import { workOf } from '../../plan-model/work.ts';
+import type { Scope, Step } from '../../playbook/model.ts';
+import { compareKeys } from '../checks/comparison.ts';
+import { whyResultsStay } from '../checks/pass-gate.ts';
+import { suspensionOf } from '../run/run.machine.ts';
+import type { RunContext } from '../run/run-context.ts';
+import { boundDevice, requireDevices, requireDevicesAfter } from '../run/run-devices.ts';
+import { requestFor, sourceFingerprint } from '../step/device-call.ts';
+import { settleUndo } from '../step/earlier-calls.ts';
+import { patiently } from '../step/retry.ts';
+import { itemContext, readSource, type SequenceContext, type SourceKey } from '../step/sequence-context.ts';
+import { keysIn, requireDeletable, secretKeys } from './deletable-keys.ts';
+import type { RollbackItem, RollbackObject } from './rollback.ts';
+import { describeObject, whyFinal } from './undo.ts';
+
+/** A call of the run that took effect. */
+interface RecordedCall {
+  readonly step: Step;
+  /** The outputs of the call, except those whose objects were deleted later. */
+  readonly outputs: Outputs;
+  readonly expectation: Expectation | null;
+  /**
+   * True if a process ended while it deleted the object. The object may be half deleted, so it is not compared again.
+   */
+  readonly isCutOff: boolean;
+}
+
+interface Judgement {
+  readonly item: RollbackItem;
+  readonly context: SequenceContext;
+  /** The objects to delete, oldest first. */
+  readonly creations: readonly RecordedCall[];
+}
+
+export interface JudgeOptions {
+  readonly prepared: Scope['steps'];
+  /** True while planning. Calls without an answer are then not settled, because settling writes to the journal. */
+  readonly isPlan: boolean;
+  /** The reason with which the operator overrides the gate. */
+  readonly override?: string | undefined;
+}
+
+/**
+ * Decides what happens to the objects of one key. Returns null if the run created none for this key, or has already
+ * deleted them.
+ */
+export async function judgeItem(run: RunContext, stored: StoredItem, options: JudgeOptions): Promise<Judgement | null> {
+  const { item } = stored;
+  const { calls, unclear } = await recordedCalls(run, item, options);
+  const created = calls.filter(({ step }) => isUndoable(step.spec) && isKept(step, run.playbook));
+  const recorded = created.filter(({ step, outputs }) => {
+    const deletions = step.spec.undo ?? [];
+    return deletions.length === 0 || deletions.some(({ output }) => outputs[output] !== undefined);
+  });
+  // An interrupted rollback may have deleted the objects of a key without recording that the key is rolled back.
+  const isDeleted = recorded.length === 0 && created.length > 0 && stored.state === 'migrated';
+  if (recorded.length === 0 && unclear === null && !isDeleted) return null;
+  let source: SourceKey | null = null;
+  let creations: readonly RecordedCall[] = recorded;
+  let overridden: string | null = null;
+  const final = whyFinal(run.playbook, new Set(calls.map(({ step }) => step.id)));
+  let stays = unclear ?? final ?? reasonToStay(run, item, recorded);
+  const steps: Record<string, Outputs> = Object.fromEntries(calls.map(({ step, outputs }) => [step.id, outputs]));
+  const newContext = (): SequenceContext =>
+    itemContext(run, item, { source, prepared: { ...options.prepared, ...steps } });
+  try {
+    if (stays === null && !isDeleted) {
+      Object.assign(steps, await findKeysAgain(run, recorded, newContext()));
+      const objection = await whyResultsStay(run, item, recorded, { context: newContext(), isRollback: true });
+      if (objection !== null && options.override === undefined) throw new KeyferryError('data-at-risk', objection);
+      overridden = objection;
+      if (item.source.kind === 'key' && overridden === null) source = await sourceOf(run, item.source.record);
+      const context = newContext();
+      if (!recorded.some(({ isCutOff }) => isCutOff)) {
+        creations = await remaining(run, context, recorded);
+        await requireDeletable(run, item, creations);
+        await requireCopies(run, context, { stored, source, calls, creations });
+      }
+    }
+  } catch (error) {
+    if (!(error instanceof KeyferryError)) throw error;
+    if (error.scope === 'run') throw suspensionOf(error);
+    await requireDevicesAfter(error, run);
+    stays = error.message;
+  }
+  const objects = creations.toReversed().flatMap(({ step, outputs }) => objectsOf(step, outputs));
+  const { index, key, label } = item;
+  const more = overridden === null || stays !== null ? {} : { overridden };
+  return { item: { index, key, label, objects, stays, ...more }, context: newContext(), creations };
+}
+
+/**
+ * The journal has no outputs of steps that only read. So the steps that have found a key for these calls run again,
+ * such as the one that finds the pair of a folder. A key that no longer exists is left out.
+ */
+async function findKeysAgain(
+  run: RunContext,
+  calls: readonly RecordedCall[],
+  { values }: SequenceContext,
+): Promise<Scope['steps']> {
+  const named = new Set(calls.flatMap(({ step }) => (step.target === FILES ? [] : namedSteps(step))));
+  const found: Record<string, Outputs> = {};
+  for (const step of [...run.playbook.prepare, ...run.playbook.each]) {
+    const isFinding =
+      step.spec.effect === 'read' && Object.values(step.spec.outputs).some(({ type }) => type === 'key');
+    if (!isFinding || !named.has(step.id) || !Object.values(step.with).every((each) => isTemplateKnown(each, values)))
+      continue;
+    const call = { action: step.action, args: previewArguments(step, values), salt: run.salt };
+    try {
+      const { outputs } = await patiently(run.clock, () => boundDevice(run.targets, step.target).device.perform(call));
+      found[step.id] = adoptOutputs(outputs, step.target);
+    } catch (error) {
+      if (!(error instanceof KeyferryError) || error.code !== 'key-not-found') throw error;
+    }
+  }
+  return found;
+}
+
+function reasonToStay(run: RunContext, { source }: PlanItem, creations: readonly RecordedCall[]): string | null {
+  const { laterCopies } = run;
+  const name = source.kind === 'key' && workOf(run.plan).isInPlace ? locatorName(source.record.locator) : '';
+  if (laterCopies.has(name)) return `run ${laterCopies.get(name)} retired this key further; roll back that run first`;
+  const [later] = keysIn(creations).flatMap(({ locator }) => laterCopies.get(locatorName(locator)) ?? []);
+  return later === undefined ? null : `run ${later} has moved this key to the same place later`;
+}
+
+export const objectsOf = ({ spec, target }: Step, outputs: Outputs): RollbackObject[] =>
+  (spec.undo ?? []).flatMap(({ output }) =>
+    outputs[output] === undefined ? [] : [{ device: target, object: describeObject(outputs[output]) }],
+  );
+
+/**
+ * Reads from the journal what the run did for an item, in all generations. If that is uncertain, `unclear` contains the
+ * reason.
+ */
+async function recordedCalls(
+  run: RunContext,
+  { index }: PlanItem,
+  { isPlan }: JudgeOptions,
+): Promise<{ readonly calls: readonly RecordedCall[]; readonly unclear: string | null }> {
+  const { each, afterEach } = run.playbook;
+  const steps = new Map([...each, ...afterEach].map((step) => [step.id, step]));
+  const calls = new Map<string, RecordedCall>();
+  const expectations = new Map<string, Expectation | null>();
+  const openDeletions = new Map<string, CallId>();
+  const change = (id: string, output: string, isDeleted: boolean, isCutOff: boolean): void => {
+    const call = calls.get(id);
+    if (call === undefined) return;
+    const outputs = isDeleted ? { ...call.outputs, [output]: undefined } : call.outputs;
+    calls.set(id, { ...call, outputs, isCutOff });
+  };
+  const scopes = ['each', 'after-each', 'undo'] as const;
+  for (const { entry } of run.journal.entries({ kinds: ['intent', 'outcome'], scopes, item: index })) {
+    if (entry.kind !== 'intent' && entry.kind !== 'outcome') continue;
+    const { call } = entry;
+    const [id = '', output = ''] = call.step.split('.');
+    if (call.scope === 'undo') {
+      if (entry.kind === 'intent') openDeletions.set(call.step, call);
+      else if (entry.result !== 'unknown' || entry.settled) {
+        openDeletions.delete(call.step);
+        // An outcome without an error comes from a later process, which asked the device about an interrupted call.
+        change(id, output, entry.result === 'applied', entry.result === 'not-applied' && entry.error === null);
+      }
+    } else if (entry.kind === 'intent') expectations.set(id, entry.expectation);
+    else if (entry.result !== 'unknown') {
+      const expectation = expectations.get(id) ?? null;
+      expectations.delete(id);
+      const step = steps.get(id);
+      if (entry.result !== 'applied' || step === undefined) continue;
+      // The newest object comes last, because the objects are deleted in reverse order.
+      calls.delete(id);
+      calls.set(id, { step, outputs: entry.outputs ?? {}, expectation, isCutOff: false });
+    }
+  }
+  for (const [name, call] of openDeletions) {
+    const [id = '', output = ''] = name.split('.');
+    const { step, outputs = {} } = calls.get(id) ?? {};
+    const of = { state: 'applied', outputs, violation: null } as const;
+    const isDeleted = !isPlan && (await settleUndo(run, call, { step, output, of }));
+    change(id, output, isDeleted, !isDeleted);
+  }
+  const [lost] = expectations.keys();
+  const unclear =
+    lost === undefined ? null : `keyferry does not know what step ${lost} did on ${steps.get(lost)?.target}`;
+  return { calls: [...calls.values()], unclear };
+}
+
+/** Rejects if the key no longer exists or has other material. */
+async function sourceOf(run: RunContext, record: KeyRecord): Promise<SourceKey> {
+  try {
+    return await readSource(run, record);
+  } catch (error) {
+    if (!(error instanceof KeyferryError) || error.code !== 'key-not-found') throw error;
+    throw new KeyferryError('key-not-found', 'it no longer exists', { device: error.device, cause: error });
+  }
+}
+
+/**
+ * Checks the objects on their devices, in the same way as after a call whose answer was lost. Returns the calls whose
+ * objects still exist. Rejects if an object has changed since the run created it.
+ */
+async function remaining(
+  run: RunContext,
+  context: SequenceContext,
+  creations: readonly RecordedCall[],
+): Promise<readonly RecordedCall[]> {
+  const present: RecordedCall[] = [];
+  for (const creation of creations) if (await isUnchanged(run, context, creation)) present.push(creation);
+  return present;
+}
+
+/** Returns false if the object no longer exists. */
+async function isUnchanged(run: RunContext, context: SequenceContext, call: RecordedCall): Promise<boolean> {
+  const { step, outputs, expectation } = call;
+  const { device } = boundDevice(run.targets, step.target);
+  const args = previewArguments(step, context.values);
+  const request = { ...requestFor(run, step, context, { args, expectation }), wasAnswered: true } as const;
+  const answer = await patiently(run.clock, () => device.reconcile(request, sourceFingerprint(run, step, context)));
+  if (answer.state === 'absent') {
+    // A device that cannot be reached may also report that an object does not exist.
+    await requireDevices(run);
+    return false;
+  }
+  const changed = (how: string) => new KeyferryError('key-stale', `it has changed on ${step.target} since: ${how}`);
+  if (answer.state === 'ambiguous') throw changed(answer.reason);
+  if (answer.state === 'unfinished') throw changed('it can no longer be used');
+  const [violation] = answer.violations;
+  if (violation !== undefined) throw changed(violation.message);
+  for (const [name, value] of Object.entries(outputs)) {
+    if (value === undefined || isSame(value, answer.outputs[name])) continue;
+    throw changed(`${name.replaceAll('_', ' ')} is not the same`);
+  }
+  return true;
+}
+
+const isSame = (before: unknown, now: unknown): boolean =>
+  isKeyRef(before) && isKeyRef(now)
+    ? locatorName(before.locator) === locatorName(now.locator)
+    : JSON.stringify(before) === JSON.stringify(now);
+
+type Copies = Readonly<
+  Record<'calls' | 'creations', readonly RecordedCall[]> & { stored: StoredItem; source: SourceKey | null }
+>;
+
+/** Rejects unless every secret key among the objects is a copy of the source key. */
+async function requireCopies(run: RunContext, context: SequenceContext, copies: Copies): Promise<void> {
+  const { stored, source, calls, creations } = copies;
+  const { item } = stored;
+  // The item has the fingerprint of a key that was compared only after it had arrived.
+  const recorded = targetKeyOf(stored);
+  const proven = new Set<string>();
+  for (const call of calls) {
+    const arrival = arrivalOf(call.step.spec);
+    const target = arrival === null ? undefined : call.outputs[arrival.key];
+    if (!isKeyRef(target) || !secretKeys(creations).some((key) => isSame(key, target))) continue;
+    // New material is a copy of nothing. Its key does not use it yet.
+    if (call.step.spec.role?.kind === 'renew') proven.add(locatorName(target.locator));
+    if (proven.has(locatorName(target.locator))) continue;
+    const result = await comparisonOf(run, source, recorded !== null && isSame(recorded, target) ? recorded : target);
+    if (result === 'different')
+      throw new KeyferryError('key-stale', `its key material on ${target.device} is different now`);
+    if (result === 'same') proven.add(locatorName(target.locator));
+    // Some key services allow no comparison but report which material a key has. The source key must then still have
+    // the imported material.
+    const isSourceAsPlanned = item.source.kind === 'key' && item.source.record.locator.fingerprint !== null;
+    if (result === 'same' || call.step.spec.effect !== 'change' || !isSourceAsPlanned) continue;
+    if (!(await isUnchanged(run, context, call)))
+      throw new KeyferryError('key-stale', `its material on ${target.device} has expired, or somebody has deleted it`);
+    proven.add(locatorName(target.locator));
+  }
+  const unproven = secretKeys(creations).find(({ locator }) => !proven.has(locatorName(locator)));
+  if (unproven === undefined) return;
+  const message = `nothing proves that the key on ${unproven.device} is a copy of its source`;
+  throw new KeyferryError('key-stale', message);
+}
+
+/** If the source cannot be compared, for example because its folder hides the fingerprint, the journal counts. */
+async function comparisonOf(
+  run: RunContext,
+  source: SourceKey | null,
+  target: KeyRef,
+): Promise<Verification['result']> {
+  const comparison = source && { source: source.ref, target, sourceFingerprint: source.fingerprint, mayBeWeak: false };
+  const result = comparison === null ? 'not-compared' : (await compareKeys(run, comparison)).result;
+  const { fingerprint } = target.locator;
+  if (result !== 'not-compared' || fingerprint === null) return result;
+  const isSame = await hasMaterial(boundDevice(run.devices, target.device), target.locator, {
+    fingerprint,
+    salt: run.plan.salt,
+  });
+  return isSame === null ? result : isSame ? 'same' : 'different';
+}

@@ -1,0 +1,184 @@
+/**
+ * Rolls back a run that has ended: deletes the objects that it created for its keys, newest first, or switches retired
+ * keys on again. `planRollback` only reads. `rollBack` judges each key again right before it deletes anything
+ * (rollback-judgement.ts), and never touches a key that the plan did not list.
+ */
+import type { Outputs } from '../../device/adapter.ts';
+import { type ItemState, ROLLBACK_CHECK, type RollbackScope } from '../../journal/entry.ts';
+import type { Journal, StoredItem } from '../../journal/journal.ts';
+import { locatorName } from '../../keys/key-record.ts';
+import { isDeletedAgain } from '../../plan/routes.ts';
+import { undoWords } from '../../plan-model/work.ts';
+import type { Scope, Step } from '../../playbook/model.ts';
+import { Suspension } from '../run/run.machine.ts';
+import type { RunContext } from '../run/run-context.ts';
+import { allOf } from '../step/all-of.ts';
+import { type JudgeOptions, judgeItem, objectsOf } from './rollback-judgement.ts';
+import { undoAll } from './undo.ts';
+
+/** An object that the run created and that is still on a device. */
+export interface RollbackObject {
+  /** Role in the playbook. */
+  readonly device: string;
+  readonly object: string;
+}
+
+/** Says which objects the run created for one key, and whether the rollback deletes them or leaves them. */
+export interface RollbackItem {
+  /** The index of the key in the plan of the run, or null for objects that belong to no key. */
+  readonly index: number | null;
+  readonly key: string;
+  readonly label: string;
+  /** In the order in which they are deleted. Empty: somebody has deleted them already. */
+  readonly objects: readonly RollbackObject[];
+  /** Why the objects stay, or null if they are deleted. */
+  readonly stays: string | null;
+  /** Set if the gate refuses, and the operator overrides it: the reason of the gate. */
+  readonly overridden?: string;
+}
+
+/** Only items in these states can have objects on a device. */
+const STATES: readonly ItemState[] = ['migrated', 'replaced', 'needs-attention', 'failed', 'skipped'];
+
+/**
+ * Maps `locatorName` to a later run that created a key with this name, for example because somebody had deleted the
+ * copy of this run.
+ */
+export type LaterCopies = ReadonlyMap<string, string>;
+
+/** Checks all keys of the run, from the last to the first. Changes neither the devices nor the journal. */
+export async function* planRollback(run: RunContext): AsyncIterable<RollbackItem> {
+  const prepared = preparedOutputs(run);
+  yield* resultsOfPrepare(run, prepared);
+  for await (const batch of batches(run)) {
+    const judged = await allOf(
+      batch.map((stored) => judgeItem(run, stored, { prepared, isPlan: true, override: run.options.override })),
+    ).catch((error: unknown) => {
+      // No state machine runs yet that could pause, so the command ends with the error itself.
+      throw error instanceof Suspension ? (error.error ?? error) : error;
+    });
+    for (const each of judged) if (each !== null) yield each.item;
+  }
+}
+
+/**
+ * Records which keys the operator agreed to roll back. Other keys are never touched, even if the rollback continues
+ * after a crash.
+ */
+export async function recordRollback(journal: Journal, items: readonly number[], override?: string): Promise<void> {
+  const groups: [number, number][] = [];
+  for (const index of [...items].sort((a, b) => a - b)) {
+    const last = groups.at(-1);
+    if (last !== undefined && index === last[1] + 1) last[1] = index;
+    else groups.push([index, index]);
+  }
+  await journal.append({ kind: 'check', name: ROLLBACK_CHECK, result: 'passed', detail: { items: groups, override } });
+}
+
+/**
+ * Deletes the objects of all recorded keys that still pass the checks. Rejects with Suspension if the run has to stop.
+ */
+export async function rollBack(run: RunContext): Promise<void> {
+  const { agreedItems, override } = recordedScope(run.journal);
+  const prepared = preparedOutputs(run);
+  for await (const batch of batches(run)) {
+    const agreed = batch.filter(({ item }) => agreedItems.has(item.index));
+    await allOf(agreed.map((stored) => rollBackItem(run, stored, { prepared, override, isPlan: false })));
+    if (run.stop.isInterrupted) throw new Suspension('stopped', null);
+  }
+  await run.journal.flush();
+}
+
+function recordedScope(
+  journal: Journal,
+): Pick<RollbackScope, 'override'> & { readonly agreedItems: ReadonlySet<number> } {
+  let scope: RollbackScope = { items: [] };
+  for (const { entry } of journal.entries({ kinds: ['check'] }))
+    if (entry.kind === 'check' && entry.name === ROLLBACK_CHECK) scope = entry.detail as RollbackScope;
+  const indexes = new Set<number>();
+  for (const [first, last] of scope.items) for (let index = first; index <= last; index += 1) indexes.add(index);
+  return { agreedItems: indexes, override: scope.override };
+}
+
+/**
+ * The items of a batch are processed together. Items with the same name are never in one batch, because a newer object
+ * hides an older one.
+ */
+async function* batches(run: RunContext): AsyncIterable<readonly StoredItem[]> {
+  let batch = new Map<string, StoredItem>();
+  for await (const stored of run.journal.items(STATES, 'reverse')) {
+    const { source, action } = stored.item;
+    if (action !== 'move') continue;
+    const name = source.kind === 'key' ? locatorName(source.record.locator) : source.path;
+    if (batch.size === run.concurrency || batch.has(name)) {
+      yield [...batch.values()];
+      batch = new Map();
+    }
+    batch.set(name, stored);
+  }
+  if (batch.size > 0) yield [...batch.values()];
+}
+
+async function rollBackItem(run: RunContext, stored: StoredItem, options: JudgeOptions): Promise<void> {
+  if (run.stop.isInterrupted) return;
+  const judged = await judgeItem(run, stored, options);
+  if (judged === null) return;
+  const { context, item, creations } = judged;
+  const { index } = stored.item;
+  if (item.stays !== null) {
+    const { state, target, verification, error, wasMigrated } = stored;
+    const more = wasMigrated ? ({ wasMigrated } as const) : {};
+    const reason = `not rolled back: ${item.stays}`;
+    await run.journal.append({ kind: 'item', item: index, state, reason, target, verification, error, ...more });
+    return;
+  }
+  context.createdObjects.push(...creations.map(({ step, outputs }) => ({ step: forRollback(step), outputs })));
+  const isUndone = (await undoAll(run, context)) === 'undone';
+  const overridden = item.overridden === undefined ? '' : `; OVERRIDDEN: ${item.overridden}`;
+  const [undone, before, failed] = undoWords(run.plan);
+  await run.journal.append({
+    kind: 'item',
+    item: index,
+    state: isUndone ? 'rolled-back' : 'needs-attention',
+    reason: isUndone
+      ? `rolled back: ${item.objects.length > 0 ? undone : before}${overridden}`
+      : `the rollback could not ${failed}`,
+    target: isUndone ? null : stored.target,
+    verification: null,
+    error: null,
+  });
+}
+
+/** Returns the step with the additional arguments that its undo calls need in a rollback. */
+const forRollback = (step: Step): Step => ({
+  ...step,
+  spec: { ...step.spec, undo: step.spec.undo?.map((call) => ({ ...call, with: { ...call.with, ...call.rollback } })) },
+});
+
+/** Reads the outputs of the `prepare` block from the journal, by step id. */
+function preparedOutputs({ journal }: RunContext): Scope['steps'] {
+  const steps: Record<string, Outputs> = {};
+  for (const { entry } of journal.entries({ kinds: ['outcome'], scopes: ['prepare'] }))
+    if (entry.kind === 'outcome' && entry.result === 'applied') steps[entry.call.step] = entry.outputs ?? {};
+  return steps;
+}
+
+/**
+ * Yields the keys that `prepare` created as results of the run. They are never deleted, because they may be the only
+ * copies.
+ */
+function* resultsOfPrepare({ playbook }: RunContext, prepared: Scope['steps']): Iterable<RollbackItem> {
+  const { prepare, each, afterEach, finally: last } = playbook;
+  for (const step of prepare) {
+    const outputs = prepared[step.id];
+    if (
+      outputs === undefined ||
+      step.spec.effect !== 'create' ||
+      isDeletedAgain(step, [...each, ...afterEach, ...last])
+    )
+      continue;
+    const stays = `step ${step.id} created it without a source key, so it may be the only copy`;
+    for (const { device, object } of objectsOf(step, outputs))
+      yield { index: null, key: step.id, label: object, objects: [{ device, object }], stays };
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * Lists wrapping keys and throw-away keys of other runs that are still on the devices when a run ends. keyferry never
+ * deletes them, because the other run may still be active.
+ */
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { carriesMark, isKeyRef, type KeyRef, labelText } from '../../keys/key-record.ts';
+import { markOfRun } from '../../keys/run-mark.ts';
+import { isDeletedAgain } from '../../plan/routes.ts';
+import type { RunContext } from '../run/run-context.ts';
+import { boundDevice } from '../run/run-devices.ts';
+import { allOf } from '../step/all-of.ts';
+import { patiently } from '../step/retry.ts';
+import { describeObject } from './undo.ts';
+
+/** Lists wrapping keys that carry a label from the playbook. The run has already deleted its own. */
+export async function listStrayWrappingKeys(run: RunContext): Promise<void> {
+  await listStraySharedKeys(run);
+  const { each, afterEach } = run.playbook;
+  for (const step of each) {
+    const label = step.with.label?.kind === 'literal' ? step.with.label.value : null;
+    const isPassing = step.spec.effect === 'create' && isDeletedAgain(step, [...each, ...afterEach]);
+    if (!isPassing || typeof label !== 'string' || label === '') continue;
+    const { device } = boundDevice(run.devices, step.target);
+    const search = { action: 'find-keys', args: { 'label-prefix': label } };
+    const find = async (): Promise<readonly KeyRef[]> => {
+      const { keys } = (await device.perform(search)).outputs;
+      return Array.isArray(keys) ? keys.filter(isKeyRef) : [];
+    };
+    for (const key of await namesakes(run, [label], find)) {
+      run.leftovers.add(step.target, describeObject(key), STRAY);
+    }
+  }
+}
+
+const STRAY = 'another run created this key for its own use; that run may have left it behind, or may still use it';
+
+/**
+ * Lists wrapping keys and throw-away keys that a run from another home folder created once for all its keys. Runs from
+ * this home folder are left out: they delete these keys when they end, and until then their own status lists them.
+ */
+async function listStraySharedKeys(run: RunContext): Promise<void> {
+  const { prepare, canary, finally: last } = run.playbook;
+  const steps = prepare.filter((step) => step.spec.effect === 'create' && isDeletedAgain(step, last));
+  if (canary !== null) steps.push(canary);
+  const named = steps.flatMap(({ with: { label } }) => (label?.kind === 'literal' ? [label.value] : []));
+  const labels = [...new Set(named)].flatMap((label) => (typeof label === 'string' && label !== '' ? label : []));
+  if (labels.length === 0) return;
+  const marks = (await run.store.listRuns()).map(markOfRun);
+  // A copy of a wrapping key has the label of the key in `like`, so each device is searched for all labels.
+  const searches = [...new Set(steps.map(({ target }) => target))].map(async (role) => {
+    const { device } = boundDevice(run.devices, role);
+    // This search reads only objects that are new to keyferry. `find-keys` would read every key again.
+    return { role, keys: await namesakes(run, labels, () => device.marked(...labels)) };
+  });
+  for (const { role, keys } of await allOf(searches))
+    for (const key of keys) {
+      const isKnown = marks.some((mark) => carriesMark(key.locator, mark));
+      if (!isKnown) run.leftovers.add(role, describeObject(key), STRAY);
+    }
+}
+
+async function namesakes(
+  { clock, observer }: RunContext,
+  labels: readonly string[],
+  find: () => Promise<readonly KeyRef[]>,
+): Promise<readonly KeyRef[]> {
+  try {
+    const keys = await patiently(clock, find);
+    // On devices with short ids, the label can continue after a space.
+    return keys.filter(({ locator }) => labels.some((label) => `${labelText(locator.label)} `.startsWith(`${label} `)));
+  } catch (error) {
+    if (!(error instanceof KeyferryError)) throw error;
+    // An error in this search must not keep the run from ending.
+    observer.notice(`keyferry could not check whether other runs have left temporary keys: ${error.message}`);
+    return [];
+  }
+}

@@ -1,0 +1,25 @@
+/** Knows which files a run has written, in this process and in earlier ones. */
+import { versionOf } from '../../device/files/artifact.ts';
+import type { FileOwner } from '../../device/files/connection.ts';
+import type { Journal } from '../../journal/journal.ts';
+
+export class WrittenFiles implements FileOwner {
+  readonly run: string;
+  readonly #journal: Journal;
+  readonly #versions = new Set<string>();
+  #lastEntry = 0;
+
+  constructor(journal: Journal) {
+    this.run = journal.run;
+    this.#journal = journal;
+  }
+
+  /** True if the run has written this content to this path. Reads only the entries that are new since the last call. */
+  hasWritten(path: string, bytes: Uint8Array): boolean {
+    for (const { seq, entry } of this.#journal.entries({ kinds: ['intent'], after: this.#lastEntry })) {
+      this.#lastEntry = seq;
+      if (entry.kind === 'intent' && entry.expectation?.kind === 'named') this.#versions.add(entry.expectation.name);
+    }
+    return this.#versions.has(versionOf({ path, bytes }));
+  }
+}

@@ -1,0 +1,146 @@
+/** Runs all steps for one item, and records in the journal how that ended. */
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { ItemState } from '../../journal/entry.ts';
+import { wipeClearKeys } from '../../keys/clear-key.ts';
+import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
+import type { KeyRef } from '../../keys/key-record.ts';
+import { deletesSource } from '../../plan/routes.ts';
+import type { PlanItem } from '../../plan-model/model.ts';
+import type { Scope, Step } from '../../playbook/model.ts';
+import { keepLastingFailure } from '../checks/verify-run.ts';
+import { readEarlierCalls } from '../step/earlier-calls.ts';
+import { patiently } from '../step/retry.ts';
+import type { Verdict } from '../step/sequence.machine.ts';
+import { itemContext, readSource, type SequenceContext } from '../step/sequence-context.ts';
+import { Sequence } from '../step/step-runner.ts';
+import { suspensionOf } from './run.machine.ts';
+import type { RunContext } from './run-context.ts';
+import { boundDevice, requireDevicesAfter } from './run-devices.ts';
+
+const STATES: Readonly<Record<Verdict, ItemState>> = {
+  done: 'migrated',
+  skipped: 'skipped',
+  failed: 'failed',
+  attention: 'needs-attention',
+};
+
+export interface ItemEnd {
+  /** `pending`: this machine could not move the item, and leaves it to the owner of the run. */
+  readonly state: ItemState;
+  readonly error: KeyferryError | null;
+  /** Set if a retry has run no step, because the item still has a fault that only people can correct. */
+  readonly isUntouched?: true;
+}
+
+/**
+ * Resolves when the item's final state is on disk. Calls `onAnswered` earlier, as soon as the item needs no more device
+ * calls. Rejects with Suspension if the item has to wait until the run is resumed.
+ */
+export type MoveItem = (item: PlanItem, onAnswered: () => void) => Promise<ItemEnd>;
+
+/**
+ * Returns the function that runs the steps of `each` and `after-each` for one item. `prepared`: the outputs of the
+ * `prepare` block.
+ */
+export function itemMover(run: RunContext, prepared: Scope['steps']): MoveItem {
+  const { each, afterEach } = run.playbook;
+  const sequence = new Sequence({ onFailure: 'stop', undo: true }, each, afterEach);
+  return async (item, onAnswered) => {
+    const query = { item: item.index, steps: [...each, ...afterEach], scopes: ['each', 'after-each'] } as const;
+    const earlierCalls = await readEarlierCalls(run, query);
+    const record = (context: SequenceContext | null, ending: Verdict, failure: KeyferryError | null) =>
+      recordEnd(run, item, { context, ending, failure, openStep: each.find(({ id }) => earlierCalls.has(id)) });
+    const contextFor = (source: SequenceContext['source']): SequenceContext =>
+      itemContext(run, item, { source, prepared, earlierCalls, chain: sequence.chain });
+    let context: SequenceContext;
+    try {
+      const lasting = run.generation > 1 && earlierCalls.size === 0 ? await keepLastingFailure(run, item) : null;
+      if (lasting !== null) return { state: 'needs-attention', error: lasting, isUntouched: true };
+      context = contextFor(item.source.kind === 'key' ? await readSource(run, item.source.record) : null);
+    } catch (error) {
+      if (!(error instanceof KeyferryError)) throw error;
+      if (error.scope === 'run') throw suspensionOf(error);
+      await requireDevicesAfter(error, run);
+      const deletion = each.findIndex((step) => deletesSource(step) && earlierCalls.has(step.id));
+      if (error.code !== 'key-not-found' || deletion < 0) return await record(null, 'failed', error);
+      // An earlier process began to delete this key. Its checks have passed, and cannot be repeated without the key.
+      context = contextFor(null);
+      const checks = each.slice(0, deletion).filter(({ id, spec }) => spec.effect === 'read' && !earlierCalls.has(id));
+      for (const { id } of checks) context.finishedSteps.add(id);
+    }
+    if (run.isResumed && earlierCalls.size > 0) context.doubt = await run.contestedKeys.doubt(item);
+    const verdict = await sequence.walk(run, context).finally(() => {
+      // Keys in clear text stay in memory only as long as they are needed. Keys from the `prepare` block are kept,
+      // because other items may still use them.
+      for (const [step, outputs] of Object.entries(context.steps))
+        if (!Object.hasOwn(prepared, step)) wipeClearKeys(outputs);
+    });
+    if (context.isReplaced) context.target = await identified(run, context.target);
+    onAnswered();
+    return await record(context, verdict, context.failure);
+  };
+}
+
+interface SequenceEnd {
+  readonly context: SequenceContext | null;
+  readonly ending: Verdict;
+  readonly failure: KeyferryError | null;
+  /**
+   * The first step that an earlier process began or completed and that this process did not reach. The object that this
+   * step created has not been checked.
+   */
+  readonly openStep: Step | undefined;
+}
+
+async function recordEnd(
+  run: RunContext,
+  item: PlanItem,
+  { context, ending, failure, openStep }: SequenceEnd,
+): Promise<ItemEnd> {
+  const doubt = ending === 'done' ? (context?.doubt ?? null) : null;
+  const verdict = openStep !== undefined ? 'attention' : doubt === null ? ending : 'skipped';
+  const error = verdict === 'failed' || verdict === 'attention' ? failure : null;
+  const why = doubt ?? context?.reason ?? error?.message ?? null;
+  const reason =
+    openStep === undefined
+      ? why
+      : `${why ?? ending}; an earlier process began ${openStep.target} ${openStep.action}, and it is not known what this call did`;
+  const { target = null, verification = null, isReplaced = false } = context ?? {};
+  const state = verdict === 'done' && isReplaced ? 'replaced' : STATES[verdict];
+  run.creations.delete(item.index);
+  // The cause may be this machine. So the owner of the run tries again, and records how that ended. A copy that differs
+  // from its key is always recorded.
+  if (run.isHelper && state === 'failed' && error?.exitCode !== 5) {
+    run.observer.notice(`${item.label} is left to the owner of the run: ${reason ?? state}`);
+    return { state: 'pending', error };
+  }
+  const kcv = item.source.kind === 'key' && verification?.result === 'same' ? item.source.record.kcv : null;
+  await run.journal.append({
+    kind: 'item',
+    item: item.index,
+    state,
+    reason: verdict === 'done' ? null : reason,
+    target:
+      target === null
+        ? null
+        : { device: target.device, locator: target.locator, kcv, ...(isReplaced ? { isReplaced } : {}) },
+    verification,
+    error: error?.toRecord() ?? null,
+  });
+  return { state, error };
+}
+
+/** Adds its fingerprint to a successor, because a later key on the device may have the same name. */
+async function identified(run: RunContext, key: KeyRef | null): Promise<KeyRef | null> {
+  if (key === null || key.locator.fingerprint !== null) return key;
+  const { device } = boundDevice(run.devices, key.device);
+  const request = { key, salt: run.salt, methods: FINGERPRINT_METHODS };
+  try {
+    const fingerprint = await patiently(run.clock, () => device.fingerprint(request));
+    return { ...key, locator: { ...key.locator, fingerprint } };
+  } catch (error) {
+    if (!(error instanceof KeyferryError)) throw error;
+    if (error.scope === 'run') throw suspensionOf(error);
+    return key;
+  }
+}

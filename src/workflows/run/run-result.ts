@@ -1,0 +1,68 @@
+/** Summarises a run when it stops, and chooses the exit code of the command. */
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { missedCount, missedKeys } from '../../plan/missed-keys.ts';
+import { failedStep } from '../cleanup/leftovers.ts';
+import type { Leftover, RunResult, RunState } from '../engine.ts';
+import type { RunContext } from './run-context.ts';
+
+export interface RunOutcome {
+  readonly state: RunState;
+  readonly seconds: number;
+  readonly error: KeyferryError | null;
+  /** Objects of the run that are still on the devices, if the run has not ended. */
+  readonly sharedObjects: readonly Pick<Leftover, 'device' | 'object'>[];
+}
+
+/** If several exit codes apply, the first one in this list wins. */
+const PRECEDENCE = [130, 8, 7, 4, 5, 1] as const;
+
+async function exitCodeOf(run: RunContext, { state, error }: RunOutcome): Promise<number> {
+  const codes = new Set<number>();
+  if (run.stop.isInterrupted && state !== 'done') codes.add(130);
+  if (error !== null) codes.add(error.exitCode);
+  // Without their manifest, applications cannot read the files that the run has replaced or put back.
+  const manifests = run.playbook.finally.filter(({ spec }) => spec.isRewritten === true).map(failedStep);
+  if (run.leftovers.list().some(({ object }) => manifests.includes(object))) codes.add(1);
+  const counts = run.journal.counts();
+  // After a rollback, the exit code ignores keys that had failed before. Keys that could not be rolled back give exit
+  // code 1.
+  if (state === 'rolled-back')
+    return counts.migrated + (counts.replaced ?? 0) + counts.needsAttention > 0 ? 1 : ([...codes][0] ?? 0);
+  const isMissingKeys = state === 'done' && missedCount(run.plan, run.journal.skippedBy()) > 0;
+  if (counts.failed + counts.needsAttention > 0 || isMissingKeys || run.ownObjects.isSomethingLeft) codes.add(1);
+  for await (const item of run.journal.items(['failed'])) {
+    const code = item.error?.code;
+    if (code !== 'verification-failed' && code !== 'key-unfinished') continue;
+    codes.add(5);
+    break;
+  }
+  return PRECEDENCE.find((code) => codes.has(code)) ?? [...codes][0] ?? 0;
+}
+
+/** The end of a run names at most this many missed keys. */
+const SHOWN_MISSED = 20;
+
+export async function resultOf(run: RunContext, outcome: RunOutcome): Promise<RunResult> {
+  const { state, seconds, error } = outcome;
+  // Without its journal, a run can be neither resumed nor cancelled.
+  const reason =
+    error?.code === 'journal-damaged'
+      ? 'created by this run, which has lost its journal; delete it by hand'
+      : 'held by this run until it ends; resume or cancel it';
+  const isOnlyInterrupted = run.stop.isInterrupted && error === null && state !== 'done';
+  return {
+    run: run.id,
+    state,
+    counts: run.journal.counts(),
+    skippedBy: run.journal.skippedBy(),
+    missed: await missedKeys(run.plan, run.journal.items(['skipped']), SHOWN_MISSED),
+    plan: run.plan,
+    seconds,
+    leftovers: [
+      ...run.leftovers.list(),
+      ...outcome.sharedObjects.map(({ device, object }) => ({ device, object, reason })),
+    ],
+    error: isOnlyInterrupted ? new KeyferryError('interrupted', `run ${run.id} was interrupted`) : error,
+    exitCode: await exitCodeOf(run, outcome),
+  };
+}

@@ -1,0 +1,157 @@
+/**
+ * The state machine of a run. New and resumed runs use the same machine: every process starts at `planned` and goes
+ * through the same states. Work that the journal lists as done is skipped.
+ *
+ * There is one exception. If the run had already begun to end, the process continues there, because `finally` may have
+ * deleted what the earlier states need. The same is true for a rollback, which begins when the run has ended.
+ */
+import { setup, transition } from 'xstate';
+import type { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { RunEnding } from '../../journal/entry.ts';
+import type { RunState } from '../engine.ts';
+
+export type RunEffect = 'none' | 'prepare' | 'prove' | 'move' | 'finish' | 'roll-back';
+
+export type RunEvent =
+  | { readonly type: 'begin' }
+  | { readonly type: 'prepared' }
+  | { readonly type: 'proved' }
+  | { readonly type: 'moved' }
+  | { readonly type: 'finished' }
+  /** The run cannot continue now, but a later resume may succeed. */
+  | { readonly type: 'stopped' }
+  /** An approval is missing. */
+  | { readonly type: 'approval.missing' }
+  /** A check has failed, and a retry cannot help: clean up and end the run. */
+  | { readonly type: 'refused' }
+  | { readonly type: 'cancel' }
+  /** The run has ended. Delete what it created. */
+  | { readonly type: 'roll-back' };
+
+const effect = (name: RunEffect) => ({ type: 'effect' as const, params: { do: name } });
+
+/** The `finally` block could not be completed, so the run stays open. */
+const UNFINISHED = { stopped: 'paused', refused: 'paused', 'approval.missing': 'waiting' } as const;
+
+export const runMachine = setup({
+  types: { events: {} as RunEvent },
+  actions: { effect: (_, _params: { do: RunEffect }) => undefined },
+}).createMachine({
+  id: 'run',
+  initial: 'planned',
+  states: {
+    planned: {
+      entry: effect('none'),
+      on: {
+        begin: 'preparing',
+        moved: 'finishing',
+        refused: 'failing',
+        cancel: 'cancelling',
+        'roll-back': 'rolling-back',
+      },
+    },
+    preparing: {
+      entry: effect('prepare'),
+      on: {
+        prepared: 'proving',
+        stopped: 'paused',
+        'approval.missing': 'waiting',
+        refused: 'failing',
+        cancel: 'cancelling',
+      },
+    },
+    proving: {
+      entry: effect('prove'),
+      on: {
+        proved: 'moving',
+        stopped: 'paused',
+        'approval.missing': 'waiting',
+        refused: 'failing',
+        cancel: 'cancelling',
+      },
+    },
+    moving: {
+      entry: effect('move'),
+      on: {
+        moved: 'finishing',
+        stopped: 'paused',
+        'approval.missing': 'waiting',
+        refused: 'failing',
+        cancel: 'cancelling',
+      },
+    },
+    finishing: { entry: effect('finish'), on: { finished: 'done', ...UNFINISHED } },
+    failing: { entry: effect('finish'), on: { finished: 'failed', ...UNFINISHED } },
+    cancelling: { entry: effect('finish'), on: { finished: 'cancelled', ...UNFINISHED } },
+    'rolling-back': { entry: effect('roll-back'), on: { finished: 'rolled-back', ...UNFINISHED } },
+    paused: { entry: effect('none'), type: 'final' },
+    waiting: { entry: effect('none'), type: 'final' },
+    done: { entry: effect('none'), type: 'final' },
+    failed: { entry: effect('none'), type: 'final' },
+    cancelled: { entry: effect('none'), type: 'final' },
+    'rolled-back': { entry: effect('none'), type: 'final' },
+  },
+});
+
+/** Returns the state that follows, and the effect that the run has to carry out there. */
+export function nextRunState(state: string, event: RunEvent): { readonly state: string; readonly effect: RunEffect } {
+  const snapshot = runMachine.resolveState({ value: state } as Parameters<typeof runMachine.resolveState>[0]);
+  const [next, [action]] = transition(runMachine, snapshot, event);
+  if (action === undefined) throw new Error(`a run that is ${state} does not take ${event.type}`);
+  return { state: String(next.value), effect: (action.params as { readonly do: RunEffect }).do };
+}
+
+/** Maps the state in which `finally` or a rollback runs to the state of the run afterwards. */
+export const ENDINGS: Readonly<Record<string, RunEnding['state']>> = {
+  finishing: 'done',
+  failing: 'failed',
+  cancelling: 'cancelled',
+  'rolling-back': 'rolled-back',
+};
+
+/**
+ * For a run that had already begun to end: the event that takes it from `planned` directly to the state in which it was
+ * ending.
+ */
+export const ENDING_EVENTS = {
+  done: 'moved',
+  failed: 'refused',
+  cancelled: 'cancel',
+  'rolled-back': 'roll-back',
+} as const;
+
+/** Returns the state that users see for a state of the machine. */
+export function publicState(state: string): RunState {
+  return state === 'failing' || state === 'cancelling' ? 'finishing' : (state as RunState);
+}
+
+/** Thrown when the whole run has to stop, not only one item. The item stays pending and continues on resume. */
+export class Suspension extends Error {
+  /** The event that the run's state machine receives. */
+  readonly event: 'stopped' | 'refused' | 'approval.missing' | 'cancel';
+  /** null: the operator stopped the run. */
+  readonly error: KeyferryError | null;
+
+  constructor(event: Suspension['event'], error: KeyferryError | null) {
+    super(error?.message ?? 'interrupted');
+    this.name = 'Suspension';
+    this.event = event;
+    this.error = error;
+  }
+}
+
+const REFUSALS: ReadonlySet<string> = new Set([
+  'wrapping-key-widened',
+  'wrapping-key-swapped',
+  'wrapping-key-not-local',
+  'canary-failed',
+]);
+
+/**
+ * Converts an error that stops the whole run. If a later attempt cannot succeed, the run is refused. Otherwise it
+ * pauses or waits for an approval.
+ */
+export function suspensionOf(error: KeyferryError): Suspension {
+  if (REFUSALS.has(error.code)) return new Suspension('refused', error);
+  return new Suspension(error.code === 'approval-waiting' ? 'approval.missing' : 'stopped', error);
+}

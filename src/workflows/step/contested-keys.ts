@@ -1,0 +1,77 @@
+/**
+ * Decides whom a key belongs to if the process of this run ended while it worked on the key. Another run may have moved
+ * the key since. Then the key counts for the other run, and this run never deletes it.
+ */
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { mayRun, previewArguments } from '../../plan/preview-arguments.ts';
+import { makesCopy } from '../../plan/routes.ts';
+import type { PlanItem } from '../../plan-model/model.ts';
+import type { RunContext } from '../run/run-context.ts';
+import { boundDevice } from '../run/run-devices.ts';
+import { patiently } from './retry.ts';
+import { itemContext } from './sequence-context.ts';
+
+/** How many keys that this run never began are searched on the device. Other runs move keys in the same order. */
+const SAMPLE = 16;
+
+export class ContestedKeys {
+  readonly #run: RunContext;
+  #foreignKeys: Promise<boolean> | null = null;
+
+  constructor(run: RunContext) {
+    this.#run = run;
+  }
+
+  /** Returns why the key of an item may belong to another run, or null if it belongs to this one. */
+  async doubt(item: PlanItem): Promise<string | null> {
+    if (await this.#isTaken(item))
+      return 'already-there: another run worked on this key while this run was interrupted, so the key counts for that run';
+    // A run on another computer leaves no trace here. But if keys that this run never began are on the device now,
+    // somebody else brought them.
+    this.#foreignKeys ??= this.#hasForeignKeys();
+    return (await this.#foreignKeys)
+      ? 'already-there: somebody else moved keys while this run was interrupted, so keyferry cannot tell who moved this one'
+      : null;
+  }
+
+  #isTaken = async (item: PlanItem): Promise<boolean> => (await this.#run.options.isTaken?.(item)) === true;
+
+  async #hasForeignKeys(): Promise<boolean> {
+    const earlier = this.#begunItems();
+    const sample: PlanItem[] = [];
+    for await (const { item, isRetried } of this.#run.journal.items(['pending'])) {
+      if (item.action !== 'move' || isRetried || earlier.has(item.index)) continue;
+      sample.push(item);
+      if (sample.length === SAMPLE) break;
+    }
+    const existing = await Promise.all(sample.map((item) => this.#isForeign(item)));
+    // This process may have moved some of them in the meantime. It records each call before it makes it.
+    const begun = this.#begunItems();
+    return sample.some(({ index }, at) => existing[at] === true && !begun.has(index));
+  }
+
+  #begunItems(): ReadonlySet<number | null> {
+    const items = new Set<number | null>();
+    for (const { entry } of this.#run.journal.entries({ kinds: ['intent'], scopes: ['each'] }))
+      if (entry.kind === 'intent') items.add(entry.call.item);
+    return items;
+  }
+
+  /** True if the device has the key of this item, and no run that keyferry knows of has moved it. */
+  async #isForeign(item: PlanItem): Promise<boolean> {
+    const { playbook, devices, salt, clock } = this.#run;
+    const { values } = itemContext(this.#run, item, { prepared: {} });
+    const step = playbook.each.find((each) => makesCopy(each, playbook) && mayRun(each, values));
+    if (step === undefined || item.source.kind !== 'key') return false;
+    const { fingerprint } = item.source.record.locator;
+    const call = { action: step.action, args: previewArguments(step, values), salt };
+    const source = fingerprint === null || step.spec.role?.kind !== 'unwrap' ? null : { fingerprint, salt };
+    try {
+      const { already } = await patiently(clock, () => boundDevice(devices, step.target).device.expect(call, source));
+      return already !== null && !(await this.#isTaken(item));
+    } catch (error) {
+      if (error instanceof KeyferryError && error.scope === 'item') return false;
+      throw error;
+    }
+  }
+}

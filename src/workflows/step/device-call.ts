@@ -1,0 +1,162 @@
+/**
+ * Makes the calls that change a device. In this order, keyferry can always find out what a call did:
+ *
+ * 1. `expect` says how the new object will be recognised, and whether it exists already.
+ * 2. The intent is written to the journal and is on disk before the device is called.
+ * 3. `perform` is the call itself.
+ * 4. The outcome is written to the journal: applied, not applied, or unknown.
+ * 5. If the answer was lost in a timeout or a crash, settle-call.ts asks the device what happened. The call is repeated
+ *    only if it had no effect.
+ */
+import { arrivalOf } from '../../device/action-spec.ts';
+import type { ActionCall, Expectation, Forecast, Outputs, SourceFingerprint } from '../../device/adapter.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { CallId } from '../../journal/entry.ts';
+import { isKeyRef } from '../../keys/key-record.ts';
+import { newDraft, previewEach } from '../../plan/decide-items.ts';
+import { isKept, makesCopy } from '../../plan/routes.ts';
+import { adoptOutputs } from '../../plan/sources.ts';
+import type { Step } from '../../playbook/model.ts';
+import type { Passage } from '../checks/pass-gate.ts';
+import type { Creation } from '../cleanup/late-calls.ts';
+import { suspensionOf } from '../run/run.machine.ts';
+import type { RunContext } from '../run/run-context.ts';
+import { boundDevice } from '../run/run-devices.ts';
+import { attemptOf } from './retry.ts';
+import type { SequenceEvent } from './sequence.machine.ts';
+import type { SequenceContext } from './sequence-context.ts';
+import { keepResult, recordResult } from './step-result.ts';
+import { whenSettled, withTimeout } from './timeout.ts';
+
+/** Steps 1 to 4. Rejects with the device's error if the call had no effect. */
+export async function changeDevice(
+  run: RunContext,
+  step: Step,
+  context: SequenceContext,
+  { args, passage }: { readonly args: ActionCall['args']; readonly passage: Passage },
+): Promise<SequenceEvent> {
+  const { device } = boundDevice(run.targets, step.target);
+  const source = sourceFingerprint(run, step, context);
+  let expectation: Expectation | null = null;
+  if (step.spec.effect === 'create' || step.spec.leaves !== undefined) {
+    const forecast = await device.expect(requestFor(run, step, context, { args, expectation }), source);
+    if (forecast.already !== null) {
+      const outputs = await outputsToFinish(run, step, context, forecast);
+      return outputs === null ? 'step.skip' : recordResult(step, context, outputs, [], false);
+    }
+    expectation = forecast.expectation;
+  }
+  const call: CallId = {
+    generation: run.generation,
+    scope: context.scope,
+    item: context.item,
+    step: step.id,
+    attempt: attemptOf(step, context),
+  };
+  await run.journal.append({ kind: 'intent', call, action: step.action, device: step.target, expectation, ...passage });
+  const request = requestFor(run, step, context, { args, expectation });
+  const creation: Creation = { step, item: context.item, request, source, outputs: null };
+  if (run.owned.sharedWork !== undefined && step.spec.effect === 'create') run.creations.set(context.item, creation);
+  // After a timeout, the call itself goes on.
+  let end: Promise<unknown> = Promise.resolve();
+  try {
+    const result = await run.approvals.untilSigned(() => {
+      const answer = device.perform(run.inTime(request));
+      end = whenSettled(answer);
+      return withTimeout(step, answer);
+    });
+    creation.outputs = adoptOutputs(result.outputs, step.target);
+    // The device did not have the object, so nobody else has brought it. An action that found its certificate there has
+    // no outputs.
+    const isStored = step.spec.role?.kind === 'certify' && Object.keys(result.outputs).length > 0;
+    if (isStored || makesCopy(step, run.playbook)) context.doubt = null;
+    return keepResult(run, step, context, call, result);
+  } catch (error) {
+    if (!(error instanceof KeyferryError)) throw error;
+    const isUnknown = error.outcome === 'unknown';
+    if (!isUnknown) run.creations.delete(context.item);
+    const result = { result: error.outcome, settled: !isUnknown, outputs: null, error: error.toRecord() };
+    run.journal.note({ kind: 'outcome', call, ...result });
+    const abandoned = error.code === 'approval-waiting' ? run.approvals.abandonedWait() : null;
+    if (!isUnknown) throw abandoned ?? error;
+    context.openCall = { call, args, expectation, end, lostAt: run.clock.now() };
+    context.failure = error;
+    if (abandoned !== null) throw abandoned;
+    if (error.scope === 'run') throw suspensionOf(error);
+    return 'step.unknown';
+  }
+}
+
+export function requestFor(
+  run: RunContext,
+  step: Step,
+  context: SequenceContext,
+  { args, expectation }: { readonly args: ActionCall['args']; readonly expectation: Expectation | null },
+): ActionCall {
+  const mark = run.ownObjects.markFor(step, context.item);
+  return { action: step.action, args, salt: run.salt, mark, expectation: expectation ?? undefined };
+}
+
+export function sourceFingerprint(run: RunContext, step: Step, context: SequenceContext): SourceFingerprint | null {
+  const fingerprint = step.spec.role?.kind === 'unwrap' ? (context.source?.fingerprint ?? null) : null;
+  return fingerprint === null ? null : { fingerprint, salt: run.salt };
+}
+
+/**
+ * Handles a key that already exists on the device when the run is about to create it. If later steps are missing for
+ * this key, returns its outputs, so that these steps can run as if the run had created the key. Returns null if no step
+ * is missing. `context.target` says where the key is.
+ */
+async function outputsToFinish(
+  run: RunContext,
+  step: Step,
+  context: SequenceContext,
+  { already, outputs }: Forecast,
+): Promise<Outputs | null> {
+  context.isReplaced = step.spec.role?.kind === 'replace';
+  const arrival = arrivalOf(step.spec);
+  const arrived = arrival === null ? undefined : outputs?.[arrival.key];
+  // The public half of a pair may exist already. The target of the item is the private key, which a later step creates.
+  const isHalf = already?.locator.class === 'public' && context.source?.ref.locator.class === 'private';
+  const existing = isKeyRef(arrived) ? arrived : isHalf ? null : already;
+  if (existing !== null) context.target = { kind: 'key', device: step.target, locator: existing.locator };
+  if (outputs !== undefined && context.scope === 'each' && isKept(step, run.playbook)) {
+    const existingKey = adoptOutputs(outputs, step.target);
+    if (await lacksSteps(run, step, context, existingKey)) return existingKey;
+  }
+  const what = context.isReplaced
+    ? 'a key with its label and id, so no successor was generated'
+    : 'this key, by name and fingerprint';
+  context.reason = `already-there: ${boundDevice(run.targets, step.target).settings.name} has ${what}`;
+  return null;
+}
+
+/**
+ * Returns true if later steps have not yet taken effect on the key. If none is missing, notes the key that they have
+ * created. This asks the devices, because the key may have been created after the plan.
+ */
+async function lacksSteps(
+  run: RunContext,
+  copyStep: Step,
+  context: SequenceContext,
+  outputs: Outputs,
+): Promise<boolean> {
+  const { playbook, devices, targets, salt } = run;
+  // This run started to create the key, in this process or an earlier one. So it also finishes the key.
+  if (context.earlierCalls.size > 0 || context.createdObjects.some(({ step }) => makesCopy(step, playbook)))
+    return true;
+  const { values } = context;
+  const steps = { ...values.steps, [copyStep.id]: outputs };
+  const draft = newDraft({ ...values, steps }, context.source?.ref.record ?? null);
+  draft.there = 'it is there';
+  const later = playbook.each.slice(playbook.each.findIndex(({ id }) => id === copyStep.id) + 1);
+  const preview = { playbook, devices, targets, salt, routes: [], planScope: values, answers: new Map() };
+  await previewEach([draft], preview, later);
+  if (draft.action !== 'duplicate') return true;
+  for (const step of later) {
+    const key = draft.scope.steps[step.id]?.[arrivalOf(step.spec)?.key ?? ''];
+    // At its end, the run checks whether the device has this key twice.
+    if (isKeyRef(key)) context.target = { kind: 'key', device: step.target, locator: key.locator };
+  }
+  return false;
+}

@@ -1,0 +1,98 @@
+/** Reads from the journal what earlier processes did for an item or a block. A resumed run goes on from there. */
+import type { Expectation, Outputs } from '../../device/adapter.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { CallId, EntryScope } from '../../journal/entry.ts';
+import type { Step } from '../../playbook/model.ts';
+import type { RunContext } from '../run/run-context.ts';
+import { patiently } from './retry.ts';
+
+/** A call that the journal lists: completed (`applied`), or begun without an answer (`open`). */
+export type EarlierCall =
+  | { readonly state: 'applied'; readonly outputs: Outputs; readonly violation: KeyferryError | null }
+  | {
+      readonly state: 'open';
+      readonly call: CallId;
+      readonly expectation: Expectation | null;
+      /** When the journal last mentioned the call, in milliseconds since the epoch. */
+      readonly at: number;
+    };
+
+interface CallQuery {
+  readonly scopes: readonly EntryScope[];
+  readonly item: number | null;
+  /** The steps of these scopes. */
+  readonly steps: readonly Step[];
+  /** Only entries with a higher number count. Default: all entries. */
+  readonly afterSeq?: number;
+}
+
+/**
+ * Reads from the journal what earlier processes did: for each step a completed call with its outputs, or an open call
+ * without an answer. If the result of a step was undone, the step counts as not run.
+ */
+export async function readEarlierCalls(run: RunContext, query: CallQuery): Promise<Map<string, EarlierCall>> {
+  const calls = new Map<string, EarlierCall>();
+  // If several machines work on the run, another one may have begun this item.
+  if (!run.isResumed && run.owned.sharedWork === undefined) return calls;
+  const undoCalls = new Map<string, EarlierCall>();
+  const { item, afterSeq = -1 } = query;
+  const scopes: readonly EntryScope[] = [...query.scopes, 'undo'];
+  for (const { entry, at, seq } of run.journal.entries({
+    kinds: ['intent', 'outcome'],
+    scopes,
+    item: item ?? undefined,
+  })) {
+    if (entry.kind !== 'intent' && entry.kind !== 'outcome') continue;
+    const { call } = entry;
+    if (call.generation !== run.generation || call.item !== item || seq <= afterSeq) continue;
+    const callsOfKind = call.scope === 'undo' ? undoCalls : calls;
+    if (entry.kind === 'intent') {
+      callsOfKind.set(call.step, { state: 'open', call, expectation: entry.expectation, at });
+      if (call.scope === 'undo') continue;
+      // The step runs again and creates a new object. Earlier undo calls concern the old object.
+      for (const name of undoCalls.keys()) if (name.startsWith(`${call.step}.`)) undoCalls.delete(name);
+    } else if (entry.result === 'applied') {
+      const violation = entry.error === null ? null : KeyferryError.fromRecord(entry.error);
+      callsOfKind.set(call.step, { state: 'applied', outputs: entry.outputs ?? {}, violation });
+    } else if (entry.settled) {
+      callsOfKind.delete(call.step);
+    } else {
+      const openCall = callsOfKind.get(call.step);
+      if (openCall?.state === 'open') callsOfKind.set(call.step, { ...openCall, at });
+    }
+  }
+  // A key pair has two undo calls, and both need the outputs of its step.
+  const undone: string[] = [];
+  for (const [name, undo] of undoCalls) {
+    const [id = '', output = ''] = name.split('.');
+    const step = query.steps.find((each) => each.id === id);
+    const isUndone =
+      undo.state === 'applied' || (await settleUndo(run, undo.call, { step, output, of: calls.get(id) }));
+    if (isUndone) undone.push(id);
+  }
+  for (const id of undone) calls.delete(id);
+  return calls;
+}
+
+/** Asks the device whether an undo call without an answer has deleted the object. */
+export async function settleUndo(
+  run: RunContext,
+  call: CallId,
+  { step, output, of }: { readonly step?: Step; readonly output: string; readonly of?: EarlierCall },
+): Promise<boolean> {
+  if (of?.state === 'open') {
+    // The process ended while it deleted what an unanswered call had left. That call is settled again, and the rest is
+    // deleted then.
+    run.journal.note({ kind: 'outcome', call, result: 'unknown', settled: true, outputs: null, error: null });
+    return false;
+  }
+  const undo = step?.spec.undo?.find((each) => each.output === output);
+  const value = of?.state === 'applied' ? of.outputs[output] : undefined;
+  const device = step === undefined ? undefined : run.targets.get(step.target)?.device;
+  if (device === undefined || undo === undefined || value === undefined) return false;
+  const request = { action: undo.action, args: { ...undo.with, [undo.argument]: value }, salt: run.salt };
+  const { state } = await patiently(run.clock, () => device.reconcile(request, null));
+  const result = state === 'done' ? 'applied' : state === 'absent' ? 'not-applied' : 'unknown';
+  run.journal.note({ kind: 'outcome', call, result, settled: true, outputs: null, error: null });
+  return state === 'done';
+}

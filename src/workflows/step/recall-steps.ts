@@ -1,0 +1,50 @@
+/** Finds out what steps of earlier processes have created, without starting a new step. */
+import { isUndoable } from '../../device/action-spec.ts';
+import { previewArguments } from '../../plan/preview-arguments.ts';
+import type { Step } from '../../playbook/model.ts';
+import { Suspension } from '../run/run.machine.ts';
+import type { RunContext } from '../run/run-context.ts';
+import type { SequenceContext } from './sequence-context.ts';
+import { settleCall, settleFirst } from './settle-call.ts';
+
+/**
+ * Adds to the context what the journal and the devices know about these steps. It starts no new step, because that step
+ * may be the one that cannot succeed. Returns null if all calls are settled, or else the reason why a call cannot be
+ * settled.
+ */
+export async function recallSteps(
+  run: RunContext,
+  steps: readonly Step[],
+  context: SequenceContext,
+): Promise<string | null> {
+  for (const step of steps) {
+    const unclear = await recallStep(run, step, context);
+    if (unclear !== null) return unclear;
+  }
+  return null;
+}
+
+/** Like `recallSteps`, for one step. */
+export async function recallStep(run: RunContext, step: Step, context: SequenceContext): Promise<string | null> {
+  const earlierCall = context.earlierCalls.get(step.id);
+  if (earlierCall === undefined) return null;
+  if (earlierCall.state === 'applied') {
+    const { outputs } = earlierCall;
+    context.steps[step.id] = outputs;
+    if (isUndoable(step.spec)) context.createdObjects.push({ step, outputs });
+    return null;
+  }
+  // The operator who cancels a run may not have the secret inputs. The device can be asked without them.
+  settleFirst(context, earlierCall, previewArguments(step, context.values));
+  try {
+    const event = await settleCall(run, step, context);
+    return event === 'settled.ambiguous' ? (context.reason ?? 'not known') : null;
+  } catch (error) {
+    // The result of the call differs from the request. The object exists, so it can be deleted like any other.
+    if (step.id in context.steps) return null;
+    // The call stays open, because a person may still make the change.
+    if (error instanceof Suspension && error.event !== 'stopped' && context.openCall !== null)
+      return `the run no longer needs this, but it can still happen: ${context.reason}`;
+    throw error;
+  }
+}

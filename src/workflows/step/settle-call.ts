@@ -1,0 +1,179 @@
+/** Asks the device what a call did whose answer was lost: in a timeout, with a session, or with an earlier process. */
+import type { ActionCall, ActionResult, Reconciliation } from '../../device/adapter.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { CallId } from '../../journal/entry.ts';
+import { isKept } from '../../plan/routes.ts';
+import { adoptOutputs } from '../../plan/sources.ts';
+import type { Step } from '../../playbook/model.ts';
+import { deleteIncompleteObjects, undoStep } from '../cleanup/undo.ts';
+import { Suspension, suspensionOf } from '../run/run.machine.ts';
+import type { RunContext } from '../run/run-context.ts';
+import { boundDevice, requireDevices, requireDevicesAfter } from '../run/run-devices.ts';
+import { requestFor, sourceFingerprint } from './device-call.ts';
+import type { EarlierCall } from './earlier-calls.ts';
+import { isFromOldValues } from './expiring-values.ts';
+import { attemptOf, attemptsOf, patiently, scheduleRetry } from './retry.ts';
+import type { SequenceEvent } from './sequence.machine.ts';
+import type { OpenCall, SequenceContext } from './sequence-context.ts';
+import { keepResult, noteApplied, recordResult } from './step-result.ts';
+import { endsInTime } from './timeout.ts';
+
+/**
+ * Prepares the context so that `settleCall` runs next for a call that an earlier process began. The device is asked
+ * about this call before anything else happens.
+ */
+export function settleFirst(
+  context: SequenceContext,
+  { call, expectation, at }: Extract<EarlierCall, { state: 'open' }>,
+  args: ActionCall['args'],
+): SequenceEvent {
+  context.earlierCalls.delete(call.step);
+  context.openCall = { call, expectation, args, end: null, lostAt: at };
+  return 'step.unknown';
+}
+
+/** Asks the device whether `context.openCall` had its effect. This process or an earlier one made that call. */
+export async function settleCall(run: RunContext, step: Step, context: SequenceContext): Promise<SequenceEvent> {
+  const { openCall } = context;
+  if (openCall === null) throw new Error('there is no call to settle');
+  const { call } = openCall;
+  // A call of an earlier process is no longer running, because it ended together with that process.
+  const isFromEarlierProcess = openCall.end === null;
+  if (openCall.end !== null && !(await endsInTime(openCall.end))) {
+    context.reason = `${step.target} ${step.action}: the device has not answered, so keyferry does nothing more with this key`;
+    return 'settled.ambiguous';
+  }
+  try {
+    const answer = await askDevice(run, step, context, openCall);
+    // A device that cannot be reached may also report that an object does not exist. Only an object that the call has
+    // created proves that the device works. In all other cases, the devices are checked.
+    if (answer.state !== 'done' || step.spec.effect !== 'create') await requireDevices(run);
+    context.openCall = null;
+    if (answer.state === 'done') {
+      // The object depends on a value that was lost with the earlier process, such as an import token, so it is useless
+      // now.
+      if (isFromEarlierProcess && isFromOldValues(step, context)) {
+        const outputs = adoptOutputs(answer.outputs, step.target);
+        noteApplied(run, step, call, outputs, []);
+        await undoStep(run, { step, outputs }, context.item);
+        scheduleRetry(run, step, context, true);
+        return 'settled.absent';
+      }
+      const event =
+        isFromEarlierProcess && isContested(run, step, context, openCall)
+          ? keepContested(run, step, context, call, answer)
+          : keepResult(run, step, context, call, answer);
+      return event === 'step.done' ? 'settled.done' : 'step.failed';
+    }
+    const unclear =
+      answer.state === 'ambiguous' ? answer.reason : await deleteIncompleteObjects(run, answer, step, context.item);
+    const result = unclear === null ? 'not-applied' : 'unknown';
+    const error = context.failure?.toRecord() ?? null;
+    run.journal.note({ kind: 'outcome', call, result, settled: true, outputs: null, error });
+    if (unclear !== null) {
+      context.reason = `${step.target} ${step.action}: ${unclear}`;
+      return 'settled.ambiguous';
+    }
+    if (answer.state === 'absent' && answer.appearsWithinMs !== undefined) {
+      const request = requestFor(run, step, context, openCall);
+      run.unseenCreations.push({ step, item: context.item, request, source: null });
+    }
+    // A crash is not the device's fault, so it does not count as an attempt.
+    if (!isFromEarlierProcess && attemptOf(step, context) >= attemptsOf(step)) {
+      const isCertain = answer.state === 'absent' && answer.appearsWithinMs === undefined;
+      if (isCertain && context.failure !== null) context.failure = withoutDoubt(context.failure, step);
+      return 'step.failed';
+    }
+    context.failure = null;
+    // The lost call may have used up a value that works only once. Attempts now count how often that value is requested
+    // again.
+    context.renewals = 0;
+    scheduleRetry(run, step, context, isFromEarlierProcess);
+    return 'settled.absent';
+  } catch (error) {
+    await requireDevicesAfter(error, run);
+    if (error instanceof KeyferryError && error.code === 'approval-waiting') {
+      context.reason = error.message;
+      throw run.approvals.abandonedWait() ?? suspensionOf(error);
+    }
+    if (error instanceof KeyferryError && error.scope !== 'run') {
+      context.reason = `${step.target} ${step.action}: ${error.message}`;
+      return 'settled.ambiguous';
+    }
+    throw error instanceof KeyferryError ? suspensionOf(error) : error;
+  }
+}
+
+/**
+ * The device has shown that the call had no effect, so the error must no longer say that the device may have changed.
+ */
+function withoutDoubt(failure: KeyferryError, { spec }: Step): KeyferryError {
+  const [message = ''] = failure.message.split(/[.;]? the device may have changed/i);
+  const fact = `nothing was ${spec.effect === 'create' ? 'created' : 'changed'}`;
+  return new KeyferryError(failure.code, `${message.replace(/\.$/, '')}. keyferry has checked the device: ${fact}.`, {
+    ...failure.toRecord(),
+    outcome: 'not-applied',
+    hint: 'Find the cause in the message or in the log of the device, then try again.',
+    cause: failure,
+  });
+}
+
+/**
+ * Asks the device what the call did. If its object may still appear, the item waits and asks again, while other items
+ * go on.
+ */
+async function askDevice(
+  run: RunContext,
+  step: Step,
+  context: SequenceContext,
+  openCall: OpenCall,
+): Promise<Reconciliation> {
+  const { device, settings } = boundDevice(run.targets, step.target);
+  const request = requestFor(run, step, context, openCall);
+  const source = sourceFingerprint(run, step, context);
+  // Somebody may have set the clock back since the call.
+  const lostAt = Math.min(openCall.lostAt, run.clock.now());
+  for (let isFirst = true; ; isFirst = false) {
+    const askedAt = run.clock.now();
+    // A person may still make the change, for example an officer with a quorum token. The call then stays open.
+    const answer = await run.approvals.untilSigned(() => patiently(run.clock, () => device.reconcile(request, source)));
+    const waitMs = answer.state === 'absent' ? (answer.appearsWithinMs ?? 0) : 0;
+    const endsAt = lostAt + waitMs;
+    if (endsAt <= askedAt) return answer;
+    if (isFirst) run.observer.notice(waitNotice(step, context, settings.name, endsAt - run.clock.now()));
+    if (!run.stop.isInterrupted) await run.waits.wait(context, settings.name, endsAt);
+    if (run.stop.isInterrupted) throw new Suspension('stopped', null);
+  }
+}
+
+function waitNotice(step: Step, { source }: SequenceContext, device: string, waitMs: number): string {
+  const who = source?.ref.record === undefined ? `step ${step.id}` : `"${source.ref.record.label}"`;
+  const minutes = Math.max(1, Math.ceil(waitMs / 60_000));
+  return (
+    `${who} waits for up to ${minutes} ${minutes === 1 ? 'minute' : 'minutes'}: ${device} did not answer ${step.action}, and may show the result ` +
+    'late. Until then, keyferry does not repeat the call. Other keys go on.'
+  );
+}
+
+/**
+ * True if another run may have created the object that the device has now. An object with an id that only this call
+ * used belongs to this run.
+ */
+const isContested = (
+  { playbook }: RunContext,
+  step: Step,
+  { doubt, scope }: SequenceContext,
+  { expectation }: NonNullable<SequenceContext['openCall']>,
+): boolean => doubt !== null && scope === 'each' && expectation?.kind !== 'marker' && isKept(step, playbook);
+
+/** The journal then does not say that this run created the object, so neither a failure nor a rollback deletes it. */
+function keepContested(
+  run: RunContext,
+  step: Step,
+  context: SequenceContext,
+  call: CallId,
+  { outputs, violations }: Pick<ActionResult, 'outputs' | 'violations'>,
+): Extract<SequenceEvent, 'step.done' | 'step.failed'> {
+  run.journal.note({ kind: 'outcome', call, result: 'unknown', settled: true, outputs: null, error: null });
+  return recordResult(step, context, adoptOutputs(outputs, step.target), violations, false);
+}

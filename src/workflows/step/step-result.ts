@@ -1,0 +1,103 @@
+/** Keeps the results of steps, in the journal and for later steps. */
+import { type ActionSpec, arrivalOf, isUndoable } from '../../device/action-spec.ts';
+import type { ActionResult, Outputs, Violation } from '../../device/adapter.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { CallId } from '../../journal/entry.ts';
+import { isKeyRef } from '../../keys/key-record.ts';
+import { adoptOutputs } from '../../plan/sources.ts';
+import type { Step } from '../../playbook/model.ts';
+import { recordProof } from '../checks/comparison.ts';
+import { suspensionOf } from '../run/run.machine.ts';
+import type { RunContext } from '../run/run-context.ts';
+import type { SequenceEvent } from './sequence.machine.ts';
+import type { SequenceContext } from './sequence-context.ts';
+
+export function keepResult(
+  run: RunContext,
+  step: Step,
+  context: SequenceContext,
+  call: CallId,
+  { outputs, violations }: Pick<ActionResult, 'outputs' | 'violations'>,
+): Extract<SequenceEvent, 'step.done' | 'step.failed'> {
+  const ownOutputs = adoptOutputs(outputs, step.target);
+  noteApplied(run, step, call, ownOutputs, violations);
+  return recordResult(step, context, ownOutputs, violations);
+}
+
+export function noteApplied(
+  run: RunContext,
+  step: Step,
+  call: CallId,
+  outputs: Outputs,
+  violations: readonly Violation[],
+): void {
+  const error = violations.length === 0 ? null : violationError(step, violations, 'applied').toRecord();
+  const stored = durableOutputs(step.spec, outputs);
+  run.journal.note({ kind: 'outcome', call, result: 'applied', settled: true, outputs: stored, error });
+}
+
+/**
+ * Returns the outputs that the journal stores: those with the lifetime `permanent` or `perishable`. All others, such as
+ * wrapped keys, are never written to disk. After a crash, the steps that returned them run again.
+ */
+function durableOutputs(spec: ActionSpec, outputs: Outputs): Outputs {
+  const durable: Record<string, unknown> = {};
+  for (const name in spec.outputs) {
+    const lifetime = spec.outputs[name]?.lifetime;
+    if ((lifetime !== 'permanent' && lifetime !== 'perishable') || outputs[name] === undefined) continue;
+    const value = outputs[name];
+    durable[name] = isKeyRef(value) ? { kind: 'key', device: value.device, locator: value.locator } : value;
+  }
+  return durable;
+}
+
+/**
+ * Keeps the outputs of a step. If the result differs from the request, the key fails. For a wrapping key, the whole run
+ * fails. `isOwn` is false for an object that existed before this run, which is never deleted.
+ */
+export function recordResult(
+  step: Step,
+  context: SequenceContext,
+  outputs: Outputs,
+  violations: readonly (Violation | KeyferryError)[],
+  isOwn = true,
+): Extract<SequenceEvent, 'step.done' | 'step.failed'> {
+  context.steps[step.id] = outputs;
+  context.finishedSteps.add(step.id);
+  if (isUndoable(step.spec)) (isOwn ? context.createdObjects : context.existingObjects).push({ step, outputs });
+  const arrival = arrivalOf(step.spec);
+  const key = arrival === null ? null : outputs[arrival.key];
+  if (isKeyRef(key)) {
+    context.target = { kind: 'key', device: step.target, locator: key.locator };
+    context.isReplaced = step.spec.role?.kind === 'replace';
+  }
+  const [first] = violations;
+  if (first === undefined) {
+    if (step.spec.role?.kind === 'import') {
+      context.verification = { method: String(outputs[step.spec.role.method]), strength: 'strong', result: 'same' };
+    }
+    if (step.spec.role?.kind === 'prove') recordProof(step.spec.role, outputs, context);
+    return 'step.done';
+  }
+  const error =
+    first instanceof KeyferryError ? first : violationError(step, violations as readonly Violation[], 'applied');
+  if (error.scope === 'run') throw suspensionOf(error);
+  context.failure = error;
+  return 'step.failed';
+}
+
+/** Combines several violations into one error. It has the code of the most serious violation. */
+export function violationError(
+  step: Step,
+  violations: readonly Violation[],
+  outcome: 'applied' | 'not-applied',
+): KeyferryError {
+  const worst = violations.find((violation) => violation.code !== 'attribute-mismatch') ?? violations[0];
+  if (worst === undefined) throw new Error('no violation');
+  const message = violations.map((violation) => violation.message).join('; ');
+  return new KeyferryError(worst.code, `${step.target} ${step.action}: ${message}`, {
+    device: step.target,
+    operation: step.action,
+    outcome,
+  });
+}

@@ -1,0 +1,197 @@
+/**
+ * Runs the steps of a sequence. `runStep` takes each step through these layers, one after the other:
+ *
+ * 1. approval-gate.ts waits for people who have to approve the step.
+ * 2. quotas.ts waits until the device accepts another call.
+ * 3. pass-gate.ts asks the gate before a key is destroyed or switched off.
+ * 4. device-call.ts writes the intent, calls the device and writes the outcome. A call that only reads needs neither.
+ * 5. timeout.ts limits the time for the answer. settle-call.ts finds out what happened if none came.
+ * 6. `judgeFailure` decides what an error means for the key. retry.ts says when a refused call is repeated.
+ */
+import type { ErrorCode } from '../../errors/codes.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { namedSteps, previewArguments, templateReferences, templateValue } from '../../plan/preview-arguments.ts';
+import { adoptOutputs } from '../../plan/sources.ts';
+import type { Step } from '../../playbook/model.ts';
+import { sameKey } from '../checks/comparison.ts';
+import { passGate } from '../checks/pass-gate.ts';
+import { deleteCreatedObject, undo } from '../cleanup/undo.ts';
+import { Suspension, suspensionOf } from '../run/run.machine.ts';
+import type { RunContext } from '../run/run-context.ts';
+import { boundDevice, requireDevicesAfter } from '../run/run-devices.ts';
+import { changeDevice } from './device-call.ts';
+import { hasExpired, isFromOldValues, lacksInput, objectToReplace, renew, ValueChain } from './expiring-values.ts';
+import { attemptOf, attemptsOf, scheduleRetry } from './retry.ts';
+import {
+  type Effect,
+  effectOf,
+  nextState,
+  type SequenceEvent,
+  type SequenceSpec,
+  type SequenceStates,
+  sequenceStates,
+  type Verdict,
+} from './sequence.machine.ts';
+import type { SequenceContext } from './sequence-context.ts';
+import { settleCall, settleFirst } from './settle-call.ts';
+import { recordResult, violationError } from './step-result.ts';
+import { withTimeout } from './timeout.ts';
+
+/** Errors that mean an input has expired. The steps that produced it run again where possible. */
+const EXPIRED_INPUT: ReadonlySet<ErrorCode> = new Set(['import-parameters-expired', 'quorum-token-ended']);
+
+export class Sequence {
+  readonly chain: ValueChain;
+  readonly #states: SequenceStates;
+  readonly #steps: ReadonlyMap<string, Step>;
+
+  constructor(
+    options: Pick<SequenceSpec, 'onFailure' | 'undo'>,
+    steps: readonly Step[],
+    afterwards: readonly Step[] = [],
+  ) {
+    const ids = (list: readonly Step[]): string[] => list.map((step) => step.id);
+    this.chain = new ValueChain([...steps, ...afterwards]);
+    const restarts = new ValueChain(steps).restarts();
+    this.#states = sequenceStates({ ...options, steps: ids(steps), after: ids(afterwards), restarts });
+    this.#steps = new Map([...steps, ...afterwards].map((step) => [step.id, step]));
+  }
+
+  /**
+   * Resolves with the verdict. Rejects with Suspension if the run has to stop. A later process can then start the
+   * sequence again from the journal.
+   */
+  async walk(run: RunContext, context: SequenceContext): Promise<Verdict> {
+    let state = this.#states.initial;
+    for (;;) {
+      const effect = effectOf(this.#states, state);
+      if (effect.do === 'end') return effect.verdict;
+      state = nextState(this.#states, state, await this.#carryOut(run, effect, context));
+    }
+  }
+
+  async #carryOut(
+    run: RunContext,
+    effect: Exclude<Effect, { do: 'end' }>,
+    context: SequenceContext,
+  ): Promise<SequenceEvent> {
+    if (run.stop.isInterrupted && effect.do !== 'settle') throw new Suspension('stopped', null);
+    if (effect.do === 'undo') return await undo(run, context);
+    const step = this.#steps.get(effect.step);
+    if (step === undefined) throw new Error(`the sequence has no step ${effect.step}`);
+    if (effect.do === 'step') return await runStep(run, step, context);
+    if (effect.do === 'settle') return await settleCall(run, step, context);
+    await Promise.race([run.clock.sleep(context.retryDelayMs), run.stop.interruption]);
+    return 'timer.fired';
+  }
+}
+
+async function runStep(run: RunContext, step: Step, context: SequenceContext): Promise<SequenceEvent> {
+  if (context.finishedSteps.has(step.id) || context.unneededSteps.has(step.id)) return 'step.done';
+  const earlierCall = context.earlierCalls.get(step.id);
+  if (earlierCall?.state === 'applied') {
+    context.earlierCalls.delete(step.id);
+    const { outputs, violation } = earlierCall;
+    const event = recordResult(step, context, outputs, violation === null ? [] : [violation]);
+    if (event !== 'step.done' || !isFromOldValues(step, context)) return event;
+  }
+  const openCall = earlierCall?.state === 'open' ? earlierCall : null;
+  const { values } = context;
+  if (lacksInput(step, context)) {
+    if (openCall !== null) return settleFirst(context, openCall, previewArguments(step, values));
+    if (renew(step, context)) return 'step.renew';
+  }
+  if (missingSteps(step, context.steps).length > 0) return 'step.done';
+  if (step.when !== null && step.when.evaluate(values) !== true) return 'step.done';
+  if (step.approval !== null) await run.approvals.pass([step]);
+  try {
+    requireInputs(step, values.inputs);
+    // A condition can have another result than in the plan, for example because a device has lost a mechanism.
+    if (step.exposesPlaintext && !run.plan.exposesPlaintext)
+      throw new KeyferryError(
+        'plaintext-not-allowed',
+        `step ${step.id} (${step.target}.${step.action}) would expose a key in clear, and the plan did not announce this`,
+        { scope: 'item', hint: 'Make a new plan.' },
+      );
+    const args: Record<string, unknown> = {};
+    for (const [name, template] of Object.entries(step.with)) args[name] = templateValue(template, values);
+    if (openCall !== null) return settleFirst(context, openCall, args);
+    const oldObject = objectToReplace(step, context);
+    if (oldObject !== undefined) await deleteCreatedObject(run, oldObject, context);
+    if (step.spec.role?.kind === 'compare')
+      return recordResult(step, context, await sameKey(run, step, args, context), []);
+    const bound = boundDevice(run.targets, step.target);
+    await run.limiter.acquire(step.spec, bound.description);
+    if (run.stop.isInterrupted) throw new Suspension('stopped', null);
+    if (hasExpired(args, run.clock.now()) && renew(step, context)) return 'step.renew';
+    if (step.spec.effect !== 'read')
+      return await changeDevice(run, step, context, { args, passage: await passGate(run, step, context, args) });
+    const reading = bound.device.perform({ action: step.action, args, salt: run.salt });
+    const { outputs, violations } = await withTimeout(step, reading);
+    if (violations.length > 0) throw violationError(step, violations, 'not-applied');
+    return recordResult(step, context, adoptOutputs(outputs, step.target), []);
+  } catch (error) {
+    return await judgeFailure(run, step, context, error);
+  }
+}
+
+async function judgeFailure(
+  run: RunContext,
+  step: Step,
+  context: SequenceContext,
+  error: unknown,
+): Promise<SequenceEvent> {
+  if (!(error instanceof KeyferryError)) throw error;
+  if (error.scope === 'run') throw suspensionOf(error);
+  if (EXPIRED_INPUT.has(error.code) && renew(step, context)) return 'step.renew';
+  const limit = error.scope === 'transient' ? attemptsOf(step) : 1;
+  if (attemptOf(step, context) < limit) {
+    scheduleRetry(run, step, context, false);
+    return 'step.retry';
+  }
+  await requireDevicesAfter(error, run);
+  if (step.spec.role?.kind === 'check' && step.otherwise === 'skip') {
+    context.reason = error.message;
+    return 'step.skip';
+  }
+  const isCleanUp = step.block === 'after-each' || step.block === 'finally';
+  if (!isCleanUp) {
+    context.failure = error;
+    return 'step.failed';
+  }
+  // In clean-up steps, an object that no longer exists counts as deleted.
+  if (step.spec.effect === 'destroy' && error.code === 'key-not-found') return 'step.done';
+  run.leftovers.add(step.target, `${step.target}.${step.action} (step ${step.id})`, error.message);
+  return 'step.failed';
+}
+
+/** Returns the steps that this step refers to, in its arguments and its condition, and that have not run. */
+export const missingSteps = (step: Step, steps: Readonly<Record<string, unknown>>): string[] =>
+  namedSteps(step).filter((name) => !(name in steps));
+
+/**
+ * Secret inputs are never stored, so the operator has to pass them again when a run resumes. Throws `input-invalid` if
+ * one is missing. This error stops the whole run.
+ */
+function requireInputs(step: Step, inputs: Readonly<Record<string, unknown>>): void {
+  const missing = namedInputs(step).filter((name) => !Object.hasOwn(inputs, name));
+  if (missing.length === 0) return;
+  const options = missing.map((name) => `-i ${name}=prompt`).join(' ');
+  throw new KeyferryError(
+    'input-invalid',
+    `step ${step.id} (${step.target}.${step.action}) needs ${missing.join(' and ')}, which keyferry never stores and which was not passed again; the step did nothing`,
+    { hint: `Add ${options} (or env:VAR, file:PATH) to the command.` },
+  );
+}
+
+/** Names of the inputs that a step uses. They are cached, because they are needed for every step of every item. */
+const INPUTS = new WeakMap<Step, readonly string[]>();
+
+function namedInputs(step: Step): readonly string[] {
+  const cachedNames = INPUTS.get(step);
+  if (cachedNames !== undefined) return cachedNames;
+  const references = Object.values(step.with).flatMap(templateReferences);
+  const named = [...new Set(references.flatMap((reference) => (reference.kind === 'input' ? [reference.name] : [])))];
+  INPUTS.set(step, named);
+  return named;
+}

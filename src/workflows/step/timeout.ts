@@ -1,0 +1,53 @@
+/** Limits how long a step waits for its device. */
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { Step } from '../../playbook/model.ts';
+
+/** Applies to steps without `timeout:`. */
+export const DEFAULT_TIMEOUT_MS = 120_000;
+/** After a timeout, keyferry waits this long for the call to return. Then the item needs attention. */
+export const QUARANTINE_MS = 600_000;
+
+/**
+ * Rejects with `step-timeout` if the call takes too long. The call itself continues. keyferry asks the device for the
+ * result only after the call has returned.
+ */
+export function withTimeout<T>(step: Step, call: Promise<T>): Promise<T> {
+  const timeoutMs = step.timeoutMs ?? DEFAULT_TIMEOUT_MS;
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => {
+      reject(
+        new KeyferryError('step-timeout', `${step.target} ${step.action} took longer than ${timeoutMs / 1000} s`, {
+          device: step.target,
+          operation: step.action,
+          outcome: step.spec.effect === 'read' ? 'not-applied' : 'unknown',
+        }),
+      );
+    }, timeoutMs);
+    call.then(
+      (value) => {
+        clearTimeout(timer);
+        resolve(value);
+      },
+      (error: unknown) => {
+        clearTimeout(timer);
+        reject(error);
+      },
+    );
+  });
+}
+
+/** Resolves when the call settles, whether it succeeds or fails. */
+export const whenSettled = (call: Promise<unknown>): Promise<unknown> =>
+  call.then(
+    () => undefined,
+    () => undefined,
+  );
+
+/** Resolves with false if the call has not returned within QUARANTINE_MS. */
+export async function endsInTime(ended: Promise<unknown>): Promise<boolean> {
+  let timer: NodeJS.Timeout | undefined;
+  const late = new Promise<boolean>((resolve) => {
+    timer = setTimeout(() => resolve(false), QUARANTINE_MS);
+  });
+  return Promise.race([ended.then(() => true), late]).finally(() => clearTimeout(timer));
+}
