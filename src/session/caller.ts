@@ -46,3 +46,21 @@ export interface SessionOptions {
   readonly journal?: string;
   readonly retryPin: boolean;
 }
+
+/** Shows how many items were checked while a view reads them. The display ends before the view prints its result. */
+export async function* withProgress<Item>(
+  items: AsyncIterable<Item>,
+  display: ReadingDisplay,
+  total: number,
+): AsyncIterable<Item> {
+  let done = 0;
+  try {
+    for await (const item of items) {
+      done += 1;
+      display.show(done, Math.max(done, total));
+      yield item;
+    }
+  } finally {
+    display.stop();
+  }
+}

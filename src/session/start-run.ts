@@ -1,12 +1,17 @@
-/** Starts a run whose plan and devices are ready. */
+/** The only way to start a run. It refuses a plan that needs a consent which the operator has not given. */
+
 import { relative } from 'node:path';
+import { KeyferryError } from '../errors/keyferry-error.ts';
 import { openRunStore } from '../journal/run-store.ts';
 import type { InventoryComparison } from '../plan/compare-inventory.ts';
+import type { PlanHead } from '../plan-model/model.ts';
 import { type Plan, releaseItems } from '../plan-model/model.ts';
+import { exposureOf, nounOf } from '../plan-model/work.ts';
 import { type RunHandle, type RunObserver, type RunResult, startRun } from '../workflows/engine.ts';
 import type { BoundPlaybook } from './bound-playbook.ts';
 import type { SessionOptions } from './caller.ts';
 import { packageVersion } from './package-files.ts';
+import { recordRefusal } from './record-refusal.ts';
 import { takeInventory } from './take-inventory.ts';
 
 export interface ReadyRun extends InventoryComparison {
@@ -24,11 +29,40 @@ export interface StartOptions extends Pick<SessionOptions, 'devices' | 'home' | 
   readonly concurrency?: number;
   /** If true, the run waits for missing approvals. Otherwise it ends. */
   readonly wait?: boolean;
+  /** Consent to steps that expose keys or data. Default: false. */
+  readonly allowPlaintext?: boolean;
+  /** Consent to leave out the items that the plan blocks. Default: false. */
+  readonly skipBlocked?: boolean;
 }
 
-/** Releases the items of the plan as soon as the journal has them. */
-export async function start(ready: ReadyRun, options: StartOptions, follow: Follow): Promise<RunResult> {
+export interface Attendance {
+  /** Called after all checks, while the devices are claimed. If it rejects, nothing is changed. */
+  readonly confirm?: (() => Promise<void>) | undefined;
+  readonly follow: Follow;
+}
+
+/**
+ * Rejects with `plan-blocked` or `plaintext-not-allowed`. Releases the items of the plan as soon as the journal has
+ * them.
+ */
+export async function start(
+  ready: ReadyRun,
+  options: StartOptions,
+  { confirm, follow }: Attendance,
+): Promise<RunResult> {
   const { bound, run, plan, stale, finished } = ready;
+  const refusal = refusalOf(plan.head, options);
+  if (refusal !== null) {
+    await recordRefusal(options.home, plan);
+    throw refusal;
+  }
+  if (plan.head.exposesPlaintext && !options.allowPlaintext) {
+    throw new KeyferryError(
+      'plaintext-not-allowed',
+      `The playbook has a step that exposes ${exposureOf(plan.head)}; nothing was changed.`,
+    );
+  }
+  await confirm?.();
   const store = await openRunStore(options.home, {}, options.journal);
   await takeInventory(options.home, bound, plan.head);
   return await follow(async (observer) => {
@@ -53,4 +87,23 @@ export async function start(ready: ReadyRun, options: StartOptions, follow: Foll
     releaseItems(plan);
     return handle;
   });
+}
+
+function refusalOf(head: PlanHead, options: StartOptions): KeyferryError | null {
+  if (head.blocks.length > 0) {
+    return new KeyferryError(
+      'plan-blocked',
+      `The plan as a whole is blocked; nothing was changed: ${head.blocks.join('; ')}`,
+    );
+  }
+  if (head.summary.block > 0 && !options.skipBlocked) {
+    return new KeyferryError(
+      'plan-blocked',
+      `The plan blocks ${head.summary.block} of ${head.summary.total} ${nounOf(head)}s; nothing was changed.`,
+      {
+        hint: 'keyferry plan shows the reason for each. Solve the problems, or leave these items out with --skip-blocked.',
+      },
+    );
+  }
+  return null;
 }

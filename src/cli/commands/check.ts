@@ -1,15 +1,5 @@
 /** The command `check`: says whether the old device can go, and records the result. */
-import type { BoundDevice } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { readLeaveList } from '../../ledger/leave-list.ts';
-import type { Ledger } from '../../ledger/ledger.ts';
-import { writeRecord } from '../../ledger/records.ts';
-import { checkReport } from '../../report/check-report.ts';
-import { folderOpener } from '../../session/folder-checks.ts';
-import { deviceOpener, namedDevice, openDevices, readDevices } from '../../session/open-devices.ts';
-import { ledgerIn } from '../../session/read-ledger.ts';
-import { withDevicesBySerial } from '../../session/result-devices.ts';
-import { checkDevice } from '../../workflows/checks/check-device.ts';
+import { checkOldDevice } from '../../session/check-old-device.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { checkView } from '../views/check-view.ts';
@@ -19,67 +9,12 @@ export interface CheckOptions {
   readonly items: boolean;
 }
 
-/** Sessions that may work at the same time on each device. */
-const SESSIONS = 16;
-
 export async function check(
   shell: Shell,
   names: { readonly old: string; readonly others: readonly string[] },
   options: CommonOptions & CheckOptions,
 ): Promise<number> {
-  const file = await readDevices(shell, options);
-  const settings = new Map([names.old, ...names.others].map((name) => [name, namedDevice(file, name)]));
-  const leave = options.leave === undefined ? null : readLeaveList(options.leave);
-  const ledger = await ledgerIn(options.home);
-  const open = await deviceOpener(shell, { options, sessions: SESSIONS, order: Object.keys(file.devices) });
-  let opened = await openDevices(shell, settings, open);
-  try {
-    const [old, ...others] = [names.old, ...new Set(names.others)].flatMap((name) => opened.devices.get(name) ?? []);
-    if (old === undefined) throw new Error(`device "${names.old}" was opened and is not there`);
-    requireOtherDevices(old, others);
-    opened = await withDevicesBySerial(shell, opened, { serials: sparesOf(old, ledger), known: file.devices, open });
-    const spares = [...opened.devices.values()].filter(({ role }) => !settings.has(role));
-    const display = await shell.showReading('keys');
-    const openFolders = folderOpener({ caller: shell, known: file.devices, open });
-    const checked = await checkDevice({
-      openFolders,
-      old,
-      others,
-      spares,
-      ledger,
-      leave,
-      onProgress: display.show,
-    }).finally(display.stop);
-    await writeRecord(options.home, checked.head, checked.objects);
-    const screen = createScreen(shell.io);
-    const report = checkReport(checked, ledger.unreadable);
-    await checkView(screen, options).show(report, leave?.unused ?? []);
-    return report.canGo ? 0 : 5;
-  } finally {
-    await opened.close();
-  }
-}
-
-/** Two names in the devices file can stand for one token. */
-function requireOtherDevices(old: BoundDevice, others: readonly BoundDevice[]): void {
-  const same = others.find(({ description }) => description.serial === old.description.serial);
-  if (same === undefined) return;
-  throw new KeyferryError(
-    'usage',
-    `${old.settings.name} and ${same.settings.name} are the same device, so nothing was checked.`,
-    {
-      hint: 'Name the old device first, and then the devices that have its keys now.',
-    },
-  );
-}
-
-/** Returns the serial numbers of the HSMs that have a second copy of material which a key service may need again. */
-function sparesOf({ description }: BoundDevice, ledger: Ledger): ReadonlySet<string> {
-  const serials = new Set<string>();
-  for (const key of ledger.hasServices ? ledger.keys() : []) {
-    if (key.locator.serial !== description.serial || key.service === undefined) continue;
-    for (const { kind, state, locator } of key.arrivals)
-      if (kind === 'copy' && state === 'holds') serials.add(locator.serial);
-  }
-  return serials;
+  const { report, unusedRows } = await checkOldDevice(shell, names, options);
+  await checkView(createScreen(shell.io), options).show(report, unusedRows);
+  return report.canGo ? 0 : 5;
 }

@@ -10,6 +10,7 @@ import { type BoundPlaybook, bindPlaybook } from '../../session/bound-playbook.t
 import { readPlaybook } from '../../session/named-playbook.ts';
 import { namedDevice, readDevicesFile } from '../../session/open-devices.ts';
 import { annotateRun } from '../../session/read-run.ts';
+import { planFor } from '../../session/ready-run.ts';
 import { start } from '../../session/start-run.ts';
 import { readStarter, writeStarter } from '../../session/starter.ts';
 import { newRunId } from '../../storage/run-id.ts';
@@ -22,7 +23,7 @@ import { createScreen, type Screen } from '../terminal/screen.ts';
 import { following } from '../views/follow-run.ts';
 import { planView } from '../views/plan-view.ts';
 import { countVerified, verifyView } from '../views/verify-view.ts';
-import { changesOnlySimulators, isBlocked, planFor } from './plan.ts';
+import { changesOnlySimulators, isBlocked } from './plan.ts';
 import { fillDevice } from './simulator-fill.ts';
 
 export interface DemoOptions {
@@ -88,7 +89,7 @@ interface Migration {
 
 async function migrate(shell: Shell, { bound, guide, playbook, options, question, dir }: Migration): Promise<number> {
   await guide.step('The plan says what would happen to every key, and why', [`keyferry plan ${playbook}`]);
-  const plan = await planFor(shell, bound, { fingerprint: true, json: options.json });
+  const plan = await planFor(shell, bound, { fingerprint: true });
   if (!options.json) await planView(createScreen(shell.io), { isJson: false, allItems: false }).show(plan);
   if (isBlocked(plan.head))
     throw new KeyferryError('plan-blocked', 'The plan of the demo is blocked; nothing was changed.');
@@ -103,7 +104,7 @@ async function migrate(shell: Shell, { bound, guide, playbook, options, question
     isVerified = verified.different === 0;
     return { plan: { total, move, skip, block, duplicate }, verified, dir };
   });
-  const result = await start(ready, { devices: options.devices, home: options.home }, follow);
+  const result = await start(ready, { devices: options.devices, home: options.home }, { follow });
   if (result.exitCode !== 0) return result.exitCode;
   if (!options.json) {
     await guide.step('keyferry compares every key with its source again', ['keyferry verify']);

@@ -2,13 +2,12 @@
 
 import { quoted } from '../../encoding/shell-word.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { makePlan } from '../../plan/make-plan.ts';
 import { readPlanFile, writePlanFile } from '../../plan/plan-file.ts';
 import type { Plan, PlanHead } from '../../plan-model/model.ts';
 import type { BoundPlaybook } from '../../session/bound-playbook.ts';
 import { bindPlaybook } from '../../session/bound-playbook.ts';
 import { readPlaybook } from '../../session/named-playbook.ts';
-import { packageVersion } from '../../session/package-files.ts';
+import { planFor } from '../../session/ready-run.ts';
 import { loadAdapters } from '../../session/registry.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen, resultLines, type Screen } from '../terminal/screen.ts';
@@ -39,35 +38,6 @@ export function changesOnlySimulators(head: PlanHead): boolean {
   return [...prepare, ...(canary ? [canary] : []), ...each, ...afterEach, ...last].every(
     ({ effect, device }) => effect === 'read' || simulated.has(device),
   );
-}
-
-export async function planFor(
-  shell: Shell,
-  bound: BoundPlaybook,
-  options: { readonly fingerprint: boolean; readonly json: boolean; readonly override?: string },
-): Promise<Plan> {
-  const nouns = bound.playbook.over?.kind === 'files' ? 'files' : 'keys';
-  const display = await shell.showReading(nouns);
-  try {
-    return await makePlan({
-      playbook: bound.playbook,
-      inputs: bound.inputs,
-      devices: bound.devices,
-      approvers: bound.approvers,
-      ledger: bound.ledger,
-      override: options.override,
-      onInventory: (keys) => {
-        bound.inventory.keys = keys;
-      },
-      openFolders: bound.openFolders,
-      lookAround: bound.lookAround,
-      fingerprint: options.fingerprint,
-      version: packageVersion(),
-      onProgress: display.show,
-    });
-  } finally {
-    display.stop();
-  }
 }
 
 export async function runPlan(shell: Shell, file: string, options: CommonOptions & PlanOptions): Promise<number> {

@@ -5,13 +5,13 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { nounOf, verbsOf, workOf } from '../../plan-model/work.ts';
 import { isOver } from '../../report/run-record.ts';
+import { withProgress } from '../../session/caller.ts';
 import { takeRun } from '../../session/continue-run.ts';
 import { findRun } from '../../session/find-run.ts';
 import { laterCopies } from '../../session/key-history.ts';
 import { recordOf } from '../../session/read-run.ts';
 import { previewRollback, resumeRun } from '../../workflows/engine.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
-import { withProgress } from '../terminal/progress-display.ts';
 import { confirm } from '../terminal/prompt.ts';
 import { quantity } from '../terminal/quantities.ts';
 import { createScreen } from '../terminal/screen.ts';

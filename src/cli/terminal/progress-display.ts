@@ -158,24 +158,6 @@ export async function readingDisplay(
   };
 }
 
-/** Shows how many items were checked while a view reads them. The display ends before the view prints its result. */
-export async function* withProgress<Item>(
-  items: AsyncIterable<Item>,
-  display: ReadingDisplay,
-  total: number,
-): AsyncIterable<Item> {
-  let done = 0;
-  try {
-    for await (const item of items) {
-      done += 1;
-      display.show(done, Math.max(done, total));
-      yield item;
-    }
-  } finally {
-    display.stop();
-  }
-}
-
 const PHASE_WORDS: Readonly<Record<Progress['state'], string>> = {
   planned: 'Starting',
   preparing: 'Preparing',

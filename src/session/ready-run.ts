@@ -1,0 +1,155 @@
+/**
+ * Prepares a new run: opens and claims its devices, and makes its plan or compares a plan file with the devices.
+ * Changes nothing.
+ */
+
+import { quoted } from '../encoding/shell-word.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { checkPlanDevices, compareInventory, UNCHANGED } from '../plan/compare-inventory.ts';
+import { makePlan } from '../plan/make-plan.ts';
+import { isPlanFile, readPlanFile } from '../plan/plan-file.ts';
+import type { Plan } from '../plan-model/model.ts';
+import { type PlanHead, releaseItems } from '../plan-model/model.ts';
+import { requireStatements } from '../playbook/inputs.ts';
+import { newRunId } from '../storage/run-id.ts';
+import type { BoundPlaybook } from './bound-playbook.ts';
+import { bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
+import type { Caller, SessionOptions } from './caller.ts';
+import { readPlaybook } from './named-playbook.ts';
+import { namedPlaybook, packageVersion } from './package-files.ts';
+import type { ReadyRun } from './start-run.ts';
+
+export interface ReadyOptions extends SessionOptions {
+  /** If true, nobody will start the run, so the devices of a plan file are not claimed. */
+  readonly dryRun: boolean;
+  /** Default: that of the playbook. */
+  readonly concurrency?: number;
+  /** Every plan with another digest is refused. */
+  readonly expectDigest?: string;
+  readonly fingerprint: boolean;
+  /** The reason with which the operator overrides the gate. */
+  readonly override?: string;
+}
+
+type Use<Result> = (ready: ReadyRun) => Promise<Result>;
+
+/** `name` is a playbook or a plan file. The devices stay open and claimed while `use` works. */
+export async function withReadyRun<Result>(
+  caller: Caller,
+  name: string,
+  options: ReadyOptions,
+  use: Use<Result>,
+): Promise<Result> {
+  const file = namedPlaybook(name);
+  if (await isPlanFile(file)) return await withPlanFile(caller, file, options, use);
+  return await withNewPlan(caller, name, options, use);
+}
+
+export async function planFor(
+  caller: Caller,
+  bound: BoundPlaybook,
+  options: { readonly fingerprint: boolean; readonly override?: string },
+): Promise<Plan> {
+  const nouns = bound.playbook.over?.kind === 'files' ? 'files' : 'keys';
+  const display = await caller.showReading(nouns);
+  try {
+    return await makePlan({
+      playbook: bound.playbook,
+      inputs: bound.inputs,
+      devices: bound.devices,
+      approvers: bound.approvers,
+      ledger: bound.ledger,
+      override: options.override,
+      onInventory: (keys) => {
+        bound.inventory.keys = keys;
+      },
+      openFolders: bound.openFolders,
+      lookAround: bound.lookAround,
+      fingerprint: options.fingerprint,
+      version: packageVersion(),
+      onProgress: display.show,
+    });
+  } finally {
+    display.stop();
+  }
+}
+
+async function withNewPlan<Result>(
+  caller: Caller,
+  name: string,
+  options: ReadyOptions,
+  use: Use<Result>,
+): Promise<Result> {
+  const run = newRunId();
+  const bind = { options, concurrency: options.concurrency ?? null, run };
+  const bound = await bindPlaybook(caller, await readPlaybook(name), bind);
+  try {
+    let plan = await planFor(caller, bound, options);
+    // From the first claim on, no other run changes these keys, so the second plan is right.
+    if (await bound.claimItems(() => plan.items)) {
+      releaseItems(plan);
+      plan = await planFor(caller, bound, options);
+      await bound.claimItems(() => plan.items);
+    }
+    expectDigest(plan.head, options);
+    return await use({ ...UNCHANGED, bound, run, plan });
+  } finally {
+    await bound.close();
+  }
+}
+
+async function withPlanFile<Result>(
+  caller: Caller,
+  file: string,
+  options: ReadyOptions,
+  use: Use<Result>,
+): Promise<Result> {
+  const plan = await readPlanFile(file);
+  expectDigest(plan.head, options);
+  if (!options.dryRun) requireSameOverride(plan.head, options);
+  const run = newRunId();
+  const bind = {
+    options,
+    concurrency: options.concurrency ?? null,
+    plan: plan.head,
+    ...(options.dryRun ? {} : { run }),
+  };
+  const playbook = await pinnedPlaybook(plan.head);
+  // Earlier releases wrote plans with placeholders.
+  requireStatements(playbook, plan.head.inputs);
+  const bound = await bindPlaybook(caller, playbook, bind);
+  try {
+    checkPlanDevices(plan.head, bound.devices);
+    await bound.claimItems(() => plan.items);
+    const since = await compareInventory(plan, bound.devices, bound.playbook, (keys) => {
+      bound.inventory.keys = keys;
+    });
+    return await use({ bound, run, plan, ...since });
+  } finally {
+    await bound.close();
+  }
+}
+
+/** A plan file never overrides the gate by itself, and the option cannot change a plan that people have reviewed. */
+function requireSameOverride({ override }: PlanHead, options: ReadyOptions): void {
+  if ((override === undefined) === (options.override === undefined)) return;
+  const isPlanned = override !== undefined;
+  throw new KeyferryError(
+    'usage',
+    `The plan was made ${isPlanned ? 'with' : 'without'} --override; nothing was done.`,
+    {
+      hint: isPlanned ? `To run it, add: --override ${quoted(override)}` : 'Make a new plan with --override.',
+    },
+  );
+}
+
+function expectDigest(head: PlanHead, options: ReadyOptions): void {
+  if (options.expectDigest === undefined || options.expectDigest.toLowerCase() === head.digest) return;
+  throw new KeyferryError(
+    'plan-digest',
+    `The plan's digest is ${head.digest}, not ${options.expectDigest}; nothing was done.`,
+    {
+      hint: 'Every new plan has another digest, so pass the plan file that was approved.',
+    },
+  );
+}
