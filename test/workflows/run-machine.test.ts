@@ -12,6 +12,8 @@ import {
   type RunEffect,
   type RunEvent,
   runMachine,
+  takesEvent,
+  workingState,
 } from '../../src/workflows/run/run.machine.ts';
 
 const FINAL = ['paused', 'waiting', 'done', 'failed', 'cancelled', 'rolled-back'];
@@ -27,7 +29,8 @@ const ANSWERS: Readonly<Record<RunEffect, readonly RunEvent['type'][]>> = {
   'roll-back': ['finished', ...STOPS.filter((type) => type !== 'cancel')],
 };
 const BEGINNINGS: readonly RunEvent['type'][] = ['begin', ...Object.values(ENDING_EVENTS)];
-const EVENTS = [...new Set([...BEGINNINGS, ...Object.values(ANSWERS).flat()])].map((type) => ({ type }));
+const WAITS = ['approval.awaited', 'approval.given'] as const;
+const EVENTS = [...new Set([...BEGINNINGS, ...WAITS, ...Object.values(ANSWERS).flat()])].map((type) => ({ type }));
 
 const states = Object.keys(runMachine.config.states ?? {});
 const at = (state: string) =>
@@ -66,7 +69,8 @@ describe('the run machine', () => {
     for (let here = queue.pop(); here !== undefined; here = queue.pop()) {
       if (walked.has(here.state)) continue;
       walked.add(here.state);
-      for (const answer of ANSWERS[here.effect]) {
+      const wait = WAITS[workingState(here.state) === here.state ? 0 : 1];
+      for (const answer of here.effect === 'none' ? [] : [...ANSWERS[here.effect], wait]) {
         const next = effectOn(here.state, answer);
         expect(next, `${here.state} takes ${answer}`).not.toBeNull();
         if (next !== null) queue.push({ state: next.to, effect: next.effect });
@@ -100,6 +104,17 @@ describe('the run machine', () => {
     expect(effectOn('planned', ENDING_EVENTS[ending])?.to).toBe(state);
     expect(publicState(state)).toBe(state === 'rolling-back' ? state : 'finishing');
   });
+
+  it.each(['preparing', 'proving', 'moving', ...Object.keys(ENDINGS)])(
+    'waits for an approval while %s, and then goes on with the same work',
+    (state) => {
+      const waiting = effectOn(state, 'approval.awaited')?.to ?? '';
+      expect([publicState(waiting), workingState(waiting)]).toEqual(['waiting', state]);
+      expect(effectOn(waiting, 'approval.given')?.to).toBe(state);
+      expect(takesEvent(waiting, { type: 'approval.awaited' })).toBe(false);
+      for (const event of STOPS) expect(effectOn(waiting, event)).toEqual(effectOn(state, event));
+    },
+  );
 
   it('works the same after its snapshot was stored as JSON', () => {
     for (const path of paths) {

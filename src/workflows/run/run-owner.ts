@@ -28,6 +28,8 @@ import {
   type RunEvent,
   Suspension,
   suspensionOf,
+  takesEvent,
+  workingState,
 } from './run.machine.ts';
 import type { RunContext } from './run-context.ts';
 import { resultOf } from './run-result.ts';
@@ -117,7 +119,8 @@ export class RunOwner {
           await this.#run.journal.append(stopped);
           break;
         }
-        next = nextRunState(next.state, await this.#carryOut(next.effect));
+        const event = await this.#carryOut(next.effect);
+        next = nextRunState(this.#state, event);
       }
     } catch (error) {
       // The journal failed. Nothing more can be recorded, so the run must not do anything more.
@@ -171,16 +174,15 @@ export class RunOwner {
     this.#run.observer.progress(this.#progress());
   }
 
-  /** While the run waits for an approval, its state is `waiting`. Afterwards it gets its earlier state back. */
   #keeper(): GateKeeper {
-    let earlierState = this.#state;
+    // Several items can wait at the same time, so the run may be in the wanted state already.
+    const send = async (event: RunEvent, reason?: string): Promise<void> => {
+      if (takesEvent(this.#state, event)) await this.#enter(nextRunState(this.#state, event).state, reason);
+    };
     return {
       readInbox: () => this.#readInbox(),
-      waiting: async (reason) => {
-        earlierState = this.#state;
-        await this.#enter('waiting', reason);
-      },
-      passed: () => this.#enter(earlierState),
+      waiting: (reason) => send({ type: 'approval.awaited' }, reason),
+      passed: () => send({ type: 'approval.given' }),
     };
   }
 
@@ -297,13 +299,13 @@ export class RunOwner {
       if (this.#isCancelled) await this.#undoItems();
     }
     await this.#shared.finish();
-    if (this.#state === 'cancelling') await this.#shared.undoResults();
+    if (workingState(this.#state) === 'cancelling') await this.#shared.undoResults();
     await this.#run.ownObjects.removeAll();
     await removeUnseenObjects(this.#run);
     await listStrayWrappingKeys(this.#run);
     await reportRepeatedKeys(this.#run);
     await this.#run.ownObjects.reportUnnamed();
-    if (this.#state !== 'finishing') this.#shared.reportResults();
+    if (workingState(this.#state) !== 'finishing') this.#shared.reportResults();
   }
 
   /**
@@ -343,7 +345,7 @@ export class RunOwner {
     if (message.kind === 'approve') return await this.#run.approvals.take(message);
     if (this.#isCancelled) return;
     // The operator wants to keep the remaining keys. The rollback stops here, and `keyferry resume` can continue it.
-    if (this.#state === 'rolling-back') return this.#run.stop.interrupt();
+    if (workingState(this.#state) === 'rolling-back') return this.#run.stop.interrupt();
     // If the journal cannot record the cancellation, the message stays in the inbox for the next owner.
     await this.#run.journal.append({ kind: 'cancel', by: message.by });
     this.#isCancelled = true;

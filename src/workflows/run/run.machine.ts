@@ -20,8 +20,11 @@ export type RunEvent =
   | { readonly type: 'finished' }
   /** The run cannot continue now, but a later resume may succeed. */
   | { readonly type: 'stopped' }
-  /** An approval is missing. */
+  /** An approval is missing, and this process ends. */
   | { readonly type: 'approval.missing' }
+  /** An approval is missing, and this process waits for it. */
+  | { readonly type: 'approval.awaited' }
+  | { readonly type: 'approval.given' }
   /** A check has failed, and a retry cannot help: clean up and end the run. */
   | { readonly type: 'refused' }
   | { readonly type: 'cancel' }
@@ -30,8 +33,21 @@ export type RunEvent =
 
 const effect = (name: RunEffect) => ({ type: 'effect' as const, params: { do: name } });
 
+const STOPS = { stopped: 'paused', 'approval.missing': 'waiting', refused: 'failing', cancel: 'cancelling' } as const;
+
 /** The `finally` block could not be completed, so the run stays open. */
 const UNFINISHED = { stopped: 'paused', refused: 'paused', 'approval.missing': 'waiting' } as const;
+
+const WAITING = '-waiting';
+
+/**
+ * A state with an effect, and the state in which this effect waits for an approval. The effect has not ended then, so
+ * it can end from both states, and it goes on when the approval is given.
+ */
+const working = (name: string, work: RunEffect, ends: Partial<Record<RunEvent['type'], string>>) => ({
+  [name]: { entry: effect(work), on: { ...ends, 'approval.awaited': name + WAITING } },
+  [name + WAITING]: { entry: effect(work), on: { ...ends, 'approval.given': name } },
+});
 
 export const runMachine = setup({
   types: { events: {} as RunEvent },
@@ -50,40 +66,13 @@ export const runMachine = setup({
         'roll-back': 'rolling-back',
       },
     },
-    preparing: {
-      entry: effect('prepare'),
-      on: {
-        prepared: 'proving',
-        stopped: 'paused',
-        'approval.missing': 'waiting',
-        refused: 'failing',
-        cancel: 'cancelling',
-      },
-    },
-    proving: {
-      entry: effect('prove'),
-      on: {
-        proved: 'moving',
-        stopped: 'paused',
-        'approval.missing': 'waiting',
-        refused: 'failing',
-        cancel: 'cancelling',
-      },
-    },
-    moving: {
-      entry: effect('move'),
-      on: {
-        moved: 'finishing',
-        stopped: 'paused',
-        'approval.missing': 'waiting',
-        refused: 'failing',
-        cancel: 'cancelling',
-      },
-    },
-    finishing: { entry: effect('finish'), on: { finished: 'done', ...UNFINISHED } },
-    failing: { entry: effect('finish'), on: { finished: 'failed', ...UNFINISHED } },
-    cancelling: { entry: effect('finish'), on: { finished: 'cancelled', ...UNFINISHED } },
-    'rolling-back': { entry: effect('roll-back'), on: { finished: 'rolled-back', ...UNFINISHED } },
+    ...working('preparing', 'prepare', { prepared: 'proving', ...STOPS }),
+    ...working('proving', 'prove', { proved: 'moving', ...STOPS }),
+    ...working('moving', 'move', { moved: 'finishing', ...STOPS }),
+    ...working('finishing', 'finish', { finished: 'done', ...UNFINISHED }),
+    ...working('failing', 'finish', { finished: 'failed', ...UNFINISHED }),
+    ...working('cancelling', 'finish', { finished: 'cancelled', ...UNFINISHED }),
+    ...working('rolling-back', 'roll-back', { finished: 'rolled-back', ...UNFINISHED }),
     paused: { entry: effect('none'), type: 'final' },
     waiting: { entry: effect('none'), type: 'final' },
     done: { entry: effect('none'), type: 'final' },
@@ -93,10 +82,14 @@ export const runMachine = setup({
   },
 });
 
+const snapshotIn = (state: string) =>
+  runMachine.resolveState({ value: state } as Parameters<typeof runMachine.resolveState>[0]);
+
+export const takesEvent = (state: string, event: RunEvent): boolean => snapshotIn(state).can(event);
+
 /** Returns the state that follows, and the effect that the run has to carry out there. */
 export function nextRunState(state: string, event: RunEvent): { readonly state: string; readonly effect: RunEffect } {
-  const snapshot = runMachine.resolveState({ value: state } as Parameters<typeof runMachine.resolveState>[0]);
-  const [next, [action]] = transition(runMachine, snapshot, event);
+  const [next, [action]] = transition(runMachine, snapshotIn(state), event);
   if (action === undefined) throw new Error(`a run that is ${state} does not take ${event.type}`);
   return { state: String(next.value), effect: (action.params as { readonly do: RunEffect }).do };
 }
@@ -120,8 +113,13 @@ export const ENDING_EVENTS = {
   'rolled-back': 'roll-back',
 } as const;
 
+/** Returns the state whose effect is at work, whether or not it waits for an approval. */
+export const workingState = (state: string): string =>
+  state.endsWith(WAITING) ? state.slice(0, -WAITING.length) : state;
+
 /** Returns the state that users see for a state of the machine. */
 export function publicState(state: string): RunState {
+  if (state.endsWith(WAITING)) return 'waiting';
   return state === 'failing' || state === 'cancelling' ? 'finishing' : (state as RunState);
 }
 
