@@ -261,8 +261,8 @@ test('verify loads the adapters of its devices, and no others', async () => {
     .map((name) => readFileSync(join(folder, name), 'utf8'))
     .join();
   const adapters = [...loaded.matchAll(/dist\/adapters\/([^/"]+)\/adapter\.js"/g)].map(([, name]) => name);
-  // Every playbook has the files. The simulated devices use the neutral profile of the adapter for any PKCS#11 device.
-  expect([...new Set(adapters)].sort()).toEqual(['cloudhsm', 'files', 'luna-classic', 'pkcs11']);
+  // The simulated devices use the neutral profile of the adapter for any PKCS#11 device.
+  expect([...new Set(adapters)].sort()).toEqual(['cloudhsm', 'luna-classic', 'pkcs11']);
 });
 
 describe('an error with --json', () => {

@@ -61,7 +61,7 @@ test('a part of another version is reported as such', () => {
   const { code, stderr } = without(part, () => {
     writeFileSync(
       join(copy, part),
-      "import { somethingNew } from './screen.js';\nexport const status = somethingNew;\n",
+      "import { somethingNew } from '../terminal/screen.js';\nexport const status = somethingNew;\n",
     );
     return keyferry('status', 'latest');
   });
