@@ -3,6 +3,7 @@
  * the process. It turns errors into exit codes: each KeyferryError has its own, a signal gives 130, and a bug gives 70
  * and prints its stack.
  */
+
 import { runCommandLine } from './cli/command-line.ts';
 import { limitHeapGrowth } from './cli/heap-growth.ts';
 import { createShell } from './cli/shell.ts';
@@ -12,6 +13,7 @@ import { ERROR_CODES } from './errors/codes.ts';
 import { Interruption } from './errors/interruption.ts';
 import { KeyferryError } from './errors/keyferry-error.ts';
 import { loadFailure } from './session/package-files.ts';
+import { ownEnvironment } from './storage/program-environment.ts';
 
 const BUG = 70;
 const OUTPUT_LOST = ERROR_CODES['output-unwritable'].exitCode;
@@ -27,6 +29,7 @@ limitHeapGrowth(process.versions.node);
 // warning is useless.
 process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
 const env = { ...process.env };
+ownEnvironment();
 const stdout = createOutput(process.stdout, { env, afterError: 'stop' });
 const stderr = createOutput(process.stderr, { env, afterError: 'continue' });
 const io: Io = {
@@ -37,9 +40,6 @@ const io: Io = {
   stdout,
   stderr,
   env,
-  hideFromPrograms: (variables) => {
-    for (const name of variables) delete process.env[name];
-  },
 };
 const shell = createShell(
   io,

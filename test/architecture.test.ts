@@ -28,11 +28,12 @@ const EXCEPTIONS: ArchitectureExceptions = {
   processUse: {
     'src/main.ts': 'the entry point, which ends the process if the composition root cannot be loaded',
     'src/process.ts': 'the composition root',
+    'src/library/library-caller.ts': 'the composition root of the library, which only reads the environment',
+    'src/storage/program-environment.ts': 'the one place that says what other programs inherit',
     'src/adapters/pkcs11/host/serve-parent.ts':
       'the composition root of a device host: a process of its own, tied to the one that forked it',
     'src/journal/postgres/connect.ts': 'the PostgreSQL client reads its settings from the environment, like psql',
-    'src/journal/postgres/password.ts':
-      'the PostgreSQL client reads its password from the environment, where the programs that keyferry starts would find it too',
+    'src/journal/postgres/password.ts': 'the PostgreSQL client reads its password from the environment, like psql',
   },
   vendorNames: { 'src/session/registry.ts': 'the list of all adapters' },
 };

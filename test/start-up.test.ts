@@ -65,6 +65,7 @@ const ALLOWED = new Set([
   'src/simulators/consoles/editions.ts',
   'src/simulators/consoles/tools.ts',
   'src/simulators/served.ts',
+  'src/storage/program-environment.ts',
 ]);
 const isTooMuch = (module: string): boolean => !ALLOWED.has(module);
 

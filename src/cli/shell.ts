@@ -26,7 +26,6 @@ export const createShell = (io: Io, interrupts: Interrupts): Shell => ({
   exitCode: 0,
   env: io.env,
   askSecret: async (label) => (await import('./terminal/secret-prompt.ts')).promptSecret(io, interrupts, label),
-  hideFromPrograms: (variables) => io.hideFromPrograms(variables),
   onSecretInputs(references) {
     const options = Object.entries(references).map(([name, text]) => ` -i ${quoted(`${name}=${text}`)}`);
     io.secretInputs = options.join('');

@@ -37,6 +37,7 @@ export interface ErrorRecord {
   readonly hint: string;
 }
 
+/** Programs decide by `code`. The texts are for people, and may change. */
 export class KeyferryError extends Error {
   readonly code: ErrorCode;
   readonly outcome: CallOutcome;

@@ -3,11 +3,13 @@
  * program's output, or the operator's answer to a question. Error messages never contain the secret or the output of a
  * program.
  */
+
 import { execFile } from 'node:child_process';
 import { accessSync, constants, statSync } from 'node:fs';
 import { delimiter, join, resolve } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { Secret } from '../keys/secret.ts';
+import { programEnvironment } from '../storage/program-environment.ts';
 import { textFrom } from '../storage/read-file.ts';
 import { readSource } from '../storage/text.ts';
 import { requireTrustworthy } from '../storage/trusted-file.ts';
@@ -105,6 +107,7 @@ async function outputOf(reference: { readonly command: readonly string[] }, sear
     killSignal: 'SIGKILL',
     maxBuffer: MAX_OUTPUT_BYTES,
     shell: false,
+    env: programEnvironment(),
     encoding: 'buffer',
   } as const;
   return new Promise((resolve, reject) => {

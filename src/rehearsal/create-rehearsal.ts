@@ -34,7 +34,7 @@ export async function createRehearsal(
 ): Promise<Rehearsal> {
   const path = resolve(dir);
   await requireUnused(path, dir);
-  const file = await readDevices(caller, options);
+  const file = await readDevices(options);
   const builders = await twinBuilders(file);
   const without = Object.keys(file.devices).filter((name) => !builders.has(name));
   if (builders.size === 0)

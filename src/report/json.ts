@@ -1,17 +1,13 @@
-/**
- * Writes the report of a run as one JSON document: the run, its plan, every item, and the checks of the whole run. Long
- * reports are streamed.
- */
+/** Makes the JSON documents about a run. Long reports are streamed. */
+import { currentApprovals } from '../approvals/state.ts';
 import type { Counts, SkippedBy, StoredItem } from '../journal/journal.ts';
 import { missedCount } from '../plan/missed-keys.ts';
 import type { PlanHead } from '../plan-model/model.ts';
+import { approvalJson } from './approval-json.ts';
+import type { ReportedItem, RunDocument, StatusDocument } from './documents.ts';
 import { type RecordedObject, type RunRecord, targetOf, verificationsOf, type WorkSession } from './run-record.ts';
 
-/**
- * One item in the JSON report and in `status --items --json`. Fields may be added but never renamed, because other
- * programs read them.
- */
-export function itemJson(stored: StoredItem): Readonly<Record<string, unknown>> {
+export function itemJson(stored: StoredItem): ReportedItem {
   const { item } = stored;
   const { source } = item;
   return {
@@ -41,13 +37,7 @@ export interface RunSummary {
   readonly plan: Partial<Pick<PlanHead, 'document'>>;
 }
 
-/**
- * The last line of `run`, `resume` and `status` with --json. Fields may be added but never renamed. `total` is the sum
- * of the other counts. Duplicates count as skipped, and `skippedBy` splits `skipped`. `rolledBack` is there only after
- * a rollback, and `replaced` only if keys got a successor. `complete` is there only if the run left out keys that its
- * playbook asks for.
- */
-export function summaryJson(summary: RunSummary): Readonly<Record<string, unknown>> {
+export function summaryJson(summary: RunSummary): RunDocument {
   const { total, migrated, skipped, failed, pending, needsAttention, rolledBack, replaced } = summary.counts;
   return {
     run: summary.run,
@@ -70,6 +60,21 @@ export function summaryJson(summary: RunSummary): Readonly<Record<string, unknow
 }
 
 const time = (milliseconds: number): string => new Date(milliseconds).toISOString();
+
+/** A line of `status --watch`. */
+export const progressJson = (record: RunRecord): Omit<StatusDocument, 'approvals' | 'verified'> => ({
+  ...summaryJson({ ...record, leftovers: [...record.leftovers, ...record.held] }),
+  reason: record.reason,
+  owned: record.isOwned,
+  playbook: record.plan.playbook,
+  digest: record.plan.digest,
+});
+
+export function statusJson(record: RunRecord): StatusDocument {
+  const approvals = currentApprovals(record.approvals).map((approval) => approvalJson(approval, record.plan));
+  const verifications = verificationsOf(record).map(({ at, ...counts }) => ({ at: time(at), ...counts }));
+  return { ...progressJson(record), approvals, verified: verifications.at(-1) ?? null };
+}
 
 const sessionJson = (session: WorkSession) => ({
   ...session,

@@ -360,7 +360,7 @@ export function outcomeOf(stored: StoredItem, word: string | null = null): strin
   return item.source.kind === 'key' && !item.source.record.exportable ? 'cannot leave' : 'left out';
 }
 
-interface TargetView {
+export interface TargetView {
   readonly locator: unknown;
   readonly kcv: unknown;
 }

@@ -98,7 +98,7 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
   caller.onSecretInputs(Object.fromEntries(references));
   if (plan === undefined) requireStatements(playbook, inputs);
   else requirePlannedInputs(plan, inputs);
-  const file = await readDevices(caller, options);
+  const file = await readDevices(options);
   const isAsking = async () => bind.isAlone === true || needsLedger(playbook) || (await hasRetiredKeys(options.home));
   const ledger = bind.ledger ?? ((await isAsking()) ? await ledgerIn(options.home) : new Ledger());
   const earlier = plan === undefined ? await rolesOfEarlierRuns(caller, playbook, { file, options }) : {};

@@ -12,8 +12,6 @@ export interface Caller {
   askSecret(label: string): Promise<Secret>;
   /** Set by a command that opens devices several times. It keeps typed secrets, so that each is asked for once. */
   readonly typedSecrets?: Map<string, Secret>;
-  /** These variables hold secrets. Programs that start later must not inherit them. */
-  hideFromPrograms(variables: readonly string[]): void;
   /** Gets the references, such as `env:VAR`, of the secret inputs by their names. No plan or run stores them. */
   onSecretInputs(references: Readonly<Record<string, string>>): void;
   /** Passes on a sentence about the work. */

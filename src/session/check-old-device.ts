@@ -27,7 +27,7 @@ export async function checkOldDevice(
   names: { readonly old: string; readonly others: readonly string[] },
   options: SessionOptions & { readonly leave?: string },
 ): Promise<CheckResult> {
-  const file = await readDevices(caller, options);
+  const file = await readDevices(options);
   const settings = new Map([names.old, ...names.others].map((name) => [name, namedDevice(file, name)]));
   const leave = options.leave === undefined ? null : readLeaveList(options.leave);
   const ledger = await ledgerIn(options.home);

@@ -1,4 +1,5 @@
 /** Opens the journal and the devices of a run, to compare its keys with their sources again. */
+
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { StoredItem } from '../journal/journal.ts';
 import type { Ledger } from '../ledger/ledger.ts';
@@ -6,9 +7,13 @@ import { checkPlanDevices } from '../plan/compare-inventory.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import { nounOf, type Work, workOf } from '../plan-model/work.ts';
 import type { Playbook } from '../playbook/model.ts';
+import type { ComparedItem } from '../report/documents.ts';
 import { type VerifiedItem, verifyRun } from '../workflows/checks/verify-run.ts';
+import { otherRunsWithArrivals } from './arrived-items.ts';
 import { bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
 import { type Caller, type SessionOptions, withProgress } from './caller.ts';
+import { runsIn } from './find-run.ts';
+import { knownRuns } from './read-ledger.ts';
 import { annotateRun, withDevicesOf } from './read-run.ts';
 
 export interface VerifyOptions {
@@ -74,3 +79,30 @@ function absentRole({ over, devices }: Playbook, { without, all }: VerifyOptions
   if (all) return undefined;
   throw new KeyferryError('usage', `verify can work without ${removable.join(' or ')}, but not without ${without}.`);
 }
+
+/** Returns the ledger for the comparison of one run, and the other runs that have moved keys. */
+export async function aroundRun(
+  home: string,
+  run: string,
+): Promise<{ readonly ledger: Ledger | undefined; readonly otherRuns: readonly string[] }> {
+  // The ledger of a large run needs much memory, and says nothing new if there is no other run.
+  if ((await runsIn(home)).length <= 1) return { ledger: undefined, otherRuns: [] };
+  const known = await knownRuns(home);
+  return { ledger: known.ledger, otherRuns: await otherRunsWithArrivals(home, known, run) };
+}
+
+export const comparedJson = ({
+  key,
+  label,
+  verification,
+  error,
+  isReplaced,
+  isByRecord,
+}: VerifiedItem): ComparedItem => ({
+  key,
+  label,
+  verification,
+  error: error?.toRecord() ?? null,
+  isReplaced,
+  isByRecord,
+});

@@ -2,6 +2,7 @@
  * Reads the devices file, opens all devices of a command at the same time, and closes them when the command ends, fails
  * or is interrupted. Variables with secrets are hidden from the programs that keyferry starts.
  */
+
 import { existsSync } from 'node:fs';
 import type { BoundDevice, DeviceSettings, KeyDevice, OpenContext } from '../device/adapter.ts';
 import { endFormerHosts } from '../device/hosting/end-device-hosts.ts';
@@ -14,6 +15,7 @@ import { parseYaml } from '../playbook/yaml.ts';
 import { nearest } from '../schema/nearest.ts';
 import type { ObjectShape } from '../schema/shape.ts';
 import { openHome } from '../storage/home.ts';
+import { hideFromPrograms } from '../storage/program-environment.ts';
 import { decodeText, readSource } from '../storage/text.ts';
 import { requireTrustworthy } from '../storage/trusted-file.ts';
 import type { Caller, SessionOptions } from './caller.ts';
@@ -46,10 +48,10 @@ export async function readDevicesFile(path: string): Promise<DevicesFile> {
  * Reads the devices file. Environment variables that hold secrets of devices or inputs are then hidden from all modules
  * and programs that start later, so that the tools of one device cannot read the PIN of another.
  */
-export async function readDevices(caller: Caller, { devices, input }: SessionOptions): Promise<DevicesFile> {
+export async function readDevices({ devices, input }: SessionOptions): Promise<DevicesFile> {
   const file = await readDevicesFile(devices);
   const ofInputs = Object.values(input).flatMap((given) => /^env:(.+)$/.exec(given)?.[1] ?? []);
-  caller.hideFromPrograms([...secretVariables(file.devices), ...ofInputs]);
+  hideFromPrograms([...secretVariables(file.devices), ...ofInputs]);
   return file;
 }
 

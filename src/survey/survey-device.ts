@@ -40,7 +40,7 @@ export async function surveyDevice(
   name: string,
   options: SessionOptions & { readonly to: readonly string[] },
 ): Promise<DeviceSurvey> {
-  const file = await readDevices(caller, options);
+  const file = await readDevices(options);
   if (options.to.includes(name)) {
     throw new KeyferryError('usage', `${name} is the surveyed device, so it cannot be a destination.`);
   }

@@ -1,22 +1,70 @@
 /** Installs keyferry as people do who have only its package. This needs the npm registry. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { REPOSITORY } from '../support/built-cli.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'keyferry-package-'));
 afterAll(() => rmSync(dir, { recursive: true }));
 
-test('the package installs on every promised Node version, also with engine-strict, and runs the demo', () => {
-  const run = (cwd: string, command: string): string =>
-    execFileSync('/bin/sh', ['-c', `${command} 2>&1`], { cwd, encoding: 'utf8', timeout: 300_000 });
+const run = (cwd: string, command: string): string =>
+  execFileSync('/bin/sh', ['-c', `${command} 2>&1`], { cwd, encoding: 'utf8', timeout: 300_000 });
+const tool = (name: string): string => join(REPOSITORY, 'node_modules/.bin', name);
+
+let file: string;
+let said: string;
+
+beforeAll(() => {
   // `npm ci` has run the scripts. The build must not be touched while other tests use it.
   run(REPOSITORY, `npm pack --ignore-scripts --pack-destination ${dir}`);
-  const [file] = readdirSync(dir);
-  const said = run(dir, `npm install --engine-strict --no-audit --no-fund ./${file}`);
+  [file = ''] = readdirSync(dir);
+  said = run(dir, `npm install --engine-strict --no-audit --no-fund ./${file}`);
+});
+
+test('the package installs on every promised Node version, also with engine-strict, and runs the demo', () => {
   expect(said).toMatch(/^added \d+ packages/m);
   expect(said).not.toContain('EBADENGINE');
   expect(run(dir, 'npx keyferry demo --yes')).toContain('24 keys compared again: all match their sources');
-}, 600_000);
+});
+
+test('publint and attw find no fault in the exports and their types', () => {
+  expect(run(dir, `${tool('publint')} run --strict ./${file}`)).not.toMatch(/Errors|Warnings/);
+  expect(run(dir, `${tool('attw')} ./${file} --profile esm-only --no-definitely-typed`)).toContain('keyferry');
+});
+
+const ABORTING = `
+import { KeyferryError, openSession } from 'keyferry';
+
+const host = () => JSON.stringify([process.env, ['SIGINT', 'SIGTERM', 'SIGHUP', 'exit'].map((name) => process.listenerCount(name))]);
+const before = host();
+const session = await openSession({ devices: 'devices.yaml' });
+const [inputs, stop] = [{ prefix: 'others-' }, new AbortController()];
+const paused = await session.run('hsm-to-hsm', {
+  inputs,
+  signal: stop.signal,
+  onProgress: ({ state }) => void (state === 'moving' && stop.abort()),
+  async confirm() {
+    const second = await session.run('hsm-to-hsm', { inputs }).catch((error: unknown) => error);
+    return second instanceof KeyferryError && second.code === 'target-held';
+  },
+});
+const { summary } = await session.resume(paused.run);
+const { canGo } = await session.check('source', ['target']);
+const inside = await import('keyferry/dist/workflows/engine.js' as string).catch((error: { code: string }) => error.code);
+console.log(paused.state, summary.migrated, canGo, host() === before, inside);
+`;
+
+test('strict TypeScript programs use the library, which leaves their process alone and lets it end', () => {
+  const [, example = ''] = /```ts\n(.*?)```/s.exec(readFileSync(join(REPOSITORY, 'docs/library.md'), 'utf8')) ?? [];
+  writeFileSync(join(dir, 'example.mts'), example);
+  writeFileSync(join(dir, 'aborting.mts'), ABORTING);
+  const types = `--types node --typeRoots ${join(REPOSITORY, 'node_modules/@types')}`;
+  run(dir, `${tool('tsc')} --strict --module nodenext --target es2023 ${types} example.mts aborting.mts`);
+  run(dir, 'install -m 644 node_modules/keyferry/playbooks/devices.pkcs11.yaml devices.yaml');
+  for (const prefix of ['payments-', 'others-'])
+    run(dir, `npx keyferry simulator fill source --count 20 --prefix ${prefix} --nonextractable-share 0`);
+  expect(run(dir, 'node example.mjs')).toContain('source cannot go yet: it is still needed for 20 of 40 objects.');
+  expect(run(dir, 'node aborting.mjs')).toBe('paused 20 true true ERR_PACKAGE_PATH_NOT_EXPORTED\n');
+});

@@ -55,11 +55,8 @@ function setEnvironment(env: Environment): void {
 export async function keyferry(args: readonly string[], columns: number | null = null): Promise<Said> {
   const env = { ...process.env };
   const [stdout, stderr] = [keeping(env, columns), keeping(env, columns)];
-  const hideFromPrograms = (variables: readonly string[]): void => {
-    for (const name of variables) delete process.env[name];
-  };
   const shell = createShell(
-    { stdin: Readable.from([]) as NodeJS.ReadStream, stdout, stderr, env, hideFromPrograms },
+    { stdin: Readable.from([]) as NodeJS.ReadStream, stdout, stderr, env },
     createInterrupts(() => undefined),
   );
   let code: number;

@@ -56,6 +56,10 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     may: ['rehearsal', 'survey', 'session', 'simulators', 'runbook', ...BELOW_SESSION],
     reason: 'commands see devices through the adapter port and the registry, so that a new adapter changes no command',
   },
+  library: {
+    may: ['survey', 'session', ...BELOW_SESSION],
+    reason: 'the library prints nothing and owns no process, so it may not know the command line',
+  },
   rehearsal: {
     may: ['session', 'simulators', ...BELOW_SESSION],
     reason: 'a rehearsal is built and tried without a terminal, and only returns what it has found',
@@ -93,7 +97,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'a playbook is checked before any device is open, from declarations alone',
   },
   report: {
-    may: ['approvals', 'plan', 'ledger', 'plan-model', 'journal', 'journal-port', 'adapter-port', ...BASE],
+    may: ['approvals', 'plan', 'ledger', 'plan-model', 'playbook', 'journal', 'journal-port', 'adapter-port', ...BASE],
     reason: 'a report is made from what was recorded, never from a live engine or device',
   },
   simulators: {
@@ -176,6 +180,7 @@ const JOURNAL_PORTS = [
 
 export function layerOf(path: string): string | null {
   if (path === 'src/main.ts' || path === 'src/process.ts') return 'main';
+  if (path === 'src/index.ts') return 'library';
   if (path === 'src/lists-by-key.ts') return 'lists';
   if (posix.dirname(path) === 'src/device') return 'adapter-port';
   if (path === 'src/session/registry.ts') return 'adapter-registry';

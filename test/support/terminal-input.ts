@@ -41,7 +41,6 @@ export function aTerminal(options: { readonly isTerminal?: boolean } = {}): Test
     stdout: createOutput(stdout.stream, { env: {}, afterError: 'stop' }),
     stderr: createOutput(stderr.stream, { env: {}, afterError: 'continue' }),
     env: {},
-    hideFromPrograms: () => undefined,
   };
   return { io, asked: stderr.text, type: (text) => void input.write(text), end: () => void input.end(), rawModes };
 }

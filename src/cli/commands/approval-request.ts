@@ -10,15 +10,15 @@ import { type ApprovalRecord, writeStatement } from '../../approvals/statement.t
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { openRunStore } from '../../journal/run-store.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
+import { mayStillSign } from '../../report/approval-json.ts';
 import { isOver } from '../../report/run-record.ts';
 import { suggestion } from '../../schema/nearest.ts';
-
 import { pinnedPlaybook } from '../../session/bound-playbook.ts';
 import { findRun } from '../../session/find-run.ts';
 import { readRun, recordOf } from '../../session/read-run.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
-import { ApprovalView, mayStillSign, type WrittenStatement } from '../views/approval-view.ts';
+import { ApprovalView, type WrittenStatement } from '../views/approval-view.ts';
 
 export interface ApprovalRequestOptions {
   readonly as?: string;

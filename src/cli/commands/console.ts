@@ -40,7 +40,7 @@ export async function openConsole(shell: Shell, options: CommonOptions, request:
   const isInteractive = request.script === undefined && request.words.length === 0 && canAsk(shell.io);
   // The script is read first, so that a missing file leaves no simulated device behind.
   const text = isInteractive ? '' : await scriptText(shell, request);
-  const settings = await chosenDevice(shell, options, request, await tool.ground());
+  const settings = await chosenDevice(options, request, await tool.ground());
   const pin = settings === null ? undefined : await pinOf(shell, settings);
   const opened = await tool.open(settings === null ? null : { settings, pin });
   const release = shell.interrupts.onInterrupt(() => opened.close());
@@ -59,14 +59,13 @@ export async function openConsole(shell: Shell, options: CommonOptions, request:
 
 /** Returns null if the tool runs on a new simulated device in memory. */
 async function chosenDevice(
-  shell: Shell,
   options: CommonOptions,
   request: ConsoleRequest,
   ground: ConsoleGround,
 ): Promise<DeviceSettings | null> {
   const name = onlyDevice(options);
   if (name === undefined && !request.isDevicesFileNamed && !existsSync(options.devices)) return null;
-  const file = await readDevices(shell, options);
+  const file = await readDevices(options);
   if (name !== undefined) {
     const settings = namedDevice(file, name);
     if (settings.remote !== undefined)

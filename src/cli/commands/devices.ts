@@ -11,7 +11,7 @@ import { devicesView } from '../views/devices-view.ts';
 const SESSIONS = 64;
 
 export async function devices(shell: Shell, names: readonly string[], options: CommonOptions): Promise<number> {
-  const file = await readDevices(shell, options);
+  const file = await readDevices(options);
   const selectedDevices =
     names.length === 0 ? Object.values(file.devices) : names.map((name) => namedDevice(file, name));
   const open = await deviceOpener(shell, {

@@ -18,7 +18,7 @@ export interface KeysOptions {
 }
 
 export async function keys(shell: Shell, name: string, options: CommonOptions & KeysOptions): Promise<number> {
-  const settings = namedDevice(await readDevices(shell, options), name);
+  const settings = namedDevice(await readDevices(options), name);
   const condition = options.where === undefined ? null : compileKeyCondition(options.where);
   const matchesWhere = (record: KeyRecord): boolean => condition === null || condition(keyScope(record, name));
   const open = await deviceOpener(shell, { options, sessions: 4 });

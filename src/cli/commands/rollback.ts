@@ -2,15 +2,13 @@
  * The command `rollback`: shows which objects of a run will be deleted and which stay, and then deletes them. If the
  * run is unfinished, it is cancelled first.
  */
+
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { nounOf, verbsOf, workOf } from '../../plan-model/work.ts';
 import { isOver } from '../../report/run-record.ts';
-import { withProgress } from '../../session/caller.ts';
-import { takeRun } from '../../session/continue-run.ts';
 import { findRun } from '../../session/find-run.ts';
-import { laterCopies } from '../../session/key-history.ts';
 import { recordOf } from '../../session/read-run.ts';
-import { previewRollback, resumeRun } from '../../workflows/engine.ts';
+import { nothingToRollBack, withRollback } from '../../session/roll-back-run.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { confirm } from '../terminal/prompt.ts';
 import { quantity } from '../terminal/quantities.ts';
@@ -53,8 +51,7 @@ export async function rollback(
     const exitCode = await continueAndFollow(shell, options, { run, mode: 'cancel', concurrency: null });
     if (!isOver((await recordOf(options.home, run)).state)) return exitCode;
   }
-  return await takeRun(shell, options, { run, concurrency: null, isMoving: true, isAlone: true }, async (taken) => {
-    const ready = { ...taken, override: options.override, laterCopies: await laterCopies(options.home, run) };
+  return await withRollback(shell, options, run, async ({ items, start }) => {
     const view = rollbackView(createScreen(shell.io), {
       isJson: options.json,
       allItems: options.items,
@@ -62,21 +59,13 @@ export async function rollback(
       noun: nounOf(plan),
     });
     const isShown = !options.json || options.dryRun;
-    const display = await shell.showReading(`${nounOf(plan)}s`);
-    const items = withProgress(await previewRollback(ready), display, counts.total);
     const { keys, staying } = await view.plan(run, items, isShown);
     if (keys.length === 0 && staying > 0) {
       if (options.dryRun) return 3;
-      throw new KeyferryError('plan-blocked', `Nothing of run ${run} can be rolled back. Nothing was changed.`, {
-        hint: `See why: keyferry rollback ${run} --dry-run --items`,
-      });
+      throw nothingToRollBack(run);
     }
     if (options.dryRun || keys.length === 0) return 0;
     if (!options.yes) await confirm(shell.io, `Roll back ${quantity(keys.length, nounOf(plan))}?`, { isEnterYes });
-    const result = await following(
-      shell,
-      options,
-    )((observer) => resumeRun({ ...ready, observer, mode: 'rollback', rollback: keys }));
-    return result.exitCode;
+    return (await start(keys, following(shell, options))).exitCode;
   });
 }

@@ -20,7 +20,7 @@ export interface FillOptions {
 }
 
 export async function simulatorFill(shell: Shell, name: string, options: CommonOptions & FillOptions): Promise<number> {
-  const settings = namedDevice(await readDevices(shell, options), name);
+  const settings = namedDevice(await readDevices(options), name);
   const { count, type, prefix, nonextractableShare } = options;
   const made = await fillDevice(shell, options, { settings, request: { count, type, prefix, nonextractableShare } });
   await shell.io.stdout.write(
@@ -80,7 +80,7 @@ export async function simulatorEncrypt(
   name: string,
   { count, dir, ...options }: CommonOptions & EncryptOptions,
 ): Promise<number> {
-  const settings = namedDevice(await readDevices(shell, options), name);
+  const settings = namedDevice(await readDevices(options), name);
   await withSimulator(shell, options, settings, async (device) => {
     const keys = await stayingKeys(device);
     if (keys.length === 0 || device.crypt === undefined)

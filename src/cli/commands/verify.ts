@@ -4,9 +4,9 @@
  */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { arrivalsByRun, newestComparable, otherRunsWithArrivals } from '../../session/arrived-items.ts';
-import { type VerifyOptions, withComparison } from '../../session/compare-run.ts';
-import { findRun, runsIn } from '../../session/find-run.ts';
+import { arrivalsByRun, newestComparable } from '../../session/arrived-items.ts';
+import { aroundRun, type VerifyOptions, withComparison } from '../../session/compare-run.ts';
+import { findRun } from '../../session/find-run.ts';
 import { knownRuns } from '../../session/read-ledger.ts';
 import type { VerifiedItem } from '../../workflows/checks/verify-run.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
@@ -24,10 +24,8 @@ export async function verify(shell: Shell, requestedRun: string | undefined, opt
   const run = requestedRun === undefined ? ((await newestComparable(home)) ?? named) : named;
   const screen = createScreen(shell.io);
   if (run !== named && !json) await screen.note(`Verifying run ${run}, because no newer run has anything to compare.`);
-  // The ledger of a large run needs much memory, and says nothing new if there is no other run.
-  const known = (await runsIn(home)).length > 1 ? await knownRuns(home) : undefined;
-  const otherRuns = known === undefined ? [] : await otherRunsWithArrivals(home, known, run);
-  const { different } = await withComparison(shell, { run, options, ledger: known?.ledger }, (items, noun) =>
+  const { ledger, otherRuns } = await aroundRun(home, run);
+  const { different } = await withComparison(shell, { run, options, ledger }, (items, noun) =>
     verifyView(screen, json, noun).show(run, items, otherRuns),
   );
   return different === 0 ? 0 : 5;

@@ -25,8 +25,6 @@ export interface Io {
   readonly stdout: Output;
   readonly stderr: Output;
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Removes these variables from the environment of all processes started later. `env` keeps them. */
-  hideFromPrograms(variables: readonly string[]): void;
   /** `CommonOptions.carried`, as soon as the command line is parsed. */
   carried?: string;
   /** The option `--json`, as soon as the command line is parsed. */

@@ -1,8 +1,9 @@
 /** Shows approvals: what the run waits for, who has signed, when the request expires, and what to do next. */
+
 import { isUnsigned } from '../../approvals/state.ts';
 import { type ApprovalRecord, expiryText } from '../../approvals/statement.ts';
-
 import type { PlanHead } from '../../plan-model/model.ts';
+import { actionOf, approvalJson, mayStillSign, type PlanSteps } from '../../report/approval-json.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { dateTime } from '../terminal/quantities.ts';
 import type { Screen } from '../terminal/screen.ts';
@@ -15,31 +16,6 @@ export interface WrittenStatement {
   readonly file: string;
   /** SHA-256 of the file, in hex. */
   readonly sha256: string;
-}
-
-type PlanSteps = Pick<PlanHead, 'prepare' | 'each' | 'afterEach' | 'finally' | 'approvers'>;
-
-/** Returns the approvers who have not signed yet. */
-export function mayStillSign({ approvers }: ApprovalRecord, plan: Pick<PlanHead, 'approvers'>): string[] {
-  return Object.keys(plan.approvers).filter((name) => !approvers.includes(name));
-}
-
-function actionOf(step: string, plan: PlanSteps): string {
-  const lines = [...plan.prepare, ...plan.each, ...(plan.afterEach ?? []), ...plan.finally];
-  return lines.find(({ id }) => id === step)?.do ?? '';
-}
-
-export function approvalJson(record: ApprovalRecord, plan: PlanSteps): Readonly<Record<string, unknown>> {
-  const { request, approvers, state } = record;
-  return {
-    step: request.step,
-    do: actionOf(request.step, plan),
-    state,
-    quorum: request.quorum,
-    approved: approvers,
-    expires: expiryText(request.expiresAt),
-    mayStillSign: isUnsigned(record) ? mayStillSign(record, plan) : [],
-  };
 }
 
 export function approvalLine(record: ApprovalRecord, plan: PlanSteps, styles: Styles): string {

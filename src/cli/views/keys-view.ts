@@ -1,5 +1,7 @@
 /** Shows the keys of a device. */
-import { ATTRIBUTE_NAMES, type KeyRecord, kebabName, keyKind } from '../../keys/key-record.ts';
+
+import { type KeyRecord, keyKind } from '../../keys/key-record.ts';
+import { keyJson } from '../../report/key-json.ts';
 import { quantity } from '../terminal/quantities.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
@@ -12,30 +14,6 @@ export interface KeysView {
 
 export function keysView(screen: Screen, isJson: boolean): KeysView {
   return isJson ? new KeysJson(screen) : new KeysHuman(screen);
-}
-
-export function keyJson(record: KeyRecord): Readonly<Record<string, unknown>> {
-  const attributes: Record<string, boolean> = {};
-  for (const name of ATTRIBUTE_NAMES) {
-    const value = record.attributes[name];
-    if (value !== undefined) attributes[kebabName(name)] = value;
-  }
-  return {
-    handle: record.handle,
-    id: record.id,
-    label: record.label,
-    ...(record.labelIsHex ? { labelHex: record.label } : {}),
-    class: record.class,
-    type: record.type,
-    bits: record.bits,
-    algorithm: record.algorithm,
-    curve: record.curve,
-    kcv: record.kcv,
-    attributes,
-    exportable: record.exportable,
-    reason: record.reason,
-    restrictions: record.restrictions,
-  };
 }
 
 export class KeysJson implements KeysView {

@@ -18,6 +18,7 @@ import {
 } from '../../plan-model/model.ts';
 import { exposureOf, nothingToDo, nounOf, sourceFate, verbsOf } from '../../plan-model/work.ts';
 import { canaryName } from '../../playbook/canary-kinds.ts';
+import { planJson } from '../../report/plan-json.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { count, duration, quantity } from '../terminal/quantities.ts';
 import type { Screen } from '../terminal/screen.ts';
@@ -50,50 +51,6 @@ export class PlanJson implements PlanView {
   async show(plan: Plan): Promise<void> {
     await this.#screen.json(planJson(plan));
   }
-}
-
-/** Returns what `plan --json` prints. Fields may be added but never renamed, because other programs read them. */
-function planJson({ head, items }: Plan): object {
-  const { total, move, skip, block, duplicate } = head.summary;
-  return {
-    format: head.format,
-    playbook: head.playbook,
-    playbookFile: head.playbookFile ?? null,
-    title: head.title,
-    digest: head.digest,
-    devices: head.devices.map(({ name, adapter, driver, trust, role, serial, label }) => ({
-      name,
-      adapter,
-      driver,
-      trust,
-      role,
-      serial,
-      label,
-    })),
-    summary: { total, move, skip, block, duplicate },
-    items: items.map(itemJson),
-    prepare: head.prepare,
-    canary: head.canary ?? null,
-    moreCanaries: (head.moreCanaries ?? []).map(canaryName),
-    each: head.each,
-    afterEach: head.afterEach ?? [],
-    finally: head.finally,
-    exposesPlaintext: head.exposesPlaintext,
-    estimateSeconds: head.estimateSeconds,
-    fingerprinted: head.fingerprinted,
-    inputs: head.inputs,
-    blocks: head.blocks,
-    warnings: head.warnings,
-    differences: head.differences ?? [],
-    version: head.version,
-    createdAt: head.createdAt,
-  };
-}
-
-/** `labelHex` is set if the label is not valid UTF-8. `label` then contains the same hex digits. */
-function itemJson({ key, label, action, reason, notes, source }: PlanItem): object {
-  const labelHex = source.kind === 'key' && source.record.labelIsHex ? label : undefined;
-  return { key, label, labelHex, action, reason, notes };
 }
 
 /** Without `--items`, at most this many blocked and this many moving items are shown. */

@@ -1,4 +1,5 @@
 /** Shows what `keyferry rollback` will delete, what stays, and why. */
+import { rollbackJson } from '../../session/roll-back-run.ts';
 import type { RollbackItem } from '../../workflows/cleanup/rollback.ts';
 import { count, quantity } from '../terminal/quantities.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
@@ -62,31 +63,23 @@ class Tally {
 
 class RollbackJson implements RollbackView {
   readonly #screen: Screen;
-  readonly #action: string;
+  readonly #kind: ViewOptions['kind'];
 
   constructor(screen: Screen, { kind }: ViewOptions) {
     this.#screen = screen;
-    this.#action = KINDS[kind].isDeleted ? 'delete' : 'restore';
+    this.#kind = kind;
   }
 
   async plan(run: string, items: AsyncIterable<RollbackItem>, isShown: boolean): Promise<RollbackCounts> {
     const tally = new Tally();
-    const undo = this.#action;
+    const kind = this.#kind;
     async function* lines(): AsyncIterable<string> {
       yield `{"run":${JSON.stringify(run)},"items":[`;
       let previous: string | null = null;
       for await (const item of items) {
         if (previous !== null) yield `${previous},`;
         tally.add(item);
-        const { key, label, objects, stays, overridden } = item;
-        previous = JSON.stringify({
-          key,
-          label,
-          action: stays === null ? undo : 'stay',
-          reason: stays,
-          objects,
-          overridden,
-        });
+        previous = JSON.stringify(rollbackJson(item, kind));
       }
       if (previous !== null) yield previous;
       yield `],"summary":${JSON.stringify({ delete: tally.keys.length, stay: tally.staying })}}`;

@@ -6,7 +6,7 @@ import type { StoredItem } from '../../journal/journal.ts';
 import { keyKind } from '../../keys/key-record.ts';
 import { missedCount, missedKeys } from '../../plan/missed-keys.ts';
 import { nounOf, verbsOf, workOf } from '../../plan-model/work.ts';
-import { itemJson, summaryJson } from '../../report/json.ts';
+import { itemJson, progressJson, statusJson } from '../../report/json.ts';
 import type { Overview } from '../../report/overview.ts';
 import {
   isForWorkers,
@@ -24,7 +24,7 @@ import { count, dateTime, duration, quantity } from '../terminal/quantities.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';
-import { approvalJson, approvalLine } from './approval-view.ts';
+import { approvalLine } from './approval-view.ts';
 import { LABEL, labelOfItem, paintedCell, REASON_COLUMN } from './item-table.ts';
 import { countsText, leftoverLines, reportCommand } from './run-view.ts';
 
@@ -64,29 +64,11 @@ export class StatusJson implements StatusView {
   }
 
   async summary(record: RunRecord): Promise<void> {
-    const approvals = currentApprovals(record.approvals).map((approval) => approvalJson(approval, record.plan));
-    const verifications = verificationsOf(record).map(({ at, ...counts }) => ({
-      at: new Date(at).toISOString(),
-      ...counts,
-    }));
-    await this.#line(record, { approvals, verified: verifications.at(-1) ?? null });
+    await this.#screen.json(statusJson(record));
   }
 
   async changed(record: RunRecord): Promise<void> {
-    await this.#line(record, {});
-  }
-
-  async #line(record: RunRecord, more: Readonly<Record<string, unknown>>): Promise<void> {
-    const extra = {
-      reason: record.reason,
-      owned: record.isOwned,
-      playbook: record.plan.playbook,
-      digest: record.plan.digest,
-      ...more,
-    };
-    await this.#screen.result(
-      JSON.stringify({ ...summaryJson({ ...record, leftovers: [...record.leftovers, ...record.held] }), ...extra }),
-    );
+    await this.#screen.json(progressJson(record));
   }
 }
 

@@ -7,11 +7,11 @@ import { groupBy } from '../../lists-by-key.ts';
 import { type CsvColumns, csvHeading, csvLine } from '../../report/csv.ts';
 import { SURVEY_ROUTES, type SurveyedKey, type SurveyRoute } from '../../survey/survey.ts';
 import type { SurveyCommand } from '../../survey/survey-commands.ts';
+import { surveyJson } from '../../survey/survey-json.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { count, quantity } from '../terminal/quantities.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';
-import { keyJson } from './keys-view.ts';
 
 export interface SurveyResult {
   readonly source: BoundDevice;
@@ -33,7 +33,7 @@ const WRITERS: Readonly<
   summary: summaryLines,
   csv: csvLines,
   html: htmlLines,
-  json: jsonLines,
+  json: surveyJson,
 };
 
 /**
@@ -152,19 +152,4 @@ async function* htmlLines(result: SurveyResult): AsyncIterable<string> {
     at: new Date(),
     list: { command: `${commandOf(result)} --format csv`, sha256: list.digest('hex') },
   });
-}
-
-function* jsonLines({ source, targets, keys }: SurveyResult): Iterable<string> {
-  const summary = Object.fromEntries(ROUTES.map((route) => [route, keys.filter((key) => key.route === route).length]));
-  const head = {
-    device: source.settings.name,
-    serial: source.description.serial,
-    to: targets.map((each) => each.settings.name),
-    summary,
-  };
-  yield `${JSON.stringify(head).slice(0, -1)},"keys":[`;
-  for (const [index, { record, to = null, by = null, ...verdict }] of keys.entries()) {
-    yield JSON.stringify({ ...keyJson(record), ...verdict, to, by }) + (index === keys.length - 1 ? '' : ',');
-  }
-  yield ']}';
 }

@@ -1,6 +1,8 @@
 /** Shows the result of `keyferry verify`. */
+
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { VerifiedCounts } from '../../journal/entry.ts';
+import { comparedJson } from '../../session/compare-run.ts';
 import { countVerdict, NONE_VERIFIED, type VerifiedItem, verdictOf } from '../../workflows/checks/verify-run.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { count, quantity } from '../terminal/quantities.ts';
@@ -74,15 +76,7 @@ export class VerifyJson implements VerifyView {
       for await (const item of items) {
         if (previous !== null) yield `${previous},`;
         counts = countVerdict(counts, item);
-        const { key, label, verification, error, isReplaced, isByRecord } = item;
-        previous = JSON.stringify({
-          key,
-          label,
-          verification,
-          error: error?.toRecord() ?? null,
-          isReplaced,
-          isByRecord,
-        });
+        previous = JSON.stringify(comparedJson(item));
       }
       if (previous !== null) yield previous;
       yield `],${JSON.stringify({ summary: counts, otherRuns: otherRuns.length === 0 ? undefined : otherRuns }).slice(1)}`;

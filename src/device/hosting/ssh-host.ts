@@ -3,10 +3,12 @@
  * there can still have calls of this connection. So the next connection ends it before it opens the device
  * (far-processes.ts).
  */
+
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { uptime } from 'node:os';
 import { type CallOutcome, KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Secret } from '../../keys/secret.ts';
+import { programEnvironment } from '../../storage/program-environment.ts';
 import type { ActionCall } from '../adapter.ts';
 import { Outbox } from './device-server.ts';
 import { ARRIVAL_S } from './end-device-hosts.ts';
@@ -102,7 +104,10 @@ export class SshHost implements DeviceHost {
     this.#options = options;
     // `detached` gives ssh a process group of its own, so that Ctrl-C does not end it before the running calls have
     // ended.
-    this.#child = spawn('ssh', ['-T', ...SSH_OPTIONS, '--', options.host, options.command], { detached: true });
+    this.#child = spawn('ssh', ['-T', ...SSH_OPTIONS, '--', options.host, options.command], {
+      detached: true,
+      env: programEnvironment(),
+    });
     this.#printed.listen(this.#child.stderr);
     this.#child.stdout.on('data', (chunk: Buffer) => this.#take(chunk));
     this.#child.stdin.on('error', () => undefined);

@@ -2,10 +2,12 @@
  * The password for the database. It comes from PGPASSWORD, or from the password file that psql uses too
  * (https://www.postgresql.org/docs/current/libpq-pgpass.html). Only a server that asks for a password gets one.
  */
+
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { hideFromPrograms } from '../../storage/program-environment.ts';
 import { readNamedFile, textFrom } from '../../storage/read-file.ts';
 import { requireTrustworthy } from '../../storage/trusted-file.ts';
 
@@ -16,12 +18,12 @@ export interface Place {
   readonly user: string;
 }
 
-/** The processes that keyferry starts get its environment. So the password is taken out of it when it is read first. */
+/** Hiding the variable from other programs may delete it, so its value is kept here. */
 let fromEnvironment: string | undefined;
 
 export function takePassword(): void {
   fromEnvironment = process.env.PGPASSWORD ?? fromEnvironment;
-  delete process.env.PGPASSWORD;
+  hideFromPrograms(['PGPASSWORD']);
 }
 
 /** Throws `journal-unreachable` if nobody has stored a password, and `file-unsafe` if others can read the file. */

@@ -11,7 +11,7 @@ interface ValueOf {
   readonly numbers: readonly number[];
 }
 
-interface Flag<Kind extends keyof ValueOf = keyof ValueOf, IsRequired extends boolean = boolean> {
+export interface Flag<Kind extends keyof ValueOf = keyof ValueOf, IsRequired extends boolean = boolean> {
   readonly kind: Kind;
   readonly isRequired: IsRequired;
   /** The name of the value in the usage line. */

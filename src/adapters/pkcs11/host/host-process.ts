@@ -4,6 +4,7 @@
  * the device. Measured time per call (Node 20, two cores, a fake device that answers at once): 90 µs one after the
  * other, 17 µs for 8 at a time, 8 µs for 64 at a time.
  */
+
 import { type ChildProcess, fork } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { extname } from 'node:path';
@@ -16,6 +17,7 @@ import { LastLines } from '../../../device/hosting/last-lines.ts';
 import { type FromHost, fromFailure, type HostRequest, type ToHost } from '../../../device/hosting/messages.ts';
 import { type CallOutcome, KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { Secret } from '../../../keys/secret.ts';
+import { programEnvironment } from '../../../storage/program-environment.ts';
 import { isTracing, trace, traceDescriptor, writeTraceLine } from '../../../storage/trace.ts';
 import { LAST_CALL_MS, registerHost, unregisterHost } from './host-register.ts';
 import { type HostSetup, TRACE_DESCRIPTOR } from './host-setup.ts';
@@ -298,6 +300,7 @@ function forkHost(options: HostProcessOptions): ChildProcess {
   const child = fork(program, [String(process.pid)], {
     execPath: '/usr/bin/env',
     execArgv,
+    env: programEnvironment(),
     serialization: 'advanced',
     detached: true,
     stdio: ['ignore', 'pipe', 'pipe', 'ipc', ...(isTracing() ? [traceDescriptor() ?? ('pipe' as const)] : [])],

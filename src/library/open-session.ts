@@ -1,0 +1,201 @@
+/** The door of the library. Every method goes through the same functions of src/session as the command line. */
+import { resolve } from 'node:path';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { fetchSharedRuns } from '../journal/run-store.ts';
+import { writePlanFile } from '../plan/plan-file.ts';
+import { workOf } from '../plan-model/work.ts';
+import { checkJson } from '../report/check-report.ts';
+import type { ComparedItem, RollbackDocument } from '../report/documents.ts';
+import { jsonReport, statusJson, summaryJson } from '../report/json.ts';
+import { planJson } from '../report/plan-json.ts';
+import { readRunRecord } from '../report/run-record.ts';
+import { bindPlaybook } from '../session/bound-playbook.ts';
+import type { SessionOptions } from '../session/caller.ts';
+import { cancelRun } from '../session/cancel-run.ts';
+import { checkOldDevice } from '../session/check-old-device.ts';
+import { aroundRun, comparedJson, withComparison } from '../session/compare-run.ts';
+import { continueRun } from '../session/continue-run.ts';
+import { findRun } from '../session/find-run.ts';
+import { readPlaybook } from '../session/named-playbook.ts';
+import { readDevices } from '../session/open-devices.ts';
+import { readRun, recordOf } from '../session/read-run.ts';
+import { planFor, withReadyRun } from '../session/ready-run.ts';
+import { keysToRetry } from '../session/retry-run.ts';
+import { nothingToRollBack, rollbackJson, withRollback } from '../session/roll-back-run.ts';
+import { start } from '../session/start-run.ts';
+import { surveyDevice } from '../survey/survey-device.ts';
+import { surveyJson } from '../survey/survey-json.ts';
+import { countVerdict, NONE_VERIFIED } from '../workflows/checks/verify-run.ts';
+import type { RunResult } from '../workflows/engine.ts';
+import { type LibraryCall, withCaller } from './library-caller.ts';
+import type {
+  ContinueOptions,
+  PlaybookOptions,
+  RollbackOptions,
+  RunOutcome,
+  Session,
+  SessionSettings,
+} from './session.ts';
+
+/** Checks the devices file, and opens no device. A session holds nothing between its calls, so it has no `close`. */
+export async function openSession(settings: SessionSettings): Promise<Session> {
+  const { journal } = settings;
+  const home = resolve(settings.home ?? '.keyferry');
+  const places = {
+    devices: resolve(settings.devices),
+    hasDevices: true,
+    home,
+    ...(journal === undefined ? {} : { journal }),
+  };
+  await readDevices({ ...places, ...sessionOptions({}) });
+  const call = <Result>(
+    given: PlaybookOptions,
+    work: (call: LibraryCall, options: SessionOptions) => Promise<Result>,
+  ): Promise<Result> =>
+    withCaller(settings, given, async (each) => {
+      const options = { ...places, ...sessionOptions(given) };
+      if (journal !== undefined) await fetchSharedRuns(home, journal);
+      return await work(each, options);
+    });
+  const goOn = (mode: 'resume' | 'retry', name: string, given: ContinueOptions): Promise<RunOutcome> =>
+    call(given, async ({ caller, follow }, options) => {
+      const run = await findRun(home, name);
+      if (mode === 'retry') keysToRetry(await recordOf(home, run));
+      const how = { run, mode, concurrency: given.concurrency ?? null, wait: given.wait === true };
+      return outcomeOf(await continueRun(caller, options, how, follow));
+    });
+
+  return {
+    plan: (playbook, given = {}) =>
+      call(given, async ({ caller }, options) => {
+        const bind = { options, concurrency: given.concurrency ?? null, secrets: 'unused' } as const;
+        const bound = await bindPlaybook(caller, await readPlaybook(playbook), bind);
+        const plan = await planFor(caller, bound, { fingerprint: true }).finally(bound.close);
+        if (given.out !== undefined) await writePlanFile(given.out, plan, { force: false });
+        return asJson(planJson(plan));
+      }),
+    run: (playbook, given = {}) =>
+      call(given, (each, common) => {
+        const { concurrency, expectDigest, confirm: ask } = given;
+        const options = {
+          ...common,
+          ...(concurrency === undefined ? {} : { concurrency }),
+          ...(expectDigest === undefined ? {} : { expectDigest }),
+          // In JavaScript, the text 'false' must not count as consent.
+          allowPlaintext: given.allowPlaintext === true,
+          skipBlocked: given.skipBlocked === true,
+          wait: given.wait === true,
+          dryRun: false,
+          fingerprint: true,
+        };
+        return withReadyRun(each.caller, playbook, options, async (ready) => {
+          const confirm = () => requireYes(each, ask, () => planJson(ready.plan));
+          return outcomeOf(await start(ready, options, { confirm, follow: each.follow }));
+        });
+      }),
+    resume: (run, given = {}) => goOn('resume', run, given),
+    retry: (run, given = {}) => goOn('retry', run, given),
+    cancel: (name, given = {}) =>
+      call(given, async ({ caller, follow }, options) => {
+        const result = await cancelRun(caller, options, { run: await findRun(home, name), follow });
+        return result === null ? null : outcomeOf(result);
+      }),
+    rollback: (run, given = {}) => call(given, (each, options) => rollBack(each, options, run, given)),
+    verify: (name, given = {}) =>
+      call(given, async ({ caller }, options) => {
+        const run = await findRun(home, name);
+        const { ledger, otherRuns } = await aroundRun(home, run);
+        return await withComparison(caller, { run, options: { ...options, all: false }, ledger }, async (compared) => {
+          const items: ComparedItem[] = [];
+          let summary = NONE_VERIFIED;
+          for await (const item of compared) {
+            items.push(comparedJson(item));
+            summary = countVerdict(summary, item);
+          }
+          return asJson({ run, items, summary, otherRuns: otherRuns.length === 0 ? undefined : otherRuns });
+        });
+      }),
+    check: (old, others, given = {}) =>
+      call(given, async ({ caller }, options) => {
+        const leave = given.leave === undefined ? {} : { leave: given.leave };
+        const { report, unusedRows } = await checkOldDevice(caller, { old, others }, { ...options, ...leave });
+        return asJson({ ...checkJson(report), unusedRows, items: report.groups.flatMap(({ rows }) => rows) });
+      }),
+    survey: (device, to = [], given = {}) =>
+      call(given, async ({ caller }, options) =>
+        parsed(surveyJson(await surveyDevice(caller, device, { ...options, to }))),
+      ),
+    status: (name) => call({}, async () => asJson(statusJson(await recordOf(home, await findRun(home, name))))),
+    report: (name) =>
+      call({}, async () =>
+        readRun(home, await findRun(home, name), (stored, isOwned) =>
+          parsed(jsonReport(readRunRecord(stored, isOwned))),
+        ),
+      ),
+  };
+}
+
+function sessionOptions({
+  inputs = {},
+  roles = {},
+  retryPin,
+  concurrency = 1,
+}: PlaybookOptions): Pick<SessionOptions, 'input' | 'device' | 'retryPin'> {
+  if (!Number.isSafeInteger(concurrency) || concurrency < 1)
+    throw new KeyferryError('usage', 'concurrency must be a whole number of 1 or more; nothing was done.');
+  // In JavaScript, a missing value must not become the text 'undefined'.
+  const odd = Object.keys(inputs).find((name) => !['string', 'number', 'boolean'].includes(typeof inputs[name]));
+  if (odd !== undefined)
+    throw new KeyferryError(
+      'input-invalid',
+      `The input ${odd} must be a text, a number or a boolean; nothing was done.`,
+    );
+  const input = Object.fromEntries(Object.entries(inputs).map(([name, value]) => [name, String(value)]));
+  return { input, device: roles, retryPin: retryPin === true };
+}
+
+/** The run is not looked up by a short name, because the latest run could be another one than the program means. */
+async function rollBack(
+  call: LibraryCall,
+  options: SessionOptions,
+  run: string,
+  { confirm }: RollbackOptions,
+): Promise<RunOutcome | null> {
+  const { undoes } = workOf((await recordOf(options.home, run)).plan);
+  return await withRollback(call.caller, options, run, async (ready) => {
+    const items: RollbackDocument['items'][number][] = [];
+    const keys: number[] = [];
+    for await (const item of ready.items) {
+      items.push(rollbackJson(item, undoes));
+      if (item.stays === null && item.index !== null) keys.push(item.index);
+    }
+    const stay = items.filter(({ action }) => action === 'stay').length;
+    if (keys.length === 0 && stay > 0) throw nothingToRollBack(run);
+    if (keys.length === 0) return null;
+    await requireYes(call, confirm, () => ({ run, items, summary: { delete: keys.length, stay } }));
+    return outcomeOf(await ready.start(keys, call.follow));
+  });
+}
+
+async function requireYes<Shown>(
+  { answer }: LibraryCall,
+  confirm: ((shown: Shown) => boolean | Promise<boolean>) | undefined,
+  shown: () => Shown,
+): Promise<void> {
+  if (confirm === undefined || (await answer(() => confirm(asJson(shown())))) === true) return;
+  throw new KeyferryError('confirmation-required', 'confirm did not answer true; nothing was changed.', {
+    hint: 'Make the call again when the plan is right.',
+  });
+}
+
+const outcomeOf = (result: RunResult): RunOutcome =>
+  asJson({ ...summaryJson(result), error: result.error?.toRecord() ?? null, exitCode: result.exitCode });
+
+/** Returns a copy as a reader of `--json` gets it. A program that changes it cannot change a plan. */
+const asJson = <Document>(document: Document): Document => JSON.parse(JSON.stringify(document)) as Document;
+
+async function parsed<Document>(lines: Iterable<string> | AsyncIterable<string>): Promise<Document> {
+  let text = '';
+  for await (const line of lines) text += line;
+  return JSON.parse(text) as Document;
+}

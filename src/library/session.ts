@@ -1,0 +1,122 @@
+/** The types of a session. All of them are a promise to other programs. */
+import type { ErrorRecord } from '../errors/keyferry-error.ts';
+import type {
+  CheckDocument,
+  PlanDocument,
+  ReportDocument,
+  RollbackDocument,
+  RunDocument,
+  StatusDocument,
+  SurveyDocument,
+  VerifyDocument,
+} from '../report/documents.ts';
+
+/** Relative paths start at the working directory of the process. */
+export interface SessionSettings {
+  /** The path of the devices file. */
+  readonly devices: string;
+  /** The folder for the runs and their journals. Default: `.keyferry`. */
+  readonly home?: string;
+  /** The address of a PostgreSQL database for the journals. */
+  readonly journal?: string;
+  /** The variables that the devices file and the inputs can name. Default: `process.env`. */
+  readonly env?: Readonly<Record<string, string | undefined>>;
+  /** Answers for secrets whose source is `prompt`. Without it, they fail with `secret-unavailable`. */
+  readonly askSecret?: (question: string) => Promise<string>;
+  /** Gets the sentences that the command line shows while it works. They can contain labels of keys. */
+  readonly onNotice?: (text: string) => void;
+}
+
+/** For every call that opens devices. */
+export interface CallOptions {
+  /** A run pauses after its calls in flight, and can be resumed. Other work rejects with `interrupted`. */
+  readonly signal?: AbortSignal;
+  readonly onProgress?: (progress: Progress) => void;
+  /** Tries a PIN again that the device has refused before. */
+  readonly retryPin?: boolean;
+}
+
+/** `reading` counts the keys or files that were read. The other states are those of a run. */
+export interface Progress {
+  readonly state: string;
+  /** Null until a run has begun. */
+  readonly run: string | null;
+  readonly done: number;
+  readonly total: number | null;
+  readonly etaSeconds: number | null;
+}
+
+/** For calls that work with a playbook. */
+export interface PlaybookOptions extends CallOptions {
+  /** A secret input takes `env:VAR`, `file:PATH` or `prompt`, and never the secret itself. */
+  readonly inputs?: Readonly<Record<string, string | number | boolean>>;
+  /** Maps roles in the playbook to names in the devices file. */
+  readonly roles?: Readonly<Record<string, string>>;
+  /** How many keys move at once. Default: the playbook decides. */
+  readonly concurrency?: number;
+}
+
+/** For `plan`. */
+export interface PlanOptions extends PlaybookOptions {
+  /** Writes the plan to this new file, which `run` takes in place of a playbook. */
+  readonly out?: string;
+}
+
+/** For `resume`, `retry` and `cancel`. */
+export interface ContinueOptions extends PlaybookOptions {
+  /** Waits for missing approvals. Otherwise the run ends in the state `waiting`. */
+  readonly wait?: boolean;
+}
+
+/** For `run`. */
+export interface RunOptions extends ContinueOptions {
+  /** Consent to steps that expose keys or data. */
+  readonly allowPlaintext?: boolean;
+  /** Consent to leave out the keys that the plan blocks. */
+  readonly skipBlocked?: boolean;
+  /** Refuses every plan with another digest. */
+  readonly expectDigest?: string;
+  /** Called after all checks, while no other run can take the keys. Only `true` lets the run begin. */
+  readonly confirm?: (plan: PlanDocument) => boolean | Promise<boolean>;
+}
+
+/** For `rollback`. */
+export interface RollbackOptions extends PlaybookOptions {
+  /** Gets what would be deleted and what would stay. Only `true` lets the rollback begin. */
+  readonly confirm?: (preview: RollbackDocument) => boolean | Promise<boolean>;
+}
+
+/** How a run stands when a call has stopped working on it. */
+export interface RunOutcome extends RunDocument {
+  /** Why the run is not done, or null. */
+  readonly error: ErrorRecord | null;
+  /** The exit code of the command line. Only 0 means that nothing has failed or is left to do. */
+  readonly exitCode: number;
+}
+
+/**
+ * Each method does what the command of its name does. It opens the devices that it needs, and closes them before it
+ * ends. It rejects with a `KeyferryError` if the work is refused.
+ */
+export interface Session {
+  /** `playbook` is a path, or the name of a playbook of the package. Changes no device. */
+  plan(playbook: string, options?: PlanOptions): Promise<PlanDocument>;
+  /** `playbook` can also be a plan file. */
+  run(playbook: string, options?: RunOptions): Promise<RunOutcome>;
+  resume(run: string, options?: ContinueOptions): Promise<RunOutcome>;
+  retry(run: string, options?: ContinueOptions): Promise<RunOutcome>;
+  /** Resolves with null if another call or process works on the run, and was asked to cancel it. */
+  cancel(run: string, options?: PlaybookOptions): Promise<RunOutcome | null>;
+  /** Takes the whole id of a run that has ended. Resolves with null if nothing is left to roll back. */
+  rollback(run: string, options?: RollbackOptions): Promise<RunOutcome | null>;
+  verify(run: string, options?: CallOptions): Promise<VerifyDocument>;
+  /** `leave` is the path of a list of objects that may stay behind. */
+  check(
+    old: string,
+    others: readonly string[],
+    options?: CallOptions & { readonly leave?: string },
+  ): Promise<CheckDocument>;
+  survey(device: string, to?: readonly string[], options?: CallOptions): Promise<SurveyDocument>;
+  status(run: string): Promise<StatusDocument>;
+  report(run: string): Promise<ReportDocument>;
+}

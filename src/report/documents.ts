@@ -1,0 +1,182 @@
+/**
+ * The documents that commands print with `--json`, and that the library returns. Fields may be added but never renamed,
+ * because other programs read them. docs/command-line.md says what they mean.
+ */
+import type { ErrorRecord } from '../errors/keyferry-error.ts';
+
+/** What `keyferry plan --json` prints. */
+export interface PlanDocument {
+  readonly format: number;
+  readonly playbook: string;
+  readonly playbookFile: {
+    readonly path: string;
+    readonly isShipped: boolean;
+    readonly unused: readonly string[];
+  } | null;
+  readonly title: string;
+  /** Covers everything that decides what a run will do. */
+  readonly digest: string;
+  readonly devices: readonly Readonly<
+    Record<'name' | 'adapter' | 'driver' | 'trust' | 'role' | 'serial' | 'label', string>
+  >[];
+  readonly summary: Readonly<Record<'total' | 'move' | 'skip' | 'block' | 'duplicate', number>>;
+  readonly items: readonly PlannedItem[];
+  readonly prepare: readonly PlannedStep[];
+  readonly canary: PlannedStep | null;
+  readonly moreCanaries: readonly string[];
+  readonly each: readonly PlannedStep[];
+  readonly afterEach: readonly PlannedStep[];
+  readonly finally: readonly PlannedStep[];
+  readonly exposesPlaintext: boolean;
+  readonly estimateSeconds: number;
+  readonly fingerprinted: boolean;
+  readonly inputs: Readonly<Record<string, unknown>>;
+  /** The reasons why the plan as a whole cannot run. */
+  readonly blocks: readonly string[];
+  readonly warnings: readonly string[];
+  readonly differences: readonly object[];
+  readonly version: string;
+  readonly createdAt: string;
+}
+
+/** A key or file of a plan. */
+export interface PlannedItem {
+  readonly key: string;
+  readonly label: string;
+  /** Set if the label is not valid UTF-8. `label` then contains the same hex digits. */
+  readonly labelHex?: string | undefined;
+  readonly action: 'move' | 'skip' | 'block' | 'duplicate';
+  readonly reason: string | null;
+  readonly notes: readonly string[];
+}
+
+/** A step of a plan. */
+export interface PlannedStep {
+  readonly id: string;
+  readonly do: string;
+  readonly device: string;
+  readonly summary: string;
+}
+
+/** The last line of `run`, `resume` and `status` with `--json`. */
+export interface RunDocument {
+  readonly run: string;
+  /** For example `done`, `paused` or `waiting`. A run that is `done` can still have keys that failed. */
+  readonly state: string;
+  /** `total` is the sum of the other counts. Duplicates count as skipped, and `skippedBy` splits `skipped`. */
+  readonly summary: Readonly<
+    Record<'total' | 'migrated' | 'skipped' | 'failed' | 'pending' | 'needsAttention', number>
+  > & {
+    /** Only after a rollback. */
+    readonly rolledBack?: number | undefined;
+    /** Only if keys got a successor. */
+    readonly replaced?: number | undefined;
+    readonly skippedBy: Readonly<Record<'alreadyThere' | 'cannotLeave' | 'leftOut', number>>;
+  };
+  readonly seconds: number;
+  readonly leftovers: readonly Readonly<Record<'device' | 'object' | 'reason', string>>[];
+  /** Only if the run left out keys that its playbook asks for. */
+  readonly complete?: false | undefined;
+}
+
+/** What `keyferry status --json` prints. */
+export interface StatusDocument extends RunDocument {
+  readonly reason: string | null;
+  /** True if a process works on the run. */
+  readonly owned: boolean;
+  readonly playbook: string;
+  readonly digest: string;
+  readonly approvals: readonly Readonly<Record<string, unknown>>[];
+  /** The newest result of `verify`. */
+  readonly verified: (VerifyDocument['summary'] & { readonly at: string }) | null;
+}
+
+/** What `keyferry report --json` prints. */
+export interface ReportDocument extends RunDocument {
+  readonly items: readonly ReportedItem[];
+  readonly [field: string]: unknown;
+}
+
+/** A key or file in a report, and a line of `status --items --json`. */
+export interface ReportedItem {
+  readonly key: string;
+  readonly label: string;
+  readonly labelHex?: string;
+  readonly state: 'pending' | 'migrated' | 'skipped' | 'failed' | 'needs-attention' | 'rolled-back' | 'replaced';
+  readonly reason: string | null;
+  readonly source: Readonly<Record<string, unknown>>;
+  readonly target: { readonly locator: unknown; readonly kcv: unknown } | null;
+  readonly verification: ComparedItem['verification'];
+  readonly error: ErrorRecord | null;
+}
+
+/** What `keyferry verify --json` prints. */
+export interface VerifyDocument {
+  readonly run: string;
+  readonly items: readonly ComparedItem[];
+  readonly summary: Readonly<Record<'same' | 'different' | 'notCompared', number>> & {
+    readonly byRecord?: number;
+    readonly replaced?: number;
+  };
+  /** Other runs that have moved keys, which this comparison does not cover. */
+  readonly otherRuns?: readonly string[] | undefined;
+}
+
+/** A key or file that `verify` has compared. */
+export interface ComparedItem {
+  readonly key: string;
+  readonly label: string;
+  readonly verification: {
+    readonly method: string;
+    readonly strength: 'strong' | 'weak' | 'none';
+    readonly result: 'same' | 'different' | 'not-compared';
+  } | null;
+  readonly error: ErrorRecord | null;
+  readonly isReplaced?: true | undefined;
+  readonly isByRecord?: true | undefined;
+}
+
+/** What `keyferry rollback --dry-run --json` prints. */
+export interface RollbackDocument {
+  readonly run: string;
+  readonly items: readonly {
+    readonly key: string;
+    readonly label: string;
+    readonly action: 'delete' | 'restore' | 'stay';
+    readonly reason: string | null;
+    readonly objects: readonly Readonly<Record<'device' | 'object', string>>[];
+    readonly overridden?: string | undefined;
+  }[];
+  readonly summary: Readonly<Record<'delete' | 'stay', number>>;
+}
+
+/** What `keyferry check --items --json` prints. */
+export interface CheckDocument {
+  readonly old: string;
+  readonly new: readonly string[];
+  readonly simulated: readonly string[];
+  readonly checkedAt: string;
+  /** True only if nothing needs the old device any more. */
+  readonly canGo: boolean;
+  readonly sentence: string;
+  readonly total: number;
+  readonly open: number;
+  readonly problems: readonly string[];
+  readonly counts: Readonly<Record<string, number>>;
+  readonly unusedRows: readonly string[];
+  readonly items: readonly (Readonly<Record<'label' | 'id' | 'kind' | 'finding' | 'reason', string>> & {
+    readonly mayGo: boolean;
+  })[];
+}
+
+/** What `keyferry survey --json` prints. */
+export interface SurveyDocument {
+  readonly device: string;
+  readonly serial: string;
+  readonly to: readonly string[];
+  /** The number of keys for each route. */
+  readonly summary: Readonly<Record<string, number>>;
+  readonly keys: readonly (Readonly<Record<'label' | 'id' | 'route' | 'reason', string>> & {
+    readonly [field: string]: unknown;
+  })[];
+}

@@ -1,0 +1,46 @@
+/** Describes a plan for other programs. */
+import type { Plan, PlanItem } from '../plan-model/model.ts';
+import { canaryName } from '../playbook/canary-kinds.ts';
+import type { PlanDocument, PlannedItem } from './documents.ts';
+
+export function planJson({ head, items }: Plan): PlanDocument {
+  const { total, move, skip, block, duplicate } = head.summary;
+  return {
+    format: head.format,
+    playbook: head.playbook,
+    playbookFile: head.playbookFile ?? null,
+    title: head.title,
+    digest: head.digest,
+    devices: head.devices.map(({ name, adapter, driver, trust, role, serial, label }) => ({
+      name,
+      adapter,
+      driver,
+      trust,
+      role,
+      serial,
+      label,
+    })),
+    summary: { total, move, skip, block, duplicate },
+    items: items.map(itemJson),
+    prepare: head.prepare,
+    canary: head.canary ?? null,
+    moreCanaries: (head.moreCanaries ?? []).map(canaryName),
+    each: head.each,
+    afterEach: head.afterEach ?? [],
+    finally: head.finally,
+    exposesPlaintext: head.exposesPlaintext,
+    estimateSeconds: head.estimateSeconds,
+    fingerprinted: head.fingerprinted,
+    inputs: head.inputs,
+    blocks: head.blocks,
+    warnings: head.warnings,
+    differences: head.differences ?? [],
+    version: head.version,
+    createdAt: head.createdAt,
+  };
+}
+
+function itemJson({ key, label, action, reason, notes, source }: PlanItem): PlannedItem {
+  const labelHex = source.kind === 'key' && source.record.labelIsHex ? label : undefined;
+  return { key, label, labelHex, action, reason, notes };
+}
