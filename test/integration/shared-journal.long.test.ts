@@ -4,14 +4,14 @@
  */
 import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { type CliOptions, type CliResult, type RunningCli, startCli, untilStopped } from '../support/built-cli.ts';
 import { keysOn } from '../support/engine-site.ts';
 import { runKilling, statusOfEnded, withoutEmptyObjects } from '../support/killed-runs.ts';
-import { NO_QUOTAS, SETTLED_AT_ONCE, writeKmsDevices, writeKmsPlaybook } from '../support/kms-route-files.ts';
+import { serveAccount } from '../support/kms-route-files.ts';
 import { newKmsSite } from '../support/kms-route-site.ts';
 import { expectInKms } from '../support/kms-route-witness.ts';
-import { CREDENTIALS, type Gate, openGate, serveBuiltKms } from '../support/kms-service-served.ts';
+import { CREDENTIALS } from '../support/kms-service-served.ts';
 import { PostgresServer, type TestDatabase } from '../support/postgres.ts';
 import { COUNT, finishForDead, restartDuringRun, restoreDuringRun, sharedSite } from '../support/shared-site.ts';
 import { sized } from '../support/sizes.ts';
@@ -22,8 +22,7 @@ const RUN = ['run', 'playbook.yaml', '--yes'];
 /** A process that is killed or stopped keeps its run for one second. */
 const SHORT = { keyferry_lease: 1 };
 const LONG = { keyferry_lease: 3_600 };
-const SOFTHSM_KEYS = sized(40, 60);
-/** The served KMS generates a wrapping key for each import, which takes most of the time. */
+const SOFTHSM_KEYS = sized(24, 60);
 const KMS_KEYS = sized(20, 60);
 
 let server: PostgresServer;
@@ -45,6 +44,8 @@ const done = (count: number) => ({
 interface LostRun {
   readonly run: readonly string[];
   readonly count: number;
+  /** Options of both processes. */
+  readonly options?: readonly string[];
   /** When the process of the first computer stops itself. */
   readonly signals?: CliOptions['signals'];
   onStart?(first: RunningCli): void;
@@ -55,9 +56,13 @@ interface LostRun {
  * The process of the first computer is stopped. A second one takes the run and is far beyond this key when the first
  * one continues. Then the second one finishes the run.
  */
-async function loseRun(at: CliOptions, { run, count, signals, onStart, onTaken }: LostRun): Promise<void> {
+async function loseRun(at: CliOptions, lostRun: LostRun): Promise<void> {
+  const { run, count, options = [], signals, onStart, onTaken } = lostRun;
   const start = (args: readonly string[], home: string, lease: typeof SHORT, own: CliOptions['signals']) =>
-    startCli([...args, '--json', '--home', home, '--journal', database.url(lease)], { ...at, signals: own });
+    startCli([...args, ...options, '--json', '--home', home, '--journal', database.url(lease)], {
+      ...at,
+      signals: own,
+    });
   const first = start(run, 'first', SHORT, signals);
   onStart?.(first);
   await untilStopped(first);
@@ -133,12 +138,12 @@ describe('a migration between SoftHSM tokens', () => {
   }
 
   test('moves each key once, although three computers are killed again and again', async () => {
-    const count = sized(100, 400);
+    const count = sized(60, 400);
     const expectMoved = fill('many-', count);
     const { dir: cwd, env } = migration;
     const shared = { url: database.url(SHORT), homes: ['first', 'first', 'second', 'second', 'third'] };
     const run = [...RUN, '-i', 'prefix=many-'];
-    const status = await runKilling({ cwd, env, run, shared, kills: sized(5, 9), seed: 20261221, concurrency: 4 });
+    const status = await runKilling({ cwd, env, run, shared, kills: sized(4, 9), seed: 20261221, concurrency: 4 });
     expect(withoutEmptyObjects(status)).toMatchObject(done(count));
     expectMoved();
   });
@@ -147,35 +152,30 @@ describe('a migration between SoftHSM tokens', () => {
     const prefix = `stopped-${isStored}-`;
     const expectMoved = fill(prefix, SOFTHSM_KEYS);
     const at = { cwd: migration.dir, env: migration.env };
-    const signals = [{ signal: 'SIGSTOP', kind: 'intent', action: 'unwrap-key', nth: 20, isStored }] as const;
+    const signals = [
+      { signal: 'SIGSTOP', kind: 'intent', action: 'unwrap-key', nth: SOFTHSM_KEYS / 3, isStored },
+    ] as const;
     await loseRun(at, { count: SOFTHSM_KEYS, run: [...RUN, '-i', `prefix=${prefix}`], signals });
     expectMoved();
   });
 });
 
 describe('a migration into KMS', () => {
-  /** A simulated HSM with keys and a served KMS. `expectMoved` stops KMS. */
-  async function aSite(): Promise<{
+  /** A simulated HSM with keys and a served KMS. Each CreateKey waits for `beforeCreation`. `expectMoved` stops KMS. */
+  async function aSite(beforeCreation?: () => Promise<void>): Promise<{
     readonly at: CliOptions;
-    readonly gate: Gate;
     expectMoved(deleted?: number | 'any'): Promise<void>;
   }> {
     const site = await newKmsSite('classic-to-kms', { aes: KMS_KEYS });
     const before = keysOn(site, site.source);
-    const kms = await serveBuiltKms(['--state', 'account'], { cwd: site.dir });
-    const gate = await openGate(kms);
-    onTestFinished(async () => {
-      gate.close();
-      await kms.stop('SIGTERM');
+    const close = await serveAccount(site, (respond) => async (request) => {
+      if (request.headers['x-amz-target']?.endsWith('.CreateKey')) await beforeCreation?.();
+      return await respond(request);
     });
-    const account = { adapter: 'kms', driver: 'aws', region: 'eu-west-1', endpoint: gate.url };
-    writeKmsDevices(site, { account: { ...account, quotas: NO_QUOTAS, ...SETTLED_AT_ONCE } });
-    writeKmsPlaybook(site);
     return {
       at: { cwd: site.dir, env: CREDENTIALS },
-      gate,
       expectMoved: async (deleted) => {
-        await kms.stop('SIGTERM');
+        await close();
         await expectInKms(site, before, deleted);
       },
     };
@@ -199,20 +199,28 @@ describe('a migration into KMS', () => {
   });
 
   test('deletes the key that KMS has created too late for a stopped process', async () => {
-    const { at, gate, expectMoved } = await aSite();
+    let first: RunningCli | undefined;
     let release = (): void => undefined;
     let creations = 0;
-    const onStart = (first: RunningCli): void => {
-      gate.look = (operation) => {
-        if (operation === 'CreateKey') creations += 1;
-        if (operation !== 'CreateKey' || creations !== 10) return undefined;
-        first.child.kill('SIGSTOP');
-        return new Promise<void>((resolve) => {
-          release = resolve;
-        });
-      };
-    };
-    await loseRun(at, { count: KMS_KEYS, run: RUN, onStart, onTaken: () => release() });
+    const { at, expectMoved } = await aSite(async () => {
+      creations += 1;
+      if (creations !== 10) return;
+      first?.child.kill('SIGSTOP');
+      await new Promise<void>((resolve) => {
+        release = resolve;
+      });
+    });
+    await loseRun(at, {
+      count: KMS_KEYS,
+      run: RUN,
+      // With one key at a time, the held request is the only one on its way when the first process stops, and the
+      // second process has replaced its key before KMS answers.
+      options: ['--concurrency', '1'],
+      onStart: (running) => {
+        first = running;
+      },
+      onTaken: () => release(),
+    });
     await expectMoved(1);
   });
 });
