@@ -1,10 +1,12 @@
 import { beforeEach, vi } from 'vitest';
+import { kms } from '../../src/adapters/kms/adapter.ts';
 import type { KeyDevice } from '../../src/device/adapter.ts';
 import { serveKms } from '../../src/simulators/kms/kms-server.ts';
 import { openKmsService } from '../../src/simulators/kms/kms-service.ts';
 import { openDevice } from '../support/adapters.ts';
 import { kmsContext, kmsSettings, openKms } from '../support/kms-device-fixtures.ts';
-import { keyServiceConformance } from './key-service-suite.ts';
+import { kmsDetails } from './kms-details.ts';
+import { conformance } from './shipped-suite.ts';
 
 /** The SDK reads them when a client sends its first request, so each test needs them. It must not look for others. */
 function useExampleCredentials(): void {
@@ -41,5 +43,9 @@ async function openServedKms(): Promise<KeyDevice> {
   });
 }
 
-keyServiceConformance('kms, simulated', () => openKms(), 'simulated');
-keyServiceConformance('kms, aws', openServedKms, 'software');
+kmsDetails('kms, simulated', () => openKms(), 'simulated');
+kmsDetails('kms, aws', openServedKms, 'software');
+
+const SKIPPED = /triple-DES|challenge|encrypts data|^generates|^wraps|wrapping|generated key|to wrap|does not list/;
+conformance('kms, simulated', kms, () => openKms(), SKIPPED);
+conformance('kms, aws', kms, openServedKms, SKIPPED);

@@ -1,7 +1,8 @@
 import { lunaClassic } from '../../src/adapters/luna-classic/adapter.ts';
 import { openSimulated } from '../support/pkcs11-devices.ts';
-import { asymmetricConformance, requestConformance } from './asymmetric-suite.ts';
-import { deviceConformance } from './device-suite.ts';
+import { hsmDetails } from './hsm-details.ts';
+import { keyPairDetails, requestDetails } from './key-pair-details.ts';
+import { conformance } from './shipped-suite.ts';
 
 const expectations = {
   trust: 'simulated',
@@ -9,15 +10,20 @@ const expectations = {
   notWrap: ['rsa-oaep-sha256', 'aes-kw-pkcs5'],
 } as const;
 
-deviceConformance('luna-classic, simulated', () => openSimulated(lunaClassic), expectations);
-deviceConformance(
-  'luna-classic, simulated HA group',
-  () => openSimulated(lunaClassic, { 'ha-members': 2 }),
-  expectations,
-);
+hsmDetails('luna-classic, simulated', () => openSimulated(lunaClassic), expectations);
+hsmDetails('luna-classic, simulated HA group', () => openSimulated(lunaClassic, { 'ha-members': 2 }), expectations);
 
-asymmetricConformance('luna-classic, simulated', () => openSimulated(lunaClassic), ['rsa-aes-kwp-sha1']);
-asymmetricConformance('luna-classic, simulated HA group', () => openSimulated(lunaClassic, { 'ha-members': 2 }), [
+keyPairDetails('luna-classic, simulated', () => openSimulated(lunaClassic), ['rsa-aes-kwp-sha1']);
+keyPairDetails('luna-classic, simulated HA group', () => openSimulated(lunaClassic, { 'ha-members': 2 }), [
   'rsa-aes-kwp-sha1',
 ]);
-requestConformance('luna-classic, simulated', () => openSimulated(lunaClassic), ['rsa']);
+requestDetails('luna-classic, simulated', () => openSimulated(lunaClassic), ['rsa']);
+
+const SKIPPED = /Ed25519|private keys so that/;
+conformance('luna-classic, simulated', lunaClassic, () => openSimulated(lunaClassic), SKIPPED);
+conformance(
+  'luna-classic, simulated HA group',
+  lunaClassic,
+  () => openSimulated(lunaClassic, { 'ha-members': 2 }),
+  SKIPPED,
+);

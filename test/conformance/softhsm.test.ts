@@ -4,8 +4,9 @@ import { CURVES } from '../../src/keys/key-record.ts';
 import { openDevice } from '../support/adapters.ts';
 import { openContext } from '../support/pkcs11-devices.ts';
 import { makeSoftHsmToken } from '../support/softhsm.ts';
-import { asymmetricConformance, requestConformance } from './asymmetric-suite.ts';
-import { deviceConformance } from './device-suite.ts';
+import { hsmDetails } from './hsm-details.ts';
+import { keyPairDetails, requestDetails } from './key-pair-details.ts';
+import { conformance } from './shipped-suite.ts';
 
 for (const adapter of [lunaClassic, cloudhsm]) {
   const open = async () => {
@@ -20,7 +21,8 @@ for (const adapter of [lunaClassic, cloudhsm]) {
   };
   // SoftHSM 2.6.1 does OAEP with SHA-1 only, and its 0x210A is RFC 5649, not PKCS#5 padding.
   const expectations = { wrap: ['rsa-oaep-sha1', 'aes-kw', 'aes-kwp'], notWrap: ['rsa-oaep-sha256', 'aes-kw-pkcs5'] };
-  deviceConformance(`${adapter.name} over SoftHSM`, open, { trust: 'software', ...expectations });
-  asymmetricConformance(`${adapter.name} over SoftHSM`, open, ['rsa-aes-kwp-sha1']);
-  if (adapter === cloudhsm) requestConformance(`${adapter.name} over SoftHSM`, open, ['rsa', ...CURVES]);
+  hsmDetails(`${adapter.name} over SoftHSM`, open, { trust: 'software', ...expectations });
+  keyPairDetails(`${adapter.name} over SoftHSM`, open, ['rsa-aes-kwp-sha1']);
+  conformance(`${adapter.name} over SoftHSM`, adapter, open, /Ed25519/);
+  if (adapter === cloudhsm) requestDetails(`${adapter.name} over SoftHSM`, open, ['rsa', ...CURVES]);
 }

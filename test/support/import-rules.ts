@@ -53,12 +53,16 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'main hands the process (argv, environment, streams) to the commands and does no work of its own',
   },
   cli: {
-    may: ['rehearsal', 'survey', 'session', 'simulators', 'runbook', ...BELOW_SESSION],
+    may: ['testing', 'rehearsal', 'survey', 'session', 'simulators', 'runbook', ...BELOW_SESSION],
     reason: 'commands see devices through the adapter port and the registry, so that a new adapter changes no command',
   },
   library: {
     may: ['survey', 'session', ...BELOW_SESSION],
     reason: 'the library prints nothing and owns no process, so it may not know the command line',
+  },
+  testing: {
+    may: ['playbook', 'adapter-port', 'encrypted-data', ...BASE],
+    reason: 'the conformance suite must fit adapters that it has never seen, so it knows devices by the port alone',
   },
   rehearsal: {
     may: ['session', 'simulators', ...BELOW_SESSION],

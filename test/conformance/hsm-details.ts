@@ -1,13 +1,6 @@
-/**
- * Tests that every device must pass, whatever its vendor. The capabilities of the device decide which tests run, never
- * its name. Each test file of a device says how to open a new, empty device. The suite creates everything else with the
- * device's own actions.
- */
-import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { DeviceDescription, KeyDevice, Trust } from '../../src/device/adapter.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
-import { DATA_CIPHERS, type DataCipherName } from '../../src/formats/encrypted-data/data-cipher.ts';
 import type { KeyRef } from '../../src/keys/key-record.ts';
 import {
   listKeys,
@@ -40,7 +33,7 @@ async function refusal(work: Promise<unknown>): Promise<KeyferryError> {
   throw new Error(`expected a KeyferryError, got ${String(error)}`);
 }
 
-export function deviceConformance(name: string, factory: () => Promise<KeyDevice>, expectations: Expectations): void {
+export function hsmDetails(name: string, factory: () => Promise<KeyDevice>, expectations: Expectations): void {
   describe(name, () => {
     let device: KeyDevice;
     let description: DeviceDescription;
@@ -75,10 +68,6 @@ export function deviceConformance(name: string, factory: () => Promise<KeyDevice
       expect(description.capabilities.fingerprints).toContain('encrypt-ecb');
     });
 
-    it('answers a ping', async () => {
-      await expect(device.ping()).resolves.toBeUndefined();
-    });
-
     it('deletes all objects that its own probes create', async () => {
       // Some devices also list objects that are not keys, for example authentication keys.
       const keys = (await listKeys(device)).filter(({ type }) => type !== 'other');
@@ -99,12 +88,6 @@ export function deviceConformance(name: string, factory: () => Promise<KeyDevice
       });
     });
 
-    it('shows the same public key on both sides of a route', async () => {
-      const made = Buffer.from(await device.publicKey(route.publicKey));
-      expect(Buffer.from(await device.publicKey(route.wrapper))).toEqual(made);
-      expect(Buffer.from(await device.publicKey(route.privateKey))).toEqual(made);
-    });
-
     it('lists a new key with the requested properties', async () => {
       const ref = await makeKey(device, { label: 'listed', id: 'a1b2', bits: 256 });
       const record = (await listKeys(device, { classes: ['secret'] })).find(({ label }) => label === 'listed');
@@ -118,19 +101,6 @@ export function deviceConformance(name: string, factory: () => Promise<KeyDevice
       });
       expect(record?.kcv).toMatch(/^[0-9a-f]{6}$/);
       expect(await device.read(ref)).toMatchObject({ kcv: record?.kcv, label: 'listed' });
-    });
-
-    it('reports a key that appears twice, but not different keys with the same label', async () => {
-      const like = await makeKey(device, { label: 'repeated', id: '0c01', bits: 256 });
-      await makeKey(device, { label: 'repeated', id: '0c02', bits: 256 });
-      const label = like.locator.label;
-      const repeated = async () =>
-        (await device.repeatedKeys(SALT))
-          .filter(([first]) => first?.label === label)
-          .map((copies) => copies.map(({ id }) => id).sort());
-      expect(await repeated()).toEqual([]);
-      await movedTo(like, { id: '0c03' });
-      expect(await repeated()).toEqual([['0c01', '0c03']]);
     });
 
     it.each(['aes', 'des3'] as const)('moves a %s key with its name and usage, as not extractable', async (type) => {
@@ -164,25 +134,6 @@ export function deviceConformance(name: string, factory: () => Promise<KeyDevice
       expect(record.attributes.sign).toBe(source.attributes.sign);
     });
 
-    it('gives different fingerprints for different keys and different salts', async () => {
-      const one = await makeKey(device, { label: 'one' });
-      const other = await makeKey(device, { label: 'other' });
-      const made = (key: KeyRef, salt: Uint8Array) => device.fingerprint({ key, salt, methods: ['encrypt-ecb'] });
-      expect((await made(one, SALT))?.value).not.toBe((await made(other, SALT))?.value);
-      expect((await made(one, SALT))?.value).not.toBe((await made(one, new Uint8Array(16)))?.value);
-    });
-
-    it('answers a cross challenge correctly with the same key, but not with another key', async () => {
-      const key = await makeKey(device, { label: 'challenged' });
-      const other = await makeKey(device, { label: 'bystander' });
-      const data = new Uint8Array(32).fill(9);
-      const challenge = await device.challenge({ key, kind: 'encrypt', data });
-      expect(challenge).not.toBeNull();
-      if (challenge === null) return;
-      expect(await device.answer({ key, kind: 'encrypt', challenge, data })).toBe(true);
-      expect(await device.answer({ key: other, kind: 'encrypt', challenge, data })).toBe(false);
-    });
-
     it('refuses to wrap a key that is not extractable, in the plan and in the run', async () => {
       const key = await makeKey(device, { label: 'stuck', extractable: false });
       const { reason } = await device.read(key);
@@ -196,12 +147,6 @@ export function deviceConformance(name: string, factory: () => Promise<KeyDevice
       expect(check).toEqual([{ level: 'skip', reason }]);
     });
 
-    it('refuses to wrap under a key that may not wrap', async () => {
-      const key = await makeKey(device, { label: 'payload' });
-      const error = await refusal(device.perform(wrapCall(key, { ...route, wrapper: key }, mechanism())));
-      expect(error.code).toBe('argument-invalid');
-    });
-
     it('refuses a mechanism that it does not have', async () => {
       const key = await makeKey(device, { label: 'mechanism' });
       for (const mechanism of expectations.notWrap) {
@@ -209,18 +154,6 @@ export function deviceConformance(name: string, factory: () => Promise<KeyDevice
         const [findings] = await device.preview('wrap-key', [wrapCall(key, route, mechanism).args], SALT);
         expect(findings?.[0]?.level).toBe('block');
       }
-    });
-
-    it('creates nothing from a wrapped key that was altered', async () => {
-      const like = await makeKey(device, { label: 'altered', id: '00e1' });
-      const { outputs } = await wrapped(like);
-      const data = outputs.data as { bytes: Uint8Array };
-      const bytes = Uint8Array.from(data.bytes);
-      bytes[5] = (bytes[5] ?? 0) ^ 1;
-      const call = unwrapCall({ ...data, bytes }, like, route, { id: '00e2' });
-      const error = await refusal(device.perform(call));
-      expect(error.outcome).not.toBe('applied');
-      expect((await listKeys(device)).filter(({ id }) => id === '00e2')).toEqual([]);
     });
 
     it('finds a copy of a key by its value, even under another name', async () => {
@@ -284,16 +217,6 @@ export function deviceConformance(name: string, factory: () => Promise<KeyDevice
       expect((await device.expect(call, source)).already).toEqual(outputs.key);
     });
 
-    it('deletes one key, and settles whether it was deleted', async () => {
-      const key = await makeKey(device, { label: 'doomed' });
-      const call = { action: 'delete-key', args: { key } };
-      expect(await device.reconcile(call, null)).toEqual({ state: 'absent' });
-      await device.perform(call);
-      expect((await device.reconcile(call, null)).state).toBe('done');
-      expect(await refusal(device.read(key))).toMatchObject({ code: 'key-not-found', outcome: 'not-applied' });
-      expect((await refusal(device.perform(call))).code).toBe('key-not-found');
-    });
-
     it('finds a key again by its locator, not by its handle', async () => {
       await makeKey(device, { label: 'found', id: '0077' });
       const { outputs } = await device.perform({ action: 'find-keys', args: { label: 'found' } });
@@ -302,54 +225,6 @@ export function deviceConformance(name: string, factory: () => Promise<KeyDevice
       const record = (await listKeys(device)).find(({ id }) => id === '0077');
       if (record === undefined) throw new Error('not listed');
       expect((await device.read(refOf(record))).label).toBe('found');
-    });
-
-    it('refuses a key of another token', async () => {
-      const key = await makeKey(device, { label: 'foreign' });
-      const foreign = { ...key, locator: { ...key.locator, serial: 'another' } };
-      expect((await refusal(device.read(foreign))).code).toBe('key-not-found');
-      expect((await refusal(device.perform({ action: 'delete-key', args: { key: foreign } }))).code).toBe(
-        'key-not-found',
-      );
-      expect((await device.read(key)).label).toBe('foreign');
-    });
-
-    it('encrypts data in one piece or several, decrypts it again, and notices forged data', async () => {
-      const { crypt } = device;
-      const ciphers = Object.entries(description.capabilities.ciphers ?? {}) as [DataCipherName, number | null][];
-      expect(crypt !== undefined).toBe(ciphers.length > 0);
-      for (const [algorithm, limit] of ciphers) {
-        const { keyType, block } = DATA_CIPHERS[algorithm];
-        const usage = { encrypt: true, decrypt: true };
-        const key = await makeKey(device, {
-          label: `data ${algorithm}`,
-          type: keyType,
-          bits: keyType === 'aes' ? 256 : 192,
-          attributes: usage,
-        });
-        const use = (direction: 'encrypt' | 'decrypt', data: Uint8Array, iv: Uint8Array) =>
-          crypt?.call(device, { key, direction, algorithm, iv, aad: block === 0 ? SALT : new Uint8Array(0), data }) ??
-          Promise.reject(new Error('no crypt'));
-        const data = randomBytes(Math.min(limit ?? 48_000, 48_000));
-        const iv = randomBytes(block === 0 ? 12 : block);
-        const encrypted = await use('encrypt', data, iv);
-        expect(data.equals((await use('decrypt', encrypted.data, encrypted.iv)).data)).toBe(true);
-        if (block === 0) {
-          const forged = Buffer.from(encrypted.data);
-          forged.writeUInt8(forged.readUInt8(9) ^ 1, 9);
-          expect((await refusal(use('decrypt', forged, encrypted.iv))).code).toBe('data-invalid');
-        } else {
-          const first = await use('encrypt', data.subarray(0, 16_000), iv);
-          const second = await use('encrypt', data.subarray(16_000), first.data.subarray(-block));
-          expect(Buffer.concat([first.data, second.data]).equals(encrypted.data)).toBe(true);
-        }
-        await device.perform({ action: 'delete-key', args: { key } });
-      }
-    });
-
-    it('refuses an unknown action', async () => {
-      expect((await refusal(device.perform({ action: 'explode', args: {} }))).code).toBe('argument-invalid');
-      expect((await refusal(device.perform({ action: 'read', args: {} }))).code).toBe('argument-invalid');
     });
   });
 }

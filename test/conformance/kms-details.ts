@@ -1,6 +1,5 @@
 /**
- * Tests that every device must pass that receives keys and never gives them away. The capabilities of the device decide
- * how keys come in and how they are compared. Node.js plays the source of the keys.
+ * Tests what the KMS adapter promises beyond the conformance suite. Node.js plays the source of the keys.
  */
 import {
   createHmac,
@@ -15,7 +14,7 @@ import type { DeviceDescription, KeyDevice, Trust } from '../../src/device/adapt
 import { fingerprintOf, PROBE_MESSAGE } from '../../src/keys/fingerprint.ts';
 import type { KeyRef } from '../../src/keys/key-record.ts';
 import { caught } from '../support/kms-device-errors.ts';
-import { create, createdKey, importInto, type SourceOptions, sourceKey } from '../support/kms-device-fixtures.ts';
+import { createdKey, importInto, type SourceOptions, sourceKey } from '../support/kms-device-fixtures.ts';
 import { listKeys, SALT } from '../support/pkcs11-devices.ts';
 
 interface Kind {
@@ -48,7 +47,7 @@ const publicHalf = (material: Uint8Array): Uint8Array =>
     format: 'der',
   });
 
-export function keyServiceConformance(name: string, factory: () => Promise<KeyDevice>, trust: Trust): void {
+export function kmsDetails(name: string, factory: () => Promise<KeyDevice>, trust: Trust): void {
   describe(name, () => {
     let device: KeyDevice;
     let description: DeviceDescription;
@@ -69,10 +68,6 @@ export function keyServiceConformance(name: string, factory: () => Promise<KeyDe
       expect(description.serial).not.toBe('');
       expect(description.capabilities).toMatchObject({ wrap: [], generate: [] });
       expect(description.capabilities.unwrap).toContain('rsa-oaep-sha256');
-    });
-
-    it('answers a ping', async () => {
-      await expect(device.ping()).resolves.toBeUndefined();
     });
 
     it.each(Object.entries(KINDS))('receives an %s key and can be compared with its source', async (kind, row) => {
@@ -116,32 +111,6 @@ export function keyServiceConformance(name: string, factory: () => Promise<KeyDe
       expect((await device.expect(call('settled'), null)).already).toEqual(outputs.key);
     });
 
-    it('finds the key of a run by its mark', async () => {
-      const mark = { text: '5eed0123abcd', isTemporary: true };
-      expect(await device.marked(mark.text)).toEqual([]);
-      const marked = { ...call('marked'), mark };
-      const { expectation } = await device.expect(marked, null);
-      const { outputs } = await device.perform({ ...marked, expectation });
-      expect(await device.marked(mark.text)).toEqual([outputs.key]);
-      expect(await device.marked('another mark', mark.text)).toEqual([outputs.key]);
-      await device.perform({ action: 'schedule-deletion', args: { key: outputs.key } });
-      expect(await device.marked(mark.text)).toEqual([]);
-    });
-
-    it('reports a source key that has arrived twice', async () => {
-      const repeated = async () => (await device.repeatedKeys(SALT)).map((copies) => copies.map(({ id }) => id).sort());
-      const material = randomBytes(32);
-      const keys: string[] = [];
-      for (let copy = 0; copy < 2; copy += 1) {
-        expect(await repeated()).toEqual([]);
-        const { outputs } = await create(device, 'create-key', { like: like('twice') });
-        const key = outputs.key as KeyRef;
-        keys.push(key.locator.id);
-        await importInto(device, key, material);
-      }
-      expect(await repeated()).toEqual([keys.sort()]);
-    });
-
     it('refuses a key of another device, and one that does not exist', async () => {
       const key = await createdKey(device, { like: like('foreign') });
       const strange = (change: Partial<KeyRef['locator']>) => ({ ...key, locator: { ...key.locator, ...change } });
@@ -152,10 +121,6 @@ export function keyServiceConformance(name: string, factory: () => Promise<KeyDe
     it('answers no challenge, because only it can decrypt what its keys have encrypted', async () => {
       const key = await createdKey(device, { like: like('challenged') });
       expect(await device.challenge({ key, kind: 'encrypt', data: new Uint8Array(32) })).toBeNull();
-    });
-
-    it('refuses an unknown action', async () => {
-      expect(await caught(device.perform({ action: 'explode', args: {} }))).toMatchObject({ code: 'argument-invalid' });
     });
   });
 }

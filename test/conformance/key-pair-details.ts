@@ -1,16 +1,14 @@
 /**
- * Tests that every device that creates key pairs must pass. The capabilities of the device decide which tests run.
- * OpenSSL opens the wrapped keys here.
+ * Tests what the built-in HSM adapters promise for key pairs beyond the conformance suite: their exact mechanisms and
+ * errors, and certificate requests.
  */
 import { spawnSync } from 'node:child_process';
-import { createHmac } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { DeviceDescription, KeyDevice } from '../../src/device/adapter.ts';
-import { fingerprintOf, PROBE_MESSAGE } from '../../src/keys/fingerprint.ts';
-import { CURVES, type KeyRef, usesIn } from '../../src/keys/key-record.ts';
+import { CURVES, type KeyRef } from '../../src/keys/key-record.ts';
 
 import { listKeys, makeKey, makeRoute, SALT, unwrapCall, wrapCall } from '../support/pkcs11-devices.ts';
 import {
@@ -18,19 +16,17 @@ import {
   makeSigningPair,
   OUTSIDE,
   openHybrid,
-  openOaep,
   publicHalfOf,
   wrapWith,
 } from '../support/pkcs11-private-keys.ts';
 
-const BITS = { 'P-256': 256, 'P-384': 384, 'P-521': 521, secp256k1: 256 } as const;
 const HYBRIDS = [
   ['rsa-aes-kwp-sha1', 'sha1'],
   ['rsa-aes-kwp-sha256', 'sha256'],
 ] as const;
 
 /** For devices whose keys can ask for certificates. `kinds`: `rsa` and the curves with which the device signs. */
-export function requestConformance(name: string, factory: () => Promise<KeyDevice>, kinds: readonly string[]): void {
+export function requestDetails(name: string, factory: () => Promise<KeyDevice>, kinds: readonly string[]): void {
   describe(`${name}: certificate requests`, () => {
     it.each(kinds)('are signed by a %s key inside the device, and accepted by openssl', async (kind) => {
       const dir = mkdtempSync(join(tmpdir(), 'keyferry-request-'));
@@ -49,11 +45,7 @@ export function requestConformance(name: string, factory: () => Promise<KeyDevic
   });
 }
 
-export function asymmetricConformance(
-  name: string,
-  factory: () => Promise<KeyDevice>,
-  hybrids: readonly string[],
-): void {
+export function keyPairDetails(name: string, factory: () => Promise<KeyDevice>, hybrids: readonly string[]): void {
   describe(`${name}: key pairs`, () => {
     let device: KeyDevice;
     let description: DeviceDescription;
@@ -73,26 +65,6 @@ export function asymmetricConformance(
       const known = HYBRIDS.map(([mechanism]) => mechanism);
       expect(known.filter((mechanism) => description.capabilities.wrap.includes(mechanism))).toEqual(hybrids);
       expect(description.capabilities.generate).toEqual(expect.arrayContaining(['rsa', 'ec', 'generic-secret']));
-    });
-
-    it.each(kinds)('creates a %s pair that signs, and shows the same public key for both halves', async (kind) => {
-      const pair = await makeSigningPair(device, kind, { label: 'shown', extractable: false });
-      const [privateRecord, publicRecord] = [await device.read(pair.privateKey), await device.read(pair.publicKey)];
-      expect(privateRecord.attributes).toMatchObject({ sign: true, sensitive: true });
-      expect(usesIn(privateRecord.attributes)).toEqual(['sign']);
-      expect(privateRecord).toMatchObject({ exportable: false, class: 'private' });
-      expect(usesIn(publicRecord.attributes)).toEqual(['verify']);
-      const curve = CURVES.find((known) => known === kind);
-      const wanted = curve === undefined ? { type: 'rsa', bits: 2048 } : { type: 'ec', bits: BITS[curve], curve };
-      for (const record of [privateRecord, publicRecord]) {
-        expect(record).toMatchObject(wanted);
-        if (curve === undefined) expect(record.curve).toBeUndefined();
-      }
-      const spki = Buffer.from(await device.publicKey(pair.publicKey));
-      expect(Buffer.from(await device.publicKey(pair.privateKey))).toEqual(spki);
-      const made = (key: KeyRef) => device.fingerprint({ key, salt: SALT, methods: ['encrypt-ecb', 'public-key'] });
-      expect(await made(pair.privateKey)).toEqual(fingerprintOf('public-key', SALT, spki));
-      expect(await made(pair.publicKey)).toEqual(await made(pair.privateKey));
     });
 
     it.each(kinds)('wraps a %s private key with the hybrid mechanism, or gives the reason why not', async (kind) => {
@@ -125,41 +97,6 @@ export function asymmetricConformance(
           code: 'key-not-extractable',
           outcome: 'not-applied',
         });
-      }
-    });
-
-    it('wraps AES and HMAC keys with each hybrid and OAEP mechanism that it supports', async () => {
-      const aes = await makeKey(device, { label: 'aes', id: '0a' });
-      const hmac = await makeKey(device, { type: 'generic-secret', bits: 384, label: 'hmac', id: '0b' });
-      const macOf = await device.fingerprint({ key: hmac, salt: SALT, methods: ['mac'] });
-      const offered = ['rsa-oaep-sha1', ...hybrids].filter((known) => description.capabilities.wrap.includes(known));
-      for (const mechanism of offered) {
-        const hash = mechanism.endsWith('sha1') ? 'sha1' : 'sha256';
-        const open = mechanism.startsWith('rsa-oaep') ? openOaep : openHybrid;
-        const opened = async (key: KeyRef) =>
-          open((await wrapWith(device, key, wrapper, mechanism)).bytes, OUTSIDE.privateKey, hash);
-        expect(await opened(aes)).toHaveLength(32);
-        const call = { key: hmac, 'wrapping-key': wrapper, mechanism };
-        const [findings] = await device.preview('wrap-key', [call], null);
-        if (findings?.some(({ level }) => level === 'block')) {
-          await expect(wrapWith(device, hmac, wrapper, mechanism)).rejects.toMatchObject({ outcome: 'not-applied' });
-          continue;
-        }
-        const bytes = await opened(hmac);
-        expect(bytes).toHaveLength(48);
-        const made = createHmac('sha256', bytes).update(PROBE_MESSAGE).digest();
-        expect(macOf).toEqual(fingerprintOf('mac', SALT, made));
-      }
-    });
-
-    it('returns a different wrapped key each time, because the inner key is used only once', async () => {
-      const aes = await makeKey(device, { label: 'twice' });
-      for (const mechanism of hybrids) {
-        const [one, two] = [
-          await wrapWith(device, aes, wrapper, mechanism),
-          await wrapWith(device, aes, wrapper, mechanism),
-        ];
-        expect(Buffer.from(one.bytes.subarray(256)).equals(two.bytes.subarray(256))).toBe(false);
       }
     });
 

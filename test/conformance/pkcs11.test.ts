@@ -1,0 +1,5 @@
+import { pkcs11 } from '../../src/adapters/pkcs11/adapter.ts';
+import { openSimulated } from '../support/pkcs11-devices.ts';
+import { conformance } from './shipped-suite.ts';
+
+conformance('pkcs11, simulated', pkcs11, () => openSimulated(pkcs11), /that it does not list/);
