@@ -18,10 +18,11 @@ import { Suspension } from '../run/run.machine.ts';
 import type { RunContext } from '../run/run-context.ts';
 import { boundDevice } from '../run/run-devices.ts';
 import { type EarlierCall, readEarlierCalls } from '../step/earlier-calls.ts';
+import { readSource, sourceRole } from '../step/item-context.ts';
 import { recallSteps } from '../step/recall-steps.ts';
 import { patiently } from '../step/retry.ts';
 import type { Verdict } from '../step/sequence.machine.ts';
-import { newContext, readSource, type SequenceContext, sourceRole } from '../step/sequence-context.ts';
+import { SequenceContext } from '../step/sequence-context.ts';
 import { Sequence } from '../step/step-runner.ts';
 
 /** The check that says that all canaries have passed, or that one has failed. */
@@ -139,7 +140,7 @@ async function deleteCanary(run: RunContext, creation: SequenceContext): Promise
   if (canary === null) return;
   await recallSteps(run, [canary], creation);
   await undo(run, creation);
-  creation.earlierCalls.delete(canary.id);
+  creation.forgetEarlierCall(canary);
 }
 
 /** When the run is cancelled: deletes the canary of an earlier process on both sides. */
@@ -178,7 +179,8 @@ const creationContext = (
   { inputs }: RunContext,
   steps: Prepared,
   earlierCalls: Map<string, EarlierCall>,
-): SequenceContext => newContext({ scope: 'canary', item: CANARY_ITEM, values: { inputs, steps }, earlierCalls });
+): SequenceContext =>
+  new SequenceContext({ scope: 'canary', item: CANARY_ITEM, values: { inputs, steps }, earlierCalls });
 
 async function transferContext(
   run: RunContext,
@@ -188,7 +190,7 @@ async function transferContext(
 ): Promise<SequenceContext> {
   const { device } = boundDevice(run.devices, key.device);
   const record = await patiently(run.clock, () => device.read(key));
-  return newContext({
+  return new SequenceContext({
     scope: 'each',
     item: CANARY_ITEM,
     values: { inputs: run.inputs, steps: prepared, key: keyScope(record, key.device) },

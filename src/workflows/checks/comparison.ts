@@ -9,7 +9,7 @@ import {
   type FingerprintMethod,
   sameFingerprint,
 } from '../../keys/fingerprint.ts';
-import { isKeyRef, type KeyRef, locatorName } from '../../keys/key-record.ts';
+import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
 import { crossCompare } from '../../ledger/gate/material.ts';
 import type { Step } from '../../playbook/model.ts';
 import type { RunContext } from '../run/run-context.ts';
@@ -82,7 +82,7 @@ export async function sameKey(
   const mayBeWeak = run.playbook.verify === 'weak';
   const sourceFingerprint = context.source?.ref.device === source.device ? context.source.fingerprint : null;
   const verification = await compareKeys(run, { source, target, sourceFingerprint, mayBeWeak });
-  context.verification = verification;
+  context.recordVerification(verification);
   const { method, strength, result } = verification;
   if (result === 'different') {
     throw new KeyferryError(
@@ -99,34 +99,6 @@ export async function sameKey(
     );
   }
   return { method, strength };
-}
-
-/**
- * Stores the result of a `prove` step as the item's verification. Only a strong proof replaces an existing
- * verification.
- */
-export function recordProof(
-  role: { readonly method: string; readonly strength: string },
-  outputs: Outputs,
-  context: SequenceContext,
-): void {
-  const strength = (['strong', 'weak'] as const).find((known) => known === outputs[role.strength]) ?? 'none';
-  if (strength !== 'strong' && context.verification !== null) return;
-  const result = strength === 'none' ? 'not-compared' : 'same';
-  context.verification = { method: String(outputs[role.method]), strength, result };
-  if (isKeyRef(outputs.key)) addFingerprint(outputs.key, context);
-}
-
-/**
- * A key that came from a file may have no fingerprint before it is compared. Later steps and the journal get the
- * fingerprint with the key, so that they mean this material and not only its name.
- */
-function addFingerprint({ locator }: KeyRef, context: SequenceContext): void {
-  const lacksIt = (key: unknown): key is KeyRef =>
-    isKeyRef(key) && key.locator.fingerprint === null && locatorName(key.locator) === locatorName(locator);
-  if (lacksIt(context.target)) context.target = { ...context.target, locator };
-  for (const [step, outputs] of Object.entries(context.steps))
-    if (lacksIt(outputs.key)) context.steps[step] = { ...outputs, key: { ...outputs.key, locator } };
 }
 
 export const verdict = (method: string, strength: Verification['strength'], isSame: boolean): Verification => ({

@@ -16,8 +16,9 @@ import type { PlanItem } from '../../plan-model/model.ts';
 import type { Step } from '../../playbook/model.ts';
 import type { RunContext } from '../run/run-context.ts';
 import { boundDevice } from '../run/run-devices.ts';
+import { sourceRole } from '../step/item-context.ts';
 import { patiently } from '../step/retry.ts';
-import { type SequenceContext, sourceRole } from '../step/sequence-context.ts';
+import type { SequenceContext } from '../step/sequence-context.ts';
 
 /** The intent of a call records this about its passage. */
 export type Passage = Pick<Extract<Entry, { kind: 'intent' }>, 'compared' | 'overridden'>;

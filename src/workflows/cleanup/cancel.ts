@@ -9,8 +9,9 @@ import type { Scope, Step } from '../../playbook/model.ts';
 import { Suspension, suspensionOf } from '../run/run.machine.ts';
 import type { RunContext } from '../run/run-context.ts';
 import { readEarlierCalls } from '../step/earlier-calls.ts';
+import { itemContext, readSource } from '../step/item-context.ts';
 import { recallSteps } from '../step/recall-steps.ts';
-import { itemContext, readSource, type SequenceContext, type SourceKey } from '../step/sequence-context.ts';
+import type { SequenceContext, SourceKey } from '../step/sequence-context.ts';
 import { Sequence } from '../step/step-runner.ts';
 import { listFiles, undo, whyFinal } from './undo.ts';
 
@@ -26,7 +27,7 @@ export async function undoItems(run: RunContext, prepared: Scope['steps']): Prom
     const query = { item: item.index, steps: [...each, ...afterEach], scopes: ['each', 'after-each'] } as const;
     const earlierCalls = await readEarlierCalls(run, query);
     const context = itemContext(run, item, { source: await sourceOf(run, item), prepared, earlierCalls });
-    context.doubt = await run.contestedKeys.doubt(item);
+    context.contest(await run.contestedKeys.doubt(item));
     const unclear = await recallSteps(run, each, context);
     // Another run may have continued with what this run left, for example with one half of a key pair.
     const isArrived = unclear === null && (isComplete(each, context) || context.doubt !== null);

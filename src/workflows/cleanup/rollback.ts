@@ -132,7 +132,7 @@ async function rollBackItem(run: RunContext, stored: StoredItem, options: JudgeO
     await run.journal.append({ kind: 'item', item: index, state, reason, target, verification, error, ...more });
     return;
   }
-  context.createdObjects.push(...creations.map(({ step, outputs }) => ({ step: forRollback(step), outputs })));
+  context.adoptObjects(creations.map(({ step, outputs }) => ({ step: forRollback(step), outputs })));
   const isUndone = (await undoAll(run, context)) === 'undone';
   const overridden = item.overridden === undefined ? '' : `; OVERRIDDEN: ${item.overridden}`;
   const [undone, before, failed] = undoWords(run.plan);

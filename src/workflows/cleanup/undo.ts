@@ -59,11 +59,8 @@ export async function undoAll(run: RunContext, context: SequenceContext): Promis
     run.playbook.each.filter(({ exposesPlaintext }) => exposesPlaintext),
     context.steps,
   );
-  if (isClean) {
-    if (context.existingObjects.length === 0) context.target = null;
-    context.reason = reasonAfterUndo(context);
-  }
-  context.createdObjects.length = 0;
+  if (isClean) context.completeUndo(reasonAfterUndo(context));
+  context.releaseObjects();
   return isClean ? 'undone' : 'undo.failed';
 }
 
@@ -84,8 +81,8 @@ async function keepInUse(run: RunContext, context: SequenceContext, final: strin
   const temporary = context.createdObjects.filter(({ step }) => !isKept(step, run.playbook));
   for (const object of temporary.toReversed()) await undoStep(run, object, context.item);
   const why = context.reason ?? context.failure?.message ?? 'a later step failed';
-  context.reason = `${why.replace(/[.]?$/, '')}; ${final}`;
-  context.createdObjects.length = 0;
+  context.explain(`${why.replace(/[.]?$/, '')}; ${final}`);
+  context.releaseObjects();
   return 'undo.failed';
 }
 
@@ -227,7 +224,7 @@ export async function deleteCreatedObject(
   context: SequenceContext,
 ): Promise<void> {
   await undoStep(run, object, context.item);
-  context.createdObjects.splice(context.createdObjects.indexOf(object), 1);
+  context.releaseObjects((each) => each === object);
 }
 
 export function describeObject(value: unknown): string {

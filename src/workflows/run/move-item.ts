@@ -3,15 +3,15 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { ItemState } from '../../journal/entry.ts';
 import { wipeClearKeys } from '../../keys/clear-key.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
-import type { KeyRef } from '../../keys/key-record.ts';
 import { deletesSource } from '../../plan/routes.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
 import { keepLastingFailure } from '../checks/verify-run.ts';
 import { readEarlierCalls } from '../step/earlier-calls.ts';
+import { itemContext, readSource } from '../step/item-context.ts';
 import { patiently } from '../step/retry.ts';
 import type { Verdict } from '../step/sequence.machine.ts';
-import { itemContext, readSource, type SequenceContext } from '../step/sequence-context.ts';
+import type { SequenceContext } from '../step/sequence-context.ts';
 import { Sequence } from '../step/step-runner.ts';
 import { suspensionOf } from './run.machine.ts';
 import type { RunContext } from './run-context.ts';
@@ -66,16 +66,16 @@ export function itemMover(run: RunContext, prepared: Scope['steps']): MoveItem {
       // An earlier process began to delete this key. Its checks have passed, and cannot be repeated without the key.
       context = contextFor(null);
       const checks = each.slice(0, deletion).filter(({ id, spec }) => spec.effect === 'read' && !earlierCalls.has(id));
-      for (const { id } of checks) context.finishedSteps.add(id);
+      for (const check of checks) context.omitStep(check);
     }
-    if (run.isResumed && earlierCalls.size > 0) context.doubt = await run.contestedKeys.doubt(item);
+    if (run.isResumed && earlierCalls.size > 0) context.contest(await run.contestedKeys.doubt(item));
     const verdict = await sequence.walk(run, context).finally(() => {
       // Keys in clear text stay in memory only as long as they are needed. Keys from the `prepare` block are kept,
       // because other items may still use them.
       for (const [step, outputs] of Object.entries(context.steps))
         if (!Object.hasOwn(prepared, step)) wipeClearKeys(outputs);
     });
-    if (context.isReplaced) context.target = await identified(run, context.target);
+    if (context.isReplaced) await identifySuccessor(run, context);
     onAnswered();
     return await record(context, verdict, context.failure);
   };
@@ -131,16 +131,16 @@ async function recordEnd(
 }
 
 /** Adds its fingerprint to a successor, because a later key on the device may have the same name. */
-async function identified(run: RunContext, key: KeyRef | null): Promise<KeyRef | null> {
-  if (key === null || key.locator.fingerprint !== null) return key;
+async function identifySuccessor(run: RunContext, context: SequenceContext): Promise<void> {
+  const key = context.target;
+  if (key === null || key.locator.fingerprint !== null) return;
   const { device } = boundDevice(run.devices, key.device);
   const request = { key, salt: run.salt, methods: FINGERPRINT_METHODS };
   try {
     const fingerprint = await patiently(run.clock, () => device.fingerprint(request));
-    return { ...key, locator: { ...key.locator, fingerprint } };
+    context.locateTarget(key.device, { ...key.locator, fingerprint });
   } catch (error) {
     if (!(error instanceof KeyferryError)) throw error;
     if (error.scope === 'run') throw suspensionOf(error);
-    return key;
   }
 }

@@ -11,7 +11,7 @@ import { describeObject } from '../cleanup/undo.ts';
 import { readEarlierCalls } from '../step/earlier-calls.ts';
 import { ValueChain } from '../step/expiring-values.ts';
 import { recallStep } from '../step/recall-steps.ts';
-import { newContext, type SequenceContext } from '../step/sequence-context.ts';
+import { SequenceContext } from '../step/sequence-context.ts';
 import { missingSteps, Sequence } from '../step/step-runner.ts';
 import { Suspension } from './run.machine.ts';
 import type { RunContext } from './run-context.ts';
@@ -113,7 +113,12 @@ export class SharedObjects {
     this.#forgetFailedManifests();
     const query = { scopes: ['finally'], steps: playbook.finally, item: null } as const;
     const earlierCalls = await readEarlierCalls(this.#run, query);
-    const context = newContext({ scope: 'finally', item: null, values: { inputs, steps: this.steps }, earlierCalls });
+    const context = new SequenceContext({
+      scope: 'finally',
+      item: null,
+      values: { inputs, steps: this.steps },
+      earlierCalls,
+    });
     await new Sequence({ onFailure: 'go-on', undo: false }, playbook.finally).walk(this.#run, context);
   }
 
@@ -123,7 +128,7 @@ export class SharedObjects {
     const steps = playbook.finally.filter(({ spec }) => spec.isRewritten === true);
     if (steps.length === 0) return;
     this.#forgetFailedManifests();
-    const context = newContext({ scope: 'finally', item: null, values: { inputs, steps: {} } });
+    const context = new SequenceContext({ scope: 'finally', item: null, values: { inputs, steps: {} } });
     await new Sequence({ onFailure: 'go-on', undo: false }, steps).walk(this.#run, context);
   }
 
@@ -142,8 +147,7 @@ export class SharedObjects {
     const context = this.#context;
     if (context === null || isComplete(this.#run.playbook.prepare, context)) return;
     const steps = new Set(this.#results().map(({ step }) => step));
-    const objects = context.createdObjects.filter(({ step }) => steps.has(step));
-    context.createdObjects.splice(0, Number.POSITIVE_INFINITY, ...objects);
+    context.releaseObjects(({ step }) => !steps.has(step));
     await undoSteps(this.#run, context);
   }
 
@@ -185,7 +189,7 @@ export class SharedObjects {
     if (isCreating) await this.#run.ownObjects.forgetDeleted(earlierCalls, playbook.prepare);
     // The steps for each key may use outputs of this block, so the chain must include them.
     const chain = new ValueChain([...playbook.prepare, ...playbook.each, ...playbook.afterEach]);
-    this.#context = newContext({
+    this.#context = new SequenceContext({
       scope: 'prepare',
       item: null,
       values: { inputs, steps: {} },

@@ -8,8 +8,8 @@ import { makesCopy } from '../../plan/routes.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import type { RunContext } from '../run/run-context.ts';
 import { boundDevice } from '../run/run-devices.ts';
+import { itemContext } from './item-context.ts';
 import { patiently } from './retry.ts';
-import { itemContext } from './sequence-context.ts';
 
 /** How many keys that this run never began are searched on the device. Other runs move keys in the same order. */
 const SAMPLE = 16;

@@ -22,7 +22,6 @@ import type { Creation } from '../cleanup/late-calls.ts';
 import { suspensionOf } from '../run/run.machine.ts';
 import type { RunContext } from '../run/run-context.ts';
 import { boundDevice } from '../run/run-devices.ts';
-import { attemptOf } from './retry.ts';
 import type { SequenceEvent } from './sequence.machine.ts';
 import type { SequenceContext } from './sequence-context.ts';
 import { keepResult, recordResult } from './step-result.ts';
@@ -51,7 +50,7 @@ export async function changeDevice(
     scope: context.scope,
     item: context.item,
     step: step.id,
-    attempt: attemptOf(step, context),
+    attempt: context.attemptOf(step),
   };
   await run.journal.append({ kind: 'intent', call, action: step.action, device: step.target, expectation, ...passage });
   const request = requestFor(run, step, context, { args, expectation });
@@ -69,7 +68,7 @@ export async function changeDevice(
     // The device did not have the object, so nobody else has brought it. An action that found its certificate there has
     // no outputs.
     const isStored = step.spec.role?.kind === 'certify' && Object.keys(result.outputs).length > 0;
-    if (isStored || makesCopy(step, run.playbook)) context.doubt = null;
+    if (isStored || makesCopy(step, run.playbook)) context.claim();
     return keepResult(run, step, context, call, result);
   } catch (error) {
     if (!(error instanceof KeyferryError)) throw error;
@@ -79,8 +78,7 @@ export async function changeDevice(
     run.journal.note({ kind: 'outcome', call, ...result });
     const abandoned = error.code === 'approval-waiting' ? run.approvals.abandonedWait() : null;
     if (!isUnknown) throw abandoned ?? error;
-    context.openCall = { call, args, expectation, end, lostAt: run.clock.now() };
-    context.failure = error;
+    context.loseAnswer({ call, args, expectation, end, lostAt: run.clock.now() }, error);
     if (abandoned !== null) throw abandoned;
     if (error.scope === 'run') throw suspensionOf(error);
     return 'step.unknown';
@@ -113,13 +111,12 @@ async function outputsToFinish(
   context: SequenceContext,
   { already, outputs }: Forecast,
 ): Promise<Outputs | null> {
-  context.isReplaced = step.spec.role?.kind === 'replace';
   const arrival = arrivalOf(step.spec);
   const arrived = arrival === null ? undefined : outputs?.[arrival.key];
   // The public half of a pair may exist already. The target of the item is the private key, which a later step creates.
   const isHalf = already?.locator.class === 'public' && context.source?.ref.locator.class === 'private';
   const existing = isKeyRef(arrived) ? arrived : isHalf ? null : already;
-  if (existing !== null) context.target = { kind: 'key', device: step.target, locator: existing.locator };
+  context.recordArrival(step, existing?.locator ?? null);
   if (outputs !== undefined && context.scope === 'each' && isKept(step, run.playbook)) {
     const existingKey = adoptOutputs(outputs, step.target);
     if (await lacksSteps(run, step, context, existingKey)) return existingKey;
@@ -127,7 +124,7 @@ async function outputsToFinish(
   const what = context.isReplaced
     ? 'a key with its label and id, so no successor was generated'
     : 'this key, by name and fingerprint';
-  context.reason = `already-there: ${boundDevice(run.targets, step.target).settings.name} has ${what}`;
+  context.explain(`already-there: ${boundDevice(run.targets, step.target).settings.name} has ${what}`);
   return null;
 }
 
@@ -156,7 +153,7 @@ async function lacksSteps(
   for (const step of later) {
     const key = draft.scope.steps[step.id]?.[arrivalOf(step.spec)?.key ?? ''];
     // At its end, the run checks whether the device has this key twice.
-    if (isKeyRef(key)) context.target = { kind: 'key', device: step.target, locator: key.locator };
+    if (isKeyRef(key)) context.locateTarget(step.target, key.locator);
   }
   return false;
 }

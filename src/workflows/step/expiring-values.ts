@@ -6,7 +6,6 @@ import { arrivalOf } from '../../device/action-spec.ts';
 import { namedSteps } from '../../plan/preview-arguments.ts';
 import type { Step } from '../../playbook/model.ts';
 import type { EarlierCall } from './earlier-calls.ts';
-import type { CreatedObject, SequenceContext } from './sequence-context.ts';
 
 /**
  * The chain: all steps whose outputs can be used only once or expire, and all steps whose outputs are derived from
@@ -109,11 +108,6 @@ function isDerived(step: Step): boolean {
 
 /** Inputs count as expired this long before they really expire, because a call may have to wait for its turn. */
 const MARGIN_MS = 10 * 60_000;
-/**
- * Number of times that expired inputs are requested again for one item. They are valid for hours, so a fourth expiry
- * has another cause.
- */
-const RENEWALS = 3;
 
 /** Returns true if an argument has expired or will expire within MARGIN_MS. */
 export function hasExpired(args: Readonly<Record<string, unknown>>, nowMs: number): boolean {
@@ -121,40 +115,4 @@ export function hasExpired(args: Readonly<Record<string, unknown>>, nowMs: numbe
     const until = (value as { readonly validUntilMs?: unknown } | null)?.validUntilMs;
     return typeof until === 'number' && nowMs > until - MARGIN_MS;
   });
-}
-
-/**
- * Marks all steps of the chain that this step depends on, so that they run again. Returns false if they cannot run
- * again, or if they have already run again too often.
- */
-export function renew(step: Step, context: SequenceContext): boolean {
-  const dependencies = context.chain.dependenciesOf(step.id);
-  const hasWayBack = step.block === 'each' || step.block === 'prepare';
-  if (!hasWayBack || dependencies.size === 0 || context.renewals >= RENEWALS) return false;
-  context.renewals += 1;
-  for (const name of dependencies) {
-    context.finishedSteps.delete(name);
-    context.unneededSteps.delete(name);
-  }
-  return true;
-}
-
-/**
- * True if the step uses an output that this process has not requested, because `unneededSteps` contains the step that
- * returns it.
- */
-export function lacksInput(step: Step, context: SequenceContext): boolean {
-  return context.chain.inputsOf(step.id).some((name) => context.unneededSteps.has(name));
-}
-
-/** Returns the object that this step created from an expired input. It must be deleted before the step runs again. */
-export function objectToReplace(step: Step, context: SequenceContext): CreatedObject | undefined {
-  if (step.spec.effect !== 'create' || !context.chain.has(step.id)) return undefined;
-  return context.createdObjects.find((created) => created.step === step);
-}
-
-/** True if an object from an earlier process was created from values that this process has replaced. */
-export function isFromOldValues(step: Step, context: SequenceContext): boolean {
-  if (step.spec.effect !== 'create' || !context.chain.has(step.id)) return false;
-  return [...context.chain.dependenciesOf(step.id)].some((name) => context.finishedSteps.has(name));
 }

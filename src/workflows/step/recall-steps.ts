@@ -1,11 +1,9 @@
-/** Finds out what steps of earlier processes have created, without starting a new step. */
-import { isUndoable } from '../../device/action-spec.ts';
 import { previewArguments } from '../../plan/preview-arguments.ts';
 import type { Step } from '../../playbook/model.ts';
 import { Suspension } from '../run/run.machine.ts';
 import type { RunContext } from '../run/run-context.ts';
 import type { SequenceContext } from './sequence-context.ts';
-import { settleCall, settleFirst } from './settle-call.ts';
+import { settleCall } from './settle-call.ts';
 
 /**
  * Adds to the context what the journal and the devices know about these steps. It starts no new step, because that step
@@ -29,13 +27,11 @@ export async function recallStep(run: RunContext, step: Step, context: SequenceC
   const earlierCall = context.earlierCalls.get(step.id);
   if (earlierCall === undefined) return null;
   if (earlierCall.state === 'applied') {
-    const { outputs } = earlierCall;
-    context.steps[step.id] = outputs;
-    if (isUndoable(step.spec)) context.createdObjects.push({ step, outputs });
+    context.recallStep(step, earlierCall.outputs);
     return null;
   }
   // The operator who cancels a run may not have the secret inputs. The device can be asked without them.
-  settleFirst(context, earlierCall, previewArguments(step, context.values));
+  context.inheritCall(earlierCall, previewArguments(step, context.values));
   try {
     const event = await settleCall(run, step, context);
     return event === 'settled.ambiguous' ? (context.reason ?? 'not known') : null;

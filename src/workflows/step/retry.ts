@@ -2,8 +2,6 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Step } from '../../playbook/model.ts';
 import type { CallClock } from '../clock.ts';
-import type { RunContext } from '../run/run-context.ts';
-import type { SequenceContext } from './sequence-context.ts';
 
 /** Default number of attempts for a call that a busy device refuses. A step can set its own number with `retry`. */
 export const TRANSIENT_ATTEMPTS = 6;
@@ -39,18 +37,9 @@ export async function patiently<T>(clock: Pick<CallClock, 'sleep' | 'random'>, r
   }
 }
 
-/** Counts from 1. */
-export const attemptOf = (step: Step, context: SequenceContext): number => context.attempts.get(step.id) ?? 1;
-
 /**
  * Returns the number of attempts from the playbook. The default is higher for a service with quotas, because it refuses
  * calls for a longer time than a busy HSM.
  */
 export const attemptsOf = ({ retry, spec }: Step): number =>
   retry.attempts ?? (spec.deviceCalls === undefined ? TRANSIENT_ATTEMPTS : 2 * TRANSIENT_ATTEMPTS);
-
-export function scheduleRetry(run: RunContext, step: Step, context: SequenceContext, atOnce: boolean): void {
-  const attempt = attemptOf(step, context);
-  context.attempts.set(step.id, attempt + 1);
-  context.retryDelayMs = atOnce ? 0 : backoffMs(step.retry, attempt, run.clock.random());
-}

@@ -1,60 +1,18 @@
 /**
- * The context of a sequence while its steps run: the values that existed before the first step, and what the steps have
- * done so far.
+ * The state of one key, or of one block, while its steps run. Only the methods of `SequenceContext` change it, so this
+ * file shows everything that can influence the verdict of a key.
  */
+import { arrivalOf, isUndoable } from '../../device/action-spec.ts';
 import type { Expectation, Outputs } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { CallId, EntryScope, Verification } from '../../journal/entry.ts';
-import { FINGERPRINT_METHODS, type Fingerprint, sameFingerprint } from '../../keys/fingerprint.ts';
-import type { KeyRecord, KeyRef } from '../../keys/key-record.ts';
-import { itemScope, keyRefOf, keyScope } from '../../plan/sources.ts';
+import type { Fingerprint } from '../../keys/fingerprint.ts';
+import { isKeyRef, type KeyRef, type Locator, locatorName } from '../../keys/key-record.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
-import type { Playbook, Scope, Step } from '../../playbook/model.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { boundDevice } from '../run/run-devices.ts';
+import type { Scope, Step } from '../../playbook/model.ts';
 import type { EarlierCall } from './earlier-calls.ts';
 import { NO_CHAIN, type ValueChain } from './expiring-values.ts';
-import { patiently } from './retry.ts';
-
-export interface SequenceContext {
-  readonly scope: EntryScope;
-  readonly item: number | null;
-  /** The item as the plan has it. Null for the canary, and for steps that run once. */
-  readonly planned: PlanItem | null;
-  /** Everything that the expressions of the playbook can refer to. Contains `steps`. */
-  readonly values: Scope;
-  /** Maps the ids of the steps that have run to their outputs. */
-  readonly steps: Record<string, Outputs>;
-  readonly source: SourceKey | null;
-  /** Maps step ids to calls of earlier processes that this process has not handled yet. */
-  readonly earlierCalls: Map<string, EarlierCall>;
-  /** The steps with outputs that can be used only once, and the steps that depend on them. */
-  readonly chain: ValueChain;
-  /** Steps of the chain whose outputs no remaining step needs. */
-  readonly unneededSteps: Set<string>;
-  /**
-   * Steps that this process has completed. When the chain runs again, completed steps outside the chain are skipped.
-   */
-  readonly finishedSteps: Set<string>;
-  /** How often the chain ran again because an input had expired. */
-  renewals: number;
-  readonly attempts: Map<string, number>;
-  readonly createdObjects: CreatedObject[];
-  /** Objects that existed before this run and that the run finishes. They are never deleted. */
-  readonly existingObjects: CreatedObject[];
-  openCall: OpenCall | null;
-  retryDelayMs: number;
-  failure: KeyferryError | null;
-  reason: string | null;
-  target: KeyRef | null;
-  /** True if `target` is the successor of the source key, and not a copy. */
-  isReplaced: boolean;
-  /**
-   * Why the key may belong to another run, or null. Set only if an earlier process ended while it worked on the item.
-   */
-  doubt: string | null;
-  verification: Verification | null;
-}
+import { backoffMs } from './retry.ts';
 
 export interface SourceKey {
   readonly ref: KeyRef;
@@ -82,78 +40,275 @@ export interface CreatedObject {
   readonly outputs: Outputs;
 }
 
-type ContextSeed = Pick<SequenceContext, 'scope' | 'item'> &
-  Partial<Pick<SequenceContext, 'planned' | 'source' | 'earlierCalls' | 'chain'>> & {
-    /** Inputs, outputs of other blocks, and the key or file of the item. */
-    readonly values: Scope;
-  };
-
-export function newContext({ source = null, earlierCalls = new Map(), chain = NO_CHAIN, ...seed }: ContextSeed) {
-  const steps = { ...seed.values.steps };
-  const context: SequenceContext = {
-    scope: seed.scope,
-    item: seed.item,
-    planned: seed.planned ?? null,
-    values: { ...seed.values, steps },
-    steps,
-    source,
-    earlierCalls,
-    chain,
-    unneededSteps: chain.unneededSteps(earlierCalls),
-    finishedSteps: new Set(),
-    renewals: 0,
-    attempts: new Map(),
-    createdObjects: [],
-    existingObjects: [],
-    openCall: null,
-    retryDelayMs: 0,
-    failure: null,
-    reason: null,
-    target: null,
-    isReplaced: false,
-    doubt: null,
-    verification: null,
-  };
-  return context;
+export interface ContextSeed {
+  readonly scope: EntryScope;
+  readonly item: number | null;
+  /** Inputs, outputs of other blocks, and the key or file of the item. */
+  readonly values: Scope;
+  readonly planned?: PlanItem;
+  readonly source?: SourceKey | null;
+  /** The context removes each call from this map when it handles the call, so the caller sees which calls are left. */
+  readonly earlierCalls?: Map<string, EarlierCall>;
+  readonly chain?: ValueChain;
 }
-
-/** `prepared`: the outputs of the `prepare` block. */
-export function itemContext(
-  run: RunContext,
-  planned: PlanItem,
-  { prepared, ...seed }: Omit<ContextSeed, 'scope' | 'item' | 'values'> & { readonly prepared: Scope['steps'] },
-): SequenceContext {
-  const { index, source } = planned;
-  const subject =
-    source.kind === 'key' ? { key: keyScope(source.record, sourceRole(run.playbook)) } : { item: itemScope(source) };
-  return newContext({
-    scope: 'each',
-    item: index,
-    planned,
-    values: { inputs: run.inputs, steps: prepared, ...subject },
-    ...seed,
-  });
-}
-
-/** Returns the role of the device that the items come from. */
-export const sourceRole = ({ over }: Playbook): string => (over?.kind === 'keys' ? over.from : '');
 
 /**
- * Reads the fingerprint of the source key now. Rejects with `key-stale` if the key has changed since the plan was made.
- * At that point, nothing has been done with the key. If the run itself has switched off the use that computed the
- * planned fingerprint, only the name of the key is compared.
+ * Number of times that expired inputs are requested again for one item. They are valid for hours, so a fourth expiry
+ * has another cause.
  */
-export async function readSource(run: RunContext, record: KeyRecord): Promise<SourceKey> {
-  const role = sourceRole(run.playbook);
-  const { device, settings } = boundDevice(run.devices, role);
-  const ref = keyRefOf(record, role);
-  const planned = record.locator.fingerprint;
-  const methods = planned === null ? FINGERPRINT_METHODS : [planned.method];
-  const fingerprint = await patiently(run.clock, () => device.fingerprint({ key: ref, salt: run.salt, methods }));
-  const isRetired = fingerprint === null && run.playbook.each.some(({ spec }) => spec.role?.kind === 'retire');
-  if (planned !== null && !isRetired && !sameFingerprint(planned, fingerprint)) {
-    const message = `the key "${record.label}" on ${settings.name} has different key material than when the plan was made`;
-    throw new KeyferryError('key-stale', message, { device: settings.name });
+const RENEWALS = 3;
+
+export class SequenceContext {
+  readonly scope: EntryScope;
+  readonly item: number | null;
+  /** The item as the plan has it. Null for the canary, and for steps that run once. */
+  readonly planned: PlanItem | null;
+  /** Everything that the expressions of the playbook can refer to. Contains `steps`. */
+  readonly values: Scope;
+  readonly source: SourceKey | null;
+  readonly #steps: Record<string, Outputs>;
+  readonly #earlierCalls: Map<string, EarlierCall>;
+  readonly #chain: ValueChain;
+  /** Steps of the chain whose outputs no remaining step needs. */
+  readonly #unneededSteps: Set<string>;
+  /** Steps that this process has completed. When the chain runs again, those outside the chain are skipped. */
+  readonly #finishedSteps = new Set<string>();
+  readonly #attempts = new Map<string, number>();
+  readonly #existingObjects: CreatedObject[] = [];
+  #createdObjects: CreatedObject[] = [];
+  #renewals = 0;
+  #retryDelayMs = 0;
+  #openCall: OpenCall | null = null;
+  #failure: KeyferryError | null = null;
+  #reason: string | null = null;
+  #target: KeyRef | null = null;
+  #isReplaced = false;
+  #doubt: string | null = null;
+  #verification: Verification | null = null;
+
+  constructor({ scope, item, values, planned, source, earlierCalls = new Map(), chain = NO_CHAIN }: ContextSeed) {
+    this.scope = scope;
+    this.item = item;
+    this.planned = planned ?? null;
+    this.source = source ?? null;
+    this.#steps = { ...values.steps };
+    this.values = { ...values, steps: this.#steps };
+    this.#earlierCalls = earlierCalls;
+    this.#chain = chain;
+    this.#unneededSteps = chain.unneededSteps(earlierCalls);
   }
-  return { ref, fingerprint };
+
+  /** Maps the ids of the steps that have run to their outputs. */
+  get steps(): Readonly<Record<string, Outputs>> {
+    return this.#steps;
+  }
+
+  /** Maps step ids to calls of earlier processes that this process has not handled yet. */
+  get earlierCalls(): ReadonlyMap<string, EarlierCall> {
+    return this.#earlierCalls;
+  }
+
+  /** The objects that an undo deletes, oldest first. */
+  get createdObjects(): readonly CreatedObject[] {
+    return this.#createdObjects;
+  }
+
+  /** Objects that existed before this run and that the run finishes. They are never deleted. */
+  get existingObjects(): readonly CreatedObject[] {
+    return this.#existingObjects;
+  }
+
+  get retryDelayMs(): number {
+    return this.#retryDelayMs;
+  }
+
+  get openCall(): OpenCall | null {
+    return this.#openCall;
+  }
+
+  get failure(): KeyferryError | null {
+    return this.#failure;
+  }
+
+  get reason(): string | null {
+    return this.#reason;
+  }
+
+  get target(): KeyRef | null {
+    return this.#target;
+  }
+
+  /** True if `target` is the successor of the source key, and not a copy. */
+  get isReplaced(): boolean {
+    return this.#isReplaced;
+  }
+
+  /** Why the key may belong to another run, or null. Set only if an earlier process ended during this item. */
+  get doubt(): string | null {
+    return this.#doubt;
+  }
+
+  get verification(): Verification | null {
+    return this.#verification;
+  }
+
+  isToRun({ id }: Step): boolean {
+    return !this.#finishedSteps.has(id) && !this.#unneededSteps.has(id);
+  }
+
+  /** `isOwn` is false for an object that existed before this run. */
+  completeStep(step: Step, outputs: Outputs, isOwn: boolean): void {
+    this.#steps[step.id] = outputs;
+    this.#finishedSteps.add(step.id);
+    if (isUndoable(step.spec)) (isOwn ? this.#createdObjects : this.#existingObjects).push({ step, outputs });
+    const arrival = arrivalOf(step.spec);
+    const key = arrival === null ? null : outputs[arrival.key];
+    if (isKeyRef(key)) this.recordArrival(step, key.locator);
+  }
+
+  /** Keeps the result of an earlier process only so that clean-up steps and an undo can find its objects. */
+  recallStep(step: Step, outputs: Outputs): void {
+    this.#steps[step.id] = outputs;
+    if (isUndoable(step.spec)) this.#createdObjects.push({ step, outputs });
+  }
+
+  /** The step counts as finished, although it has no outputs in this process. */
+  omitStep({ id }: Step): void {
+    this.#finishedSteps.add(id);
+  }
+
+  forgetEarlierCall({ id }: Step): void {
+    this.#earlierCalls.delete(id);
+  }
+
+  /** Counts from 1. */
+  attemptOf({ id }: Step): number {
+    return this.#attempts.get(id) ?? 1;
+  }
+
+  /** `random` is between 0 and 1. If it is null, the next attempt begins at once. */
+  scheduleRetry(step: Step, random: number | null): void {
+    const attempt = this.attemptOf(step);
+    this.#attempts.set(step.id, attempt + 1);
+    this.#retryDelayMs = random === null ? 0 : backoffMs(step.retry, attempt, random);
+  }
+
+  /**
+   * Marks all steps of the chain that this step depends on, so that they run again. Returns false if they cannot run
+   * again, or if they have already run again too often.
+   */
+  renewInputs(step: Step): boolean {
+    const dependencies = this.#chain.dependenciesOf(step.id);
+    const hasWayBack = step.block === 'each' || step.block === 'prepare';
+    if (!hasWayBack || dependencies.size === 0 || this.#renewals >= RENEWALS) return false;
+    this.#renewals += 1;
+    for (const name of dependencies) {
+      this.#finishedSteps.delete(name);
+      this.#unneededSteps.delete(name);
+    }
+    return true;
+  }
+
+  /** True if the step uses an output that this process has not requested, because no step seemed to need it. */
+  lacksInput({ id }: Step): boolean {
+    return this.#chain.inputsOf(id).some((name) => this.#unneededSteps.has(name));
+  }
+
+  /** Returns the object that this step created from an expired input. It must be deleted before the step runs again. */
+  objectToReplace(step: Step): CreatedObject | undefined {
+    if (step.spec.effect !== 'create' || !this.#chain.has(step.id)) return undefined;
+    return this.#createdObjects.find((created) => created.step === step);
+  }
+
+  /** True if an object from an earlier process was created from values that this process has replaced. */
+  isFromOldValues({ id, spec }: Step): boolean {
+    if (spec.effect !== 'create' || !this.#chain.has(id)) return false;
+    return [...this.#chain.dependenciesOf(id)].some((name) => this.#finishedSteps.has(name));
+  }
+
+  loseAnswer(call: OpenCall, error: KeyferryError): void {
+    this.#openCall = call;
+    this.#failure = error;
+  }
+
+  /** Takes over a call that an earlier process began, so that `settleCall` can ask the device about it. */
+  inheritCall({ call, expectation, at }: Extract<EarlierCall, { state: 'open' }>, args: OpenCall['args']): void {
+    this.#earlierCalls.delete(call.step);
+    this.#openCall = { call, expectation, args, end: null, lostAt: at };
+  }
+
+  /** The device has said what the open call did. */
+  closeCall(): void {
+    this.#openCall = null;
+  }
+
+  /**
+   * The lost call had no effect and is repeated. It may have used up a value that works only once, so from now on the
+   * attempts limit how often that value is requested again.
+   */
+  forgiveLostCall(): void {
+    this.#failure = null;
+    this.#renewals = 0;
+  }
+
+  fail(error: KeyferryError): void {
+    this.#failure = error;
+  }
+
+  /** Says why the sequence ends as it does. People see this text in place of the message of `failure`. */
+  explain(reason: string): void {
+    this.#reason = reason;
+  }
+
+  /** The step has created the key, or has found it. `locator` is null if only the public key of a pair is there. */
+  recordArrival(step: Step, locator: Locator | null): void {
+    this.#isReplaced = step.spec.role?.kind === 'replace';
+    if (locator !== null) this.locateTarget(step.target, locator);
+  }
+
+  locateTarget(device: string, locator: Locator): void {
+    this.#target = { kind: 'key', device, locator };
+  }
+
+  /** `doubt` says why the key may belong to another run. It is null if the key belongs to this run. */
+  contest(doubt: string | null): void {
+    this.#doubt = doubt;
+  }
+
+  /** This run has created the object itself, so the key belongs to no other run. */
+  claim(): void {
+    this.#doubt = null;
+  }
+
+  recordVerification(verification: Verification): void {
+    this.#verification = verification;
+  }
+
+  /**
+   * A key that came from a file may have no fingerprint before it is compared. Later steps and the journal get the
+   * fingerprint with the key, so that they mean this material and not only its name.
+   */
+  addFingerprint({ locator }: KeyRef): void {
+    const lacksIt = (key: unknown): key is KeyRef =>
+      isKeyRef(key) && key.locator.fingerprint === null && locatorName(key.locator) === locatorName(locator);
+    if (lacksIt(this.#target)) this.locateTarget(this.#target.device, locator);
+    for (const [step, outputs] of Object.entries(this.#steps))
+      if (lacksIt(outputs.key)) this.#steps[step] = { ...outputs, key: { ...outputs.key, locator } };
+  }
+
+  /** Lets the next undo delete objects that the journal lists. */
+  adoptObjects(objects: readonly CreatedObject[]): void {
+    this.#createdObjects.push(...objects);
+  }
+
+  /** No later undo touches these objects, because they are deleted or have to stay. Default: all objects. */
+  releaseObjects(isReleased: (object: CreatedObject) => boolean = () => true): void {
+    this.#createdObjects = this.#createdObjects.filter((object) => !isReleased(object));
+  }
+
+  /** All created objects are deleted. The item keeps its target only if that existed before this run. */
+  completeUndo(reason: string | null): void {
+    if (this.#existingObjects.length === 0) this.#target = null;
+    this.#reason = reason;
+  }
 }

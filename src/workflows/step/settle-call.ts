@@ -1,5 +1,5 @@
 /** Asks the device what a call did whose answer was lost: in a timeout, with a session, or with an earlier process. */
-import type { ActionCall, ActionResult, Reconciliation } from '../../device/adapter.ts';
+import type { ActionResult, Reconciliation } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { CallId } from '../../journal/entry.ts';
 import { isKept } from '../../plan/routes.ts';
@@ -10,27 +10,11 @@ import { Suspension, suspensionOf } from '../run/run.machine.ts';
 import type { RunContext } from '../run/run-context.ts';
 import { boundDevice, requireDevices, requireDevicesAfter } from '../run/run-devices.ts';
 import { requestFor, sourceFingerprint } from './device-call.ts';
-import type { EarlierCall } from './earlier-calls.ts';
-import { isFromOldValues } from './expiring-values.ts';
-import { attemptOf, attemptsOf, patiently, scheduleRetry } from './retry.ts';
+import { attemptsOf, patiently } from './retry.ts';
 import type { SequenceEvent } from './sequence.machine.ts';
 import type { OpenCall, SequenceContext } from './sequence-context.ts';
 import { keepResult, noteApplied, recordResult } from './step-result.ts';
 import { endsInTime } from './timeout.ts';
-
-/**
- * Prepares the context so that `settleCall` runs next for a call that an earlier process began. The device is asked
- * about this call before anything else happens.
- */
-export function settleFirst(
-  context: SequenceContext,
-  { call, expectation, at }: Extract<EarlierCall, { state: 'open' }>,
-  args: ActionCall['args'],
-): SequenceEvent {
-  context.earlierCalls.delete(call.step);
-  context.openCall = { call, expectation, args, end: null, lostAt: at };
-  return 'step.unknown';
-}
 
 /** Asks the device whether `context.openCall` had its effect. This process or an earlier one made that call. */
 export async function settleCall(run: RunContext, step: Step, context: SequenceContext): Promise<SequenceEvent> {
@@ -40,7 +24,9 @@ export async function settleCall(run: RunContext, step: Step, context: SequenceC
   // A call of an earlier process is no longer running, because it ended together with that process.
   const isFromEarlierProcess = openCall.end === null;
   if (openCall.end !== null && !(await endsInTime(openCall.end))) {
-    context.reason = `${step.target} ${step.action}: the device has not answered, so keyferry does nothing more with this key`;
+    context.explain(
+      `${step.target} ${step.action}: the device has not answered, so keyferry does nothing more with this key`,
+    );
     return 'settled.ambiguous';
   }
   try {
@@ -48,15 +34,15 @@ export async function settleCall(run: RunContext, step: Step, context: SequenceC
     // A device that cannot be reached may also report that an object does not exist. Only an object that the call has
     // created proves that the device works. In all other cases, the devices are checked.
     if (answer.state !== 'done' || step.spec.effect !== 'create') await requireDevices(run);
-    context.openCall = null;
+    context.closeCall();
     if (answer.state === 'done') {
       // The object depends on a value that was lost with the earlier process, such as an import token, so it is useless
       // now.
-      if (isFromEarlierProcess && isFromOldValues(step, context)) {
+      if (isFromEarlierProcess && context.isFromOldValues(step)) {
         const outputs = adoptOutputs(answer.outputs, step.target);
         noteApplied(run, step, call, outputs, []);
         await undoStep(run, { step, outputs }, context.item);
-        scheduleRetry(run, step, context, true);
+        context.scheduleRetry(step, null);
         return 'settled.absent';
       }
       const event =
@@ -71,7 +57,7 @@ export async function settleCall(run: RunContext, step: Step, context: SequenceC
     const error = context.failure?.toRecord() ?? null;
     run.journal.note({ kind: 'outcome', call, result, settled: true, outputs: null, error });
     if (unclear !== null) {
-      context.reason = `${step.target} ${step.action}: ${unclear}`;
+      context.explain(`${step.target} ${step.action}: ${unclear}`);
       return 'settled.ambiguous';
     }
     if (answer.state === 'absent' && answer.appearsWithinMs !== undefined) {
@@ -79,25 +65,22 @@ export async function settleCall(run: RunContext, step: Step, context: SequenceC
       run.unseenCreations.push({ step, item: context.item, request, source: null });
     }
     // A crash is not the device's fault, so it does not count as an attempt.
-    if (!isFromEarlierProcess && attemptOf(step, context) >= attemptsOf(step)) {
+    if (!isFromEarlierProcess && context.attemptOf(step) >= attemptsOf(step)) {
       const isCertain = answer.state === 'absent' && answer.appearsWithinMs === undefined;
-      if (isCertain && context.failure !== null) context.failure = withoutDoubt(context.failure, step);
+      if (isCertain && context.failure !== null) context.fail(withoutDoubt(context.failure, step));
       return 'step.failed';
     }
-    context.failure = null;
-    // The lost call may have used up a value that works only once. Attempts now count how often that value is requested
-    // again.
-    context.renewals = 0;
-    scheduleRetry(run, step, context, isFromEarlierProcess);
+    context.forgiveLostCall();
+    context.scheduleRetry(step, isFromEarlierProcess ? null : run.clock.random());
     return 'settled.absent';
   } catch (error) {
     await requireDevicesAfter(error, run);
     if (error instanceof KeyferryError && error.code === 'approval-waiting') {
-      context.reason = error.message;
+      context.explain(error.message);
       throw run.approvals.abandonedWait() ?? suspensionOf(error);
     }
     if (error instanceof KeyferryError && error.scope !== 'run') {
-      context.reason = `${step.target} ${step.action}: ${error.message}`;
+      context.explain(`${step.target} ${step.action}: ${error.message}`);
       return 'settled.ambiguous';
     }
     throw error instanceof KeyferryError ? suspensionOf(error) : error;
@@ -163,7 +146,7 @@ const isContested = (
   { playbook }: RunContext,
   step: Step,
   { doubt, scope }: SequenceContext,
-  { expectation }: NonNullable<SequenceContext['openCall']>,
+  { expectation }: OpenCall,
 ): boolean => doubt !== null && scope === 'each' && expectation?.kind !== 'marker' && isKept(step, playbook);
 
 /** The journal then does not say that this run created the object, so neither a failure nor a rollback deletes it. */

@@ -1,12 +1,11 @@
 /** Keeps the results of steps, in the journal and for later steps. */
-import { type ActionSpec, arrivalOf, isUndoable } from '../../device/action-spec.ts';
+import type { ActionSpec } from '../../device/action-spec.ts';
 import type { ActionResult, Outputs, Violation } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { CallId } from '../../journal/entry.ts';
 import { isKeyRef } from '../../keys/key-record.ts';
 import { adoptOutputs } from '../../plan/sources.ts';
 import type { Step } from '../../playbook/model.ts';
-import { recordProof } from '../checks/comparison.ts';
 import { suspensionOf } from '../run/run.machine.ts';
 import type { RunContext } from '../run/run-context.ts';
 import type { SequenceEvent } from './sequence.machine.ts';
@@ -62,19 +61,15 @@ export function recordResult(
   violations: readonly (Violation | KeyferryError)[],
   isOwn = true,
 ): Extract<SequenceEvent, 'step.done' | 'step.failed'> {
-  context.steps[step.id] = outputs;
-  context.finishedSteps.add(step.id);
-  if (isUndoable(step.spec)) (isOwn ? context.createdObjects : context.existingObjects).push({ step, outputs });
-  const arrival = arrivalOf(step.spec);
-  const key = arrival === null ? null : outputs[arrival.key];
-  if (isKeyRef(key)) {
-    context.target = { kind: 'key', device: step.target, locator: key.locator };
-    context.isReplaced = step.spec.role?.kind === 'replace';
-  }
+  context.completeStep(step, outputs, isOwn);
   const [first] = violations;
   if (first === undefined) {
     if (step.spec.role?.kind === 'import') {
-      context.verification = { method: String(outputs[step.spec.role.method]), strength: 'strong', result: 'same' };
+      context.recordVerification({
+        method: String(outputs[step.spec.role.method]),
+        strength: 'strong',
+        result: 'same',
+      });
     }
     if (step.spec.role?.kind === 'prove') recordProof(step.spec.role, outputs, context);
     return 'step.done';
@@ -82,8 +77,24 @@ export function recordResult(
   const error =
     first instanceof KeyferryError ? first : violationError(step, violations as readonly Violation[], 'applied');
   if (error.scope === 'run') throw suspensionOf(error);
-  context.failure = error;
+  context.fail(error);
   return 'step.failed';
+}
+
+/**
+ * Stores the result of a `prove` step as the item's verification. Only a strong proof replaces an existing
+ * verification.
+ */
+function recordProof(
+  role: { readonly method: string; readonly strength: string },
+  outputs: Outputs,
+  context: SequenceContext,
+): void {
+  const strength = (['strong', 'weak'] as const).find((known) => known === outputs[role.strength]) ?? 'none';
+  if (strength !== 'strong' && context.verification !== null) return;
+  const result = strength === 'none' ? 'not-compared' : 'same';
+  context.recordVerification({ method: String(outputs[role.method]), strength, result });
+  if (isKeyRef(outputs.key)) context.addFingerprint(outputs.key);
 }
 
 /** Combines several violations into one error. It has the code of the most serious violation. */

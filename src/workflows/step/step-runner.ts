@@ -8,6 +8,7 @@
  * 5. timeout.ts limits the time for the answer. settle-call.ts finds out what happened if none came.
  * 6. `judgeFailure` decides what an error means for the key. retry.ts says when a refused call is repeated.
  */
+
 import type { ErrorCode } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { namedSteps, previewArguments, templateReferences, templateValue } from '../../plan/preview-arguments.ts';
@@ -20,8 +21,9 @@ import { Suspension, suspensionOf } from '../run/run.machine.ts';
 import type { RunContext } from '../run/run-context.ts';
 import { boundDevice, requireDevicesAfter } from '../run/run-devices.ts';
 import { changeDevice } from './device-call.ts';
-import { hasExpired, isFromOldValues, lacksInput, objectToReplace, renew, ValueChain } from './expiring-values.ts';
-import { attemptOf, attemptsOf, scheduleRetry } from './retry.ts';
+import type { EarlierCall } from './earlier-calls.ts';
+import { hasExpired, ValueChain } from './expiring-values.ts';
+import { attemptsOf } from './retry.ts';
 import {
   type Effect,
   effectOf,
@@ -32,8 +34,8 @@ import {
   sequenceStates,
   type Verdict,
 } from './sequence.machine.ts';
-import type { SequenceContext } from './sequence-context.ts';
-import { settleCall, settleFirst } from './settle-call.ts';
+import type { OpenCall, SequenceContext } from './sequence-context.ts';
+import { settleCall } from './settle-call.ts';
 import { recordResult, violationError } from './step-result.ts';
 import { withTimeout } from './timeout.ts';
 
@@ -87,19 +89,19 @@ export class Sequence {
 }
 
 async function runStep(run: RunContext, step: Step, context: SequenceContext): Promise<SequenceEvent> {
-  if (context.finishedSteps.has(step.id) || context.unneededSteps.has(step.id)) return 'step.done';
+  if (!context.isToRun(step)) return 'step.done';
   const earlierCall = context.earlierCalls.get(step.id);
   if (earlierCall?.state === 'applied') {
-    context.earlierCalls.delete(step.id);
+    context.forgetEarlierCall(step);
     const { outputs, violation } = earlierCall;
     const event = recordResult(step, context, outputs, violation === null ? [] : [violation]);
-    if (event !== 'step.done' || !isFromOldValues(step, context)) return event;
+    if (event !== 'step.done' || !context.isFromOldValues(step)) return event;
   }
   const openCall = earlierCall?.state === 'open' ? earlierCall : null;
   const { values } = context;
-  if (lacksInput(step, context)) {
+  if (context.lacksInput(step)) {
     if (openCall !== null) return settleFirst(context, openCall, previewArguments(step, values));
-    if (renew(step, context)) return 'step.renew';
+    if (context.renewInputs(step)) return 'step.renew';
   }
   if (missingSteps(step, context.steps).length > 0) return 'step.done';
   if (step.when !== null && step.when.evaluate(values) !== true) return 'step.done';
@@ -116,14 +118,14 @@ async function runStep(run: RunContext, step: Step, context: SequenceContext): P
     const args: Record<string, unknown> = {};
     for (const [name, template] of Object.entries(step.with)) args[name] = templateValue(template, values);
     if (openCall !== null) return settleFirst(context, openCall, args);
-    const oldObject = objectToReplace(step, context);
+    const oldObject = context.objectToReplace(step);
     if (oldObject !== undefined) await deleteCreatedObject(run, oldObject, context);
     if (step.spec.role?.kind === 'compare')
       return recordResult(step, context, await sameKey(run, step, args, context), []);
     const bound = boundDevice(run.targets, step.target);
     await run.limiter.acquire(step.spec, bound.description);
     if (run.stop.isInterrupted) throw new Suspension('stopped', null);
-    if (hasExpired(args, run.clock.now()) && renew(step, context)) return 'step.renew';
+    if (hasExpired(args, run.clock.now()) && context.renewInputs(step)) return 'step.renew';
     if (step.spec.effect !== 'read')
       return await changeDevice(run, step, context, { args, passage: await passGate(run, step, context, args) });
     const reading = bound.device.perform({ action: step.action, args, salt: run.salt });
@@ -135,6 +137,16 @@ async function runStep(run: RunContext, step: Step, context: SequenceContext): P
   }
 }
 
+/** The device is asked about a call that an earlier process began before anything else happens. */
+function settleFirst(
+  context: SequenceContext,
+  earlierCall: Extract<EarlierCall, { state: 'open' }>,
+  args: OpenCall['args'],
+): SequenceEvent {
+  context.inheritCall(earlierCall, args);
+  return 'step.unknown';
+}
+
 async function judgeFailure(
   run: RunContext,
   step: Step,
@@ -143,20 +155,20 @@ async function judgeFailure(
 ): Promise<SequenceEvent> {
   if (!(error instanceof KeyferryError)) throw error;
   if (error.scope === 'run') throw suspensionOf(error);
-  if (EXPIRED_INPUT.has(error.code) && renew(step, context)) return 'step.renew';
+  if (EXPIRED_INPUT.has(error.code) && context.renewInputs(step)) return 'step.renew';
   const limit = error.scope === 'transient' ? attemptsOf(step) : 1;
-  if (attemptOf(step, context) < limit) {
-    scheduleRetry(run, step, context, false);
+  if (context.attemptOf(step) < limit) {
+    context.scheduleRetry(step, run.clock.random());
     return 'step.retry';
   }
   await requireDevicesAfter(error, run);
   if (step.spec.role?.kind === 'check' && step.otherwise === 'skip') {
-    context.reason = error.message;
+    context.explain(error.message);
     return 'step.skip';
   }
   const isCleanUp = step.block === 'after-each' || step.block === 'finally';
   if (!isCleanUp) {
-    context.failure = error;
+    context.fail(error);
     return 'step.failed';
   }
   // In clean-up steps, an object that no longer exists counts as deleted.

@@ -1,0 +1,53 @@
+/** Creates the context in which the steps for one item of the plan run, and reads its source key. */
+
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts';
+import type { KeyRecord } from '../../keys/key-record.ts';
+import { itemScope, keyRefOf, keyScope } from '../../plan/sources.ts';
+import type { PlanItem } from '../../plan-model/model.ts';
+import type { Playbook, Scope } from '../../playbook/model.ts';
+import type { RunContext } from '../run/run-context.ts';
+import { boundDevice } from '../run/run-devices.ts';
+import { patiently } from './retry.ts';
+import { type ContextSeed, SequenceContext, type SourceKey } from './sequence-context.ts';
+
+/** `prepared`: the outputs of the `prepare` block. */
+export function itemContext(
+  run: RunContext,
+  planned: PlanItem,
+  { prepared, ...seed }: Omit<ContextSeed, 'scope' | 'item' | 'values'> & { readonly prepared: Scope['steps'] },
+): SequenceContext {
+  const { index, source } = planned;
+  const subject =
+    source.kind === 'key' ? { key: keyScope(source.record, sourceRole(run.playbook)) } : { item: itemScope(source) };
+  return new SequenceContext({
+    scope: 'each',
+    item: index,
+    planned,
+    values: { inputs: run.inputs, steps: prepared, ...subject },
+    ...seed,
+  });
+}
+
+/** Returns the role of the device that the items come from. */
+export const sourceRole = ({ over }: Playbook): string => (over?.kind === 'keys' ? over.from : '');
+
+/**
+ * Reads the fingerprint of the source key now. Rejects with `key-stale` if the key has changed since the plan was made.
+ * At that point, nothing has been done with the key. If the run itself has switched off the use that computed the
+ * planned fingerprint, only the name of the key is compared.
+ */
+export async function readSource(run: RunContext, record: KeyRecord): Promise<SourceKey> {
+  const role = sourceRole(run.playbook);
+  const { device, settings } = boundDevice(run.devices, role);
+  const ref = keyRefOf(record, role);
+  const planned = record.locator.fingerprint;
+  const methods = planned === null ? FINGERPRINT_METHODS : [planned.method];
+  const fingerprint = await patiently(run.clock, () => device.fingerprint({ key: ref, salt: run.salt, methods }));
+  const isRetired = fingerprint === null && run.playbook.each.some(({ spec }) => spec.role?.kind === 'retire');
+  if (planned !== null && !isRetired && !sameFingerprint(planned, fingerprint)) {
+    const message = `the key "${record.label}" on ${settings.name} has different key material than when the plan was made`;
+    throw new KeyferryError('key-stale', message, { device: settings.name });
+  }
+  return { ref, fingerprint };
+}
