@@ -2,10 +2,12 @@
  * The engine in a process of its own, as a command runs it: plan, journal with fsync, run, verification of every key.
  * Is forked with one EngineRequest in its arguments, sends one EngineMessage and ends.
  */
+
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { limitHeapGrowth } from '../src/cli/heap-growth.ts';
 import { openRunStore } from '../src/journal/run-store.ts';
+import { Ledger } from '../src/ledger/ledger.ts';
 import { makePlan } from '../src/plan/make-plan.ts';
 import { usableMechanisms } from '../src/plan/routes.ts';
 import { resolveInputs } from '../src/playbook/inputs.ts';
@@ -78,6 +80,7 @@ async function measure(request: EngineRequest): Promise<EngineReply> {
     devices,
     secretInputs: {},
     inputs,
+    ledger: new Ledger(),
     concurrency: null,
     plan,
     playbook,

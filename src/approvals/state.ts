@@ -1,8 +1,8 @@
 /**
  * The state of approvals: which steps wait for signatures, who has signed, and whether a step may begin. It is
  * computed from the run's journal. Each time it is computed, all signatures are verified again with the keys that the
- * plan pins. So nobody can fake an approval by changing the journal. src/workflows/run/approval-gate.ts makes a run
- * wait for its approvals.
+ * plan pins. So nobody can fake an approval by changing the journal. src/workflows/calls/approval-gate.ts makes a
+ * run wait for its approvals.
  */
 import { assign, getInitialSnapshot, setup, transition } from 'xstate';
 import type { Entry } from '../journal/entry.ts';

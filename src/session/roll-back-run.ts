@@ -3,7 +3,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import { nounOf, type Work } from '../plan-model/work.ts';
 import type { RollbackDocument } from '../report/documents.ts';
-import type { RollbackItem } from '../workflows/cleanup/rollback.ts';
+import type { RollbackItem } from '../workflows/cleanup/rollback-judgement.ts';
 import type { RunResult } from '../workflows/engine.ts';
 import { previewRollback, resumeRun } from '../workflows/engine.ts';
 import { type Caller, type SessionOptions, withProgress } from './caller.ts';

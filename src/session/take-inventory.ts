@@ -4,8 +4,8 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { viewOf } from '../ledger/entry.ts';
 import { type RecordLine, writeRecord } from '../ledger/records.ts';
 import type { PlanHead } from '../plan-model/model.ts';
+import { patiently } from '../workflows/calls/retry.ts';
 import { systemClock } from '../workflows/clock.ts';
-import { patiently } from '../workflows/step/retry.ts';
 import type { BoundPlaybook } from './bound-playbook.ts';
 
 /** Does nothing for a plan that has read no device. */

@@ -1,130 +1,21 @@
-/** The interface between a run and its caller: how to start, resume, watch and interrupt a run, and what it returns. */
-import type { BoundDevice } from '../device/adapter.ts';
+/** The entry to the engine: starts a run, or continues one. */
+
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { RunEnding } from '../journal/entry.ts';
-import type { Counts, Journal, SkippedBy, StoredItem } from '../journal/journal.ts';
-import type { OwnedRun, RunStore } from '../journal/owned-run.ts';
-import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
-import type { Ledger } from '../ledger/ledger.ts';
+import type { Journal } from '../journal/journal.ts';
+import type { OwnedRun } from '../journal/owned-run.ts';
 import { type ArrivedCopy, checkPlanDevices } from '../plan/compare-inventory.ts';
-import type { Plan, PlanHead, PlanItem } from '../plan-model/model.ts';
-import type { Playbook } from '../playbook/model.ts';
+import type { Plan, PlanHead } from '../plan-model/model.ts';
 import { removeLateObjects } from './cleanup/late-calls.ts';
-import { type LaterCopies, planRollback, type RollbackItem, recordRollback } from './cleanup/rollback.ts';
-import type { CallClock } from './clock.ts';
+import { planRollback, recordRollback } from './cleanup/rollback.ts';
+import type { RollbackItem } from './cleanup/rollback-judgement.ts';
 import { type LastPhase, lastPhase } from './run/last-phase.ts';
 import { ENDING_EVENTS } from './run/run.machine.ts';
 import { RunContext } from './run/run-context.ts';
+import type { RunHandle, RunObserver, RunOptions, RunResult } from './run/run-interface.ts';
 import { RunOwner } from './run/run-owner.ts';
 
-export type RunState =
-  | 'planned'
-  | 'preparing'
-  | 'proving'
-  | 'moving'
-  | 'finishing'
-  | 'done'
-  | 'failed'
-  | 'paused'
-  | 'waiting'
-  | 'cancelled'
-  | 'rolling-back'
-  | 'rolled-back';
-
-export interface Leftover {
-  readonly device: string;
-  /** Describes the object so that an operator can find it: class, type, label, id. */
-  readonly object: string;
-  readonly reason: string;
-}
-
-export interface Progress {
-  readonly state: RunState;
-  /** Says what the run does with its items, for example "Moving keys". It is shown in the state `moving`. */
-  readonly work: string;
-  readonly counts: Counts;
-  /**
-   * For runs that re-encrypt large files: how many bytes of the files are done. `rate` and `etaSeconds` then come from
-   * bytes, not from items.
-   */
-  readonly bytes?: Readonly<Record<'done' | 'total', number>>;
-  /** Finished items or bytes per second in a sliding window. null until there is enough to measure. */
-  readonly rate: number | null;
-  readonly etaSeconds: number | null;
-  /**
-   * Items that wait because a device may show the result of a call late. `seconds`: the longest time until they go on.
-   */
-  readonly waiting?: { readonly items: number; readonly device: string; readonly seconds: number };
-}
-
-export interface RunObserver {
-  progress(progress: Progress): void;
-  /** Shows one line of text: a phase began, a check passed, an item needs attention. */
-  notice(text: string): void;
-}
-
-export interface RunResult {
-  readonly run: string;
-  readonly state: RunState;
-  readonly counts: Counts;
-  readonly skippedBy: SkippedBy;
-  /** The first keys that the run left out although its playbook asks for all keys. */
-  readonly missed?: readonly StoredItem[];
-  /** The steps and the playbook of the plan. They decide which words people see. */
-  readonly plan: Pick<PlanHead, 'each'> & Partial<Pick<PlanHead, 'document'>>;
-  readonly seconds: number;
-  readonly leftovers: readonly Leftover[];
-  /** Why the run is not done, or null if it is. */
-  readonly error: KeyferryError | null;
-  readonly exitCode: number;
-}
-
-export interface RunOptions {
-  readonly playbook: Playbook;
-  readonly store: RunStore;
-  readonly version: string;
-  readonly observer: RunObserver;
-  /** Maps roles in the playbook to open devices. */
-  readonly devices: ReadonlyMap<string, BoundDevice>;
-  /** Values of `secret` inputs, by name. They are never written to the journal. */
-  readonly secretInputs: Readonly<Record<string, unknown>>;
-  /** Values of all other inputs. On resume they come from the plan in the journal. */
-  readonly inputs: Readonly<Record<string, unknown>>;
-  /** The devices file, as a path from the home folder. The journal records it. */
-  readonly devicesFile?: string;
-  /** The value of `--concurrency`. null: the playbook decides. */
-  readonly concurrency: number | null;
-  /** True with `--wait`: the run waits for missing approvals. By default it ends with `approval-waiting`. */
-  readonly wait?: boolean;
-  /**
-   * True in a worker. If it has to stop, another machine continues the run. By default, the run then waits for
-   * `keyferry resume`.
-   */
-  readonly isWorker?: boolean;
-  /** Default: the system clock. */
-  readonly clock?: CallClock;
-  /** What earlier runs have done. Default: nothing. */
-  readonly ledger?: Ledger;
-  readonly openFolders?: OpenFolders;
-  /** Only for a rollback. It keeps these keys. */
-  readonly laterCopies?: LaterCopies;
-  /** Only for a new rollback: the reason with which the operator overrides the gate. */
-  readonly override?: string | undefined;
-  /**
-   * True if another run has worked on this item since the run began. Asked only if a process ended while it worked on
-   * the item.
-   */
-  readonly isTaken?: (item: PlanItem) => Promise<boolean>;
-}
-
-export interface RunHandle {
-  readonly run: string;
-  readonly result: Promise<RunResult>;
-  /** For the first Ctrl-C or SIGTERM: calls in flight finish, nothing new starts, and the exit code is 130. */
-  interrupt(): void;
-  /** For the second Ctrl-C: stops at once. On resume, keyferry asks the devices about the calls that were in flight. */
-  abort(): void;
-}
+export type { Progress, RunHandle, RunObserver, RunResult } from './run/run-interface.ts';
 
 export interface StartOptions extends RunOptions {
   /** The id of the run. Default: a new one. */
@@ -151,6 +42,8 @@ export interface ResumeOptions extends RunOptions {
   readonly mode: 'resume' | 'retry' | 'cancel' | 'rollback';
   /** Only for the mode `rollback`: plan indexes of the keys that the operator agreed to. */
   readonly rollback?: readonly number[];
+  /** Only for a new rollback: the reason with which the operator overrides the gate. */
+  readonly override?: string | undefined;
 }
 
 /** Starts a new run of a plan. The journal is created before any device is changed. */
@@ -233,6 +126,7 @@ export async function previewRollback(
   requireEnd(owned.journal, last);
   return planRollback(
     new RunContext({ ...options, observer: SILENT }, owned, { generation: last.generation, isResumed: true }),
+    options.override,
   );
 }
 

@@ -13,6 +13,7 @@ import type { BoundDevice } from '../../src/device/adapter.ts';
 import { openRunStore } from '../../src/journal/run-store.ts';
 import type { OnWrite } from '../../src/journal/sqlite/journal-writer.ts';
 import type { Secret } from '../../src/keys/secret.ts';
+import { Ledger } from '../../src/ledger/ledger.ts';
 import { makePlan } from '../../src/plan/make-plan.ts';
 import { pinnedDocument } from '../../src/plan-model/digest.ts';
 import type { Json, Playbook } from '../../src/playbook/model.ts';
@@ -143,6 +144,7 @@ export class ClusterSite {
       devices,
       secretInputs: secrets,
       inputs: known,
+      ledger: new Ledger(),
       concurrency: null,
       wait: false,
     };

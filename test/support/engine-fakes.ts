@@ -1,7 +1,3 @@
-/**
- * Tests of the engine's rules use this source and target in memory. They do what they are asked, unless a test changes
- * that.
- */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,6 +9,7 @@ import { openRunStore } from '../../src/journal/run-store.ts';
 import type { JournalTuning } from '../../src/journal/sqlite/journal-writer.ts';
 import { openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
 import { isKeyRef, type KeyRef, labelText, locatorName } from '../../src/keys/key-record.ts';
+import { Ledger } from '../../src/ledger/ledger.ts';
 import { makePlan } from '../../src/plan/make-plan.ts';
 import type { Plan } from '../../src/plan-model/model.ts';
 import type { Playbook, Step } from '../../src/playbook/model.ts';
@@ -183,6 +180,7 @@ export function fakeSite(
     version: '0.0.0',
     observer: given.observer ?? NOBODY,
     devices,
+    ledger: new Ledger(),
     secretInputs: {},
     inputs: { bits: 2048 },
     concurrency: given.concurrency ?? null,

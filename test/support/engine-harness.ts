@@ -1,4 +1,5 @@
 /** Plans, runs and resumes the main playbook between the devices of a test site, without the command line. */
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { StoredEntry } from '../../src/journal/journal.ts';
@@ -6,13 +7,14 @@ import { openRunStore } from '../../src/journal/run-store.ts';
 import type { JournalTuning } from '../../src/journal/sqlite/journal-writer.ts';
 import { openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
 import type { Secret } from '../../src/keys/secret.ts';
+import { Ledger } from '../../src/ledger/ledger.ts';
 import { makePlan } from '../../src/plan/make-plan.ts';
 import { pinnedDocument } from '../../src/plan-model/digest.ts';
 import type { Plan, PlanHead } from '../../src/plan-model/model.ts';
 import { resolveInputs } from '../../src/playbook/inputs.ts';
 import type { Json, Playbook } from '../../src/playbook/model.ts';
 import { parsePlaybook, parsePlaybookDocument } from '../../src/playbook/parse-playbook.ts';
-import type { RollbackItem } from '../../src/workflows/cleanup/rollback.ts';
+import type { RollbackItem } from '../../src/workflows/cleanup/rollback-judgement.ts';
 import type { CallClock } from '../../src/workflows/clock.ts';
 import {
   previewRollback,
@@ -163,6 +165,7 @@ async function environment(site: Site, playbook: Playbook, devices: OpenedDevice
     devices: devices.bound,
     secretInputs: options.secretInputs ?? {},
     inputs: options.inputs ?? (await inputsOf(playbook)),
+    ledger: new Ledger(),
     concurrency: null,
     wait: options.wait ?? false,
     ...(options.clock === undefined ? {} : { clock: options.clock }),

@@ -287,12 +287,19 @@ function layerProblem(path: string, layer: string, target: string): string | nul
     return 'the registry takes each adapter by its adapter.ts';
   if (layer === 'adapter-registry' && other === 'simulators' && !target.endsWith('/driver.ts'))
     return 'the registry takes each simulator by its driver.ts';
+  if (layer === 'workflows' && other === 'workflows' && engineLevel(target) > engineLevel(path))
+    return 'a lower part of the engine declares an interface for what it needs, and knows no part above it';
   if (layer === other) return null;
   const rule = LAYERS[layer];
   return rule?.may.includes(other) === true
     ? null
     : `${layer} may not import ${other}, because ${rule?.reason ?? 'it is no layer'}`;
 }
+
+/** The parts of src/workflows, from the bottom to the top. */
+const ENGINE_PARTS = ['clock.ts', 'calls', 'step', 'checks', 'cleanup', 'run', 'engine.ts'];
+
+const engineLevel = (path: string): number => ENGINE_PARTS.indexOf(path.split('/')[2] ?? '');
 
 const adapterFolder = (path: string): string => path.split('/').slice(0, 3).join('/');
 
@@ -316,8 +323,8 @@ export function checkPackageHomes(files: SourceFiles): Finding[] {
   return findings;
 }
 
-/** The parts of these folders share the types of one context: the run, and the token. */
-const SHARING_TYPES = ['src/workflows/', 'src/adapters/pkcs11/'];
+/** The parts of these folders share the types of one context: the token. */
+const SHARING_TYPES = ['src/adapters/pkcs11/'];
 
 const neighbourhood = (path: string): string =>
   SHARING_TYPES.find((each) => path.startsWith(each)) ?? posix.dirname(path);

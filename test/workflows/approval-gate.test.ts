@@ -1,6 +1,7 @@
 /**
  * Tests the approval gate with a real journal, a clock that the test controls, and signatures from the openssl program.
  */
+
 import { afterAll, describe, expect, test } from 'vitest';
 import { currentApprovals, readApprovals } from '../../src/approvals/state.ts';
 import { statementText } from '../../src/approvals/statement.ts';
@@ -9,10 +10,9 @@ import type { Entry } from '../../src/journal/entry.ts';
 import type { Journal } from '../../src/journal/journal.ts';
 import { createJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
 import type { Block, Step } from '../../src/playbook/model.ts';
-import { ApprovalGate, type GateKeeper } from '../../src/workflows/run/approval-gate.ts';
-import { Suspension } from '../../src/workflows/run/run.machine.ts';
-import type { RunContext } from '../../src/workflows/run/run-context.ts';
-import { StopSwitch } from '../../src/workflows/run/stop-switch.ts';
+import { ApprovalGate, type ApprovalRun, type GateKeeper } from '../../src/workflows/calls/approval-gate.ts';
+import { StopSwitch } from '../../src/workflows/calls/stop-switch.ts';
+import { Suspension } from '../../src/workflows/calls/suspension.ts';
 
 import { type Person, people } from '../support/approval-people.ts';
 import { aHead, planItems } from '../support/journal-fixtures.ts';
@@ -47,7 +47,7 @@ async function aGate(options: { readonly isPatient?: boolean; readonly keeper?: 
   const open = (isPatient = options.isPatient ?? false): ApprovalGate => {
     const observer = { progress: () => undefined, notice: (text: string) => notices.push(text) };
     const gate = new ApprovalGate(
-      { journal, generation: 1, clock, stop, observer } as unknown as RunContext,
+      { journal, generation: 1, clock, stop, observer } as unknown as ApprovalRun,
       isPatient,
     );
     gate.keep({

@@ -2,12 +2,12 @@
 import { describe, expect, it } from 'vitest';
 import { createJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
 import type { PlanItem } from '../../src/plan-model/model.ts';
+import { ItemWaits } from '../../src/workflows/calls/item-waits.ts';
+import { StopSwitch } from '../../src/workflows/calls/stop-switch.ts';
 import { systemClock } from '../../src/workflows/clock.ts';
-import { ItemWaits } from '../../src/workflows/run/item-waits.ts';
 import type { MoveItem } from '../../src/workflows/run/move-item.ts';
 import { Mover } from '../../src/workflows/run/mover.ts';
 import type { RunContext } from '../../src/workflows/run/run-context.ts';
-import { StopSwitch } from '../../src/workflows/run/stop-switch.ts';
 import { routePlaybook } from '../support/engine-fakes.ts';
 import { A_RUN, aHead, anItem, planItem } from '../support/journal-fixtures.ts';
 import { aFolder } from '../support/journal-folder.ts';

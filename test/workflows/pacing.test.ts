@@ -3,10 +3,10 @@ import { describe, expect, it } from 'vitest';
 import type { ActionSpec } from '../../src/device/action-spec.ts';
 import type { DeviceDescription } from '../../src/device/adapter.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
+import { RateLimiter } from '../../src/workflows/calls/quotas.ts';
+import { backoffMs, patiently, TRANSIENT_ATTEMPTS } from '../../src/workflows/calls/retry.ts';
 import type { CallClock } from '../../src/workflows/clock.ts';
 import { FileBytes, SlidingRate } from '../../src/workflows/run/work-rate.ts';
-import { RateLimiter } from '../../src/workflows/step/quotas.ts';
-import { backoffMs, patiently, TRANSIENT_ATTEMPTS } from '../../src/workflows/step/retry.ts';
 
 /** A clock that records each sleep and ends it at once. */
 function aClock(): CallClock & { readonly slept: number[]; advance(ms: number): void } {

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { ErrorCode } from '../../src/errors/codes.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
-import type { RunState } from '../../src/workflows/engine.ts';
+import type { RunState } from '../../src/workflows/run/run.machine.ts';
 import type { RunContext } from '../../src/workflows/run/run-context.ts';
 import { resultOf } from '../../src/workflows/run/run-result.ts';
 import { anItem } from '../support/journal-fixtures.ts';

@@ -1,4 +1,5 @@
 /** Tests which keys are compared before the first key is wrapped, and which results the journal records. */
+
 import { describe, expect, it } from 'vitest';
 import type { BoundDevice } from '../../src/device/adapter.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
@@ -6,9 +7,8 @@ import type { Entry } from '../../src/journal/entry.ts';
 import type { Journal } from '../../src/journal/journal.ts';
 import type { KeyRef } from '../../src/keys/key-record.ts';
 import type { Playbook } from '../../src/playbook/model.ts';
-import { guardWrappingKeys } from '../../src/workflows/checks/wrapping-guard.ts';
+import { type GuardedRun, guardWrappingKeys } from '../../src/workflows/checks/wrapping-guard.ts';
 import { systemClock } from '../../src/workflows/clock.ts';
-import type { RunContext } from '../../src/workflows/run/run-context.ts';
 import { routePlaybook } from '../support/engine-fakes.ts';
 import { type FakeKey, fakeDevice, fakeRecord } from '../support/fake-device.ts';
 import { SALT } from '../support/plan-making.ts';
@@ -58,7 +58,7 @@ async function guard(given: Guarded): Promise<{ readonly checks: Entry[]; readon
     devices,
     salt: SALT,
     clock: { ...systemClock(), sleep: async () => undefined },
-  } as unknown as RunContext;
+  } as unknown as GuardedRun;
   const error = await guardWrappingKeys(run, steps).then(
     () => null,
     (reason: unknown) => reason,

@@ -5,6 +5,7 @@
  * deleted before the next one is generated. In a run that retires keys, the usage of the canary is switched off and on
  * again, because a device may refuse either.
  */
+
 import type { Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { CANARY_ITEM } from '../../journal/entry.ts';
@@ -12,18 +13,24 @@ import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
 import { keyScope } from '../../plan/sources.ts';
 import { canaryName, canaryStep } from '../../playbook/canary-kinds.ts';
 import type { Step } from '../../playbook/model.ts';
-import { undoSteps } from '../cleanup/cancel.ts';
-import { undo } from '../cleanup/undo.ts';
-import { Suspension } from '../run/run.machine.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { boundDevice } from '../run/run-devices.ts';
-import { type EarlierCall, readEarlierCalls } from '../step/earlier-calls.ts';
-import { readSource, sourceRole } from '../step/item-context.ts';
+import { patiently } from '../calls/retry.ts';
+import { boundDevice } from '../calls/run-devices.ts';
+import { Suspension } from '../calls/suspension.ts';
+import { type EarlierCall, type HistoryRun, readEarlierCalls } from '../step/earlier-calls.ts';
+import { type ItemRun, readSource, sourceRole } from '../step/item-context.ts';
 import { recallSteps } from '../step/recall-steps.ts';
-import { patiently } from '../step/retry.ts';
 import type { Verdict } from '../step/sequence.machine.ts';
 import { SequenceContext } from '../step/sequence-context.ts';
-import { Sequence } from '../step/step-runner.ts';
+import { Sequence, type StepRun, undoSteps } from '../step/step-runner.ts';
+import { undo } from '../step/undo.ts';
+
+type CanaryRun = StepRun &
+  ItemRun &
+  HistoryRun & {
+    readonly ownObjects: {
+      forgetDeleted(earlierCalls: Map<string, EarlierCall>, steps: readonly Step[], root: Step): Promise<void>;
+    };
+  };
 
 /** The check that says that all canaries have passed, or that one has failed. */
 const CHECK = 'canary';
@@ -47,7 +54,7 @@ type Prepared = Readonly<Record<string, Outputs>>;
 /** `untested`: why the canary did not take the way of the real keys. */
 type Result = Pick<SequenceContext, 'verification'> | { readonly untested: string };
 
-export async function sendCanary(run: RunContext, prepared: Prepared): Promise<void> {
+export async function sendCanary(run: CanaryRun, prepared: Prepared): Promise<void> {
   const { canaries, afterSeq } = remainingCanaries(run);
   for (const [index, canary] of canaries.entries()) {
     const { step, kind } = canary;
@@ -63,12 +70,11 @@ export async function sendCanary(run: RunContext, prepared: Prepared): Promise<v
   }
 }
 
-const isRetiring = ({ playbook }: RunContext): boolean =>
-  playbook.each.some(({ spec }) => spec.role?.kind === 'retire');
+const isRetiring = ({ playbook }: CanaryRun): boolean => playbook.each.some(({ spec }) => spec.role?.kind === 'retire');
 
 const nameOf = ({ kind }: Canary): string => (kind === null ? 'throw-away key' : `throw-away ${kind} key`);
 
-function inWords(run: RunContext, canary: Canary, result: Result): string {
+function inWords(run: CanaryRun, canary: Canary, result: Result): string {
   if ('untested' in result) return `${canary.kind} keys move without a test: ${result.untested}`;
   return isRetiring(run)
     ? 'the usage of a throw-away key was switched off and on again, and the key was deleted'
@@ -76,7 +82,7 @@ function inWords(run: RunContext, canary: Canary, result: Result): string {
 }
 
 async function send(
-  run: RunContext,
+  run: CanaryRun,
   canary: Canary,
   prepared: Prepared,
   earlierCalls: Map<string, EarlierCall>,
@@ -135,7 +141,7 @@ function createdKey({ steps }: SequenceContext, { id }: Step): KeyRef | null {
  * An earlier process may have switched off the usage of its canary. What the canary could do before is then no longer
  * known, so it cannot show the way back. The run generates another one.
  */
-async function deleteCanary(run: RunContext, creation: SequenceContext): Promise<void> {
+async function deleteCanary(run: CanaryRun, creation: SequenceContext): Promise<void> {
   const { canary } = run.playbook;
   if (canary === null) return;
   await recallSteps(run, [canary], creation);
@@ -144,7 +150,7 @@ async function deleteCanary(run: RunContext, creation: SequenceContext): Promise
 }
 
 /** When the run is cancelled: deletes the canary of an earlier process on both sides. */
-export async function removeCanary(run: RunContext, prepared: Prepared): Promise<void> {
+export async function removeCanary(run: CanaryRun, prepared: Prepared): Promise<void> {
   const { canaries, afterSeq } = remainingCanaries(run);
   const step = canaries[0]?.step;
   if (step === undefined) return;
@@ -167,7 +173,7 @@ export async function removeCanary(run: RunContext, prepared: Prepared): Promise
   }
 }
 
-const historyOf = (run: RunContext, canary: Step, afterSeq: number): Promise<Map<string, EarlierCall>> =>
+const historyOf = (run: CanaryRun, canary: Step, afterSeq: number): Promise<Map<string, EarlierCall>> =>
   readEarlierCalls(run, {
     item: CANARY_ITEM,
     afterSeq,
@@ -176,14 +182,14 @@ const historyOf = (run: RunContext, canary: Step, afterSeq: number): Promise<Map
   });
 
 const creationContext = (
-  { inputs }: RunContext,
+  { inputs }: CanaryRun,
   steps: Prepared,
   earlierCalls: Map<string, EarlierCall>,
 ): SequenceContext =>
   new SequenceContext({ scope: 'canary', item: CANARY_ITEM, values: { inputs, steps }, earlierCalls });
 
 async function transferContext(
-  run: RunContext,
+  run: CanaryRun,
   key: KeyRef,
   prepared: Prepared,
   earlierCalls: Map<string, EarlierCall>,
@@ -200,7 +206,7 @@ async function transferContext(
 }
 
 /** Returns the canaries that have not passed in this generation, in the order of the plan. */
-function remainingCanaries({ playbook, plan, journal, generation }: RunContext): Remaining {
+function remainingCanaries({ playbook, plan, journal, generation }: CanaryRun): Remaining {
   let afterSeq = -1;
   if (playbook.canary === null) return { canaries: [], afterSeq };
   const canaries: Canary[] = [{ step: playbook.canary, kind: null }];
@@ -220,7 +226,7 @@ function remainingCanaries({ playbook, plan, journal, generation }: RunContext):
 }
 
 async function recordFailure(
-  run: RunContext,
+  run: CanaryRun,
   canary: Canary,
   { failure, reason }: Pick<SequenceContext, 'failure' | 'reason'>,
 ): Promise<Suspension> {

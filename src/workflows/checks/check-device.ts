@@ -19,9 +19,9 @@ import { objectName } from '../../ledger/record-facts.ts';
 import type { CheckResult, ListedObject, RecordHead } from '../../ledger/records.ts';
 import { compareLocators } from '../../plan/sources.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
+import { allOf } from '../calls/all-of.ts';
+import { patiently } from '../calls/retry.ts';
 import { type CallClock, systemClock } from '../clock.ts';
-import { allOf } from '../step/all-of.ts';
-import { patiently } from '../step/retry.ts';
 
 export interface CheckOptions {
   readonly old: BoundDevice;

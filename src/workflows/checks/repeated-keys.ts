@@ -10,15 +10,17 @@ import { isSameMaterial, type Locator, locatorName } from '../../keys/key-record
 import { addTo, groupBy } from '../../lists-by-key.ts';
 import { arrivalDevices } from '../../plan/routes.ts';
 import type { Step } from '../../playbook/model.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { patiently } from '../step/retry.ts';
+import { patiently } from '../calls/retry.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
+
+export type SearchingRun = Pick<RunBasis, 'journal' | 'playbook' | 'devices' | 'salt' | 'clock' | 'observer'>;
 
 /**
  * Reports keys that exist twice on the target. This happens when two runs move the same key at the same time: each run
  * sees that the target does not have the key, and creates it. The run that ends last finds both copies. For the other
  * run, `keyferry verify` finds them.
  */
-export async function reportRepeatedKeys(run: RunContext): Promise<void> {
+export async function reportRepeatedKeys(run: SearchingRun): Promise<void> {
   for await (const { item, error } of repeatedArrivals(run)) {
     if (item.state === 'needs-attention') continue;
     await run.journal.append({
@@ -39,12 +41,8 @@ interface RepeatedArrival {
   readonly error: KeyferryError;
 }
 
-type Search = Pick<RunContext, 'journal' | 'playbook' | 'devices' | 'salt' | 'clock'> & {
-  readonly observer: Pick<RunContext['observer'], 'notice'>;
-};
-
 /** Finds the keys and certificates of a run that exist more than once on their devices. Returns each item once. */
-export async function* repeatedArrivals(run: Search): AsyncIterable<RepeatedArrival> {
+export async function* repeatedArrivals(run: SearchingRun): AsyncIterable<RepeatedArrival> {
   const { playbook, devices } = run;
   const source = playbook.over?.kind === 'keys' ? devices.get(playbook.over.from) : undefined;
   const reported = new Set<number>();
@@ -65,7 +63,7 @@ export async function* repeatedArrivals(run: Search): AsyncIterable<RepeatedArri
 
 const ARRIVED = ['migrated', 'replaced', 'skipped', 'needs-attention'] as const;
 
-async function hasArrivals(run: Search, target: BoundDevice): Promise<boolean> {
+async function hasArrivals(run: SearchingRun, target: BoundDevice): Promise<boolean> {
   for await (const item of run.journal.items(ARRIVED)) if (arrivedKey(item, target) !== null) return true;
   return false;
 }
@@ -80,7 +78,7 @@ const isSuccessor = ({ target }: StoredItem): boolean =>
 
 /** Resolves with nothing if the caller may use keys, but not list them, as an auditor who verifies a run. */
 async function search<Found>(
-  run: Search,
+  run: SearchingRun,
   { settings }: BoundDevice,
   look: () => Promise<readonly Found[]>,
 ): Promise<readonly Found[]> {
@@ -94,7 +92,7 @@ async function search<Found>(
   }
 }
 
-async function* compare(run: Search, target: BoundDevice): AsyncIterable<RepeatedArrival> {
+async function* compare(run: SearchingRun, target: BoundDevice): AsyncIterable<RepeatedArrival> {
   const groups = await search(run, target, () => target.device.repeatedKeys(run.salt));
   if (groups.length === 0) return;
   const byName = (chosen: typeof groups) =>
@@ -125,7 +123,7 @@ async function* compare(run: Search, target: BoundDevice): AsyncIterable<Repeate
 }
 
 /** Finds the certificates of moved key pairs, and those that the run has stored from files. */
-async function* repeatedCertificates(run: Search, target: BoundDevice): AsyncIterable<RepeatedArrival> {
+async function* repeatedCertificates(run: SearchingRun, target: BoundDevice): AsyncIterable<RepeatedArrival> {
   const { device, role } = target;
   const steps = run.playbook.each.filter(
     (step) => step.target === role && step.spec.effect === 'create' && isStoringCertificates(step),
@@ -150,7 +148,7 @@ async function* repeatedCertificates(run: Search, target: BoundDevice): AsyncIte
 const isStoringCertificates = ({ spec }: Step): boolean =>
   Object.values(spec.outputs).every(({ type }) => type !== 'key') && spec.undo !== undefined;
 
-async function hasPairs({ journal }: Search): Promise<boolean> {
+async function hasPairs({ journal }: SearchingRun): Promise<boolean> {
   for await (const { item } of journal.items(ARRIVED))
     if (item.source.kind === 'file' || item.source.record.class === 'private') return true;
   return false;
@@ -164,7 +162,7 @@ function isCopyOf([copy]: readonly Locator[], locator: Locator): boolean {
 }
 
 function repeatedKeyError(
-  { journal }: Search,
+  { journal }: SearchingRun,
   target: BoundDevice,
   item: StoredItem,
   group: readonly Locator[],
@@ -201,7 +199,7 @@ function repeatedSuccessorError(run: string, device: string, count: number): Key
   );
 }
 
-function repeatedCertificateError({ journal }: Search, { settings: { name } }: BoundDevice): KeyferryError {
+function repeatedCertificateError({ journal }: SearchingRun, { settings: { name } }: BoundDevice): KeyferryError {
   const hint = `Delete all copies but one, then run: keyferry retry ${journal.run}`;
   return new KeyferryError(
     'needs-attention',

@@ -1,6 +1,7 @@
 /**
  * Compares all keys of a run with their sources again, for `keyferry verify`, and records the result in the journal.
  */
+
 import type { Fact } from '../../device/action-spec.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
 import { verifyResult } from '../../device/files/reencryption.ts';
@@ -11,6 +12,7 @@ import { type Journal, type StoredItem, targetKeyOf } from '../../journal/journa
 import { FINGERPRINT_METHODS, type Fingerprint, sameFingerprint } from '../../keys/fingerprint.ts';
 import { isOtherKcv, type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../../keys/key-record.ts';
 import type { Witness } from '../../ledger/entry.ts';
+import type { Gate } from '../../ledger/gate/gate.ts';
 import { hasCode, hasMaterial, readIfThere, refOn, saltBytes } from '../../ledger/gate/material.ts';
 import { weaknessOf } from '../../ledger/gate/other-ways.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
@@ -19,10 +21,10 @@ import { type ArrivedCopy, copiesOnTarget } from '../../plan/compare-inventory.t
 import { keyRefOf } from '../../plan/sources.ts';
 import { factLines } from '../../plan-model/facts.ts';
 import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
+import { compareKeys, verdict } from '../calls/comparison.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
+import { boundDevice, requireDevicesAfter } from '../calls/run-devices.ts';
 import { systemClock } from '../clock.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { boundDevice, requireDevicesAfter } from '../run/run-devices.ts';
-import { compareKeys, verdict } from './comparison.ts';
 import { repeatedArrivals } from './repeated-keys.ts';
 
 /** The result of comparing one migrated key with its source again. */
@@ -39,7 +41,7 @@ export interface VerifiedItem {
 
 type Result = Omit<VerifiedItem, 'key' | 'label'>;
 
-type VerifyOptions = Pick<RunContext, 'journal' | 'playbook' | 'devices'> & {
+type VerifyOptions = Pick<RunBasis, 'journal' | 'playbook' | 'devices'> & {
   /** What earlier runs have done. Default: nothing. */
   readonly ledger?: Ledger;
   /** False if another process owns the run, because only the owner may write to the journal. */
@@ -94,7 +96,10 @@ const BEYOND_RETRY: ReadonlySet<ErrorCode | undefined> = new Set(['attribute-mis
  * For `keyferry retry`. The steps of a playbook would find a copy that has lost a use, and call it done. So if `verify`
  * has recorded such an error and it still holds, this records it again and returns it. Otherwise it returns null.
  */
-export async function keepLastingFailure(run: RunContext, item: PlanItem): Promise<KeyferryError | null> {
+export async function keepLastingFailure(
+  run: Pick<RunBasis, 'journal' | 'playbook' | 'devices'> & { readonly gate: Pick<Gate, 'ledger'> },
+  item: PlanItem,
+): Promise<KeyferryError | null> {
   const { journal, playbook, devices, gate } = run;
   const last = [...journal.entries({ kinds: ['item'], item: item.index })].at(-1)?.entry;
   if (last?.kind !== 'item' || !last.wasMigrated || !BEYOND_RETRY.has(last.error?.code)) return null;

@@ -3,6 +3,7 @@
  * source. It must belong to the private key on the target, and that private key must have been generated there.
  * Otherwise, somebody who replaced the public key on its way could decrypt every key.
  */
+
 import { createHash } from 'node:crypto';
 import type { Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -10,12 +11,14 @@ import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
 import { stepsIn, templateValue } from '../../plan/preview-arguments.ts';
 import { routesOf } from '../../plan/routes.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { boundDevice } from '../run/run-devices.ts';
-import { patiently } from '../step/retry.ts';
-import { compareKeys } from './comparison.ts';
+import { compareKeys } from '../calls/comparison.ts';
+import { patiently } from '../calls/retry.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
+import { boundDevice } from '../calls/run-devices.ts';
 
-export async function guardWrappingKeys(run: RunContext, prepared: Scope['steps']): Promise<void> {
+export type GuardedRun = Pick<RunBasis, 'journal' | 'playbook' | 'devices' | 'inputs' | 'salt' | 'clock'>;
+
+export async function guardWrappingKeys(run: GuardedRun, prepared: Scope['steps']): Promise<void> {
   const scope = { inputs: run.inputs, steps: prepared };
   for (const route of routesOf(run.playbook)) {
     const { wrap, unwrap } = route;
@@ -51,7 +54,7 @@ export async function guardWrappingKeys(run: RunContext, prepared: Scope['steps'
 
 /** `generated` contains the outputs of the step that generated the unwrapping key, if this run generated it. */
 async function comparePublicKeys(
-  run: RunContext,
+  run: GuardedRun,
   wrapping: KeyRef,
   unwrapping: KeyRef,
   generated: Outputs,
@@ -82,7 +85,7 @@ async function comparePublicKeys(
 }
 
 /** Checks a transit KEK. It is a secret key that exists on both devices, and both copies must be the same. */
-async function compareSecretKeys(run: RunContext, wrapping: KeyRef, unwrapping: KeyRef): Promise<unknown> {
+async function compareSecretKeys(run: GuardedRun, wrapping: KeyRef, unwrapping: KeyRef): Promise<unknown> {
   const verification = await patiently(run.clock, () =>
     compareKeys(run, { source: wrapping, target: unwrapping, sourceFingerprint: null, mayBeWeak: true }),
   );

@@ -2,25 +2,32 @@
  * Cleans up when a run is cancelled. Keys that have arrived on the target stay, and their remaining steps run. For all
  * other items that were begun, the objects that the run created are deleted.
  */
+
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { mayRun } from '../../plan/preview-arguments.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
-import { Suspension, suspensionOf } from '../run/run.machine.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { readEarlierCalls } from '../step/earlier-calls.ts';
-import { itemContext, readSource } from '../step/item-context.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
+import { suspensionOf } from '../calls/suspension.ts';
+import type { ContestedKeys } from '../step/contested-keys.ts';
+import { type HistoryRun, readEarlierCalls } from '../step/earlier-calls.ts';
+import { type ItemRun, itemContext, readSource } from '../step/item-context.ts';
 import { recallSteps } from '../step/recall-steps.ts';
 import type { SequenceContext, SourceKey } from '../step/sequence-context.ts';
-import { Sequence } from '../step/step-runner.ts';
-import { listFiles, undo, whyFinal } from './undo.ts';
+import type { StepRun } from '../step/step-runner.ts';
+import { undoSteps } from '../step/step-runner.ts';
+import { listFiles, whyFinal } from '../step/undo.ts';
+
+interface CancelledRun extends StepRun, ItemRun, HistoryRun {
+  readonly contestedKeys: Pick<ContestedKeys, 'doubt'>;
+}
 
 /**
  * Undoes the items that were begun but whose keys have not arrived. These items become pending again. Returns the
  * indexes of the items whose keys have arrived, because the caller must finish them. `prepared`: the outputs of the
  * `prepare` block.
  */
-export async function undoItems(run: RunContext, prepared: Scope['steps']): Promise<ReadonlySet<number>> {
+export async function undoItems(run: CancelledRun, prepared: Scope['steps']): Promise<ReadonlySet<number>> {
   const arrivals = new Set<number>();
   const { prepare, each, afterEach } = run.playbook;
   const undoItem = async (item: PlanItem): Promise<void> => {
@@ -48,7 +55,12 @@ export async function undoItems(run: RunContext, prepared: Scope['steps']): Prom
 }
 
 /** Records that the item needs attention, and why. The run does nothing more with it. */
-export async function parkItem(run: RunContext, item: number, why: string, error?: KeyferryError): Promise<void> {
+export async function parkItem(
+  run: Pick<RunBasis, 'journal'>,
+  item: number,
+  why: string,
+  error?: KeyferryError,
+): Promise<void> {
   await run.journal.append({
     kind: 'item',
     item,
@@ -61,7 +73,7 @@ export async function parkItem(run: RunContext, item: number, why: string, error
 }
 
 /** Returns the pending items for which an earlier process has already called a device. */
-async function begunItems(run: RunContext): Promise<readonly PlanItem[]> {
+async function begunItems(run: Pick<RunBasis, 'journal' | 'generation'>): Promise<readonly PlanItem[]> {
   const indexes = new Set<number>();
   for (const { entry } of run.journal.entries({ kinds: ['intent'], scopes: ['each', 'after-each'] })) {
     if (entry.kind === 'intent' && entry.call.item !== null && entry.call.generation === run.generation)
@@ -74,7 +86,7 @@ async function begunItems(run: RunContext): Promise<readonly PlanItem[]> {
 }
 
 /** Returns null if the source key can no longer be read. The gate then keeps a copy that has arrived. */
-async function sourceOf(run: RunContext, { source }: PlanItem): Promise<SourceKey | null> {
+async function sourceOf(run: ItemRun, { source }: PlanItem): Promise<SourceKey | null> {
   try {
     return source.kind === 'key' ? await readSource(run, source.record) : null;
   } catch (error) {
@@ -95,19 +107,4 @@ export function isComplete(steps: readonly Step[], { values }: SequenceContext):
     whyFinal({ each: steps }, new Set(Object.keys(values.steps))) !== null ||
     steps.every((step) => step.spec.effect === 'read' || isDone(step) || !mayRun(step, values))
   );
-}
-
-/**
- * Undoes what the steps of the context created, then runs `after-each`. Returns false if an object could not be
- * deleted. That object is then listed as a leftover.
- */
-export async function undoSteps(
-  run: RunContext,
-  context: SequenceContext,
-  afterEach: readonly Step[] = [],
-): Promise<boolean> {
-  if (run.stop.isInterrupted) throw new Suspension('stopped', null);
-  const event = await undo(run, context);
-  await new Sequence({ onFailure: 'go-on', undo: false }, afterEach).walk(run, context);
-  return event === 'undone';
 }

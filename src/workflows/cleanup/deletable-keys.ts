@@ -1,11 +1,12 @@
 /** Finds the keys among the results of calls, and refuses a rollback that could not delete all of them. */
+
 import type { Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { boundDevice } from '../run/run-devices.ts';
-import { patiently } from '../step/retry.ts';
+import { patiently } from '../calls/retry.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
+import { boundDevice } from '../calls/run-devices.ts';
 
 type Creations = readonly { readonly outputs: Outputs }[];
 
@@ -19,7 +20,11 @@ export const secretKeys = (creations: Creations): KeyRef[] =>
  * Rejects if nobody can delete one of the keys. Otherwise, a rollback would delete the certificates and the public key
  * of a private key that stays. Only copies of keys with the same restriction can have it.
  */
-export async function requireDeletable(run: RunContext, { source }: PlanItem, creations: Creations): Promise<void> {
+export async function requireDeletable(
+  run: Pick<RunBasis, 'devices' | 'clock'>,
+  { source }: PlanItem,
+  creations: Creations,
+): Promise<void> {
   if (source.kind !== 'key' || source.record.restrictions?.destroyable === undefined) return;
   for (const key of secretKeys(creations)) {
     const { device } = boundDevice(run.devices, key.device);

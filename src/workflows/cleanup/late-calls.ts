@@ -6,28 +6,36 @@
  * device before the call created its object, and created another one. This process then removes its own object, and
  * keeps what the journal names.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ActionCall, Outputs, SourceFingerprint } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { targetKeyOf } from '../../journal/journal.ts';
-import type { OwnedRun } from '../../journal/owned-run.ts';
+import type { OwnedRun, RunStore } from '../../journal/owned-run.ts';
 import { isKeyRef, type KeyRef, locatorName } from '../../keys/key-record.ts';
 import { adoptOutputs } from '../../plan/sources.ts';
 import type { Step } from '../../playbook/model.ts';
-import { reportRepeatedKeys } from '../checks/repeated-keys.ts';
-import { RunContext } from '../run/run-context.ts';
-import { boundDevice } from '../run/run-devices.ts';
-import { patiently } from '../step/retry.ts';
-import { deleteObject, describeObject } from './undo.ts';
+import type { CreatedKeys } from '../calls/created-keys.ts';
+import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';
+import type { LeftoverList } from '../calls/leftovers.ts';
+import { describeObject } from '../calls/leftovers.ts';
+import { patiently } from '../calls/retry.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
+import { boundDevice } from '../calls/run-devices.ts';
+import type { StopSwitch } from '../calls/stop-switch.ts';
+import { reportRepeatedKeys, type SearchingRun } from '../checks/repeated-keys.ts';
+import type { Creation } from '../step/device-call.ts';
 
-/** A call that creates an object, from its intent until the end of its item. */
-export interface Creation {
-  readonly step: Step;
-  readonly item: number | null;
-  readonly request: ActionCall;
-  readonly source: SourceFingerprint | null;
-  /** Null if the answer was lost. */
-  outputs: Outputs | null;
+interface CleaningRun extends DeletingRun, SearchingRun, Pick<RunBasis, 'id'> {
+  readonly leftovers: LeftoverList;
+  readonly createdKeys: CreatedKeys;
+  readonly unseenCreations: Omit<Creation, 'outputs'>[];
+}
+
+interface LostRun extends Pick<RunBasis, 'id'> {
+  readonly store: Pick<RunStore, 'help'>;
+  readonly stop: StopSwitch;
+  readonly creations: ReadonlyMap<number | null, Creation>;
+  reopened(owned: OwnedRun): CleaningRun;
 }
 
 const LOOK_MS = 5_000;
@@ -40,18 +48,15 @@ const MOST_LOOKS = 12;
  * `lost`: the run as this process had it, closed. Resolves when nothing is left to remove, after a minute, or when this
  * process is interrupted.
  */
-export async function removeLateObjects(lost: RunContext): Promise<void> {
+export async function removeLateObjects(lost: LostRun): Promise<void> {
   const creations = [...lost.creations.values()];
   for (let look = 1; creations.length > 0 && look <= MOST_LOOKS && !lost.stop.isInterrupted; look += 1) {
     if (look > 1) await Promise.race([sleep(LOOK_MS), lost.stop.interruption]);
     const owned = await openAgain(lost);
     try {
-      const run = new RunContext({ ...lost.options, store: lost.store }, owned, {
-        generation: lost.generation,
-        isResumed: true,
-      });
+      const run = lost.reopened(owned);
       await run.createdKeys.tellDevices();
-      const ended = await endedItems(owned);
+      const ended = await endedItems(run);
       let isClear = true;
       for (const creation of creations.splice(0)) {
         const known = recordedKeys(run, creation);
@@ -78,7 +83,7 @@ export async function removeLateObjects(lost: RunContext): Promise<void> {
  * The database can be restarting at this moment. Late objects must not be forgotten for that, so this tries as often as
  * `removeLateObjects` looks.
  */
-async function openAgain({ store, id, stop }: RunContext): Promise<OwnedRun> {
+async function openAgain({ store, id, stop }: LostRun): Promise<OwnedRun> {
   for (let attempt = 1; ; attempt += 1) {
     try {
       return await store.help(id);
@@ -91,7 +96,7 @@ async function openAgain({ store, id, stop }: RunContext): Promise<OwnedRun> {
 }
 
 /** True if no machine has settled this call. */
-function isOpen({ journal }: RunContext, { step, item, request }: Creation): boolean {
+function isOpen({ journal }: CleaningRun, { step, item, request }: Creation): boolean {
   const expectation = JSON.stringify(request.expectation ?? null);
   for (const { entry } of journal.openIntents())
     if (entry.kind === 'intent' && entry.call.item === item && entry.call.step === step.id)
@@ -100,7 +105,7 @@ function isOpen({ journal }: RunContext, { step, item, request }: Creation): boo
 }
 
 /** Maps the items that have ended to the names of the keys that they ended with. */
-async function endedItems({ journal }: OwnedRun): Promise<ReadonlyMap<number | null, readonly string[]>> {
+async function endedItems({ journal }: CleaningRun): Promise<ReadonlyMap<number | null, readonly string[]>> {
   const ended = new Map<number | null, readonly string[]>();
   for await (const stored of journal.items())
     if (stored.state !== 'pending') ended.set(stored.item.index, keysIn([targetKeyOf(stored)]));
@@ -111,7 +116,7 @@ const keysIn = (values: readonly unknown[]): readonly string[] =>
   values.filter(isKeyRef).map(({ locator }) => locatorName(locator));
 
 /** The keys that the step has created for the item, according to the journal. */
-function recordedKeys({ journal }: RunContext, { step, item }: Creation): ReadonlySet<string> {
+function recordedKeys({ journal }: CleaningRun, { step, item }: Creation): ReadonlySet<string> {
   const names = new Set<string>();
   for (const { entry } of journal.entries({ kinds: ['outcome'], item: item ?? undefined })) {
     if (entry.kind !== 'outcome' || entry.result !== 'applied') continue;
@@ -122,7 +127,7 @@ function recordedKeys({ journal }: RunContext, { step, item }: Creation): Readon
 }
 
 /** Returns false if the object has the name of one in the journal. It may be the same object, or a copy. */
-async function removeUnlessKnown(run: RunContext, creation: Creation, known: ReadonlySet<string>): Promise<boolean> {
+async function removeUnlessKnown(run: CleaningRun, creation: Creation, known: ReadonlySet<string>): Promise<boolean> {
   const { step, item, request, source } = creation;
   const { device } = boundDevice(run.targets, step.target);
   if (creation.outputs === null) {
@@ -144,10 +149,10 @@ async function removeUnlessKnown(run: RunContext, creation: Creation, known: Rea
  * Looks once more for the objects that the devices did not show in time. `keyferry verify` finds those that appear even
  * later.
  */
-export async function removeUnseenObjects(run: RunContext): Promise<void> {
+export async function removeUnseenObjects(run: CleaningRun): Promise<void> {
   const creations = run.unseenCreations.splice(0);
   if (creations.length === 0) return;
-  const ended = await endedItems(run.owned);
+  const ended = await endedItems(run);
   for (const { step, item, request } of creations) {
     const { expectation } = request;
     const undo = step.spec.undo?.find(({ output }) => step.spec.outputs[output]?.type === 'key');
@@ -173,7 +178,7 @@ export async function removeUnseenObjects(run: RunContext): Promise<void> {
 }
 
 async function remove(
-  run: RunContext,
+  run: CleaningRun,
   {
     step,
     item,

@@ -12,11 +12,17 @@ import { carriesMark, isKeyRef, type KeyRef, locatorName } from '../../keys/key-
 import { markText } from '../../keys/run-mark.ts';
 import { isTemplateKnown, namedSteps, templateReferences } from '../../plan/preview-arguments.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { allOf } from '../step/all-of.ts';
+import { allOf } from '../calls/all-of.ts';
+import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';
+import type { LeftoverList } from '../calls/leftovers.ts';
+import { describeObject } from '../calls/leftovers.ts';
+import { patiently } from '../calls/retry.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
 import type { EarlierCall } from '../step/earlier-calls.ts';
-import { patiently } from '../step/retry.ts';
-import { deleteObject, describeObject } from './undo.ts';
+
+interface OwningRun extends DeletingRun, Pick<RunBasis, 'id' | 'playbook' | 'inputs' | 'isResumed' | 'isShared'> {
+  readonly leftovers: LeftoverList;
+}
 
 /**
  * run: created once and deleted by the run. item: created and deleted for each key. result: created by the `prepare`
@@ -44,15 +50,15 @@ interface MarkedObject {
 }
 
 export class OwnObjects {
-  readonly #run: RunContext;
+  readonly #run: OwningRun;
   readonly #marks: Readonly<Record<Purpose, Mark>>;
   /** Maps step ids to the purpose of the key that the step creates. */
   readonly #purposes = new Map<string, Purpose>();
   #isSomethingLeft = false;
   /** Set if the answer to a call was lost. Such a call may have left an empty object. */
-  hasLostCalls = false;
+  #hasLostCalls = false;
 
-  constructor(run: RunContext) {
+  constructor(run: OwningRun) {
     this.#run = run;
     const { id, playbook } = run;
     this.#marks = { run: markOf(id, 'run'), item: markOf(id, 'item'), result: markOf(id, 'result') };
@@ -125,7 +131,7 @@ export class OwnObjects {
     const isKnown = this.#knownKeyFilter();
     for (const { role, key } of await this.#find('result')) {
       if (isKnown(key)) continue;
-      this.leave(
+      this.#leave(
         role,
         describeObject(key),
         'created by this run, but missing in its journal; delete it if nothing needs it',
@@ -138,12 +144,12 @@ export class OwnObjects {
    * does not delete them.
    */
   async reportUnnamed(): Promise<void> {
-    const { isResumed, owned, devices, clock } = this.#run;
+    const { isResumed, isShared, devices, clock } = this.#run;
     // Other machines that work on the run may have lost calls too.
-    if (!isResumed && !this.hasLostCalls && owned.sharedWork === undefined) return;
+    if (!isResumed && !this.#hasLostCalls && !isShared) return;
     for (const [role, { device }] of devices) {
       try {
-        if ((await patiently(clock, async () => device.hasUnnamed?.())) === true) this.leaveUnnamed(role);
+        if ((await patiently(clock, async () => device.hasUnnamed?.())) === true) this.#leaveUnnamed(role);
       } catch (error) {
         // A run can also end without the permission to list objects.
         if (!(error instanceof KeyferryError) || error.scope === 'run') throw error;
@@ -151,9 +157,15 @@ export class OwnObjects {
     }
   }
 
-  leaveUnnamed(role: string): void {
+  /** `hasUnnamed`: the device has an empty object, which the lost call has left. */
+  noteLostCall(role: string, hasUnnamed: boolean): void {
+    this.#hasLostCalls = true;
+    if (hasUnnamed) this.#leaveUnnamed(role);
+  }
+
+  #leaveUnnamed(role: string): void {
     const why = 'left by an interrupted call; they contain no key and are safe to delete';
-    this.leave(role, 'unfinished objects without label and id', why);
+    this.#leave(role, 'unfinished objects without label and id', why);
   }
 
   async #remove(objects: readonly MarkedObject[]): Promise<void> {
@@ -172,7 +184,7 @@ export class OwnObjects {
       // Two roles can be two users of the same device. If one of them could delete the object, it does not matter that
       // the other one could not.
       if (removed.has(locatorName(object.key.locator))) continue;
-      this.leave(object.role, describeObject(object.key), `could not be deleted: ${why.message}`);
+      this.#leave(object.role, describeObject(object.key), `could not be deleted: ${why.message}`);
     }
   }
 
@@ -189,7 +201,7 @@ export class OwnObjects {
   }
 
   /** Lists an object that the run cannot delete. The exit code is 1 then. */
-  leave(role: string, object: string, reason: string): void {
+  #leave(role: string, object: string, reason: string): void {
     this.#isSomethingLeft = true;
     this.#run.leftovers.add(role, object, reason);
   }
@@ -206,7 +218,7 @@ export class OwnObjects {
       } catch (error) {
         // A run can also end without the permission to list keys.
         if (!(error instanceof KeyferryError) || error.code !== 'permission-missing') throw error;
-        this.leave(role, 'objects that the run may have created', error.message);
+        this.#leave(role, 'objects that the run may have created', error.message);
         return [];
       }
     });

@@ -2,6 +2,7 @@
  * Decides what a rollback does with the objects of one key. An object is deleted only if the journal proves that this
  * run created it, if it has not changed since, and if the gate lets it go. Everything else stays, with a reason.
  */
+
 import { arrivalOf, isUndoable } from '../../device/action-spec.ts';
 import type { Expectation, Outputs } from '../../device/adapter.ts';
 import { FILES } from '../../device/files/adapter.ts';
@@ -16,19 +17,49 @@ import { adoptOutputs } from '../../plan/sources.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import { workOf } from '../../plan-model/work.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
-import { compareKeys } from '../checks/comparison.ts';
-import { whyResultsStay } from '../checks/pass-gate.ts';
-import { suspensionOf } from '../run/run.machine.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { boundDevice, requireDevices, requireDevicesAfter } from '../run/run-devices.ts';
-import { requestFor, sourceFingerprint } from '../step/device-call.ts';
-import { settleUndo } from '../step/earlier-calls.ts';
-import { itemContext, readSource } from '../step/item-context.ts';
-import { patiently } from '../step/retry.ts';
+import { compareKeys } from '../calls/comparison.ts';
+import { describeObject } from '../calls/leftovers.ts';
+import { patiently } from '../calls/retry.ts';
+import { boundDevice, requireDevices, requireDevicesAfter } from '../calls/run-devices.ts';
+import { suspensionOf } from '../calls/suspension.ts';
+import { type MarkingRun, requestFor, sourceFingerprint } from '../step/device-call.ts';
+import { type HistoryRun, settleUndo } from '../step/earlier-calls.ts';
+import { type ItemRun, itemContext, readSource } from '../step/item-context.ts';
+import { type GatedRun, whyResultsStay } from '../step/pass-gate.ts';
 import type { SequenceContext, SourceKey } from '../step/sequence-context.ts';
+import { whyFinal } from '../step/undo.ts';
 import { keysIn, requireDeletable, secretKeys } from './deletable-keys.ts';
-import type { RollbackItem, RollbackObject } from './rollback.ts';
-import { describeObject, whyFinal } from './undo.ts';
+
+export interface JudgedRun extends GatedRun, ItemRun, HistoryRun, MarkingRun {
+  readonly laterCopies: LaterCopies;
+}
+
+/** An object that the run created and that is still on a device. */
+export interface RollbackObject {
+  /** Role in the playbook. */
+  readonly device: string;
+  readonly object: string;
+}
+
+/** Says which objects the run created for one key, and whether the rollback deletes them or leaves them. */
+export interface RollbackItem {
+  /** The index of the key in the plan of the run, or null for objects that belong to no key. */
+  readonly index: number | null;
+  readonly key: string;
+  readonly label: string;
+  /** In the order in which they are deleted. Empty: somebody has deleted them already. */
+  readonly objects: readonly RollbackObject[];
+  /** Why the objects stay, or null if they are deleted. */
+  readonly stays: string | null;
+  /** Set if the gate refuses, and the operator overrides it: the reason of the gate. */
+  readonly overridden?: string;
+}
+
+/**
+ * Maps `locatorName` to a later run that created a key with this name, for example because somebody had deleted the
+ * copy of this run.
+ */
+export type LaterCopies = ReadonlyMap<string, string>;
 
 /** A call of the run that took effect. */
 interface RecordedCall {
@@ -61,7 +92,7 @@ export interface JudgeOptions {
  * Decides what happens to the objects of one key. Returns null if the run created none for this key, or has already
  * deleted them.
  */
-export async function judgeItem(run: RunContext, stored: StoredItem, options: JudgeOptions): Promise<Judgement | null> {
+export async function judgeItem(run: JudgedRun, stored: StoredItem, options: JudgeOptions): Promise<Judgement | null> {
   const { item } = stored;
   const { calls, unclear } = await recordedCalls(run, item, options);
   const created = calls.filter(({ step }) => isUndoable(step.spec) && isKept(step, run.playbook));
@@ -111,7 +142,7 @@ export async function judgeItem(run: RunContext, stored: StoredItem, options: Ju
  * such as the one that finds the pair of a folder. A key that no longer exists is left out.
  */
 async function findKeysAgain(
-  run: RunContext,
+  run: JudgedRun,
   calls: readonly RecordedCall[],
   { values }: SequenceContext,
 ): Promise<Scope['steps']> {
@@ -133,7 +164,7 @@ async function findKeysAgain(
   return found;
 }
 
-function reasonToStay(run: RunContext, { source }: PlanItem, creations: readonly RecordedCall[]): string | null {
+function reasonToStay(run: JudgedRun, { source }: PlanItem, creations: readonly RecordedCall[]): string | null {
   const { laterCopies } = run;
   const name = source.kind === 'key' && workOf(run.plan).isInPlace ? locatorName(source.record.locator) : '';
   if (laterCopies.has(name)) return `run ${laterCopies.get(name)} retired this key further; roll back that run first`;
@@ -151,7 +182,7 @@ export const objectsOf = ({ spec, target }: Step, outputs: Outputs): RollbackObj
  * reason.
  */
 async function recordedCalls(
-  run: RunContext,
+  run: JudgedRun,
   { index }: PlanItem,
   { isPlan }: JudgeOptions,
 ): Promise<{ readonly calls: readonly RecordedCall[]; readonly unclear: string | null }> {
@@ -203,7 +234,7 @@ async function recordedCalls(
 }
 
 /** Rejects if the key no longer exists or has other material. */
-async function sourceOf(run: RunContext, record: KeyRecord): Promise<SourceKey> {
+async function sourceOf(run: JudgedRun, record: KeyRecord): Promise<SourceKey> {
   try {
     return await readSource(run, record);
   } catch (error) {
@@ -217,7 +248,7 @@ async function sourceOf(run: RunContext, record: KeyRecord): Promise<SourceKey> 
  * objects still exist. Rejects if an object has changed since the run created it.
  */
 async function remaining(
-  run: RunContext,
+  run: JudgedRun,
   context: SequenceContext,
   creations: readonly RecordedCall[],
 ): Promise<readonly RecordedCall[]> {
@@ -227,7 +258,7 @@ async function remaining(
 }
 
 /** Returns false if the object no longer exists. */
-async function isUnchanged(run: RunContext, context: SequenceContext, call: RecordedCall): Promise<boolean> {
+async function isUnchanged(run: JudgedRun, context: SequenceContext, call: RecordedCall): Promise<boolean> {
   const { step, outputs, expectation } = call;
   const { device } = boundDevice(run.targets, step.target);
   const args = previewArguments(step, context.values);
@@ -260,7 +291,7 @@ type Copies = Readonly<
 >;
 
 /** Rejects unless every secret key among the objects is a copy of the source key. */
-async function requireCopies(run: RunContext, context: SequenceContext, copies: Copies): Promise<void> {
+async function requireCopies(run: JudgedRun, context: SequenceContext, copies: Copies): Promise<void> {
   const { stored, source, calls, creations } = copies;
   const { item } = stored;
   // The item has the fingerprint of a key that was compared only after it had arrived.
@@ -292,11 +323,7 @@ async function requireCopies(run: RunContext, context: SequenceContext, copies: 
 }
 
 /** If the source cannot be compared, for example because its folder hides the fingerprint, the journal counts. */
-async function comparisonOf(
-  run: RunContext,
-  source: SourceKey | null,
-  target: KeyRef,
-): Promise<Verification['result']> {
+async function comparisonOf(run: JudgedRun, source: SourceKey | null, target: KeyRef): Promise<Verification['result']> {
   const comparison = source && { source: source.ref, target, sourceFingerprint: source.fingerprint, mayBeWeak: false };
   const result = comparison === null ? 'not-compared' : (await compareKeys(run, comparison)).result;
   const { fingerprint } = target.locator;

@@ -3,6 +3,7 @@
  * keys on again. `planRollback` only reads. `rollBack` judges each key again right before it deletes anything
  * (rollback-judgement.ts), and never touches a key that the plan did not list.
  */
+
 import type { Outputs } from '../../device/adapter.ts';
 import { type ItemState, ROLLBACK_CHECK, type RollbackScope } from '../../journal/entry.ts';
 import type { Journal, StoredItem } from '../../journal/journal.ts';
@@ -10,49 +11,27 @@ import { locatorName } from '../../keys/key-record.ts';
 import { isDeletedAgain } from '../../plan/routes.ts';
 import { undoWords } from '../../plan-model/work.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
-import { Suspension } from '../run/run.machine.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { allOf } from '../step/all-of.ts';
-import { type JudgeOptions, judgeItem, objectsOf } from './rollback-judgement.ts';
-import { undoAll } from './undo.ts';
+import { allOf } from '../calls/all-of.ts';
+import type { StopSwitch } from '../calls/stop-switch.ts';
+import { Suspension } from '../calls/suspension.ts';
+import { type UndoRun, undoAll } from '../step/undo.ts';
+import { type JudgedRun, type JudgeOptions, judgeItem, objectsOf, type RollbackItem } from './rollback-judgement.ts';
 
-/** An object that the run created and that is still on a device. */
-export interface RollbackObject {
-  /** Role in the playbook. */
-  readonly device: string;
-  readonly object: string;
-}
-
-/** Says which objects the run created for one key, and whether the rollback deletes them or leaves them. */
-export interface RollbackItem {
-  /** The index of the key in the plan of the run, or null for objects that belong to no key. */
-  readonly index: number | null;
-  readonly key: string;
-  readonly label: string;
-  /** In the order in which they are deleted. Empty: somebody has deleted them already. */
-  readonly objects: readonly RollbackObject[];
-  /** Why the objects stay, or null if they are deleted. */
-  readonly stays: string | null;
-  /** Set if the gate refuses, and the operator overrides it: the reason of the gate. */
-  readonly overridden?: string;
+interface RollbackRun extends JudgedRun, UndoRun {
+  readonly concurrency: number;
+  readonly stop: StopSwitch;
 }
 
 /** Only items in these states can have objects on a device. */
 const STATES: readonly ItemState[] = ['migrated', 'replaced', 'needs-attention', 'failed', 'skipped'];
 
-/**
- * Maps `locatorName` to a later run that created a key with this name, for example because somebody had deleted the
- * copy of this run.
- */
-export type LaterCopies = ReadonlyMap<string, string>;
-
 /** Checks all keys of the run, from the last to the first. Changes neither the devices nor the journal. */
-export async function* planRollback(run: RunContext): AsyncIterable<RollbackItem> {
+export async function* planRollback(run: RollbackRun, override: string | undefined): AsyncIterable<RollbackItem> {
   const prepared = preparedOutputs(run);
   yield* resultsOfPrepare(run, prepared);
   for await (const batch of batches(run)) {
     const judged = await allOf(
-      batch.map((stored) => judgeItem(run, stored, { prepared, isPlan: true, override: run.options.override })),
+      batch.map((stored) => judgeItem(run, stored, { prepared, isPlan: true, override })),
     ).catch((error: unknown) => {
       // No state machine runs yet that could pause, so the command ends with the error itself.
       throw error instanceof Suspension ? (error.error ?? error) : error;
@@ -78,7 +57,7 @@ export async function recordRollback(journal: Journal, items: readonly number[],
 /**
  * Deletes the objects of all recorded keys that still pass the checks. Rejects with Suspension if the run has to stop.
  */
-export async function rollBack(run: RunContext): Promise<void> {
+export async function rollBack(run: RollbackRun): Promise<void> {
   const { agreedItems, override } = recordedScope(run.journal);
   const prepared = preparedOutputs(run);
   for await (const batch of batches(run)) {
@@ -104,7 +83,7 @@ function recordedScope(
  * The items of a batch are processed together. Items with the same name are never in one batch, because a newer object
  * hides an older one.
  */
-async function* batches(run: RunContext): AsyncIterable<readonly StoredItem[]> {
+async function* batches(run: RollbackRun): AsyncIterable<readonly StoredItem[]> {
   let batch = new Map<string, StoredItem>();
   for await (const stored of run.journal.items(STATES, 'reverse')) {
     const { source, action } = stored.item;
@@ -119,7 +98,7 @@ async function* batches(run: RunContext): AsyncIterable<readonly StoredItem[]> {
   if (batch.size > 0) yield [...batch.values()];
 }
 
-async function rollBackItem(run: RunContext, stored: StoredItem, options: JudgeOptions): Promise<void> {
+async function rollBackItem(run: RollbackRun, stored: StoredItem, options: JudgeOptions): Promise<void> {
   if (run.stop.isInterrupted) return;
   const judged = await judgeItem(run, stored, options);
   if (judged === null) return;
@@ -156,7 +135,7 @@ const forRollback = (step: Step): Step => ({
 });
 
 /** Reads the outputs of the `prepare` block from the journal, by step id. */
-function preparedOutputs({ journal }: RunContext): Scope['steps'] {
+function preparedOutputs({ journal }: RollbackRun): Scope['steps'] {
   const steps: Record<string, Outputs> = {};
   for (const { entry } of journal.entries({ kinds: ['outcome'], scopes: ['prepare'] }))
     if (entry.kind === 'outcome' && entry.result === 'applied') steps[entry.call.step] = entry.outputs ?? {};
@@ -167,7 +146,7 @@ function preparedOutputs({ journal }: RunContext): Scope['steps'] {
  * Yields the keys that `prepare` created as results of the run. They are never deleted, because they may be the only
  * copies.
  */
-function* resultsOfPrepare({ playbook }: RunContext, prepared: Scope['steps']): Iterable<RollbackItem> {
+function* resultsOfPrepare({ playbook }: RollbackRun, prepared: Scope['steps']): Iterable<RollbackItem> {
   const { prepare, each, afterEach, finally: last } = playbook;
   for (const step of prepare) {
     const outputs = prepared[step.id];

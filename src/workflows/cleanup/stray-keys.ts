@@ -2,18 +2,26 @@
  * Lists wrapping keys and throw-away keys of other runs that are still on the devices when a run ends. keyferry never
  * deletes them, because the other run may still be active.
  */
+
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { RunStore } from '../../journal/owned-run.ts';
 import { carriesMark, isKeyRef, type KeyRef, labelText } from '../../keys/key-record.ts';
 import { markOfRun } from '../../keys/run-mark.ts';
 import { isDeletedAgain } from '../../plan/routes.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { boundDevice } from '../run/run-devices.ts';
-import { allOf } from '../step/all-of.ts';
-import { patiently } from '../step/retry.ts';
-import { describeObject } from './undo.ts';
+import { allOf } from '../calls/all-of.ts';
+import type { LeftoverList } from '../calls/leftovers.ts';
+import { describeObject } from '../calls/leftovers.ts';
+import { patiently } from '../calls/retry.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
+import { boundDevice } from '../calls/run-devices.ts';
+
+interface EndingRun extends Pick<RunBasis, 'playbook' | 'devices' | 'clock' | 'observer'> {
+  readonly store: Pick<RunStore, 'listRuns'>;
+  readonly leftovers: LeftoverList;
+}
 
 /** Lists wrapping keys that carry a label from the playbook. The run has already deleted its own. */
-export async function listStrayWrappingKeys(run: RunContext): Promise<void> {
+export async function listStrayWrappingKeys(run: EndingRun): Promise<void> {
   await listStraySharedKeys(run);
   const { each, afterEach } = run.playbook;
   for (const step of each) {
@@ -38,7 +46,7 @@ const STRAY = 'another run created this key for its own use; that run may have l
  * Lists wrapping keys and throw-away keys that a run from another home folder created once for all its keys. Runs from
  * this home folder are left out: they delete these keys when they end, and until then their own status lists them.
  */
-async function listStraySharedKeys(run: RunContext): Promise<void> {
+async function listStraySharedKeys(run: EndingRun): Promise<void> {
   const { prepare, canary, finally: last } = run.playbook;
   const steps = prepare.filter((step) => step.spec.effect === 'create' && isDeletedAgain(step, last));
   if (canary !== null) steps.push(canary);
@@ -60,7 +68,7 @@ async function listStraySharedKeys(run: RunContext): Promise<void> {
 }
 
 async function namesakes(
-  { clock, observer }: RunContext,
+  { clock, observer }: EndingRun,
   labels: readonly string[],
   find: () => Promise<readonly KeyRef[]>,
 ): Promise<readonly KeyRef[]> {

@@ -3,13 +3,13 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { OwnedRun } from '../../journal/owned-run.ts';
 import { checkPlanDevices } from '../../plan/compare-inventory.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
+import { Suspension } from '../calls/suspension.ts';
 import { removeLateObjects } from '../cleanup/late-calls.ts';
-import type { RunHandle, RunOptions } from '../engine.ts';
 import { lastPhase } from './last-phase.ts';
 import { itemMover } from './move-item.ts';
 import { Mover, moveRanges } from './mover.ts';
-import { Suspension } from './run.machine.ts';
 import { RunContext } from './run-context.ts';
+import type { RunHandle, RunOptions } from './run-interface.ts';
 import { SharedObjects } from './shared-objects.ts';
 
 /**

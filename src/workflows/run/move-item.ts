@@ -6,16 +6,16 @@ import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import { deletesSource } from '../../plan/routes.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
+import { patiently } from '../calls/retry.ts';
+import { boundDevice, requireDevicesAfter } from '../calls/run-devices.ts';
+import { suspensionOf } from '../calls/suspension.ts';
 import { keepLastingFailure } from '../checks/verify-run.ts';
 import { readEarlierCalls } from '../step/earlier-calls.ts';
 import { itemContext, readSource } from '../step/item-context.ts';
-import { patiently } from '../step/retry.ts';
 import type { Verdict } from '../step/sequence.machine.ts';
 import type { SequenceContext } from '../step/sequence-context.ts';
 import { Sequence } from '../step/step-runner.ts';
-import { suspensionOf } from './run.machine.ts';
 import type { RunContext } from './run-context.ts';
-import { boundDevice, requireDevicesAfter } from './run-devices.ts';
 
 const STATES: Readonly<Record<Verdict, ItemState>> = {
   done: 'migrated',

@@ -5,15 +5,15 @@
  *
  * The next item may start when the device has answered the last call of an earlier item, even if the journal entries of
  * that item are not on disk yet. At most 2 × `concurrency` items are unfinished at any time. Items that wait for a
- * device (`item-waits.ts`) do not count: other items take their places, also in the batches of the ramp.
+ * device (calls/item-waits.ts) do not count: other items take their places, also in the batches of the ramp.
  */
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Counts, ItemRange, StoredItem } from '../../journal/journal.ts';
 import { locatorName } from '../../keys/key-record.ts';
 import { batchSize } from '../../plan/ramp.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
+import { Suspension } from '../calls/suspension.ts';
 import type { ItemEnd, MoveItem } from './move-item.ts';
-import { Suspension } from './run.machine.ts';
 import type { RunContext } from './run-context.ts';
 
 /**

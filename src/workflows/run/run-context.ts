@@ -1,7 +1,8 @@
 /**
- * Everything that a process needs to work on one run. It is created once, and all parts of the engine receive this
- * object.
+ * Assembles the parts that a process needs to work on one run. Only this folder and engine.ts know the class. The lower
+ * folders see it through their own interfaces.
  */
+
 import { hostname, userInfo } from 'node:os';
 import type { ActionCall, BoundDevice, Device } from '../../device/adapter.ts';
 import { withFiles } from '../../device/files/adapter.ts';
@@ -10,51 +11,45 @@ import type { OwnedRun } from '../../journal/owned-run.ts';
 import { clockError } from '../../journal/shared-work.ts';
 import { Gate } from '../../ledger/gate/gate.ts';
 import { judgeRetirement } from '../../ledger/gate/waiting-time.ts';
-import { Ledger } from '../../ledger/ledger.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
 import type { Playbook } from '../../playbook/model.ts';
-import type { Creation } from '../cleanup/late-calls.ts';
-import { LeftoverList } from '../cleanup/leftovers.ts';
+import { ApprovalGate } from '../calls/approval-gate.ts';
+import { CreatedKeys } from '../calls/created-keys.ts';
+import { ItemWaits } from '../calls/item-waits.ts';
+import { LeftoverList } from '../calls/leftovers.ts';
+import { RateLimiter } from '../calls/quotas.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
+import { StopSwitch } from '../calls/stop-switch.ts';
+import { Suspension } from '../calls/suspension.ts';
 import { OwnObjects } from '../cleanup/own-objects.ts';
-import type { LaterCopies } from '../cleanup/rollback.ts';
+import type { LaterCopies } from '../cleanup/rollback-judgement.ts';
 import { WrittenFiles } from '../cleanup/written-files.ts';
 import { type CallClock, systemClock } from '../clock.ts';
-import type { RunObserver, RunOptions } from '../engine.ts';
 import { ContestedKeys } from '../step/contested-keys.ts';
-import { CreatedKeys } from '../step/created-keys.ts';
-import { RateLimiter } from '../step/quotas.ts';
-import { ApprovalGate } from './approval-gate.ts';
-import { ItemWaits } from './item-waits.ts';
-import { Suspension } from './run.machine.ts';
-import { StopSwitch } from './stop-switch.ts';
+import type { Creation } from '../step/device-call.ts';
+import type { RunObserver, RunOptions } from './run-interface.ts';
 import { FileBytes } from './work-rate.ts';
 
-export class RunContext {
+export class RunContext implements RunBasis {
   readonly id: string;
   readonly owned: OwnedRun;
   readonly store: RunOptions['store'];
   readonly journal: Journal;
   readonly plan: PlanHead;
   readonly playbook: Playbook;
-  /** Maps roles in the playbook to open devices. */
   readonly devices: ReadonlyMap<string, BoundDevice>;
-  /** Everything that a step can name as its target: these devices, and the files of the run. */
   readonly targets: ReadonlyMap<string, BoundDevice<Device>>;
-  /** Values of all inputs, including the secret ones. */
   readonly inputs: Readonly<Record<string, unknown>>;
   readonly observer: RunObserver;
-  /** Version of keyferry in this process. */
-  readonly version: string;
   readonly clock: CallClock;
-  /** Salt of the fingerprints, from the plan. */
   readonly salt: Uint8Array;
   readonly generation: number;
   readonly concurrency: number;
   readonly laterCopies: LaterCopies;
   readonly gate: Gate;
   readonly contestedKeys: ContestedKeys;
-  /** False in the process that started the run. */
   readonly isResumed: boolean;
+  readonly isShared: boolean;
   /** True if another machine owns the run. */
   readonly isHelper: boolean;
   readonly stop = new StopSwitch();
@@ -66,9 +61,7 @@ export class RunContext {
   readonly approvals: ApprovalGate;
   readonly ownObjects: OwnObjects;
   readonly options: RunOptions;
-  /** The last call for each item that creates an object. Only if several machines can work on the run. */
   readonly creations = new Map<number | null, Creation>();
-  /** Calls without an answer whose object the device did not show in time, so that they were repeated. */
   readonly unseenCreations: Omit<Creation, 'outputs'>[] = [];
 
   constructor(
@@ -91,14 +84,13 @@ export class RunContext {
     this.devices = options.devices;
     this.inputs = { ...options.inputs, ...options.secretInputs };
     this.observer = options.observer;
-    this.version = options.version;
     this.clock = options.clock ?? systemClock();
     this.fileBytes = new FileBytes(this.clock);
     this.salt = new Uint8Array(Buffer.from(this.plan.salt, 'hex'));
     this.generation = generation;
     this.concurrency = options.concurrency ?? options.playbook.policy.concurrency;
     this.laterCopies = options.laterCopies ?? new Map();
-    const { ledger = new Ledger(), devices, openFolders } = options;
+    const { ledger, devices, openFolders } = options;
     this.gate = new Gate({ ledger, devices, openFolders, salt: this.plan.salt, now: () => this.clock.now() });
     this.targets = withFiles({
       devices: options.devices,
@@ -111,6 +103,7 @@ export class RunContext {
       judgeRetirement: (key, days) => judgeRetirement(key, { ledger, days, now: this.clock.now() }),
     });
     this.isResumed = isResumed;
+    this.isShared = owned.sharedWork !== undefined;
     this.isHelper = isHelper;
     this.limiter = new RateLimiter(this.clock, this.stop.interruption);
     this.waits = new ItemWaits(this);
@@ -118,7 +111,7 @@ export class RunContext {
     this.createdKeys = new CreatedKeys(this);
     this.approvals = new ApprovalGate(this, options.wait ?? false);
     this.ownObjects = new OwnObjects(this);
-    this.contestedKeys = new ContestedKeys(this);
+    this.contestedKeys = new ContestedKeys(this, options.isTaken);
     owned.sharedWork?.onOutage((text) => this.observer.notice(text));
     owned.sharedWork?.onLost((machine) => {
       this.observer.notice(`${machine.host} gives no sign of life any more. Other machines take its keys.`);
@@ -127,10 +120,15 @@ export class RunContext {
     void this.stop.interruption.then(() => owned.sharedWork?.stopWaiting());
   }
 
+  /** Returns a context for the same run with a journal that was opened again, after this process has lost the run. */
+  reopened(owned: OwnedRun): RunContext {
+    return new RunContext(this.options, owned, { generation: this.generation, isResumed: true });
+  }
+
   /** Describes this process for the journal. Warns the operator if its entries will have a wrong time. */
   introduce() {
     const { sharedWork } = this.owned;
-    const by = { pid: process.pid, host: hostname(), operator: operatorName(), version: this.version };
+    const by = { pid: process.pid, host: hostname(), operator: operatorName(), version: this.options.version };
     if (sharedWork === undefined) return by;
     const { clockAheadMs } = sharedWork;
     const error = clockError(clockAheadMs);

@@ -8,6 +8,8 @@ import type { RunEnding } from '../../journal/entry.ts';
 import type { InboxMessage } from '../../journal/owned-run.ts';
 import { lockedDevices } from '../../plan/routes.ts';
 import { verbsOf } from '../../plan-model/work.ts';
+import type { GateKeeper } from '../calls/approval-gate.ts';
+import { Suspension, suspensionOf } from '../calls/suspension.ts';
 import { removeCanary, sendCanary } from '../checks/canary.ts';
 import { reportRepeatedKeys } from '../checks/repeated-keys.ts';
 import { guardWrappingKeys } from '../checks/wrapping-guard.ts';
@@ -15,8 +17,6 @@ import { parkItem, undoItems } from '../cleanup/cancel.ts';
 import { removeUnseenObjects } from '../cleanup/late-calls.ts';
 import { rollBack } from '../cleanup/rollback.ts';
 import { listStrayWrappingKeys } from '../cleanup/stray-keys.ts';
-import type { Progress, RunHandle, RunResult } from '../engine.ts';
-import type { GateKeeper } from './approval-gate.ts';
 import { itemMover } from './move-item.ts';
 import { isToMove, Mover, moveRanges } from './mover.ts';
 import {
@@ -26,12 +26,11 @@ import {
   publicState,
   type RunEffect,
   type RunEvent,
-  Suspension,
-  suspensionOf,
   takesEvent,
   workingState,
 } from './run.machine.ts';
 import type { RunContext } from './run-context.ts';
+import type { Progress, RunHandle, RunResult } from './run-interface.ts';
 import { resultOf } from './run-result.ts';
 import { SharedObjects } from './shared-objects.ts';
 import { SlidingRate } from './work-rate.ts';

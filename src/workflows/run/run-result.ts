@@ -1,9 +1,11 @@
 /** Summarises a run when it stops, and chooses the exit code of the command. */
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { missedCount, missedKeys } from '../../plan/missed-keys.ts';
-import { failedStep } from '../cleanup/leftovers.ts';
-import type { Leftover, RunResult, RunState } from '../engine.ts';
+import type { Leftover } from '../calls/leftovers.ts';
+import { failedStep } from '../calls/leftovers.ts';
+import type { RunState } from './run.machine.ts';
 import type { RunContext } from './run-context.ts';
+import type { RunResult } from './run-interface.ts';
 
 export interface RunOutcome {
   readonly state: RunState;

@@ -6,9 +6,21 @@
  * deleted what the earlier states need. The same is true for a rollback, which begins when the run has ended.
  */
 import { setup, transition } from 'xstate';
-import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { RunEnding } from '../../journal/entry.ts';
-import type { RunState } from '../engine.ts';
+
+export type RunState =
+  | 'planned'
+  | 'preparing'
+  | 'proving'
+  | 'moving'
+  | 'finishing'
+  | 'done'
+  | 'failed'
+  | 'paused'
+  | 'waiting'
+  | 'cancelled'
+  | 'rolling-back'
+  | 'rolled-back';
 
 export type RunEffect = 'none' | 'prepare' | 'prove' | 'move' | 'finish' | 'roll-back';
 
@@ -121,35 +133,4 @@ export const workingState = (state: string): string =>
 export function publicState(state: string): RunState {
   if (state.endsWith(WAITING)) return 'waiting';
   return state === 'failing' || state === 'cancelling' ? 'finishing' : (state as RunState);
-}
-
-/** Thrown when the whole run has to stop, not only one item. The item stays pending and continues on resume. */
-export class Suspension extends Error {
-  /** The event that the run's state machine receives. */
-  readonly event: 'stopped' | 'refused' | 'approval.missing' | 'cancel';
-  /** null: the operator stopped the run. */
-  readonly error: KeyferryError | null;
-
-  constructor(event: Suspension['event'], error: KeyferryError | null) {
-    super(error?.message ?? 'interrupted');
-    this.name = 'Suspension';
-    this.event = event;
-    this.error = error;
-  }
-}
-
-const REFUSALS: ReadonlySet<string> = new Set([
-  'wrapping-key-widened',
-  'wrapping-key-swapped',
-  'wrapping-key-not-local',
-  'canary-failed',
-]);
-
-/**
- * Converts an error that stops the whole run. If a later attempt cannot succeed, the run is refused. Otherwise it
- * pauses or waits for an approval.
- */
-export function suspensionOf(error: KeyferryError): Suspension {
-  if (REFUSALS.has(error.code)) return new Suspension('refused', error);
-  return new Suspension(error.code === 'approval-waiting' ? 'approval.missing' : 'stopped', error);
 }

@@ -5,15 +5,14 @@ import { wipeClearKeys } from '../../keys/clear-key.ts';
 import { namedSteps, previewArguments, templateReferences } from '../../plan/preview-arguments.ts';
 import { effectivePlaybook } from '../../plan/routes.ts';
 import type { Step } from '../../playbook/model.ts';
-import { isComplete, undoSteps } from '../cleanup/cancel.ts';
-import { failedStep } from '../cleanup/leftovers.ts';
-import { describeObject } from '../cleanup/undo.ts';
+import { describeObject, failedStep } from '../calls/leftovers.ts';
+import { Suspension } from '../calls/suspension.ts';
+import { isComplete } from '../cleanup/cancel.ts';
 import { readEarlierCalls } from '../step/earlier-calls.ts';
 import { ValueChain } from '../step/expiring-values.ts';
 import { recallStep } from '../step/recall-steps.ts';
 import { SequenceContext } from '../step/sequence-context.ts';
-import { missingSteps, Sequence } from '../step/step-runner.ts';
-import { Suspension } from './run.machine.ts';
+import { missingSteps, Sequence, undoSteps } from '../step/step-runner.ts';
 import type { RunContext } from './run-context.ts';
 
 interface SharedObject {

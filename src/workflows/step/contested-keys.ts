@@ -2,23 +2,30 @@
  * Decides whom a key belongs to if the process of this run ended while it worked on the key. Another run may have moved
  * the key since. Then the key counts for the other run, and this run never deletes it.
  */
+
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { mayRun, previewArguments } from '../../plan/preview-arguments.ts';
 import { makesCopy } from '../../plan/routes.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { boundDevice } from '../run/run-devices.ts';
-import { itemContext } from './item-context.ts';
-import { patiently } from './retry.ts';
+import { patiently } from '../calls/retry.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
+import { boundDevice } from '../calls/run-devices.ts';
+import { type ItemRun, itemContext } from './item-context.ts';
+
+type ContestedRun = ItemRun & Pick<RunBasis, 'journal'>;
+
+type IsTaken = (item: PlanItem) => Promise<boolean>;
 
 /** How many keys that this run never began are searched on the device. Other runs move keys in the same order. */
 const SAMPLE = 16;
 
 export class ContestedKeys {
-  readonly #run: RunContext;
+  readonly #run: ContestedRun;
+  readonly #isTaken: IsTaken;
   #foreignKeys: Promise<boolean> | null = null;
 
-  constructor(run: RunContext) {
+  constructor(run: ContestedRun, isTaken: IsTaken = async () => false) {
+    this.#isTaken = isTaken;
     this.#run = run;
   }
 
@@ -33,8 +40,6 @@ export class ContestedKeys {
       ? 'already-there: somebody else moved keys while this run was interrupted, so keyferry cannot tell who moved this one'
       : null;
   }
-
-  #isTaken = async (item: PlanItem): Promise<boolean> => (await this.#run.options.isTaken?.(item)) === true;
 
   async #hasForeignKeys(): Promise<boolean> {
     const earlier = this.#begunItems();

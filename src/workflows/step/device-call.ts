@@ -8,8 +8,9 @@
  * 5. If the answer was lost in a timeout or a crash, settle-call.ts asks the device what happened. The call is repeated
  *    only if it had no effect.
  */
+
 import { arrivalOf } from '../../device/action-spec.ts';
-import type { ActionCall, Expectation, Forecast, Outputs, SourceFingerprint } from '../../device/adapter.ts';
+import type { ActionCall, Expectation, Forecast, Mark, Outputs, SourceFingerprint } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { CallId } from '../../journal/entry.ts';
 import { isKeyRef } from '../../keys/key-record.ts';
@@ -17,19 +18,42 @@ import { newDraft, previewEach } from '../../plan/decide-items.ts';
 import { isKept, makesCopy } from '../../plan/routes.ts';
 import { adoptOutputs } from '../../plan/sources.ts';
 import type { Step } from '../../playbook/model.ts';
-import type { Passage } from '../checks/pass-gate.ts';
-import type { Creation } from '../cleanup/late-calls.ts';
-import { suspensionOf } from '../run/run.machine.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { boundDevice } from '../run/run-devices.ts';
+import type { ApprovalGate } from '../calls/approval-gate.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
+import { boundDevice } from '../calls/run-devices.ts';
+import { suspensionOf } from '../calls/suspension.ts';
+import { whenSettled, withTimeout } from '../calls/timeout.ts';
+import type { Passage } from './pass-gate.ts';
 import type { SequenceEvent } from './sequence.machine.ts';
 import type { SequenceContext } from './sequence-context.ts';
 import { keepResult, recordResult } from './step-result.ts';
-import { whenSettled, withTimeout } from './timeout.ts';
+
+export interface MarkingRun extends Pick<RunBasis, 'salt'> {
+  readonly ownObjects: { markFor(step: Step, item: number | null): Mark | undefined };
+}
+
+export interface ChangingRun
+  extends MarkingRun,
+    Pick<RunBasis, 'journal' | 'playbook' | 'devices' | 'targets' | 'generation' | 'isShared' | 'clock'> {
+  readonly approvals: Pick<ApprovalGate, 'untilSigned' | 'abandonedWait'>;
+  /** The last call for each item that creates an object. Only if several machines can work on the run. */
+  readonly creations: Map<number | null, Creation>;
+  inTime(call: ActionCall): ActionCall;
+}
+
+/** A call that creates an object, from its intent until the end of its item. */
+export interface Creation {
+  readonly step: Step;
+  readonly item: number | null;
+  readonly request: ActionCall;
+  readonly source: SourceFingerprint | null;
+  /** Null if the answer was lost. */
+  outputs: Outputs | null;
+}
 
 /** Steps 1 to 4. Rejects with the device's error if the call had no effect. */
 export async function changeDevice(
-  run: RunContext,
+  run: ChangingRun,
   step: Step,
   context: SequenceContext,
   { args, passage }: { readonly args: ActionCall['args']; readonly passage: Passage },
@@ -55,7 +79,7 @@ export async function changeDevice(
   await run.journal.append({ kind: 'intent', call, action: step.action, device: step.target, expectation, ...passage });
   const request = requestFor(run, step, context, { args, expectation });
   const creation: Creation = { step, item: context.item, request, source, outputs: null };
-  if (run.owned.sharedWork !== undefined && step.spec.effect === 'create') run.creations.set(context.item, creation);
+  if (run.isShared && step.spec.effect === 'create') run.creations.set(context.item, creation);
   // After a timeout, the call itself goes on.
   let end: Promise<unknown> = Promise.resolve();
   try {
@@ -86,7 +110,7 @@ export async function changeDevice(
 }
 
 export function requestFor(
-  run: RunContext,
+  run: MarkingRun,
   step: Step,
   context: SequenceContext,
   { args, expectation }: { readonly args: ActionCall['args']; readonly expectation: Expectation | null },
@@ -95,7 +119,11 @@ export function requestFor(
   return { action: step.action, args, salt: run.salt, mark, expectation: expectation ?? undefined };
 }
 
-export function sourceFingerprint(run: RunContext, step: Step, context: SequenceContext): SourceFingerprint | null {
+export function sourceFingerprint(
+  run: Pick<RunBasis, 'salt'>,
+  step: Step,
+  context: SequenceContext,
+): SourceFingerprint | null {
   const fingerprint = step.spec.role?.kind === 'unwrap' ? (context.source?.fingerprint ?? null) : null;
   return fingerprint === null ? null : { fingerprint, salt: run.salt };
 }
@@ -106,7 +134,7 @@ export function sourceFingerprint(run: RunContext, step: Step, context: Sequence
  * is missing. `context.target` says where the key is.
  */
 async function outputsToFinish(
-  run: RunContext,
+  run: ChangingRun,
   step: Step,
   context: SequenceContext,
   { already, outputs }: Forecast,
@@ -133,7 +161,7 @@ async function outputsToFinish(
  * created. This asks the devices, because the key may have been created after the plan.
  */
 async function lacksSteps(
-  run: RunContext,
+  run: ChangingRun,
   copyStep: Step,
   context: SequenceContext,
   outputs: Outputs,

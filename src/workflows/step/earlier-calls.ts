@@ -1,10 +1,16 @@
 /** Reads from the journal what earlier processes did for an item or a block. A resumed run goes on from there. */
+
 import type { Expectation, Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { CallId, EntryScope } from '../../journal/entry.ts';
 import type { Step } from '../../playbook/model.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { patiently } from './retry.ts';
+import { patiently } from '../calls/retry.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
+
+export type HistoryRun = Pick<
+  RunBasis,
+  'journal' | 'targets' | 'salt' | 'generation' | 'isResumed' | 'isShared' | 'clock'
+>;
 
 /** A call that the journal lists: completed (`applied`), or begun without an answer (`open`). */
 export type EarlierCall =
@@ -30,10 +36,10 @@ interface CallQuery {
  * Reads from the journal what earlier processes did: for each step a completed call with its outputs, or an open call
  * without an answer. If the result of a step was undone, the step counts as not run.
  */
-export async function readEarlierCalls(run: RunContext, query: CallQuery): Promise<Map<string, EarlierCall>> {
+export async function readEarlierCalls(run: HistoryRun, query: CallQuery): Promise<Map<string, EarlierCall>> {
   const calls = new Map<string, EarlierCall>();
   // If several machines work on the run, another one may have begun this item.
-  if (!run.isResumed && run.owned.sharedWork === undefined) return calls;
+  if (!run.isResumed && !run.isShared) return calls;
   const undoCalls = new Map<string, EarlierCall>();
   const { item, afterSeq = -1 } = query;
   const scopes: readonly EntryScope[] = [...query.scopes, 'undo'];
@@ -76,7 +82,7 @@ export async function readEarlierCalls(run: RunContext, query: CallQuery): Promi
 
 /** Asks the device whether an undo call without an answer has deleted the object. */
 export async function settleUndo(
-  run: RunContext,
+  run: HistoryRun,
   call: CallId,
   { step, output, of }: { readonly step?: Step; readonly output: string; readonly of?: EarlierCall },
 ): Promise<boolean> {

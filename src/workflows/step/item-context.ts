@@ -6,14 +6,16 @@ import type { KeyRecord } from '../../keys/key-record.ts';
 import { itemScope, keyRefOf, keyScope } from '../../plan/sources.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import type { Playbook, Scope } from '../../playbook/model.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { boundDevice } from '../run/run-devices.ts';
-import { patiently } from './retry.ts';
+import { patiently } from '../calls/retry.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
+import { boundDevice } from '../calls/run-devices.ts';
 import { type ContextSeed, SequenceContext, type SourceKey } from './sequence-context.ts';
+
+export type ItemRun = Pick<RunBasis, 'playbook' | 'inputs' | 'devices' | 'salt' | 'clock'>;
 
 /** `prepared`: the outputs of the `prepare` block. */
 export function itemContext(
-  run: RunContext,
+  run: ItemRun,
   planned: PlanItem,
   { prepared, ...seed }: Omit<ContextSeed, 'scope' | 'item' | 'values'> & { readonly prepared: Scope['steps'] },
 ): SequenceContext {
@@ -37,7 +39,7 @@ export const sourceRole = ({ over }: Playbook): string => (over?.kind === 'keys'
  * At that point, nothing has been done with the key. If the run itself has switched off the use that computed the
  * planned fingerprint, only the name of the key is compared.
  */
-export async function readSource(run: RunContext, record: KeyRecord): Promise<SourceKey> {
+export async function readSource(run: ItemRun, record: KeyRecord): Promise<SourceKey> {
   const role = sourceRole(run.playbook);
   const { device, settings } = boundDevice(run.devices, role);
   const ref = keyRefOf(record, role);

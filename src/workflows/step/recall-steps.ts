@@ -1,9 +1,8 @@
 import { previewArguments } from '../../plan/preview-arguments.ts';
 import type { Step } from '../../playbook/model.ts';
-import { Suspension } from '../run/run.machine.ts';
-import type { RunContext } from '../run/run-context.ts';
+import { Suspension } from '../calls/suspension.ts';
 import type { SequenceContext } from './sequence-context.ts';
-import { settleCall } from './settle-call.ts';
+import { type SettlingRun, settleCall } from './settle-call.ts';
 
 /**
  * Adds to the context what the journal and the devices know about these steps. It starts no new step, because that step
@@ -11,7 +10,7 @@ import { settleCall } from './settle-call.ts';
  * settled.
  */
 export async function recallSteps(
-  run: RunContext,
+  run: SettlingRun,
   steps: readonly Step[],
   context: SequenceContext,
 ): Promise<string | null> {
@@ -23,7 +22,7 @@ export async function recallSteps(
 }
 
 /** Like `recallSteps`, for one step. */
-export async function recallStep(run: RunContext, step: Step, context: SequenceContext): Promise<string | null> {
+export async function recallStep(run: SettlingRun, step: Step, context: SequenceContext): Promise<string | null> {
   const earlierCall = context.earlierCalls.get(step.id);
   if (earlierCall === undefined) return null;
   if (earlierCall.state === 'applied') {

@@ -10,9 +10,9 @@ import type { Fingerprint } from '../../keys/fingerprint.ts';
 import { isKeyRef, type KeyRef, type Locator, locatorName } from '../../keys/key-record.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
+import { backoffMs } from '../calls/retry.ts';
 import type { EarlierCall } from './earlier-calls.ts';
 import { NO_CHAIN, type ValueChain } from './expiring-values.ts';
-import { backoffMs } from './retry.ts';
 
 export interface SourceKey {
   readonly ref: KeyRef;

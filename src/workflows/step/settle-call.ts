@@ -1,23 +1,36 @@
 /** Asks the device what a call did whose answer was lost: in a timeout, with a session, or with an earlier process. */
+
 import type { ActionResult, Reconciliation } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { CallId } from '../../journal/entry.ts';
 import { isKept } from '../../plan/routes.ts';
 import { adoptOutputs } from '../../plan/sources.ts';
 import type { Step } from '../../playbook/model.ts';
-import { deleteIncompleteObjects, undoStep } from '../cleanup/undo.ts';
-import { Suspension, suspensionOf } from '../run/run.machine.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { boundDevice, requireDevices, requireDevicesAfter } from '../run/run-devices.ts';
-import { requestFor, sourceFingerprint } from './device-call.ts';
-import { attemptsOf, patiently } from './retry.ts';
+import type { ItemWaits } from '../calls/item-waits.ts';
+import { attemptsOf, patiently } from '../calls/retry.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
+import { boundDevice, requireDevices, requireDevicesAfter } from '../calls/run-devices.ts';
+import type { StopSwitch } from '../calls/stop-switch.ts';
+import { Suspension, suspensionOf } from '../calls/suspension.ts';
+import { endsInTime } from '../calls/timeout.ts';
+import { type ChangingRun, type Creation, requestFor, sourceFingerprint } from './device-call.ts';
 import type { SequenceEvent } from './sequence.machine.ts';
 import type { OpenCall, SequenceContext } from './sequence-context.ts';
 import { keepResult, noteApplied, recordResult } from './step-result.ts';
-import { endsInTime } from './timeout.ts';
+import { type UndoRun, undoStep } from './undo.ts';
+
+export type SettlingRun = ChangingRun &
+  UndoRun &
+  Pick<RunBasis, 'observer'> & {
+    readonly stop: StopSwitch;
+    readonly waits: Pick<ItemWaits, 'wait'>;
+    readonly ownObjects: { noteLostCall(role: string, hasUnnamed: boolean): void };
+    /** Calls without an answer whose object the device did not show in time, so that they were repeated. */
+    readonly unseenCreations: Omit<Creation, 'outputs'>[];
+  };
 
 /** Asks the device whether `context.openCall` had its effect. This process or an earlier one made that call. */
-export async function settleCall(run: RunContext, step: Step, context: SequenceContext): Promise<SequenceEvent> {
+export async function settleCall(run: SettlingRun, step: Step, context: SequenceContext): Promise<SequenceEvent> {
   const { openCall } = context;
   if (openCall === null) throw new Error('there is no call to settle');
   const { call } = openCall;
@@ -106,7 +119,7 @@ function withoutDoubt(failure: KeyferryError, { spec }: Step): KeyferryError {
  * go on.
  */
 async function askDevice(
-  run: RunContext,
+  run: SettlingRun,
   step: Step,
   context: SequenceContext,
   openCall: OpenCall,
@@ -143,7 +156,7 @@ function waitNotice(step: Step, { source }: SequenceContext, device: string, wai
  * used belongs to this run.
  */
 const isContested = (
-  { playbook }: RunContext,
+  { playbook }: SettlingRun,
   step: Step,
   { doubt, scope }: SequenceContext,
   { expectation }: OpenCall,
@@ -151,7 +164,7 @@ const isContested = (
 
 /** The journal then does not say that this run created the object, so neither a failure nor a rollback deletes it. */
 function keepContested(
-  run: RunContext,
+  run: SettlingRun,
   step: Step,
   context: SequenceContext,
   call: CallId,
@@ -159,4 +172,24 @@ function keepContested(
 ): Extract<SequenceEvent, 'step.done' | 'step.failed'> {
   run.journal.note({ kind: 'outcome', call, result: 'unknown', settled: true, outputs: null, error: null });
   return recordResult(step, context, adoptOutputs(outputs, step.target), violations, false);
+}
+
+/**
+ * Deletes the incomplete objects of an interrupted call. Call this before the outcome of the call is recorded. Then, if
+ * the process ends too early, the call is still open, and the next process asks the device again. Returns null if the
+ * call may be repeated, or else the reason why not.
+ */
+async function deleteIncompleteObjects(
+  run: SettlingRun,
+  reconciliation: Extract<Reconciliation, { state: 'absent' | 'unfinished' }>,
+  step: Step,
+  item: number | null,
+): Promise<string | null> {
+  if (reconciliation.state === 'unfinished') {
+    const outputs = adoptOutputs(reconciliation.outputs, step.target);
+    const isDeleted = await undoStep(run, { step, outputs }, item);
+    return isDeleted ? null : 'the call was interrupted, and its unfinished objects could not be deleted';
+  }
+  run.ownObjects.noteLostCall(step.target, reconciliation.hasUnnamed === true);
+  return null;
 }

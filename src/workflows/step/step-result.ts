@@ -1,4 +1,5 @@
 /** Keeps the results of steps, in the journal and for later steps. */
+
 import type { ActionSpec } from '../../device/action-spec.ts';
 import type { ActionResult, Outputs, Violation } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -6,13 +7,13 @@ import type { CallId } from '../../journal/entry.ts';
 import { isKeyRef } from '../../keys/key-record.ts';
 import { adoptOutputs } from '../../plan/sources.ts';
 import type { Step } from '../../playbook/model.ts';
-import { suspensionOf } from '../run/run.machine.ts';
-import type { RunContext } from '../run/run-context.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
+import { suspensionOf } from '../calls/suspension.ts';
 import type { SequenceEvent } from './sequence.machine.ts';
 import type { SequenceContext } from './sequence-context.ts';
 
 export function keepResult(
-  run: RunContext,
+  run: Pick<RunBasis, 'journal'>,
   step: Step,
   context: SequenceContext,
   call: CallId,
@@ -24,7 +25,7 @@ export function keepResult(
 }
 
 export function noteApplied(
-  run: RunContext,
+  run: Pick<RunBasis, 'journal'>,
   step: Step,
   call: CallId,
   outputs: Outputs,

@@ -1,12 +1,12 @@
 /**
  * Runs the steps of a sequence. `runStep` takes each step through these layers, one after the other:
  *
- * 1. approval-gate.ts waits for people who have to approve the step.
- * 2. quotas.ts waits until the device accepts another call.
+ * 1. calls/approval-gate.ts waits for people who have to approve the step.
+ * 2. calls/quotas.ts waits until the device accepts another call.
  * 3. pass-gate.ts asks the gate before a key is destroyed or switched off.
  * 4. device-call.ts writes the intent, calls the device and writes the outcome. A call that only reads needs neither.
- * 5. timeout.ts limits the time for the answer. settle-call.ts finds out what happened if none came.
- * 6. `judgeFailure` decides what an error means for the key. retry.ts says when a refused call is repeated.
+ * 5. calls/timeout.ts limits the time for the answer. settle-call.ts finds out what happened if none came.
+ * 6. `judgeFailure` decides what an error means for the key. calls/retry.ts says when a refused call is repeated.
  */
 
 import type { ErrorCode } from '../../errors/codes.ts';
@@ -14,16 +14,17 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { namedSteps, previewArguments, templateReferences, templateValue } from '../../plan/preview-arguments.ts';
 import { adoptOutputs } from '../../plan/sources.ts';
 import type { Step } from '../../playbook/model.ts';
-import { sameKey } from '../checks/comparison.ts';
-import { passGate } from '../checks/pass-gate.ts';
-import { deleteCreatedObject, undo } from '../cleanup/undo.ts';
-import { Suspension, suspensionOf } from '../run/run.machine.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { boundDevice, requireDevicesAfter } from '../run/run-devices.ts';
+import type { ApprovalGate } from '../calls/approval-gate.ts';
+import type { RateLimiter } from '../calls/quotas.ts';
+import { attemptsOf } from '../calls/retry.ts';
+import { boundDevice, requireDevicesAfter } from '../calls/run-devices.ts';
+import { Suspension, suspensionOf } from '../calls/suspension.ts';
+import { withTimeout } from '../calls/timeout.ts';
+import { sameKey } from './compare-step.ts';
 import { changeDevice } from './device-call.ts';
 import type { EarlierCall } from './earlier-calls.ts';
 import { hasExpired, ValueChain } from './expiring-values.ts';
-import { attemptsOf } from './retry.ts';
+import { passGate } from './pass-gate.ts';
 import {
   type Effect,
   effectOf,
@@ -35,9 +36,14 @@ import {
   type Verdict,
 } from './sequence.machine.ts';
 import type { OpenCall, SequenceContext } from './sequence-context.ts';
-import { settleCall } from './settle-call.ts';
+import { type SettlingRun, settleCall } from './settle-call.ts';
 import { recordResult, violationError } from './step-result.ts';
-import { withTimeout } from './timeout.ts';
+import { deleteCreatedObject, undo } from './undo.ts';
+
+export type StepRun = SettlingRun & {
+  readonly approvals: Pick<ApprovalGate, 'pass'>;
+  readonly limiter: Pick<RateLimiter, 'acquire'>;
+};
 
 /** Errors that mean an input has expired. The steps that produced it run again where possible. */
 const EXPIRED_INPUT: ReadonlySet<ErrorCode> = new Set(['import-parameters-expired', 'quorum-token-ended']);
@@ -63,7 +69,7 @@ export class Sequence {
    * Resolves with the verdict. Rejects with Suspension if the run has to stop. A later process can then start the
    * sequence again from the journal.
    */
-  async walk(run: RunContext, context: SequenceContext): Promise<Verdict> {
+  async walk(run: StepRun, context: SequenceContext): Promise<Verdict> {
     let state = this.#states.initial;
     for (;;) {
       const effect = effectOf(this.#states, state);
@@ -73,7 +79,7 @@ export class Sequence {
   }
 
   async #carryOut(
-    run: RunContext,
+    run: StepRun,
     effect: Exclude<Effect, { do: 'end' }>,
     context: SequenceContext,
   ): Promise<SequenceEvent> {
@@ -88,7 +94,22 @@ export class Sequence {
   }
 }
 
-async function runStep(run: RunContext, step: Step, context: SequenceContext): Promise<SequenceEvent> {
+/**
+ * Undoes what the steps of the context created, then runs `after-each`. Returns false if an object could not be
+ * deleted. That object is then listed as a leftover.
+ */
+export async function undoSteps(
+  run: StepRun,
+  context: SequenceContext,
+  afterEach: readonly Step[] = [],
+): Promise<boolean> {
+  if (run.stop.isInterrupted) throw new Suspension('stopped', null);
+  const event = await undo(run, context);
+  await new Sequence({ onFailure: 'go-on', undo: false }, afterEach).walk(run, context);
+  return event === 'undone';
+}
+
+async function runStep(run: StepRun, step: Step, context: SequenceContext): Promise<SequenceEvent> {
   if (!context.isToRun(step)) return 'step.done';
   const earlierCall = context.earlierCalls.get(step.id);
   if (earlierCall?.state === 'applied') {
@@ -148,7 +169,7 @@ function settleFirst(
 }
 
 async function judgeFailure(
-  run: RunContext,
+  run: StepRun,
   step: Step,
   context: SequenceContext,
   error: unknown,

@@ -71,6 +71,13 @@ describe('layers', () => {
       'plan may not import cli',
     ],
     [
+      'a step into the run',
+      'src/workflows/step/undo.ts',
+      '../run/run-context.ts',
+      'src/workflows/run/run-context.ts',
+      'a lower part of the engine',
+    ],
+    [
       'the engine into a store',
       'src/workflows/run.ts',
       '../journal/sqlite/sqlite-journal.ts',

@@ -2,19 +2,25 @@
  * Items that wait for a device although nothing is left to do for them now. A waiting item holds up no other item. This
  * is needed after a lost reply, because a service may show a new object only minutes after the call that created it.
  */
-import type { RunContext } from './run-context.ts';
+
+import type { RunBasis } from './run-basis.ts';
+import type { StopSwitch } from './stop-switch.ts';
+
+interface WaitingRun extends Pick<RunBasis, 'clock'> {
+  readonly stop: StopSwitch;
+}
 
 /** The device is asked again after this time, in case the object has appeared. */
 const LOOK_AGAIN_MS = 60_000;
 
 export class ItemWaits {
-  readonly #run: Pick<RunContext, 'clock' | 'stop'>;
+  readonly #run: WaitingRun;
   /** Maps each waiting item to the device that it waits for, and to the end of its wait. */
   readonly #waits = new Map<object, { readonly device: string; readonly endsAt: number }>();
   /** Called when an item begins to wait. */
   onWait: () => void = () => undefined;
 
-  constructor(run: Pick<RunContext, 'clock' | 'stop'>) {
+  constructor(run: WaitingRun) {
     this.#run = run;
   }
 

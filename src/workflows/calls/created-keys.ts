@@ -2,9 +2,10 @@
  * Tells devices which keys the run has created for its items, on any machine. A device can then find the key of a lost
  * call without reading all its keys again.
  */
+
 import type { CreationRecord, Expectation, KeyDevice } from '../../device/adapter.ts';
 import type { Journal } from '../../journal/journal.ts';
-import type { RunContext } from '../run/run-context.ts';
+import type { RunBasis } from './run-basis.ts';
 
 export class CreatedKeys {
   readonly #journal: Journal;
@@ -14,7 +15,7 @@ export class CreatedKeys {
   readonly #expectations = new Map<string, Expectation | null>();
   #lastSeq = 0;
 
-  constructor({ journal, playbook, devices }: Pick<RunContext, 'journal' | 'playbook' | 'devices'>) {
+  constructor({ journal, playbook, devices }: Pick<RunBasis, 'journal' | 'playbook' | 'devices'>) {
     this.#journal = journal;
     for (const { id, spec, target } of playbook.each) {
       const device = devices.get(target)?.device;

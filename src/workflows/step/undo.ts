@@ -2,31 +2,34 @@
  * Deletes the objects that a failed or cancelled item created, newest first. It touches only objects that this run
  * created according to its journal.
  */
-import type { ActionCall, Device, Outputs, Reconciliation } from '../../device/adapter.ts';
-import { type CallOutcome, KeyferryError } from '../../errors/keyferry-error.ts';
-import { CANARY_ITEM, type CallId } from '../../journal/entry.ts';
-import { isKeyRef, isObjectClass, labelText } from '../../keys/key-record.ts';
-import { OBJECT_NOUNS } from '../../keys/other-object.ts';
+
+import type { Outputs } from '../../device/adapter.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { CANARY_ITEM } from '../../journal/entry.ts';
 import { isKept } from '../../plan/routes.ts';
-import { adoptOutputs } from '../../plan/sources.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
-import { whyResultsStay } from '../checks/pass-gate.ts';
-import { suspensionOf } from '../run/run.machine.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { boundDevice, requireDevices, requireDevicesAfter } from '../run/run-devices.ts';
-import { BACKOFF, backoffMs, patiently, TRANSIENT_ATTEMPTS } from '../step/retry.ts';
+import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';
+import type { LeftoverList } from '../calls/leftovers.ts';
+import { describeObject } from '../calls/leftovers.ts';
+import { requireDevicesAfter } from '../calls/run-devices.ts';
+import { suspensionOf } from '../calls/suspension.ts';
 import type { SequenceEvent } from '../step/sequence.machine.ts';
 import type { CreatedObject, SequenceContext } from '../step/sequence-context.ts';
+import { type GatedRun, whyResultsStay } from './pass-gate.ts';
+
+export interface UndoRun extends DeletingRun, GatedRun {
+  readonly leftovers: LeftoverList;
+}
 
 type Undoing = Extract<SequenceEvent, 'undone' | 'undo.failed'>;
 
-export async function undo(run: RunContext, context: SequenceContext): Promise<Undoing> {
+export async function undo(run: UndoRun, context: SequenceContext): Promise<Undoing> {
   const final = whyFinal(run.playbook, new Set(Object.keys(context.steps))) ?? (await whyCopyStays(run, context));
   return final === null ? await undoAll(run, context) : await keepInUse(run, context, final);
 }
 
 /** The source key may have been deleted or replaced since the copy was made, even by an earlier step. */
-async function whyCopyStays(run: RunContext, context: SequenceContext): Promise<string | null> {
+async function whyCopyStays(run: UndoRun, context: SequenceContext): Promise<string | null> {
   const { planned, createdObjects } = context;
   if (planned === null) return null;
   try {
@@ -41,7 +44,7 @@ async function whyCopyStays(run: RunContext, context: SequenceContext): Promise<
 }
 
 /** Call this only for objects that have passed the gate. */
-export async function undoAll(run: RunContext, context: SequenceContext): Promise<Undoing> {
+export async function undoAll(run: UndoRun, context: SequenceContext): Promise<Undoing> {
   let isClean = true;
   for (const object of context.createdObjects.toReversed()) {
     // If new material could not be taken back from a key service, the HSM has the only copy of it.
@@ -77,7 +80,7 @@ export function whyFinal({ each }: Pick<Playbook, 'each'>, steps: ReadonlySet<st
 }
 
 /** Deletes only temporary objects, such as wrapping keys. */
-async function keepInUse(run: RunContext, context: SequenceContext, final: string): Promise<'undo.failed'> {
+async function keepInUse(run: UndoRun, context: SequenceContext, final: string): Promise<'undo.failed'> {
   const temporary = context.createdObjects.filter(({ step }) => !isKept(step, run.playbook));
   for (const object of temporary.toReversed()) await undoStep(run, object, context.item);
   const why = context.reason ?? context.failure?.message ?? 'a later step failed';
@@ -90,7 +93,7 @@ async function keepInUse(run: RunContext, context: SequenceContext, final: strin
  * Lists the files that these steps have written, because only the operator knows whether somebody needs them. `outputs`
  * maps ids of steps.
  */
-export function listFiles(run: RunContext, steps: readonly Step[], outputs: Readonly<Record<string, Outputs>>): void {
+export function listFiles(run: UndoRun, steps: readonly Step[], outputs: Readonly<Record<string, Outputs>>): void {
   for (const { id, target, spec, exposesPlaintext } of steps) {
     const path = spec.leaves === undefined ? undefined : outputs[id]?.[spec.leaves];
     const content = exposesPlaintext ? 'it contains a key in clear' : 'written before the run was cancelled';
@@ -102,11 +105,7 @@ export function listFiles(run: RunContext, steps: readonly Step[], outputs: Read
  * Deletes the objects that one step created, or takes back its change of a key. Returns false if that failed. The
  * object is then listed as a leftover.
  */
-export async function undoStep(
-  run: RunContext,
-  { step, outputs }: CreatedObject,
-  item: number | null,
-): Promise<boolean> {
+export async function undoStep(run: UndoRun, { step, outputs }: CreatedObject, item: number | null): Promise<boolean> {
   const calls = step.spec.undo ?? [];
   if (calls.length === 0) {
     run.leftovers.add(step.target, `what step ${step.id} created`, 'the action has no undo');
@@ -135,111 +134,14 @@ export async function undoStep(
   return isClean;
 }
 
-/**
- * Deletes the incomplete objects of an interrupted call. Call this before the outcome of the call is recorded. Then, if
- * the process ends too early, the call is still open, and the next process asks the device again. Returns null if the
- * call may be repeated, or else the reason why not.
- */
-export async function deleteIncompleteObjects(
-  run: RunContext,
-  reconciliation: Extract<Reconciliation, { state: 'absent' | 'unfinished' }>,
-  step: Step,
-  item: number | null,
-): Promise<string | null> {
-  if (reconciliation.state === 'unfinished') {
-    const outputs = adoptOutputs(reconciliation.outputs, step.target);
-    const isDeleted = await undoStep(run, { step, outputs }, item);
-    return isDeleted ? null : 'the call was interrupted, and its unfinished objects could not be deleted';
-  }
-  run.ownObjects.hasLostCalls = true;
-  if (reconciliation.hasUnnamed === true) run.ownObjects.leaveUnnamed(step.target);
-  return null;
-}
-
-/**
- * Deletes one object and records the call in the journal. If the answer is lost, asks the device whether the object
- * still exists, and repeats the call only in that case. Returns null if the object is deleted, or else the error.
- */
-export async function deleteObject(
-  run: RunContext,
-  name: Pick<CallId, 'scope' | 'item' | 'step'>,
-  role: string,
-  request: ActionCall,
-): Promise<KeyferryError | null> {
-  const { journal, generation, clock } = run;
-  const { device } = boundDevice(run.targets, role);
-  for (let attempt = 1; ; attempt += 1) {
-    const call: CallId = { generation, ...name, attempt };
-    const outcome = (result: CallOutcome, settled: boolean, error: KeyferryError | null): void =>
-      journal.note({ kind: 'outcome', call, result, settled, outputs: null, error: error?.toRecord() ?? null });
-    await journal.append({ kind: 'intent', call, action: request.action, device: role, expectation: null });
-    try {
-      await device.perform(run.inTime(request));
-      outcome('applied', true, null);
-      return null;
-    } catch (error) {
-      if (!(error instanceof KeyferryError)) throw error;
-      if (error.scope !== 'transient' || attempt >= TRANSIENT_ATTEMPTS) await requireDevicesAfter(error, run);
-      // The goal of undo is that the object does not exist, so `key-not-found` counts as success.
-      const isGone = error.code === 'key-not-found';
-      const isUnknown = !isGone && error.outcome === 'unknown';
-      outcome(isGone ? 'applied' : error.outcome, !isUnknown, isGone ? null : error);
-      if (isGone) return null;
-      if (error.scope === 'run') throw suspensionOf(error);
-      if (isUnknown) {
-        const state = await settleDeletion(run, device, request);
-        if (state === null) return error;
-        outcome(state === 'done' ? 'applied' : state === 'absent' ? 'not-applied' : 'unknown', true, error);
-        if (state === 'done') return null;
-        if (state === 'ambiguous') return error;
-      } else if (error.scope !== 'transient') return error;
-      if (attempt >= TRANSIENT_ATTEMPTS) return error;
-      await clock.sleep(backoffMs(BACKOFF, attempt, clock.random()));
-    }
-  }
-}
-
-/** Asks the device whether the object was deleted. Returns null if the device cannot answer. */
-async function settleDeletion(
-  run: RunContext,
-  device: Device,
-  request: ActionCall,
-): Promise<Reconciliation['state'] | null> {
-  try {
-    const { state } = await patiently(run.clock, () => device.reconcile(request, null));
-    if (state === 'done') await requireDevices(run);
-    return state;
-  } catch (error) {
-    if (!(error instanceof KeyferryError)) throw error;
-    await requireDevicesAfter(error, run);
-    if (error.scope === 'run') throw suspensionOf(error);
-    return null;
-  }
-}
-
 /** Deletes an object that this run created, and forgets it. */
 export async function deleteCreatedObject(
-  run: RunContext,
+  run: UndoRun,
   object: CreatedObject,
   context: SequenceContext,
 ): Promise<void> {
   await undoStep(run, object, context.item);
   context.releaseObjects((each) => each === object);
-}
-
-export function describeObject(value: unknown): string {
-  if (typeof value === 'string') return value;
-  if (!isKeyRef(value)) return nameIn(value) ?? 'an object';
-  const { locator } = value;
-  const label = labelText(locator.label) ?? `hex ${locator.label}`;
-  const what = isObjectClass(locator.class) ? OBJECT_NOUNS[locator.class] : `${locator.class} key (${locator.type})`;
-  return `${what} label "${label}"${locator.id === '' ? '' : ` id ${locator.id}`}`;
-}
-
-/** Outputs that are maps begin with the name of their object, for example the alias that a step has moved. */
-function nameIn(value: unknown): string | undefined {
-  const [name] = typeof value === 'object' && value !== null ? Object.values(value) : [];
-  return typeof name === 'string' ? name : undefined;
 }
 
 /**

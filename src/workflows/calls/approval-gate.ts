@@ -10,8 +10,13 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { InboxMessage } from '../../journal/owned-run.ts';
 import { readApproverKey } from '../../keys/signing-key.ts';
 import type { Step } from '../../playbook/model.ts';
-import { Suspension, suspensionOf } from './run.machine.ts';
-import type { RunContext } from './run-context.ts';
+import type { RunBasis } from './run-basis.ts';
+import type { StopSwitch } from './stop-switch.ts';
+import { Suspension, suspensionOf } from './suspension.ts';
+
+export interface ApprovalRun extends Pick<RunBasis, 'journal' | 'generation' | 'clock' | 'observer'> {
+  readonly stop: StopSwitch;
+}
 
 /** What the gate needs from the process that owns the run. */
 export interface GateKeeper {
@@ -28,7 +33,7 @@ const LOOK_MS = 30_000;
 const LOOK_FOR_FILES_MS = 2_000;
 
 export class ApprovalGate {
-  readonly #run: RunContext;
+  readonly #run: ApprovalRun;
   readonly #isPatient: boolean;
   readonly #granted = new Set<string>();
   #keeper: GateKeeper | null = null;
@@ -41,7 +46,7 @@ export class ApprovalGate {
    * `isPatient` is true with `--wait`: the run waits for the signatures. If it is false, the run ends with
    * `approval-waiting`.
    */
-  constructor(run: RunContext, isPatient: boolean) {
+  constructor(run: ApprovalRun, isPatient: boolean) {
     this.#run = run;
     this.#isPatient = isPatient;
   }

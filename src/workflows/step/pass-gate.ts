@@ -2,30 +2,35 @@
  * Takes the calls of a run through the gate. The plan has asked the same questions, but devices and files may have
  * changed since, and `keyferry retry` makes no plan. Only the objects that the run has created for itself go past it.
  */
+
 import type { ActionCall, Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Entry } from '../../journal/entry.ts';
 import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts';
 import { isKeyRef, type KeyRecord, type KeyRef, locatorName } from '../../keys/key-record.ts';
-import type { Verdict } from '../../ledger/gate/gate.ts';
+import type { Gate, Verdict } from '../../ledger/gate/gate.ts';
 import type { FreshArrival } from '../../ledger/gate/other-ways.ts';
 import { witnessOf } from '../../ledger/run-facts.ts';
 import { factOf, isArrivalFact, isGated, lossOf, questionOf } from '../../plan/gated-steps.ts';
 import { previewArguments } from '../../plan/preview-arguments.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import type { Step } from '../../playbook/model.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { boundDevice } from '../run/run-devices.ts';
+import { patiently } from '../calls/retry.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
+import { boundDevice } from '../calls/run-devices.ts';
 import { sourceRole } from '../step/item-context.ts';
-import { patiently } from '../step/retry.ts';
 import type { SequenceContext } from '../step/sequence-context.ts';
+
+export interface GatedRun extends Pick<RunBasis, 'id' | 'plan' | 'playbook' | 'devices' | 'salt' | 'clock'> {
+  readonly gate: Gate;
+}
 
 /** The intent of a call records this about its passage. */
 export type Passage = Pick<Extract<Entry, { kind: 'intent' }>, 'compared' | 'overridden'>;
 
 /** Rejects with `data-at-risk` if the gate refuses the call. */
 export async function passGate(
-  run: RunContext,
+  run: GatedRun,
   step: Step,
   context: SequenceContext,
   args: ActionCall['args'],
@@ -60,7 +65,7 @@ export async function passGate(
 }
 
 /** A step may have waited for approvals since the item began, so the key is read again. */
-async function readNow(run: RunContext, step: Step, key: KeyRef): Promise<KeyRecord> {
+async function readNow(run: GatedRun, step: Step, key: KeyRef): Promise<KeyRecord> {
   const { device, settings } = boundDevice(run.devices, step.target);
   const planned = key.locator.fingerprint;
   const methods = planned === null ? FINGERPRINT_METHODS : [planned.method];
@@ -74,13 +79,13 @@ async function readNow(run: RunContext, step: Step, key: KeyRef): Promise<KeyRec
 }
 
 /** Prefers the value that was compared with the copy, because the device of the copy can compute it again. */
-function comparedValue(run: RunContext, { copy, salt }: Verdict, { locator }: KeyRecord): Passage {
+function comparedValue(run: GatedRun, { copy, salt }: Verdict, { locator }: KeyRecord): Passage {
   const compared = (salt === run.plan.salt ? copy?.fingerprint : null) ?? locator.fingerprint;
   return compared === null ? {} : { compared };
 }
 
 function freshArrival(
-  run: RunContext,
+  run: GatedRun,
   { target, source, verification, steps }: SequenceContext,
 ): FreshArrival | undefined {
   const facts = run.playbook.each.flatMap((step) =>
@@ -108,7 +113,7 @@ interface Undone {
  * `isRollback`: applications may have changed over to the results since the run ended.
  */
 export async function whyResultsStay(
-  run: RunContext,
+  run: GatedRun,
   { source }: PlanItem,
   results: readonly Undone[],
   { context, isRollback }: { readonly context: SequenceContext; readonly isRollback: boolean },

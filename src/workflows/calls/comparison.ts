@@ -1,7 +1,6 @@
 /** Compares an arrived key with its source by the strongest method that both devices support. */
 
-import type { BoundDevice, Outputs } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { BoundDevice } from '../../device/adapter.ts';
 import type { Verification } from '../../journal/entry.ts';
 import {
   FINGERPRINT_METHODS,
@@ -9,12 +8,10 @@ import {
   type FingerprintMethod,
   sameFingerprint,
 } from '../../keys/fingerprint.ts';
-import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
+import type { KeyRef } from '../../keys/key-record.ts';
 import { crossCompare } from '../../ledger/gate/material.ts';
-import type { Step } from '../../playbook/model.ts';
-import type { RunContext } from '../run/run-context.ts';
-import { boundDevice } from '../run/run-devices.ts';
-import type { SequenceContext } from '../step/sequence-context.ts';
+import type { RunBasis } from './run-basis.ts';
+import { boundDevice } from './run-devices.ts';
 
 /**
  * Two keys to compare. `compareKeys` uses the first method that works for both devices:
@@ -31,7 +28,7 @@ export interface Comparison {
 }
 
 export async function compareKeys(
-  { devices, salt }: Pick<RunContext, 'devices' | 'salt'>,
+  { devices, salt }: Pick<RunBasis, 'devices' | 'salt'>,
   comparison: Comparison,
 ): Promise<Verification> {
   const source = boundDevice(devices, comparison.source.device);
@@ -67,38 +64,6 @@ export async function compareKeys(
       return verdict('kcv', 'weak', sourceRecord.kcv === targetRecord.kcv);
   }
   return { method: 'none', strength: 'none', result: 'not-compared' };
-}
-
-/** Carries out a step that compares two keys. */
-export async function sameKey(
-  run: RunContext,
-  step: Pick<Step, 'target' | 'action'>,
-  { source, target }: Readonly<Record<string, unknown>>,
-  context: SequenceContext,
-): Promise<Outputs> {
-  const operation = `${step.target}.${step.action}`;
-  if (!isKeyRef(source) || !isKeyRef(target))
-    throw new KeyferryError('argument-invalid', `${operation} compares two keys`);
-  const mayBeWeak = run.playbook.verify === 'weak';
-  const sourceFingerprint = context.source?.ref.device === source.device ? context.source.fingerprint : null;
-  const verification = await compareKeys(run, { source, target, sourceFingerprint, mayBeWeak });
-  context.recordVerification(verification);
-  const { method, strength, result } = verification;
-  if (result === 'different') {
-    throw new KeyferryError(
-      'verification-failed',
-      `the key on ${target.device} does not match the key on ${source.device} (${method})`,
-      { device: target.device, operation },
-    );
-  }
-  if (result === 'not-compared' && !mayBeWeak) {
-    throw new KeyferryError(
-      'capability-missing',
-      `no method compares this key on ${source.device} and ${target.device}`,
-      { hint: 'Set `verify: weak` in the playbook if a comparison of the KCVs, or no comparison, is enough.' },
-    );
-  }
-  return { method, strength };
 }
 
 export const verdict = (method: string, strength: Verification['strength'], isSame: boolean): Verification => ({

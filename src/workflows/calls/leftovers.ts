@@ -1,7 +1,16 @@
 /** Lists the objects that a run could not delete. Each is listed once and stored in the journal. */
+
 import type { Journal } from '../../journal/journal.ts';
+import { isKeyRef, isObjectClass, labelText } from '../../keys/key-record.ts';
+import { OBJECT_NOUNS } from '../../keys/other-object.ts';
 import type { Step } from '../../playbook/model.ts';
-import type { Leftover } from '../engine.ts';
+
+export interface Leftover {
+  readonly device: string;
+  /** Describes the object so that an operator can find it: class, type, label, id. */
+  readonly object: string;
+  readonly reason: string;
+}
 
 /** The name under which a clean-up step that has failed is listed. */
 export const failedStep = ({ target, action, id }: Step): string => `${target}.${action} (step ${id})`;
@@ -35,4 +44,19 @@ export class LeftoverList {
   list(): Leftover[] {
     return [...this.#all.values()].map(({ device, object, reason }) => ({ device, object, reason }));
   }
+}
+
+export function describeObject(value: unknown): string {
+  if (typeof value === 'string') return value;
+  if (!isKeyRef(value)) return nameIn(value) ?? 'an object';
+  const { locator } = value;
+  const label = labelText(locator.label) ?? `hex ${locator.label}`;
+  const what = isObjectClass(locator.class) ? OBJECT_NOUNS[locator.class] : `${locator.class} key (${locator.type})`;
+  return `${what} label "${label}"${locator.id === '' ? '' : ` id ${locator.id}`}`;
+}
+
+/** Outputs that are maps begin with the name of their object, for example the alias that a step has moved. */
+function nameIn(value: unknown): string | undefined {
+  const [name] = typeof value === 'object' && value !== null ? Object.values(value) : [];
+  return typeof name === 'string' ? name : undefined;
 }

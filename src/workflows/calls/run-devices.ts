@@ -3,7 +3,7 @@ import type { BoundDevice, Device } from '../../device/adapter.ts';
 import type { ErrorCode } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type CallClock, systemClock } from '../clock.ts';
-import { patiently } from '../step/retry.ts';
+import { patiently } from './retry.ts';
 
 export function boundDevice<Kind extends Device>(
   devices: ReadonlyMap<string, BoundDevice<Kind>>,
