@@ -85,10 +85,17 @@ export function addLookCommands(program: Command, shell: Shell): void {
     .command('devices')
     .summary('check the devices and show what they support')
     .description(
-      'Logs in to the devices in the devices file and shows what they support. Exit code 7 if a device cannot be used.',
+      'Logs in to the devices in the devices file and shows what they support. Exit code 7 if a device cannot be used. ' +
+        'With --test, exit code 1 if a case fails or a key of the test is left.',
     )
     .argument('[NAME...]', 'only these devices')
-    .addHelpText('after', example('keyferry devices', 'keyferry devices --devices lab.yaml --json'))
+    .option('--test <NAME>', 'test this device with throw-away keys, and write the result as a page')
+    .option('-y, --yes', 'with --test: do not ask', false)
+    .option('-o, --out <FILE>', 'with --test: the file of the page (default: keyferry-test-NAME.html)')
+    .addHelpText(
+      'after',
+      example('keyferry devices', 'keyferry devices --devices lab.yaml --json', 'keyferry devices --test target'),
+    )
     .action(
       execute(shell, async (command, names: readonly string[]) =>
         (await import('./commands/devices.ts')).devices(shell, names, optionsOf(command)),

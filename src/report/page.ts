@@ -59,6 +59,20 @@ export interface Page<Key> {
 
 const sourceHash = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
 
+/** The part of a page between `PAGE_START` and its body. */
+export function pageHead(title: string, isLive = false): Markup {
+  const connect = isLive ? " connect-src 'self';" : '';
+  const policy = `default-src 'none';${connect} style-src ${sourceHash(PAGE_STYLE)}; script-src ${sourceHash(PAGE_SCRIPT)}; base-uri 'none'; form-action 'none'`;
+  return html`
+<head>
+<meta charset="utf-8">
+<meta http-equiv="Content-Security-Policy" content="${policy}">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>${title}</title>
+<style>${new Markup(PAGE_STYLE)}</style>
+</head>`;
+}
+
 const sectionOf = ([heading, content]: Page<never>['closing']): Markup => html`<h2>${heading}</h2>
 ${content}
 `;
@@ -66,19 +80,10 @@ ${content}
 /** Each key gets a line of its own, so that the text of a long page is never in memory as a whole. */
 export function* pageLines<Key>(page: Page<Key>): Iterable<string> {
   const { title, subtitle, sentence, shares, sections, columns, closing, isLive = false } = page;
-  const connect = isLive ? " connect-src 'self';" : '';
-  const policy = `default-src 'none';${connect} style-src ${sourceHash(PAGE_STYLE)}; script-src ${sourceHash(PAGE_SCRIPT)}; base-uri 'none'; form-action 'none'`;
   const headings = columns.map(
     (name, index) => html`<th data-column="${index}"><button type="button">${name}</button></th>`,
   );
-  const top = html`
-<head>
-<meta charset="utf-8">
-<meta http-equiv="Content-Security-Policy" content="${policy}">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<title>${title}</title>
-<style>${new Markup(PAGE_STYLE)}</style>
-</head>
+  const top = html`${pageHead(title, isLive)}
 <body${isLive ? html` data-live="yes"` : ''}>
 <p id="live" class="soft" role="status"></p>
 <main data-part="top">

@@ -126,6 +126,8 @@ const importRoute = (spec: ActionSpec, role: Role<'import'>): Route => ({
   name: spec.name,
   isWrapped: false,
   async prepare(fixture, { kind, material, like }) {
+    // An adapter that has the bytes looks for them among all keys, even in `expect`.
+    fixture.skipIfOtherKeys();
     const clear = clearKeyOf(kind, material) ?? skip('Only AES and triple-DES keys travel in plaintext.');
     const [argument] =
       Object.entries(spec.input.fields).find(

@@ -1,7 +1,8 @@
 /** The command `devices`: opens every device in the devices file and shows what it can do, or why it cannot be used. */
 
+import type { AdapterSpec } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { deviceOpener, namedDevice, openDevices, readDevices } from '../../session/open-devices.ts';
+import { adaptersInFile, deviceOpener, namedDevice, openDevices, readDevices } from '../../session/open-devices.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import type { DeviceLine } from '../views/devices-view.ts';
@@ -10,8 +11,24 @@ import { devicesView } from '../views/devices-view.ts';
 /** More sessions than any run uses, so that the output shows the device's own limit. */
 const SESSIONS = 64;
 
-export async function devices(shell: Shell, names: readonly string[], options: CommonOptions): Promise<number> {
+export interface DevicesOptions extends CommonOptions {
+  /** The name of the device to test. */
+  readonly test?: string;
+  readonly yes: boolean;
+  readonly out?: string;
+}
+
+export async function devices(shell: Shell, names: readonly string[], options: DevicesOptions): Promise<number> {
+  if (options.test === undefined && (options.yes || options.out !== undefined))
+    throw new KeyferryError('usage', 'The options --yes and --out need --test NAME.');
+  if (options.test !== undefined && names.length > 0)
+    throw new KeyferryError('usage', 'The option --test takes one device, so leave out the other names.');
   const file = await readDevices(options);
+  if (options.test !== undefined) {
+    const settings = namedDevice(file, options.test);
+    const adapter = (await adaptersInFile(options.devices))[settings.adapter] as AdapterSpec;
+    return await (await import('./devices-test.ts')).devicesTest(shell, settings, adapter, options);
+  }
   const selectedDevices =
     names.length === 0 ? Object.values(file.devices) : names.map((name) => namedDevice(file, name));
   const open = await deviceOpener(shell, {
