@@ -402,6 +402,8 @@ export interface AdapterSpec {
    */
   readonly extends?: string;
   readonly summary: string;
+  /** Set when keyferry has loaded the adapter from outside. */
+  readonly plugIn?: PlugIn;
   readonly drivers: Readonly<Record<string, Pick<Driver, 'settings'>>>;
   readonly actions: Readonly<Record<string, ActionSpec>>;
   /**
@@ -419,7 +421,12 @@ export interface Driver {
   readonly twin?: TwinBuilder;
 }
 
+/** The version of `keyferry/adapter`. It grows when an adapter for the former version would no longer be safe. */
+export const ADAPTER_API = 1;
+
 export interface Adapter extends AdapterSpec {
+  /** `defineAdapter` sets it to ADAPTER_API. keyferry loads no adapter from outside without it. */
+  readonly api?: number;
   readonly drivers: Readonly<Record<string, Driver>>;
   /**
    * Writes the actions as commands of the vendor's tools. Absent: keyferry knows no such tool, and a runbook says so.
@@ -437,6 +444,19 @@ export interface DeviceSettings {
   readonly values: Readonly<Record<string, unknown>>;
   /** Only for a device on another host. `values` then contains paths as they are in the devices file. */
   readonly remote?: RemoteHost;
+  /** Only if the adapter is not part of keyferry. */
+  readonly plugIn?: PlugIn;
+}
+
+/** An adapter from outside, as a devices file names it. No other file can name code. */
+export type NamedAdapter = { readonly name: string } & ({ readonly package: string } | { readonly file: string });
+
+/** The code of an adapter from outside. */
+export interface PlugIn {
+  /** The absolute path of the module. */
+  readonly entry: string;
+  /** For plans: the package with its version, or the file with its SHA-256. */
+  readonly release: string;
 }
 
 /** The host on which a device is opened, and how keyferry is started there. */

@@ -234,6 +234,14 @@ export const ERROR_CODES = {
       'The PKCS#11 module did not answer in time, so keyferry ended its process.',
       'Check that the device works, then try again.',
     ],
+    'adapter-not-loaded': [
+      'An adapter that the devices file names could not be loaded. No device was opened.',
+      'Install the adapter where the devices file is, in a version for this keyferry.',
+    ],
+    'adapter-failed': [
+      'The code of an adapter failed in a call that changes nothing.',
+      'Check that the device works. If it does, send the message to the authors of the adapter.',
+    ],
     'driver-missing': [
       'The driver needs an optional package that is not installed.',
       'Install it with: npm install koffi',

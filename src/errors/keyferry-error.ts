@@ -1,4 +1,5 @@
 /** The only error class for operators. Any other error is a bug in keyferry and is printed with its stack. */
+import { brand } from './brand.ts';
 import { ERROR_CODES, type ErrorCode, type ErrorScope } from './codes.ts';
 import type { Diagnostic } from './diagnostic.ts';
 
@@ -41,6 +42,10 @@ export interface ErrorRecord {
 export class KeyferryError extends Error {
   readonly code: ErrorCode;
   readonly outcome: CallOutcome;
+  /**
+   * False if `outcome` is only the default. An adapter's error then says nothing about a call that changes a device.
+   */
+  readonly isOutcomeStated: boolean;
   readonly scope: ErrorScope;
   readonly device: string | undefined;
   readonly operation: string | undefined;
@@ -53,6 +58,7 @@ export class KeyferryError extends Error {
     this.name = 'KeyferryError';
     this.code = code;
     this.outcome = details.outcome ?? 'not-applied';
+    this.isOutcomeStated = details.outcome !== undefined;
     this.scope = details.scope ?? ERROR_CODES[code].scope;
     this.device = details.device;
     this.operation = details.operation;
@@ -82,3 +88,4 @@ export class KeyferryError extends Error {
     return new KeyferryError(record.code, record.message, record);
   }
 }
+brand(KeyferryError, 'KeyferryError');

@@ -4,6 +4,7 @@
  */
 import { createCipheriv, createDecipheriv } from 'node:crypto';
 import { inspect } from 'node:util';
+import { brand } from '../errors/brand.ts';
 import {
   type Fingerprint,
   type FingerprintMethod,
@@ -61,6 +62,7 @@ export class ClearKey {
     return '[redacted]';
   }
 }
+brand(ClearKey, 'ClearKey');
 
 export const isClearKey = (value: unknown): value is ClearKey => value instanceof ClearKey;
 

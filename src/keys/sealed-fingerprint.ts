@@ -32,6 +32,6 @@ export function sealFingerprint({ method, value }: Fingerprint, spki: Uint8Array
   };
 }
 
-/** What a device must answer when it signs PROBE_MESSAGE with the unsealed fingerprint. */
+/** The answer that a device must give when it signs PROBE_MESSAGE with the unsealed fingerprint. */
 export const answerFor = ({ value }: Fingerprint): Uint8Array =>
   createHmac('sha256', Buffer.from(value, 'hex')).update(PROBE_MESSAGE).digest();

@@ -1,5 +1,6 @@
 /** Holds a secret text such as a PIN. It prints `[redacted]` when it is printed, logged, inspected or serialised. */
 import { inspect } from 'node:util';
+import { brand } from '../errors/brand.ts';
 
 export class Secret {
   readonly #value: string;
@@ -25,3 +26,4 @@ export class Secret {
     return '[redacted]';
   }
 }
+brand(Secret, 'Secret');

@@ -22,7 +22,7 @@ export interface ListedFile {
 
 export interface OldData {
   readonly files: readonly ListedFile[];
-  /** What somebody has said about all other data, or null if nobody has said anything. */
+  /** The statement about all other data, or null if nobody has made one. */
   readonly elsewhere: string | null;
 }
 

@@ -17,7 +17,7 @@ import { aroundRun, comparedJson, withComparison } from '../session/compare-run.
 import { continueRun } from '../session/continue-run.ts';
 import { findRun } from '../session/find-run.ts';
 import { readPlaybook } from '../session/named-playbook.ts';
-import { readDevices } from '../session/open-devices.ts';
+import { readDevices } from '../session/read-devices.ts';
 import { readRun, recordOf } from '../session/read-run.ts';
 import { planFor, withReadyRun } from '../session/ready-run.ts';
 import { keysToRetry } from '../session/retry-run.ts';
@@ -69,7 +69,7 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
     plan: (playbook, given = {}) =>
       call(given, async ({ caller }, options) => {
         const bind = { options, concurrency: given.concurrency ?? null, secrets: 'unused' } as const;
-        const bound = await bindPlaybook(caller, await readPlaybook(playbook), bind);
+        const bound = await bindPlaybook(caller, await readPlaybook(playbook, options), bind);
         const plan = await planFor(caller, bound, { fingerprint: true }).finally(bound.close);
         if (given.out !== undefined) await writePlanFile(given.out, plan, { force: false });
         return asJson(planJson(plan));

@@ -144,6 +144,7 @@ export const planDevice = (bound: BoundDevice): PlanDevice => ({
   trust: bound.description.trust,
   serial: bound.description.serial,
   label: bound.description.label,
+  ...(bound.settings.plugIn === undefined ? {} : { plugIn: bound.settings.plugIn.release }),
 });
 
 export type HeadWithoutDigest = Omit<PlanHead, 'digest' | 'document'>;

@@ -56,6 +56,8 @@ export interface PlanDevice {
   readonly trust: Trust;
   readonly serial: string;
   readonly label: string;
+  /** Only for an adapter from outside: its package and version, or its file and SHA-256. Nothing is loaded by it. */
+  readonly plugIn?: string;
 }
 
 /** A device that a run changes. */

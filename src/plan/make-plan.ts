@@ -33,7 +33,7 @@ export interface MakePlanOptions {
   /** False: no key is used, so there are neither fingerprints nor check values (KCV). */
   readonly fingerprint: boolean;
   readonly version: string;
-  /** What earlier runs have done. Default: nothing. */
+  /** The results of earlier runs. Default: nothing. */
   readonly ledger?: Ledger;
   /** The reason with which the operator overrides the gate. */
   readonly override?: string | undefined;

@@ -33,7 +33,7 @@ export interface PreviewContext {
   readonly warnings?: Set<string>;
   /** Contains only the playbook's inputs. */
   readonly planScope: Scope;
-  /** What devices have answered about steps that only read. */
+  /** The answers of devices for steps that only read. */
   readonly answers: Map<string, Findings>;
 }
 

@@ -5,7 +5,7 @@
  */
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import type { AdapterSpec, DeviceSettings, RemoteHost } from '../device/adapter.ts';
+import type { AdapterSpec, DeviceSettings, NamedAdapter, RemoteHost } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { ANYTHING, type ObjectShape, optional, path, required, type Shape } from '../schema/shape.ts';
@@ -60,6 +60,22 @@ export const DEVICES: ObjectShape = {
   kind: 'object',
   fields: {
     devices: required({ kind: 'map', keyPattern: DEVICE_NAME_PATTERN, of: DEVICE_ENTRY }),
+    adapters: optional({
+      kind: 'map',
+      keyPattern: '^[a-z][a-z0-9-]*$',
+      of: {
+        kind: 'object',
+        fields: {
+          package: optional({
+            kind: 'string',
+            pattern: '^(@[a-z0-9][a-z0-9._-]*/)?[a-z0-9][a-z0-9._-]*$',
+            description: 'the npm package with the adapter, installed in the folder of the devices file or above it',
+          }),
+          file: optional(path('the JavaScript module with the adapter, in place of a package')),
+        },
+      },
+      description: 'adapters that are not part of keyferry. Their code runs with your rights, and gets your PINs',
+    }),
     approvers: optional({
       kind: 'map',
       keyPattern: DEVICE_NAME_PATTERN,
@@ -78,6 +94,35 @@ export interface DevicesFile {
 
 type AdapterSpecs = Readonly<Record<string, AdapterSpec>>;
 
+/**
+ * Returns the adapters from outside, which must be loaded before the devices can be checked. Throws `file-unsafe`, or
+ * `devices-invalid` with the problems of that part of the file.
+ */
+export function namedAdapters(root: SourceNode | undefined, file: string, builtIn: readonly string[]): NamedAdapter[] {
+  const node = fieldOf(root, 'adapters');
+  const shape = DEVICES.fields.adapters?.shape;
+  if (node === undefined || shape === undefined) return [];
+  requireTrustworthy(file, { isSecret: false });
+  const problems = new Problems();
+  const values = asRecord(
+    checkShape(node, shape, { problems, path: (text) => expandPath(text, dirname(resolve(file))) }),
+  );
+  const named = entriesOf(node).map(({ key, keyPlace, value }) => {
+    if (builtIn.includes(key)) problems.add(keyPlace, `${key} is part of keyferry`, 'no other code can take its name');
+    if (value.kind === 'map' && value.entries.length !== 1)
+      problems.add(keyPlace, `${key} needs either package or file`);
+    return { name: key, ...asRecord(values[key]) } as NamedAdapter;
+  });
+  if (problems.count > 0) throw invalid(file, problems);
+  return named;
+}
+
+/** Returns every variable that a device names as the source of a secret, whatever its adapter makes of the setting. */
+export const secretVariablesIn = (root: SourceNode | undefined): readonly string[] =>
+  entriesOf(fieldOf(root, 'devices'))
+    .flatMap(({ value }) => entriesOf(value))
+    .flatMap(({ key, value }) => (key === 'environment' ? [] : (textOf(fieldOf(value, 'env')) ?? [])));
+
 /** Throws `file-unreadable`, `file-unsafe`, or `devices-invalid` with all problems. */
 export function loadDevicesFile(options: { readonly path: string; readonly adapters: AdapterSpecs }): DevicesFile {
   const path = resolve(options.path);
@@ -90,10 +135,12 @@ export function loadDevicesFile(options: { readonly path: string; readonly adapt
   if (isPlaybook) problems.add(root.place, 'this is a playbook, not a devices file');
   const file = root === undefined || isPlaybook ? undefined : readDevices(root, path, options.adapters, problems);
   if (file !== undefined && problems.count === 0) return file;
+  throw invalid(options.path, problems);
+}
+
+function invalid(file: string, problems: Problems): KeyferryError {
   const diagnostics = problems.list();
-  throw new KeyferryError('devices-invalid', summarise(`The devices file ${options.path}`, diagnostics), {
-    diagnostics,
-  });
+  return new KeyferryError('devices-invalid', summarise(`The devices file ${file}`, diagnostics), { diagnostics });
 }
 
 /**
@@ -172,7 +219,15 @@ function readDevice(
   const { path: _, ...withoutPaths } = check;
   const values = checkShape(settings, shape, remote === undefined ? check : withoutPaths);
   const found = { name, adapter: adapterName, extends: adapter.extends, driver, values: asRecord(values) };
-  return remote === undefined ? found : { ...found, remote };
+  const { plugIn } = adapter;
+  if (plugIn === undefined) return remote === undefined ? found : { ...found, remote };
+  if (remote !== undefined)
+    check.problems.add(
+      node.place,
+      `${adapterName} is not part of keyferry, so its devices cannot have a host`,
+      'run keyferry on that host',
+    );
+  return { ...found, plugIn };
 }
 
 function readRemote(node: MapNode, check: ShapeCheck): RemoteHost | undefined {

@@ -92,12 +92,6 @@ export function readSecretReference(
   return undefined;
 }
 
-/** Returns the names of all environment variables that contain a secret of these devices. */
-export const secretVariables = (devices: Readonly<Record<string, DeviceSettings>>): readonly string[] =>
-  Object.values(devices)
-    .flatMap(({ values }) => Object.values(values))
-    .flatMap((value) => (isSecretReference(value) && 'env' in value ? [value.env] : []));
-
 /** Returns the names of the settings that are secrets. */
 export const secretSettings = ({ values }: DeviceSettings): readonly string[] =>
   Object.keys(values).filter((name) => isSecretReference(values[name]));

@@ -11,8 +11,8 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { DevicesFile } from '../playbook/devices-file.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
 import { folderPlaybooks } from '../session/named-playbook.ts';
-import { readDevices } from '../session/open-devices.ts';
-import { loadAdapters } from '../session/registry.ts';
+import { readDevices } from '../session/read-devices.ts';
+import { adapterOf } from '../session/registry.ts';
 import { DEVICES_FILE } from '../session/starter.ts';
 import { buildFolder, fileError, writeWholeFile } from '../storage/write-file.ts';
 import { type Original, readOriginals } from './originals.ts';
@@ -107,14 +107,12 @@ async function requireUnused(path: string, dir: string): Promise<void> {
  * missing.
  */
 async function twinBuilders({ devices }: DevicesFile): Promise<ReadonlyMap<string, TwinBuilder>> {
-  const used = new Set(Object.values(devices).map(({ adapter }) => adapter));
-  const adapters = await loadAdapters((name) => used.has(name));
-  return new Map(
-    Object.values(devices).flatMap(({ name, adapter }) => {
-      const twin = adapters[adapter]?.drivers.simulated?.twin;
-      return twin === undefined ? [] : [[name, twin] as const];
-    }),
-  );
+  const builders = new Map<string, TwinBuilder>();
+  for (const settings of Object.values(devices)) {
+    const twin = (await adapterOf(settings)).drivers.simulated?.twin;
+    if (twin !== undefined) builders.set(settings.name, twin);
+  }
+  return builders;
 }
 
 /**

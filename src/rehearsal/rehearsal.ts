@@ -1,4 +1,4 @@
-/** What people are told about a rehearsal. */
+/** Describes a rehearsal for people. */
 
 /** The first line of everything that `rehearse` writes. */
 export const REHEARSAL_LIMITS =

@@ -9,8 +9,8 @@ import type { DeviceDescription, DeviceSettings } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { newKeyPair } from '../keys/new-key-pair.ts';
 import type { DevicesFile } from '../playbook/devices-file.ts';
-import { readDevicesFile } from '../session/open-devices.ts';
-import { loadAdapters } from '../session/registry.ts';
+import { readDevicesFile } from '../session/read-devices.ts';
+import { driverOf } from '../session/registry.ts';
 import { DEVICES_FILE } from '../session/starter.ts';
 
 /** The faults of a trial are chosen to fit these devices and their number of keys. */
@@ -107,10 +107,8 @@ async function faultsOf(
   seed: number,
   { descriptions, most }: RehearsedKeys,
 ): Promise<Faults> {
-  const { name, adapter, driver } = settings;
-  const description = descriptions.get(name);
-  const adapters = await loadAdapters((other) => other === adapter);
-  const twin = adapters[adapter]?.drivers[driver]?.twin;
+  const description = descriptions.get(settings.name);
+  const { twin } = await driverOf(settings);
   if (twin === undefined || description === undefined) return {};
   const original = { description, surroundings: {}, keys: most, callMs: 0, faults: { seed, keys: most } };
   const planned = (twin.settings(original).faults ?? []) as readonly unknown[];

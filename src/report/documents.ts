@@ -4,7 +4,7 @@
  */
 import type { ErrorRecord } from '../errors/keyferry-error.ts';
 
-/** What `keyferry plan --json` prints. */
+/** The output of `keyferry plan --json`. */
 export interface PlanDocument {
   readonly format: number;
   readonly playbook: string;
@@ -79,7 +79,7 @@ export interface RunDocument {
   readonly complete?: false | undefined;
 }
 
-/** What `keyferry status --json` prints. */
+/** The output of `keyferry status --json`. */
 export interface StatusDocument extends RunDocument {
   readonly reason: string | null;
   /** True if a process works on the run. */
@@ -91,7 +91,7 @@ export interface StatusDocument extends RunDocument {
   readonly verified: (VerifyDocument['summary'] & { readonly at: string }) | null;
 }
 
-/** What `keyferry report --json` prints. */
+/** The output of `keyferry report --json`. */
 export interface ReportDocument extends RunDocument {
   readonly items: readonly ReportedItem[];
   readonly [field: string]: unknown;
@@ -110,7 +110,7 @@ export interface ReportedItem {
   readonly error: ErrorRecord | null;
 }
 
-/** What `keyferry verify --json` prints. */
+/** The output of `keyferry verify --json`. */
 export interface VerifyDocument {
   readonly run: string;
   readonly items: readonly ComparedItem[];
@@ -136,7 +136,7 @@ export interface ComparedItem {
   readonly isByRecord?: true | undefined;
 }
 
-/** What `keyferry rollback --dry-run --json` prints. */
+/** The output of `keyferry rollback --dry-run --json`. */
 export interface RollbackDocument {
   readonly run: string;
   readonly items: readonly {
@@ -150,7 +150,7 @@ export interface RollbackDocument {
   readonly summary: Readonly<Record<'delete' | 'stay', number>>;
 }
 
-/** What `keyferry check --items --json` prints. */
+/** The output of `keyferry check --items --json`. */
 export interface CheckDocument {
   readonly old: string;
   readonly new: readonly string[];
@@ -169,7 +169,7 @@ export interface CheckDocument {
   })[];
 }
 
-/** What `keyferry survey --json` prints. */
+/** The output of `keyferry survey --json`. */
 export interface SurveyDocument {
   readonly device: string;
   readonly serial: string;

@@ -313,7 +313,7 @@ export const sharesOf = ({
   },
 ];
 
-/** What a run says about its keys if nobody knows the other runs. */
+/** The statement of a run about its keys, for the case that the other runs are not known. */
 async function overviewOfRun(record: RunRecord): Promise<Overview> {
   const ledger = new Ledger();
   await addRun(ledger, record);

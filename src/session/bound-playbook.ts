@@ -1,4 +1,5 @@
 /** Prepares a playbook for plan, run, resume and verify: resolves its inputs and opens its devices. */
+
 import type { BoundDevice } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { claimDevices, type DeviceClaims } from '../journal/device-claims.ts';
@@ -20,9 +21,9 @@ import type { Caller, SessionOptions } from './caller.ts';
 import { rolesOfEarlierRuns } from './earlier-roles.ts';
 import { folderOpener, pairFindings } from './folder-checks.ts';
 import { hasRetiredKeys } from './key-history.ts';
-import { adaptersOf, deviceOpener, type OpenedDevices, openDevices, readDevices } from './open-devices.ts';
+import { deviceOpener, type OpenedDevices, openDevices } from './open-devices.ts';
+import { adapterNames, adaptersNamed, type DevicesSource, readDevices } from './read-devices.ts';
 import { ledgerIn } from './read-ledger.ts';
-import type { AdapterRegistry } from './registry.ts';
 import { withResultDevices } from './result-devices.ts';
 
 export interface BoundPlaybook {
@@ -32,7 +33,7 @@ export interface BoundPlaybook {
   readonly devices: ReadonlyMap<string, BoundDevice>;
   /** Maps the names of approvers to the SHA-256 of their public keys. */
   readonly approvers: Readonly<Record<string, string>>;
-  /** What earlier runs have done. Empty if no step of the playbook depends on it. */
+  /** The results of earlier runs. Empty if no step of the playbook depends on it. */
   readonly ledger: Ledger;
   /** All keys of the source device, as the newest plan has read them. `start` records and releases them. */
   readonly inventory: { keys: readonly KeyRecord[] | null };
@@ -73,13 +74,11 @@ export interface BindOptions {
   readonly ledger?: Ledger | undefined;
 }
 
-/** Loads the adapters of the devices that the pinned playbook declares. */
-const adaptersOfPlan = (plan: PlanHead): Promise<AdapterRegistry> =>
-  adaptersOf(fromJson(pinnedDocument(plan), 'pinned playbook'));
-
 /** Parses the copy of the playbook that the plan contains. */
-export async function pinnedPlaybook(plan: PlanHead): Promise<Playbook> {
-  return parsePlaybookDocument(pinnedDocument(plan), await adaptersOfPlan(plan));
+export async function pinnedPlaybook(plan: PlanHead, source: DevicesSource): Promise<Playbook> {
+  const document = pinnedDocument(plan);
+  const names = adapterNames(fromJson(document, 'pinned playbook'));
+  return parsePlaybookDocument(document, await adaptersNamed(names, source));
 }
 
 export async function bindPlaybook(caller: Caller, written: Playbook, bind: BindOptions): Promise<BoundPlaybook> {

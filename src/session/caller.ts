@@ -1,6 +1,6 @@
 /**
- * What the work on devices and runs needs from whoever has asked for it. It never prints, and knows no terminal and no
- * signal.
+ * The work on devices and runs reaches the program that has asked for it through a Caller. It never prints, and knows
+ * no terminal and no signal.
  */
 import type { Secret } from '../keys/secret.ts';
 import type { PlanProgress } from '../plan/plan-items.ts';

@@ -8,7 +8,8 @@ import { type CheckReport, checkReport } from '../report/check-report.ts';
 import { checkDevice } from '../workflows/checks/check-device.ts';
 import type { Caller, SessionOptions } from './caller.ts';
 import { folderOpener } from './folder-checks.ts';
-import { deviceOpener, namedDevice, openDevices, readDevices } from './open-devices.ts';
+import { deviceOpener, namedDevice, openDevices } from './open-devices.ts';
+import { readDevices } from './read-devices.ts';
 import { ledgerIn } from './read-ledger.ts';
 import { withDevicesBySerial } from './result-devices.ts';
 

@@ -46,11 +46,12 @@ export async function withComparison<Shown>(
         hint: `See what it did: keyferry status ${run} --items`,
       });
     }
-    const pinned = await pinnedPlaybook(planned);
+    const withDevices = await withDevicesOf(caller, options, journal);
+    const pinned = await pinnedPlaybook(planned, withDevices);
     const without = absentRole(pinned, options);
     const plan = { ...planned, devices: planned.devices.filter(({ role }) => role !== without) };
     const present = Object.fromEntries(Object.entries(pinned.devices).filter(([role]) => role !== without));
-    const bind = { options: await withDevicesOf(caller, options, journal), concurrency: null, plan, ledger };
+    const bind = { options: withDevices, concurrency: null, plan, ledger };
     const bound = await bindPlaybook(caller, { ...pinned, devices: present }, { ...bind, secrets: 'unused' });
     try {
       checkPlanDevices(plan, bound.devices);

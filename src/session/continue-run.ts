@@ -91,7 +91,7 @@ export async function takeRun<Result>(
     const secrets = { secrets: 'if-given' } as const;
     const options = isHelp ? given : await withDevicesOf(caller, given, owned.journal);
     const bind = { options, concurrency, plan, ...secrets, ...(isMoving ? { run, isAlone } : {}) };
-    const bound = await bindPlaybook(caller, await pinnedPlaybook(plan), bind);
+    const bound = await bindPlaybook(caller, await pinnedPlaybook(plan, options), bind);
     try {
       checkPlanDevices(plan, bound.devices);
       await bound.claimItems(() => itemsOf(owned, states), false);

@@ -3,6 +3,7 @@
  * the folder may have an edited copy with this name, such as the one that `init` writes. People then believe that their
  * changes apply, so every command names such a copy, and none leaves out its approvals.
  */
+
 import { readdirSync, statSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -14,8 +15,8 @@ import { unusedFileNotes } from '../plan-model/model.ts';
 import type { Playbook } from '../playbook/model.ts';
 import { loadPlaybook } from '../playbook/parse-playbook.ts';
 import { readNamedFile, textFrom } from '../storage/read-file.ts';
-import { adaptersInFile } from './open-devices.ts';
 import { namedPlaybook, packagedPlaybook } from './package-files.ts';
+import { adapterNames, adaptersNamed, type DevicesSource, treeOf } from './read-devices.ts';
 
 const isFile = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isFile() === true;
 
@@ -25,18 +26,22 @@ export const localCopies = (name: string): readonly string[] => [`${name}.yaml`,
 /**
  * `name`: a path, or the name of a playbook of the package. Rejects with `usage` if it means the playbook of the
  * package, and a file with its name in this folder asks for more approvals. With `isOnlyShown`, nothing will run, so
- * such a file is only named.
+ * such a file is only named. Without `source`, the playbook can use only the adapters of keyferry.
  */
-export async function readPlaybook(name: string, { isOnlyShown = false } = {}): Promise<Playbook> {
+export async function readPlaybook(
+  name: string,
+  source?: DevicesSource,
+  { isOnlyShown = false } = {},
+): Promise<Playbook> {
   const file = namedPlaybook(name);
   if (await isPlanFile(file))
     throw new KeyferryError('usage', `${file} is a plan, not a playbook.`, {
       hint: `See it again: keyferry run ${quoted(file)} --dry-run`,
     });
-  const playbook = await load(file);
+  const playbook = await load(file, source);
   const unused: string[] = [];
   for (const copy of file === name ? [] : localCopies(name)) {
-    const own = await loadIfValid(copy);
+    const own = await loadIfValid(copy, source);
     if (own !== null && canonicalJson(own.document) === canonicalJson(playbook.document)) continue;
     unused.push(copy);
     // A file with a mistake has no steps to compare, so every approval in it counts.
@@ -76,11 +81,12 @@ export async function folderPlaybooks(): Promise<ReadonlyMap<string, Buffer>> {
   return playbooks;
 }
 
-const load = async (file: string): Promise<Playbook> => loadPlaybook(file, await adaptersInFile(file));
+const load = async (file: string, source?: DevicesSource): Promise<Playbook> =>
+  loadPlaybook(file, await adaptersNamed(adapterNames(treeOf(file)), source));
 
 /** Returns null if the file has mistakes. Rejects if it cannot be read. */
-const loadIfValid = (file: string): Promise<Playbook | null> =>
-  load(file).catch((error: unknown) => {
+const loadIfValid = (file: string, source?: DevicesSource): Promise<Playbook | null> =>
+  load(file, source).catch((error: unknown) => {
     if (error instanceof KeyferryError && error.code === 'playbook-invalid') return null;
     throw error;
   });

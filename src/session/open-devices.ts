@@ -1,59 +1,19 @@
 /**
- * Reads the devices file, opens all devices of a command at the same time, and closes them when the command ends, fails
- * or is interrupted. Variables with secrets are hidden from the programs that keyferry starts.
+ * Opens all devices of a command at the same time, and closes them when the command ends, fails or is interrupted.
  */
 
 import { existsSync } from 'node:fs';
 import type { BoundDevice, DeviceSettings, KeyDevice, OpenContext } from '../device/adapter.ts';
 import { endFormerHosts } from '../device/hosting/end-device-hosts.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { type DevicesFile, loadDevicesFile } from '../playbook/devices-file.ts';
 import { resolveSecret } from '../playbook/resolve-secret.ts';
-import { secretSettingOf, secretVariables } from '../playbook/secret-reference.ts';
-import { entriesOf, fieldOf, Problems, type SourceNode, textOf } from '../playbook/source-tree.ts';
-import { parseYaml } from '../playbook/yaml.ts';
+import { secretSettingOf } from '../playbook/secret-reference.ts';
 import { nearest } from '../schema/nearest.ts';
 import type { ObjectShape } from '../schema/shape.ts';
 import { openHome } from '../storage/home.ts';
-import { hideFromPrograms } from '../storage/program-environment.ts';
-import { decodeText, readSource } from '../storage/text.ts';
 import { requireTrustworthy } from '../storage/trusted-file.ts';
 import type { Caller, SessionOptions } from './caller.ts';
-import { type AdapterRegistry, driverOf, loadAdapters } from './registry.ts';
-
-/** Loads the adapters that a playbook or a devices file names under `devices`. */
-export function adaptersOf(document: SourceNode | undefined): Promise<AdapterRegistry> {
-  const devices = entriesOf(fieldOf(document, 'devices'));
-  const names = devices.map(({ value }) => textOf(value) ?? textOf(fieldOf(value, 'adapter')));
-  return loadAdapters((name) => names.includes(name));
-}
-
-/** Like `adaptersOf`, for a file. Problems in the file are reported later, when it is read with these adapters. */
-export function adaptersInFile(path: string): Promise<AdapterRegistry> {
-  const problems = new Problems();
-  let text: string | undefined;
-  try {
-    text = decodeText(readSource(path), path, problems);
-  } catch {
-    // The next reader of the file reports why it cannot be read, with the right message and exit code.
-  }
-  return adaptersOf(text === undefined ? undefined : parseYaml(text, { file: path }, problems));
-}
-
-export async function readDevicesFile(path: string): Promise<DevicesFile> {
-  return loadDevicesFile({ path, adapters: await adaptersInFile(path) });
-}
-
-/**
- * Reads the devices file. Environment variables that hold secrets of devices or inputs are then hidden from all modules
- * and programs that start later, so that the tools of one device cannot read the PIN of another.
- */
-export async function readDevices({ devices, input }: SessionOptions): Promise<DevicesFile> {
-  const file = await readDevicesFile(devices);
-  const ofInputs = Object.values(input).flatMap((given) => /^env:(.+)$/.exec(given)?.[1] ?? []);
-  hideFromPrograms([...secretVariables(file.devices), ...ofInputs]);
-  return file;
-}
+import { driverOf } from './registry.ts';
 
 /** Finds a device by its name in the devices file. Throws `device-unknown` with the most similar name as a hint. */
 export function namedDevice(

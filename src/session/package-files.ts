@@ -1,7 +1,7 @@
 /**
  * Finds files of the package: its version and its playbooks. The relative paths are the same from src/ and from dist/.
  */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { nearest } from '../schema/nearest.ts';
@@ -46,10 +46,11 @@ export const packagedPlaybooks = (): readonly string[] =>
  */
 export function namedPlaybook(name: string): string {
   const [, stem, extension] = /^([a-z0-9-]+)(\.yaml)?$/.exec(name) ?? [];
-  if (stem === undefined || existsSync(name)) return name;
+  // A folder with this name, such as the one that a playbook has written, is no playbook.
+  if (stem === undefined || statSync(name, { throwIfNoEntry: false })?.isDirectory() === false) return name;
   const packaged = fileURLToPath(packagedPlaybook(`${stem}.yaml`));
   if (!existsSync(packaged)) {
-    if (extension !== undefined) return name;
+    if (extension !== undefined || existsSync(name)) return name;
     const similar = nearest(stem, packagedPlaybooks());
     throw new KeyferryError('file-unreadable', `No file and no playbook has the name ${name}.`, {
       ...(similar === undefined ? {} : { hint: `Did you mean ${similar}?` }),

@@ -82,7 +82,7 @@ async function withNewPlan<Result>(
 ): Promise<Result> {
   const run = newRunId();
   const bind = { options, concurrency: options.concurrency ?? null, run };
-  const bound = await bindPlaybook(caller, await readPlaybook(name), bind);
+  const bound = await bindPlaybook(caller, await readPlaybook(name, options), bind);
   try {
     let plan = await planFor(caller, bound, options);
     // From the first claim on, no other run changes these keys, so the second plan is right.
@@ -114,12 +114,13 @@ async function withPlanFile<Result>(
     plan: plan.head,
     ...(options.dryRun ? {} : { run }),
   };
-  const playbook = await pinnedPlaybook(plan.head);
+  const playbook = await pinnedPlaybook(plan.head, options);
   // Earlier releases wrote plans with placeholders.
   requireStatements(playbook, plan.head.inputs);
   const bound = await bindPlaybook(caller, playbook, bind);
   try {
     checkPlanDevices(plan.head, bound.devices);
+    requirePlannedPlugIns(plan.head, bound);
     await bound.claimItems(() => plan.items);
     const since = await compareInventory(plan, bound.devices, bound.playbook, (keys) => {
       bound.inventory.keys = keys;
@@ -127,6 +128,18 @@ async function withPlanFile<Result>(
     return await use({ bound, run, plan, ...since });
   } finally {
     await bound.close();
+  }
+}
+
+/**
+ * A run that has begun may go on with a corrected adapter. A plan that people have reviewed starts only with its own.
+ */
+function requirePlannedPlugIns({ devices }: PlanHead, bound: BoundPlaybook): void {
+  for (const { role, plugIn } of devices) {
+    const release = bound.devices.get(role)?.settings.plugIn?.release;
+    if (release === plugIn) continue;
+    const message = `The plan was made with the adapter ${plugIn}, and ${role} now has ${release}; nothing was done.`;
+    throw new KeyferryError('plan-devices', message, { hint: 'Make a new plan, or install that adapter again.' });
   }
 }
 

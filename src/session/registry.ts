@@ -38,18 +38,24 @@ const ADAPTERS: Readonly<Record<string, Loaders>> = {
   },
 };
 
+export const BUILT_IN_ADAPTERS: readonly string[] = Object.keys(ADAPTERS);
+
 const load = async ({ real, simulated }: Loaders): Promise<Adapter> => {
   const [adapter, driver] = await Promise.all([real(), simulated?.()]);
   return driver === undefined ? adapter : { ...adapter, drivers: { simulated: driver, ...adapter.drivers } };
 };
 
 /**
- * Loads the wanted adapters. The result also contains the names of all others, for suggestions in messages. Reading an
- * adapter that was not loaded is a bug and throws.
+ * Loads the wanted adapters, of keyferry and of `others`. The result also contains the names of all others, for
+ * suggestions in messages. Reading an adapter that was not loaded is a bug and throws.
  */
-export async function loadAdapters(isWanted: (name: string) => boolean = () => true): Promise<AdapterRegistry> {
+export async function loadAdapters(
+  isWanted: (name: string) => boolean = () => true,
+  others: Readonly<Record<string, () => Promise<Adapter>>> = {},
+): Promise<AdapterRegistry> {
   const registry: Record<string, Adapter> = {};
-  for (const [name, loaders] of Object.entries(ADAPTERS)) {
+  const outside = Object.entries(others).map(([name, real]) => [name, { real }] as const);
+  for (const [name, loaders] of [...Object.entries(ADAPTERS), ...outside]) {
     if (isWanted(name)) registry[name] = await load(loaders);
     else Object.defineProperty(registry, name, { enumerable: true, get: () => notLoaded(name) });
   }
@@ -60,10 +66,14 @@ function notLoaded(name: string): never {
   throw new Error(`the adapter ${name} was asked for and not loaded`);
 }
 
-/** Returns the driver of a devices-file entry. The entry must be checked already. */
+/** Returns the adapter of a devices-file entry. The entry must be checked already. */
+export async function adapterOf({ adapter, plugIn }: DeviceSettings): Promise<Adapter> {
+  if (plugIn !== undefined) return await (await import('./plug-ins.ts')).importPlugIn(adapter, plugIn);
+  return await load(ADAPTERS[adapter] ?? notLoaded(adapter));
+}
+
 export async function driverOf(settings: DeviceSettings): Promise<Driver> {
-  const loaders = ADAPTERS[settings.adapter];
-  const driver = loaders === undefined ? undefined : (await load(loaders)).drivers[settings.driver];
+  const driver = (await adapterOf(settings)).drivers[settings.driver];
   if (driver === undefined)
     throw new Error(`no ${settings.adapter} with driver ${settings.driver} behind checked settings`);
   return driver;

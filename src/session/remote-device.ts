@@ -9,9 +9,9 @@ import type { Secret } from '../keys/secret.ts';
 import { secretSettings } from '../playbook/secret-reference.ts';
 import { isTracing, TRACE_START, writeTraceLine } from '../storage/trace.ts';
 import { packageVersion } from './package-files.ts';
-import { loadAdapters } from './registry.ts';
+import { adapterOf } from './registry.ts';
 
-/** What the keyferry on the other host needs to open the device. */
+/** The keyferry on the other host opens the device with these values. */
 export interface RemoteSetup extends Pick<OpenContext, 'retryPin' | 'sessions' | 'wrapMechanisms'> {
   /** Paths are as in the devices file. Secret settings only say that there is a secret. */
   readonly settings: DeviceSettings;
@@ -26,7 +26,7 @@ export async function openRemoteDevice(
   notice: (text: string) => void,
 ): Promise<KeyDevice> {
   const { name, adapter, extends: base, driver, values } = settings;
-  const actions = (await loadAdapters((each) => each === adapter))[adapter]?.actions ?? {};
+  const { actions } = await adapterOf(settings);
   const variables = Object.entries(environment).map(([variable, value]) => quoted(`${variable}=${value}`));
   // The shell there replaces `~` only if it is not quoted.
   const program = command.startsWith('~/') ? `~/${quoted(command.slice(2))}` : quoted(command);

@@ -1,5 +1,7 @@
 /** Asks a device and its destinations how each key can get there, or what must replace it. Changes nothing. */
+
 import { fileURLToPath } from 'node:url';
+import type { AdapterSpec } from '../device/adapter.ts';
 import { type BoundDevice, type DeviceSettings, type Finding, notYet } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type KeyRecord, locatorName } from '../keys/key-record.ts';
@@ -11,10 +13,11 @@ import type { PlanItem } from '../plan-model/model.ts';
 import { resolveInputs } from '../playbook/inputs.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
 import { readPlaybook } from '../session/named-playbook.ts';
-import { deviceOpener, namedDevice, openDevices, readDevices } from '../session/open-devices.ts';
+import { deviceOpener, namedDevice, openDevices } from '../session/open-devices.ts';
 import { packagedPlaybook, packageVersion } from '../session/package-files.ts';
+import { readDevices } from '../session/read-devices.ts';
 import { ledgerIn } from '../session/read-ledger.ts';
-import { type AdapterRegistry, loadAdapters } from '../session/registry.ts';
+import { adapterOf } from '../session/registry.ts';
 import { readStarter } from '../session/starter.ts';
 import { PlannedRoutes } from './planned-routes.ts';
 import {
@@ -56,15 +59,15 @@ export async function surveyDevice(
     const [source, ...targets] = [...devices.values()];
     if (source === undefined) throw new Error(`device "${name}" was opened and is not there`);
     const ledger = await ledgerIn(options.home);
-    const adapters = await loadAdapters((each) => each === source.settings.adapter);
+    const adapter = await adapterOf(source.settings);
     const keys: KeyRecord[] = [];
     for await (const batch of source.device.inventory({ kcv: false }))
       display.show(keys.push(...batch.map(listedRecord)), null);
-    const certificates = await certificatesOf(source, keys, adapters);
+    const certificates = await certificatesOf(source, keys, adapter);
     const destinations: Destination[] = [];
     for (const target of targets) {
       const isSameKind = target.settings.adapter === source.settings.adapter;
-      const cloning = isSameKind ? adapters[source.settings.adapter]?.cloning : undefined;
+      const cloning = isSameKind ? adapter.cloning : undefined;
       destinations.push({
         name: target.settings.name,
         cloning: cloning ?? null,
@@ -224,10 +227,10 @@ const CERTIFICATES = 'export-certificates';
 async function certificatesOf(
   { device, settings }: BoundDevice,
   keys: readonly KeyRecord[],
-  adapters: AdapterRegistry,
+  { actions }: AdapterSpec,
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   const certificates = new Map<string, readonly string[]>();
-  if (adapters[settings.adapter]?.actions[CERTIFICATES] === undefined) return certificates;
+  if (actions[CERTIFICATES] === undefined) return certificates;
   for (const { locator, id } of keys.filter((key) => key.class === 'private')) {
     if (certificates.has(id)) continue;
     const key = { kind: 'key', device: settings.name, locator };

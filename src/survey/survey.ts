@@ -67,7 +67,7 @@ export interface SurveyRequest {
   readonly destinations: readonly Destination[];
   /** Maps the id of a private key to its certificates (PEM). */
   readonly certificates: ReadonlyMap<string, readonly string[]>;
-  /** What earlier runs have done. Default: nothing. */
+  /** The results of earlier runs. Default: nothing. */
   readonly ledger?: Ledger;
   readonly now: Date;
 }

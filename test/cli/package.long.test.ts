@@ -1,10 +1,10 @@
 /** Installs keyferry as people do who have only its package. This needs the npm registry. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { REPOSITORY } from '../support/built-cli.ts';
+import { lastJson, REPOSITORY, type SignalAtEntry, startCli } from '../support/built-cli.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'keyferry-package-'));
 afterAll(() => rmSync(dir, { recursive: true }));
@@ -12,6 +12,8 @@ afterAll(() => rmSync(dir, { recursive: true }));
 const run = (cwd: string, command: string): string =>
   execFileSync('/bin/sh', ['-c', `${command} 2>&1`], { cwd, encoding: 'utf8', timeout: 300_000 });
 const tool = (name: string): string => join(REPOSITORY, 'node_modules/.bin', name);
+
+const TYPES = `--types node --typeRoots ${join(REPOSITORY, 'node_modules/@types')}`;
 
 let file: string;
 let said: string;
@@ -51,20 +53,65 @@ const paused = await session.run('hsm-to-hsm', {
   },
 });
 const { summary } = await session.resume(paused.run);
+const inClear = await (await openSession({ devices: 'clusters.yaml' })).run('cluster-to-cluster-plaintext').catch((error: KeyferryError) => error.code);
 const { canGo } = await session.check('source', ['target']);
 const inside = await import('keyferry/dist/workflows/engine.js' as string).catch((error: { code: string }) => error.code);
-console.log(paused.state, summary.migrated, canGo, host() === before, inside);
+console.log(paused.state, summary.migrated, canGo, host() === before, inside, inClear);
 `;
 
 test('strict TypeScript programs use the library, which leaves their process alone and lets it end', () => {
   const [, example = ''] = /```ts\n(.*?)```/s.exec(readFileSync(join(REPOSITORY, 'docs/library.md'), 'utf8')) ?? [];
   writeFileSync(join(dir, 'example.mts'), example);
   writeFileSync(join(dir, 'aborting.mts'), ABORTING);
-  const types = `--types node --typeRoots ${join(REPOSITORY, 'node_modules/@types')}`;
-  run(dir, `${tool('tsc')} --strict --module nodenext --target es2023 ${types} example.mts aborting.mts`);
+  run(dir, `${tool('tsc')} --strict --module nodenext --target es2023 ${TYPES} example.mts aborting.mts`);
   run(dir, 'install -m 644 node_modules/keyferry/playbooks/devices.pkcs11.yaml devices.yaml');
+  const cluster = (name: string) =>
+    `  ${name}: { adapter: cloudhsm, driver: simulated, state: simulated/cluster-${name} }\n`;
+  writeFileSync(join(dir, 'clusters.yaml'), `devices:\n${cluster('source')}${cluster('target')}`, { mode: 0o600 });
+  run(dir, 'npx keyferry simulator fill source -d clusters.yaml --count 3 --prefix payments- --nonextractable-share 0');
   for (const prefix of ['payments-', 'others-'])
     run(dir, `npx keyferry simulator fill source --count 20 --prefix ${prefix} --nonextractable-share 0`);
   expect(run(dir, 'node example.mjs')).toContain('source cannot go yet: it is still needed for 20 of 40 objects.');
-  expect(run(dir, 'node aborting.mjs')).toBe('paused 20 true true ERR_PACKAGE_PATH_NOT_EXPORTED\n');
+  expect(run(dir, 'node aborting.mjs')).toBe(
+    'paused 20 true true ERR_PACKAGE_PATH_NOT_EXPORTED plaintext-not-allowed\n',
+  );
+});
+
+test('the example adapter, as a package of its own, has strict types, conforms, and gets 200 keys through kills', async () => {
+  const site = join(dir, 'with-adapter');
+  mkdirSync(site, { mode: 0o755 });
+  const example = run(dir, 'npm pack --silent ./node_modules/keyferry/examples/folder-vault').trim();
+  run(dir, `npm install --no-audit --no-fund ./${example}`);
+  cpSync(join(dir, 'node_modules/keyferry-folder-vault'), join(site, 'copy'), { recursive: true });
+  run(
+    site,
+    `${tool('tsc')} --strict --allowJs --checkJs --noEmit --module nodenext --target es2023 ${TYPES} copy/adapter.js`,
+  );
+
+  const guide = readFileSync(join(REPOSITORY, 'docs/adapters.md'), 'utf8');
+  const block = (language: string) => new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, 's').exec(guide)?.[1] ?? '';
+  writeFileSync(join(site, 'conform.mjs'), block('js'));
+  const passed = run(site, 'node conform.mjs').match(/^passed /gm) ?? [];
+  expect(passed.length).toBeGreaterThan(10);
+
+  writeFileSync(join(site, 'devices.yaml'), block('yaml'), { mode: 0o600 });
+  // The signals come from a hook in the modules of the checkout. The adapter imports the installed copy of keyferry.
+  const keyferry = (args: string[], signals: SignalAtEntry[] = []) =>
+    startCli([...args, '--json'], { cwd: site, env: { VAULT_PASSWORD: 'correct horse' }, signals }).result;
+  await keyferry(['simulator', 'fill', 'source', '--count', '200', '--nonextractable-share', '0']);
+  let command = ['run', 'copy/to-folder-vault.yaml', '--yes'];
+  for (const [nth, afterMs] of [
+    [1, 0],
+    [2, 1],
+    [30, 2],
+    [30, 5],
+    [40, 9],
+  ] as const) {
+    const kill = { signal: 'SIGKILL', kind: 'intent', action: 'unwrap-key', nth, afterMs, isStored: true } as const;
+    expect((await keyferry(command, [kill])).signal).toBe('SIGKILL');
+    command = ['resume'];
+  }
+  expect(lastJson(await keyferry(command))).toMatchObject({ state: 'done', summary: { migrated: 200 }, leftovers: [] });
+  expect(readdirSync(join(site, 'vault')).filter((name) => name.endsWith('.key'))).toHaveLength(200);
+  expect(lastJson(await keyferry(['check', 'source', 'target']))).toMatchObject({ canGo: true });
 });

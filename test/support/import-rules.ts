@@ -34,6 +34,7 @@ const DEVICE_DATA = ['certificates', 'encrypted-data'];
 /** Folders inside a folder that are layers of their own. */
 const ROOMS: Readonly<Record<string, string>> = {
   'src/device/kit/': 'kit',
+  'src/device/store/': 'store',
   'src/device/files/': 'files',
   'src/device/hosting/': 'hosting',
   'src/adapters/pkcs11/': 'pkcs11',
@@ -127,7 +128,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'every layer imports the port, so it may import none of them',
   },
   'adapter-registry': {
-    may: ['adapter', 'pkcs11', 'simulators', 'adapter-port'],
+    may: ['adapter', 'pkcs11', 'simulators', 'adapter-port', ...BASE],
     reason: 'the registry lists each adapter with its drivers, the simulated one included',
   },
   adapter: {
@@ -146,6 +147,14 @@ const LAYERS: Readonly<Record<string, Layer>> = {
   hosting: {
     may: ['kit', 'adapter-port', ...BASE],
     reason: 'a device in another process is reached through the port, so this works for every adapter and knows none',
+  },
+  'adapter-entry': {
+    may: ['store', 'kit', 'adapter-port', ...BASE],
+    reason: 'the author of an adapter gets the port and its kit, and nothing of the engine',
+  },
+  store: {
+    may: ['kit', 'adapter-port', ...BASE],
+    reason: 'a device is derived from any key store, so this knows none of them',
   },
   kit: {
     may: ['adapter-port', ...BASE],
@@ -185,9 +194,10 @@ const JOURNAL_PORTS = [
 export function layerOf(path: string): string | null {
   if (path === 'src/main.ts' || path === 'src/process.ts') return 'main';
   if (path === 'src/index.ts') return 'library';
+  if (path === 'src/adapter.ts') return 'adapter-entry';
   if (path === 'src/lists-by-key.ts') return 'lists';
   if (posix.dirname(path) === 'src/device') return 'adapter-port';
-  if (path === 'src/session/registry.ts') return 'adapter-registry';
+  if (path === 'src/session/registry.ts' || path === 'src/session/plug-ins.ts') return 'adapter-registry';
   if (JOURNAL_PORTS.includes(path)) return 'journal-port';
   const room = Object.keys(ROOMS).find((each) => path.startsWith(each));
   if (room !== undefined) return ROOMS[room] ?? null;

@@ -20,7 +20,11 @@ import { ADAPTERS } from './adapters.ts';
 /** `tool`: as with `runbook --tool`. */
 export async function runbookOf(planFile: string, tool = ''): Promise<Runbook> {
   const plan = await readPlanFile(planFile);
-  return await writeRunbook(plan, await pinnedPlaybook(plan.head), writersFor(tool, ADAPTERS));
+  return await writeRunbook(
+    plan,
+    await pinnedPlaybook(plan.head, { devices: 'devices.yaml' }),
+    writersFor(tool, ADAPTERS),
+  );
 }
 
 export interface PlayedDevice {

@@ -62,12 +62,13 @@ export async function approvalRequest(
 }
 
 /** Returns the requests that still need signatures. Rejects with `approval-refused` if there are none. */
-async function openRecords(run: string, plan: PlanHead, { home }: CommonOptions): Promise<readonly ApprovalRecord[]> {
+async function openRecords(run: string, plan: PlanHead, options: CommonOptions): Promise<readonly ApprovalRecord[]> {
+  const { home } = options;
   const read = (): Promise<readonly ApprovalRecord[]> =>
     readRun(home, run, async (journal) => currentApprovals(readApprovals(journal, Date.now())).filter(isUnsigned));
   let open = await read();
   if (open.some(({ state }) => state === 'expired')) {
-    await renew(run, plan, home);
+    await renew(run, plan, options);
     open = await read();
   }
   if (open.length > 0) return open;
@@ -76,7 +77,8 @@ async function openRecords(run: string, plan: PlanHead, { home }: CommonOptions)
   });
 }
 
-async function renew(run: string, plan: PlanHead, home: string): Promise<void> {
+async function renew(run: string, plan: PlanHead, options: CommonOptions): Promise<void> {
+  const { home } = options;
   const store = await openRunStore(home);
   const owned = await store.open(run).catch((error: unknown) => {
     if (error instanceof KeyferryError && error.code === 'run-held') return null;
@@ -84,7 +86,7 @@ async function renew(run: string, plan: PlanHead, home: string): Promise<void> {
   });
   if (owned === null) return await waitForOwnerToRenew(run, home);
   try {
-    const { prepare, each, afterEach, finally: last } = await pinnedPlaybook(plan);
+    const { prepare, each, afterEach, finally: last } = await pinnedPlaybook(plan, options);
     const { journal } = owned;
     for (const { state, request } of currentApprovals(readApprovals(journal, Date.now()))) {
       if (state !== 'expired') continue;

@@ -17,7 +17,7 @@ import {
 import { isOver } from '../../report/run-record.ts';
 import { suggestion } from '../../schema/nearest.ts';
 import { findRun, runsIn } from '../../session/find-run.ts';
-import { readDevicesFile } from '../../session/open-devices.ts';
+import { readDevicesFile } from '../../session/read-devices.ts';
 import { readRun, recordOf } from '../../session/read-run.ts';
 import { openHome } from '../../storage/home.ts';
 import { readNamedFile } from '../../storage/read-file.ts';

@@ -1,8 +1,9 @@
 /** The command `devices`: opens every device in the devices file and shows what it can do, or why it cannot be used. */
 
-import type { AdapterSpec } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { adaptersInFile, deviceOpener, namedDevice, openDevices, readDevices } from '../../session/open-devices.ts';
+import { deviceOpener, namedDevice, openDevices } from '../../session/open-devices.ts';
+import { readDevices } from '../../session/read-devices.ts';
+import { adapterOf } from '../../session/registry.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import type { DeviceLine } from '../views/devices-view.ts';
@@ -26,7 +27,7 @@ export async function devices(shell: Shell, names: readonly string[], options: D
   const file = await readDevices(options);
   if (options.test !== undefined) {
     const settings = namedDevice(file, options.test);
-    const adapter = (await adaptersInFile(options.devices))[settings.adapter] as AdapterSpec;
+    const adapter = await adapterOf(settings);
     return await (await import('./devices-test.ts')).devicesTest(shell, settings, adapter, options);
   }
   const selectedDevices =

@@ -20,7 +20,7 @@ export interface GraphOptions {
 }
 
 export async function graph(shell: Shell, file: string, options: CommonOptions & GraphOptions): Promise<number> {
-  const playbook = await readPlaybook(file, { isOnlyShown: true });
+  const playbook = await readPlaybook(file, options, { isOnlyShown: true });
   await sayUnusedFiles(playbook, shell.notice);
   const text = playbookGraph(playbook, options.format);
   if (options.out !== undefined) {

@@ -8,7 +8,7 @@ import type { BoundPlaybook } from '../../session/bound-playbook.ts';
 import { bindPlaybook } from '../../session/bound-playbook.ts';
 import { readPlaybook } from '../../session/named-playbook.ts';
 import { planFor } from '../../session/ready-run.ts';
-import { loadAdapters } from '../../session/registry.ts';
+import { adapterOf } from '../../session/registry.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen, resultLines, type Screen } from '../terminal/screen.ts';
 import { showOpenHandovers } from '../views/open-handovers.ts';
@@ -41,7 +41,7 @@ export function changesOnlySimulators(head: PlanHead): boolean {
 }
 
 export async function runPlan(shell: Shell, file: string, options: CommonOptions & PlanOptions): Promise<number> {
-  const bound = await bindPlaybook(shell, await readPlaybook(file), {
+  const bound = await bindPlaybook(shell, await readPlaybook(file, options), {
     options,
     concurrency: options.concurrency ?? null,
     secrets: 'unused',
@@ -99,8 +99,7 @@ async function showOtherRoutes(screen: Screen, plan: Plan, { playbook, devices }
     ({ action, source: item }) => action === 'skip' && item.kind === 'key' && !item.record.exportable,
   );
   if (source === undefined || target === undefined || !isHeld) return;
-  const adapters = await loadAdapters((name) => name === source.adapter);
-  if (adapters[source.adapter]?.cloning === undefined) return;
+  if ((await adapterOf(source)).cloning === undefined) return;
   const command = `survey ${quoted(source.name)} --to ${quoted(target.settings.name)}`;
   await screen.next(command, 'see whether the tools of the vendor can copy the keys that cannot leave');
 }

@@ -14,8 +14,9 @@ import { createRehearsal, type RehearseOptions } from '../../rehearsal/create-re
 import { requireSimulated } from '../../rehearsal/trial-folder.ts';
 import { runTrials, type Trial, type TrialOptions, type TrialsRequest } from '../../rehearsal/trials.ts';
 import { readPlaybook, sayUnusedFiles } from '../../session/named-playbook.ts';
-import { deviceOpener, openDevices, readDevicesFile } from '../../session/open-devices.ts';
+import { deviceOpener, openDevices } from '../../session/open-devices.ts';
 import { namedPlaybook } from '../../session/package-files.ts';
+import { readDevicesFile } from '../../session/read-devices.ts';
 import { DEVICES_FILE } from '../../session/starter.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
@@ -40,7 +41,7 @@ export async function rehearse(
   }
   const path = namedPlaybook(playbook);
   if (!existsSync(path)) throw new KeyferryError('file-unreadable', `The playbook ${path} does not exist.`);
-  const named = await readPlaybook(playbook);
+  const named = await readPlaybook(playbook, options);
   await sayUnusedFiles(named, shell.notice);
   const { inputs } = named;
   requireOwnInputs(dir, inputs, options.input);

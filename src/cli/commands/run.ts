@@ -51,7 +51,7 @@ export async function run(shell: Shell, name: string, options: CommonOptions & R
   const outcome = await withReadyRun(shell, name, options, (ready) => shownRun(shell, ready, options));
   if (typeof outcome === 'number') return outcome;
   // The unfinished run has its own devices and inputs. It needs only its secrets again, which no run stores.
-  const { inputs } = await pinnedPlaybook(outcome.plan);
+  const { inputs } = await pinnedPlaybook(outcome.plan, options);
   const input = Object.fromEntries(Object.entries(options.input).filter(([each]) => inputs[each]?.type === 'secret'));
   const { concurrency = null, wait } = options;
   return await continueAndFollow(

@@ -8,7 +8,7 @@ import type { Runbook, RunbookPart } from '../../runbook/runbook.ts';
 import { type RunbookAdapters, writersFor } from '../../runbook/step-writer.ts';
 import { writeRunbook } from '../../runbook/write-runbook.ts';
 import { pinnedPlaybook } from '../../session/bound-playbook.ts';
-import { loadAdapters } from '../../session/registry.ts';
+import { adaptersNamed } from '../../session/read-devices.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen, resultLines } from '../terminal/screen.ts';
 import { isBlocked } from './plan.ts';
@@ -24,10 +24,10 @@ export interface RunbookOptions {
 export async function runbook(shell: Shell, file: string, options: CommonOptions & RunbookOptions): Promise<number> {
   const plan = await readPlanFile(file);
   const names = new Set(plan.head.devices.map(({ adapter }) => adapter));
-  const loaded: RunbookAdapters = await loadAdapters((name) => names.has(name));
+  const loaded: RunbookAdapters = await adaptersNamed([...names], options);
   const ofPlan = [...names].map((name) => [name, loaded[name] ?? {}] as const);
   const adapters = withTool(Object.fromEntries(ofPlan), options);
-  const book = await writeRunbook(plan, await pinnedPlaybook(plan.head), adapters);
+  const book = await writeRunbook(plan, await pinnedPlaybook(plan.head, options), adapters);
   const screen = createScreen(shell.io);
   if (options.script !== undefined) await resultLines(screen, partScript(book, chosenPart(book, options)));
   else if (options.part !== undefined) throw new KeyferryError('usage', '--part works only with --script TOOL.');

@@ -10,7 +10,7 @@ export async function validate(shell: Shell, files: readonly string[], options: 
   const checked: CheckedPlaybook[] = [];
   for (const file of files) {
     try {
-      const playbook = await readPlaybook(file, { isOnlyShown: true });
+      const playbook = await readPlaybook(file, options, { isOnlyShown: true });
       await sayUnusedFiles(playbook, shell.notice);
       checked.push({ file, title: playbook.title, error: null });
     } catch (error) {

@@ -41,7 +41,7 @@ interface ProofOptions {
   readonly isThorough?: boolean;
 }
 
-/** What has proven that a result can be read: a method of fingerprints, or one of the words in this file. */
+/** The proof that a result can be read: a method of fingerprints, or one of the words in this file. */
 export interface ResultProof {
   readonly method: string;
   readonly strength: 'strong' | 'weak';

@@ -1,4 +1,4 @@
-/** What the actions have in common that write a result beside a file: reencrypt, write-data-key and rewrap-in-clear. */
+/** Shared code of the actions that write a result beside a file: reencrypt, write-data-key and rewrap-in-clear. */
 import { isKeyRef, type KeyRef, locatorName } from '../../keys/key-record.ts';
 import type { LastingArgsOf, ObjectShape } from '../../schema/shape.ts';
 import type { ActionSpec } from '../action-spec.ts';

@@ -10,7 +10,7 @@ import { ARRIVAL_S, ownProcess, SILENCE_S } from './end-device-hosts.ts';
 import { FrameReader, frame, greetingLine } from './frames.ts';
 import type { FromHost, ToHost } from './messages.ts';
 
-/** What the engine sends in one frame. Without messages, it is only a sign of life, and this side answers with one. */
+/** One frame from the engine. Without messages, it is only a sign of life, and this side answers with one. */
 export interface FromEngine<Setup> {
   /** The messages must arrive before this time, in seconds since the computer of the device host started. */
   readonly until: number;

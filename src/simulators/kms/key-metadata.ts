@@ -1,4 +1,4 @@
-/** What DescribeKey and the operations that create keys say about a key. */
+/** Describes a key as DescribeKey and the operations that create keys do. */
 
 import { keyArn, type Place } from './arn.ts';
 import { currentMaterial, isSymmetric, type KeyRecord, seconds, stateOf } from './key-record.ts';

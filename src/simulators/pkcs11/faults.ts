@@ -84,7 +84,7 @@ const pause = (ms: number): Promise<void> =>
     setTimeout(resolve, ms);
   });
 
-/** What a fault can do to all sessions of the module. */
+/** The effects of a fault on all sessions of the module. */
 interface FaultyConnection {
   closeSessions(): void;
   logOut(): void;

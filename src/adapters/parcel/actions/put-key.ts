@@ -54,7 +54,7 @@ function sameIn(parcel: Parcel, like: KeyRef): readonly Packed[] {
   );
 }
 
-/** What a file says about a key, besides its material. */
+/** The description of a key in its file, without the material. */
 type KeyState = Pick<ArgsOf<typeof input>, 'like'> & Partial<Pick<ArgsOf<typeof input>, 'public-key' | 'certificates'>>;
 
 /** These attributes say how a key came to its device. No copy gets them. */

@@ -46,7 +46,7 @@ const REMEDY = 'only RSA-OAEP keeps its length, so use a route with RSA-OAEP or 
 
 const padded = (bits: number): number => 8 * Math.ceil(bits / 64);
 
-/** What the device does with a secret whose length is not a multiple of 8 bytes. */
+/** The behaviour of the device for a secret whose length is not a multiple of 8 bytes. */
 type Verdict = 'keeps' | 'pads' | 'refuses' | 'unknown';
 
 const VERDICTS = new WeakMap<Token, Map<string, Promise<Verdict>>>();

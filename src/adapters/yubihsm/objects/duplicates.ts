@@ -1,14 +1,10 @@
-/**
- * Finds out what is already on the target: keys with the same material under any name, and ids that are in use. If
- * several source keys have the same material, an object on the target counts for only one of them: first for the key
- * with the same name, else for the next key.
- */
+/** Finds out what is already on the target: keys with the same material under any name, and ids that are in use. */
 
 import type { Finding } from '../../../device/adapter.ts';
+import { matchCopies } from '../../../device/kit/match-copies.ts';
 import { groupRepeated } from '../../../device/kit/repeated-keys.ts';
-import { FINGERPRINT_METHODS, type FingerprintMethod } from '../../../keys/fingerprint.ts';
-import { type Locator, locatorName } from '../../../keys/key-record.ts';
-import { addTo } from '../../../lists-by-key.ts';
+import { FINGERPRINT_METHODS } from '../../../keys/fingerprint.ts';
+import type { Locator } from '../../../keys/key-record.ts';
 import { idText } from '../wire/object-names.ts';
 import { objectTypeName } from '../wire/objects.ts';
 import type { YubiHsm } from '../yubihsm.ts';
@@ -26,12 +22,6 @@ export interface Arriving {
   readonly label: string;
 }
 
-interface Copy {
-  readonly object: HsmObject;
-  /** The name of the source key that this copy is counted for, or null. */
-  matchedSource: string | null;
-}
-
 export async function repeatedKeys(hsm: YubiHsm, salt: Uint8Array): Promise<readonly (readonly Locator[])[]> {
   const keys = (await keyObjects(hsm)).map((object) => ({ object, locator: locatorOf(hsm.serial, object) }));
   return await groupRepeated(keys, ({ object }) => fingerprintKey(hsm, object, salt, FINGERPRINT_METHODS));
@@ -45,15 +35,21 @@ export async function duplicateFindings(
 ): Promise<readonly (readonly Finding[])[]> {
   if (arriving.length === 0) return [];
   const objects = await keyObjects(hsm);
-  const copies = salt === null ? new Map<string, Copy[]>() : await copiesOf(hsm, objects, arriving, salt);
-  const claims = arriving.map((each) => claim(hsm, copies, each, true));
+  const isNamesake = (object: HsmObject, { objectType, id, label }: Arriving): boolean =>
+    object.info.type === objectType && object.info.id === id && locatorOf(hsm.serial, object).label === label;
+  const copies = await matchCopies(arriving, {
+    keys: objects,
+    kindOf: ({ info }) => kindOf(info),
+    fingerprint: async (object, method) => (salt === null ? null : await fingerprintKey(hsm, object, salt, [method])),
+    isNamesake,
+  });
   return arriving.map((each, index): readonly Finding[] => {
-    const copy = claims[index] ?? claim(hsm, copies, each, false);
+    const copy = copies[index] ?? null;
     if (copy !== null) {
-      const reason = `already on ${hsm.name} as ${objectInWords(copy.object.info)}`;
+      const reason = `already on ${hsm.name} as ${objectInWords(copy.info)}`;
       // A key with another name may belong to somebody else, so the plan does nothing more with it.
-      const outputs = { key: refOf(hsm, copy.object, each.source.fingerprint) };
-      return [{ level: 'duplicate', reason, ...(isNamesake(hsm, each, copy) ? { outputs } : {}) }];
+      const outputs = { key: refOf(hsm, copy, each.source.fingerprint) };
+      return [{ level: 'duplicate', reason, ...(isNamesake(copy, each) ? { outputs } : {}) }];
     }
     const isTaken = objects.some(({ info }) => info.type === each.objectType && info.id === each.id);
     if (!isTaken || each.id === undefined) return [];
@@ -62,52 +58,4 @@ export async function duplicateFindings(
     const reason = `${objectTypeName(each.objectType)} ${idText(each.id)} is on ${hsm.name} already, and ${comparison}`;
     return [{ level: 'block', reason }];
   });
-}
-
-const place = (method: FingerprintMethod, keyClass: string, type: string, value: string): string =>
-  `${method}/${keyClass}/${type}/${value}`;
-
-async function copiesOf(
-  hsm: YubiHsm,
-  objects: readonly HsmObject[],
-  arriving: readonly Arriving[],
-  salt: Uint8Array,
-): Promise<Map<string, Copy[]>> {
-  const methodsByClass = new Map<string, Set<FingerprintMethod>>();
-  for (const { source } of arriving) {
-    if (source.fingerprint === null) continue;
-    const methods = methodsByClass.get(source.class) ?? new Set();
-    methodsByClass.set(source.class, methods.add(source.fingerprint.method));
-  }
-  const copies = new Map<string, Copy[]>();
-  for (const object of objects) {
-    const kind = kindOf(object.info);
-    for (const method of methodsByClass.get(kind.class) ?? []) {
-      const fingerprint = await fingerprintKey(hsm, object, salt, [method]);
-      if (fingerprint === null) continue;
-      const key = place(method, kind.class, kind.type, fingerprint.value);
-      addTo(copies, key, { object, matchedSource: null });
-    }
-  }
-  return copies;
-}
-
-const isNamesake = (hsm: YubiHsm, { objectType, id, label }: Arriving, { object }: Copy): boolean =>
-  object.info.type === objectType && object.info.id === id && locatorOf(hsm.serial, object).label === label;
-
-function claim(hsm: YubiHsm, copies: ReadonlyMap<string, Copy[]>, arriving: Arriving, isExact: boolean): Copy | null {
-  const { source } = arriving;
-  const { fingerprint } = source;
-  if (fingerprint === null) return null;
-  const claimant = locatorName(source);
-  const copy = copies
-    .get(place(fingerprint.method, source.class, source.type, fingerprint.value))
-    ?.find(
-      (each) =>
-        each.matchedSource === claimant ||
-        (each.matchedSource === null && (!isExact || isNamesake(hsm, arriving, each))),
-    );
-  if (copy === undefined) return null;
-  copy.matchedSource = claimant;
-  return copy;
 }

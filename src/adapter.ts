@@ -1,0 +1,20 @@
+/**
+ * `keyferry/adapter`: what the author of an adapter needs. docs/adapters.md is its manual.
+ *
+ * @packageDocumentation
+ */
+export type { ActionSpec } from './device/action-spec.ts';
+export type { Adapter, Capabilities, Finding } from './device/adapter.ts';
+export { ABSENT, ambiguous, applied, block, done, note } from './device/kit/action.ts';
+export type { AdapterDefinition, SettingsOf, StoreContext, StoreDriver } from './device/store/define-adapter.ts';
+export { defineAdapter, defineDriver } from './device/store/define-adapter.ts';
+export type { KeyName, KeyStore, ProbeMethod, StoredKey, StoreFacts } from './device/store/key-store.ts';
+export { type KeyTarget, keyTarget } from './device/store/key-target.ts';
+export type { OpenStore } from './device/store/open-store.ts';
+export { actionsIn, creationsIn, type StoreAction } from './device/store/store-actions.ts';
+export { KeyferryError } from './errors/keyferry-error.ts';
+export { PROBE_BLOCKS, PROBE_MESSAGE, PROBE_SESSION_KEY } from './keys/fingerprint.ts';
+export type { KeyRef } from './keys/key-record.ts';
+export type { Secret } from './keys/secret.ts';
+export type { WrappedKey } from './keys/wrapped-key.ts';
+export { object, optional, path, required, withDefault } from './schema/shape.ts';

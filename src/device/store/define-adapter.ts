@@ -1,0 +1,123 @@
+/** Makes an Adapter from a KeyStore and its actions. */
+import type { Secret } from '../../keys/secret.ts';
+import type { ArgsOf, ObjectShape } from '../../schema/shape.ts';
+import { ADAPTER_API, type Adapter, type Driver, type KeyDevice } from '../adapter.ts';
+import { specsOf, tableOf } from '../kit/action.ts';
+import { deviceOver, methodsOf } from '../kit/device-methods.ts';
+import { asKeyferryError } from './foreign-errors.ts';
+import type { KeyStore } from './key-store.ts';
+import { OpenStore } from './open-store.ts';
+import { commonActions, type StoreAction } from './store-actions.ts';
+import { StoreDevice } from './store-device.ts';
+
+export interface StoreContext {
+  /** The name of the device in the devices file. */
+  readonly name: string;
+  /** The number of calls that keyferry would like to make at the same time. */
+  readonly sessions: number;
+  /** Resolves a setting that is a secret. keyferry removes its value from the adapter's errors. */
+  secret(setting: string): Promise<Secret>;
+}
+
+/** The settings of an entry in the devices file, without the secrets. */
+export type SettingsOf<Settings extends ObjectShape> = {
+  readonly [Name in keyof ArgsOf<Settings> as NonNullable<ArgsOf<Settings>[Name]> extends Secret
+    ? never
+    : Name]: ArgsOf<Settings>[Name];
+};
+
+/** One way to reach a device. Its name is the `driver` in the devices file. */
+export interface StoreDriver<Store extends KeyStore, Settings extends ObjectShape = ObjectShape> {
+  readonly settings: Settings;
+  open(settings: SettingsOf<Settings>, context: StoreContext): Promise<Store>;
+}
+
+/** Derives the types of the settings from their shape. */
+export const defineDriver = <Store extends KeyStore, Settings extends ObjectShape>(
+  settings: Settings,
+  open: StoreDriver<Store, Settings>['open'],
+): StoreDriver<Store> => ({ settings, open }) as StoreDriver<Store>;
+
+export interface AdapterDefinition<Store extends KeyStore> {
+  /** The name under which devices files and playbooks know the adapter. */
+  readonly name: string;
+  readonly summary: string;
+  readonly drivers: Readonly<Record<string, StoreDriver<Store>>>;
+  /**
+   * Every adapter has `find-keys`, `get-attributes`, `require-attribute`, `export-public-key` and `delete-key`. An
+   * action with one of these names replaces the common one.
+   */
+  readonly actions: readonly StoreAction<Store>[];
+  /** True if keyferry never changes the device. The adapter has no `delete-key` then. */
+  readonly isReadOnly?: boolean;
+}
+
+export function defineAdapter<Store extends KeyStore>(definition: AdapterDefinition<Store>): Adapter {
+  const { name, summary, isReadOnly = false } = definition;
+  for (const action of definition.actions) requireRecovery(action);
+  const all: readonly StoreAction<Store>[] = [...commonActions(isReadOnly), ...definition.actions];
+  const actions = tableOf(all.map(withSafeOutcome));
+  const driverOf = (driver: StoreDriver<Store>): Driver => ({
+    settings: driver.settings,
+    async open(settings, context) {
+      const secrets: string[] = [];
+      const translated = (error: unknown): Error => asKeyferryError(error, settings.name, 'read', secrets);
+      const secret = async (setting: string): Promise<Secret> => {
+        const value = await context.secret(setting);
+        secrets.push(value.reveal());
+        return value;
+      };
+      let store: Store | undefined;
+      try {
+        store = await driver.open(settings.values, { name: settings.name, sessions: context.sessions, secret });
+        if (!isReadOnly && store.delete === undefined) throw new Error('it cannot delete keys, and is not read-only');
+        const open = new OpenStore(settings.name, store, await store.describe());
+        return withErrors(new StoreDevice(open, actions, settings), translated);
+      } catch (error) {
+        await store?.close?.().catch(() => undefined);
+        throw translated(error);
+      }
+    },
+  });
+  const drivers = Object.entries(definition.drivers).map(([each, driver]) => [each, driverOf(driver)]);
+  return { api: ADAPTER_API, name, summary, drivers: Object.fromEntries(drivers), actions: specsOf(actions) };
+}
+
+function requireRecovery({ spec, expect, reconcile }: StoreAction<never>): void {
+  if (spec.effect === 'create' && expect === undefined)
+    throw new Error(`the action ${spec.name} creates something, so it needs the function expect`);
+  if (spec.effect !== 'read' && reconcile === undefined)
+    throw new Error(`the action ${spec.name} changes the device, so it needs the function reconcile`);
+}
+
+const withSafeOutcome = <Store extends KeyStore>(action: StoreAction<Store>): StoreAction<Store> => ({
+  ...action,
+  async perform(open, call) {
+    try {
+      return await action.perform(open, call);
+    } catch (error) {
+      throw asKeyferryError(error, open.name, action.spec.effect === 'read' ? 'read' : 'change');
+    }
+  },
+});
+
+/** Returns a device whose methods reject only with what `translated` returns. */
+function withErrors(device: KeyDevice, translated: (error: unknown) => Error): KeyDevice {
+  const methods = methodsOf(device);
+  return {
+    ...deviceOver(Object.keys(methods), async (method, args) => {
+      try {
+        return await methods[method]?.(...args);
+      } catch (error) {
+        throw translated(error);
+      }
+    }),
+    async *inventory(query) {
+      try {
+        yield* device.inventory(query);
+      } catch (error) {
+        throw translated(error);
+      }
+    },
+  };
+}

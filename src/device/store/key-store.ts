@@ -1,0 +1,67 @@
+/**
+ * The small port for the authors of adapters. They write a KeyStore, and `defineAdapter` derives the whole KeyDevice
+ * from it: the inventory, the search by locator and by mark, and the proof of what a lost call has done.
+ */
+import type { FingerprintMethod } from '../../keys/fingerprint.ts';
+import type { KeyAttributes, KeyType, NamedCurve } from '../../keys/key-record.ts';
+import type { Capabilities, Trust } from '../adapter.ts';
+
+/** No two keys of a store may have the same class, label and id. */
+export interface KeyName {
+  readonly class: 'secret' | 'private' | 'public';
+  readonly label: string;
+  /** Lower-case hex, or empty. keyferry recognises its temporary keys by the ids that it gives them. */
+  readonly id: string;
+}
+
+/** A key pair is one key of the class `private`. A store may add fields of its own, and gets them back. */
+export interface StoredKey extends KeyName {
+  readonly type: KeyType;
+  /** 0 if the device does not report the length. */
+  readonly bits: number;
+  readonly curve?: NamedCurve | undefined;
+  /** Only for the type `other`: the exact type, for example `ed25519`. */
+  readonly algorithm?: string | undefined;
+  /** The uses of the key, `extractable`, and `local` if the device has generated it. Leave out what is unknown. */
+  readonly attributes: KeyAttributes;
+  /** Why the key cannot leave the device. Absent: `attributes.extractable` decides. */
+  readonly reason?: string | undefined;
+}
+
+export interface StoreFacts {
+  /** Identifies the device for ever. A plan runs only on the device with this serial number. */
+  readonly serial: string;
+  readonly trust: Trust;
+  readonly manufacturer: string;
+  readonly model: string;
+  readonly label?: string;
+  readonly firmware?: string;
+  /** By default, a device has no mechanisms, no quotas and one session, and shows every change at once. */
+  readonly capabilities: Partial<Capabilities> & Pick<Capabilities, 'fingerprints'>;
+}
+
+/** The methods with which a secret key proves its material. `public-key` needs only `KeyStore.publicKey`. */
+export type ProbeMethod = Exclude<FingerprintMethod, 'public-key'>;
+
+/**
+ * One opened device. A method that fails throws. It never answers "no such key" for a call that has failed. Throw a
+ * KeyferryError to choose the code and the hint.
+ */
+export interface KeyStore<Key extends StoredKey = StoredKey> {
+  /** Asks the device each time, because keyferry also uses it to see that the device still answers. */
+  describe(): Promise<StoreFacts>;
+  /** Reads the keys from the device, never from a cache. With a label, the other keys may be left out. */
+  keys(label?: string): Promise<readonly Key[]>;
+  /**
+   * Uses a secret key on fixed public data, and returns the result: for example, `encrypt-ecb` encrypts PROBE_BLOCKS.
+   * Null if the key cannot do this.
+   */
+  probe(key: Key, method: ProbeMethod): Promise<Uint8Array | null>;
+  /** The public key of a pair as SubjectPublicKeyInfo (DER). */
+  publicKey(key: Key): Promise<Uint8Array>;
+  /** Only a read-only adapter leaves it out. */
+  delete?(key: Key): Promise<void>;
+  close?(): Promise<void>;
+}
+
+export type KeyOf<Store extends KeyStore> = Awaited<ReturnType<Store['keys']>>[number];

@@ -1,0 +1,117 @@
+/** Translates between the keys of a KeyStore and the locators, records and fingerprints that keyferry uses. */
+import type { ErrorCode } from '../../errors/codes.ts';
+import { type ErrorDetails, KeyferryError } from '../../errors/keyferry-error.ts';
+import { type Fingerprint, type FingerprintMethod, fingerprintOf } from '../../keys/fingerprint.ts';
+import { type KeyRecord, type KeyRef, type Locator, labelHex, labelText } from '../../keys/key-record.ts';
+import type { KeyName, KeyOf, KeyStore, StoredKey, StoreFacts } from './key-store.ts';
+
+const textOf = (hex: string): string => Buffer.from(hex, 'hex').toString('utf8');
+
+export const keyInWords = ({ class: keyClass, label, id }: Pick<Locator, 'class' | 'id' | 'label'>): string =>
+  `${keyClass} key "${label}"${id === '' ? '' : ` (id ${id})`}`;
+
+export const locatorInWords = (locator: Locator): string => keyInWords({ ...locator, label: textOf(locator.label) });
+
+/** The connection that the actions of an adapter get. */
+export class OpenStore<Store extends KeyStore = KeyStore> {
+  /** The name of the device in the devices file. */
+  readonly name: string;
+  readonly store: Store;
+  readonly facts: StoreFacts;
+  /** The salt of the fingerprints in locators, as soon as a call has brought it. */
+  salt: Uint8Array | null = null;
+
+  constructor(name: string, store: Store, facts: StoreFacts) {
+    this.name = name;
+    this.store = store;
+    this.facts = facts;
+  }
+
+  /** How many calls the device takes at the same time. */
+  get parallel(): number {
+    return this.facts.capabilities.sessions ?? 1;
+  }
+
+  /** Returns an error that says that the call has changed nothing. */
+  fail(code: ErrorCode, message: string, details: ErrorDetails = {}): KeyferryError {
+    return new KeyferryError(code, `${this.name}: ${message}`, {
+      outcome: 'not-applied',
+      device: this.name,
+      ...details,
+    });
+  }
+
+  /** Returns null if the device has no such key. */
+  async named(name: KeyName | Pick<Locator, 'class' | 'id' | 'label'>): Promise<KeyOf<Store> | null> {
+    const all = await this.store.keys(name.label);
+    const found = all.filter((key) => key.class === name.class && key.label === name.label && key.id === name.id);
+    if (found.length > 1) throw this.fail('key-ambiguous', `${found.length} objects are the ${keyInWords(name)}.`);
+    return found[0] ?? null;
+  }
+
+  /** Returns the stored key that has the name in the reference, or null. */
+  async stored({ locator }: KeyRef): Promise<KeyOf<Store> | null> {
+    if (locator.serial !== this.facts.serial) return null;
+    const key = await this.named({ ...locator, label: textOf(locator.label) });
+    return key?.type === locator.type ? key : null;
+  }
+
+  /** Like `stored`, but rejects with `key-not-found`. For the public half of a pair, it returns the pair. */
+  async locate(ref: KeyRef): Promise<KeyOf<Store>> {
+    const { locator } = ref;
+    const pair = { ...ref, locator: { ...locator, class: 'private' } } as const;
+    const key = (await this.stored(ref)) ?? (locator.class === 'public' ? await this.stored(pair) : null);
+    if (key === null) throw this.fail('key-not-found', `there is no ${locatorInWords(locator)}.`);
+    return key;
+  }
+
+  /** Uses the first of the methods that the key supports. Null if there is none. */
+  async fingerprint(
+    key: KeyOf<Store>,
+    salt: Uint8Array,
+    methods: readonly FingerprintMethod[],
+  ): Promise<Fingerprint | null> {
+    const isSecret = key.class === 'secret';
+    for (const method of methods) {
+      if (!this.facts.capabilities.fingerprints.includes(method) || isSecret === (method === 'public-key')) continue;
+      const result = await (method === 'public-key' ? this.store.publicKey(key) : this.store.probe(key, method));
+      if (result !== null) return fingerprintOf(method, salt, result);
+    }
+    return null;
+  }
+
+  /** True if the key has this fingerprint. Null if the two cannot be compared. */
+  async hasFingerprint(key: KeyOf<Store>, wanted: Fingerprint, salt: Uint8Array): Promise<boolean | null> {
+    const own = await this.fingerprint(key, salt, [wanted.method]);
+    return own === null ? null : own.value === wanted.value;
+  }
+
+  /** Returns the value for an output of the type `key`. */
+  ref({ class: keyClass, type, id, label }: StoredKey, fingerprint: Fingerprint | null = null): KeyRef {
+    const locator = { serial: this.facts.serial, class: keyClass, type, id, label: labelHex(label), fingerprint };
+    return { kind: 'key', device: this.name, locator };
+  }
+
+  record(key: StoredKey, fingerprint: Fingerprint | null = null): KeyRecord {
+    const { locator } = this.ref(key, fingerprint);
+    const { id, type, bits, curve, algorithm, attributes } = key;
+    const label = labelText(locator.label);
+    const reason = key.reason ?? (key.class === 'public' || attributes.extractable === true ? null : 'not extractable');
+    return {
+      locator,
+      handle: id,
+      label: label ?? locator.label,
+      labelIsHex: label === undefined,
+      id,
+      class: key.class,
+      type,
+      bits,
+      ...(algorithm === undefined ? {} : { algorithm }),
+      ...(curve === undefined ? {} : { curve }),
+      kcv: null,
+      attributes,
+      exportable: reason === null,
+      reason,
+    };
+  }
+}

@@ -1,0 +1,136 @@
+/** The actions that every KeyStore has, and the way in which its own actions create keys. */
+import { randomBytes } from 'node:crypto';
+import { type KeyRef, type KeyType, labelHex } from '../../keys/key-record.ts';
+import { type ObjectShape, object } from '../../schema/shape.ts';
+import { ABSENT, type Action, actionsOver, ambiguous, applied, done, markerOf, type Source } from '../kit/action.ts';
+import { key, wantedId } from '../kit/arguments.ts';
+import { type Creation, creationsBy, type ObjectFinder } from '../kit/create-object.ts';
+import { exportPublicKeyBy } from '../kit/export-public-key.ts';
+import { findKeysBy } from '../kit/find-keys.ts';
+import { getAttributesBy } from '../kit/get-attributes.ts';
+import { requireAttributeBy } from '../kit/require-attribute.ts';
+import { asKeyferryError } from './foreign-errors.ts';
+import type { KeyName, KeyOf, KeyStore } from './key-store.ts';
+import { keyInWords, locatorInWords, type OpenStore } from './open-store.ts';
+
+/** The key that a call will create. With the id `undefined`, keyferry chooses an id that marks the key. */
+export type NewKeyName = Omit<KeyName, 'id'> & { readonly type: KeyType; readonly id: string | undefined };
+
+export type StoreAction<Store extends KeyStore> = Action<OpenStore<Store>>;
+
+const newId = (): string => randomBytes(16).toString('hex');
+
+const isSource = async (open: OpenStore, key: KeyOf<KeyStore>, source: Source): Promise<boolean | null> =>
+  source === null ? null : await open.hasFingerprint(key, source.fingerprint, source.salt);
+
+/** Names are unique in a store. So a key that has the expected name, which was free before the call, is its result. */
+const finder: ObjectFinder<OpenStore, NewKeyName, void, KeyOf<KeyStore>> = {
+  async forecast(open, target, source) {
+    const { id } = target;
+    if (id === undefined) return { expectation: { kind: 'marker', id: newId() }, already: null };
+    const found = await open.named({ ...target, id });
+    const isSame = found !== null && (await isSource(open, found, source)) === true;
+    const key = open.ref({ ...target, id, bits: 0, attributes: {} }, source?.fingerprint);
+    const counts = { named: found === null ? 0 : 1, same: isSame ? 1 : 0 };
+    const expectation = { kind: 'count', locator: key.locator, ...counts } as const;
+    return isSame ? { expectation, already: key, outputs: { key } } : { expectation, already: null };
+  },
+  async identify(open, target, { expectation }) {
+    const name = { ...target, id: target.id ?? markerOf(expectation) ?? newId() };
+    if ((await open.named(name)) === null) return name;
+    throw open.fail('key-not-permitted', `there is a ${keyInWords(name)} already, so nothing was created.`);
+  },
+  async created(open, target) {
+    const found = await open.named(target);
+    if (found !== null) return found;
+    throw open.fail('key-not-found', `the ${keyInWords(target)} was created and is not there.`);
+  },
+  async search(open, { expectation }, target, source) {
+    const id = target.id ?? markerOf(expectation);
+    if (expectation === undefined || id === undefined)
+      return ambiguous('the journal does not say which key was expected');
+    // `identify` refuses a name that is taken.
+    if (expectation.kind === 'count' && expectation.named > 0) return ABSENT;
+    const found = await open.named({ ...target, id });
+    if (found === null) return ABSENT;
+    return (await isSource(open, found, source)) === false
+      ? ambiguous(`the ${keyInWords(found)} on ${open.name} is not the key that was to arrive`)
+      : { state: 'created', object: found };
+  },
+  guard: (open, effect, _what, work) =>
+    work().catch((error: unknown) => {
+      throw effect === 'checking' ? asKeyferryError(error, open.name, 'changed') : error;
+    }),
+};
+
+/**
+ * Returns the function that declares the actions that create a key. `target` names the key before the call, so that
+ * keyferry finds it after a crash.
+ */
+export const creationsIn =
+  <Store extends KeyStore>() =>
+  <Input extends ObjectShape>(
+    creation: Creation<OpenStore<Store>, Input, NewKeyName, void, KeyOf<Store>>,
+  ): StoreAction<Store> =>
+    creationsBy<OpenStore<Store>, NewKeyName, void, KeyOf<Store>>(finder)(creation);
+
+/** Returns the function that declares any other action. */
+export const actionsIn = <Store extends KeyStore>() => actionsOver<OpenStore<Store>>();
+
+/** Returns the key, or null if its name is free or belongs to other material now. */
+async function remaining(open: OpenStore, ref: KeyRef): Promise<KeyOf<KeyStore> | null> {
+  const found = await open.stored(ref);
+  const { fingerprint } = ref.locator;
+  const salt = ref.salt === undefined ? open.salt : Buffer.from(ref.salt, 'hex');
+  if (found === null || fingerprint === null || salt === null) return found;
+  return (await open.hasFingerprint(found, fingerprint, salt)) === false ? null : found;
+}
+
+const deleteKey = actionsIn()({
+  spec: {
+    name: 'delete-key',
+    summary: 'Destroy a key on the device',
+    effect: 'destroy',
+    input: object({ key: key('The key to destroy') }),
+    outputs: {},
+    establishes: 'destroyed',
+    pointOfNoReturn: true,
+  },
+  async perform(open, { args: { key } }) {
+    const found = await remaining(open, key);
+    if (found !== null) await open.store.delete?.(found);
+    // The public half of a pair is deleted with the private half.
+    else if (key.locator.class !== 'public')
+      throw open.fail('key-not-found', `there is no ${locatorInWords(key.locator)} with this material.`);
+    if (found !== null && (await open.named(found).catch(() => found)) !== null)
+      throw open.fail('outcome-unknown', `the ${keyInWords(found)} may still be there.`, { outcome: 'unknown' });
+    return done({});
+  },
+  reconcile: async (open, { args }) => ((await remaining(open, args.key)) === null ? applied(done({})) : ABSENT),
+});
+
+const READING: readonly StoreAction<KeyStore>[] = [
+  findKeysBy<OpenStore>({
+    order: 'names',
+    id: wantedId,
+    locatorId: (id) => id.toLowerCase(),
+    find: async (open, isWanted) =>
+      (await open.store.keys())
+        .filter((key) => isWanted({ ...key, label: labelHex(key.label) }))
+        .sort((one, other) => (`${one.label}/${one.id}` < `${other.label}/${other.id}` ? -1 : 1))
+        .map((key) => open.ref(key)),
+  }),
+  getAttributesBy<OpenStore>({ read: async (open, key) => open.record(await open.locate(key)) }),
+  requireAttributeBy<OpenStore>({
+    inWords: locatorInWords,
+    async look(open, key, name) {
+      const { attributes, reason } = await open.locate(key);
+      const isHeld = name === 'extractable' && reason !== undefined;
+      return isHeld ? { value: false, why: reason } : { value: attributes[name] };
+    },
+  }),
+  exportPublicKeyBy<OpenStore>(async (open, key) => ({ spki: await open.store.publicKey(await open.locate(key)) })),
+];
+
+export const commonActions = (isReadOnly: boolean): readonly StoreAction<KeyStore>[] =>
+  isReadOnly ? READING : [...READING, deleteKey];
