@@ -4,12 +4,18 @@
  * @packageDocumentation
  */
 export type { ActionSpec } from './device/action-spec.ts';
-export type { Adapter, Capabilities, Finding } from './device/adapter.ts';
+export type { Capabilities, Finding } from './device/adapter.ts';
 export { ABSENT, ambiguous, applied, block, done, note } from './device/kit/action.ts';
-export type { AdapterDefinition, SettingsOf, StoreContext, StoreDriver } from './device/store/define-adapter.ts';
+export type {
+  AdapterDefinition,
+  DefinedAdapter,
+  SettingsOf,
+  StoreContext,
+  StoreDriver,
+} from './device/store/define-adapter.ts';
 export { defineAdapter, defineDriver } from './device/store/define-adapter.ts';
 export type { KeyName, KeyStore, ProbeMethod, StoredKey, StoreFacts } from './device/store/key-store.ts';
-export { type KeyTarget, keyTarget } from './device/store/key-target.ts';
+export type { KeyTarget } from './device/store/key-target.ts';
 export type { OpenStore } from './device/store/open-store.ts';
 export { actionsIn, creationsIn, type StoreAction } from './device/store/store-actions.ts';
 export { KeyferryError } from './errors/keyferry-error.ts';

@@ -5,16 +5,7 @@
 import * as crypto from 'node:crypto';
 import { link, mkdir, open, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import {
-  defineAdapter,
-  defineDriver,
-  KeyferryError,
-  keyTarget,
-  object,
-  PROBE_BLOCKS,
-  path,
-  required,
-} from 'keyferry/adapter';
+import { defineAdapter, defineDriver, KeyferryError, object, PROBE_BLOCKS, path, required } from 'keyferry/adapter';
 
 /** @import { KeyStore, ProbeMethod, StoredKey, StoreFacts, WrappedKey } from 'keyferry/adapter' */
 /** @typedef {StoredKey & { sealed: string }} VaultKey */
@@ -159,15 +150,15 @@ const folder = defineDriver(settings, async ({ folder }, context) => {
   return new FolderVault(folder, key);
 });
 
-// 5. keyTarget turns the two methods into actions, with the detection of keys that have arrived already.
+// 5. `target` becomes the actions that receive keys, with the detection of keys that have arrived already.
 
 export const adapter = defineAdapter({
   name: 'folder-vault',
   summary: 'A toy vault in a folder',
   drivers: { folder },
-  actions: keyTarget({
-    generatePair: (/** @type {FolderVault} */ vault, key) => vault.generatePair(key),
+  target: {
+    generatePair: (vault, key) => vault.generatePair(key),
     unwrap: (vault, key, wrapped, pair) => vault.unwrap(key, wrapped, pair),
     refusal: (_vault, { type }) => (['aes', 'rsa', 'ec'].includes(type) ? null : 'it keeps only AES, RSA and EC keys'),
-  }),
+  },
 });

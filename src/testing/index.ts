@@ -15,7 +15,8 @@ import { type Case, Fixture, newMark } from './fixture.ts';
 import { same } from './verdicts.ts';
 
 export interface ConformanceOptions {
-  readonly adapter: Adapter;
+  /** The result of `defineAdapter`. */
+  readonly adapter: { readonly name: string };
   /** The name of one of the adapter's drivers. It may be left out if the adapter has only one. */
   readonly driver?: string;
   /** The settings as in a devices file, without `adapter` and `driver`. Paths are relative to the working directory. */
@@ -38,8 +39,8 @@ export interface ConformanceCase {
  * `devices-invalid` if the driver or the settings are wrong.
  */
 export function conformanceCases(options: ConformanceOptions): readonly ConformanceCase[] {
-  const { adapter } = options;
-  const open = opener(options);
+  const adapter = options.adapter as Adapter;
+  const open = opener(adapter, options);
   const mark = newMark();
   let failedOpening: Promise<KeyDevice> | undefined;
   let queue: Promise<unknown> = Promise.resolve();
@@ -82,8 +83,8 @@ async function runAlone(fixture: Fixture, each: Case): Promise<ConformanceResult
 }
 
 /** Checks the settings like those of a devices file, so that the driver gets defaults and absolute paths. */
-function opener(options: ConformanceOptions): (home: string) => Promise<KeyDevice> {
-  const { adapter, settings = {}, secrets = {} } = options;
+function opener(adapter: Adapter, options: ConformanceOptions): (home: string) => Promise<KeyDevice> {
+  const { settings = {}, secrets = {} } = options;
   const names = Object.keys(adapter.drivers);
   const driverName = options.driver ?? names.join();
   const driver = names.includes(driverName) ? adapter.drivers[driverName] : undefined;

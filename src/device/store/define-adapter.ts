@@ -1,4 +1,5 @@
 /** Makes an Adapter from a KeyStore and its actions. */
+
 import type { Secret } from '../../keys/secret.ts';
 import type { ArgsOf, ObjectShape } from '../../schema/shape.ts';
 import { ADAPTER_API, type Adapter, type Driver, type KeyDevice } from '../adapter.ts';
@@ -6,8 +7,9 @@ import { specsOf, tableOf } from '../kit/action.ts';
 import { deviceOver, methodsOf } from '../kit/device-methods.ts';
 import { asKeyferryError } from './foreign-errors.ts';
 import type { KeyStore } from './key-store.ts';
+import { type KeyTarget, targetActions } from './key-target.ts';
 import { OpenStore } from './open-store.ts';
-import { commonActions, type StoreAction } from './store-actions.ts';
+import { COMMON_ACTIONS, type StoreAction } from './store-actions.ts';
 import { StoreDevice } from './store-device.ts';
 
 export interface StoreContext {
@@ -43,19 +45,25 @@ export interface AdapterDefinition<Store extends KeyStore> {
   readonly name: string;
   readonly summary: string;
   readonly drivers: Readonly<Record<string, StoreDriver<Store>>>;
+  /** Set if the device can receive wrapped keys. */
+  readonly target?: KeyTarget<Store>;
   /**
-   * Every adapter has `find-keys`, `get-attributes`, `require-attribute`, `export-public-key` and `delete-key`. An
-   * action with one of these names replaces the common one.
+   * Further actions. Every adapter has `find-keys`, `get-attributes`, `require-attribute`, `export-public-key` and
+   * `delete-key`. An action with one of these names replaces the common one.
    */
-  readonly actions: readonly StoreAction<Store>[];
-  /** True if keyferry never changes the device. The adapter has no `delete-key` then. */
-  readonly isReadOnly?: boolean;
+  readonly actions?: readonly StoreAction<Store>[];
 }
 
-export function defineAdapter<Store extends KeyStore>(definition: AdapterDefinition<Store>): Adapter {
-  const { name, summary, isReadOnly = false } = definition;
-  for (const action of definition.actions) requireRecovery(action);
-  const all: readonly StoreAction<Store>[] = [...commonActions(isReadOnly), ...definition.actions];
+/** Authors only pass their adapter on, so its inside is no promise. */
+export interface DefinedAdapter {
+  readonly name: string;
+  readonly summary: string;
+}
+
+export function defineAdapter<Store extends KeyStore>(definition: AdapterDefinition<Store>): DefinedAdapter {
+  const { name, summary, target, actions: own = [] } = definition;
+  for (const action of own) requireRecovery(action);
+  const all: readonly StoreAction<Store>[] = [...COMMON_ACTIONS, ...(target ? targetActions(target) : []), ...own];
   const actions = tableOf(all.map(withSafeOutcome));
   const driverOf = (driver: StoreDriver<Store>): Driver => ({
     settings: driver.settings,
@@ -70,7 +78,6 @@ export function defineAdapter<Store extends KeyStore>(definition: AdapterDefinit
       let store: Store | undefined;
       try {
         store = await driver.open(settings.values, { name: settings.name, sessions: context.sessions, secret });
-        if (!isReadOnly && store.delete === undefined) throw new Error('it cannot delete keys, and is not read-only');
         const open = new OpenStore(settings.name, store, await store.describe());
         return withErrors(new StoreDevice(open, actions, settings), translated);
       } catch (error) {
@@ -80,7 +87,14 @@ export function defineAdapter<Store extends KeyStore>(definition: AdapterDefinit
     },
   });
   const drivers = Object.entries(definition.drivers).map(([each, driver]) => [each, driverOf(driver)]);
-  return { api: ADAPTER_API, name, summary, drivers: Object.fromEntries(drivers), actions: specsOf(actions) };
+  const adapter: Adapter = {
+    api: ADAPTER_API,
+    name,
+    summary,
+    drivers: Object.fromEntries(drivers),
+    actions: specsOf(actions),
+  };
+  return adapter;
 }
 
 function requireRecovery({ spec, expect, reconcile }: StoreAction<never>): void {

@@ -59,8 +59,7 @@ export interface KeyStore<Key extends StoredKey = StoredKey> {
   probe(key: Key, method: ProbeMethod): Promise<Uint8Array | null>;
   /** The public key of a pair as SubjectPublicKeyInfo (DER). */
   publicKey(key: Key): Promise<Uint8Array>;
-  /** Only a read-only adapter leaves it out. */
-  delete?(key: Key): Promise<void>;
+  delete(key: Key): Promise<void>;
   close?(): Promise<void>;
 }
 

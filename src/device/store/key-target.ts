@@ -23,7 +23,7 @@ export interface KeyTarget<Store extends KeyStore> {
   refusal?(store: Store, key: StoredKey): string | null;
 }
 
-export function keyTarget<Store extends KeyStore>(target: KeyTarget<Store>): readonly StoreAction<Store>[] {
+export function targetActions<Store extends KeyStore>(target: KeyTarget<Store>): readonly StoreAction<Store>[] {
   return [generatePair(target), unwrapKey(target)];
 }
 

@@ -98,7 +98,7 @@ const deleteKey = actionsIn()({
   },
   async perform(open, { args: { key } }) {
     const found = await remaining(open, key);
-    if (found !== null) await open.store.delete?.(found);
+    if (found !== null) await open.store.delete(found);
     // The public half of a pair is deleted with the private half.
     else if (key.locator.class !== 'public')
       throw open.fail('key-not-found', `there is no ${locatorInWords(key.locator)} with this material.`);
@@ -109,7 +109,8 @@ const deleteKey = actionsIn()({
   reconcile: async (open, { args }) => ((await remaining(open, args.key)) === null ? applied(done({})) : ABSENT),
 });
 
-const READING: readonly StoreAction<KeyStore>[] = [
+export const COMMON_ACTIONS: readonly StoreAction<KeyStore>[] = [
+  deleteKey,
   findKeysBy<OpenStore>({
     order: 'names',
     id: wantedId,
@@ -131,6 +132,3 @@ const READING: readonly StoreAction<KeyStore>[] = [
   }),
   exportPublicKeyBy<OpenStore>(async (open, key) => ({ spki: await open.store.publicKey(await open.locate(key)) })),
 ];
-
-export const commonActions = (isReadOnly: boolean): readonly StoreAction<KeyStore>[] =>
-  isReadOnly ? READING : [...READING, deleteKey];
