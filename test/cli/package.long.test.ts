@@ -67,8 +67,8 @@ test('strict TypeScript programs use the library, which leaves their process alo
   run(dir, 'install -m 644 node_modules/keyferry/playbooks/devices.pkcs11.yaml devices.yaml');
   const cluster = (name: string) =>
     `  ${name}: { adapter: cloudhsm, driver: simulated, state: simulated/cluster-${name} }\n`;
-  writeFileSync(join(dir, 'clusters.yaml'), `devices:\n${cluster('source')}${cluster('target')}`, { mode: 0o600 });
-  run(dir, 'npx keyferry simulator fill source -d clusters.yaml --count 3 --prefix payments- --nonextractable-share 0');
+  writeFileSync(join(dir, 'clusters.yaml'), `devices:\n${cluster('old')}${cluster('new')}`, { mode: 0o600 });
+  run(dir, 'npx keyferry simulator fill old -d clusters.yaml --count 3 --prefix payments- --nonextractable-share 0');
   for (const prefix of ['payments-', 'others-'])
     run(dir, `npx keyferry simulator fill source --count 20 --prefix ${prefix} --nonextractable-share 0`);
   expect(run(dir, 'node example.mjs')).toContain('source cannot go yet: it is still needed for 20 of 40 objects.');
