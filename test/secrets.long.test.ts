@@ -109,6 +109,16 @@ describe('the search', () => {
     }
   });
 
+  test('finds a secret of the smallest length at both ends of a place', () => {
+    const bytes = Buffer.from('Kf7-xk');
+    const shortest = new CanarySearch([canary('shortest', bytes)]);
+    const places = [[bytes], [bytes, noise], [noise, bytes]].map((parts, at) => ({
+      where: `place ${at}`,
+      bytes: Buffer.concat(parts),
+    }));
+    expect(shortest.in(places).map(({ at }) => at)).toEqual([0, 0, noise.length]);
+  });
+
   test('finds nothing in random bytes, and refuses values that are too short', () => {
     expect(search.in([{ where: 'noise', bytes: noise }])).toEqual([]);
     expect(() => new CanarySearch([canary('short', Buffer.from('1234'))])).toThrow(/too short/);

@@ -38,8 +38,20 @@ export function filesBelow(folder: string, leaveOut: readonly string[] = []): Pl
     .map((path) => ({ where: relative(folder, path), bytes: readFileSync(path) }));
 }
 
+const HASH_BITS = 22;
+
+/** A hash of the MIN_BYTES bytes that begin at `at`. */
+const hashAt = (view: DataView, at: number): number =>
+  Math.imul(Math.imul(view.getInt32(at), 0x9e3779b1) ^ view.getUint16(at + 4), 0x85ebca6b) >>> (32 - HASH_BITS);
+
+const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+
 export class CanarySearch {
   readonly #needles: readonly { readonly canary: string; readonly form: string; readonly needle: Buffer }[];
+  /** The hash of the beginning of each needle, in the order of the needles. */
+  readonly #hashes: readonly number[];
+  /** Has a 1 at each of these hashes. */
+  readonly #isNeedleHash = new Uint8Array(2 ** HASH_BITS);
 
   constructor(canaries: readonly Canary[]) {
     this.#needles = canaries.flatMap(({ name, bytes }) => {
@@ -54,6 +66,20 @@ export class CanarySearch {
     });
     const short = this.#needles.find(({ needle }) => needle.length < MIN_BYTES);
     if (short !== undefined) throw new Error(`canary ${short.canary} is too short to be looked for as ${short.form}`);
+    this.#hashes = this.#needles.map(({ needle }) => hashAt(viewOf(needle), 0));
+    for (const hash of this.#hashes) this.#isNeedleHash[hash] = 1;
+  }
+
+  /** Reads the bytes once, and leaves out the needles whose beginning is not there. A search has thousands of them. */
+  #candidatesIn(bytes: Uint8Array) {
+    const view = viewOf(bytes);
+    const isNeedleHash = this.#isNeedleHash;
+    const present = new Set<number | undefined>();
+    for (let at = bytes.length - MIN_BYTES; at >= 0; at -= 1) {
+      const hash = hashAt(view, at);
+      if (isNeedleHash[hash] === 1) present.add(hash);
+    }
+    return this.#needles.filter((_, index) => present.has(this.#hashes[index]));
   }
 
   /** The first form of each canary in each place. */
@@ -61,7 +87,7 @@ export class CanarySearch {
     const found = new Map<string, Finding>();
     for (const { where, bytes } of places) {
       const haystack = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-      for (const { canary, form, needle } of this.#needles) {
+      for (const { canary, form, needle } of this.#candidatesIn(bytes)) {
         const at = haystack.indexOf(needle);
         const name = `${canary}\0${where}`;
         if (at >= 0 && !found.has(name)) found.set(name, { canary, form, where, at });
