@@ -13,6 +13,10 @@ import { expectMigrated, expectMoved } from '../support/engine-end-state.ts';
 import { changed, EVERY_WRITE, journalOf, mainPlaybook, resume, run } from '../support/engine-harness.ts';
 import { runOn } from '../support/engine-runs.ts';
 import { keysOn, newSite, restoreHome, type Site } from '../support/engine-site.ts';
+import { sized } from '../support/sizes.ts';
+
+/** One in this many states of the home folder is combined with later states of the devices. */
+const OLD_JOURNAL_EVERY = sized(3, 1);
 
 /** Resumes the run. Returns null if the run was already over when it was stopped. */
 async function takeUp(site: Site, id: string, options: Parameters<typeof resume>[2] = {}): Promise<RunResult | null> {
@@ -93,6 +97,7 @@ describe('a run whose journal has lost its newest entries', () => {
     const after = images.filter(({ point }) => point === 'after-commit');
     let combined = 0;
     for (const [index, then] of after.entries()) {
+      if (index % OLD_JOURNAL_EVERY !== 0) continue;
       // Combines each home folder with two later states of the devices: one soon after it, and one long after it.
       for (const now of [after[index + 1 + (index % 5)], after[index + 11 + ((index * 7) % 23)]]) {
         if (now === undefined) continue;
@@ -113,7 +118,7 @@ describe('a run whose journal has lost its newest entries', () => {
         combined += 1;
       }
     }
-    expect(combined).toBeGreaterThan(40);
+    expect(combined).toBeGreaterThan(sized(10, 40));
   });
 });
 

@@ -2,13 +2,14 @@
  * Kills every playbook at each write of its journal and at each change of a file, and finishes it with `resume`.
  * Afterwards, the devices, the files and the run's report must be the same as after a run without a kill: no key is
  * lost or exists twice, and no objects of the run are left. The test fails for a playbook that has no row here.
+ * CI takes a sample that has every playbook and every kind of write. The soak tests take every write.
  */
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { Counts } from '../../src/journal/journal.ts';
 import { lastJson } from '../support/built-cli.ts';
-import { filmed, restore, restoreHome } from '../support/crash-images.ts';
+import { filmed, imageSampler, restore, restoreHome } from '../support/crash-images.ts';
 import { aKmsService } from '../support/kms-service-client.ts';
 import { COMMITTING, PLAYBOOK_RUNS } from '../support/playbook-runs.ts';
 import {
@@ -31,6 +32,7 @@ const ONE_KEY = ['--concurrency', '1'];
 const ONE_BY_ONE = ['--yes', ...ONE_KEY];
 /** One resume in this many is killed too, at one of its writes. */
 const SECOND_KILL_EVERY = sized(13, 4);
+const sample = imageSampler();
 
 it('every playbook has a row in PLAYBOOK_RUNS', () => {
   expect(Object.keys(PLAYBOOK_RUNS).sort()).toEqual([...playbooks].sort());
@@ -51,9 +53,9 @@ describe.each(Object.entries(PLAYBOOK_RUNS))('%s', (playbook, { prepare, args = 
     expect(images.length).toBeGreaterThan(5);
 
     const resume = () => site.finish(['resume', ...ONE_KEY, ...secrets], secrets);
-    for (const [index, image] of images.entries()) {
+    for (const [index, image] of sized(sample(images), images).entries()) {
       restore(site, image);
-      const nth = index % SECOND_KILL_EVERY === 0 ? 1 + ((index * 7919) % 20) : 0;
+      const nth = index % SECOND_KILL_EVERY === 1 ? 1 + ((index * 7919 + images.length) % 20) : 0;
       const second = await filmed(site, resume, nth);
       expect(await endOf(site, known), `killed ${image.name}`).toEqual(expected);
       for (const again of second) {

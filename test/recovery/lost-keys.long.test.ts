@@ -1,15 +1,18 @@
 /**
  * Files whose new key was lost after their commit are encrypted again and put in place, killed at each write. Each file
- * must always be readable: at its own path, as its result, or as NAME.original.
+ * must always be readable: at its own path, as its result, or as NAME.original. CI takes one write of each kind.
  */
 import { readdirSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { filmed, restore } from '../support/crash-images.ts';
+import { filmed, imageSampler, restore } from '../support/crash-images.ts';
 import { loseKeys } from '../support/lost-keys.ts';
 import { filesToReencrypt, PlaybookSite, REENCRYPTING } from '../support/playbook-site.ts';
+import { sized } from '../support/sizes.ts';
 
 const COMMITTING = ['-i', 'manifest=files.csv'];
 const ONE_BY_ONE = ['--yes', '--concurrency', '1'];
+
+const sample = imageSampler();
 
 const RUNS = [
   ['reencrypt-data.yaml', REENCRYPTING],
@@ -26,7 +29,7 @@ it.each(RUNS)('%s is finished by a resume, and can be cancelled', async (playboo
   if (playbook === 'commit-data.yaml') await site.run('reencrypt-data.yaml', ...REENCRYPTING);
   const images = await filmed(site, () => site.keyferry('run', playbook, ...ONE_BY_ONE, ...args));
   expect(images.length).toBeGreaterThan(10);
-  for (const image of images) {
+  for (const image of sized(sample(images), images)) {
     for (const ending of ['resume', 'cancel']) {
       restore(site, image);
       await site.keyferry(ending, ...(ending === 'cancel' ? ['--yes'] : []));

@@ -1,6 +1,6 @@
 /**
  * Rehearses every playbook of playbooks/ with faults and kills. rehearsal-trials.long.test.ts has many trials of two of
- * them.
+ * them. CI leaves out playbooks that resemble another one. crashes.long.test.ts kills these in CI too.
  */
 import { expect, test } from 'vitest';
 import { playbooks } from '../support/playbook-site.ts';
@@ -15,8 +15,37 @@ const TRIALS = sized(1, 3);
 const SEED = 14;
 /** The officers of a cluster sign outside of keyferry, so no trial can finish the run. */
 const FOR_OFFICERS = 'quorum-create-user.yaml';
+/** Each of these has the adapters and the kind of result of a playbook that CI rehearses. */
+const ONLY_IN_SOAK = [
+  // rehearsal-trials.long.test.ts rehearses these two in CI.
+  'classic-to-cloudhsm',
+  'hsm-to-hsm',
+  'cloudhsm-to-kms',
+  'cluster-to-cluster',
+  'copy-objects',
+  'external-cmk',
+  'handover-1-open',
+  'handover-2-pack',
+  'handover-4-close',
+  'handover-5-accept',
+  'handover-6-ask',
+  'handover-7-answer',
+  'hsm-backup-objects',
+  'hsm-backup-trial',
+  'hsm-restore',
+  'kms-reimport',
+  'kms-replicate',
+  'replace-keys',
+  'retire-keys-1-stop-encrypting',
+  'retire-keys-2-stop-decrypting',
+  'yubihsm-backup',
+  'yubihsm-to-cloud-package',
+  'yubihsm-to-kms',
+  'yubihsm-to-kms-symmetric',
+].map((name) => `${name}.yaml`);
+const LEFT_OUT = [FOR_OFFICERS, ...sized(ONLY_IN_SOAK, [])];
 
-test.each(playbooks.filter((name) => name !== FOR_OFFICERS))('%s', async (playbook) => {
+test.each(playbooks.filter((name) => !LEFT_OUT.includes(name)))('%s', async (playbook) => {
   const done = await rehearsePlaybook(playbook, TRIALS, SEED);
   expect(done).toMatchObject({ code: 0, trials: 1 + TRIALS, problems: [] });
   expect(done.kills).toBeGreaterThan(0);

@@ -12,12 +12,15 @@ import { onTestFinished, vi } from 'vitest';
 import { GroupWriter } from '../../src/journal/sqlite/commit-group.ts';
 import { CommitThread } from '../../src/journal/sqlite/commit-thread.ts';
 import type { JournalTuning, OnWrite } from '../../src/journal/sqlite/journal-writer.ts';
+import { seededRandom } from '../../src/simulators/planned-faults.ts';
 import { EVERY_WRITE } from './engine-harness.ts';
 import { operatorFiles } from './run-end.ts';
 
 export interface Image {
   /** For messages: `before the commit of entry 12`. */
   readonly name: string;
+  /** For sampling: `before the outcome of unwrap-key on target`, `after intent`, `before rename`. */
+  readonly kind: string;
   readonly path: string;
 }
 
@@ -51,7 +54,7 @@ export async function filmed(
   const taken: Image[] = [];
   let moments = 0;
   let version = versionOf(dir);
-  const take = (name: string): void => {
+  const take = (name: string, kind: string): void => {
     moments += 1;
     version = versionOf(dir);
     if (nth !== undefined && nth !== moments) return;
@@ -59,15 +62,17 @@ export async function filmed(
     const path = `${dir}-${images}`;
     onTestFinished(() => rmSync(path, { recursive: true, force: true }));
     copy(dir, path);
-    taken.push({ name, path });
+    taken.push({ name, kind, path });
   };
 
-  const takeIfChanged = (name: string): void => {
-    if (versionOf(dir) !== version) take(name);
+  const takeIfChanged = (kind: string, path: unknown): void => {
+    if (versionOf(dir) !== version) take(`${kind} ${path}`, kind);
   };
 
   const { write, commit } = GroupWriter.prototype;
   let group: Parameters<typeof write>[0]['rows'] = [];
+  /** The calls by the sequence number of their intent. */
+  const calls = new Map<number, string>();
   const spies = [
     // Only commits in this thread can be filmed.
     vi.spyOn(CommitThread, 'start').mockResolvedValue(null as never),
@@ -77,15 +82,20 @@ export async function filmed(
     }),
     vi.spyOn(GroupWriter.prototype, 'commit').mockImplementation(function (this: GroupWriter) {
       const entry = `the commit of entry ${group.at(-1)?.seq}`;
-      if (group.some(({ closes }) => closes > 0)) take(`before ${entry}`);
+      for (const { seq, payload } of group.filter(({ opens }) => opens)) {
+        const { action, device } = JSON.parse(payload);
+        calls.set(seq, `${action} on ${device}`);
+      }
+      const ended = group.filter(({ closes }) => closes > 0).map(({ closes }) => calls.get(closes));
+      if (ended.length > 0) take(`before ${entry}`, `before the outcome of ${ended.join()}`);
       commit.call(this);
-      take(`after ${entry}`);
+      take(`after ${entry}`, `after ${group.at(-1)?.kind}`);
     }),
     ...FILE_CHANGES.map((change) => {
       const original = files[change] as (...args: unknown[]) => Promise<unknown>;
       return vi.spyOn(files, change).mockImplementation((async (...args: unknown[]) => {
-        takeIfChanged(`before ${change} ${args[0]}`);
-        return await original(...args).finally(() => takeIfChanged(`after ${change} ${args[0]}`));
+        takeIfChanged(`before ${change}`, args[0]);
+        return await original(...args).finally(() => takeIfChanged(`after ${change}`, args[0]));
       }) as never);
     }),
   ];
@@ -97,6 +107,28 @@ export async function filmed(
     syncBuiltinESMExports();
   }
   return taken;
+}
+
+/** So many images of each run are in its sample, even if earlier runs had all their kinds. */
+const FEWEST_IMAGES = 4;
+
+/**
+ * Returns a function that chooses some images of a run: one of each kind that no earlier sample had, and random ones up
+ * to FEWEST_IMAGES. The samples together have every kind. The same runs in the same order give the same samples.
+ */
+export function imageSampler(): (all: readonly Image[]) => readonly Image[] {
+  const sampledKinds = new Set<string>();
+  return (all) => {
+    const random = seededRandom(all.length);
+    const shuffled = all.map((image) => ({ image, rank: random() })).sort((one, other) => one.rank - other.rank);
+    const chosen = new Set<Image>();
+    for (const { image } of shuffled) {
+      if (!sampledKinds.has(image.kind)) chosen.add(image);
+      sampledKinds.add(image.kind);
+    }
+    for (const { image } of shuffled) if (chosen.size < FEWEST_IMAGES) chosen.add(image);
+    return all.filter((image) => chosen.has(image));
+  };
 }
 
 export function restore({ dir }: { readonly dir: string }, { path }: Image): void {
