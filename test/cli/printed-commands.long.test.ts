@@ -8,9 +8,14 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { lastJson, REPOSITORY } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
+import { NO_QUOTAS } from '../support/kms-route-files.ts';
 import { readFences, readShellCommands } from '../support/markdown.ts';
+import { sized } from '../support/sizes.ts';
 
 const FINGERPRINT = /(?:[0-9a-f]{4}-){7}[0-9a-f]{4}/;
+
+/** AWS gives out one import token in four seconds. Only the soak tests wait for this quota. */
+const HAS_QUOTAS = sized(false, true);
 
 let home = '';
 beforeAll(() => {
@@ -21,6 +26,12 @@ afterAll(() => rmSync(home, { recursive: true, force: true }));
 function partOf(file: string, from: string, to: string): string {
   const text = readFileSync(join(REPOSITORY, file), 'utf8');
   return text.slice(text.indexOf(from), text.indexOf(to));
+}
+
+function removeQuotas(folder: string): void {
+  const file = join(home, folder, 'devices.yaml');
+  const quotas = `$&    quotas: ${JSON.stringify(NO_QUOTAS)}\n`;
+  writeFileSync(file, readFileSync(file, 'utf8').replace(/^ {4}adapter: kms\b.*\n/gm, quotas));
 }
 
 /** Runs a command in the folder. Returns the folder for the next one, and what the command printed. */
@@ -135,6 +146,7 @@ describe.each([
 
   test.each(readShellCommands(readFileSync(join(REPOSITORY, `docs/job-${job}.md`), 'utf8')))('%s', async (command) => {
     ({ folder } = await follow(command, folder, command.includes('retire-keys-3-destroy') ? 3 : 0));
+    if (command.startsWith('cd ') && !HAS_QUOTAS) removeQuotas(folder);
   });
 
   test('has moved the ten keys of the pilot, and every key that it names afterwards', async () => {

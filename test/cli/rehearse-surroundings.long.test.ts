@@ -7,6 +7,7 @@ import { afterAll, beforeEach, expect, test, vi } from 'vitest';
 import { openCluster } from '../../src/simulators/cluster/open-cluster.ts';
 import { runCli } from '../support/cli-in-process.ts';
 import { aSigner, register } from '../support/cluster-fixtures.ts';
+import { NO_QUOTAS } from '../support/kms-route-files.ts';
 import { aKmsService } from '../support/kms-service-client.ts';
 import { OfficerAtSite } from '../support/quorum-officers.ts';
 import { errorOf } from '../support/shared-site.ts';
@@ -120,9 +121,10 @@ test('the users of a cluster keep their keys, and officers approve with practice
 });
 
 test('a KMS keeps its aliases, tags and states, and plans find the copies of earlier runs', async () => {
+  const quotas = JSON.stringify(NO_QUOTAS);
   devices(
     'classic: { adapter: luna-classic, driver: simulated, state: state/classic }',
-    'account: { adapter: kms, driver: simulated, state: state/account, wrapping-keys: 1 }',
+    `account: { adapter: kms, driver: simulated, state: state/account, wrapping-keys: 1, quotas: ${quotas} }`,
   );
   await keyferry(dir, 'simulator', 'fill', 'classic', '--count', '3');
   const inputs = ['classic-to-kms', '-i', 'prefix=key-'];

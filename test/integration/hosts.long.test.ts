@@ -171,10 +171,12 @@ const objects = (prefix: string): (SecretKind | PairKind)[] => [
 
 const pairs: PairKind[] = [];
 
-test.each([
+const DIRECTIONS = [
   ['old', 'new'],
   ['new', 'old'],
-] as const)(
+] as const;
+
+test.each(DIRECTIONS.slice(0, sized(1, 2)))(
   'keys, key pairs and certificates move from %s to %s once, although processes are killed',
   async (from, to) => {
     const device = (name: string, host: string) =>

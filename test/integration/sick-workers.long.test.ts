@@ -23,7 +23,10 @@ const errorOf = ({ stderr }: { readonly stderr: string }) =>
   JSON.parse(stderr.trimEnd().split('\n').at(-1) ?? '').error;
 
 test('a worker whose device refuses every key stops, and the owner moves these keys', async () => {
-  const site = await workerSite(server);
+  // With the delays of the playbook, the test would mostly wait.
+  const site = await workerSite(server, (playbook) =>
+    changed(playbook, 'attempts: 5, backoff: exponential', 'attempts: 5, backoff: fixed, delay: 40ms'),
+  );
   const owner = await site.startOwner();
   const sick = site.withFaults('{ call: C_UnwrapKey, kind: busy }');
   const ended = await site.start('sick', ['worker', '--once', ...sick], LONG).result;

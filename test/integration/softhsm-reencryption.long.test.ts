@@ -17,7 +17,7 @@ import { runKilling } from '../support/killed-runs.ts';
 import { sized } from '../support/sizes.ts';
 
 const ALGORITHMS: readonly Algorithm[] = ['aes-cbc', 'aes-gcm', 'des3-cbc'];
-const FILES = sized(120, 1000);
+const FILES = sized(60, 1000);
 /** Even the small size does not fit into the memory that a process may use. */
 const LARGE_MIB = sized(256, 2048);
 const MOST_MEGABYTES = 200;
@@ -52,7 +52,7 @@ it('no file is lost or half written if the run is killed again and again', async
     ...at(),
     run: reencrypt('small.csv'),
     concurrency: 4,
-    kills: sized(5, 17),
+    kills: sized(3, 17),
     seed: 5,
   });
   expect(status).toMatchObject({ state: 'done', summary: { total: FILES, migrated: FILES } });

@@ -76,7 +76,9 @@ async function drain({ at, count, entriesPerKey, action, seed }: Drain): Promise
   );
   await untilOpen(database);
   const [stopping = ''] = WORKERS;
-  const worker = start(stopping, ['worker'], [{ signal: 'SIGSTOP', kind: 'intent', action, nth: 20, isStored: true }]);
+  // This worker must reach its stop, even if the other workers are faster and leave it few keys.
+  const nth = sized(3, 20);
+  const worker = start(stopping, ['worker'], [{ signal: 'SIGSTOP', kind: 'intent', action, nth, isStored: true }]);
   const stopped = untilStopped(worker);
   const entriesPerLife = (count * entriesPerKey) / WORKERS.length / 2 / KILLS;
   const superviseWorker = async (home: string): Promise<void> => {
@@ -138,7 +140,7 @@ async function untilLost(database: TestDatabase, { child }: RunningCli): Promise
 }
 
 test('several workers move keys between SoftHSM tokens', async () => {
-  const count = sized(400, 2_000);
+  const count = sized(160, 2_000);
   const migration = softHsmMigration();
   onTestFinished(() => rmSync(migration.dir, { recursive: true, force: true }));
   for (let n = 0; n < count; n += 1)
@@ -160,7 +162,7 @@ test('several workers move keys between SoftHSM tokens', async () => {
 
 // At full size, this takes 20 minutes of CPU time.
 test('several workers move keys into KMS', { timeout: 7_200_000 }, async () => {
-  const count = sized(400, 20_000);
+  const count = sized(160, 20_000);
   const site = await newKmsSite('classic-to-kms', { aes: count });
   const before = keysOn(site, site.source);
   const close = await serveAccount(site);

@@ -48,7 +48,7 @@ describe('a run that is killed with kill -9', () => {
   afterAll(() => rmSync(softHsm.dir, { recursive: true, force: true }));
 
   it('moves each key between simulators once, despite many kills', async () => {
-    const count = sized(80, 200);
+    const count = sized(60, 200);
     const migration = await simulatedMigration({ count });
     folders.push(migration.dir);
     const status = await runKilling({ cwd: migration.dir, run: RUN, kills: KILLS, seed: 20261122, concurrency: 4 });
@@ -88,7 +88,7 @@ describe('a run that is killed with kill -9', () => {
   });
 
   it('moves every key pair to SoftHSM once, despite many kills', async () => {
-    const count = sized(40, 100);
+    const count = sized(30, 100);
     const { dir, env } = softHsm;
     rmSync(join(dir, '.keyferry'), { recursive: true, force: true });
     const playbook = readFileSync(join(REPOSITORY, 'playbooks/hsm-to-hsm.yaml'), 'utf8');

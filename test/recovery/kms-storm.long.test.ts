@@ -19,7 +19,7 @@ import { kmsPlaybook, newKmsSite } from '../support/kms-route-site.ts';
 import { expectInKms, expectKmsMigrated, keysInKms, printOfSource } from '../support/kms-route-witness.ts';
 import { sized } from '../support/sizes.ts';
 
-const MANY = sized(60, 200);
+const MANY = sized(32, 200);
 
 const CHANGING = ['CreateKey', 'ImportKeyMaterial', 'CreateAlias', 'UpdateAlias', 'ScheduleKeyDeletion'] as const;
 

@@ -4,23 +4,30 @@
  */
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
-/** The ends of paths. `.ci/run` prints the time of each file: add a file that takes more than half a minute. */
+/** The ends of paths. `.ci/run` prints the time of each file: add a file that takes more than a minute. */
 const SLOWEST = [
   '.soak.test.ts',
   ...[
     'integration/workers',
     'recovery/crashes',
     'recovery/playbook-trials',
-    'recovery/rehearsal-trials',
-    'integration/hosts',
     'integration/shared-journal',
-    'cli/printed-commands',
-    'recovery/lost-keys',
+    'integration/hosts',
+    'integration/sick-workers',
+    'secrets',
+    'recovery/rehearsal-trials',
+    'playbook-runs',
+    'integration/softhsm-two-runs',
+    'integration/softhsm-to-nss',
+    'recovery/kill',
     'recovery/lost-connections',
+    'recovery/kms-storm',
+    'sequences/planted-faults',
     'integration/softhsm-reencryption',
     'workflows/kms-estimate',
     'cli/whole-migration',
   ].map((name) => `/${name}.long.test.ts`),
+  '/sequences/search.test.ts',
 ];
 
 function rankOf({ moduleId }: TestSpecification): number {
