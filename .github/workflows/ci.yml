@@ -21,7 +21,7 @@ jobs:
     name: Everything holds (${{ matrix.runner }})
     if: github.event_name == 'push' || github.event_name == 'pull_request'
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 75
+    timeout-minutes: 50
     strategy:
       fail-fast: false
       matrix:
@@ -55,3 +55,8 @@ jobs:
         run: npm ci && npm run pretest && chown -R node:node .
       - name: Run the soak tests without root
         run: runuser -u node -- npm run test:soak
+      # .ci/run gives the current Node only the tests that depend on the version.
+      - name: Run npm test on the current Node without root
+        run: |
+          npm install --no-save --prefix /opt/current node@24
+          runuser -u node -- env PATH="/opt/current/node_modules/.bin:$PATH" npm test
