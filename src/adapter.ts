@@ -14,6 +14,7 @@ export type {
   StoreDriver,
 } from './device/store/define-adapter.ts';
 export { defineAdapter, defineDriver } from './device/store/define-adapter.ts';
+export type { KeySource } from './device/store/key-source.ts';
 export type { KeyName, KeyStore, ProbeMethod, StoredKey, StoreFacts } from './device/store/key-store.ts';
 export type { KeyTarget } from './device/store/key-target.ts';
 export type { OpenStore } from './device/store/open-store.ts';

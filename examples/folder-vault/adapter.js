@@ -150,7 +150,7 @@ const folder = defineDriver(settings, async ({ folder }, context) => {
   return new FolderVault(folder, key);
 });
 
-// 5. `target` becomes the actions that receive keys, with the detection of keys that have arrived already.
+// 5. `target` becomes the actions that `to-hsm` needs, with the detection of keys that have arrived already.
 
 export const adapter = defineAdapter({
   name: 'folder-vault',

@@ -391,6 +391,9 @@ export interface FillRequest {
 /** Key pairs that a simulated device can generate as samples. */
 export type PairType = 'rsa-2048' | 'rsa-3072' | 'rsa-4096' | 'ec-p256' | 'ec-p384' | 'ec-p521';
 
+/** kit/contracts.ts has the actions of each contract. */
+export type ContractName = 'key-source' | 'key-target';
+
 /**
  * The part of an adapter that is known without opening a device. Playbooks and devices files are checked against it.
  */
@@ -401,6 +404,8 @@ export interface AdapterSpec {
    * accepts devices of this one.
    */
   readonly extends?: string;
+  /** The contracts that the adapter fulfils. Actions with the right names are no proof of this. */
+  readonly provides?: readonly ContractName[];
   readonly summary: string;
   /** Set when keyferry has loaded the adapter from outside. */
   readonly plugIn?: PlugIn;
@@ -439,6 +444,7 @@ export interface DeviceSettings {
   readonly name: string;
   readonly adapter: string;
   readonly extends?: AdapterSpec['extends'];
+  readonly provides?: AdapterSpec['provides'];
   readonly driver: string;
   /** Checked against the driver's settings. Paths are absolute. */
   readonly values: Readonly<Record<string, unknown>>;
@@ -447,6 +453,10 @@ export interface DeviceSettings {
   /** Only if the adapter is not part of keyferry. */
   readonly plugIn?: PlugIn;
 }
+
+/** True if the device can take a role for which a playbook names this adapter or contract. */
+export const isKind = ({ adapter, extends: base, provides = [] }: DeviceSettings, kind: string | undefined): boolean =>
+  [adapter, base, ...provides].some((each) => each !== undefined && each === kind);
 
 /** An adapter from outside, as a devices file names it. No other file can name code. */
 export type NamedAdapter = { readonly name: string } & ({ readonly package: string } | { readonly file: string });

@@ -111,7 +111,7 @@ export function itemLine(item: PlanItem): string {
     successor: item.successor,
     source:
       item.source.kind === 'key'
-        ? { kind: 'key', record: plannedRecord(item.source.record) }
+        ? { kind: 'key', record: plannedRecord(item.source.record), mechanism: item.source.mechanism }
         : { kind: 'file', path: item.source.path, size: item.source.size, row: item.source.row },
   });
 }
@@ -175,6 +175,8 @@ export function digestDocument(head: HeadWithoutDigest, playbook: Json): Json {
     blocks: head.blocks,
     warnings: head.warnings,
     differences: head.differences,
+    mechanisms: head.mechanisms,
+    canaryMechanisms: head.canaryMechanisms,
     override: head.override,
     items: head.itemsHash,
   };

@@ -10,7 +10,8 @@ import type { KeyRecord } from '../keys/key-record.ts';
 import type { CanaryKind } from '../playbook/canary-kinds.ts';
 import type { Json, PlaybookFile } from '../playbook/model.ts';
 
-export const PLAN_FORMAT = 1;
+/** The newest format. A plan has format 1 unless it needs more: format 2 has the choices of `mechanism: auto`. */
+export const PLAN_FORMAT = 2;
 
 export type ItemAction = 'move' | 'skip' | 'block' | 'duplicate';
 
@@ -36,7 +37,12 @@ export interface PlanItem {
   /** The fingerprint of a successor that the plan has found on the target. */
   readonly successor?: Fingerprint;
   readonly source:
-    | { readonly kind: 'key'; readonly record: KeyRecord }
+    | {
+        readonly kind: 'key';
+        readonly record: KeyRecord;
+        /** The choice for `mechanism: auto`. Absent if the playbook has none, or if the key does not move. */
+        readonly mechanism?: string;
+      }
     | {
         readonly kind: 'file';
         readonly path: string;
@@ -133,7 +139,7 @@ export interface CountedDifference extends Omit<Difference, 'shared'> {
 
 /** Everything in a plan except its items. */
 export interface PlanHead {
-  readonly format: typeof PLAN_FORMAT;
+  readonly format: 1 | typeof PLAN_FORMAT;
   readonly playbook: string;
   readonly title: string;
   readonly digest: string;
@@ -149,6 +155,13 @@ export interface PlanHead {
   readonly canary?: PlanStepLine | null;
   /** The canaries that follow the one of the playbook. Absent: there are none. */
   readonly moreCanaries?: readonly CanaryKind[];
+  /**
+   * Only with `mechanism: auto`: the mechanism of each canary, by the name of its kind. A canary without an entry is
+   * not sent, because no real key goes its way.
+   */
+  readonly canaryMechanisms?: Readonly<Record<string, string>>;
+  /** Only with `mechanism: auto`: how many keys move with each mechanism. */
+  readonly mechanisms?: Readonly<Record<string, number>>;
   readonly afterEach?: readonly PlanStepLine[];
   readonly exposesPlaintext: boolean;
   readonly estimateSeconds: number;

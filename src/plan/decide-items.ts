@@ -18,7 +18,9 @@ import type { FingerprintMethod } from '../keys/fingerprint.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import { groupBy } from '../lists-by-key.ts';
 import type { PlanItem } from '../plan-model/model.ts';
+import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
+import { candidatesFor, noCommonMechanism, refusalsInWords } from './choose-mechanism.ts';
 import { gateFindings, noteFoundSuccessor, noteRefutation } from './gate-findings.ts';
 import { mayRun, previewArguments } from './preview-arguments.ts';
 import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './routes.ts';
@@ -176,25 +178,55 @@ async function previewGroup<Item extends Candidate>(
   call: PreviewGroup<Item>,
   context: PreviewContext,
 ): Promise<readonly Decision<Item>[]> {
-  const decisions = call.flatMap((group) =>
-    group.map((candidate) => {
-      const draft = draftOf(candidate, context);
-      if (group.length > 1) draft.notes.push(`${group.length} keys of this plan have its material`);
+  const drafts = new Map<Item, Draft>();
+  const refusals = new Map<Item, Map<string, readonly string[]>>();
+  const byClass = { secret: candidatesFor('secret', context), other: candidatesFor('private', context) };
+  /** Returns the mechanisms to try for `auto`, or null if there is nothing to choose. */
+  const choices = ({ source, problem }: Item): readonly string[] | null => {
+    const isOpen = source.kind === 'key' && source.mechanism === undefined && problem === undefined;
+    return isOpen && choosesMechanisms(context.playbook)
+      ? byClass[source.record.class === 'secret' ? 'secret' : 'other']
+      : null;
+  };
+  let open = call.flatMap((group) => group.map((candidate) => ({ candidate, twins: group.length })));
+  for (let round = 0; open.length > 0; round += 1) {
+    const asked = open.flatMap(({ candidate, twins }) => {
+      const mechanisms = choices(candidate);
+      const draft = draftOf(
+        candidate,
+        context,
+        mechanisms === null ? undefined : (mechanisms[round] ?? 'rsa-oaep-sha256'),
+      );
+      drafts.set(candidate, draft);
+      if (twins > 1) draft.notes.push(`${twins} keys of this plan have its material`);
       if (candidate.problem !== undefined) block(draft, candidate.problem);
-      return { candidate, draft };
-    }),
-  );
-  // Devices are not asked about ambiguous keys, because their arguments may match several objects.
-  const drafts = decisions.flatMap(({ candidate, draft }) => (candidate.problem === undefined ? draft : []));
-  await findEarlierCopies(drafts, context);
-  await previewItems(drafts, context);
-  await Promise.all(drafts.filter(({ action }) => action === 'skip').map((draft) => noteRefutation(draft, context)));
-  return decisions;
+      // Devices are not asked about ambiguous keys, because their arguments may match several objects.
+      return candidate.problem === undefined ? draft : [];
+    });
+    await findEarlierCopies(asked, context);
+    await previewItems(asked, context);
+    await Promise.all(asked.filter(({ action }) => action === 'skip').map((draft) => noteRefutation(draft, context)));
+    open = open.filter(({ candidate }) => {
+      const [mechanisms, draft] = [choices(candidate), drafts.get(candidate)];
+      if (mechanisms === null || draft?.action !== 'block') return false;
+      const tried = (refusals.get(candidate) ?? new Map()).set(mechanisms[round], [...draft.reasons]);
+      refusals.set(candidate, tried);
+      if (round + 1 < mechanisms.length) return true;
+      draft.reasons.splice(
+        0,
+        Infinity,
+        ...(mechanisms.length === 0 ? [noCommonMechanism(context)] : refusalsInWords(tried)),
+      );
+      return false;
+    });
+  }
+  return [...drafts].map(([candidate, draft]) => ({ candidate, draft }));
 }
 
-function draftOf({ source }: Candidate, { planScope: { inputs }, playbook: { over } }: PreviewContext): Draft {
+function draftOf({ source }: Candidate, context: PreviewContext, mechanism: string | undefined): Draft {
+  const [{ inputs }, { over }] = [context.planScope, context.playbook];
   if (source.kind === 'file') return newDraft({ inputs, steps: {}, item: itemScope(source) }, null);
-  const key = keyScope(source.record, over?.kind === 'keys' ? over.from : '');
+  const key = keyScope(source.record, over?.kind === 'keys' ? over.from : '', source.mechanism ?? mechanism);
   return newDraft({ inputs, steps: {}, key }, source.record);
 }
 

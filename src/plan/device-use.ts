@@ -50,7 +50,9 @@ export function* usedObjects(
   const scope: Scope = {
     inputs,
     steps: {},
-    ...(source?.kind === 'key' && over?.kind === 'keys' ? { key: keyScope(source.record, over.from) } : {}),
+    ...(source?.kind === 'key' && over?.kind === 'keys'
+      ? { key: keyScope(source.record, over.from, source.mechanism) }
+      : {}),
     ...(source?.kind === 'file' ? { item: itemScope(source) } : {}),
   };
   for (const step of item === null ? prepare : [...each, ...afterEach]) {

@@ -9,7 +9,9 @@ import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import { digestDocument, documentDigest, type HeadWithoutDigest, hashItems, planDevice } from '../plan-model/digest.ts';
 import { PLAN_FORMAT, type Plan, type PlanItem, type PlanStepLine, summaryOf } from '../plan-model/model.ts';
+import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Json, Playbook, Scope, Step, Template } from '../playbook/model.ts';
+import { chosenMechanisms } from './choose-mechanism.ts';
 import { roomWarnings } from './disk-room.ts';
 import { estimate, fileEstimate } from './estimate.ts';
 import { differencesOf, factOf, isArrivalFact } from './gated-steps.ts';
@@ -92,7 +94,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const effective = effectivePlaybook(playbook, summary.move > 0);
   const canaries = await moreCanaries(items, context);
   const head: HeadWithoutDigest = {
-    format: PLAN_FORMAT,
+    format: choosesMechanisms(playbook) ? PLAN_FORMAT : 1,
     playbook: playbook.name,
     title: playbook.title,
     inputs,
@@ -105,6 +107,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     prepare: lines(effective.prepare.filter((step) => mayRun(step, context.planScope))),
     canary: effective.canary === null ? null : stepLine(effective.canary, devices, playbook),
     ...(canaries.length === 0 ? {} : { moreCanaries: canaries }),
+    ...chosenMechanisms(items, canaries, context),
     each,
     afterEach: lines(playbook.afterEach),
     finally: lines(effective.finally),
@@ -169,7 +172,7 @@ export function stepLine(
   return {
     id: step.id,
     do: `${step.target}.${step.action}`,
-    summary: step.spec.summary,
+    summary: step.name ?? step.spec.summary,
     // Steps without a device are built into keyferry.
     device: devices.get(step.target)?.settings.name ?? 'keyferry',
     effect: step.spec.effect,

@@ -1,7 +1,7 @@
 /** Chooses the canaries that a run sends after the one of its playbook: one for each other kind of key that moves. */
 
 import type { PlanItem } from '../plan-model/model.ts';
-import { type CanaryKind, canaryKindOf, canaryName, canaryStep } from '../playbook/canary-kinds.ts';
+import { type CanaryKind, canaryKindOf, canaryName, canaryStep, ownCanaryName } from '../playbook/canary-kinds.ts';
 import { previewArguments } from './preview-arguments.ts';
 import { type PreviewContext, previewCalls } from './step-preview.ts';
 
@@ -14,7 +14,7 @@ export async function moreCanaries(items: readonly PlanItem[], context: PreviewC
     const kind = action === 'move' && source.kind === 'key' ? canaryKindOf(source.record) : null;
     if (kind !== null && !kinds.has(canaryName(kind))) kinds.set(canaryName(kind), kind);
   }
-  kinds.delete(String(previewArguments(playbook.canary, planScope).type));
+  kinds.delete(ownCanaryName(playbook, planScope.inputs) ?? '');
   const possible: CanaryKind[] = [];
   for (const kind of kinds.values()) {
     const step = canaryStep(playbook, kind);

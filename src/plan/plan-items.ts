@@ -53,8 +53,14 @@ export async function planItems(
   return { items, warnings, differences: differences.counted, stepCounts, exposesPlaintext, inventory, present };
 }
 
-function planItem({ key, label, source, problem, place }: Candidate, draft: Draft, previous?: PlanItem): PlanItem {
+function planItem(
+  { key, label, problem, place, ...candidate }: Candidate,
+  draft: Draft,
+  previous?: PlanItem,
+): PlanItem {
   const { action, reasons } = draft;
+  const mechanism = action === 'move' ? draft.scope.key?.mechanism : undefined;
+  const source = mechanism === undefined ? candidate.source : { ...candidate.source, mechanism };
   const index = previous === undefined ? 0 : previous.index + 1;
   // Most keys have the same notes as the key before them, so they share that list.
   const notes = previous !== undefined && isDeepStrictEqual(previous.notes, draft.notes) ? previous.notes : draft.notes;

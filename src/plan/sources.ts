@@ -24,7 +24,8 @@ export const keyRefOf = (record: KeyRecord, role: string): KeyRef => ({
 });
 
 /** Returns the values that expressions can use. `key` is the KeyRef, and `key.label` is one of its fields. */
-export const keyScope = (record: KeyRecord, role: string): KeyScope => fieldScope(record, keyRefOf(record, role));
+export const keyScope = (record: KeyRecord, role: string, mechanism?: string): KeyScope =>
+  fieldScope(record, keyRefOf(record, role), mechanism);
 
 /**
  * Devices put their name from the devices file into key references. This function replaces it with the role in the

@@ -2,9 +2,11 @@
  * Finds the action that a step names, for example `cluster.unwrap-key`, in the adapters of the playbook's devices and
  * among the built-in actions.
  */
+
 import type { ActionSpec } from '../device/action-spec.ts';
 import type { AdapterSpec } from '../device/adapter.ts';
 import { BUILT_INS } from '../device/files/adapter.ts';
+import { CONTRACTS, isContract } from '../device/kit/contracts.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { ACTION_PATTERN } from './shape.ts';
 import { entriesOf, fieldOf, type Problems, type SourceNode, textOf } from './source-tree.ts';
@@ -34,9 +36,14 @@ export function readRoles(
       );
     }
     const adapter = textOf(value);
-    const spec = adapter !== undefined && Object.hasOwn(adapters, adapter) ? adapters[adapter] : undefined;
+    const known: typeof adapters = isContract(adapter) ? CONTRACTS : adapters;
+    const spec = adapter !== undefined && Object.hasOwn(known, adapter) ? known[adapter] : undefined;
     if (adapter !== undefined && spec === undefined) {
-      problems.add(value.place, `unknown adapter ${adapter}`, suggestion(adapter, Object.keys(adapters)));
+      problems.add(
+        value.place,
+        `unknown adapter ${adapter}`,
+        suggestion(adapter, [...Object.keys(adapters), ...Object.keys(CONTRACTS)]),
+      );
     }
     roles.set(key, spec ?? null);
   }

@@ -1,5 +1,5 @@
 /** Finds the device of the devices file that stands for each role of a playbook. */
-import type { DeviceSettings } from '../device/adapter.ts';
+import { type DeviceSettings, isKind } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { suggestion } from '../schema/nearest.ts';
 import type { DevicesFile } from './devices-file.ts';
@@ -29,7 +29,7 @@ export function bindDevices({ playbook, file, overrides }: BindRequest): Map<str
     const name = Object.hasOwn(overrides, role) ? (overrides[role] ?? role) : role;
     const settings = Object.hasOwn(file.devices, name) ? file.devices[name] : undefined;
     if (settings === undefined) missing.push(name);
-    else if (settings.adapter !== adapter && settings.extends !== adapter) {
+    else if (!isKind(settings, adapter)) {
       problems.push(
         `the playbook needs ${adapter} as ${role}, but the device ${name} has the adapter ${settings.adapter}`,
       );

@@ -4,7 +4,7 @@
  */
 import type { AdapterSpec } from '../device/adapter.ts';
 import { CURVES, type Curve, type KeyRecord } from '../keys/key-record.ts';
-import type { Json, Playbook, Step } from './model.ts';
+import type { Json, Playbook, Scope, Step } from './model.ts';
 
 export type CanaryKind =
   | { readonly type: 'aes' | 'des3' | 'generic-secret' | 'rsa'; readonly bits: number }
@@ -31,6 +31,15 @@ export function canaryKindOf({ class: keyClass, type, bits, curve }: KeyRecord):
 export function canaryName(kind: CanaryKind): string {
   if (kind.type === 'ec') return `ec ${kind.curve}`;
   return kind.type === 'generic-secret' && kind.bits > MAX_SHORT_BITS ? 'long generic-secret' : kind.type;
+}
+
+/** Returns the name of the kind of the playbook's own canary, or null if the playbook has no canary. */
+export function ownCanaryName({ canary }: Pick<Playbook, 'canary'>, inputs: Scope['inputs']): string | null {
+  const type = canary?.with.type;
+  if (type?.kind === 'literal') return String(type.value);
+  if (type?.kind === 'expression' && type.expression.references.every(({ kind }) => kind === 'input'))
+    return String(type.expression.evaluate({ inputs, steps: {} }));
+  return canary === null ? null : 'own';
 }
 
 /** Returns the step that generates such a canary, or null if the playbook's canary cannot stand for other kinds. */

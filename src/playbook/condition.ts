@@ -45,6 +45,28 @@ export function compileCondition(node: SourceNode | undefined, tools: TemplateTo
   return expression;
 }
 
+/** Joins two conditions like `&&` in CEL: one that is false decides, even if the other cannot be evaluated. */
+export function bothHold(first: Expression | null, second: Expression | null): Expression | null {
+  if (first === null || second === null) return first ?? second;
+  return {
+    source: `(${first.source}) && (${second.source})`,
+    type: 'bool',
+    references: [...first.references, ...second.references],
+    place: second.place,
+    evaluate(scope) {
+      let isFirstTrue: unknown;
+      try {
+        isFirstTrue = first.evaluate(scope);
+      } catch (error) {
+        if (second.evaluate(scope) === false) return false;
+        throw error;
+      }
+      return isFirstTrue === true && second.evaluate(scope);
+    },
+    operands: () => [first, second],
+  };
+}
+
 /**
  * Compiles a condition on keys that is not in a playbook, for `keyferry keys DEVICE --where CEL`. Throws `usage`. The
  * returned function throws `argument-invalid`.

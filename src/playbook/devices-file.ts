@@ -3,9 +3,11 @@
  * approvers. The file can start programs, so keyferry refuses it if other users can change it. Secrets are not resolved
  * here.
  */
+
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import type { AdapterSpec, DeviceSettings, NamedAdapter, RemoteHost } from '../device/adapter.ts';
+import { isContract } from '../device/kit/contracts.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { ANYTHING, type ObjectShape, optional, path, required, type Shape } from '../schema/shape.ts';
@@ -108,7 +110,8 @@ export function namedAdapters(root: SourceNode | undefined, file: string, builtI
     checkShape(node, shape, { problems, path: (text) => expandPath(text, dirname(resolve(file))) }),
   );
   const named = entriesOf(node).map(({ key, keyPlace, value }) => {
-    if (builtIn.includes(key)) problems.add(keyPlace, `${key} is part of keyferry`, 'no other code can take its name');
+    if (builtIn.includes(key) || isContract(key))
+      problems.add(keyPlace, `${key} is part of keyferry`, 'no other code can take its name');
     if (value.kind === 'map' && value.entries.length !== 1)
       problems.add(keyPlace, `${key} needs either package or file`);
     return { name: key, ...asRecord(values[key]) } as NamedAdapter;
@@ -218,7 +221,15 @@ function readDevice(
   // Paths on another host are checked there.
   const { path: _, ...withoutPaths } = check;
   const values = checkShape(settings, shape, remote === undefined ? check : withoutPaths);
-  const found = { name, adapter: adapterName, extends: adapter.extends, driver, values: asRecord(values) };
+  const { provides } = adapter;
+  const found = {
+    name,
+    adapter: adapterName,
+    extends: adapter.extends,
+    ...(provides && { provides }),
+    driver,
+    values: asRecord(values),
+  };
   const { plugIn } = adapter;
   if (plugIn === undefined) return remote === undefined ? found : { ...found, remote };
   if (remote !== undefined)

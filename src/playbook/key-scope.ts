@@ -6,8 +6,8 @@ import { fileName, plainLabel } from './plain-label.ts';
 const ATTRIBUTE_FIELDS = ATTRIBUTE_NAMES.map((name) => [name, snakeName(name)] as const);
 
 /** Converts an inventory record to the fields that expressions use. `ref` is the value of `${{ key }}`. */
-export function keyScope(record: KeyRecord, ref: unknown): KeyScope {
-  return new RecordScope(record, ref);
+export function keyScope(record: KeyRecord, ref: unknown, mechanism?: string): KeyScope {
+  return new RecordScope(record, ref, mechanism);
 }
 
 type Fields = Record<string, string | number | boolean | null>;
@@ -19,11 +19,13 @@ type Fields = Record<string, string | number | boolean | null>;
 class RecordScope implements KeyScope {
   static #latest: { readonly record: KeyRecord; readonly fields: Fields } | null = null;
   readonly ref: unknown;
+  readonly mechanism: string | undefined;
   readonly #record: KeyRecord;
 
-  constructor(record: KeyRecord, ref: unknown) {
+  constructor(record: KeyRecord, ref: unknown, mechanism: string | undefined) {
     this.#record = record;
     this.ref = ref;
+    this.mechanism = mechanism;
   }
 
   get fields(): Fields {

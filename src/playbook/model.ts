@@ -73,6 +73,8 @@ export type Block = 'prepare' | 'canary' | 'each' | 'after-each' | 'finally';
 export interface Step {
   /** The id from the playbook, or the block and the number of the step, such as `each_1`. Unique in the playbook. */
   readonly id: string;
+  /** The author's words for the step. Absent: plans show the summary of the action. */
+  readonly name?: string;
   readonly block: Block;
   /** The role of a device, or one of the built-in namespaces `verify` and `file`. */
   readonly target: string;
@@ -179,6 +181,8 @@ export interface ItemScope {
 export interface KeyScope {
   /** The value of `${{ key }}`, a KeyRef. */
   readonly ref: unknown;
+  /** The value of `mechanism: auto`. */
+  readonly mechanism?: string | undefined;
   /**
    * The fields that KEY_FIELDS in symbols.ts lists.
    */

@@ -12,10 +12,10 @@ import { compileTemplate, type TemplateTools } from './arguments.ts';
 import type { CanaryStep } from './canary-kinds.ts';
 import { createCelEnvironment } from './cel-environment.ts';
 import { checkShape } from './check-shape.ts';
-import { compileCondition } from './condition.ts';
+import { bothHold, compileCondition } from './condition.ts';
 import { readInputs } from './declared-inputs.ts';
-import type { InputSpec, Json, Over, Playbook, Policy, Step } from './model.ts';
-import { ARGUMENT, CONDITION, FILE_PATTERN, MANIFEST_PATH, PLAYBOOK } from './shape.ts';
+import type { Expression, InputSpec, Json, Over, Playbook, Policy, Step } from './model.ts';
+import { ARGUMENT, CONDITION, FILE_PATTERN, MANIFEST_PATH, PLAYBOOK, STEP_OR_GROUP } from './shape.ts';
 import {
   entriesOf,
   entryOf,
@@ -78,7 +78,10 @@ function compileRoot(root: SourceNode, adapters: AdapterSpecs, problems: Problem
     problems.add(root.place, 'this is a devices file, not a playbook; pass it with --devices');
     return undefined;
   }
-  checkShape(root, PLAYBOOK, { problems, elsewhere: new Set([ARGUMENT, CONDITION, FILE_PATTERN, MANIFEST_PATH]) });
+  checkShape(root, PLAYBOOK, {
+    problems,
+    elsewhere: new Set([ARGUMENT, STEP_OR_GROUP, CONDITION, FILE_PATTERN, MANIFEST_PATH]),
+  });
   if (root.kind !== 'map') return undefined;
   const roles = readRoles(fieldOf(root, 'devices'), adapters, problems);
   const inputs = readInputs(fieldOf(root, 'inputs'), problems);
@@ -121,7 +124,14 @@ function compileBlock(
   tools: TemplateTools,
   roles: Roles,
 ): Step[] | undefined {
-  const steps = drafts.map((draft, index) => compileStep(draft, { ...tools, view: viewOf(draft, index, root) }, roles));
+  // The condition of a group sees what its first step sees.
+  const shared = new Map<SourceNode | undefined, Expression | null | undefined>();
+  const steps = drafts.map((draft, index) => {
+    const own = { ...tools, view: viewOf(draft, index, root) };
+    if (!shared.has(draft.groupWhen)) shared.set(draft.groupWhen, compileCondition(draft.groupWhen, own));
+    const [step, when] = [compileStep(draft, own, roles), shared.get(draft.groupWhen)];
+    return step && when !== undefined ? { ...step, when: bothHold(when, step.when) } : undefined;
+  });
   return steps.every((step) => step !== undefined) ? steps : undefined;
 }
 

@@ -59,6 +59,11 @@ export const STEP: ObjectShape = {
   kind: 'object',
   fields: {
     id: optional({ kind: 'string', description: 'the name that later steps use for the outputs of this step' }),
+    name: optional({
+      kind: 'string',
+      pattern: '^[^\\x00-\\x1f]{1,120}$',
+      description: 'one short line that says in plans what the step is for',
+    }),
     do: required(action),
     with: optional(ARGUMENTS),
     when: optional(CONDITION),
@@ -155,7 +160,16 @@ const policy: ObjectShape = {
   },
 };
 
-const steps: Shape = { kind: 'list', of: STEP };
+export const GROUP: ObjectShape = {
+  kind: 'object',
+  description: 'steps that share a condition',
+  fields: { when: required(CONDITION), steps: required({ kind: 'list', of: STEP }) },
+};
+
+/** steps.ts checks it as a GROUP if it has `steps`, and as a STEP otherwise. */
+export const STEP_OR_GROUP: Shape = { kind: 'union', of: [STEP, GROUP] };
+
+const steps: Shape = { kind: 'list', of: STEP_OR_GROUP };
 
 export const PLAYBOOK: ObjectShape = {
   kind: 'object',
@@ -167,7 +181,8 @@ export const PLAYBOOK: ObjectShape = {
       kind: 'map',
       keyPattern: KEBAB_PATTERN,
       of: { kind: 'string' },
-      description: 'the devices that the playbook needs, each with its adapter',
+      description:
+        'the devices that the playbook needs, each with its adapter, or with the contract key-source or key-target',
     }),
     inputs: optional({ kind: 'map', of: input, description: `names match ${IDENTIFIER_PATTERN}` }),
     keys: optional({

@@ -2,11 +2,15 @@
  * Compiles the steps of a playbook. First all ids and actions are read, so that expressions can use every name. Then
  * the arguments and settings are compiled.
  */
+
 import { parseDuration } from '../schema/duration.ts';
 import { type ActionCallSite, type Roles, readAction } from './actions.ts';
 import { compileFields, compileTemplate, type TemplateTools } from './arguments.ts';
+import { autoMechanism } from './auto-mechanism.ts';
+import { checkShape } from './check-shape.ts';
 import { compileCondition } from './condition.ts';
 import type { Approval, Block, Expression, Retry, RollbackCall, Step, Template } from './model.ts';
+import { ARGUMENT, CONDITION, GROUP, STEP } from './shape.ts';
 import { entryOf, fieldOf, itemsOf, numberOf, type Problems, type SourceNode, textOf } from './source-tree.ts';
 import { INPUTS_ONLY, type StepSymbol, stepIdProblem } from './symbols.ts';
 
@@ -15,26 +19,41 @@ export interface StepDraft {
   readonly block: Block;
   readonly node: SourceNode;
   readonly call: ActionCallSite | undefined;
+  /** The condition of the group that contains the step. */
+  readonly groupWhen?: SourceNode | undefined;
 }
 
 export const BLOCKS = ['prepare', 'each', 'after-each', 'finally'] as const satisfies readonly Block[];
 
-/** Reads the ids and actions of a block. Adds the steps that have an id to `symbols`. */
+const COMPILED_LATER = new Set([ARGUMENT, CONDITION]);
+
+/**
+ * Reads the ids and actions of a block, with the steps of groups in their place. Adds the steps that have an id to
+ * `symbols`.
+ */
 export function draftBlock(
   root: SourceNode,
   block: Block,
   read: { roles: Roles; problems: Problems; symbols: Map<string, StepSymbol> },
 ): StepDraft[] {
-  return itemsOf(fieldOf(root, block)).map((node, index) => {
+  const flat = itemsOf(fieldOf(root, block)).flatMap((entry) => {
+    const steps = fieldOf(entry, 'steps');
+    checkShape(entry, steps === undefined ? STEP : GROUP, { problems: read.problems, elsewhere: COMPILED_LATER });
+    if (steps === undefined) return [{ node: entry, groupWhen: undefined }];
+    if (steps.kind === 'list' && steps.items.length === 0) read.problems.add(steps.place, 'the group has no steps');
+    return itemsOf(steps).map((node) => ({ node, groupWhen: fieldOf(entry, 'when') }));
+  });
+  return flat.map(({ node, groupWhen }, index) => {
     const call = readAction(node, read.roles, read.problems);
     const idNode = fieldOf(node, 'id');
     const ownId = textOf(idNode);
-    if (ownId === undefined || idNode === undefined) return { id: generatedId(block, index), block, node, call };
+    if (ownId === undefined || idNode === undefined)
+      return { id: generatedId(block, index), block, node, call, groupWhen };
     const wrong = stepIdProblem(ownId);
     if (wrong !== undefined) read.problems.add(idNode.place, wrong.message, wrong.hint);
     if (read.symbols.has(ownId)) read.problems.add(idNode.place, `there are two steps with the id ${ownId}`);
     else read.symbols.set(ownId, { block, index, outputs: wrong === undefined ? (call?.spec.outputs ?? null) : null });
-    return { id: ownId, block, node, call };
+    return { id: ownId, block, node, call, groupWhen };
   });
 }
 
@@ -43,6 +62,7 @@ export const generatedId = (block: Block, index: number): string => `${block.rep
 /** Returns undefined if the step has problems. They are reported here or were reported by `draftBlock`. */
 export function compileStep(draft: StepDraft, tools: TemplateTools, roles: Roles): Step | undefined {
   const { node, call, block, id } = draft;
+  const name = textOf(fieldOf(node, 'name'));
   const before = tools.problems.count;
   const when = compileCondition(fieldOf(node, 'when'), tools);
   if (call === undefined) return undefined;
@@ -54,6 +74,7 @@ export function compileStep(draft: StepDraft, tools: TemplateTools, roles: Roles
     return undefined;
   return {
     id,
+    ...(name === undefined ? {} : { name }),
     block,
     ...call,
     with: args,
@@ -77,7 +98,24 @@ function compileArguments(
   if (argumentsNode?.kind === 'broken') return undefined;
   if (argumentsNode !== undefined && argumentsNode.kind !== 'map') return undefined;
   const place = entryOf(node, 'do')?.value.place ?? node.place;
-  return compileFields(argumentsNode ?? { kind: 'map', place, entries: [] }, call.spec.input, tools)?.entries;
+  const map = argumentsNode ?? { kind: 'map', place, entries: [] };
+  const { input } = call.spec;
+  const auto =
+    input.fields.mechanism && map.entries.find(({ key, value }) => key === 'mechanism' && textOf(value) === 'auto');
+  if (auto === undefined) return compileFields(map, input, tools)?.entries;
+  if (!tools.view.key)
+    tools.problems.add(
+      auto.value.place,
+      'auto is chosen for each key, so it works only in each and after-each of a playbook with keys',
+      'name a mechanism',
+    );
+  const { mechanism: _, ...fields } = input.fields;
+  const others = compileFields(
+    { ...map, entries: map.entries.filter((each) => each !== auto) },
+    { ...input, fields },
+    tools,
+  );
+  return others && { ...others.entries, mechanism: autoMechanism(auto.value.place) };
 }
 
 function readApproval(node: SourceNode | undefined, tools: TemplateTools): Approval | null {

@@ -10,7 +10,8 @@ import { type KeyRecord, labelText, readable } from '../keys/key-record.ts';
 import { addTo } from '../lists-by-key.ts';
 import { effectivePlaybook } from '../plan/routes.ts';
 import { itemScope as fileScope } from '../plan/sources.ts';
-import type { Plan, PlanDevice, PlanItem } from '../plan-model/model.ts';
+import type { Plan, PlanDevice, PlanHead, PlanItem } from '../plan-model/model.ts';
+import { ownCanaryName } from '../playbook/canary-kinds.ts';
 import { keyScope } from '../playbook/key-scope.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import type { Runbook, RunbookBlock, RunbookEntry, RunbookPart } from './runbook.ts';
@@ -36,7 +37,7 @@ export async function writeRunbook(plan: Plan, pinned: Playbook, adapters: Runbo
   const perKey = [...playbook.each, ...playbook.afterEach];
   const prepared = maker.walk(playbook.prepare, inputs, 'Before the keys', null);
 
-  const canary = canaryEntries(maker, playbook, prepared.scope);
+  const canary = canaryEntries(maker, playbook, prepared.scope, plan.head);
 
   const role = playbook.over?.kind === 'keys' ? playbook.over.from : '';
   const left: PlanItem[] = [];
@@ -200,16 +201,17 @@ function headingOf({ key, label, source }: PlanItem): string {
 function itemScope(item: PlanItem, scope: Scope, role: string): Scope {
   const { source } = item;
   if (source.kind === 'file') return { ...scope, item: fileScope(source) };
-  return { ...scope, key: keyScope(source.record, runbookKey(source.record, role, item.key)) };
+  return { ...scope, key: keyScope(source.record, runbookKey(source.record, role, item.key), source.mechanism) };
 }
 
-function canaryEntries(maker: RunbookMaker, playbook: Playbook, prepared: Scope): Headed[] {
-  if (playbook.canary === null) return [];
+function canaryEntries(maker: RunbookMaker, playbook: Playbook, prepared: Scope, head: PlanHead): Headed[] {
+  const mechanism = head.canaryMechanisms?.[ownCanaryName(playbook, head.inputs) ?? ''];
+  if (playbook.canary === null || (head.canaryMechanisms !== undefined && mechanism === undefined)) return [];
   const heading = 'First, as a test, with a throw-away key';
   const creation = maker.walk([playbook.canary], prepared, heading, 'canary');
   const key = creation.done[0]?.outputs.key;
   if (!isRunbookKey(key)) return creation.entries.flat();
-  const scope: Scope = { ...prepared, key: keyScope(recordOf(key), key) };
+  const scope: Scope = { ...prepared, key: keyScope(recordOf(key), key, mechanism) };
   const walked = maker.walk([...playbook.each, ...playbook.afterEach], scope, heading, 'canary');
   const undone = [...maker.undo(walked, heading, 'canary'), ...maker.undo(creation, heading, 'canary')];
   return [...creation.entries.flat(), ...walked.entries.flat(), ...undone];

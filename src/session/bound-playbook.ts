@@ -1,6 +1,6 @@
 /** Prepares a playbook for plan, run, resume and verify: resolves its inputs and opens its devices. */
 
-import type { BoundDevice } from '../device/adapter.ts';
+import type { AdapterSpec, BoundDevice, DeviceSettings } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { claimDevices, type DeviceClaims } from '../journal/device-claims.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
@@ -12,6 +12,7 @@ import type { PlanFindings } from '../plan/plan-findings.ts';
 import { lockedDevices, usableMechanisms } from '../plan/routes.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
 import type { PlanHead, PlanItem } from '../plan-model/model.ts';
+import { bindContracts, contractRoles } from '../playbook/bind-contracts.ts';
 import { bindDevices } from '../playbook/bind-devices.ts';
 import { requireStatements, resolveInputs, type SecretsMode } from '../playbook/inputs.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
@@ -24,6 +25,7 @@ import { hasRetiredKeys } from './key-history.ts';
 import { deviceOpener, type OpenedDevices, openDevices } from './open-devices.ts';
 import { adapterNames, adaptersNamed, type DevicesSource, readDevices } from './read-devices.ts';
 import { ledgerIn } from './read-ledger.ts';
+import { adapterOf } from './registry.ts';
 import { withResultDevices } from './result-devices.ts';
 
 export interface BoundPlaybook {
@@ -77,31 +79,60 @@ export interface BindOptions {
 /** Parses the copy of the playbook that the plan contains. */
 export async function pinnedPlaybook(plan: PlanHead, source: DevicesSource): Promise<Playbook> {
   const document = pinnedDocument(plan);
-  const names = adapterNames(fromJson(document, 'pinned playbook'));
-  return parsePlaybookDocument(document, await adaptersNamed(names, source));
+  const names = [...adapterNames(fromJson(document, 'pinned playbook')), ...plan.devices.map(({ adapter }) => adapter)];
+  const adapters = await adaptersNamed(names, source);
+  const playbook = parsePlaybookDocument(document, adapters);
+  const planned = plan.devices.filter(({ role }) => contractRoles(playbook).includes(role));
+  const real = planned.map(
+    ({ role, adapter }) => [role, adapters[adapter] ?? missingAdapter(adapter, source)] as const,
+  );
+  return bindContracts(playbook, new Map(real), plan.inputs);
+}
+
+function missingAdapter(name: string, { devices }: DevicesSource): never {
+  throw new KeyferryError(
+    'adapter-not-loaded',
+    `The plan needs the adapter ${name}, and ${devices} does not name it.`,
+    {
+      hint: 'Name the devices file of the plan with -d FILE.',
+    },
+  );
+}
+
+/** Returns the playbook with the actions of these devices in place of the contracts. `devices` has all roles. */
+export async function playbookFor(
+  playbook: Playbook,
+  devices: ReadonlyMap<string, DeviceSettings>,
+  inputs: Readonly<Record<string, Json>>,
+): Promise<Playbook> {
+  const adapters = new Map<string, AdapterSpec>();
+  for (const [role, settings] of devices)
+    if (contractRoles(playbook).includes(role)) adapters.set(role, await adapterOf(settings));
+  return bindContracts(playbook, adapters, inputs);
 }
 
 export async function bindPlaybook(caller: Caller, written: Playbook, bind: BindOptions): Promise<BoundPlaybook> {
   const { options, plan } = bind;
-  const playbook = withConcurrency(written, bind.concurrency);
+  const general = withConcurrency(written, bind.concurrency);
   const planned = Object.fromEntries((plan?.devices ?? []).map((device) => [device.role, device.name]));
   const { inputs, secrets } = await resolveInputs({
-    playbook,
+    playbook: general,
     given: options.input,
     ...(plan === undefined ? {} : { pinned: plan.inputs }),
     secrets: bind.secrets,
     ports: { env: caller.env, prompt: caller.askSecret },
   });
   // These values are references such as env:VAR. `resolveInputs` has refused all others.
-  const references = Object.entries(options.input).filter(([name]) => playbook.inputs[name]?.type === 'secret');
+  const references = Object.entries(options.input).filter(([name]) => general.inputs[name]?.type === 'secret');
   caller.onSecretInputs(Object.fromEntries(references));
-  if (plan === undefined) requireStatements(playbook, inputs);
+  if (plan === undefined) requireStatements(general, inputs);
   else requirePlannedInputs(plan, inputs);
   const file = await readDevices(options);
-  const isAsking = async () => bind.isAlone === true || needsLedger(playbook) || (await hasRetiredKeys(options.home));
+  const isAsking = async () => bind.isAlone === true || needsLedger(general) || (await hasRetiredKeys(options.home));
   const ledger = bind.ledger ?? ((await isAsking()) ? await ledgerIn(options.home) : new Ledger());
-  const earlier = plan === undefined ? await rolesOfEarlierRuns(caller, playbook, { file, options }) : {};
-  const bound = bindDevices({ playbook, file, overrides: { ...earlier, ...planned, ...options.device } });
+  const earlier = plan === undefined ? await rolesOfEarlierRuns(caller, general, { file, options }) : {};
+  const bound = bindDevices({ playbook: general, file, overrides: { ...earlier, ...planned, ...options.device } });
+  const playbook = await playbookFor(general, bound, inputs);
   const order = Object.keys(file.devices);
   const open = await deviceOpener(caller, {
     options,

@@ -3,6 +3,7 @@
  * devices between which earlier runs in this folder have moved keys.
  */
 
+import { isKind } from '../device/adapter.ts';
 import { losesKeys } from '../plan/plan-findings.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
 import type { PlanHead } from '../plan-model/model.ts';
@@ -43,8 +44,7 @@ export async function rolesOfEarlierRuns(
   const names = Object.fromEntries(roles.map((role) => [role, first.names[role] ?? '']));
   const isFit = Object.entries(names).every(([role, name]) => {
     const settings = Object.hasOwn(file.devices, name) ? file.devices[name] : undefined;
-    const adapter = playbook.devices[role];
-    return settings !== undefined && (settings.adapter === adapter || settings.extends === adapter);
+    return settings !== undefined && isKind(settings, playbook.devices[role]);
   });
   if (!isFit) return {};
   const text = Object.entries(names).map(([role, name]) => `${name} as ${role}`);

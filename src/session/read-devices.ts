@@ -1,6 +1,8 @@
 /** Reads the devices file, and loads the adapters that it or a playbook needs. */
+
 import { dirname, resolve } from 'node:path';
 import type { Adapter } from '../device/adapter.ts';
+import { isContract } from '../device/kit/contracts.ts';
 import { type DevicesFile, loadDevicesFile, namedAdapters, secretVariablesIn } from '../playbook/devices-file.ts';
 import { entriesOf, fieldOf, Problems, type SourceNode, textOf } from '../playbook/source-tree.ts';
 import { parseYaml } from '../playbook/yaml.ts';
@@ -41,7 +43,7 @@ function hideSecrets(root: SourceNode | undefined, { input = {} }: DevicesSource
 
 /** Loads these adapters. The devices file is read only for those that are not part of keyferry. */
 export function adaptersNamed(names: readonly string[], source?: DevicesSource): Promise<AdapterRegistry> {
-  const isKnown = source === undefined || names.every((name) => BUILT_IN_ADAPTERS.includes(name));
+  const isKnown = source === undefined || names.every((name) => BUILT_IN_ADAPTERS.includes(name) || isContract(name));
   return loadAdapters((name) => names.includes(name), isKnown ? {} : plugInsOf(treeOf(source.devices), source));
 }
 

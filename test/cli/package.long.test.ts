@@ -99,7 +99,7 @@ test('the example adapter, as a package of its own, has strict types, conforms, 
   const keyferry = (args: string[], signals: SignalAtEntry[] = []) =>
     startCli([...args, '--json'], { cwd: site, env: { VAULT_PASSWORD: 'correct horse' }, signals }).result;
   await keyferry(['simulator', 'fill', 'source', '--count', '200', '--nonextractable-share', '0']);
-  let command = ['run', 'copy/to-folder-vault.yaml', '--yes'];
+  let command = ['run', 'to-hsm', '--yes'];
   for (const [nth, afterMs] of [
     [1, 0],
     [2, 1],

@@ -7,7 +7,7 @@ import { PlaybookSite } from '../support/playbook-site.ts';
 
 const EXAMPLE = join(REPOSITORY, 'examples/folder-vault');
 const SOURCE = readFileSync(join(EXAMPLE, 'adapter.js'), 'utf8');
-const PLAYBOOK = 'to-folder-vault.yaml';
+const PLAYBOOK = 'to-hsm';
 const PASSWORD = 'correct horse battery';
 const KEYS = 5;
 
@@ -46,7 +46,6 @@ function aSite(code = SOURCE, { hasOwnCopy = false } = {}) {
   install('1.0.0');
   site.write('node_modules/vault-adapter/main.js', code);
   site.write(site.devices, devicesFile('{ folder-vault: { package: vault-adapter } }'));
-  cpSync(join(EXAMPLE, PLAYBOOK), join(site.dir, PLAYBOOK));
   const run = (...args: string[]) => startCli([...args, '--json'], { cwd: site.dir, env: { PASSWORD } }).result;
   const json = async (...args: string[]) => {
     const result = await run(...args);
@@ -163,10 +162,10 @@ describe('no device is opened', () => {
 
 test('a playbook cannot name code', async () => {
   const { site, run } = aSite('throw new Error("it ran");');
-  const playbook = readFileSync(join(EXAMPLE, PLAYBOOK), 'utf8');
-  site.write(PLAYBOOK, `${playbook}\nadapters: { folder-vault: { package: vault-adapter } }\n`);
+  const playbook = readFileSync(join(site.dir, 'to-hsm.yaml'), 'utf8').replace('key-target', 'folder-vault');
+  site.write('own.yaml', `${playbook}adapters: { folder-vault: { package: vault-adapter } }`);
   site.write(site.devices, 'devices: {}');
-  const { code, stdout } = await run('validate', PLAYBOOK);
+  const { code, stdout } = await run('validate', 'own.yaml');
   expect([code, stdout]).toEqual([2, expect.stringContaining('unknown adapter folder-vault')]);
   expect(stdout).not.toContain('it ran');
 });

@@ -74,7 +74,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'a survey is made without a terminal, and only returns what it has found',
   },
   session: {
-    may: BELOW_SESSION,
+    may: ['kit', ...BELOW_SESSION],
     reason: 'devices are opened and runs are started for any caller, so nothing here knows the command line',
   },
   approvals: {
@@ -98,7 +98,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'the journal and the report read it too, so it may not pull in the planner',
   },
   playbook: {
-    may: ['files', 'adapter-port', ...BASE],
+    may: ['files', 'kit', 'adapter-port', ...BASE],
     reason: 'a playbook is checked before any device is open, from declarations alone',
   },
   report: {
@@ -153,11 +153,11 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'the author of an adapter gets the port and its kit, and nothing of the engine',
   },
   store: {
-    may: ['kit', 'adapter-port', ...BASE],
+    may: ['kit', 'adapter-port', 'certificates', ...BASE],
     reason: 'a device is derived from any key store, so this knows none of them',
   },
   kit: {
-    may: ['adapter-port', ...BASE],
+    may: ['adapter-port', 'certificates', ...BASE],
     reason: 'an action of any device knows no device: what differs is handed to it',
   },
   'cloud-packages': {

@@ -22,21 +22,23 @@ export const publicKeyOutputs = ({ spki, ...object }: ShownKey): Outputs => ({
   spki_sha256: spkiSha256(spki),
 });
 
+export const EXPORT_PUBLIC_KEY = {
+  name: 'export-public-key',
+  summary: 'Read a public key from the device',
+  effect: 'read',
+  input: object({ key: key('A public key, or the private key of the same pair') }),
+  outputs: {
+    pem: { type: 'artifact', lifetime: 'run', description: 'The public key (PEM, SubjectPublicKeyInfo)' },
+    spki_sha256: { type: 'string', lifetime: 'run', description: 'SHA-256 of the public key (SPKI), hex' },
+  },
+} as const;
+
 export function exportPublicKeyBy<Connection>(
   read: (connection: Connection, key: KeyRef) => Promise<ShownKey>,
   preview?: (connection: Connection, key: KeyRef) => Promise<readonly Finding[]>,
 ): Action<Connection> {
   return actionsOver<Connection>()({
-    spec: {
-      name: 'export-public-key',
-      summary: 'Read a public key from the device',
-      effect: 'read',
-      input: object({ key: key('A public key, or the private key of the same pair') }),
-      outputs: {
-        pem: { type: 'artifact', lifetime: 'run', description: 'The public key (PEM, SubjectPublicKeyInfo)' },
-        spki_sha256: { type: 'string', lifetime: 'run', description: 'SHA-256 of the public key (SPKI), hex' },
-      },
-    },
+    spec: EXPORT_PUBLIC_KEY,
     preview: async (connection, args) =>
       args.key === undefined || preview === undefined ? [] : await preview(connection, args.key),
     perform: async (connection, { args }) => done(publicKeyOutputs(await read(connection, args.key))),

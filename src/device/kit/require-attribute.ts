@@ -40,6 +40,19 @@ interface Shortcoming {
   readonly joint: string;
 }
 
+export const REQUIRE_ATTRIBUTE = {
+  name: 'require-attribute',
+  summary: 'Check that an attribute of a key has the expected value',
+  effect: 'read',
+  input: object({
+    key: key('The key to check'),
+    name: required({ kind: 'enum', values: ATTRIBUTE_NAMES.map(kebabName), description: 'Attribute' }),
+    value: withDefault({ kind: 'boolean', description: 'The value that the attribute must have' }, true),
+  }),
+  outputs: {},
+  role: { kind: 'check' },
+} as const;
+
 export function requireAttributeBy<Connection extends ActingConnection>(
   check: AttributeCheck<Connection>,
 ): Action<Connection> {
@@ -60,19 +73,7 @@ export function requireAttributeBy<Connection extends ActingConnection>(
   }
 
   return actionsOver<Connection>()({
-    spec: {
-      name: 'require-attribute',
-      summary: 'Check that an attribute of a key has the expected value',
-      effect: 'read',
-      input: object({
-        key: key('The key to check'),
-        name: required({ kind: 'enum', values: ATTRIBUTE_NAMES.map(kebabName), description: 'Attribute' }),
-        value: withDefault({ kind: 'boolean', description: 'The value that the attribute must have' }, true),
-      }),
-      outputs: {},
-      role: { kind: 'check' },
-      deviceCalls,
-    },
+    spec: { ...REQUIRE_ATTRIBUTE, deviceCalls },
     async preview(connection, { key, name, value }) {
       if (key === undefined || name === undefined || value === undefined) return [];
       const problem = await shortcoming(connection, key, name, value);

@@ -6,6 +6,8 @@ import { ADAPTER_API, type Adapter, type Driver, type KeyDevice } from '../adapt
 import { specsOf, tableOf } from '../kit/action.ts';
 import { deviceOver, methodsOf } from '../kit/device-methods.ts';
 import { asKeyferryError } from './foreign-errors.ts';
+import { generatingActions } from './generation.ts';
+import { type KeySource, sourceActions } from './key-source.ts';
 import type { KeyStore } from './key-store.ts';
 import { type KeyTarget, targetActions } from './key-target.ts';
 import { OpenStore } from './open-store.ts';
@@ -45,7 +47,9 @@ export interface AdapterDefinition<Store extends KeyStore> {
   readonly name: string;
   readonly summary: string;
   readonly drivers: Readonly<Record<string, StoreDriver<Store>>>;
-  /** Set if the device can receive wrapped keys. */
+  /** Set if the device can hand out wrapped keys. It then fulfils the contract `key-source`. */
+  readonly source?: KeySource<Store>;
+  /** Set if the device can receive wrapped keys. It then fulfils the contract `key-target`. */
   readonly target?: KeyTarget<Store>;
   /**
    * Further actions. Every adapter has `find-keys`, `get-attributes`, `require-attribute`, `export-public-key` and
@@ -61,9 +65,15 @@ export interface DefinedAdapter {
 }
 
 export function defineAdapter<Store extends KeyStore>(definition: AdapterDefinition<Store>): DefinedAdapter {
-  const { name, summary, target, actions: own = [] } = definition;
+  const { name, summary, source, target, actions: own = [] } = definition;
   for (const action of own) requireRecovery(action);
-  const all: readonly StoreAction<Store>[] = [...COMMON_ACTIONS, ...(target ? targetActions(target) : []), ...own];
+  const all: readonly StoreAction<Store>[] = [
+    ...COMMON_ACTIONS,
+    ...generatingActions(source, target),
+    ...(source ? sourceActions(source) : []),
+    ...(target ? targetActions(target) : []),
+    ...own,
+  ];
   const actions = tableOf(all.map(withSafeOutcome));
   const driverOf = (driver: StoreDriver<Store>): Driver => ({
     settings: driver.settings,
@@ -89,6 +99,7 @@ export function defineAdapter<Store extends KeyStore>(definition: AdapterDefinit
   const drivers = Object.entries(definition.drivers).map(([each, driver]) => [each, driverOf(driver)]);
   const adapter: Adapter = {
     api: ADAPTER_API,
+    provides: [...(source ? (['key-source'] as const) : []), ...(target ? (['key-target'] as const) : [])],
     name,
     summary,
     drivers: Object.fromEntries(drivers),

@@ -1,14 +1,15 @@
 /** The actions with which a KeyStore receives wrapped keys. They recognise a key that has arrived already. */
+
 import type { Fingerprint, FingerprintMethod } from '../../keys/fingerprint.ts';
 import { type KeyRef, labelText, usageOf } from '../../keys/key-record.ts';
-import { spkiSha256 } from '../../keys/public-key.ts';
-import { isWrappedKey, type WrappedKey } from '../../keys/wrapped-key.ts';
-import { type LastingArgsOf, object, optional, required, withDefault } from '../../schema/shape.ts';
+import type { WrappedKey } from '../../keys/wrapped-key.ts';
+import type { LastingArgsOf } from '../../schema/shape.ts';
 import type { Finding } from '../adapter.ts';
 import { block, done } from '../kit/action.ts';
-import { artifact, attributes, key, keyAttributes, label, mechanism } from '../kit/arguments.ts';
+import { keyAttributes } from '../kit/arguments.ts';
+import { targetCompanions } from '../kit/companions.ts';
+import { UNWRAP_INPUT } from '../kit/contracts.ts';
 import { UNWRAP_KEY } from '../kit/create-object.ts';
-import { allowLost } from '../kit/lost-restrictions.ts';
 import { matchCopies } from '../kit/match-copies.ts';
 import type { KeyName, KeyOf, KeyStore, StoredKey } from './key-store.ts';
 import { keyInWords, type OpenStore } from './open-store.ts';
@@ -24,53 +25,10 @@ export interface KeyTarget<Store extends KeyStore> {
 }
 
 export function targetActions<Store extends KeyStore>(target: KeyTarget<Store>): readonly StoreAction<Store>[] {
-  return [generatePair(target), unwrapKey(target)];
+  return [unwrapKey(target), ...targetCompanions<OpenStore<Store>>()];
 }
 
-const generatePair = <Store extends KeyStore>(target: KeyTarget<Store>): StoreAction<Store> =>
-  creationsIn<Store>()({
-    spec: {
-      name: 'generate-rsa-key-pair',
-      summary: 'Generate an RSA key pair on the device',
-      input: object({
-        purpose: required({ kind: 'enum', values: ['wrapping'], description: 'The private key only unwraps' }),
-        label,
-        'modulus-bits': withDefault(
-          { kind: 'integer', minimum: 2048, maximum: 8192, description: 'Modulus in bits' },
-          2048,
-        ),
-      }),
-      outputs: {
-        public_key: { type: 'key', lifetime: 'permanent', description: 'The public key' },
-        private_key: { type: 'key', lifetime: 'permanent', description: 'The private key' },
-        spki_sha256: { type: 'string', lifetime: 'permanent', description: 'SHA-256 of the public key (SPKI), hex' },
-      },
-      undo: [{ action: 'delete-key', argument: 'key', output: 'private_key' }],
-    },
-    target: (_open, args) => ({ class: 'private', type: 'rsa', label: args.label, id: undefined }),
-    create: ({ store }, { args }, name) =>
-      target.generatePair(store, {
-        ...name,
-        bits: args['modulus-bits'],
-        attributes: { unwrap: true, extractable: false, local: true },
-      }),
-    compare: async (open, _call, pair) =>
-      done({
-        public_key: open.ref({ ...pair, class: 'public' }),
-        private_key: open.ref(pair),
-        spki_sha256: spkiSha256(await open.store.publicKey(pair)),
-      }),
-  });
-
-const input = object({
-  'wrapped-key': artifact(isWrappedKey, 'The wrapped key from wrap-key'),
-  'unwrapping-key': key('The key that decrypts it'),
-  like: key('The new key gets label, id, type and usage of this key'),
-  mechanism: optional(mechanism),
-  attributes,
-  'allow-lost': allowLost,
-});
-type Args = Partial<LastingArgsOf<typeof input>> & { readonly like: KeyRef };
+type Args = Partial<LastingArgsOf<typeof UNWRAP_INPUT>> & { readonly like: KeyRef };
 
 /** Returns the key that the call creates, or the reason why there can be none. */
 function arrivingKey<Store extends KeyStore>(target: KeyTarget<Store>, store: Store, args: Args): StoredKey | string {
@@ -103,7 +61,7 @@ function unwrapKey<Store extends KeyStore>(target: KeyTarget<Store>): StoreActio
     return arriving;
   };
   return creationsIn<Store>()({
-    spec: { ...UNWRAP_KEY, input },
+    spec: { ...UNWRAP_KEY, input: UNWRAP_INPUT },
     previewAll: (open, calls, salt) =>
       arrivalFindings(
         open,

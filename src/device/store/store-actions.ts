@@ -1,9 +1,11 @@
 /** The actions that every KeyStore has, and the way in which its own actions create keys. */
+
 import { randomBytes } from 'node:crypto';
 import { type KeyRef, type KeyType, labelHex } from '../../keys/key-record.ts';
-import { type ObjectShape, object } from '../../schema/shape.ts';
+import type { ObjectShape } from '../../schema/shape.ts';
 import { ABSENT, type Action, actionsOver, ambiguous, applied, done, markerOf, type Source } from '../kit/action.ts';
-import { key, wantedId } from '../kit/arguments.ts';
+import { wantedId } from '../kit/arguments.ts';
+import { DELETE_KEY } from '../kit/contracts.ts';
 import { type Creation, creationsBy, type ObjectFinder } from '../kit/create-object.ts';
 import { exportPublicKeyBy } from '../kit/export-public-key.ts';
 import { findKeysBy } from '../kit/find-keys.ts';
@@ -87,15 +89,7 @@ async function remaining(open: OpenStore, ref: KeyRef): Promise<KeyOf<KeyStore> 
 }
 
 const deleteKey = actionsIn()({
-  spec: {
-    name: 'delete-key',
-    summary: 'Destroy a key on the device',
-    effect: 'destroy',
-    input: object({ key: key('The key to destroy') }),
-    outputs: {},
-    establishes: 'destroyed',
-    pointOfNoReturn: true,
-  },
+  spec: DELETE_KEY,
   async perform(open, { args: { key } }) {
     const found = await remaining(open, key);
     if (found !== null) await open.store.delete(found);

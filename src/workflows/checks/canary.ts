@@ -11,7 +11,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { CANARY_ITEM } from '../../journal/entry.ts';
 import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
 import { keyScope } from '../../plan/sources.ts';
-import { canaryName, canaryStep } from '../../playbook/canary-kinds.ts';
+import { canaryName, canaryStep, ownCanaryName } from '../../playbook/canary-kinds.ts';
 import type { Step } from '../../playbook/model.ts';
 import { patiently } from '../calls/retry.ts';
 import { boundDevice } from '../calls/run-devices.ts';
@@ -41,6 +41,8 @@ interface Canary {
   readonly step: Step;
   /** The kind of key. Null for the canary of the playbook. */
   readonly kind: string | null;
+  /** The value of `mechanism: auto`. */
+  readonly mechanism: string | undefined;
 }
 
 interface Remaining {
@@ -106,7 +108,7 @@ async function send(
     throw await recordFailure(run, canary, creation);
   }
 
-  const transfer = await transferContext(run, key, prepared, earlierCalls);
+  const transfer = await transferContext(run, { ...canary, key }, prepared, earlierCalls);
   const sequence = new Sequence({ onFailure: 'stop', undo: true }, each, afterEach);
   let verdict: Verdict;
   try {
@@ -152,8 +154,9 @@ async function deleteCanary(run: CanaryRun, creation: SequenceContext): Promise<
 /** When the run is cancelled: deletes the canary of an earlier process on both sides. */
 export async function removeCanary(run: CanaryRun, prepared: Prepared): Promise<void> {
   const { canaries, afterSeq } = remainingCanaries(run);
-  const step = canaries[0]?.step;
-  if (step === undefined) return;
+  const [canary] = canaries;
+  if (canary === undefined) return;
+  const { step } = canary;
   const earlierCalls = await historyOf(run, step, afterSeq);
   const creation = creationContext(run, prepared, earlierCalls);
   const { each, afterEach } = run.playbook;
@@ -161,7 +164,7 @@ export async function removeCanary(run: CanaryRun, prepared: Prepared): Promise<
     let unclear = await recallSteps(run, [step], creation);
     const key = createdKey(creation, step);
     if (unclear === null && key !== null) {
-      const transfer = await transferContext(run, key, prepared, earlierCalls);
+      const transfer = await transferContext(run, { ...canary, key }, prepared, earlierCalls);
       unclear = await recallSteps(run, each, transfer);
       await undoSteps(run, transfer, afterEach);
     }
@@ -190,7 +193,7 @@ const creationContext = (
 
 async function transferContext(
   run: CanaryRun,
-  key: KeyRef,
+  { key, mechanism }: Canary & { readonly key: KeyRef },
   prepared: Prepared,
   earlierCalls: Map<string, EarlierCall>,
 ): Promise<SequenceContext> {
@@ -199,7 +202,7 @@ async function transferContext(
   return new SequenceContext({
     scope: 'each',
     item: CANARY_ITEM,
-    values: { inputs: run.inputs, steps: prepared, key: keyScope(record, key.device) },
+    values: { inputs: run.inputs, steps: prepared, key: keyScope(record, key.device, mechanism) },
     source: await readSource(run, record),
     earlierCalls,
   });
@@ -209,10 +212,14 @@ async function transferContext(
 function remainingCanaries({ playbook, plan, journal, generation }: CanaryRun): Remaining {
   let afterSeq = -1;
   if (playbook.canary === null) return { canaries: [], afterSeq };
-  const canaries: Canary[] = [{ step: playbook.canary, kind: null }];
+  const { canaryMechanisms: mechanisms } = plan;
+  const own = mechanisms?.[ownCanaryName(playbook, plan.inputs) ?? ''];
+  // With `mechanism: auto`, the playbook's canary may not be able to go where the real keys go.
+  const isSent = mechanisms === undefined || own !== undefined;
+  const canaries: Canary[] = isSent ? [{ step: playbook.canary, kind: null, mechanism: own }] : [];
   for (const kind of plan.moreCanaries ?? []) {
     const step = canaryStep(playbook, kind);
-    if (step !== null) canaries.push({ step, kind: canaryName(kind) });
+    if (step !== null) canaries.push({ step, kind: canaryName(kind), mechanism: mechanisms?.[canaryName(kind)] });
   }
   for (const { entry, seq } of journal.entries({ kinds: ['check'] })) {
     if (entry.kind !== 'check' || entry.result !== 'passed') continue;

@@ -21,7 +21,9 @@ export function itemContext(
 ): SequenceContext {
   const { index, source } = planned;
   const subject =
-    source.kind === 'key' ? { key: keyScope(source.record, sourceRole(run.playbook)) } : { item: itemScope(source) };
+    source.kind === 'key'
+      ? { key: keyScope(source.record, sourceRole(run.playbook), source.mechanism) }
+      : { item: itemScope(source) };
   return new SequenceContext({
     scope: 'each',
     item: index,

@@ -4,10 +4,13 @@
  * delete-certificates undoes an import, except for the certificates of issuers, which other keys may need.
  * report-certificates names what no key takes along.
  */
+
 import { X509Certificate } from 'node:crypto';
 import type { ActionResult, OtherObject, Violation } from '../../../device/adapter.ts';
 import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
 import { artifact, key } from '../../../device/kit/arguments.ts';
+import { certificateFindings, certificateOutputs, certificatesInWords } from '../../../device/kit/companions.ts';
+import { EXPORT_CERTIFICATES } from '../../../device/kit/contracts.ts';
 import { type Certificate, type Certificates, isCertificates } from '../../../formats/certificates/certificates.ts';
 import type { Difference } from '../../../keys/differences.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
@@ -48,9 +51,6 @@ async function underOtherIds(token: Token, key: KeyRef, isFresh: boolean): Promi
   return 'spki' in half ? await certificatesUnderOtherIds(token, half.spki, key.locator.id) : [];
 }
 
-const pemOf = ({ certificates }: Certificates): string =>
-  certificates.map(({ der }) => new X509Certificate(der).toString()).join('');
-
 /**
  * Returns the certificate that is valid from the latest date. A key keeps its old certificates when it gets a new one.
  */
@@ -59,32 +59,10 @@ export const newest = ({ certificates }: Certificates): Certificate | undefined 
 
 const startOf = ({ der }: Certificate): number => Date.parse(new X509Certificate(der).validFrom);
 
-const count = (certificates: readonly unknown[]): string =>
-  certificates.length === 1 ? '1 certificate' : `${certificates.length} certificates`;
-
 export const exportCertificates = pkcs11Action({
-  spec: {
-    name: 'export-certificates',
-    summary: 'Read the certificates that have the id of a key',
-    effect: 'read',
-    input: object({ key: key('The key that the certificates belong to') }),
-    outputs: {
-      data: { type: 'artifact', lifetime: 'run', description: 'The certificates. The key may have none' },
-      pem: { type: 'string', lifetime: 'run', description: 'The same certificates as PEM text' },
-    },
-  },
-  async preview(token, args) {
-    if (args.key === undefined) return [];
-    const data = await read(token, args.key);
-    if (data.certificates.length === 0) return [];
-    const { certificates, issuers = [] } = data;
-    const also = issuers.length === 0 ? '' : `, and ${count(issuers)} of its issuers`;
-    return [{ ...note(`has ${count(certificates)}${also}`), outputs: { data, pem: pemOf(data) } }];
-  },
-  async perform(token, { args }) {
-    const data = await read(token, args.key);
-    return done({ data, pem: pemOf(data) });
-  },
+  spec: { ...EXPORT_CERTIFICATES, summary: 'Read the certificates that have the id of a key' },
+  preview: async (token, { key }) => (key === undefined ? [] : certificateFindings(await read(token, key))),
+  perform: async (token, { args }) => done(certificateOutputs(await read(token, args.key))),
 });
 
 export const reportCertificates = pkcs11Action({
@@ -180,10 +158,10 @@ export const importCertificates = pkcs11Action({
     const missing = [...own, ...issuers];
     if (missing.length === 0) return [];
     const refusal = await token.guard('reading', 'test the storage of certificates', () => certificateRefusal(token));
-    if (refusal === null) return [{ level: 'missing', reason: `${count(missing)} missing` }];
+    if (refusal === null) return [{ level: 'missing', reason: `${certificatesInWords(missing)} missing` }];
     return [
       block(
-        `has ${count(missing)}, but ${refusal}; to move the key alone, leave out import-certificates (-i without_certificates=true)`,
+        `has ${certificatesInWords(missing)}, but ${refusal}; to move the key alone, leave out import-certificates (-i without_certificates=true)`,
       ),
     ];
   },

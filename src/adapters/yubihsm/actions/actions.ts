@@ -2,7 +2,9 @@
  * The list of all actions of a YubiHSM. Some actions are in it twice: under keyferry's general name and under Yubico's
  * name.
  */
+
 import { specsOf, tableOf } from '../../../device/kit/action.ts';
+import { sourceCompanions, targetCompanions } from '../../../device/kit/companions.ts';
 import type { YubiHsm } from '../yubihsm.ts';
 import { attest } from './attest.ts';
 import { deleteKey, deleteObject } from './delete-key.ts';
@@ -53,6 +55,8 @@ export const YUBIHSM_ACTIONS = tableOf<YubiHsm>([
   acknowledgeLog,
   deleteKey,
   deleteObject,
+  ...sourceCompanions<YubiHsm>(),
+  ...targetCompanions<YubiHsm>(),
 ]);
 
 export const YUBIHSM_ACTION_SPECS = specsOf(YUBIHSM_ACTIONS);

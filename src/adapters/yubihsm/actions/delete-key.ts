@@ -6,6 +6,7 @@
 import type { ActionResult, Finding, Reconciliation } from '../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, blocks, done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
+import { DELETE_KEY } from '../../../device/kit/contracts.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object } from '../../../schema/shape.ts';
 import { deleteObject as deleteCommand } from '../commands/objects.ts';
@@ -63,15 +64,7 @@ async function reconcile(hsm: YubiHsm, ref: KeyRef): Promise<Reconciliation> {
 }
 
 export const deleteKey = yubihsmAction({
-  spec: {
-    name: 'delete-key',
-    summary: 'Destroy a key on the device',
-    effect: 'destroy',
-    input: object({ key: key('The key to destroy') }),
-    outputs: {},
-    establishes: 'destroyed',
-    pointOfNoReturn: true,
-  },
+  spec: DELETE_KEY,
   preview: (hsm, args) => preview(hsm, args.key),
   perform: (hsm, { args }) => destroy(hsm, args.key),
   reconcile: (hsm, { args }) => reconcile(hsm, args.key),

@@ -1,0 +1,134 @@
+# yaml-language-server: $schema=../schema/playbook.schema.json
+#
+# Moves keys from any source into AWS KMS (BYOK). The source wraps each key under a public key of KMS, and the plan chooses the mechanism for each key.
+#
+#   keyferry plan playbooks/to-kms.yaml -d playbooks/devices.kms.yaml --device source=cluster --device target=account
+#   keyferry run  playbooks/to-kms.yaml -d playbooks/devices.kms.yaml --device source=cluster --device target=account
+#
+# This moves keys, not data: KMS cannot decrypt what an AES key has encrypted outside KMS (docs/kms.md).
+keyferry: 1
+playbook: to-kms
+title: Move keys from any source into AWS KMS
+
+devices:
+  source: key-source
+  target: kms
+
+inputs:
+  prefix: { type: string, default: "", description: moves the keys whose label begins with this text }
+  alias_prefix: { type: string, default: alias/keyferry/, description: "the alias of each KMS key is this text and the label of the key" }
+  replace_alias: { type: boolean, default: false, description: allows an alias to be taken from a KMS key with another source }
+  usage:
+    type: string
+    enum: [none, SIGN_VERIFY, ENCRYPT_DECRYPT, KEY_AGREEMENT]
+    default: none
+    description: "the usage of the KMS key if the private key has several uses; none: the plan blocks such keys"
+  administrators: { type: string, default: "", description: "ARNs that may administer the keys, separated by commas; empty: the IAM policies of the account decide" }
+  users: { type: string, default: "", description: "ARNs that may use the keys, separated by commas; empty: the IAM policies of the account decide" }
+  tags: { type: string, default: "", description: "tags for the KMS keys: team=payments, stage=test" }
+  allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, because KMS knows none" }
+  multi_region:
+    type: string
+    enum: [any, "yes"]
+    default: any
+    description: "yes: the new KMS keys can be replicated into other Regions with kms-replicate. A KMS key can never change this"
+  wrapping_key: { type: string, enum: [RSA_2048, RSA_3072, RSA_4096], default: RSA_2048, description: the size of the wrapping keys of KMS }
+  verify:
+    type: string
+    enum: [re-import, functional]
+    default: re-import
+    description: "for AES keys: re-import proves that KMS has the same key; functional only tests that KMS can use it"
+
+# Of a key pair, only the private key moves, because KMS computes the public key from it. The plan blocks the types that KMS does not have.
+keys:
+  from: source
+  where: key.class != "public" && key.label.startsWith(inputs.prefix)
+
+each:
+  - name: Skip the key if it is not exportable
+    do: source.require-attribute
+    with: { key: "${{ key }}", name: extractable, value: true }
+    otherwise: skip
+
+  - id: kms_key
+    do: target.create-key
+    with:
+      like: "${{ key }}"
+      usage-if-unclear: "${{ inputs.usage }}"
+      administrators: "${{ inputs.administrators }}"
+      users: "${{ inputs.users }}"
+      tags: "${{ inputs.tags }}"
+      multi-region: "${{ inputs.multi_region }}"
+  - id: parameters
+    do: target.get-import-parameters
+    with:
+      key: "${{ steps.kms_key.key }}"
+      like: "${{ key }}"
+      mechanism: auto
+      wrapping-key-spec: "${{ inputs.wrapping_key }}"
+  - id: wrapper
+    do: source.import-public-key
+    with: { public-key: "${{ steps.parameters.public_key }}", label: kms-import, purpose: wrapping, like: "${{ key }}" }
+  - id: wrapped
+    do: source.wrap-key
+    with:
+      key: "${{ key }}"
+      wrapping-key: "${{ steps.wrapper.key }}"
+      mechanism: auto
+      strict: true # KMS may refuse a private key that the source has padded
+  - id: imported
+    do: target.import-key-material
+    with:
+      key: "${{ steps.kms_key.key }}"
+      like: "${{ key }}"
+      allow-lost: "${{ inputs.allow_lost }}"
+      wrapped-key: "${{ steps.wrapped.data }}"
+      parameters: "${{ steps.parameters.parameters }}"
+
+  # A private key is compared by its public key, an HMAC key of 256 bits by a MAC.
+  - do: verify.same-key
+    when: key.class == "private" || key.type != "aes" && key.bits == 256
+    with: { source: "${{ key }}", target: "${{ steps.imported.key }}" }
+  # KMS accepts a second import only if it has the same material. That proves the other secrets.
+  - when: 'key.type == "aes" ? inputs.verify == "re-import" : key.class == "secret" && key.bits != 256'
+    steps:
+      - id: control
+        do: target.refuse-other-material
+        with: { key: "${{ steps.imported.key }}" }
+      - id: parameters_again
+        do: target.get-import-parameters
+        with: { key: "${{ steps.imported.key }}", like: "${{ key }}", mechanism: auto, wrapping-key-spec: "${{ inputs.wrapping_key }}" }
+      - id: wrapper_again
+        do: source.import-public-key
+        with: { public-key: "${{ steps.parameters_again.public_key }}", label: kms-import, purpose: wrapping, like: "${{ key }}" }
+      - id: wrapped_again
+        do: source.wrap-key
+        with: { key: "${{ key }}", wrapping-key: "${{ steps.wrapper_again.key }}", mechanism: auto }
+      - do: target.confirm-material
+        with:
+          key: "${{ steps.imported.key }}"
+          wrapped-key: "${{ steps.wrapped_again.data }}"
+          parameters: "${{ steps.parameters_again.parameters }}"
+          control: "${{ steps.control.refusal }}"
+  - do: target.check-usable
+    with: { key: "${{ steps.imported.key }}" }
+
+  # From here on, applications that use the alias use the new key. The alias is never taken from another source unless replace_alias
+  # is true.
+  - do: target.point-alias
+    with:
+      alias: "${{ inputs.alias_prefix + key.plain_label }}"
+      key: "${{ steps.imported.key }}"
+      like: "${{ key }}"
+      replace: "${{ inputs.replace_alias }}"
+
+after-each:
+  - do: source.delete-key
+    with: { key: "${{ steps.wrapper.key }}" }
+  - do: source.delete-key
+    with: { key: "${{ steps.wrapper_again.key }}" }
+
+policy:
+  concurrency: 16 # KMS gives out one import token in four seconds, so more keys would only wait
+  ramp: [1, 10, 100%]
+  stop-when: failed > 10 || failed_share > 0.05

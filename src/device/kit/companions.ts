@@ -1,0 +1,82 @@
+/**
+ * The actions of the contracts for the companions of a private key, on devices that keep a pair in one object and
+ * store no certificates for it. A certificate is never dropped without a word.
+ */
+import { X509Certificate } from 'node:crypto';
+import type { Certificates } from '../../formats/certificates/certificates.ts';
+import type { KeyRef } from '../../keys/key-record.ts';
+import type { Finding, Outputs } from '../adapter.ts';
+import type { ActingConnection } from './acting-device.ts';
+import { type Action, actionsOver, block, done, note } from './action.ts';
+import { EXPORT_CERTIFICATES, IMPORT_CERTIFICATES, IMPORT_PUBLIC_HALF, REPORT_CERTIFICATES } from './contracts.ts';
+
+export const certificatesInWords = ({ length }: readonly unknown[]): string =>
+  length === 1 ? '1 certificate' : `${length} certificates`;
+
+export const certificateOutputs = (data: Certificates): Outputs => ({
+  data,
+  pem: data.certificates.map(({ der }) => new X509Certificate(der).toString()).join(''),
+});
+
+/** For the preview of export-certificates. Later steps are previewed with the certificates. */
+export function certificateFindings(data: Certificates): readonly Finding[] {
+  const { certificates, issuers = [] } = data;
+  if (certificates.length === 0) return [];
+  const also = issuers.length === 0 ? '' : `, and ${certificatesInWords(issuers)} of its issuers`;
+  return [{ ...note(`has ${certificatesInWords(certificates)}${also}`), outputs: certificateOutputs(data) }];
+}
+
+export interface CertificateSource<Connection> {
+  /** Absent: keys have no certificates. */
+  readonly read?: (connection: Connection, key: KeyRef) => Promise<Certificates>;
+  /** Returns a sentence for each kind of object that no key takes along. Absent: the inventory has all objects. */
+  readonly report?: (connection: Connection) => Promise<readonly string[]>;
+}
+
+export function sourceCompanions<Connection>(source: CertificateSource<Connection> = {}): Action<Connection>[] {
+  const { read = async () => ({ kind: 'certificates', certificates: [] }), report = async () => [] } = source;
+  const action = actionsOver<Connection>();
+  return [
+    action({
+      spec: EXPORT_CERTIFICATES,
+      preview: async (connection, { key }) =>
+        key === undefined ? [] : certificateFindings(await read(connection, key)),
+      perform: async (connection, { args }) => done(certificateOutputs(await read(connection, args.key))),
+    }),
+    action({
+      spec: REPORT_CERTIFICATES,
+      preview: async (connection) => (await report(connection)).map(note),
+      perform: async () => done({}),
+    }),
+  ];
+}
+
+export function targetCompanions<Connection extends ActingConnection>(): Action<Connection>[] {
+  const action = actionsOver<Connection>();
+  const refusal = ({ name = 'the device' }: Connection, { certificates }: Certificates): string | null =>
+    certificates.length === 0
+      ? null
+      : `has ${certificatesInWords(certificates)}, but keyferry stores none on ${name}; to move the key alone, leave out import-certificates (-i without_certificates=true)`;
+  return [
+    action({
+      spec: {
+        ...IMPORT_PUBLIC_HALF,
+        summary: 'Do nothing, because the private key brings its public key',
+        effect: 'read',
+      },
+      perform: async () => done({}),
+    }),
+    action({
+      spec: { ...IMPORT_CERTIFICATES, summary: 'Check that the key has no certificates to lose', effect: 'read' },
+      preview(connection, { certificates }) {
+        const reason = certificates && refusal(connection, certificates);
+        return reason ? [block(reason)] : [];
+      },
+      async perform(connection, { args }) {
+        const reason = refusal(connection, args.certificates);
+        if (reason !== null) throw connection.fail('capability-missing', `the key ${reason}.`);
+        return done({});
+      },
+    }),
+  ];
+}

@@ -1,0 +1,192 @@
+/**
+ * A contract lists the actions that a playbook needs from a device of any kind, so that N sources and M targets need
+ * N + M adapters and no playbook for each pair. A playbook is checked against the contract, without a device. When its
+ * roles are bound, each step takes the action of the real adapter.
+ */
+import { isCertificates } from '../../formats/certificates/certificates.ts';
+import { isPublicKey } from '../../keys/public-key.ts';
+import { isWrappedKey } from '../../keys/wrapped-key.ts';
+import { type ObjectShape, object, optional, required, withDefault } from '../../schema/shape.ts';
+import type { ActionSpec, OutputSpec } from '../action-spec.ts';
+import type { AdapterSpec, ContractName } from '../adapter.ts';
+import { artifact, attributes, extractable, key, label, mechanism, optionalKey } from './arguments.ts';
+import { CREATES_KEY, UNWRAP_KEY } from './create-object.ts';
+import { EXPORT_PUBLIC_KEY } from './export-public-key.ts';
+import { allowLost } from './lost-restrictions.ts';
+import { REQUIRE_ATTRIBUTE } from './require-attribute.ts';
+
+const lasting = (type: OutputSpec['type'], description: string): OutputSpec => ({
+  type,
+  lifetime: 'permanent',
+  description,
+});
+const SPKI_SHA256 = lasting('string', 'SHA-256 of the public key (SPKI), hex');
+const wrapping = required({ kind: 'enum', values: ['wrapping'], description: 'The key only wraps or unwraps' });
+
+export const DELETE_KEY = {
+  name: 'delete-key',
+  summary: 'Destroy a key on the device',
+  effect: 'destroy',
+  input: object({ key: key('The key to destroy') }),
+  outputs: {},
+  establishes: 'destroyed',
+  pointOfNoReturn: true,
+} as const;
+
+export const GENERATE_KEY = {
+  name: 'generate-key',
+  summary: 'Generate a secret key on the device',
+  effect: 'create',
+  input: object({
+    type: required({ kind: 'enum', values: ['aes', 'des3', 'generic-secret'], description: 'Key type' }),
+    bits: required({ kind: 'integer', minimum: 8, maximum: 6400, description: 'Key length in bits' }),
+    label,
+    extractable,
+  }),
+  ...CREATES_KEY,
+} as const;
+
+export const IMPORT_PUBLIC_KEY = {
+  name: 'import-public-key',
+  summary: 'Create a wrapping key from a public key',
+  effect: 'create',
+  input: object({ 'public-key': artifact(isPublicKey, 'The public key (RSA)'), label, purpose: wrapping }),
+  outputs: { key: lasting('key', 'The public key on this device'), spki_sha256: SPKI_SHA256 },
+  undo: CREATES_KEY.undo,
+} as const;
+
+export const WRAP_KEY = {
+  name: 'wrap-key',
+  summary: 'Wrap a key under a wrapping key',
+  effect: 'read',
+  input: object({
+    key: key('The key to wrap'),
+    'wrapping-key': key('The key that encrypts it'),
+    mechanism: required(mechanism),
+  }),
+  outputs: { data: { type: 'artifact', lifetime: 'run', description: 'The wrapped key' } },
+  role: { kind: 'wrap', payload: 'key', wrappingKey: 'wrapping-key', wrapped: 'data' },
+} as const;
+
+export const EXPORT_CERTIFICATES = {
+  name: 'export-certificates',
+  summary: 'Read the certificates of a key',
+  effect: 'read',
+  input: object({ key: key('The key that the certificates belong to') }),
+  outputs: {
+    data: { type: 'artifact', lifetime: 'run', description: 'The certificates. The key may have none' },
+    pem: { type: 'string', lifetime: 'run', description: 'The same certificates as PEM text' },
+  },
+} as const;
+
+export const REPORT_CERTIFICATES = {
+  name: 'report-certificates',
+  summary: 'Name the objects that no private key takes along, because they do not move',
+  effect: 'read',
+  input: object({}),
+  outputs: {},
+} as const;
+
+export const GENERATE_RSA_KEY_PAIR = {
+  name: 'generate-rsa-key-pair',
+  summary: 'Generate an RSA key pair on the device',
+  effect: 'create',
+  input: object({
+    purpose: wrapping,
+    label,
+    'modulus-bits': withDefault(
+      { kind: 'integer', minimum: 2048, maximum: 4096, description: 'Modulus in bits' },
+      2048,
+    ),
+  }),
+  outputs: {
+    public_key: lasting('key', 'The public key'),
+    private_key: lasting('key', 'The private key'),
+    spki_sha256: SPKI_SHA256,
+  },
+  undo: [{ action: 'delete-key', argument: 'key', output: 'private_key' }],
+} as const;
+
+export const UNWRAP_INPUT = object({
+  'wrapped-key': artifact(isWrappedKey, 'The wrapped key from wrap-key'),
+  'unwrapping-key': key('The key that decrypts it'),
+  like: key('The new key gets label, id, type and usage of this key'),
+  mechanism: optional(mechanism),
+  attributes,
+  'allow-lost': allowLost,
+});
+
+export const IMPORT_PUBLIC_HALF = {
+  name: 'import-public-half',
+  summary: 'Create the public key of a pair, on devices that store it as an object of its own',
+  effect: 'create',
+  input: object({ 'public-key': artifact(isPublicKey, 'The public key'), like: key('The private key of the pair') }),
+  outputs: {},
+} as const;
+
+export const IMPORT_CERTIFICATES = {
+  name: 'import-certificates',
+  summary: 'Create the certificates of a key. If the device stores none, the plan blocks keys that have some',
+  effect: 'create',
+  input: object({
+    certificates: artifact(isCertificates, 'The certificates from export-certificates'),
+    like: key('The key that they belong to'),
+  }),
+  outputs: {},
+} as const;
+
+/** Adds arguments that not every device of the contract has. */
+const withOptions = (spec: ActionSpec, fields: ObjectShape['fields']): ActionSpec => ({
+  ...spec,
+  input: object({ ...spec.input.fields, ...fields }),
+});
+
+/**
+ * These arguments only help the devices that have them, so the others go without. A device may lack any other argument
+ * only while the playbook leaves it empty or false.
+ */
+export const HINTS: Readonly<Record<string, readonly string[]>> = {
+  'import-public-key': ['like'],
+  'wrap-key': ['strict'],
+};
+
+const contract = (name: ContractName, summary: string, specs: readonly ActionSpec[]): AdapterSpec => ({
+  name,
+  summary,
+  drivers: {},
+  actions: Object.fromEntries(specs.map((spec) => [spec.name, spec])),
+});
+
+export const CONTRACTS: Readonly<Record<ContractName, AdapterSpec>> = {
+  'key-source': contract('key-source', 'Any device that wraps its keys under an RSA public key', [
+    REQUIRE_ATTRIBUTE,
+    GENERATE_KEY,
+    withOptions(IMPORT_PUBLIC_KEY, { like: optionalKey('A hint: the key that it will wrap') }),
+    withOptions(WRAP_KEY, {
+      strict: optional({ kind: 'boolean', description: 'A hint. true: a device that pads private keys blocks them' }),
+    }),
+    EXPORT_PUBLIC_KEY,
+    EXPORT_CERTIFICATES,
+    REPORT_CERTIFICATES,
+    DELETE_KEY,
+  ]),
+  'key-target': contract('key-target', 'Any device that unwraps keys under an RSA key pair of its own', [
+    GENERATE_RSA_KEY_PAIR,
+    EXPORT_PUBLIC_KEY,
+    withOptions(
+      { ...UNWRAP_KEY, effect: 'create', input: UNWRAP_INPUT },
+      {
+        keep: optional({ kind: 'string', description: 'Only PKCS#11: attributes that keep the value of the source' }),
+        'allow-undeletable': optional({
+          kind: 'boolean',
+          description: 'Only PKCS#11: copy keys that nobody can delete',
+        }),
+      },
+    ),
+    IMPORT_PUBLIC_HALF,
+    IMPORT_CERTIFICATES,
+    DELETE_KEY,
+  ]),
+};
+
+export const isContract = (name: string | undefined): name is ContractName => Object.hasOwn(CONTRACTS, name ?? '');

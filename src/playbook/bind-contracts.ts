@@ -1,0 +1,73 @@
+/** Gives the steps of a playbook the actions of the real adapters, where its roles ask only for contracts. */
+import type { AdapterSpec } from '../device/adapter.ts';
+import { HINTS, isContract } from '../device/kit/contracts.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import type { Playbook, RollbackCall, Scope, Step, Template } from './model.ts';
+
+/** Returns the roles that ask for a contract. */
+export const contractRoles = ({ devices }: Pick<Playbook, 'devices'>): readonly string[] =>
+  Object.keys(devices).filter((role) => isContract(devices[role]));
+
+/**
+ * `adapters` maps the roles with contracts to the adapters of their devices. Throws `capability-missing` if the
+ * playbook sets an argument that a device would ignore.
+ */
+export function bindContracts(
+  playbook: Playbook,
+  adapters: ReadonlyMap<string, AdapterSpec>,
+  inputs: Scope['inputs'],
+): Playbook {
+  if (adapters.size === 0) return playbook;
+  const bindCall = <Call extends RollbackCall>(call: Call): Call => {
+    const { target, action } = call;
+    const adapter = adapters.get(target);
+    if (adapter === undefined) return call;
+    const spec = adapter.actions[action];
+    if (spec === undefined) throw lacking(`The adapter ${adapter.name} of ${target} has no action ${action}`);
+    const args = Object.entries(call.with).filter(([name, template]) => {
+      if (Object.hasOwn(spec.input.fields, name)) return true;
+      if (HINTS[action]?.includes(name) === true || isEmpty(template, inputs)) return false;
+      throw lacking(
+        `The playbook sets ${name} for ${target}.${action}, and the adapter ${adapter.name} does not have it`,
+      );
+    });
+    return { ...call, spec, with: Object.fromEntries(args) };
+  };
+  const bindStep = (step: Step): Step => {
+    const bound = bindCall(step);
+    return {
+      ...bound,
+      rollback: step.rollback && bindCall(step.rollback),
+      exposesPlaintext: bound.spec.exposes === 'plaintext',
+    };
+  };
+  const [prepare = [], each = [], afterEach = [], last = []] = [
+    playbook.prepare,
+    playbook.each,
+    playbook.afterEach,
+    playbook.finally,
+  ].map((steps) => steps.map(bindStep));
+  const deviceActions = adapters.get(playbook.canary?.target ?? '')?.actions;
+  const canary = playbook.canary && { ...bindStep(playbook.canary), ...(deviceActions && { deviceActions }) };
+  return {
+    ...playbook,
+    devices: { ...playbook.devices, ...Object.fromEntries([...adapters].map(([role, { name }]) => [role, name])) },
+    ...{ prepare, canary, each, afterEach, finally: last },
+    exposesPlaintext: [canary, ...prepare, ...each, ...afterEach, ...last].some((step) => step?.exposesPlaintext),
+  };
+}
+
+const lacking = (what: string): KeyferryError =>
+  new KeyferryError('capability-missing', `${what}; nothing was done.`, {
+    hint: 'Leave out the input or argument, or choose another device.',
+  });
+
+/** True if the argument asks for nothing, whatever key the step gets. */
+function isEmpty(template: Template, inputs: Scope['inputs']): boolean {
+  if (template.kind === 'literal') return template.value === '' || template.value === false;
+  if (template.kind !== 'expression') return false;
+  const { expression } = template;
+  if (!expression.references.every((each) => each.kind === 'input' && Object.hasOwn(inputs, each.name))) return false;
+  const value = expression.evaluate({ inputs, steps: {} });
+  return value === '' || value === false;
+}
