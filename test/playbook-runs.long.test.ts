@@ -306,6 +306,18 @@ const SCENARIOS: Readonly<Record<string, (site: PlaybookSite) => Promise<void>>>
     expect(again.summary).toMatchObject({ migrated: 0, skipped: 8 });
     expect(await site.keys('account')).toHaveLength(6);
   },
+  'to-hsm.yaml': (site) => {
+    site.devices = 'devices.pkcs11.yaml';
+    return migration(site, 'to-hsm.yaml', ['source', 'target']);
+  },
+  'to-kms.yaml': async (site) => {
+    withAccount(site, 'source', 'pkcs11');
+    site.write(site.devices, readFileSync(join(site.dir, site.devices), 'utf8').replace('account:', 'target:'));
+    await site.fill('source', 4);
+    expect((await site.run('to-kms.yaml')).summary).toMatchObject({ total: 4, migrated: 3, skipped: 1 });
+    expect((await site.json('run', 'to-kms.yaml', '--yes')).summary).toMatchObject({ migrated: 0, skipped: 4 });
+    expect(await site.keys('target')).toHaveLength(3);
+  },
   'cloudhsm-to-kms.yaml': async (site) => {
     withAccount(site, 'cluster', 'cloudhsm');
     site.write('make-keys.yaml', SIGNING_KEYS);

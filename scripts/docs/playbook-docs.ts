@@ -1,5 +1,6 @@
 /** The generated parts of docs/playbooks.md: the fields of a playbook, and the names that expressions can use. */
-import { CANARY, PLAYBOOK, STEP } from '../../src/playbook/shape.ts';
+import { CONTRACTS } from '../../src/device/kit/contracts.ts';
+import { CANARY, PLAYBOOK, STEP, STEP_OR_GROUP } from '../../src/playbook/shape.ts';
 import { COUNT_TYPES, ITEM_FIELDS, KEY_FIELDS, ROW_FIELDS } from '../../src/playbook/symbols.ts';
 import type { Shape } from '../../src/schema/shape.ts';
 import type { GeneratedFile } from './error-docs.ts';
@@ -8,7 +9,7 @@ import { type Sections, shapeTable } from './shape-table.ts';
 
 export function generatePlaybookDocs(): GeneratedFile {
   const sections: Sections = new Map<Shape, string>([
-    [STEP, '[step](#steps)'],
+    [STEP_OR_GROUP, '[step](#steps) or [group](#steps-that-share-a-condition)'],
     [CANARY, '[canary](#the-canary)'],
   ]);
   return withGeneratedParts('docs/playbooks.md', {
@@ -16,6 +17,7 @@ export function generatePlaybookDocs(): GeneratedFile {
     step: shapeTable(STEP, new Map(), 'field'),
     canary: shapeTable(CANARY, new Map(), 'field'),
     names: names(),
+    contracts: contracts(),
   });
 }
 
@@ -24,6 +26,15 @@ const typed = (fields: Readonly<Record<string, string>>): string =>
   Object.entries(fields)
     .map(([name, type]) => `\`${name}\` (${type})`)
     .join(', ');
+
+const contracts = (): string =>
+  [
+    '| contract | device | actions |',
+    '|---|---|---|',
+    ...Object.values(CONTRACTS).map(
+      ({ name, summary, actions }) => `| \`${name}\` | ${summary} | ${list(Object.keys(actions))} |`,
+    ),
+  ].join('\n');
 
 function names(): string {
   const flags = Object.keys(KEY_FIELDS).filter((name) => KEY_FIELDS[name] === 'bool');

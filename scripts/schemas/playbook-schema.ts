@@ -1,15 +1,18 @@
 /** schema/playbook.schema.json: the playbook's shape, and the arguments of every action that a step may name. */
+
 import type { ActionSpec } from '../../src/device/action-spec.ts';
 import type { AdapterSpec } from '../../src/device/adapter.ts';
 import { BUILT_INS } from '../../src/device/files/adapter.ts';
+import { CONTRACTS } from '../../src/device/kit/contracts.ts';
 import { CANARY, PLAYBOOK, STEP } from '../../src/playbook/shape.ts';
+import type { ObjectShape } from '../../src/schema/shape.ts';
 import type { GeneratedFile } from '../docs/error-docs.ts';
 import { type JsonSchema, objectSchema, shapeSchema } from './shape-schema.ts';
 
 type AdapterSpecs = Readonly<Record<string, AdapterSpec>>;
 
 export function generatePlaybookSchema(adapters: AdapterSpecs): GeneratedFile {
-  const rules = argumentRules(adapters);
+  const rules = argumentRules({ ...adapters, ...CONTRACTS });
   const elsewhere = new Map([
     [STEP, { $ref: '#/$defs/step' }],
     [CANARY, { $ref: '#/$defs/canary' }],
@@ -17,7 +20,7 @@ export function generatePlaybookSchema(adapters: AdapterSpecs): GeneratedFile {
   const root = objectSchema(PLAYBOOK, { elsewhere });
   const devices = {
     ...asObject(asObject(root.properties).devices),
-    additionalProperties: { enum: Object.keys(adapters) },
+    additionalProperties: { type: 'string', examples: [...Object.keys(adapters), ...Object.keys(CONTRACTS)] },
   };
   const schema: JsonSchema = {
     $schema: 'https://json-schema.org/draft/2020-12/schema',
@@ -52,7 +55,7 @@ function argumentRules(adapters: AdapterSpecs): JsonSchema[] {
 function argumentRule(pattern: string, specs: readonly ActionSpec[]): JsonSchema {
   const schemas = specs.map((spec) => ({
     description: spec.summary,
-    ...shapeSchema(spec.input, { expressions: true }),
+    ...shapeSchema(withAuto(spec.input), { expressions: true }),
   }));
   const distinct = [...new Map(schemas.map((schema) => [JSON.stringify(schema), schema])).values()];
   return {
@@ -60,6 +63,13 @@ function argumentRule(pattern: string, specs: readonly ActionSpec[]): JsonSchema
     // biome-ignore lint/suspicious/noThenProperty: `then` is JSON Schema's own word
     then: { properties: { with: distinct.length === 1 ? distinct[0] : { anyOf: distinct } } },
   };
+}
+
+function withAuto(input: ObjectShape): ObjectShape {
+  const { mechanism } = input.fields;
+  if (mechanism?.shape.kind !== 'enum') return input;
+  const shape = { ...mechanism.shape, values: [...mechanism.shape.values, 'auto'] };
+  return { ...input, fields: { ...input.fields, mechanism: { ...mechanism, shape } } };
 }
 
 function asObject(value: unknown): JsonSchema {

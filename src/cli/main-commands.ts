@@ -31,7 +31,7 @@ const OVERRIDE = [
 const planFormat = (): Option =>
   new Option('--format <FORMAT>', 'html: write only the page, to --out FILE or to stdout').choices(['html']);
 const PLAN_PAGE = ['--html <FILE>', 'also write the plan as a page to read, print and sign'] as const;
-const PLAYBOOK_ARGUMENT = 'a file, or the name of a playbook that comes with keyferry, such as hsm-to-hsm';
+const PLAYBOOK_ARGUMENT = 'a file, or the name of a playbook that comes with keyferry, such as to-hsm';
 export const RUN_ARGUMENT = 'a run, the beginning of its name, or latest (the default)';
 /** The run that all examples use. The commands accept the beginning of a run's id. */
 export const RUN = '20261122-10';

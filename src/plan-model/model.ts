@@ -219,3 +219,11 @@ export function summaryOf(items: readonly PlanItem[]): PlanSummary {
   for (const { action } of items) counts[action] += 1;
   return { total: items.length, ...counts };
 }
+
+/** Says which mechanisms the plan has chosen. Empty if the playbook names its mechanisms itself. */
+export function mechanismSentences({ mechanisms = {} }: PlanHead): readonly string[] {
+  const parts = Object.entries(mechanisms).map(
+    ([name, count]) => `${name} for ${count.toLocaleString('en-US')} ${count === 1 ? 'key' : 'keys'}`,
+  );
+  return parts.length === 0 ? [] : [`Wrapping: ${parts.join(', ')}.`];
+}

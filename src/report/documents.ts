@@ -16,11 +16,16 @@ export interface PlanDocument {
   readonly title: string;
   /** Covers everything that decides what a run will do. */
   readonly digest: string;
+  /** `plugIn` names the package and version of an adapter from outside. */
   readonly devices: readonly Readonly<
-    Record<'name' | 'adapter' | 'driver' | 'trust' | 'role' | 'serial' | 'label', string>
+    Record<'name' | 'adapter' | 'driver' | 'trust' | 'role' | 'serial' | 'label', string> & {
+      plugIn?: string | undefined;
+    }
   >[];
   readonly summary: Readonly<Record<'total' | 'move' | 'skip' | 'block' | 'duplicate', number>>;
   readonly items: readonly PlannedItem[];
+  /** Only with `mechanism: auto`: how many keys move with each mechanism. */
+  readonly mechanisms?: Readonly<Record<string, number>> | undefined;
   readonly prepare: readonly PlannedStep[];
   readonly canary: PlannedStep | null;
   readonly moreCanaries: readonly string[];
@@ -48,6 +53,8 @@ export interface PlannedItem {
   readonly action: 'move' | 'skip' | 'block' | 'duplicate';
   readonly reason: string | null;
   readonly notes: readonly string[];
+  /** The choice for `mechanism: auto`. */
+  readonly mechanism?: string | undefined;
 }
 
 /** A step of a plan. */

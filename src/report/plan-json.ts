@@ -11,7 +11,7 @@ export function planJson({ head, items }: Plan): PlanDocument {
     playbookFile: head.playbookFile ?? null,
     title: head.title,
     digest: head.digest,
-    devices: head.devices.map(({ name, adapter, driver, trust, role, serial, label }) => ({
+    devices: head.devices.map(({ name, adapter, driver, trust, role, serial, label, plugIn }) => ({
       name,
       adapter,
       driver,
@@ -19,9 +19,11 @@ export function planJson({ head, items }: Plan): PlanDocument {
       role,
       serial,
       label,
+      plugIn,
     })),
     summary: { total, move, skip, block, duplicate },
     items: items.map(itemJson),
+    mechanisms: head.mechanisms,
     prepare: head.prepare,
     canary: head.canary ?? null,
     moreCanaries: (head.moreCanaries ?? []).map(canaryName),
@@ -42,5 +44,6 @@ export function planJson({ head, items }: Plan): PlanDocument {
 
 function itemJson({ key, label, action, reason, notes, source }: PlanItem): PlannedItem {
   const labelHex = source.kind === 'key' && source.record.labelIsHex ? label : undefined;
-  return { key, label, labelHex, action, reason, notes };
+  const mechanism = source.kind === 'key' ? source.mechanism : undefined;
+  return { key, label, labelHex, action, reason, notes, mechanism };
 }

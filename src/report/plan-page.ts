@@ -2,10 +2,12 @@
  * Writes a plan as an HTML page that looks like the report of a run. It shows people who review or approve the plan
  * what would happen to every key.
  */
+
 import { keyKind } from '../keys/key-record.ts';
 import { differenceSentences } from '../plan/differences.ts';
 import { isAboutOpenData } from '../plan/open-data.ts';
 import {
+  mechanismSentences,
   type Plan,
   type PlanHead,
   type PlanItem,
@@ -112,6 +114,7 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
   const differences = differenceSentences(head.differences).map((sentence) => `Copies differ for ${sentence}`);
   const notes = [
     ...(isDeleted ? [] : ofSource),
+    ...mechanismSentences(head),
     ...others.map(asSentence),
     ...differences,
     ...simulatedNote(simulated),

@@ -38,6 +38,10 @@ interface OtherRoute extends Pick<StarterRoute, 'from' | 'to' | 'playbook'> {
 
 export interface Starter {
   readonly routes: readonly StarterRoute[];
+  /**
+   * The playbooks for kinds of devices. `survey` tries them first, and the others only for keys that these cannot move.
+   */
+  readonly general: readonly OtherRoute[];
   readonly others: readonly OtherRoute[];
   /** The device that the demo fills with the keys in `fill`. */
   readonly source: string;

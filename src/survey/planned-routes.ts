@@ -59,9 +59,12 @@ export class PlannedRoutes {
     return choice?.route !== 'decide' || by === undefined ? choice : { ...choice, to: this.#target, by };
   }
 
-  /** True if no further plan can change the route of one of these keys. Public keys need no route. */
+  /**
+   * True if no further plan can change the route of one of these keys. No playbook moves public and non-exportable
+   * keys.
+   */
   hasRoutes(keys: readonly KeyRecord[]): boolean {
-    return keys.every((key) => key.class === 'public' || !this.#isOpen(nameOf(key)));
+    return keys.every((key) => key.class === 'public' || !key.exportable || !this.#isOpen(nameOf(key)));
   }
 
   #isOpen(name: string): boolean {

@@ -2,7 +2,7 @@
 
 import { fileURLToPath } from 'node:url';
 import type { AdapterSpec } from '../device/adapter.ts';
-import { type BoundDevice, type DeviceSettings, type Finding, notYet } from '../device/adapter.ts';
+import { type BoundDevice, type DeviceSettings, type Finding, isKind, notYet } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type KeyRecord, locatorName } from '../keys/key-record.ts';
 import { RESTRICTION_NAMES } from '../keys/restrictions.ts';
@@ -11,6 +11,7 @@ import { keyRefOf } from '../plan/sources.ts';
 import { listedRecord } from '../plan-model/digest.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import { resolveInputs } from '../playbook/inputs.ts';
+import { playbookFor } from '../session/bound-playbook.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
 import { readPlaybook } from '../session/named-playbook.ts';
 import { deviceOpener, namedDevice, openDevices } from '../session/open-devices.ts';
@@ -92,15 +93,15 @@ async function routesTo(
   target: BoundDevice,
   { keys, ...planning }: Pick<SurveyRequest, 'keys'> & Pick<MakePlanOptions, 'ledger' | 'onProgress'>,
 ): Promise<Pick<Destination, 'planned' | 'throughFiles'>> {
-  const { routes, others } = await readStarter();
-  const fitting = [...routes, ...others].filter(({ from, to }) => is(source, from) && is(target, to));
+  const { general, routes, others } = await readStarter();
+  const fitting = [...general, ...routes, ...others].filter(({ from, to }) => is(source, from) && is(target, to));
   const planned = new PlannedRoutes(target.settings.name);
-  for (const { playbook: file, ...route } of fitting) {
+  for (const [index, { playbook: file, ...route }] of fitting.entries()) {
     if ('then' in route && route.then !== undefined) {
       const [by, then] = [file, route.then].map((name) => name.replace('.yaml', ''));
       return { planned, throughFiles: [by ?? file, then ?? route.then] };
     }
-    if (planned.hasRoutes(keys)) continue;
+    if (index > 0 && planned.hasRoutes(keys)) continue;
     const playbook = await readPlaybook(fileURLToPath(packagedPlaybook(file)));
     // With an empty prefix, the playbook selects all keys.
     const given: Record<string, string> = 'prefix' in playbook.inputs ? { prefix: '' } : {};
@@ -114,7 +115,11 @@ async function routesTo(
       const request = { ...given, ...Object.fromEntries(losses) };
       const { inputs } = await resolveInputs({ playbook, given: request, secrets: 'unused', ports });
       const plan = await makePlan({
-        playbook,
+        playbook: await playbookFor(
+          playbook,
+          new Map([...devices].map(([role, { settings }]) => [role, settings])),
+          inputs,
+        ),
         inputs,
         devices,
         ...planning,
@@ -215,8 +220,7 @@ async function successorIn(
     : { state: 'uncertified', by: 'store-certificates' };
 }
 
-const is = ({ settings }: { readonly settings: DeviceSettings }, adapter: string): boolean =>
-  settings.adapter === adapter || settings.extends === adapter;
+const is = ({ settings }: { readonly settings: DeviceSettings }, adapter: string): boolean => isKind(settings, adapter);
 
 const CERTIFICATES = 'export-certificates';
 

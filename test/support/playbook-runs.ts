@@ -78,6 +78,21 @@ export const PLAYBOOK_RUNS: Readonly<Record<string, PlaybookRun>> = {
       await site.json('run', 'make-keys.yaml', '--yes', '--device', 'cluster=source');
     },
   },
+  'to-hsm.yaml': {
+    prepare: async (site) => {
+      site.devices = 'devices.pkcs11.yaml';
+      site.write('make-keys.yaml', SIGNING_KEYS.replace('cluster: cloudhsm', 'cluster: pkcs11'));
+      await site.json('run', 'make-keys.yaml', '--yes', '--device', 'cluster=source');
+    },
+  },
+  'to-kms.yaml': {
+    prepare: async (site) => {
+      withAccount(site, 'source', 'pkcs11');
+      await site.fill('source', 1, 0);
+      await site.json('simulator', 'fill', 'source', '--count', '1', '--type', 'ec-p256');
+    },
+    args: ['--device', 'target=account'],
+  },
   'replace-keys.yaml': {
     prepare: (site) => {
       site.devices = 'devices.pkcs11.yaml';

@@ -8,6 +8,7 @@ import { differenceSentences } from '../../plan/differences.ts';
 import { asksForAll } from '../../plan/missed-keys.ts';
 import { pinnedDocument } from '../../plan-model/digest.ts';
 import {
+  mechanismSentences,
   type Plan,
   type PlanDevice,
   type PlanHead,
@@ -89,6 +90,7 @@ export class PlanHuman implements PlanView {
       ...stepLines(`For each ${noun}:`, head.each, styles),
       ...stepLines(`After each ${noun}, even if it failed:`, head.afterEach ?? [], styles),
       ...stepLines('At the end:', head.finally, styles),
+      ...mechanismSentences(head).flatMap((sentence) => [escapeControls(sentence), '']),
       ...noteLines(head, styles),
       ...differenceLines(head, styles),
     ]);
@@ -131,8 +133,10 @@ export class PlanHuman implements PlanView {
 
 const ID: Column = { title: 'ID', shrinkTo: 9, cut: 'middle' };
 
-const reasonsOf = ({ reason, notes }: PlanItem): string =>
-  [reason, ...notes].filter((text) => text !== null).join('; ');
+const reasonsOf = ({ reason, notes, source }: PlanItem): string =>
+  [reason, source.kind === 'key' ? source.mechanism : null, ...notes]
+    .filter((text) => typeof text === 'string')
+    .join('; ');
 
 function itemRow(item: PlanItem, reasons: string): readonly Cell[] {
   const { source, label } = item;
@@ -200,7 +204,10 @@ function stepLines(title: string, steps: readonly PlanStepLine[], styles: Styles
   return [styles.bold(title), ...lines, ''];
 }
 
-function canaryTitle({ moreCanaries = [] }: PlanHead): string {
+function canaryTitle({ moreCanaries = [], canaryMechanisms }: PlanHead): string {
+  const kinds = Object.keys(canaryMechanisms ?? {});
+  if (kinds.length > 0)
+    return `First, as a test, with a throw-away key of each kind (${escapeControls(kinds.join(', '))}):`;
   const more =
     moreCanaries.length === 0 ? '' : `, and one more of each other kind (${moreCanaries.map(canaryName).join(', ')})`;
   return `First, as a test, with a throw-away key${more}:`;

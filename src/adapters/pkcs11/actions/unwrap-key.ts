@@ -9,7 +9,9 @@ import { block, done } from '../../../device/kit/action.ts';
 import { artifact, attributes, id, key, keyAttributes, mechanism } from '../../../device/kit/arguments.ts';
 import { UNWRAP_KEY } from '../../../device/kit/create-object.ts';
 import { inParallel } from '../../../device/kit/in-parallel.ts';
+import type { KeyAttributes } from '../../../keys/key-record.ts';
 import { type KeyRef, labelHex } from '../../../keys/key-record.ts';
+import type { WrappedPayload } from '../../../keys/wrapped-key.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { type ArgsOf, type LastingArgsOf, object, optional } from '../../../schema/shape.ts';
 import type { Handle } from '../module/cryptoki.ts';
@@ -61,9 +63,19 @@ function targetOf({ locator }: KeyRef, { id, label, 'new-id': hasNewId }: Partia
   };
 }
 
+/**
+ * PKCS#11 gives `encrypt`, `verify` and `wrap` to the public key of a pair, and devices refuse them for the private
+ * key.
+ */
+function usageIn(payload: WrappedPayload | null | undefined): KeyAttributes | undefined {
+  if (payload?.class !== 'private') return payload?.usage;
+  const { encrypt: _encrypt, verify: _verify, wrap: _wrap, ...usage } = payload.usage ?? {};
+  return usage;
+}
+
 /** Usage attributes are set only if they are known. A key from a file gets the device's defaults. */
 export const arrivingAttributes = (args: Pick<Args, 'wrapped-key' | 'like' | 'attributes' | 'keep'>) => ({
-  ...args['wrapped-key']?.payload?.usage,
+  ...usageIn(args['wrapped-key']?.payload),
   ...protectionOf(args),
   ...keyAttributes(args.attributes),
 });
