@@ -1,10 +1,12 @@
 /** Every generated document, for scripts/generate.ts and for the test that compares them with what is checked in. */
+
 import { loadAdapters } from '../../src/session/registry.ts';
 import { generateActionDocs } from './action-docs.ts';
 import { generateCommandLineDocs } from './command-line-docs.ts';
 import { generateDevicesFileDocs } from './devices-file-docs.ts';
 import { type GeneratedFile, generateErrorDocs } from './error-docs.ts';
 import { generatePlaybookDocs } from './playbook-docs.ts';
+import { generateRouteDocs } from './routes.ts';
 
 const ADAPTERS = await loadAdapters();
 
@@ -13,6 +15,7 @@ export function generateDocuments(): readonly GeneratedFile[] {
     generateCommandLineDocs(),
     generateErrorDocs(),
     generatePlaybookDocs(),
+    generateRouteDocs(),
     ...generateDevicesFileDocs(ADAPTERS),
     ...generateActionDocs(ADAPTERS),
   ];

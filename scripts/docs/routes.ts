@@ -1,0 +1,64 @@
+/**
+ * docs/routes.md: every source by every target by key type. test/integration/routes.long.test.ts runs each cell on
+ * simulated devices, and fails if this table says something else.
+ */
+import type { GeneratedFile } from './error-docs.ts';
+import { withGeneratedParts } from './generated-parts.ts';
+
+const HSMS = ['pkcs11', 'luna-classic', 'cloudhsm', 'yubihsm'] as const;
+export const SOURCES = [...HSMS] as const;
+export const TARGETS = [...HSMS, 'kms'] as const;
+export const KINDS = ['AES', 'HMAC', 'RSA', 'EC'] as const;
+
+export interface Cell {
+  readonly source: (typeof SOURCES)[number];
+  readonly target: (typeof TARGETS)[number];
+  readonly kind: (typeof KINDS)[number];
+}
+
+interface Obstacle {
+  readonly concerns: (cell: Cell) => boolean;
+  /** The reason in the plan contains this. */
+  readonly inPlan: RegExp;
+  readonly text: string;
+}
+
+/** The first one that concerns a cell counts. */
+const OBSTACLES: readonly Obstacle[] = [
+  {
+    concerns: ({ source, kind }) => source === 'yubihsm' && kind === 'HMAC',
+    inPlan: /HMAC|hmac/,
+    text: 'A YubiHSM wraps HMAC keys only for another YubiHSM. Use `yubihsm-backup` and `yubihsm-restore`.',
+  },
+  {
+    concerns: ({ target, kind }) => target === 'yubihsm' && kind === 'HMAC',
+    inPlan: /AES, RSA and EC keys of wrapped key material/,
+    text: 'A YubiHSM unwraps only AES, RSA and EC keys from other devices.',
+  },
+  {
+    concerns: ({ source, target, kind }) => source === 'yubihsm' && target === 'kms' && kind === 'AES',
+    inPlan: /for private keys only/,
+    text: 'The source has only RSA-AES key wrap, and KMS takes secrets only with RSA-OAEP. Go through an HSM: `to-hsm -i extractable=true`, then `to-kms`.',
+  },
+];
+
+export const obstacleOf = (cell: Cell): Obstacle | undefined => OBSTACLES.find(({ concerns }) => concerns(cell));
+
+export const playbookTo = (target: string): string =>
+  HSMS.some((each) => each === target) ? 'to-hsm' : `to-${target}`;
+
+export function generateRouteDocs(): GeneratedFile {
+  const cell = (source: Cell['source'], target: Cell['target']): string =>
+    KINDS.map((kind) => {
+      const obstacle = obstacleOf({ source, target, kind });
+      return obstacle === undefined ? kind : `~~${kind}~~ (${OBSTACLES.indexOf(obstacle) + 1})`;
+    }).join(', ');
+  const table = [
+    `| from | ${TARGETS.map((target) => `to ${target}, with \`${playbookTo(target)}\``).join(' | ')} |`,
+    `|---|${TARGETS.map(() => '---|').join('')}`,
+    ...SOURCES.map((source) => `| ${source} | ${TARGETS.map((target) => cell(source, target)).join(' | ')} |`),
+    '',
+    ...OBSTACLES.map(({ text }, index) => `${index + 1}. ${text}`),
+  ];
+  return withGeneratedParts('docs/routes.md', { routes: table.join('\n') });
+}

@@ -1,0 +1,104 @@
+/** Runs every cell of the table in docs/routes.md on simulated devices. */
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { KINDS, obstacleOf, playbookTo, SOURCES, TARGETS } from '../../scripts/docs/routes.ts';
+import type { BoundDevice } from '../../src/device/adapter.ts';
+import type { KeyRef } from '../../src/keys/key-record.ts';
+import { crossCompare } from '../../src/ledger/gate/material.ts';
+import type { PlanDocument } from '../../src/report/documents.ts';
+import { openHere } from '../../src/session/open-devices.ts';
+import { readDevicesFile } from '../../src/session/read-devices.ts';
+import { openContext } from '../support/pkcs11-devices.ts';
+import { PlaybookSite } from '../support/playbook-site.ts';
+
+const SETTINGS: Readonly<Record<string, string>> = {
+  'luna-classic': ', key-export: true',
+  kms: ', wrapping-keys: 2, quotas: { GetParametersForImport: 100, CreateKey: 100, ImportKeyMaterial: 100 }',
+};
+
+const generating = (adapter: string) => `
+keyferry: 1
+playbook: make-keys
+devices: { source: ${adapter} }
+prepare:
+  - { do: source.generate-key, with: { type: aes, bits: 256, label: AES, extractable: true } }
+  - { do: source.generate-key, with: { type: generic-secret, bits: 256, label: HMAC, extractable: true } }
+  - { do: source.generate-rsa-key-pair, with: { purpose: signing, label: RSA, extractable: true } }
+  - { do: source.generate-ec-key-pair, with: { curve: P-256, label: EC, extractable: true } }
+`;
+
+async function aSite(source: string, target: string): Promise<PlaybookSite> {
+  const site = new PlaybookSite();
+  const entry = (role: string, adapter: string) =>
+    `  ${role}: { adapter: ${adapter}, driver: simulated, state: ${role}${SETTINGS[adapter] ?? ''} }\n`;
+  site.write(site.devices, `devices:\n${entry('source', source)}${entry('target', target)}`);
+  site.write('make-keys.yaml', generating(source));
+  await site.json('run', 'make-keys.yaml', '--yes');
+  return site;
+}
+
+/** Opens a device without the engine, and returns its secret and private keys. */
+async function opened(site: PlaybookSite, role: string) {
+  const settings = (await readDevicesFile(join(site.dir, site.devices))).devices[role];
+  if (settings === undefined) throw new Error(`no ${role}`);
+  const device = await openHere(settings, { ...openContext(), home: join(site.dir, '.keyferry') });
+  onTestFinished(() => device.close());
+  const bound: BoundDevice = { role, settings, device, description: await device.describe() };
+  const keys: KeyRef[] = [];
+  for await (const batch of device.inventory({ classes: ['secret', 'private'] }))
+    for (const record of batch)
+      if (!record.isLogin) keys.push({ kind: 'key', device: role, locator: record.locator, record });
+  return { bound, keys };
+}
+
+const USES = { AES: 'encrypt-ecb', HMAC: 'mac', RSA: 'public-key', EC: 'public-key' } as const;
+const TYPES = { AES: 'aes', HMAC: 'generic-secret', RSA: 'rsa', EC: 'ec' } as const;
+const salt = new Uint8Array(16);
+
+test.each(SOURCES.flatMap((source) => TARGETS.map((target) => ({ source, target }))))(
+  'from $source to $target',
+  async ({ source, target }) => {
+    const site = await aSite(source, target);
+    const planning = await site.keyferry('plan', playbookTo(target), '--out', 'all.plan', '--json');
+    const plan: PlanDocument = JSON.parse(planning.stdout);
+    expect([plan.blocks, plan.exposesPlaintext]).toEqual([[], false]);
+    const moving = KINDS.filter((kind) => obstacleOf({ source, target, kind }) === undefined);
+    for (const kind of KINDS) {
+      const obstacle = obstacleOf({ source, target, kind });
+      const { action, reason, mechanism } = plan.items.find(({ label }) => label === kind) ?? {};
+      if (obstacle === undefined)
+        expect([kind, reason, mechanism]).toEqual([kind, null, expect.stringMatching(/^rsa-/)]);
+      else expect([action, reason]).toEqual(['block', expect.stringMatching(obstacle.inPlan)]);
+    }
+
+    const running = await site.keyferry('run', 'all.plan', '--yes', '--skip-blocked', '--json');
+    expect(JSON.parse(running.stdout)).toMatchObject({
+      summary: { migrated: moving.length, failed: 0 },
+      leftovers: [],
+    });
+    const { items } = (await site.json('report')) as { items: { label: string; verification: unknown }[] };
+    const [here, there] = [await opened(site, 'source'), await opened(site, 'target')];
+    const usable = there.keys.filter(({ record }) => record?.unusableState === undefined);
+    expect([here.keys.length, usable.length]).toEqual([KINDS.length, moving.length]);
+    for (const kind of moving) {
+      expect(items.find(({ label }) => label === kind)?.verification).toMatchObject({
+        strength: 'strong',
+        result: 'same',
+      });
+      // KMS uses an AES key only in a format of its own. It has proven the material by accepting a second import.
+      if (target === 'kms' && kind === 'AES') continue;
+      const [key, copy] = [here.keys, usable].map((keys) => keys.find(({ locator }) => locator.type === TYPES[kind]));
+      if (key === undefined || copy === undefined) throw new Error(`${kind} is missing`);
+      const use = { salt, methods: [USES[kind]], byUse: true };
+      const [ours, theirs] = [
+        await here.bound.device.fingerprint({ ...use, key }),
+        await there.bound.device.fingerprint({ ...use, key: copy }),
+      ];
+      if (ours !== null && theirs !== null) expect(theirs).toEqual(ours);
+      else
+        expect(await crossCompare({ bound: here.bound, key }, { bound: there.bound, key: copy })).toMatchObject({
+          isSame: true,
+        });
+    }
+  },
+);
