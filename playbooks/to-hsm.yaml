@@ -25,7 +25,7 @@ inputs:
 # Public keys move together with their private keys.
 keys:
   from: source
-  where: key.class != "public" && key.label.startsWith(inputs.prefix)
+  where: key.class != "public" && !key.is_login && key.label.startsWith(inputs.prefix)
 
 prepare:
   - do: source.report-certificates

@@ -42,7 +42,7 @@ inputs:
 # Of a key pair, only the private key moves, because KMS computes the public key from it. The plan blocks the types that KMS does not have.
 keys:
   from: source
-  where: key.class != "public" && key.label.startsWith(inputs.prefix)
+  where: key.class != "public" && !key.is_login && key.label.startsWith(inputs.prefix)
 
 each:
   - name: Skip the key if it is not exportable

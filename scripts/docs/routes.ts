@@ -28,7 +28,7 @@ const OBSTACLES: readonly Obstacle[] = [
   {
     concerns: ({ source, kind }) => source === 'yubihsm' && kind === 'HMAC',
     inPlan: /HMAC|hmac/,
-    text: 'A YubiHSM wraps HMAC keys only for another YubiHSM. Use `yubihsm-backup` and `yubihsm-restore`.',
+    text: 'A YubiHSM wraps HMAC keys only for another YubiHSM. `yubihsm-backup` and `yubihsm-restore` move them there without plaintext.',
   },
   {
     concerns: ({ target, kind }) => target === 'yubihsm' && kind === 'HMAC',

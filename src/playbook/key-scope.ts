@@ -50,6 +50,7 @@ function fieldsOf(record: KeyRecord): Fields {
     algorithm: record.algorithm ?? '',
     kcv: record.kcv ?? '',
     may_leave: record.exportable,
+    is_login: record.isLogin === true,
   };
   for (const [name, field] of ATTRIBUTE_FIELDS) fields[field] = record.attributes[name] ?? false;
   return fields;

@@ -144,6 +144,7 @@ export const KEY_FIELDS: Readonly<Record<string, FieldType>> = {
   curve: 'string',
   algorithm: 'string',
   may_leave: 'bool',
+  is_login: 'bool',
   ...Object.fromEntries(ATTRIBUTE_NAMES.map((name) => [snakeName(name), 'bool' as const])),
 };
 

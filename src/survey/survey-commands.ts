@@ -45,12 +45,14 @@ export async function surveyCommands(source: string, keys: readonly SurveyedKey[
   return await Promise.all(
     sorted.map(async (group) => ({
       purpose: `${group.verb} ${group.labels.length.toLocaleString('en-US')} ${group.labels.length === 1 ? 'key' : 'keys'}`,
-      command: await commandFor(group, source),
+      command: await commandFor(group, source, keys),
     })),
   );
 }
 
-async function commandFor({ by, to, labels }: Group, source: string): Promise<string> {
+async function commandFor({ by, to, labels }: Group, source: string, keys: readonly SurveyedKey[]): Promise<string> {
+  // Keys that this playbook would block must stay out of its plan, if their labels allow it.
+  const isMixed = keys.some((key) => key.record.exportable && key.route !== 'nothing' && key.by !== by);
   // The operator may have changed the copy that `init` has written.
   const [file = by] = localCopies(by);
   const playbook = await readPlaybook(file);
@@ -59,7 +61,7 @@ async function commandFor({ by, to, labels }: Group, source: string): Promise<st
     return role === name ? [] : [`--device ${quoted(`${role}=${name}`)}`];
   });
   const inputs = Object.entries(playbook.inputs).flatMap(([name, spec]) => {
-    const value = name === 'prefix' ? prefixFor(labels, spec) : valueFor(name, spec);
+    const value = name === 'prefix' ? prefixFor(labels, spec, isMixed) : valueFor(name, spec);
     return value === undefined ? [] : [`-i ${quoted(`${name}=${value}`)}`];
   });
   return ['plan', file, ...devices, ...inputs].join(' ');
@@ -69,10 +71,11 @@ async function commandFor({ by, to, labels }: Group, source: string): Promise<st
 const sourceRole = ({ over }: Playbook): string => (over?.kind === 'keys' ? over.from : 'source');
 
 /** Returns undefined if the default of the playbook selects these keys. */
-function prefixFor(labels: readonly string[], spec: InputSpec): string | undefined {
+function prefixFor(labels: readonly string[], spec: InputSpec, isMixed: boolean): string | undefined {
   const usual = String(spec.default ?? '');
-  if (labels.every((label) => label.startsWith(usual))) return undefined;
   const [first, ...others] = labelBeginnings(labels);
+  const canNarrow = isMixed && usual === '' && others.length === 0;
+  if (!canNarrow && labels.every((label) => label.startsWith(usual))) return undefined;
   return others.length === 0 ? first?.[0] : '';
 }
 

@@ -13,7 +13,7 @@ import type { PlanItem } from '../plan-model/model.ts';
 import { resolveInputs } from '../playbook/inputs.ts';
 import { playbookFor } from '../session/bound-playbook.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
-import { readPlaybook } from '../session/named-playbook.ts';
+import { localCopies, readPlaybook } from '../session/named-playbook.ts';
 import { deviceOpener, namedDevice, openDevices } from '../session/open-devices.ts';
 import { packagedPlaybook, packageVersion } from '../session/package-files.ts';
 import { readDevices } from '../session/read-devices.ts';
@@ -94,7 +94,14 @@ async function routesTo(
   { keys, ...planning }: Pick<SurveyRequest, 'keys'> & Pick<MakePlanOptions, 'ledger' | 'onProgress'>,
 ): Promise<Pick<Destination, 'planned' | 'throughFiles'>> {
   const { general, routes, others } = await readStarter();
-  const fitting = [...general, ...routes, ...others].filter(({ from, to }) => is(source, from) && is(target, to));
+  const all = [...general, ...routes, ...others].filter(({ from, to }) => is(source, from) && is(target, to));
+  // An edited copy in this folder may ask for approvals, which another playbook would leave out.
+  const edited: typeof all = [];
+  for (const route of all.filter(({ playbook }) => localCopies(playbook.replace('.yaml', '')).length > 0)) {
+    const { file } = await readPlaybook(route.playbook.replace('.yaml', ''), undefined, { isOnlyShown: true });
+    if ((file?.unused.length ?? 0) > 0) edited.push(route);
+  }
+  const fitting = [...new Set([...edited, ...all])];
   const planned = new PlannedRoutes(target.settings.name);
   for (const [index, { playbook: file, ...route }] of fitting.entries()) {
     if ('then' in route && route.then !== undefined) {

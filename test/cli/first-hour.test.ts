@@ -105,9 +105,9 @@ describe('a survey', () => {
     await run('simulator fill classic --count 5 --prefix kunde- --nonextractable-share 0.4');
     await run('simulator fill classic --count 1 --type rsa-2048 --prefix web-');
     const survey = await run('survey classic --to cluster');
-    expect(survey).toContain('To move 3 keys: keyferry plan classic-to-cloudhsm.yaml -i prefix=kunde-');
+    expect(survey).toContain('To move 3 keys: keyferry plan to-hsm --device source=classic --device target=cluster\n');
     const plans = await follow(run, survey);
-    expect(plans).toContain('3 of 5 keys will move');
+    expect(plans).toContain('3 of 6 keys will move');
     expect(plans).toContain('2 of 2 keys will be replaced');
     expect(plans).toContain('the playbook must set the subject');
   });
@@ -121,7 +121,7 @@ describe('a survey', () => {
       'yubihsm-to-kms-symmetric moves it to account, and it passes through this computer in clear',
     );
     expect(await follow(run, survey)).toMatch(/3 of 3 keys will move[\s\S]*2 of 2 keys will move/);
-    expect(await run('survey token --to spare')).toContain('yubihsm-backup and then yubihsm-restore take it to spare');
+    expect(await run('survey token --to spare')).toContain('to-hsm moves it to spare');
   });
 });
 

@@ -29,7 +29,7 @@ describe('the schema of playbooks', () => {
   });
   test.each([
     ['an unknown field', { ...main, prepares: [] }],
-    ['an unknown adapter', { ...main, devices: { classic: 'nothing' } }],
+    ['an adapter that is no text', { ...main, devices: { classic: 7 } }],
     ['an unknown argument', withStep({ do: 'classic.delete-key', with: { ky: '${{ key }}' } })],
     ['a literal for a key', withStep({ do: 'classic.delete-key', with: { key: 'payments-1' } })],
     ['a missing argument', withStep({ do: 'classic.delete-key', with: {} })],

@@ -49,14 +49,15 @@ it('takes the playbook that works if another one is blocked', () => {
   expect(routeOf(key(), { plans })).toMatchObject({ route: 'move', by: 'b', to: 'new' });
 });
 
-it('needs another plan only while a key that is not public has no route', () => {
+it('needs another plan only while an exportable key that is not public has no route', () => {
   const planned = new PlannedRoutes('new');
   const half = key({ class: 'public', locator: { ...key().locator, class: 'public' } });
+  const [first, locator] = [key({ exportable: true }), { ...key().locator, id: '02' }];
   planned.add(plan('a', [], { action: 'block' }));
-  expect(planned.hasRoutes([key(), half])).toBe(false);
+  expect(planned.hasRoutes([first, half])).toBe(false);
   planned.add(plan('b', [], { action: 'move' }));
-  expect(planned.hasRoutes([key(), half])).toBe(true);
-  expect(planned.hasRoutes([key(), key({ locator: { ...key().locator, id: '02' } })])).toBe(false);
+  expect(planned.hasRoutes([first, half, key({ locator, exportable: false })])).toBe(true);
+  expect(planned.hasRoutes([first, key({ locator, exportable: true })])).toBe(false);
 });
 
 it('says what blocks a key that could leave', () => {
