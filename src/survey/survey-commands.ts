@@ -52,7 +52,9 @@ export async function surveyCommands(source: string, keys: readonly SurveyedKey[
 
 async function commandFor({ by, to, labels }: Group, source: string, keys: readonly SurveyedKey[]): Promise<string> {
   // Keys that this playbook would block must stay out of its plan, if their labels allow it.
-  const isMixed = keys.some((key) => key.record.exportable && key.route !== 'nothing' && key.by !== by);
+  const isMixed = keys.some(
+    (key) => key.record.attributes.extractable !== false && key.route !== 'nothing' && key.by !== by,
+  );
   // The operator may have changed the copy that `init` has written.
   const [file = by] = localCopies(by);
   const playbook = await readPlaybook(file);

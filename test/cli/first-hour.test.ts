@@ -2,7 +2,7 @@
  * What a new user tries in the first hour: keys with other names than in the examples, a survey, and playbooks with
  * other roles.
  */
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -105,11 +105,23 @@ describe('a survey', () => {
     await run('simulator fill classic --count 5 --prefix kunde- --nonextractable-share 0.4');
     await run('simulator fill classic --count 1 --type rsa-2048 --prefix web-');
     const survey = await run('survey classic --to cluster');
-    expect(survey).toContain('To move 3 keys: keyferry plan to-hsm --device source=classic --device target=cluster\n');
+    expect(survey).toContain(
+      'To move 3 keys: keyferry plan to-hsm --device source=classic --device target=cluster -i prefix=kunde-',
+    );
     const plans = await follow(run, survey);
-    expect(plans).toContain('3 of 6 keys will move');
+    expect(plans).toContain('3 of 5 keys will move');
     expect(plans).toContain('2 of 2 keys will be replaced');
     expect(plans).toContain('the playbook must set the subject');
+  });
+
+  test('recommends the playbook of this folder if somebody has edited it', async () => {
+    const run = await aTrial('luna-classic', 'cloudhsm');
+    await run('simulator fill classic --count 2 --prefix payments- --nonextractable-share 0');
+    const file = join(run.cwd, 'classic-to-cloudhsm.yaml');
+    writeFileSync(file, readFileSync(file, 'utf8').replace(/^title: /m, 'title: Our own '));
+    expect(await run('survey classic --to cluster')).toContain(
+      'To move 2 keys: keyferry plan classic-to-cloudhsm.yaml',
+    );
   });
 
   test('knows the playbooks for all kinds of keys on a YubiHSM', async () => {
