@@ -36,6 +36,9 @@ const ADAPTERS: Readonly<Record<string, Loaders>> = {
   parcel: {
     real: async () => (await import('../adapters/parcel/adapter.ts')).parcel,
   },
+  keystore: {
+    real: async () => (await import('../adapters/keystore/adapter.ts')).keystore,
+  },
 };
 
 export const BUILT_IN_ADAPTERS: readonly string[] = Object.keys(ADAPTERS);

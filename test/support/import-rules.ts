@@ -132,7 +132,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'the registry lists each adapter with its drivers, the simulated one included',
   },
   adapter: {
-    may: ['pkcs11', ...ROOM_LAYERS, 'adapter-port', ...DEVICE_DATA, ...BASE],
+    may: ['store', 'pkcs11', ...ROOM_LAYERS, 'adapter-port', ...DEVICE_DATA, ...BASE],
     reason:
       'an adapter is reached through the port and stands alone: no other adapter, no simulator, nothing of the engine',
   },
@@ -221,6 +221,7 @@ const PACKAGE_HOMES: Readonly<Record<string, { readonly homes: readonly string[]
     homes: ['src/adapters/kms/', 'src/simulators/kms/'],
     reason: 'one adapter talks to AWS, and loads the SDK when a device is opened',
   },
+  'node-forge': { homes: ['src/adapters/keystore/'], reason: 'it only opens the containers of keystores' },
   koffi: {
     homes: ['src/adapters/pkcs11/native/'],
     reason: 'an optional package that may only be loaded by the native driver',

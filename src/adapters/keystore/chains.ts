@@ -1,0 +1,76 @@
+/** Finds the certificates of a key by its public key and by signatures, because PEM and JWK sets state no links. */
+import type { X509Certificate } from 'node:crypto';
+import { certificateFields } from '../../formats/certificates/certificate-fields.ts';
+import type { Certificates } from '../../formats/certificates/certificates.ts';
+import { labelHex, readable } from '../../keys/key-record.ts';
+import type { NamedCertificate } from './contents.ts';
+import { type HeldKey, keyIdentifier } from './file-keys.ts';
+
+interface Link {
+  readonly certificate: X509Certificate;
+  readonly name: string;
+  readonly id: string;
+}
+
+/** The maximum number of objects that a plan lists by name, because a trust store has hundreds. */
+const MAX_NAMES = 5;
+
+export function inWords(names: readonly string[]): string {
+  const more = names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : '';
+  return `${names.slice(0, MAX_NAMES).join(', ')}${more}`;
+}
+
+export class Chains {
+  readonly #links: readonly Link[];
+  readonly #issuers = new Map<Link, readonly Link[]>();
+
+  constructor(certificates: readonly NamedCertificate[]) {
+    // Java repeats the certificate of an issuer in each chain.
+    const links = new Map<string, Link>();
+    for (const { alias, certificate } of certificates) {
+      if (links.has(certificate.fingerprint256)) continue;
+      const id = keyIdentifier(certificateFields(certificate.raw).publicKey);
+      const name = readable(alias || (/^CN=(.+)$/m.exec(certificate.subject ?? '')?.[1] ?? id));
+      links.set(certificate.fingerprint256, { certificate, name, id });
+    }
+    this.#links = [...links.values()];
+  }
+
+  /** The certificates of the key get its label, because Java takes the alias of a PKCS#11 key from its certificate. */
+  of(key: HeldKey): Certificates {
+    const chain = [...this.#reachedFrom([key])];
+    const certificates = chain
+      .filter(({ id }) => id === key.id)
+      .map(({ certificate }) => ({ der: certificate.raw, label: labelHex(key.label) }));
+    const issuers = chain
+      .filter(({ id }) => id !== key.id)
+      .map(({ certificate, name, id }) => ({ der: certificate.raw, label: labelHex(name), id }));
+    return { kind: 'certificates', certificates, ...(issuers.length === 0 ? {} : { issuers }) };
+  }
+
+  /** Returns the names of the certificates that none of these keys takes along. */
+  unused(keys: readonly HeldKey[]): readonly string[] {
+    const used = this.#reachedFrom(keys);
+    return this.#links.filter((link) => !used.has(link)).map(({ name }) => name);
+  }
+
+  #reachedFrom(keys: readonly HeldKey[]): ReadonlySet<Link> {
+    const ids = new Set(keys.map(({ id }) => id));
+    const reached = new Set(this.#links.filter(({ id }) => ids.has(id)));
+    // The loop also visits the links that it adds, each once, so authorities that certify each other end it too.
+    for (const link of reached) for (const issuer of this.#issuersOf(link)) reached.add(issuer);
+    return reached;
+  }
+
+  #issuersOf(link: Link): readonly Link[] {
+    const { certificate: issued } = link;
+    // `checkIssued` would also demand the extensions of an authority, which keytool leaves out by default.
+    const issuers =
+      this.#issuers.get(link) ??
+      this.#links.filter(
+        ({ certificate }) => certificate.subject === issued.issuer && issued.verify(certificate.publicKey),
+      );
+    this.#issuers.set(link, issuers);
+    return issuers;
+  }
+}

@@ -1,0 +1,76 @@
+/** The contents of a keystore file, whatever its format, and the errors with which its readers refuse a file. */
+import type { KeyObject, X509Certificate } from 'node:crypto';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { readable, type Usage } from '../../keys/key-record.ts';
+
+export interface Entry {
+  readonly alias: string | undefined;
+  readonly material: KeyObject;
+  /** True if only somebody who knows a password can read the key from the file. */
+  readonly isEncrypted: boolean;
+  /** Only for secret keys. `other`: `algorithm` has the name that the file gives it. */
+  readonly secretType?: 'aes' | 'des3' | 'generic-secret' | 'other';
+  readonly algorithm?: string;
+  /** Absent if the file does not restrict the key. */
+  readonly uses?: readonly Usage[] | undefined;
+  /** A sentence for the plan. */
+  readonly note?: string | undefined;
+}
+
+export interface NamedCertificate {
+  readonly alias?: string | undefined;
+  readonly certificate: X509Certificate;
+}
+
+export interface Contents {
+  readonly format: 'PKCS#12' | 'JKS' | 'PEM' | 'JWK';
+  readonly entries: readonly Entry[];
+  readonly certificates: readonly NamedCertificate[];
+  /** The names of all other objects, such as public keys and revocation lists. */
+  readonly others: readonly string[];
+}
+
+/** A password that the devices file does not set is empty. */
+export interface Passwords {
+  readonly store: string;
+  /** The passwords to try on each key, in this order. */
+  readonly keys: readonly string[];
+}
+
+/** The message continues a sentence that begins with the name of the file. */
+export const unreadable = (message: string, hint: string): KeyferryError =>
+  new KeyferryError('file-unreadable', message, { hint });
+
+export const damaged = (why: string): KeyferryError =>
+  unreadable(`is damaged: ${why}`, 'Copy the file again from its origin or from a backup, in binary mode.');
+
+export const unsupported = (what: string): KeyferryError =>
+  unreadable(
+    `uses ${what}, which keyferry does not read`,
+    'Export the keys again as PKCS#12 or PEM, with the default settings of OpenSSL 3 or keytool.',
+  );
+
+export const wrongPassword = (): KeyferryError =>
+  new KeyferryError('credentials-refused', 'does not open: its password is wrong or missing', {
+    hint: 'Set "password" of this device in the devices file, for example to { env: KEYSTORE_PASSWORD }.',
+  });
+
+export const wrongKeyPassword = (alias: string | undefined): KeyferryError =>
+  new KeyferryError('credentials-refused', `has a key${quoted(alias)} whose own password is wrong or missing`, {
+    hint: 'Set "key-password" of this device in the devices file. Each key must open with it or with "password".',
+  });
+
+/** Returns the alias for a message, with a space before it. */
+export const quoted = (alias: string | undefined): string => (alias === undefined ? '' : ` "${readable(alias)}"`);
+
+/** Returns the result of the first password that opens something. `open` returns null for a wrong password. */
+export function withAny<Password, Result>(
+  passwords: readonly Password[],
+  open: (password: Password) => Result | null,
+): { readonly result: Result; readonly isEncrypted: boolean } | null {
+  for (const password of passwords) {
+    const result = open(password);
+    if (result !== null) return { result, isEncrypted: Boolean(password) };
+  }
+  return null;
+}

@@ -1,0 +1,90 @@
+/** Gives the entries of a file what a device needs and a file does not store: a label, an id and uses. */
+import { createHash, type KeyObject } from 'node:crypto';
+import { parse } from 'node:path';
+import type { StoredKey } from '../../device/store/key-store.ts';
+import { contentOf, elementsOf } from '../../encoding/der.ts';
+import { CURVE_PARAMETERS, ecFromSpki } from '../../keys/curve.ts';
+import { readable, USAGE_ATTRIBUTES, type Usage } from '../../keys/key-record.ts';
+import type { Entry } from './contents.ts';
+import { isMultiPrime, spkiOf } from './private-keys.ts';
+import type { KeystoreFile } from './read-keystore.ts';
+
+/** Node.js never prints or serialises the content of a KeyObject. */
+export interface HeldKey extends StoredKey {
+  readonly material: KeyObject;
+  /** Only for private and public keys. */
+  readonly spki?: Buffer | undefined;
+  readonly note?: string | undefined;
+}
+
+type Kind = Omit<HeldKey, 'label' | 'id' | 'attributes' | 'material'> & { readonly uses: readonly Usage[] };
+
+const PRIVATE_USES: readonly Usage[] = ['sign', 'decrypt', 'unwrap', 'derive'];
+const SECRET_BITS: Readonly<Record<string, readonly number[]>> = { aes: [128, 192, 256], des3: [192] };
+
+/** The key identifier of RFC 5280 §4.2.1.2, which certificates and many PKCS#11 programs use too. */
+export function keyIdentifier(spki: Uint8Array): string {
+  const [, bits = spki] = elementsOf(spki);
+  return createHash('sha1').update(contentOf(bits).subarray(1)).digest('hex');
+}
+
+export function keysOf({ path, entries }: KeystoreFile): readonly HeldKey[] {
+  const aliases = new Set(entries.map(({ alias }) => alias));
+  const labels = new Set<string>();
+  return entries.map((entry) => {
+    const { alias, material, note } = entry;
+    const name = readable(alias || parse(path).name);
+    let label = name;
+    // A label that keyferry chooses must not take the alias of a later entry.
+    for (let number = 2; labels.has(label) || (label !== alias && aliases.has(label)); number += 1)
+      label = `${name}-${number}`;
+    labels.add(label);
+    const { uses, ...kind } = material.type === 'secret' ? secretKind(entry) : privateKind(material);
+    // Everybody can read ids, so the id of a secret key does not depend on its material.
+    const id = kind.spki ? keyIdentifier(kind.spki) : createHash('sha1').update(label).digest('hex');
+    const attributes = { ...usageFor(kind, uses, entry.uses), extractable: true };
+    return { ...kind, label, id, material, note, attributes };
+  });
+}
+
+/** Every use is stated, because a target would otherwise apply its own defaults, which often allow everything. */
+function usageFor(
+  kind: Pick<Kind, 'class' | 'type'>,
+  usual: readonly Usage[],
+  stated: readonly Usage[] = usual,
+): StoredKey['attributes'] {
+  const wrapping: readonly Usage[] = kind.type === 'aes' || kind.type === 'rsa' ? ['wrap', 'unwrap'] : [];
+  const names = kind.class === 'private' ? PRIVATE_USES : USAGE_ATTRIBUTES;
+  return Object.fromEntries(names.map((use) => [use, stated.includes(use) && [...usual, ...wrapping].includes(use)]));
+}
+
+function secretKind({ material, secretType = 'other', algorithm = secretType }: Entry): Kind {
+  const bits = (material.symmetricKeySize ?? 0) * 8;
+  if (secretType === 'generic-secret') return { class: 'secret', type: secretType, bits, uses: ['sign', 'verify'] };
+  if (SECRET_BITS[secretType]?.includes(bits))
+    return { class: 'secret', type: secretType, bits, uses: ['encrypt', 'decrypt'] };
+  const name = readable(algorithm);
+  const reason = `keyferry does not move secrets of the type ${name} with ${bits} bits from a keystore`;
+  return { class: 'secret', type: 'other', bits, algorithm: name, uses: [], reason };
+}
+
+function privateKind(material: KeyObject): Kind {
+  const algorithm = material.asymmetricKeyType ?? 'unknown';
+  const spki = spkiOf(material);
+  const kind = { class: 'private', spki, bits: material.asymmetricKeyDetails?.modulusLength ?? 0 } as const;
+  if (algorithm === 'rsa') {
+    const reason = isMultiPrime(material) ? 'PKCS#11 has no RSA keys with more than two primes' : undefined;
+    return { ...kind, type: 'rsa', uses: ['sign', 'decrypt'], reason };
+  }
+  const curve = ecFromSpki(spki)?.curve;
+  if (curve !== undefined) {
+    const onCurve = { ...kind, curve, bits: CURVE_PARAMETERS[curve].bits };
+    if (algorithm === 'ec') return { ...onCurve, type: 'ec', uses: ['sign', 'derive'] };
+    return { ...onCurve, type: 'other', algorithm, uses: [algorithm.startsWith('ed') ? 'sign' : 'derive'] };
+  }
+  if (algorithm !== 'ec')
+    return { ...kind, type: 'other', algorithm, uses: [], reason: `keyferry does not move ${algorithm} keys` };
+  const reason =
+    'its curve is unknown, or has an unusual form; try: openssl ec -param_enc named_curve -conv_form uncompressed';
+  return { ...kind, type: 'ec', uses: [], reason };
+}

@@ -1,0 +1,92 @@
+/** Reads a JSON Web Key or a set of them (RFC 7517, RFC 7518 and RFC 8037). */
+import { createSecretKey, type JsonWebKey, X509Certificate } from 'node:crypto';
+import type { Usage } from '../../keys/key-record.ts';
+import { type Contents, damaged, type Entry, quoted, unsupported } from './contents.ts';
+import { privateKeyFrom } from './private-keys.ts';
+
+interface Jwk extends JsonWebKey {
+  readonly kid?: string;
+  readonly alg?: string;
+  readonly use?: string;
+  readonly key_ops?: readonly string[];
+  readonly x5c?: readonly string[];
+}
+
+const SIGNING: readonly Usage[] = ['sign', 'verify'];
+const ENCRYPTING: readonly Usage[] = ['encrypt', 'decrypt', 'derive'];
+
+const OPERATIONS: ReadonlyMap<string, Usage> = new Map([
+  ...(['sign', 'verify', 'encrypt', 'decrypt'] as const).map((use) => [use, use] as const),
+  ['wrapKey', 'wrap'],
+  ['unwrapKey', 'unwrap'],
+  ['deriveKey', 'derive'],
+  ['deriveBits', 'derive'],
+]);
+
+export function readJwk(text: string): Contents {
+  const root = parse(text);
+  const all: readonly Jwk[] = root.keys ?? [root];
+  if (all.some(({ kty }) => typeof kty !== 'string')) throw unsupported('JSON that is neither a JWK nor a JWK set');
+  const isPublic = (jwk: Jwk): boolean => jwk.kty !== 'oct' && !['d', 'p', 'priv'].some((member) => member in jwk);
+  return {
+    format: 'JWK',
+    entries: all.filter((jwk) => !isPublic(jwk)).map(entryOf),
+    certificates: all
+      .flatMap(({ x5c = [] }) => x5c)
+      .map((base64) => ({ certificate: new X509Certificate(Buffer.from(base64, 'base64')) })),
+    others: all.filter(isPublic).map((jwk) => `the public key${quoted(aliasOf(jwk))}`),
+  };
+}
+
+function parse(text: string): Jwk & { readonly keys?: readonly Jwk[] } {
+  try {
+    const root = JSON.parse(text);
+    return Array.isArray(root) ? { keys: root } : root;
+  } catch {
+    // The message of the parser quotes the text, which contains keys.
+    throw damaged('it is not valid JSON');
+  }
+}
+
+const aliasOf = ({ kid }: Jwk): string | undefined => kid?.toString();
+
+function entryOf(jwk: Jwk): Entry {
+  const alias = aliasOf(jwk);
+  const entry = { alias, isEncrypted: false, uses: usesOf(jwk) };
+  if (jwk.kty === 'oct') return { ...entry, ...secretOf(jwk, entry.uses) };
+  if (jwk.kty === 'RSA' && (jwk.p === undefined || 'oth' in jwk))
+    throw unsupported(`an RSA key${quoted(alias)} that does not have exactly the primes "p" and "q"`);
+  const material = privateKeyFrom({ key: jwk, format: 'jwk' }, alias);
+  // For these curves, Node.js computes the public key and ignores the one in the file.
+  const x = (key: JsonWebKey): Buffer => Buffer.from(key.x ?? '', 'base64url');
+  if (jwk.kty === 'OKP' && !x(jwk).equals(x(material.export({ format: 'jwk' }))))
+    throw damaged(`the private key${quoted(alias)} does not belong to its public key`);
+  return { ...entry, material };
+}
+
+function usesOf({ key_ops: operations, use, alg = '' }: Jwk): readonly Usage[] | undefined {
+  if (operations !== undefined) return operations.flatMap((operation) => OPERATIONS.get(operation) ?? []);
+  if (/^A\d+KW$/.test(alg)) return ['wrap', 'unwrap'];
+  if (use === 'sig' || /^([HREP]S\d|Ed)/.test(alg)) return SIGNING;
+  return use === 'enc' || /^(RSA|ECDH|A\d|dir$)/.test(alg) ? ENCRYPTING : undefined;
+}
+
+function secretOf(jwk: Jwk, uses: readonly Usage[] | undefined): Omit<Entry, 'alias' | 'isEncrypted'> {
+  const { k = '', alg } = jwk;
+  // Node.js skips characters that are not base64, and would return another key.
+  if (!/^[\w+/-]+={0,2}$/.test(k) || k.replaceAll('=', '').length % 4 === 1)
+    throw damaged(`"k" of the secret key${quoted(aliasOf(jwk))} is not base64url`);
+  const bytes = Buffer.from(k, 'base64url');
+  const material = createSecretKey(bytes);
+  // For example, A128CBC-HS256 is two keys in one, and a device cannot use them as one AES key.
+  if (alg !== undefined && !/^(HS\d+|A\d+(GCM|KW|GCMKW|CBC|CTR)|dir)$/.test(alg))
+    return { material, secretType: 'other', algorithm: alg };
+  const statedBits = /^A(\d+)/.exec(alg ?? '')?.[1];
+  if (statedBits !== undefined && Number(statedBits) !== bytes.length * 8)
+    throw damaged(`the secret key${quoted(aliasOf(jwk))} does not have the length that its "alg" requires`);
+  const isAes =
+    statedBits !== undefined ||
+    ([16, 24, 32].includes(bytes.length) && !alg?.startsWith('HS') && !uses?.some((use) => SIGNING.includes(use)));
+  const note = 'its JWK names no use, so it counts as an AES key; for an HMAC key, add "alg": "HS256" to the JWK';
+  return { material, secretType: isAes ? 'aes' : 'generic-secret', note: isAes && !uses ? note : undefined };
+}

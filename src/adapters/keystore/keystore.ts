@@ -1,0 +1,81 @@
+/** An opened keystore: the keys of its file, which never change, and the temporary keys of a run in memory. */
+import { basename } from 'node:path';
+import type { KeyStore, ProbeMethod, StoreFacts } from '../../device/store/key-store.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { type Locator, labelHex } from '../../keys/key-record.ts';
+import { Chains, inWords } from './chains.ts';
+import { type HeldKey, keysOf } from './file-keys.ts';
+import { MECHANISMS, probe } from './key-operations.ts';
+import { currentSerial, type KeystoreFile } from './read-keystore.ts';
+
+export class Keystore implements KeyStore<HeldKey> {
+  readonly chains: Chains;
+  readonly #file: KeystoreFile;
+  readonly #fileKeys: readonly HeldKey[];
+  /** Canaries and wrapping keys. A resumed run sees that they no longer exist, and creates new ones. */
+  readonly #temporary = new Set<HeldKey>();
+
+  constructor(file: KeystoreFile) {
+    this.#file = file;
+    this.#fileKeys = keysOf(file);
+    this.chains = new Chains(file.certificates);
+  }
+
+  async describe(): Promise<StoreFacts> {
+    const { path, format, serial } = this.#file;
+    if (currentSerial(path) !== serial)
+      throw new KeyferryError('device-lost', `The keystore ${path} has changed since keyferry read it.`, {
+        hint: 'Restore the file to go on with this run, or make a new plan.',
+      });
+    return {
+      serial,
+      trust: 'software',
+      manufacturer: 'keystore',
+      model: `${format} file`,
+      label: basename(path),
+      capabilities: {
+        wrap: MECHANISMS,
+        generate: ['aes', 'des3', 'generic-secret', 'rsa', 'ec'],
+        fingerprints: ['encrypt-ecb', 'decrypt-ecb', 'digest', 'mac', 'wrap-kw', 'public-key'],
+      },
+    };
+  }
+
+  async keys(): Promise<readonly HeldKey[]> {
+    return [...this.#fileKeys, ...this.#temporary];
+  }
+
+  async probe(key: HeldKey, method: ProbeMethod): Promise<Uint8Array | null> {
+    return probe(key, method);
+  }
+
+  async publicKey({ spki }: HeldKey): Promise<Uint8Array> {
+    if (spki === undefined) throw new KeyferryError('argument-invalid', 'A secret key has no public key.');
+    return spki;
+  }
+
+  add(key: HeldKey): void {
+    this.#temporary.add(key);
+  }
+
+  /** Says why the key with this name cannot be deleted. Null if it is not in the file. */
+  deletionRefusal({ label, id }: Pick<Locator, 'label' | 'id'>): string | null {
+    return this.#fileKeys.some((key) => key.id === id && labelHex(key.label) === label)
+      ? `keyferry never changes the keystore ${this.#file.path}; delete the file yourself when you no longer need any of its keys`
+      : null;
+  }
+
+  async delete(key: HeldKey): Promise<void> {
+    this.#temporary.delete(key);
+  }
+
+  leftBehind(): readonly string[] {
+    const groups = {
+      'certificates that belong to no key': this.chains.unused(this.#fileKeys),
+      'other objects': this.#file.others,
+    };
+    return Object.entries(groups).flatMap(([kind, names]) =>
+      names.length === 0 ? [] : `${kind} stay in ${basename(this.#file.path)}: ${inWords(names)}`,
+    );
+  }
+}
