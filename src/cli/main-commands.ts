@@ -28,6 +28,11 @@ const OVERRIDE = [
   'go on although keys or files may be lost; the journal and the evidence record your reason',
   statement,
 ] as const;
+const KEYS = [
+  '--keys <FILE>',
+  'only the keys in this list (CSV, xlsx, or one name in each line), with their new names',
+] as const;
+export const WAVE = ['--wave <NAME>', 'only the keys of the list that have this name in the column wave'] as const;
 const planFormat = (): Option =>
   new Option('--format <FORMAT>', 'html: write only the page, to --out FILE or to stdout').choices(['html']);
 const PLAN_PAGE = ['--html <FILE>', 'also write the plan as a page to read, print and sign'] as const;
@@ -179,6 +184,8 @@ export function addLookCommands(program: Command, shell: Shell): void {
       'Reads the devices and shows what a run would do to every key, and why. Changes nothing on any device.\nExit code 3 if something blocks.',
     )
     .argument('<PLAYBOOK>', PLAYBOOK_ARGUMENT)
+    .option(...KEYS)
+    .option(...WAVE)
     .option('-o, --out <FILE>', 'write the plan to a file, to be reviewed and run later')
     .option('--force', 'replace the file of --out if it exists', false)
     .option(...OVERRIDE)
@@ -231,6 +238,8 @@ export function addMoveCommands(program: Command, shell: Shell): void {
     .argument('<PLAYBOOK|PLANFILE>', `${PLAYBOOK_ARGUMENT}, or a file that plan --out wrote`)
     .option('-y, --yes', 'do not ask', false)
     .option('--dry-run', 'only plan', false)
+    .option(...KEYS)
+    .option(...WAVE)
     .option('--allow-plaintext', 'allow steps that expose key bytes in clear to this computer', false)
     .option('--skip-blocked', 'leave out the keys that the plan blocks, and move the others', false)
     .option(...OVERRIDE)

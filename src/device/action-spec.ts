@@ -87,6 +87,10 @@ export interface ActionSpec<Input extends ObjectShape = ObjectShape> {
   readonly establishes?: Fact;
   /** True if the action says that its device has a copy or a successor of the key. The gate then asks for proof. */
   readonly claimsCopy?: true;
+  /**
+   * True if the action looks for, or names, what belongs to the copy of the key in `like`. Arrivals need not say so.
+   */
+  readonly followsNewName?: true;
   /** True if the action reads the whole content of a file in clear. People then wait for bytes, not for files. */
   readonly readsContent?: true;
   /** True if the action can take certificates, public keys and data objects of their own in place of keys. */

@@ -264,6 +264,25 @@ export interface KeyRef {
   readonly record?: KeyRecord;
   /** The salt of the locator's fingerprint, in hex. Absent: the salt of the plan. */
   readonly salt?: string;
+  /** The name that a list of keys gives to the copy or successor of this key. */
+  readonly newName?: NewName;
+}
+
+/** A part that is absent stays as it is on the source. */
+export interface NewName {
+  readonly label?: string | undefined;
+  /** In lower-case hex. */
+  readonly id?: string | undefined;
+}
+
+/** Returns the key as its copy or successor will be named. */
+export function renamed(key: KeyRef): KeyRef {
+  const { locator, record, newName } = key;
+  if (newName === undefined) return key;
+  const { label, id = locator.id } = newName;
+  const name = { ...locator, id, label: label === undefined ? locator.label : labelHex(label) };
+  const text = label === undefined ? {} : { label, labelIsHex: false };
+  return { ...key, locator: name, ...(record && { record: { ...record, ...text, id, locator: name } }) };
 }
 
 export function isKeyRef(value: unknown): value is KeyRef {

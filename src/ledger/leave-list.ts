@@ -9,16 +9,13 @@ import { Problems, summarise } from '../errors/problems.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 import { addTo } from '../lists-by-key.ts';
-import { type CsvRecord, csvRecords, SEPARATOR_LINE } from '../storage/csv.ts';
 import { readNamedFile } from '../storage/read-file.ts';
+import { columnOf, csvTable, type TableRow } from '../storage/table.ts';
 import { decodeText, stripByteOrderMark } from '../storage/text.ts';
 import type { Decision } from './entry.ts';
 
 /** Enough for 100,000 objects with long reasons. */
 const MAX_BYTES = 64 * 1024 * 1024;
-
-/** The heading is looked for in this many rows. */
-const HEADING_ROWS = 20;
 
 /** Each column with the titles that people give it. */
 const TITLES = {
@@ -76,39 +73,21 @@ export function readLeaveList(file: string): LeaveList {
 }
 
 function rowsIn(text: string, file: string, problems: Problems): readonly Row[] {
-  const [announcement = '', announced] = SEPARATOR_LINE.exec(text) ?? [];
-  for (const separator of announced === undefined ? [',', ';', '\t', '|'] : [announced]) {
-    const recordsWith = (found: Problems) =>
-      csvRecords(text, announcement.length, separator, { file, problems: found });
-    if (skipToHeading(recordsWith(new Problems())) === null) continue;
-    const records = recordsWith(problems);
-    const columns = skipToHeading(records);
-    return columns === null ? [] : [...records].map((record) => rowOf(record, columns, { file, problems }));
-  }
+  const table = csvTable(text, { file, problems }, columnsIn);
+  if (table !== null) return [...table.rows].map((cells) => rowOf(cells, table.columns, { file, problems }));
   const hint = 'begin the table with a line such as: label,by,reason';
   problems.add({ file, line: 1, column: 1 }, 'no heading has the columns label or id, by and reason', hint);
   return [];
 }
 
-function skipToHeading(records: Iterator<CsvRecord, undefined>): Columns | null {
-  for (let row = 0; row < HEADING_ROWS; row += 1) {
-    const titles = records.next().value?.cells.map(({ text }) => text.toLowerCase().replaceAll(/[\s_-]+/g, ' '));
-    if (titles === undefined) break;
-    const find = (names: readonly string[]): number =>
-      names.map((name) => titles.indexOf(name)).find((at) => at >= 0) ?? -1;
-    const columns = {
-      label: find(TITLES.label),
-      id: find(TITLES.id),
-      by: find(TITLES.by),
-      reason: find(TITLES.reason),
-    };
-    if (Math.max(columns.label, columns.id) >= 0 && columns.by >= 0 && columns.reason >= 0) return columns;
-  }
-  return null;
+function columnsIn(titles: readonly string[]): Columns | null {
+  const find = (name: keyof Columns): number => columnOf(titles, TITLES[name]);
+  const columns = { label: find('label'), id: find('id'), by: find('by'), reason: find('reason') };
+  return Math.max(columns.label, columns.id) >= 0 && columns.by >= 0 && columns.reason >= 0 ? columns : null;
 }
 
 function rowOf(
-  { cells }: CsvRecord,
+  cells: TableRow,
   columns: Columns,
   { file, problems }: { readonly file: string; readonly problems: Problems },
 ): Row {

@@ -19,7 +19,7 @@ import { findRun } from '../session/find-run.ts';
 import { readPlaybook } from '../session/named-playbook.ts';
 import { readDevices } from '../session/read-devices.ts';
 import { readRun, recordOf } from '../session/read-run.ts';
-import { planFor, withReadyRun } from '../session/ready-run.ts';
+import { keyListOf, planFor, withReadyRun } from '../session/ready-run.ts';
 import { keysToRetry } from '../session/retry-run.ts';
 import { nothingToRollBack, rollbackJson, withRollback } from '../session/roll-back-run.ts';
 import { start } from '../session/start-run.ts';
@@ -68,7 +68,12 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
   return {
     plan: (playbook, given = {}) =>
       call(given, async ({ caller }, options) => {
-        const bind = { options, concurrency: given.concurrency ?? null, secrets: 'unused' } as const;
+        const bind = {
+          options,
+          concurrency: given.concurrency ?? null,
+          secrets: 'unused',
+          keyList: await keyListOf(given),
+        } as const;
         const bound = await bindPlaybook(caller, await readPlaybook(playbook, options), bind);
         const plan = await planFor(caller, bound, { fingerprint: true }).finally(bound.close);
         if (given.out !== undefined) await writePlanFile(given.out, plan, { force: false });
@@ -79,6 +84,8 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
         const { concurrency, expectDigest, confirm: ask } = given;
         const options = {
           ...common,
+          keys: given.keys,
+          wave: given.wave,
           ...(concurrency === undefined ? {} : { concurrency }),
           ...(expectDigest === undefined ? {} : { expectDigest }),
           // In JavaScript, the text 'false' must not count as consent.

@@ -56,8 +56,16 @@ export interface PlaybookOptions extends CallOptions {
   readonly concurrency?: number;
 }
 
+/** Narrows a playbook to the keys of a list. */
+export interface KeyListOptions {
+  /** The path of the list: CSV, xlsx, or one name in each line. */
+  readonly keys?: string;
+  /** Takes only the rows of this wave. */
+  readonly wave?: string;
+}
+
 /** For `plan`. */
-export interface PlanOptions extends PlaybookOptions {
+export interface PlanOptions extends PlaybookOptions, KeyListOptions {
   /** Writes the plan to this new file, which `run` takes in place of a playbook. */
   readonly out?: string;
 }
@@ -69,7 +77,7 @@ export interface ContinueOptions extends PlaybookOptions {
 }
 
 /** For `run`. */
-export interface RunOptions extends ContinueOptions {
+export interface RunOptions extends ContinueOptions, KeyListOptions {
   /** Consent to steps that expose keys or data. */
   readonly allowPlaintext?: boolean;
   /** Consent to leave out the keys that the plan blocks. */

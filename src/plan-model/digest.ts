@@ -111,7 +111,14 @@ export function itemLine(item: PlanItem): string {
     successor: item.successor,
     source:
       item.source.kind === 'key'
-        ? { kind: 'key', record: plannedRecord(item.source.record), mechanism: item.source.mechanism }
+        ? {
+            kind: 'key',
+            record: plannedRecord(item.source.record),
+            mechanism: item.source.mechanism,
+            newName: item.source.newName,
+            wave: item.source.wave,
+            columns: item.source.columns,
+          }
         : { kind: 'file', path: item.source.path, size: item.source.size, row: item.source.row },
   });
 }
@@ -175,6 +182,7 @@ export function digestDocument(head: HeadWithoutDigest, playbook: Json): Json {
     blocks: head.blocks,
     warnings: head.warnings,
     differences: head.differences,
+    keyList: head.keyList,
     mechanisms: head.mechanisms,
     canaryMechanisms: head.canaryMechanisms,
     override: head.override,

@@ -9,8 +9,12 @@ import type { Fingerprint } from '../keys/fingerprint.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import type { CanaryKind } from '../playbook/canary-kinds.ts';
 import type { Json, PlaybookFile } from '../playbook/model.ts';
+import type { Listing } from './key-list.ts';
 
-/** The newest format. A plan has format 1 unless it needs more: format 2 has the choices of `mechanism: auto`. */
+/**
+ * The newest format. A plan has format 1 unless it needs more: format 2 has lists of keys and the choices of
+ * `mechanism: auto`.
+ */
 export const PLAN_FORMAT = 2;
 
 export type ItemAction = 'move' | 'skip' | 'block' | 'duplicate';
@@ -37,12 +41,12 @@ export interface PlanItem {
   /** The fingerprint of a successor that the plan has found on the target. */
   readonly successor?: Fingerprint;
   readonly source:
-    | {
+    | (Listing & {
         readonly kind: 'key';
         readonly record: KeyRecord;
         /** The choice for `mechanism: auto`. Absent if the playbook has none, or if the key does not move. */
         readonly mechanism?: string;
-      }
+      })
     | {
         readonly kind: 'file';
         readonly path: string;
@@ -186,6 +190,10 @@ export interface PlanHead {
    * releases.
    */
   readonly playbookFile?: PlaybookFile;
+  /** The list that has narrowed the playbook, in words. */
+  readonly keyList?: string;
+  /** The name of the migration whose command has made the plan. The digest does not cover it. */
+  readonly migration?: string;
   /** The reason that the operator gave with `--override`. */
   readonly override?: string;
   /** How many keys the run destroys that keyferry has not seen on another device. Absent if there are none. */

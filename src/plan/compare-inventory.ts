@@ -209,7 +209,7 @@ async function compareKeys(
     unmatched.delete(locatorDigest(namesake.locator));
     return { text: 'it has lost the uses by which keyferry recognises it', isSameKey: true };
   });
-  const appeared = [...unmatched.values()].flat().filter(({ isChosen }) => isChosen);
+  const appeared = [...unmatched.values()].flat().filter(({ isChosen }) => isChosen && head.keyList === undefined);
   return { changes, appeared: appeared.map(({ record }) => record.label) };
 }
 

@@ -226,7 +226,7 @@ async function previewGroup<Item extends Candidate>(
 function draftOf({ source }: Candidate, context: PreviewContext, mechanism: string | undefined): Draft {
   const [{ inputs }, { over }] = [context.planScope, context.playbook];
   if (source.kind === 'file') return newDraft({ inputs, steps: {}, item: itemScope(source) }, null);
-  const key = keyScope(source.record, over?.kind === 'keys' ? over.from : '', source.mechanism ?? mechanism);
+  const key = keyScope(source.record, over?.kind === 'keys' ? over.from : '', { mechanism, ...source });
   return newDraft({ inputs, steps: {}, key }, source.record);
 }
 

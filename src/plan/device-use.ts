@@ -5,7 +5,7 @@
  */
 import { arrivalOf } from '../device/action-spec.ts';
 import type { BoundDevice } from '../device/adapter.ts';
-import { isKeyRef, labelHex, locatorName } from '../keys/key-record.ts';
+import { isKeyRef, labelHex, locatorName, renamed } from '../keys/key-record.ts';
 import type { DeviceUse, PlanItem, UsedObject } from '../plan-model/model.ts';
 import type { Playbook, Scope, Step, Template } from '../playbook/model.ts';
 import { isKnown, isTemplateKnown, mayRun, templateReferences, templateValue } from './preview-arguments.ts';
@@ -50,9 +50,7 @@ export function* usedObjects(
   const scope: Scope = {
     inputs,
     steps: {},
-    ...(source?.kind === 'key' && over?.kind === 'keys'
-      ? { key: keyScope(source.record, over.from, source.mechanism) }
-      : {}),
+    ...(source?.kind === 'key' && over?.kind === 'keys' ? { key: keyScope(source.record, over.from, source) } : {}),
     ...(source?.kind === 'file' ? { item: itemScope(source) } : {}),
   };
   for (const step of item === null ? prepare : [...each, ...afterEach]) {
@@ -95,7 +93,7 @@ function namesOf(step: Step, scope: Scope): readonly string[] {
     return template !== undefined && isTemplateKnown(template, scope) ? templateValue(template, scope) : undefined;
   };
   const like = argument('like');
-  const key = isKeyRef(like) ? like.locator : undefined;
+  const key = isKeyRef(like) ? renamed(like).locator : undefined;
   const label = argument('label');
   const labelBytes = label === undefined ? (key?.label ?? '') : labelHex(String(label));
   const id = String(argument('id') ?? key?.id ?? '').toLowerCase();

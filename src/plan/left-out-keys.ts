@@ -33,6 +33,18 @@ export function leftOutWarnings(choice: KeyChoice): readonly string[] {
   return [fact + publicHalves(keys, leftOut) + nearMisses(choice) + labels, ...unclear];
 }
 
+/** For a plan with a list. `listed` are the keys that the list names, and `total` counts those of the device. */
+export function unselectedWarnings(listed: readonly SourceKey[], device: string, total: number): readonly string[] {
+  const keys = listed.filter(({ record }) => record.class !== 'public');
+  const others = keys.filter(({ isChosen }) => !isChosen).map(({ record }) => record.label);
+  const count = (number: number): string => number.toLocaleString('en-US');
+  const examples = `${others.slice(0, 3).join(', ')}${others.length > 3 ? ', …' : ''}`;
+  return [
+    ...(keys.length < total ? [`the list names ${count(keys.length)} of the ${count(total)} keys on ${device}`] : []),
+    ...(others.length > 0 ? [`the playbook leaves out ${count(others.length)} of the listed keys: ${examples}`] : []),
+  ];
+}
+
 /** Public keys of selected pairs are no loss, because their private keys contain them. */
 function publicHalves(keys: readonly SourceKey[], leftOut: number): string {
   const pairs = new Set(

@@ -8,6 +8,7 @@ import type { KeyRecord } from '../keys/key-record.ts';
 import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import { digestDocument, documentDigest, type HeadWithoutDigest, hashItems, planDevice } from '../plan-model/digest.ts';
+import type { KeyList } from '../plan-model/key-list.ts';
 import { PLAN_FORMAT, type Plan, type PlanItem, type PlanStepLine, summaryOf } from '../plan-model/model.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Json, Playbook, Scope, Step, Template } from '../playbook/model.ts';
@@ -37,6 +38,9 @@ export interface MakePlanOptions {
   readonly version: string;
   /** The results of earlier runs. Default: nothing. */
   readonly ledger?: Ledger;
+  /** Narrows the playbook to these keys. */
+  readonly keyList?: KeyList | undefined;
+  readonly migration?: string | undefined;
   /** The reason with which the operator overrides the gate. */
   readonly override?: string | undefined;
   /** Gets all keys of the source device, also those that the playbook does not select. */
@@ -60,7 +64,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   }
   const inputs = withoutSecrets(options);
   const salt = options.salt ?? saltOf(devices) ?? randomBytes(16);
-  const { ledger = new Ledger(), override } = options;
+  const { ledger = new Ledger(), override, keyList, migration } = options;
   const gateWarnings = new Set<string>();
   const context = previewContext({
     playbook,
@@ -77,10 +81,16 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   });
   // The inventory comes first, because it reads everything that the previews need to know about the source keys. So
   // each key is read only once.
-  const { items, warnings, differences, stepCounts, exposesPlaintext, inventory, present } = await planItems(
-    context,
-    options.onProgress,
-  );
+  const {
+    items,
+    warnings,
+    differences,
+    stepCounts,
+    exposesPlaintext,
+    inventory,
+    present,
+    blocks = [],
+  } = await planItems(context, options.onProgress, keyList);
   if (present !== undefined) options.onInventory?.(present);
   const having = (gate: PlanItem['gate']): number =>
     items.filter((item) => item.gate === gate && item.action === 'move').length;
@@ -94,7 +104,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const effective = effectivePlaybook(playbook, summary.move > 0);
   const canaries = await moreCanaries(items, context);
   const head: HeadWithoutDigest = {
-    format: choosesMechanisms(playbook) ? PLAN_FORMAT : 1,
+    format: choosesMechanisms(playbook) || keyList !== undefined ? PLAN_FORMAT : 1,
     playbook: playbook.name,
     title: playbook.title,
     inputs,
@@ -116,7 +126,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     salt: Buffer.from(salt).toString('hex'),
     fingerprinted: options.fingerprint,
     itemsHash: hashItems(items),
-    blocks: [...findings.blocks, ...(around?.blocks ?? []), ...emptyPlanBlocks(playbook, { summary, each })],
+    blocks: [...blocks, ...findings.blocks, ...(around?.blocks ?? []), ...emptyPlanBlocks(playbook, { summary, each })],
     warnings: [
       ...(override === undefined
         ? []
@@ -138,12 +148,19 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     version: options.version,
     createdAt: (options.now?.() ?? new Date()).toISOString(),
     ...(inventory === undefined ? {} : { inventory }),
+    ...(keyList === undefined ? {} : { keyList: listInWords(keyList) }),
+    ...(migration === undefined ? {} : { migration }),
     ...(override === undefined ? {} : { override }),
     ...(having('only-here') === 0 ? {} : { onlyHere: having('only-here') }),
     ...(playbook.file === undefined ? {} : { playbookFile: playbook.file }),
   };
   const document = digestDocument(head, playbook.document);
   return { head: { ...head, document, digest: documentDigest(document) }, items };
+}
+
+function listInWords(list: KeyList): string {
+  if ('found' in list) return 'the keys that the migration has chosen';
+  return list.wave === undefined ? list.file : `${list.file}, wave ${list.wave}`;
 }
 
 /** Returns the salt of a device that knows only one, or undefined if there is none. */

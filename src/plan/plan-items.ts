@@ -1,12 +1,15 @@
 /** Lists the items of a plan: every key that `where` selects, or every file. */
+
 import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { type KeyRecord, locatorDigest } from '../keys/key-record.ts';
+import { type KeyRecord, locatorDigest, locatorName } from '../keys/key-record.ts';
+import type { KeyList, Listing } from '../plan-model/key-list.ts';
 import type { CountedDifference, PlanHead, PlanItem } from '../plan-model/model.ts';
 import type { Step } from '../playbook/model.ts';
 import { AMBIGUOUS, type Candidate, type Draft, decideItems, exposesKeys, PREVIEW_ITEMS } from './decide-items.ts';
 import { DifferenceCounter } from './differences.ts';
-import { leftOutWarnings } from './left-out-keys.ts';
+import { leftOutWarnings, unselectedWarnings } from './left-out-keys.ts';
+import { keepsNames, listedKeys } from './listed-keys.ts';
 import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './sources.ts';
 import type { PreviewContext } from './step-preview.ts';
 
@@ -20,6 +23,8 @@ interface PlannedItems {
   /** For each step: the number of moving items for which it may run. */
   readonly stepCounts: ReadonlyMap<Step, number>;
   readonly warnings: readonly string[];
+  /** The mistakes in the list of keys. */
+  readonly blocks?: readonly string[];
   readonly inventory?: PlanHead['inventory'];
   /** All keys of the source device, also those that the playbook does not select. */
   readonly present?: readonly KeyRecord[];
@@ -28,6 +33,7 @@ interface PlannedItems {
 export async function planItems(
   context: PreviewContext,
   onProgress: PlanProgress = () => undefined,
+  list?: KeyList,
 ): Promise<PlannedItems> {
   const { playbook, planScope } = context;
   const { over } = playbook;
@@ -35,8 +41,10 @@ export async function planItems(
   const stepCounts = new Map<Step, number>();
   if (over === null) return { items: [], warnings: [], differences: [], stepCounts, exposesPlaintext };
   const onFound = (count: number): void => onProgress(count, null);
-  const { candidates, warnings, inventory, present } =
-    over.kind === 'keys' ? await keyCandidates(context, over, onFound) : await fileCandidates(context, over, onFound);
+  const { candidates, ...found } =
+    over.kind === 'keys'
+      ? await keyCandidates(context, over, onFound, list)
+      : await fileCandidates(context, over, onFound);
   const items: PlanItem[] = [];
   const differences = new DifferenceCounter();
   for await (const { candidate, draft } of decideItems(candidates, context)) {
@@ -50,7 +58,7 @@ export async function planItems(
     // Simulated devices answer without a turn of the event loop, and Ctrl-C needs one.
     if (count % PREVIEW_ITEMS === 0) await new Promise(setImmediate);
   }
-  return { items, warnings, differences: differences.counted, stepCounts, exposesPlaintext, inventory, present };
+  return { ...found, items, differences: differences.counted, stepCounts, exposesPlaintext };
 }
 
 function planItem(
@@ -81,6 +89,8 @@ function planItem(
 interface Candidates {
   readonly candidates: readonly Candidate[];
   readonly warnings: readonly string[];
+  /** The mistakes in the list of keys. */
+  readonly blocks?: readonly string[];
   readonly inventory?: PlanHead['inventory'];
   /** All keys of the source device, also those that the playbook does not select. */
   readonly present?: readonly KeyRecord[];
@@ -90,31 +100,48 @@ async function keyCandidates(
   context: PreviewContext,
   over: OverKeys,
   onProgress: (count: number) => void,
+  list: KeyList | undefined,
 ): Promise<Candidates> {
   const { playbook, devices, salt } = context;
   const { inputs } = context.planScope;
   const keys = await readSourceKeys(over, { playbook, devices, inputs, salt, onProgress });
+  const device = devices.get(over.from)?.settings.name ?? over.from;
+  const listed =
+    list &&
+    listedKeys(
+      list,
+      keys.map(({ record }) => record),
+      { device },
+    );
+  const listingOf = ({ locator }: KeyRecord): Listing | undefined => listed?.found.get(locatorName(locator));
+  const wanted = listed === undefined ? keys : keys.filter(({ record }) => listingOf(record) !== undefined);
   const itemKey = itemKeys();
-  const candidates = keys
+  const candidates = wanted
     .filter(({ isChosen }) => isChosen)
     .map(
       ({ record, isAmbiguous, isUnclear }): Candidate => ({
         key: itemKey(locatorDigest(record.locator)),
         label: record.label,
-        source: { kind: 'key', record },
+        source: { kind: 'key', record, ...listingOf(record) },
         // An object of an unknown type is usually no key, so the steps may skip it.
         problem: isAmbiguous ? AMBIGUOUS : (isUnclear && record.type !== 'other' && record.reason) || undefined,
       }),
     );
-  const device = devices.get(over.from)?.settings.name ?? over.from;
   // The keys are sorted, so those with the same name are neighbours.
   const names = keys.filter(
     ({ record }, at) => record.class !== 'public' && !record.isLogin && !isNamesake(keys[at - 1]?.record, record),
   );
   const serial = devices.get(over.from)?.description.serial;
-  const warnings = leftOutWarnings({ device, keys, over, playbook, inputs });
-  if (over.isObjects) return { candidates, warnings };
+  const warnings =
+    listed === undefined
+      ? leftOutWarnings({ device, keys, over, playbook, inputs })
+      : unselectedWarnings(wanted, device, names.length);
+  const blocks = [...(listed?.problems ?? [])];
+  if (keepsNames(playbook) && candidates.some(({ source }) => source.kind === 'key' && source.newName !== undefined))
+    blocks.push('this playbook cannot give new names; take them out of the list');
+  if (over.isObjects) return { candidates, warnings, blocks };
   return {
+    blocks,
     inventory: serial === undefined ? undefined : { serial, keys: names.length },
     present: keys.map(({ record }) => record),
     candidates,

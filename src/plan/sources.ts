@@ -9,6 +9,7 @@ import { manifestFiles, type SourceFile, sourceFiles } from '../device/files/sou
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, type KeyRef, type Locator, locatorName } from '../keys/key-record.ts';
 import { plannedRecord } from '../plan-model/digest.ts';
+import type { PlannedKey } from '../playbook/key-scope.ts';
 import { keyScope as fieldScope } from '../playbook/key-scope.ts';
 import type { ItemScope, KeyScope, Over, Playbook, Scope } from '../playbook/model.ts';
 import { expandPath } from '../playbook/source-tree.ts';
@@ -24,8 +25,10 @@ export const keyRefOf = (record: KeyRecord, role: string): KeyRef => ({
 });
 
 /** Returns the values that expressions can use. `key` is the KeyRef, and `key.label` is one of its fields. */
-export const keyScope = (record: KeyRecord, role: string, mechanism?: string): KeyScope =>
-  fieldScope(record, keyRefOf(record, role), mechanism);
+export function keyScope(record: KeyRecord, role: string, planned: PlannedKey = {}): KeyScope {
+  const [ref, { newName }] = [keyRefOf(record, role), planned];
+  return fieldScope(record, newName === undefined ? ref : { ...ref, newName }, planned);
+}
 
 /**
  * Devices put their name from the devices file into key references. This function replaces it with the role in the

@@ -7,7 +7,7 @@ import { arrivalOf } from '../device/action-spec.ts';
 import type { BoundDevice } from '../device/adapter.ts';
 import { writtenFiles } from '../device/files/adapter.ts';
 import type { SamePaths } from '../device/files/same-path.ts';
-import type { KeyRecord } from '../keys/key-record.ts';
+import { isKeyRef, type KeyRecord, renamed } from '../keys/key-record.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { isTemplateKnown, mayRun, previewArguments, templateValue } from './preview-arguments.ts';
 import { isKept } from './routes.ts';
@@ -92,11 +92,13 @@ export interface ArrivalName {
  * exist already.
  */
 export function arrivalNames(
-  record: KeyRecord | null,
+  source: KeyRecord | null,
   scope: Scope,
   { each, devices: roles }: Playbook,
   { targets, files }: Pick<PreviewContext, 'targets'> & { readonly files: SamePaths },
 ): ArrivalName[] {
+  const ref = scope.key?.ref;
+  const record = (isKeyRef(ref) ? renamed(ref).record : undefined) ?? source;
   const ids: ArrivalName[] = [];
   const names: ArrivalName[] = [];
   for (const step of each) {

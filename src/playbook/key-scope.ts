@@ -1,13 +1,19 @@
 /** Gives expressions the fields of a key, as the inventory has them. */
-import { ATTRIBUTE_NAMES, type KeyRecord, snakeName } from '../keys/key-record.ts';
+import { ATTRIBUTE_NAMES, type KeyRecord, type NewName, snakeName } from '../keys/key-record.ts';
 import type { KeyScope } from './model.ts';
 import { fileName, plainLabel } from './plain-label.ts';
 
 const ATTRIBUTE_FIELDS = ATTRIBUTE_NAMES.map((name) => [name, snakeName(name)] as const);
 
+/** The decisions of the plan about a key. */
+export interface PlannedKey {
+  readonly mechanism?: string | undefined;
+  readonly newName?: NewName | undefined;
+}
+
 /** Converts an inventory record to the fields that expressions use. `ref` is the value of `${{ key }}`. */
-export function keyScope(record: KeyRecord, ref: unknown, mechanism?: string): KeyScope {
-  return new RecordScope(record, ref, mechanism);
+export function keyScope(record: KeyRecord, ref: unknown, planned: PlannedKey = {}): KeyScope {
+  return new RecordScope(record, ref, planned);
 }
 
 type Fields = Record<string, string | number | boolean | null>;
@@ -17,31 +23,35 @@ type Fields = Record<string, string | number | boolean | null>;
  * key keeps its fields, because those of all keys of a plan would need more memory than the plan.
  */
 class RecordScope implements KeyScope {
-  static #latest: { readonly record: KeyRecord; readonly fields: Fields } | null = null;
+  static #latest: { readonly scope: RecordScope; readonly fields: Fields } | null = null;
   readonly ref: unknown;
   readonly mechanism: string | undefined;
   readonly #record: KeyRecord;
+  readonly #newName: NewName | undefined;
 
-  constructor(record: KeyRecord, ref: unknown, mechanism: string | undefined) {
+  constructor(record: KeyRecord, ref: unknown, { mechanism, newName }: PlannedKey) {
     this.#record = record;
     this.ref = ref;
     this.mechanism = mechanism;
+    this.#newName = newName;
   }
 
   get fields(): Fields {
-    const record = this.#record;
-    if (RecordScope.#latest?.record !== record) RecordScope.#latest = { record, fields: fieldsOf(record) };
+    if (RecordScope.#latest?.scope !== this)
+      RecordScope.#latest = { scope: this, fields: fieldsOf(this.#record, this.#newName) };
     return RecordScope.#latest.fields;
   }
 }
 
-function fieldsOf(record: KeyRecord): Fields {
+function fieldsOf(record: KeyRecord, newName: NewName | undefined): Fields {
   const { label, id, type, bits } = record;
+  const newLabel = newName?.label ?? label;
   const fields: Fields = {
     label,
-    plain_label: plainLabel(label),
-    file_name: fileName(label),
-    file_name_with_id: fileName(label, id),
+    new_label: newLabel,
+    plain_label: plainLabel(newLabel),
+    file_name: fileName(newLabel),
+    file_name_with_id: fileName(newLabel, newName?.id ?? id),
     id,
     class: record.class,
     type,

@@ -133,6 +133,7 @@ export type FieldType = 'string' | 'int' | 'double' | 'bool';
 
 export const KEY_FIELDS: Readonly<Record<string, FieldType>> = {
   label: 'string',
+  new_label: 'string',
   plain_label: 'string',
   file_name: 'string',
   file_name_with_id: 'string',

@@ -44,8 +44,16 @@ export interface PlanDocument {
   readonly createdAt: string;
 }
 
+/** The fields that a key gets from its row in a list of keys. */
+export interface ListedFields {
+  readonly newName?: { readonly label?: string | undefined; readonly id?: string | undefined } | undefined;
+  readonly wave?: string | undefined;
+  /** The other columns of the list, by their titles. */
+  readonly columns?: Readonly<Record<string, string>> | undefined;
+}
+
 /** A key or file of a plan. */
-export interface PlannedItem {
+export interface PlannedItem extends ListedFields {
   readonly key: string;
   readonly label: string;
   /** Set if the label is not valid UTF-8. `label` then contains the same hex digits. */
@@ -105,7 +113,7 @@ export interface ReportDocument extends RunDocument {
 }
 
 /** A key or file in a report, and a line of `status --items --json`. */
-export interface ReportedItem {
+export interface ReportedItem extends ListedFields {
   readonly key: string;
   readonly label: string;
   readonly labelHex?: string;

@@ -1,7 +1,9 @@
 /** Makes the JSON documents about a run. Long reports are streamed. */
+
 import { currentApprovals } from '../approvals/state.ts';
 import type { Counts, SkippedBy, StoredItem } from '../journal/journal.ts';
 import { missedCount } from '../plan/missed-keys.ts';
+import { listingJson } from '../plan-model/key-list.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import { approvalJson } from './approval-json.ts';
 import type { ReportedItem, RunDocument, StatusDocument } from './documents.ts';
@@ -14,6 +16,7 @@ export function itemJson(stored: StoredItem): ReportedItem {
     key: item.key,
     label: item.label,
     ...(source.kind === 'key' && source.record.labelIsHex ? { labelHex: source.record.label } : {}),
+    ...(source.kind === 'key' && listingJson(source)),
     state: stored.state,
     reason: stored.reason,
     source:

@@ -1,4 +1,5 @@
 /** Describes a plan for other programs. */
+import { listingJson } from '../plan-model/key-list.ts';
 import type { Plan, PlanItem } from '../plan-model/model.ts';
 import { canaryName } from '../playbook/canary-kinds.ts';
 import type { PlanDocument, PlannedItem } from './documents.ts';
@@ -45,5 +46,5 @@ export function planJson({ head, items }: Plan): PlanDocument {
 function itemJson({ key, label, action, reason, notes, source }: PlanItem): PlannedItem {
   const labelHex = source.kind === 'key' && source.record.labelIsHex ? label : undefined;
   const mechanism = source.kind === 'key' ? source.mechanism : undefined;
-  return { key, label, labelHex, action, reason, notes, mechanism };
+  return { key, label, labelHex, action, reason, notes, mechanism, ...(source.kind === 'key' && listingJson(source)) };
 }

@@ -201,7 +201,7 @@ function headingOf({ key, label, source }: PlanItem): string {
 function itemScope(item: PlanItem, scope: Scope, role: string): Scope {
   const { source } = item;
   if (source.kind === 'file') return { ...scope, item: fileScope(source) };
-  return { ...scope, key: keyScope(source.record, runbookKey(source.record, role, item.key), source.mechanism) };
+  return { ...scope, key: keyScope(source.record, runbookKey(source.record, role, item.key), source) };
 }
 
 function canaryEntries(maker: RunbookMaker, playbook: Playbook, prepared: Scope, head: PlanHead): Headed[] {
@@ -211,7 +211,7 @@ function canaryEntries(maker: RunbookMaker, playbook: Playbook, prepared: Scope,
   const creation = maker.walk([playbook.canary], prepared, heading, 'canary');
   const key = creation.done[0]?.outputs.key;
   if (!isRunbookKey(key)) return creation.entries.flat();
-  const scope: Scope = { ...prepared, key: keyScope(recordOf(key), key, mechanism) };
+  const scope: Scope = { ...prepared, key: keyScope(recordOf(key), key, { mechanism }) };
   const walked = maker.walk([...playbook.each, ...playbook.afterEach], scope, heading, 'canary');
   const undone = [...maker.undo(walked, heading, 'canary'), ...maker.undo(creation, heading, 'canary')];
   return [...creation.entries.flat(), ...walked.entries.flat(), ...undone];

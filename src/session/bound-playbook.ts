@@ -11,6 +11,7 @@ import { needsLedger } from '../plan/gated-steps.ts';
 import type { PlanFindings } from '../plan/plan-findings.ts';
 import { lockedDevices, usableMechanisms } from '../plan/routes.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
+import type { KeyList } from '../plan-model/key-list.ts';
 import type { PlanHead, PlanItem } from '../plan-model/model.ts';
 import { bindContracts, contractRoles } from '../playbook/bind-contracts.ts';
 import { bindDevices } from '../playbook/bind-devices.ts';
@@ -35,6 +36,7 @@ export interface BoundPlaybook {
   readonly devices: ReadonlyMap<string, BoundDevice>;
   /** Maps the names of approvers to the SHA-256 of their public keys. */
   readonly approvers: Readonly<Record<string, string>>;
+  readonly keyList: KeyList | undefined;
   /** The results of earlier runs. Empty if no step of the playbook depends on it. */
   readonly ledger: Ledger;
   /** All keys of the source device, as the newest plan has read them. `start` records and releases them. */
@@ -72,6 +74,8 @@ export interface BindOptions {
   readonly run?: string;
   /** True for a rollback. No other run may change the devices of the keys then. Default: the playbook decides. */
   readonly isAlone?: boolean;
+  /** Narrows the playbook to these keys. The default of the input `prefix` then does not apply. */
+  readonly keyList?: KeyList | undefined;
   /** Set if the command has read the ledger already. */
   readonly ledger?: Ledger | undefined;
 }
@@ -112,12 +116,17 @@ export async function playbookFor(
 }
 
 export async function bindPlaybook(caller: Caller, written: Playbook, bind: BindOptions): Promise<BoundPlaybook> {
-  const { options, plan } = bind;
+  const { options, plan, keyList } = bind;
+  if (keyList !== undefined && written.over?.kind !== 'keys')
+    throw new KeyferryError(
+      'usage',
+      `The playbook ${written.name} does not work on keys, so it takes no list of keys.`,
+    );
   const general = withConcurrency(written, bind.concurrency);
   const planned = Object.fromEntries((plan?.devices ?? []).map((device) => [device.role, device.name]));
   const { inputs, secrets } = await resolveInputs({
     playbook: general,
-    given: options.input,
+    given: keyList !== undefined && 'prefix' in general.inputs ? { prefix: '', ...options.input } : options.input,
     ...(plan === undefined ? {} : { pinned: plan.inputs }),
     secrets: bind.secrets,
     ports: { env: caller.env, prompt: caller.askSecret },
@@ -161,6 +170,7 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
     secretInputs: secrets,
     devices,
     approvers,
+    keyList,
     ledger,
     inventory: { keys: null },
     ...folders,

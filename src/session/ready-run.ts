@@ -8,9 +8,11 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { checkPlanDevices, compareInventory, UNCHANGED } from '../plan/compare-inventory.ts';
 import { makePlan } from '../plan/make-plan.ts';
 import { isPlanFile, readPlanFile } from '../plan/plan-file.ts';
+import type { KeyList } from '../plan-model/key-list.ts';
 import type { Plan } from '../plan-model/model.ts';
 import { type PlanHead, releaseItems } from '../plan-model/model.ts';
 import { requireStatements } from '../playbook/inputs.ts';
+import type { Playbook } from '../playbook/model.ts';
 import { newRunId } from '../storage/run-id.ts';
 import type { BoundPlaybook } from './bound-playbook.ts';
 import { bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
@@ -19,7 +21,21 @@ import { readPlaybook } from './named-playbook.ts';
 import { namedPlaybook, packageVersion } from './package-files.ts';
 import type { ReadyRun } from './start-run.ts';
 
-export interface ReadyOptions extends SessionOptions {
+export interface ListOptions {
+  /** The path of a list of keys. */
+  readonly keys?: string | undefined;
+  readonly wave?: string | undefined;
+}
+
+export async function keyListOf({ keys, wave }: ListOptions): Promise<KeyList | undefined> {
+  if (keys !== undefined) return await (await import('../plan/read-key-list.ts')).readKeyList(keys, wave);
+  if (wave !== undefined) throw new KeyferryError('usage', 'A wave is part of a list of keys, and no list was named.');
+  return undefined;
+}
+
+export interface ReadyOptions extends SessionOptions, ListOptions {
+  /** The name of the migration that the run belongs to. */
+  readonly migration?: string;
   /** If true, nobody will start the run, so the devices of a plan file are not claimed. */
   readonly dryRun: boolean;
   /** Default: that of the playbook. */
@@ -41,14 +57,24 @@ export async function withReadyRun<Result>(
   use: Use<Result>,
 ): Promise<Result> {
   const file = namedPlaybook(name);
-  if (await isPlanFile(file)) return await withPlanFile(caller, file, options, use);
-  return await withNewPlan(caller, name, options, use);
+  if (!(await isPlanFile(file)))
+    return await withNewPlan(
+      caller,
+      { playbook: await readPlaybook(name, options), keyList: await keyListOf(options) },
+      options,
+      use,
+    );
+  if (options.keys !== undefined || options.wave !== undefined)
+    throw new KeyferryError('usage', 'A plan file has its keys already, so it takes no list; nothing was done.', {
+      hint: 'Give the list to the command that makes the plan.',
+    });
+  return await withPlanFile(caller, file, options, use);
 }
 
 export async function planFor(
   caller: Caller,
   bound: BoundPlaybook,
-  options: { readonly fingerprint: boolean; readonly override?: string },
+  options: Pick<ReadyOptions, 'fingerprint' | 'override' | 'migration'>,
 ): Promise<Plan> {
   const nouns = bound.playbook.over?.kind === 'files' ? 'files' : 'keys';
   const display = await caller.showReading(nouns);
@@ -59,6 +85,8 @@ export async function planFor(
       devices: bound.devices,
       approvers: bound.approvers,
       ledger: bound.ledger,
+      keyList: bound.keyList,
+      migration: options.migration,
       override: options.override,
       onInventory: (keys) => {
         bound.inventory.keys = keys;
@@ -74,15 +102,16 @@ export async function planFor(
   }
 }
 
-async function withNewPlan<Result>(
+/** Like `withReadyRun`, for a playbook and a list that were read already. */
+export async function withNewPlan<Result>(
   caller: Caller,
-  name: string,
+  { playbook, keyList }: { readonly playbook: Playbook; readonly keyList: KeyList | undefined },
   options: ReadyOptions,
   use: Use<Result>,
 ): Promise<Result> {
   const run = newRunId();
-  const bind = { options, concurrency: options.concurrency ?? null, run };
-  const bound = await bindPlaybook(caller, await readPlaybook(name, options), bind);
+  const bind = { options, concurrency: options.concurrency ?? null, run, keyList };
+  const bound = await bindPlaybook(caller, playbook, bind);
   try {
     let plan = await planFor(caller, bound, options);
     // From the first claim on, no other run changes these keys, so the second plan is right.

@@ -26,7 +26,7 @@ export function* csvRecords(
   text: string,
   from: number,
   separator: string,
-  { file, problems }: { readonly file: string; readonly problems: Problems },
+  { file, problems }: { readonly file: string; readonly problems: Pick<Problems, 'add'> },
 ): Generator<CsvRecord, undefined, undefined> {
   const plainCell = new RegExp(`[^"\\${separator}\\r\\n]*`, 'y');
   const cellEnd = new RegExp(` *(\\${separator}|\\r\\n?|\\n|$)`, 'y');

@@ -79,6 +79,7 @@ const MAX_READ_ATTEMPTS = 9;
 const MAX_READ_MS = 30_000;
 
 export class KmsConnection {
+  readonly keepsSourceNames = true;
   readonly name: string;
   readonly serial: string;
   readonly account: string | null;

@@ -7,7 +7,7 @@ import type { Plan, PlanHead } from '../../plan-model/model.ts';
 import type { BoundPlaybook } from '../../session/bound-playbook.ts';
 import { bindPlaybook } from '../../session/bound-playbook.ts';
 import { readPlaybook } from '../../session/named-playbook.ts';
-import { planFor } from '../../session/ready-run.ts';
+import { keyListOf, type ListOptions, planFor } from '../../session/ready-run.ts';
 import { adapterOf } from '../../session/registry.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen, resultLines, type Screen } from '../terminal/screen.ts';
@@ -16,7 +16,7 @@ import { planView } from '../views/plan-view.ts';
 import { showUnfinishedRuns } from '../views/unfinished-runs.ts';
 import { writeReport } from './report.ts';
 
-export interface PlanOptions {
+export interface PlanOptions extends ListOptions {
   readonly out?: string;
   readonly force: boolean;
   readonly fingerprint: boolean;
@@ -45,6 +45,7 @@ export async function runPlan(shell: Shell, file: string, options: CommonOptions
     options,
     concurrency: options.concurrency ?? null,
     secrets: 'unused',
+    keyList: await keyListOf(options),
   });
   try {
     const plan = await planFor(shell, bound, options);

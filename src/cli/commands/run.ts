@@ -11,7 +11,7 @@ import { nounOf, onlyHereText, verbsOf, workOf } from '../../plan-model/work.ts'
 import type { RunRecord } from '../../report/run-record.ts';
 import { pinnedPlaybook } from '../../session/bound-playbook.ts';
 import { namedPlaybook } from '../../session/package-files.ts';
-import { withReadyRun } from '../../session/ready-run.ts';
+import { type ListOptions, withReadyRun } from '../../session/ready-run.ts';
 import { type ReadyRun, start } from '../../session/start-run.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';
@@ -22,7 +22,7 @@ import { planView } from '../views/plan-view.ts';
 import { showUnfinishedRuns } from '../views/unfinished-runs.ts';
 import { changesOnlySimulators, isBlocked, runPlan } from './plan.ts';
 
-export interface RunOptions {
+export interface RunOptions extends ListOptions {
   readonly yes: boolean;
   readonly dryRun: boolean;
   readonly allowPlaintext: boolean;

@@ -7,6 +7,7 @@ import { keyKind } from '../../keys/key-record.ts';
 import { differenceSentences } from '../../plan/differences.ts';
 import { asksForAll } from '../../plan/missed-keys.ts';
 import { pinnedDocument } from '../../plan-model/digest.ts';
+import { newNameInWords } from '../../plan-model/key-list.ts';
 import {
   mechanismSentences,
   type Plan,
@@ -134,7 +135,7 @@ export class PlanHuman implements PlanView {
 const ID: Column = { title: 'ID', shrinkTo: 9, cut: 'middle' };
 
 const reasonsOf = ({ reason, notes, source }: PlanItem): string =>
-  [reason, source.kind === 'key' ? source.mechanism : null, ...notes]
+  [reason, ...(source.kind === 'key' ? [newNameInWords(source), source.mechanism] : []), ...notes]
     .filter((text) => typeof text === 'string')
     .join('; ');
 

@@ -2,11 +2,13 @@
  * ActingDevice implements the methods of a Device that carry out actions. It looks up each action by name, checks the
  * arguments and passes the call on. No other code of an adapter sees unchecked arguments.
  */
+
 import { uptime } from 'node:os';
 import type { ErrorCode } from '../../errors/codes.ts';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Difference } from '../../keys/differences.ts';
-import { carriesMark, isKeyRef, isObjectClass, labelText } from '../../keys/key-record.ts';
+import { carriesMark, isKeyRef, isObjectClass, labelText, renamed } from '../../keys/key-record.ts';
+import { arrivalOf } from '../action-spec.ts';
 import type { ActionCall, ActionResult, Device, Finding, Forecast, Mark, Reconciliation } from '../adapter.ts';
 import { type Action, type ActionTable, type Arguments, blocksOnError, type Source } from './action.ts';
 import { checkedArguments, type Purpose } from './check-arguments.ts';
@@ -26,6 +28,10 @@ export interface ActingConnection {
    * True if the actions give the restrictions of a source key to its copy. Absent: the device knows no restrictions.
    */
   readonly keepsRestrictions?: boolean;
+  /**
+   * True if the device recognises its copies by the names of their sources. A new name then goes only into an alias.
+   */
+  readonly keepsSourceNames?: boolean;
 }
 
 export class ActingDevice<Connection extends ActingConnection>
@@ -127,8 +133,14 @@ export class ActingDevice<Connection extends ActingConnection>
       Object.values(args).some((each) => isKeyRef(each) && isObjectClass(each.locator?.class))
     )
       throw this.#connection.fail('argument-invalid', `${name} takes keys, and no other objects.`);
-    return checkedArguments(action.spec.input, args, purpose, (message) =>
-      this.#connection.fail('argument-invalid', message),
+    const { like } = args;
+    const isNaming = arrivalOf(action.spec) !== null || action.spec.followsNewName === true;
+    const isRenamed = isNaming && isKeyRef(like) && like.newName !== undefined && !this.#connection.keepsSourceNames;
+    return checkedArguments(
+      action.spec.input,
+      isRenamed ? { ...args, like: renamed(like) } : args,
+      purpose,
+      (message) => this.#connection.fail('argument-invalid', message),
     );
   }
 

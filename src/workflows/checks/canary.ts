@@ -202,7 +202,7 @@ async function transferContext(
   return new SequenceContext({
     scope: 'each',
     item: CANARY_ITEM,
-    values: { inputs: run.inputs, steps: prepared, key: keyScope(record, key.device, mechanism) },
+    values: { inputs: run.inputs, steps: prepared, key: keyScope(record, key.device, { mechanism }) },
     source: await readSource(run, record),
     earlierCalls,
   });

@@ -22,7 +22,7 @@ export function itemContext(
   const { index, source } = planned;
   const subject =
     source.kind === 'key'
-      ? { key: keyScope(source.record, sourceRole(run.playbook), source.mechanism) }
+      ? { key: keyScope(source.record, sourceRole(run.playbook), source) }
       : { item: itemScope(source) };
   return new SequenceContext({
     scope: 'each',

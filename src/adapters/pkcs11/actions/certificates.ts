@@ -111,8 +111,16 @@ async function placesOn(token: Token, keyId: string, places: readonly string[], 
   });
 }
 
+/** The certificates of a key take its new name too. */
+const withNewName = ({ id, ...certificate }: Certificate, { newName, locator }: KeyRef): Certificate => ({
+  ...certificate,
+  ...(id === undefined || newName?.id !== undefined ? {} : { id }),
+  ...(newName?.label === undefined ? {} : { label: locator.label }),
+});
+
 /** An issuer counts as present under any id. */
-async function missingOn(token: Token, like: KeyRef, { certificates, issuers = [] }: Certificates) {
+async function missingOn(token: Token, like: KeyRef, { certificates: given, issuers = [] }: Certificates) {
+  const certificates = given.map((certificate) => withNewName(certificate, like));
   const existing = await placesOn(token, like.locator.id, certificates.map(placeOf));
   const isThere = await Promise.all(issuers.map((issuer) => isOnToken(token, issuer)));
   return {
@@ -134,6 +142,7 @@ export const imported = (id: string, sha256: readonly string[]): ActionResult =>
 export const importCertificates = pkcs11Action({
   spec: {
     name: 'import-certificates',
+    followsNewName: true,
     summary: 'Create the certificates of a key that the device does not have yet',
     effect: 'create',
     input: object({

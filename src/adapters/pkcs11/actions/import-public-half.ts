@@ -22,11 +22,16 @@ import { publicUsageFor } from './key-pair.ts';
 
 /**
  * The public half gets the name that it has on the source. If the source has no public object, it gets that of the
- * private key.
+ * private key. A new name is for both halves.
  */
 function targetOf({ like, 'public-key': publicKey }: { readonly like: KeyRef; readonly 'public-key'?: PublicKey }) {
   const { type, id, label } = like.locator;
-  return { classes: ['public'], type, id, label, ...publicKey?.name } as const satisfies Target;
+  const own = { id, label, ...publicKey?.name };
+  const name = {
+    id: like.newName?.id === undefined ? own.id : id,
+    label: like.newName?.label === undefined ? own.label : label,
+  };
+  return { classes: ['public'], type, ...name } as const satisfies Target;
 }
 
 /** If the source has no public object, the uses of the public half follow from those of the private half. */
@@ -60,6 +65,7 @@ function sourceOf(like: KeyRef, publicKey: PublicKey | undefined, salt: Uint8Arr
 export const importPublicHalf = pkcs11Creation({
   spec: {
     name: 'import-public-half',
+    followsNewName: true,
     summary: 'Create the public half of a private key from another device, if it is missing',
     input: object({
       'public-key': artifact(isPublicKey, 'The public key'),

@@ -140,6 +140,7 @@ const hashFor = ({ type, bits }: KeyFacts): SignatureHash =>
 export const requestCertificate = pkcs11Action({
   spec: {
     name: 'request-certificate',
+    followsNewName: true,
     summary: 'Write a certificate signing request, signed by the key inside the device',
     // The device stays as it is. But the request is a lasting result of the run, so the journal says where it is.
     effect: 'change',

@@ -100,6 +100,7 @@ async function newSuccessor(token: Token, old: OldKey): Promise<Successor> {
 export const requireSuccessor = pkcs11Action({
   spec: {
     name: 'require-successor',
+    followsNewName: true,
     summary: 'Check that the device has a copy or a successor of a key',
     effect: 'read',
     input,

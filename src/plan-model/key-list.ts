@@ -1,0 +1,37 @@
+/** A list of keys narrows a playbook to these keys, and can give them new names. */
+import type { NewName } from '../keys/key-record.ts';
+
+/** The part of a row that stays with the key in its plan and its report. */
+export interface Listing {
+  readonly newName?: NewName | undefined;
+  readonly wave?: string | undefined;
+  /** The cells of the columns that keyferry does not know, such as the owner, by their titles. */
+  readonly columns?: Readonly<Record<string, string>> | undefined;
+}
+
+/** A key must match every field that its row has. */
+export interface KeyRow extends Listing {
+  /** For example `keys.csv:12`. */
+  readonly place: string;
+  /** A label, or an id in hex. Only lists without a heading have it. */
+  readonly name?: string | undefined;
+  readonly label?: string | undefined;
+  /** In lower-case hex. */
+  readonly id?: string | undefined;
+  readonly class?: string | undefined;
+}
+
+export type KeyList =
+  | { readonly file: string; readonly rows: readonly KeyRow[]; readonly wave?: string | undefined }
+  /** Keys that were found on the device a moment ago, by their `locatorName`. Some may be gone. */
+  | { readonly found: ReadonlyMap<string, Listing> };
+
+/** Returns undefined if the key keeps its name. */
+export function newNameInWords({ newName }: Listing): string | undefined {
+  if (newName === undefined) return undefined;
+  const { label, id } = newName;
+  return `becomes ${[label === undefined ? '' : `"${label}"`, id === undefined ? '' : `id ${id}`].filter(Boolean).join(' with ')}`;
+}
+
+/** The fields that plans and reports add for a key from a list. */
+export const listingJson = ({ newName, wave, columns }: Listing): Listing => ({ newName, wave, columns });

@@ -1,0 +1,119 @@
+/** Matches the rows of a list with the keys of a device. A row that does not name exactly one key blocks the plan. */
+import { formsOfKey, formsOfName } from '../keys/key-name.ts';
+import { type KeyRecord, type Locator, labelText, locatorName } from '../keys/key-record.ts';
+import { addTo } from '../lists-by-key.ts';
+import type { KeyList, KeyRow, Listing } from '../plan-model/key-list.ts';
+import type { Playbook } from '../playbook/model.ts';
+import { nearest } from '../schema/nearest.ts';
+import { isInWave } from './read-key-list.ts';
+
+/** A list with thousands of wrong rows has one cause, which the first rows show. */
+const MAX_PROBLEMS = 10;
+
+export interface ListedKeys {
+  /** The keys of the list's wave, by their `locatorName`. The public key of a listed pair is listed too. */
+  readonly found: ReadonlyMap<string, Listing>;
+  /** The mistakes in the rows of all waves. */
+  readonly problems: readonly string[];
+}
+
+/** `keys` are all objects of the device. A row may also name one of `formerKeys`, which were destroyed. */
+export function listedKeys(
+  list: KeyList,
+  keys: readonly Pick<KeyRecord, 'locator'>[],
+  { device, formerKeys = [] }: { readonly device: string; readonly formerKeys?: readonly Locator[] },
+): ListedKeys {
+  const present = keys.map(({ locator }) => locator);
+  if ('found' in list) return { found: withHalves(list.found, present), problems: [] };
+  const [index, former] = [indexOf(present), indexOf(formerKeys)];
+  const found = new Map<string, Listing>();
+  const rowsByName = new Map<string, KeyRow>();
+  const problems: string[] = [];
+  let mistakes = 0;
+  const refuse = (row: KeyRow, problem: () => string): void => {
+    mistakes += 1;
+    if (mistakes <= MAX_PROBLEMS) problems.push(`${row.place}: ${problem()}`);
+  };
+  for (const row of list.rows) {
+    const matches = matchesOf(row, index);
+    const names = new Set(matches.map(locatorName));
+    const [key] = matches;
+    if (key === undefined) {
+      if (matchesOf(row, former).length === 0) refuse(row, () => noMatch(row, present, device));
+      continue;
+    }
+    if (names.size > 1) {
+      const ids = matches.slice(0, 3).map(({ type, id }) => `${type} with ${id === '' ? 'no id' : `id ${id}`}`);
+      refuse(
+        row,
+        () =>
+          `${names.size} keys on ${device} are ${inWords(row)} (${ids.join(', ')}); give the row a label, an id and a class`,
+      );
+      continue;
+    }
+    const { newName, wave, columns } = row;
+    const name = locatorName(key);
+    const newLabel = newName?.label === undefined ? null : `new ${key.class} ${newName.label}`;
+    const [same, rival] = [rowsByName.get(name), rowsByName.get(newLabel ?? '')];
+    if (same !== undefined) refuse(row, () => `the row names the same key as ${same.place}; delete one of them`);
+    else if (rival !== undefined) refuse(row, () => `${rival.place} has the new label "${newName?.label}" too`);
+    rowsByName.set(name, same ?? row);
+    if (newLabel !== null) rowsByName.set(newLabel, rival ?? row);
+    if (isInWave(row, list.wave)) found.set(name, { newName, wave, columns });
+  }
+  if (mistakes > MAX_PROBLEMS) problems.push(`${mistakes - MAX_PROBLEMS} more rows of ${list.file} have mistakes`);
+  return { found: withHalves(found, present), problems };
+}
+
+function indexOf(keys: readonly Locator[]): ReadonlyMap<string, readonly Locator[]> {
+  const index = new Map<string, Locator[]>();
+  for (const key of keys) {
+    for (const form of formsOfKey(key)) addTo(index, form, key);
+    // Many keys can have one label or one id, and a row with both must not search through them.
+    addTo(index, formsOfKey(key).join(), key);
+  }
+  return index;
+}
+
+/** The two halves of a pair are one key, unless the row asks for the public one. */
+function matchesOf(row: KeyRow, index: ReadonlyMap<string, readonly Locator[]>): readonly Locator[] {
+  const own = [
+    ...(row.label === undefined ? [] : formsOfName(row.label).slice(0, 1)),
+    ...(row.id ? [`id ${row.id}`] : []),
+  ];
+  const forms = row.name === undefined ? [own.join()] : formsOfName(row.name);
+  const all = [...new Set(forms.flatMap((form) => index.get(form) ?? []))].filter(
+    (key) => (row.class ?? key.class) === key.class,
+  );
+  const others = all.filter((key) => key.class !== 'public');
+  return others.length > 0 ? others : all;
+}
+
+function withHalves(found: ReadonlyMap<string, Listing>, keys: readonly Locator[]): ReadonlyMap<string, Listing> {
+  const pairOf = ({ type, id, label }: Locator): string => `${type}/${id || `label ${label}`}`;
+  const pairs = new Set(keys.filter((key) => key.class === 'private' && found.has(locatorName(key))).map(pairOf));
+  const halves = keys.filter((key) => key.class === 'public' && pairs.has(pairOf(key)));
+  return new Map([...halves.map((key) => [locatorName(key), {}] as const), ...found]);
+}
+
+const inWords = ({ name, label = name, id }: KeyRow): string =>
+  [label === undefined ? '' : `"${label}"`, id === undefined ? '' : `id ${id}`].filter(Boolean).join(' with ');
+
+function noMatch(row: KeyRow, keys: readonly Locator[], device: string): string {
+  const fact = `${device} has no ${row.class === undefined ? '' : `${row.class} `}key ${inWords(row)}`;
+  const withoutZeros = (text: string): string => text.replace(/^0+/, '');
+  const label = row.label ?? row.name;
+  const labels = keys.flatMap((key) => labelText(key.label) ?? []);
+  const padded =
+    keys.find(({ id }) => id !== row.id && withoutZeros(id) === withoutZeros(row.id ?? '-'))?.id ??
+    labels.find((each) => each !== label && withoutZeros(each) === label);
+  if (padded !== undefined) return `${fact}; a spreadsheet may have turned ${padded} into a number`;
+  const near = label === undefined ? undefined : nearest(label, labels);
+  if (near === undefined) return fact;
+  return near === label ? `${fact}; the key with this label has another id or class` : `${fact}; did you mean ${near}?`;
+}
+
+/** Files and receipts tie a key to the name that it has on its source. */
+export const keepsNames = ({ each, over }: Playbook): boolean =>
+  (over?.kind === 'keys' && over.isObjects === true) ||
+  each.some(({ spec }) => spec.establishes === 'packed' || spec.establishes === 'receipt');
