@@ -8,7 +8,13 @@ import { ERROR_CODES, type ErrorCode } from '../errors/codes.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { packageVersion } from '../session/package-files.ts';
 import { addLaboratoryCommands } from './laboratory-commands.ts';
-import { addLookCommands, addMoveCommands, addRecordCommands, addStartCommands } from './main-commands.ts';
+import {
+  addLookCommands,
+  addMigrationCommands,
+  addMoveCommands,
+  addRecordCommands,
+  addStartCommands,
+} from './main-commands.ts';
 import { addCommonOptions, type CommonOptions, carriedBy, type Shell } from './shell.ts';
 import { addSignatureCommands } from './signature-commands.ts';
 import { folded } from './terminal/display-width.ts';
@@ -47,19 +53,8 @@ function usageError(error: CommanderError): KeyferryError {
 /**
  * `keyferry --help` describes only these commands. It lists the others by name, so that the help fits on one screen.
  */
-const EVERYDAY: ReadonlySet<string> = new Set([
-  'demo',
-  'init',
-  'devices',
-  'keys',
-  'plan',
-  'run',
-  'resume',
-  'overview',
-  'status',
-  'verify',
-  'report',
-]);
+const WHOLE_JOB = ['init', 'migrate', 'check', 'retire', 'evidence'];
+const EVERYDAY = ['demo', 'devices', 'plan', 'run', 'status', 'overview'];
 
 const EXIT_CODES =
   'Exit codes: 0 done, 1 keys failed or missing, 2 usage or playbook, 3 plan blocked, 4 approval needed, 5 verification failed, ' +
@@ -71,17 +66,19 @@ const GUIDES = fileURLToPath(new URL('../../docs', import.meta.url));
 /** Formats the help of keyferry itself. The help of each command is formatted by commander. */
 function overview(program: Command, helper: Help): string {
   const commands = helper.visibleCommands(program);
-  const everyday = commands.filter((command) => EVERYDAY.has(command.name()));
+  const everyday = [...WHOLE_JOB, ...EVERYDAY].flatMap((name) => commands.filter((each) => each.name() === name));
   const others = commands.filter((command) => !everyday.includes(command)).map((command) => command.name());
-  const terms = everyday.map((command) => helper.subcommandTerm(command));
-  const widest = Math.max(...terms.map(({ length }) => length));
+  const widest = Math.max(...everyday.map((command) => command.name().length));
+  const lines = everyday.map((command) => `  ${command.name().padEnd(widest)}  ${command.summary()}`);
   // Non-breaking spaces prevent a line break between an option and its value.
   const options = program.options.map(({ flags }) => flags.replaceAll(' ', '\u00a0'));
   return [
     `Usage: ${helper.commandUsage(program)}`,
     program.description(),
     '',
-    ...everyday.map((command, index) => `  ${(terms[index] ?? '').padEnd(widest)}  ${command.summary()}`),
+    ...lines.slice(0, WHOLE_JOB.length),
+    '',
+    ...lines.slice(WHOLE_JOB.length),
     '',
     `More commands: ${others.join(', ')}`,
     `Options of every command: ${options.join('  ')}`,
@@ -149,6 +146,7 @@ export function createProgram(shell: Shell): Command {
     shell.io.isJson = command.optsWithGlobals<CommonOptions>().json;
   });
   addStartCommands(program, shell);
+  addMigrationCommands(program, shell);
   addLookCommands(program, shell);
   addMoveCommands(program, shell);
   addSignatureCommands(program, shell);

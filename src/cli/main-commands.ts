@@ -32,7 +32,8 @@ const KEYS = [
   '--keys <FILE>',
   'only the keys in this list (CSV, xlsx, or one name in each line), with their new names',
 ] as const;
-export const WAVE = ['--wave <NAME>', 'only the keys of the list that have this name in the column wave'] as const;
+const MIGRATION = ['-m, --migration <FILE>', 'the file of the migration', 'migration.yaml'] as const;
+const WAVE = ['--wave <NAME>', 'only the keys of the list that have this name in the column wave'] as const;
 const planFormat = (): Option =>
   new Option('--format <FORMAT>', 'html: write only the page, to --out FILE or to stdout').choices(['html']);
 const PLAN_PAGE = ['--html <FILE>', 'also write the plan as a page to read, print and sign'] as const;
@@ -82,6 +83,47 @@ export function addStartCommands(program: Command, shell: Shell): void {
       execute(shell, async (command, dir: string) =>
         (await import('./commands/init.ts')).init(shell, dir, optionsOf(command)),
       ),
+    );
+}
+
+export function addMigrationCommands(program: Command, shell: Shell): void {
+  program
+    .command('migrate')
+    .summary('do all that can be done now, and say what is missing')
+    .description(
+      'Reads migration.yaml, shows one plan, and asks once. Then it moves keys, replaces those that are not exportable, stores certificates, ' +
+        're-encrypts files, and compares both devices. It never switches off or destroys a key, and it is always safe to repeat.\n' +
+        'Exit code 4 if people must do something first, and 3 if keys are blocked.',
+    )
+    .option(...MIGRATION)
+    .option('-y, --yes', 'do not ask', false)
+    .option('--dry-run', 'only show the plan', false)
+    .option(...WAVE)
+    .option('--allow-plaintext', 'allow keys or data to pass through this computer in plaintext', false)
+    .option('--cut-over', 'put the re-encrypted files in the place of the old ones', false)
+    .option(...CONCURRENCY)
+    .addHelpText('after', example('keyferry migrate --dry-run', 'keyferry migrate --wave pilot'))
+    .action(
+      execute(shell, async (command) => (await import('./commands/migrate.ts')).migrate(shell, optionsOf(command))),
+    );
+  program
+    .command('retire')
+    .summary('switch off and finally destroy the old keys, step by step')
+    .description(
+      'Takes one step for the keys of the migration that have a copy or a finished successor. 1: they no longer encrypt or sign. 2: they are ' +
+        'switched off. 3: after the waiting time and two signatures, they are destroyed. A rollback undoes the first two steps.\n' +
+        'Without --step, it shows where the keys stand and asks before the next step. Exit code 4 if it waits for something.',
+    )
+    .option(...MIGRATION)
+    .addOption(new Option('--step <N>', 'the step to take; safe to repeat').choices(['1', '2', '3']))
+    .option('-y, --yes', 'with --step: do not ask', false)
+    .option('--dry-run', 'only show the plan', false)
+    .option(...WAVE)
+    .option('--skip-blocked', 'leave out the keys that the plan blocks', false)
+    .option('--skip-wait', 'only for a simulated device: destroy without the waiting time', false)
+    .addHelpText('after', example('keyferry retire', 'keyferry retire --step 1 --yes'))
+    .action(
+      execute(shell, async (command) => (await import('./commands/migrate.ts')).retire(shell, optionsOf(command))),
     );
 }
 
@@ -414,13 +456,14 @@ export function addRecordCommands(program: Command, shell: Shell): void {
         'also checks keys that other tools have moved. Runs add what devices cannot show: successors, files and receipts. Changes nothing on ' +
         'the devices, and records the result.\nExit code 0 only if every object has another way or is left behind by a decision, else 5.',
     )
-    .argument('<OLD>', 'the name of the old device in the devices file')
-    .argument('<NEW...>', 'the devices that have its keys now')
+    .argument('[OLD]', 'the name of the old device in the devices file; by default, the migration names the devices')
+    .argument('[NEW...]', 'the devices that have its keys now')
+    .option(...MIGRATION)
     .option('--leave <FILE>', 'a table of the objects that stay behind, with the columns label or id, by and reason')
     .option('--items', 'list all objects', false)
     .addHelpText('after', example('keyferry check classic cluster', 'keyferry check classic cluster --leave leave.csv'))
     .action(
-      execute(shell, async (command, old: string, others: readonly string[]) =>
+      execute(shell, async (command, old: string | undefined, others: readonly string[]) =>
         (await import('./commands/check.ts')).check(shell, { old, others }, optionsOf(command)),
       ),
     );

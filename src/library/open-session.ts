@@ -1,16 +1,21 @@
 /** The door of the library. Every method goes through the same functions of src/session as the command line. */
+
 import { resolve } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { fetchSharedRuns } from '../journal/run-store.ts';
+import { type Attendant, migrate } from '../migration/migrate.ts';
+import type { MigrationResult } from '../migration/progress.ts';
+import { retire } from '../migration/retire.ts';
+import type { MigrationOptions as CommonOptions } from '../migration/stage.ts';
 import { writePlanFile } from '../plan/plan-file.ts';
 import { workOf } from '../plan-model/work.ts';
 import { checkJson } from '../report/check-report.ts';
-import type { ComparedItem, RollbackDocument } from '../report/documents.ts';
+import type { ComparedItem, MigrationDocument, RollbackDocument } from '../report/documents.ts';
 import { jsonReport, statusJson, summaryJson } from '../report/json.ts';
 import { planJson } from '../report/plan-json.ts';
 import { readRunRecord } from '../report/run-record.ts';
 import { bindPlaybook } from '../session/bound-playbook.ts';
-import type { SessionOptions } from '../session/caller.ts';
+import type { Caller, SessionOptions } from '../session/caller.ts';
 import { cancelRun } from '../session/cancel-run.ts';
 import { checkOldDevice } from '../session/check-old-device.ts';
 import { aroundRun, comparedJson, withComparison } from '../session/compare-run.ts';
@@ -30,6 +35,7 @@ import type { RunResult } from '../workflows/engine.ts';
 import { type LibraryCall, withCaller } from './library-caller.ts';
 import type {
   ContinueOptions,
+  MigrationOptions,
   PlaybookOptions,
   RollbackOptions,
   RunOutcome,
@@ -65,7 +71,43 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
       return outcomeOf(await continueRun(caller, options, how, follow));
     });
 
+  const inMigration = (
+    file: string,
+    given: MigrationOptions,
+    work: (caller: Caller, options: CommonOptions, attendant: Attendant) => Promise<MigrationResult>,
+  ): Promise<MigrationDocument> =>
+    call(given, async (each, common) => {
+      const options = {
+        ...common,
+        migration: file,
+        wave: given.wave,
+        concurrency: given.concurrency,
+        dryRun: Boolean(given.dryRun),
+      };
+      const confirm = (plan: MigrationDocument) => requireYes(each, given.confirm, () => plan);
+      return asJson((await work(each.caller, options, { confirm, follow: each.follow })).document);
+    });
+
   return {
+    migrate: (file, given = {}) =>
+      inMigration(file, given, (caller, options, attendant) =>
+        migrate(
+          caller,
+          { ...options, allowPlaintext: given.allowPlaintext === true, cutOver: given.cutOver === true },
+          attendant,
+        ),
+      ),
+    retire: (file, step, given = {}) =>
+      inMigration(file, given, (caller, options, attendant) => {
+        // Without a step, a repeated call would take the next one.
+        if (![1, 2, 3].includes(step))
+          throw new KeyferryError('usage', 'The step must be 1, 2 or 3; nothing was done.');
+        return retire(
+          caller,
+          { ...options, step, skipBlocked: given.skipBlocked === true, skipWait: given.skipWait === true },
+          attendant,
+        );
+      }),
     plan: (playbook, given = {}) =>
       call(given, async ({ caller }, options) => {
         const bind = {

@@ -1,7 +1,9 @@
 /** The types of a session. All of them are a promise to other programs. */
+
 import type { ErrorRecord } from '../errors/keyferry-error.ts';
 import type {
   CheckDocument,
+  MigrationDocument,
   PlanDocument,
   ReportDocument,
   RollbackDocument,
@@ -106,7 +108,28 @@ export interface RunOutcome extends RunDocument {
  * Each method does what the command of its name does. It opens the devices that it needs, and closes them before it
  * ends. It rejects with a `KeyferryError` if the work is refused.
  */
+/** For `migrate` and `retire`. */
+export interface MigrationOptions extends Omit<PlaybookOptions, 'roles'> {
+  /** Takes only the keys of this wave of the migration's list. */
+  readonly wave?: string;
+  /** Only plans. */
+  readonly dryRun?: boolean;
+  /** Gets the plan before anything changes. Any answer but true rejects with `confirmation-required`. */
+  readonly confirm?: (plan: MigrationDocument) => boolean | Promise<boolean>;
+}
+
 export interface Session {
+  /** `file` is the path of a `migration.yaml`. Does all that can be done now, and is always safe to repeat. */
+  migrate(
+    file: string,
+    options?: MigrationOptions & { readonly allowPlaintext?: boolean; readonly cutOver?: boolean },
+  ): Promise<MigrationDocument>;
+  /** Takes this one step of the retirement, and is safe to repeat. `skipWait` works only for a simulated device. */
+  retire(
+    file: string,
+    step: 1 | 2 | 3,
+    options?: MigrationOptions & { readonly skipBlocked?: boolean; readonly skipWait?: boolean },
+  ): Promise<MigrationDocument>;
   /** `playbook` is a path, or the name of a playbook of the package. Changes no device. */
   plan(playbook: string, options?: PlanOptions): Promise<PlanDocument>;
   /** `playbook` can also be a plan file. */

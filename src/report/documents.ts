@@ -195,3 +195,62 @@ export interface SurveyDocument {
     readonly [field: string]: unknown;
   })[];
 }
+
+/** The output of `keyferry migrate --json` and `keyferry retire --json`. */
+export interface MigrationDocument {
+  readonly migration: string;
+  readonly from: string;
+  readonly to: string;
+  readonly wave: string | null;
+  /** The names of the devices that are simulated. */
+  readonly simulated: readonly string[];
+  /** `done` is about this command and the keys of its list or wave. `check` is about the whole old device. */
+  readonly state: 'planned' | 'done' | 'waiting' | 'blocked' | 'paused' | 'failed';
+  readonly stages: readonly StageDocument[];
+  /** The runs that the command has started or continued. */
+  readonly runs: readonly RunDocument[];
+  readonly waitingFor: readonly Wait[];
+  /** Null if the command has ended before its check. */
+  readonly check: Omit<CheckDocument, 'items' | 'unusedRows'> | null;
+  /** Only for `retire`, if it has started no new run: the number of keys at each point of their retirement. */
+  readonly standing?:
+    | Readonly<Record<'inUse' | 'decryptOnly' | 'switchedOff' | 'destroyed' | 'stillNeeded', number>>
+    | undefined;
+}
+
+/** The plan of one run of a migration. */
+export interface StageDocument {
+  readonly stage: string;
+  readonly playbook: string;
+  /** `key`, `object` or `file`. */
+  readonly noun: string;
+  /** The verb for the items, such as `move` or `be replaced`. */
+  readonly will: string;
+  readonly summary: PlanDocument['summary'];
+  /** The number of keys that get a new name. */
+  readonly renamed: number;
+  readonly mechanisms: Readonly<Record<string, number>>;
+  readonly differences: readonly string[];
+  readonly exposesPlaintext: boolean;
+  /** The number of signatures that the run needs, or 0. */
+  readonly quorum: number;
+  /** The reasons why the plan as a whole cannot run. */
+  readonly blocks: readonly string[];
+  /** The most frequent reasons, each with some labels. */
+  readonly blocked: readonly {
+    readonly reason: string;
+    readonly count: number;
+    readonly examples: readonly string[];
+  }[];
+  readonly skipped: StageDocument['blocked'];
+  /** True if the stage needs the result of an earlier one. Only its total is known then. */
+  readonly isLater?: boolean;
+  /** The id of its run, if this command has started one. */
+  readonly run?: string;
+}
+
+/** Something that people must do. */
+export interface Wait {
+  readonly what: 'signatures' | 'plaintext' | 'certificates' | 'data' | 'cut-over' | 'decision' | 'migration' | 'step';
+  readonly text: string;
+}

@@ -19,6 +19,10 @@ import { type Placed, placedOn, type RunbookAdapters, type StepPlace, StepWriter
 
 /** Rejects with `usage` if the plan has too many keys to do by hand. */
 export async function writeRunbook(plan: Plan, pinned: Playbook, adapters: RunbookAdapters): Promise<Runbook> {
+  if (plan.items.some(({ source }) => source.kind === 'key' && source.newName !== undefined))
+    throw new KeyferryError('usage', 'The plan gives keys new names, and a runbook cannot do that.', {
+      hint: 'Run the plan with keyferry, or make a plan without the new names.',
+    });
   const { head } = plan;
   // The playbook may ask for any PKCS#11 device. The tools are those of the device that the plan has.
   const devices = Object.fromEntries(head.devices.map(({ role, adapter }) => [role, adapter]));

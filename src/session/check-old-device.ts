@@ -5,7 +5,7 @@ import { readLeaveList } from '../ledger/leave-list.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { writeRecord } from '../ledger/records.ts';
 import { type CheckReport, checkReport } from '../report/check-report.ts';
-import { checkDevice } from '../workflows/checks/check-device.ts';
+import { type CheckedObject, checkDevice } from '../workflows/checks/check-device.ts';
 import type { Caller, SessionOptions } from './caller.ts';
 import { folderOpener } from './folder-checks.ts';
 import { deviceOpener, namedDevice, openDevices } from './open-devices.ts';
@@ -18,6 +18,7 @@ const SESSIONS = 16;
 
 export interface CheckResult {
   readonly report: CheckReport;
+  readonly objects: readonly CheckedObject[];
   /** The rows of the list `leave` that name no object of the device. */
   readonly unusedRows: readonly string[];
 }
@@ -26,7 +27,7 @@ export interface CheckResult {
 export async function checkOldDevice(
   caller: Caller,
   names: { readonly old: string; readonly others: readonly string[] },
-  options: SessionOptions & { readonly leave?: string },
+  options: SessionOptions & { readonly leave?: string | undefined },
 ): Promise<CheckResult> {
   const file = await readDevices(options);
   const settings = new Map([names.old, ...names.others].map((name) => [name, namedDevice(file, name)]));
@@ -52,7 +53,11 @@ export async function checkOldDevice(
       onProgress: display.show,
     }).finally(display.stop);
     await writeRecord(options.home, checked.head, checked.objects);
-    return { report: checkReport(checked, ledger.unreadable), unusedRows: leave?.unused ?? [] };
+    return {
+      report: checkReport(checked, ledger.unreadable),
+      objects: checked.objects,
+      unusedRows: leave?.unused ?? [],
+    };
   } finally {
     await opened.close();
   }

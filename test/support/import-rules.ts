@@ -54,11 +54,15 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'main hands the process (argv, environment, streams) to the commands and does no work of its own',
   },
   cli: {
-    may: ['testing', 'rehearsal', 'survey', 'session', 'simulators', 'runbook', ...BELOW_SESSION],
+    may: ['migration', 'testing', 'rehearsal', 'survey', 'session', 'simulators', 'runbook', ...BELOW_SESSION],
     reason: 'commands see devices through the adapter port and the registry, so that a new adapter changes no command',
   },
-  library: {
+  migration: {
     may: ['survey', 'session', ...BELOW_SESSION],
+    reason: 'a migration is a loop over surveys, runs and checks, for the command line and the library alike',
+  },
+  library: {
+    may: ['migration', 'survey', 'session', ...BELOW_SESSION],
     reason: 'the library prints nothing and owns no process, so it may not know the command line',
   },
   testing: {

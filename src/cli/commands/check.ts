@@ -1,4 +1,6 @@
 /** The command `check`: says whether the old device can go, and records the result. */
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { readMigration } from '../../playbook/migration-file.ts';
 import { checkOldDevice } from '../../session/check-old-device.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
@@ -7,14 +9,20 @@ import { checkView } from '../views/check-view.ts';
 export interface CheckOptions {
   readonly leave?: string;
   readonly items: boolean;
+  /** The file that names the devices if the command line does not. */
+  readonly migration: string;
 }
 
 export async function check(
   shell: Shell,
-  names: { readonly old: string; readonly others: readonly string[] },
+  { old, others }: { readonly old: string | undefined; readonly others: readonly string[] },
   options: CommonOptions & CheckOptions,
 ): Promise<number> {
-  const { report, unusedRows } = await checkOldDevice(shell, names, options);
+  if (old !== undefined && others.length === 0) throw new KeyferryError('usage', "Missing required argument 'NEW'");
+  const { from, to, leave } =
+    old === undefined ? readMigration(options.migration) : { from: old, to: null, leave: undefined };
+  const names = { old: from, others: to === null ? others : [to] };
+  const { report, unusedRows } = await checkOldDevice(shell, names, { leave, ...options });
   await checkView(createScreen(shell.io), options).show(report, unusedRows);
   return report.canGo ? 0 : 5;
 }

@@ -10,15 +10,12 @@ import type { RunResult } from '../../workflows/engine.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { progressDisplay } from '../terminal/progress-display.ts';
 import { createScreen } from '../terminal/screen.ts';
-import { runView } from './run-view.ts';
+import { type RunView, runView } from './run-view.ts';
 
-/** `extra` returns additional fields for the JSON summary. It is called after the run has ended. */
-export const following =
-  (
-    shell: Shell,
-    options: Pick<CommonOptions, 'home' | 'json' | 'carried'>,
-    extra?: (result: RunResult) => Promise<Readonly<Record<string, unknown>>>,
-  ): Follow =>
+type Place = Pick<CommonOptions, 'home' | 'json' | 'carried'>;
+
+const followingUntil =
+  (shell: Shell, options: Place, finish: (view: RunView, result: RunResult) => Promise<void>): Follow =>
   async (begin) => {
     const display = await progressDisplay(shell.io, options.json);
     const view = runView(createScreen(shell.io, options.carried), display, options.json);
@@ -26,15 +23,29 @@ export const following =
       const handle = await begin(view.observer);
       const release = shell.interrupts.hold(handle, (text) => view.say(text));
       const result = await handle.result.finally(release);
-      await view.finished(result, {
-        extra: await extra?.(result),
-        name: await shortName(options.home, result.run),
-      });
+      await finish(view, result);
       return result;
     } finally {
       display.stop();
     }
   };
+
+/** `extra` returns additional fields for the JSON summary. It is called after the run has ended. */
+export const following = (
+  shell: Shell,
+  options: Place,
+  extra?: (result: RunResult) => Promise<Readonly<Record<string, unknown>>>,
+): Follow =>
+  followingUntil(shell, options, async (view, result) =>
+    view.finished(result, { extra: await extra?.(result), name: await shortName(options.home, result.run) }),
+  );
+
+/** For a run that is one stage of a migration. The command says what comes next, and prints the only JSON. */
+export const followingStage = (shell: Shell, options: Place): Follow =>
+  followingUntil(shell, options, async (view, result) => {
+    if (options.json || result.error?.code === 'approval-waiting') return;
+    await view.finished(result, { name: result.run, isStage: result.exitCode === 0 });
+  });
 
 /** Returns the exit code. */
 export const continueAndFollow = async (shell: Shell, options: CommonOptions, how: ContinueOptions): Promise<number> =>

@@ -25,6 +25,8 @@ export interface FinishedRun {
   readonly extra?: Readonly<Record<string, unknown>> | undefined;
   /** The name of the run in suggested commands. Default: its id. */
   readonly name?: string;
+  /** True if the command goes on after the run, so that it suggests nothing. */
+  readonly isStage?: boolean;
 }
 
 export function runView(screen: Screen, display: ProgressDisplay, isJson: boolean): RunView {
@@ -65,13 +67,13 @@ export class RunHuman implements RunView {
     this.#display.say(text);
   }
 
-  async finished(result: RunResult, { name = result.run }: FinishedRun = {}): Promise<void> {
+  async finished(result: RunResult, { name = result.run, isStage = false }: FinishedRun = {}): Promise<void> {
     this.#display.stop();
     // After Ctrl-C the operator needs no error message. The lines below say how to resume.
     if (result.error !== null && result.error.code !== 'interrupted')
       await this.#screen.note(failureText(result.error, this.#screen.noteStyles));
     await this.#screen.result(resultText(result, this.#screen).join('\n'));
-    for (const command of nextCommands(result, name)) await this.#screen.next(command);
+    for (const command of isStage ? [] : nextCommands(result, name)) await this.#screen.next(command);
   }
 }
 

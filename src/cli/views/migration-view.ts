@@ -1,0 +1,91 @@
+/** Shows the plan and the result of `migrate` and `retire`, each on one screen. */
+import type { MigrationDocument, StageDocument } from '../../report/documents.ts';
+import { escapeControls } from '../terminal/display-width.ts';
+import { count, quantity } from '../terminal/quantities.ts';
+import type { Screen } from '../terminal/screen.ts';
+import type { Styles } from '../terminal/styles.ts';
+
+function headLines({ migration, from, to, wave, simulated, standing }: MigrationDocument, styles: Styles): string[] {
+  const title = `Migration ${migration}: ${from} to ${to}${wave === null ? '' : `, wave ${wave}`}`;
+  const words = {
+    inUse: 'still encrypt or sign',
+    decryptOnly: 'only decrypt or verify',
+    switchedOff: 'switched off',
+    destroyed: 'destroyed',
+    stillNeeded: `still needed on ${from}`,
+  } as const;
+  const rows = Object.entries(words).flatMap(([name, text]) => {
+    const number = standing?.[name as keyof typeof words] ?? 0;
+    return number === 0 ? [] : [`${count(number).padStart(9)}  ${text}`];
+  });
+  const mark = simulated.length === 0 ? '' : `  ${styles.yellow(`SIMULATED: ${simulated.join(', ')}`)}`;
+  return [styles.bold(escapeControls(title)) + mark, ...rows];
+}
+
+function stageLine(stage: StageDocument, isCuttingOver: boolean): string {
+  const { summary, noun, will, playbook, renamed, quorum, isLater } = stage;
+  const details = [
+    playbook,
+    ...(isLater ? [] : Object.keys(stage.mechanisms)),
+    ...(renamed > 0 ? [`${count(renamed)} with new names`] : []),
+    ...(stage.exposesPlaintext || stage.stage === 'data' ? ['needs --allow-plaintext'] : []),
+    ...(stage.stage === 'cut-over' && !isCuttingOver ? ['needs --cut-over'] : []),
+    ...(quorum > 0 ? [`waits for ${quantity(quorum, 'signature')}`] : []),
+  ];
+  const amount = quantity(isLater ? summary.total : summary.move, noun);
+  return `  ${isLater ? 'then ' : ''}${amount} will ${will} (${details.join(', ')})`;
+}
+
+/** A reason stands once, with its count. */
+function blockLines({ stages }: MigrationDocument, styles: Styles): string[] {
+  return stages.flatMap(({ isLater, blocks, blocked, summary, noun }) => {
+    if (isLater) return [];
+    const others = summary.block - blocked.reduce((sum, group) => sum + group.count, 0);
+    return [
+      ...blocks,
+      ...blocked.map(
+        (group) =>
+          `${quantity(group.count, noun)} (${group.examples.join(', ')}${group.count > group.examples.length ? ', …' : ''}): ${group.reason}`,
+      ),
+      ...(others > 0 ? [`${quantity(others, noun)} for other reasons`] : []),
+    ].map((text) => `${styles.red('Blocked:')} ${escapeControls(text)}`);
+  });
+}
+
+export async function showMigrationPlan(
+  screen: Screen,
+  plan: MigrationDocument,
+  isCuttingOver: boolean,
+): Promise<void> {
+  const { styles } = screen;
+  const working = plan.stages.filter(({ isLater, summary }) => isLater || summary.move > 0);
+  const differences = [...new Set(working.flatMap((stage) => stage.differences))];
+  const lines = [
+    ...headLines(plan, styles),
+    ...(working.length === 0
+      ? ['  There is nothing to do now.']
+      : working.map((stage) => escapeControls(stageLine(stage, isCuttingOver)))),
+    ...differences.map((sentence) => styles.dim(`Copies differ for ${escapeControls(sentence)}`)),
+    ...blockLines(plan, styles),
+  ];
+  await screen.result(lines.join('\n'));
+}
+
+/** `isPlanShown`: the operator has just seen the name of the migration. */
+export async function showMigrationResult(
+  screen: Screen,
+  result: MigrationDocument,
+  isPlanShown: boolean,
+): Promise<void> {
+  const { styles } = screen;
+  const { check, waitingFor, state, runs } = result;
+  const idle = runs.length === 0 && state === 'done' ? ['There is nothing to do.'] : [];
+  const lines = [
+    ...(isPlanShown ? [] : headLines(result, styles)),
+    ...idle,
+    ...(check === null ? [] : [styles.bold(escapeControls(check.sentence)), ...check.problems.map(escapeControls)]),
+    ...blockLines(result, styles),
+    ...waitingFor.map(({ text }) => `${styles.yellow('Waiting:')} ${escapeControls(text)}`),
+  ];
+  if (lines.length > 0) await screen.result(lines.join('\n'));
+}

@@ -1,0 +1,206 @@
+/**
+ * Does everything that can be done now for a migration, and says what it waits for. It has no state of its own: it goes
+ * by what the devices and the ledger show, so it is always safe to repeat. It never switches off or destroys a key.
+ */
+import { existsSync, readdirSync } from 'node:fs';
+import { mkdir } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import { isKind } from '../device/adapter.ts';
+import { type KeyRecord, locatorName } from '../keys/key-record.ts';
+import { type LeaveList, readLeaveList } from '../ledger/leave-list.ts';
+import { groupBy } from '../lists-by-key.ts';
+import type { Listing } from '../plan-model/key-list.ts';
+import type { StageName } from '../playbook/migration-file.ts';
+import { checkJson } from '../report/check-report.ts';
+import type { MigrationDocument, StageDocument } from '../report/documents.ts';
+import { isOver } from '../report/run-record.ts';
+import type { Caller } from '../session/caller.ts';
+import { checkOldDevice } from '../session/check-old-device.ts';
+import { ledgerIn } from '../session/read-ledger.ts';
+import type { Follow } from '../session/start-run.ts';
+import { fileError } from '../storage/write-file.ts';
+import type { SurveyedKey } from '../survey/survey.ts';
+import { surveyDevice } from '../survey/survey-device.ts';
+import {
+  listedIn,
+  type MigrationResult,
+  type OpenMigration,
+  openMigration,
+  resultOf,
+  resumeOwnRuns,
+} from './progress.ts';
+import {
+  canStart,
+  type MigrationOptions,
+  planStage,
+  playbookOf,
+  runStage,
+  type Stage,
+  stageDocument,
+} from './stage.ts';
+import { waitsOf } from './waits.ts';
+
+export interface MigrateOptions extends MigrationOptions {
+  readonly allowPlaintext: boolean;
+  /** Consent to put the re-encrypted files in the place of the old ones. */
+  readonly cutOver: boolean;
+}
+
+export interface Attendant {
+  readonly follow: Follow;
+  /** Called once, if there is work. If it rejects, no new run starts. */
+  readonly confirm?: ((plan: MigrationDocument) => Promise<void>) | undefined;
+}
+
+/** The plans of these stages depend on the results of earlier ones. */
+const NEEDS: Readonly<Partial<Record<StageName, readonly StageName[]>>> = {
+  certificates: ['replace-pairs'],
+  data: ['replace', 'replace-pairs'],
+  'cut-over': ['data'],
+};
+
+export async function migrate(
+  caller: Caller,
+  options: MigrateOptions,
+  { follow, confirm }: Attendant,
+): Promise<MigrationResult> {
+  const work = await openMigration(caller, options, follow);
+  const { migration } = work;
+  const leave = migration.leave === undefined ? null : readLeaveList(migration.leave);
+  const runs = [...(await resumeOwnRuns(work, (stage) => !stage.startsWith('retire')))];
+  if (runs.some(({ state }) => !isOver(state))) return resultOf(work, { runs });
+
+  const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] });
+  const records = survey.keys.map(({ record }) => record);
+  const listed = listedIn(work, records, {
+    serial: survey.source.description.serial,
+    ledger: await ledgerIn(options.home),
+  });
+  const isChosen = ({ locator }: KeyRecord): boolean =>
+    listed?.has(locatorName(locator)) !== false && !leave?.find(locator);
+  const stages = [
+    ...(await keyStages(
+      work,
+      survey.keys.filter(({ record }) => isChosen(record)),
+      listed,
+    )),
+    ...(await otherStages(work, leave)),
+  ];
+
+  const consentFor = ({ name }: Stage) => ({
+    allowPlaintext: options.allowPlaintext,
+    skipBlocked: name !== 'cut-over',
+  });
+  const plans = new Map<Stage, StageDocument>();
+  const hasWork = (plan: StageDocument): boolean => plan.isLater === true || plan.summary.move > 0;
+  for (const stage of stages) {
+    const isLater = [...plans].some(([{ name }, plan]) => NEEDS[stage.name]?.includes(name) && hasWork(plan));
+    plans.set(stage, { ...stageDocument(stage, await planStage(work, stage)), ...(isLater ? { isLater } : {}) });
+  }
+  const isAllowed = (stage: Stage, plan: StageDocument): boolean =>
+    (stage.name !== 'cut-over' || options.cutOver) &&
+    (plan.isLater === true ? stage.name !== 'data' || options.allowPlaintext : canStart(plan, consentFor(stage)));
+  const startable = [...plans].filter(([stage, plan]) => isAllowed(stage, plan)).map(([stage]) => stage);
+  const shown = (): StageDocument[] => [...plans.values()];
+  const planned = (): MigrationResult =>
+    resultOf({ ...work, options: { ...options, dryRun: true } }, { runs, stages: shown() });
+  if (options.dryRun) return planned();
+  if (startable.some((stage) => plans.get(stage)?.isLater !== true)) await confirm?.(planned().document);
+  else startable.length = 0;
+
+  for (const stage of startable) {
+    const isPairs = stage.name === 'replace-pairs';
+    if (isPairs) await makeFolders([migration.requests, migration.certificates]);
+    const now = isPairs ? { ...stage, input: { folder: migration.requests } } : stage;
+    const { plan, result } = await runStage(work, now, consentFor(stage));
+    plans.set(stage, { ...plan, ...(result === null ? {} : { run: result.run }) });
+    if (result === null) continue;
+    runs.push(result);
+    if (result.exitCode !== 0) return resultOf(work, { runs, stages: shown() });
+  }
+  const checked = await checkOldDevice(
+    work.caller,
+    { old: migration.from, others: [migration.to] },
+    { ...options, leave: migration.leave },
+  );
+  const waitingFor = waitsOf(work, {
+    objects: checked.objects,
+    listed,
+    stages: shown(),
+    ledger: await ledgerIn(options.home),
+    ...options,
+  });
+  return resultOf(work, { runs, stages: shown(), waitingFor, check: checkJson(checked.report) });
+}
+
+/** Hands each group of the survey to its playbook. */
+async function keyStages(
+  work: OpenMigration,
+  keys: readonly SurveyedKey[],
+  listed: ReadonlyMap<string, Listing> | null,
+): Promise<readonly Stage[]> {
+  const { migration, mover } = work;
+  const routeOf = ({ record, route, by }: SurveyedKey): string => {
+    if (route === 'nothing' || record.class === 'public') return '';
+    if (by === 'replace-keys') return 'replace';
+    if (by === 'replace-signing-keys') return 'replace-pairs';
+    if (!record.exportable) return '';
+    if (migration.playbooks?.move !== undefined) return 'move';
+    // The survey does not know the inputs, so the plan decides about the keys for which it has found no playbook.
+    const playbook = route.startsWith('move') && by !== undefined && !by.endsWith('-backup') ? by : mover;
+    return playbook === undefined ? '' : `move ${playbook}`;
+  };
+  const stages: Stage[] = [];
+  for (const [route, group] of [...groupBy(keys, routeOf)].sort(([one], [other]) => (one < other ? -1 : 1))) {
+    const [name, usual] = route.split(' ') as [StageName | '', string?];
+    if (name === '') continue;
+    const names = group.map(({ record }) => locatorName(record.locator));
+    const keyList = { found: new Map(names.map((each) => [each, listed?.get(each) ?? {}])) };
+    // A plan creates no folder, so it looks at that of the migration until the folder for the requests exists.
+    const folder = existsSync(migration.requests) ? migration.requests : dirname(resolve(migration.file));
+    stages.push({
+      name,
+      playbook: await playbookOf(work, name, usual),
+      keyList,
+      ...(name === 'replace-pairs' && { input: { folder } }),
+    });
+  }
+  return stages;
+}
+
+/** The stages for what is no key. They exist only between PKCS#11 devices; the check names what is left otherwise. */
+async function otherStages(work: OpenMigration, leave: LeaveList | null): Promise<readonly Stage[]> {
+  const { migration, from, to } = work;
+  if (!isKind(from, 'pkcs11') || !isKind(to, 'pkcs11')) return [];
+  const stages: Stage[] = [];
+  if (work.list === undefined) {
+    const stage = { name: 'objects', playbook: await playbookOf(work, 'objects') } as const;
+    const objects = (await planStage(work, stage)).items.flatMap(({ action, source }) =>
+      source.kind === 'key' && action !== 'duplicate' && !leave?.find(source.record.locator)
+        ? source.record.locator
+        : [],
+    );
+    // Data objects wait for the consent to plaintext, and must not hold up the others.
+    for (const group of groupBy(objects, (each) => each.class === 'data').values())
+      stages.push({ ...stage, keyList: { found: new Map(group.map((each) => [locatorName(each), {}])) } });
+  }
+  if (existsSync(migration.certificates) && readdirSync(migration.certificates).some((name) => name.endsWith('.pem')))
+    stages.push({
+      name: 'certificates',
+      playbook: await playbookOf(work, 'certificates'),
+      input: { files: join(migration.certificates, '*.pem') },
+    });
+  const { data: manifest } = migration;
+  // The manifest is one for all waves, and its files change their keys together.
+  if (manifest !== undefined && work.options.wave === undefined)
+    for (const name of ['data', 'cut-over'] as const)
+      stages.push({ name, playbook: await playbookOf(work, name), input: { manifest } });
+  return stages;
+}
+
+async function makeFolders(folders: readonly string[]): Promise<void> {
+  for (const folder of folders)
+    await mkdir(folder, { recursive: true, mode: 0o755 }).catch((error: unknown) => {
+      throw fileError(error, `The folder ${folder} cannot be created`);
+    });
+}

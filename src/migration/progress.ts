@@ -1,0 +1,150 @@
+/** The parts that `migrate` and `retire` share: the keys of a migration, its own runs, and the result of a command. */
+import { type DeviceSettings, isKind } from '../device/adapter.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import type { Locator } from '../keys/key-record.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import { listedKeys } from '../plan/listed-keys.ts';
+import { pinnedDocument } from '../plan-model/digest.ts';
+import type { KeyList, Listing } from '../plan-model/key-list.ts';
+import type { PlanHead } from '../plan-model/model.ts';
+import { readMigration, STAGES, type StageName } from '../playbook/migration-file.ts';
+import type { MigrationDocument } from '../report/documents.ts';
+import { summaryJson } from '../report/json.ts';
+import { isOver } from '../report/run-record.ts';
+import { suggestion } from '../schema/nearest.ts';
+import type { Caller } from '../session/caller.ts';
+import { continueRun } from '../session/continue-run.ts';
+import { runsIn } from '../session/find-run.ts';
+import { namedDevice } from '../session/open-devices.ts';
+import { readDevices } from '../session/read-devices.ts';
+import { recordOf } from '../session/read-run.ts';
+import { keyListOf } from '../session/ready-run.ts';
+import type { Follow } from '../session/start-run.ts';
+import { readStarter } from '../session/starter.ts';
+import type { RunResult } from '../workflows/engine.ts';
+import { givenInputs, type MigrationOptions, playbookOf, type Work } from './stage.ts';
+
+export interface OpenMigration extends Work {
+  readonly from: DeviceSettings;
+  readonly to: DeviceSettings;
+  readonly list: KeyList | undefined;
+  /** The playbook that moves keys to a device of this kind, or undefined if keyferry has none. */
+  readonly mover: string | undefined;
+}
+
+/** Reads and checks all files of the migration, and opens no device. */
+export async function openMigration(caller: Caller, options: MigrationOptions, follow: Follow): Promise<OpenMigration> {
+  const migration = readMigration(options.migration);
+  if (Object.keys(options.device).length > 0)
+    throw new KeyferryError('usage', `${options.migration} names the devices, so leave out --device.`);
+  const file = await readDevices(options);
+  const [from, to] = [namedDevice(file, migration.from), namedDevice(file, migration.to)];
+  const { general } = await readStarter();
+  const mover = general
+    .find((route) => isKind(from, route.from) && isKind(to, route.to))
+    ?.playbook.replace('.yaml', '');
+  // Every stage opens the devices again, and nobody wants to type a PIN for each.
+  const work = { caller: { ...caller, typedSecrets: new Map() }, migration, options, follow };
+  const given = Object.keys(givenInputs(work));
+  const known = new Set<string>();
+  for (const stage of given.length === 0 && migration.playbooks === undefined
+    ? []
+    : (Object.keys(STAGES) as StageName[]))
+    for (const name of Object.keys((await playbookOf(work, stage, stage === 'move' ? mover : undefined)).inputs))
+      known.add(name);
+  for (const name of given) {
+    const hint = name === 'prefix' ? 'Choose the keys with a list under keys.' : suggestion(name, known);
+    if (name === 'prefix' || !known.has(name))
+      throw new KeyferryError('input-invalid', `The migration cannot use the input ${name}; nothing was done.`, {
+        hint,
+      });
+  }
+  return { ...work, from, to, mover, list: await keyListOf({ keys: migration.keys, wave: options.wave }) };
+}
+
+/** Returns the keys that the list names, or null without a list. Throws `manifest-invalid` for its mistakes. */
+export function listedIn(
+  { list, migration }: OpenMigration,
+  keys: readonly { readonly locator: Locator }[],
+  { serial, ledger }: { readonly serial: string; readonly ledger: Ledger },
+): ReadonlyMap<string, Listing> | null {
+  if (list === undefined) return null;
+  const formerKeys = [...ledger.keys()].flatMap(({ locator, destroyed }) =>
+    locator.serial === serial && destroyed ? locator : [],
+  );
+  // Public keys go with their private keys.
+  const rows = 'rows' in list ? { ...list, rows: list.rows.filter((row) => row.class !== 'public') } : list;
+  const { found, problems } = listedKeys(rows, keys, { device: migration.from, formerKeys });
+  if (problems.length === 0) return found;
+  throw new KeyferryError(
+    'manifest-invalid',
+    ['The list of keys has mistakes; no run was started.', ...problems].join('\n  '),
+    {
+      hint: 'Correct the list, then repeat the command.',
+    },
+  );
+}
+
+/** Continues the unfinished runs of these stages, oldest first, until one does not end. Only names all other runs. */
+export async function resumeOwnRuns(work: Work, isWanted: (stage: string) => boolean): Promise<readonly RunResult[]> {
+  const { caller, migration, options } = work;
+  const results: RunResult[] = [];
+  for (const run of (await runsIn(options.home)).toReversed()) {
+    // The check names the runs that cannot be read.
+    const record = await recordOf(options.home, run).catch((error: unknown) => {
+      if (error instanceof KeyferryError) return null;
+      throw error;
+    });
+    if (record === null || isOver(record.state)) continue;
+    const [owner, stage = ''] = record.plan.migration?.split('/') ?? [];
+    const isOwn = owner === migration.migration && isWanted(stage) && !record.isRollback;
+    if (!isOwn || options.dryRun) {
+      const next = isOwn ? 'Without --dry-run, this command continues it' : `Continue it with: keyferry resume ${run}`;
+      await caller.notice(`Run ${run} (${record.plan.playbook}) is unfinished. ${next}`);
+      continue;
+    }
+    await caller.mention(`Continuing run ${run} (${record.plan.playbook}).`);
+    const how = { run, mode: 'resume', concurrency: options.concurrency ?? null } as const;
+    const result = await continueRun(caller, { ...options, input: secretsOf(work, record.plan) }, how, work.follow);
+    results.push(result);
+    if (!isOver(result.state)) break;
+  }
+  return results;
+}
+
+/** A run has its own inputs. It needs only those again that no plan stores. */
+function secretsOf(work: Work, plan: PlanHead): Readonly<Record<string, string>> {
+  const { inputs = {} } = pinnedDocument(plan) as { readonly inputs?: Readonly<Record<string, { type?: string }>> };
+  return Object.fromEntries(Object.entries(givenInputs(work)).filter(([name]) => inputs[name]?.type === 'secret'));
+}
+
+export interface MigrationResult {
+  readonly document: MigrationDocument;
+  readonly exitCode: number;
+}
+
+type Parts = Partial<Pick<MigrationDocument, 'stages' | 'waitingFor' | 'check' | 'standing'>> & {
+  readonly runs?: readonly RunResult[];
+};
+
+/** A run that has not ended well decides the state. Then come blocked keys, and then the work for people. */
+export function resultOf({ migration, options, from, to }: OpenMigration, parts: Parts): MigrationResult {
+  const { stages = [], runs = [], check = null, standing } = parts;
+  const stopped = runs.findLast(({ exitCode }) => exitCode !== 0);
+  const isSigning = stopped?.error?.code === 'approval-waiting';
+  const signatures = {
+    what: 'signatures',
+    text: `Run ${stopped?.run} waits for signatures. ${stopped?.error?.hint}`,
+  } as const;
+  const waitingFor = [...(isSigning ? [signatures] : []), ...(parts.waitingFor ?? [])];
+  const isBlocked = stages.some((stage) => stage.isLater !== true && stage.blocks.length + stage.summary.block > 0);
+  const [state, exitCode] = ((): readonly [MigrationDocument['state'], number] => {
+    if (stopped !== undefined && !isSigning) return [isOver(stopped.state) ? 'failed' : 'paused', stopped.exitCode];
+    if (isBlocked && !isSigning) return ['blocked', 3];
+    if (options.dryRun) return ['planned', 0];
+    return waitingFor.length > 0 ? ['waiting', 4] : ['done', 0];
+  })();
+  const simulated = [from, to].filter(({ driver }) => driver === 'simulated').map(({ name }) => name);
+  const names = { migration: migration.migration, from: from.name, to: to.name, wave: options.wave ?? null, simulated };
+  return { document: { ...names, state, stages, runs: runs.map(summaryJson), waitingFor, check, standing }, exitCode };
+}

@@ -1,0 +1,142 @@
+/**
+ * Retires the old keys of a migration, one named step at a time. It takes only keys for which a check has just found a
+ * copy or a finished successor, and never what is left behind or what the list does not name.
+ */
+import { isKind } from '../device/adapter.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { ENCRYPTING, locatorName } from '../keys/key-record.ts';
+import type { KeyView } from '../ledger/entry.ts';
+import { FINDINGS } from '../ledger/gate/findings.ts';
+import { retirementOf } from '../ledger/gate/waiting-time.ts';
+import { readLeaveList } from '../ledger/leave-list.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import { checkJson } from '../report/check-report.ts';
+import type { StageDocument, Wait } from '../report/documents.ts';
+import { keys as counted } from '../report/page.ts';
+import { isOver } from '../report/run-record.ts';
+import type { Caller } from '../session/caller.ts';
+import { checkOldDevice } from '../session/check-old-device.ts';
+import { ledgerIn } from '../session/read-ledger.ts';
+import type { Attendant } from './migrate.ts';
+import { listedIn, type MigrationResult, openMigration, resultOf, resumeOwnRuns } from './progress.ts';
+import {
+  givenInputs,
+  type MigrationOptions,
+  planStage,
+  playbookOf,
+  runStage,
+  stageDocument,
+  withSteps,
+} from './stage.ts';
+import { examplesOf, isListed, lacksOnlyStatement } from './waits.ts';
+
+export type RetirementStep = 1 | 2 | 3;
+
+export interface RetireOptions extends MigrationOptions {
+  /** Absent: the first step that some key still needs. */
+  readonly step?: RetirementStep | undefined;
+  readonly skipBlocked: boolean;
+  /** Leaves out the waiting time before step 3. Only for a simulated device. */
+  readonly skipWait: boolean;
+}
+
+function nextStepOf(key: KeyView, ledger: Ledger): RetirementStep {
+  if (key.uses.some((use) => ENCRYPTING.includes(use))) return 1;
+  const entry = ledger.find(key);
+  return key.uses.length > 0 || entry === undefined || retirementOf(entry) === undefined ? 2 : 3;
+}
+
+export async function retire(
+  caller: Caller,
+  options: RetireOptions,
+  { follow, confirm }: Attendant,
+): Promise<MigrationResult> {
+  const work = await openMigration(caller, options, follow);
+  const { migration, from } = work;
+  const refuse = (message: string, hint: string): KeyferryError =>
+    new KeyferryError('usage', `${message}; nothing was done.`, { hint });
+  if (!isKind(from, 'pkcs11'))
+    throw refuse(
+      `keyferry cannot switch off the keys of a ${from.adapter} device, so this migration has no such stage`,
+      'When keyferry check says that it can go, clear the device with its own tools.',
+    );
+  if (options.skipWait && from.driver !== 'simulated')
+    throw refuse(`${from.name} is not simulated, so the waiting time cannot be skipped`, 'Leave out --skip-wait.');
+  if (givenInputs(work).without_successor !== undefined)
+    throw refuse(
+      'retire takes only keys that have a copy or a successor',
+      'Leave out without_successor, or use the playbooks retire-keys-… yourself.',
+    );
+  const runs = [...(await resumeOwnRuns(work, (stage) => stage === `retire-${options.step}`))];
+  if (runs.some(({ exitCode, state }) => exitCode !== 0 || !isOver(state))) return resultOf(work, { runs });
+
+  const names = { old: migration.from, others: [migration.to] };
+  const { objects, report } = await checkOldDevice(work.caller, names, { ...options, leave: migration.leave });
+  const { serial } = report.head.device;
+  const ledger = await ledgerIn(options.home);
+  const all = objects.filter((object) => 'key' in object);
+  const listed = listedIn(
+    work,
+    all.map(({ key }) => key),
+    { serial, ledger },
+  );
+  const leave = migration.leave === undefined ? null : readLeaveList(migration.leave);
+  const own = all.filter(
+    (each) => isListed(each, listed) && each.result.decision === undefined && !leave?.find(each.key.locator),
+  );
+  const isStated = Boolean(givenInputs(work).elsewhere);
+  const isReady = (each: (typeof own)[number]): boolean =>
+    FINDINGS[each.result.finding].mayGo === true || (isStated && lacksOnlyStatement(each, ledger));
+  const ready = own.filter(isReady).map(({ key }) => ({ key, next: nextStepOf(key, ledger) }));
+  const needed = own.filter((each) => !isReady(each));
+  const before = (step: RetirementStep): number => ready.filter(({ next }) => next === step).length;
+  const destroyed = [...ledger.keys()].filter((each) => each.locator.serial === serial && each.destroyed).length;
+  const standing = {
+    inUse: before(1),
+    decryptOnly: before(2),
+    switchedOff: before(3),
+    destroyed,
+    stillNeeded: needed.length,
+  };
+  const waitingFor: Wait[] = [];
+  if (needed.length > 0)
+    waitingFor.push({
+      what: 'migration',
+      text: `${from.name} is still needed for ${counted(needed.length, 'key')} (${examplesOf(needed)}), which retire leaves alone. To see what is missing, run: keyferry migrate`,
+    });
+  const found = { runs, standing, waitingFor, check: checkJson(report) };
+  const step = options.step ?? ([1, 2, 3] as const).find((each) => before(each) > 0);
+  // A key that has missed an earlier step goes into the plan too, which then says so.
+  const keys = ready.filter(
+    ({ next }) => step !== undefined && (options.skipWait && step === 3 ? next === 3 : next <= step),
+  );
+  if (step === undefined || keys.length === 0) return resultOf(work, found);
+
+  const name = `retire-${step}` as const;
+  const written = await playbookOf(work, name);
+  const playbook = options.skipWait
+    ? await withSteps(work, written, 'each', (each) => (each.do === 'verify.retired' ? null : each))
+    : written;
+  const keyList = {
+    found: new Map(keys.map(({ key }) => locatorName(key.locator)).map((each) => [each, listed?.get(each) ?? {}])),
+  };
+  const stage = { name, playbook, keyList };
+  const planned = (plan: StageDocument): MigrationResult =>
+    resultOf({ ...work, options: { ...options, dryRun: true } }, { ...found, stages: [plan] });
+  if (options.dryRun) return planned(stageDocument(stage, await planStage(work, stage)));
+  const ask = async (plan: StageDocument): Promise<void> => await confirm?.(planned(plan).document);
+  const { plan, result } = await runStage(work, stage, {
+    allowPlaintext: false,
+    skipBlocked: options.skipBlocked,
+    confirm: ask,
+  });
+  if (result !== null) runs.push(result);
+  for (const { reason, count, examples } of plan.skipped)
+    waitingFor.push({
+      what: 'step',
+      text: `Step ${step} is not possible yet for ${counted(count, 'key')} (${examples[0]}${count > 1 ? ', …' : ''}): ${reason}.`,
+    });
+  const stages = [{ ...plan, ...(result === null ? {} : { run: result.run }) }];
+  // The standing and the check are from before the run.
+  return resultOf(work, result === null ? { ...found, stages } : { runs, waitingFor, stages });
+}

@@ -1,0 +1,209 @@
+/** One stage of a migration is one ordinary run of a playbook. This file plans it, runs it and describes it. */
+
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { groupBy } from '../lists-by-key.ts';
+import { differenceSentences } from '../plan/differences.ts';
+import { deletesSource } from '../plan/routes.ts';
+import type { KeyList } from '../plan-model/key-list.ts';
+import type { Plan } from '../plan-model/model.ts';
+import { nounOf, verbsOf } from '../plan-model/work.ts';
+import { type Migration, STAGES, type StageName } from '../playbook/migration-file.ts';
+import type { Json, Playbook } from '../playbook/model.ts';
+import { parsePlaybookDocument } from '../playbook/parse-playbook.ts';
+import type { StageDocument } from '../report/documents.ts';
+import { bindPlaybook } from '../session/bound-playbook.ts';
+import type { Caller, SessionOptions } from '../session/caller.ts';
+import { localCopies, readPlaybook } from '../session/named-playbook.ts';
+import { adaptersNamed } from '../session/read-devices.ts';
+import { planFor, withNewPlan } from '../session/ready-run.ts';
+import { type Follow, start } from '../session/start-run.ts';
+import type { RunResult } from '../workflows/engine.ts';
+
+export interface MigrationOptions extends SessionOptions {
+  /** The path of the migration's file. */
+  readonly migration: string;
+  readonly wave?: string | undefined;
+  readonly dryRun: boolean;
+  readonly concurrency?: number | undefined;
+}
+
+/** Everything that the stages of one command share. */
+export interface Work {
+  readonly caller: Caller;
+  readonly migration: Migration;
+  readonly options: MigrationOptions;
+  readonly follow: Follow;
+}
+
+export interface Stage {
+  readonly name: StageName;
+  readonly playbook: Playbook;
+  readonly keyList?: KeyList | undefined;
+  /** The inputs that the stage itself sets. */
+  readonly input?: Readonly<Record<string, string>>;
+}
+
+type Fields = Readonly<Record<string, Json>>;
+
+/**
+ * `usual` is the playbook of the package. An edited copy in this folder takes its place, because it may have approvals.
+ */
+export async function playbookOf(work: Work, stage: StageName, usual: string = STAGES[stage]): Promise<Playbook> {
+  const { migration, options } = work;
+  const playbook = await readPlaybook(migration.playbooks?.[stage] ?? localCopies(usual)[0] ?? usual, options);
+  const { prepare, each, afterEach } = playbook;
+  const onDevices = [...prepare, ...each, ...afterEach].filter(({ target }) => Object.hasOwn(playbook.devices, target));
+  const isLosing = each.some(({ spec }) => spec.role?.kind === 'retire') || deletesKeys(playbook);
+  if (isLosing && !stage.startsWith('retire'))
+    throw new KeyferryError(
+      'usage',
+      `The playbook ${playbook.name} switches off or destroys keys, which migrate never does.`,
+    );
+  const quorum = migration.approval?.quorum;
+  if (quorum === undefined || onDevices.every(({ spec }) => spec.effect === 'read')) return playbook;
+  // Approvals in `each` are requested before the canary, so the first step of the run is early enough.
+  const block = prepare.length > 0 ? 'prepare' : 'each';
+  if (prepare[0]?.when)
+    throw new KeyferryError(
+      'usage',
+      `The first step of ${playbook.name} has a condition, so it cannot wait for the approval.`,
+    );
+  const index =
+    block === 'prepare'
+      ? 0
+      : Math.max(
+          0,
+          each.findIndex(({ approval }) => approval !== null),
+        );
+  return await withSteps(work, playbook, block, (step, at) => {
+    const own = (step.approval ?? {}) as Fields;
+    return at === index ? { ...step, approval: { ...own, quorum: Math.max(quorum, Number(own.quorum ?? 0)) } } : step;
+  });
+}
+
+const deletesKeys = ({ each, afterEach, over }: Playbook): boolean =>
+  over?.kind === 'keys' && [...each, ...afterEach].some(deletesSource);
+
+/** Changes the steps in the playbook's document, which the plan pins and a resume reads again. Null removes a step. */
+export async function withSteps(
+  { options }: Work,
+  playbook: Playbook,
+  block: 'prepare' | 'each',
+  change: (step: Fields, index: number) => Fields | null,
+): Promise<Playbook> {
+  let index = -1;
+  const changed = (steps: Json | undefined): Json[] =>
+    (steps as readonly Fields[]).flatMap((entry) => {
+      if (entry.steps !== undefined) return [{ ...entry, steps: changed(entry.steps) }];
+      index += 1;
+      return change(entry, index) ?? [];
+    });
+  const document = playbook.document as Fields;
+  const adapters = await adaptersNamed(Object.values(playbook.devices), options);
+  return {
+    ...parsePlaybookDocument({ ...document, [block]: changed(document[block]) }, adapters),
+    file: playbook.file,
+  };
+}
+
+/** The inputs of the migration's file and of the command line, as text. */
+export const givenInputs = ({
+  migration,
+  options,
+}: Pick<Work, 'migration' | 'options'>): Readonly<Record<string, string>> => ({
+  ...Object.fromEntries(Object.entries(migration.inputs ?? {}).map(([name, value]) => [name, String(value)])),
+  ...options.input,
+});
+
+function optionsFor(work: Work, { name, playbook, input }: Stage) {
+  const { migration, options } = work;
+  const from = playbook.over?.kind === 'keys' ? playbook.over.from : 'source';
+  const given = Object.entries({ ...givenInputs(work), ...input }).filter(([each]) =>
+    Object.hasOwn(playbook.inputs, each),
+  );
+  return {
+    ...options,
+    device: Object.fromEntries(
+      Object.keys(playbook.devices).map((role) => [role, role === from ? migration.from : migration.to]),
+    ),
+    input: Object.fromEntries(given),
+    migration: `${migration.migration}/${name}`,
+    fingerprint: true,
+  };
+}
+
+/** Changes nothing, and claims no device. */
+export async function planStage(work: Work, stage: Stage): Promise<Plan> {
+  const options = optionsFor(work, stage);
+  const bind = {
+    options,
+    concurrency: options.concurrency ?? null,
+    secrets: 'unused',
+    keyList: stage.keyList,
+  } as const;
+  const bound = await bindPlaybook(work.caller, stage.playbook, bind);
+  return await planFor(work.caller, bound, options).finally(bound.close);
+}
+
+export interface Consent {
+  readonly allowPlaintext: boolean;
+  readonly skipBlocked: boolean;
+  /** Gets the plan while the devices are claimed. If it rejects, nothing is changed. */
+  readonly confirm?: ((plan: StageDocument) => Promise<void>) | undefined;
+}
+
+/** Plans again, and starts a run only if the plan has work and all that it needs. `result` is null otherwise. */
+export function runStage(
+  work: Work,
+  stage: Stage,
+  consent: Consent,
+): Promise<{ readonly plan: StageDocument; readonly result: RunResult | null }> {
+  const options = optionsFor(work, stage);
+  return withNewPlan(work.caller, { playbook: stage.playbook, keyList: stage.keyList }, options, async (ready) => {
+    const plan = stageDocument(stage, ready.plan);
+    if (!canStart(plan, consent)) return { plan, result: null };
+    const confirm = async (): Promise<void> => await consent.confirm?.(plan);
+    return { plan, result: await start(ready, { ...options, ...consent }, { confirm, follow: work.follow }) };
+  });
+}
+
+export const canStart = ({ summary, blocks, exposesPlaintext }: StageDocument, consent: Consent): boolean =>
+  summary.move > 0 &&
+  blocks.length === 0 &&
+  (summary.block === 0 || consent.skipBlocked) &&
+  (!exposesPlaintext || consent.allowPlaintext);
+
+const MAX_REASONS = 8;
+const EXAMPLES = 3;
+
+export function stageDocument({ name }: Stage, { head, items }: Plan): StageDocument {
+  const reasonsOf = (action: string): StageDocument['blocked'] =>
+    [
+      ...groupBy(
+        items.filter((item) => item.action === action),
+        ({ reason }) => reason ?? '',
+      ),
+    ]
+      .sort(([, one], [, other]) => other.length - one.length)
+      .slice(0, MAX_REASONS)
+      .map(([reason, all]) => ({
+        reason,
+        count: all.length,
+        examples: all.slice(0, EXAMPLES).map(({ label }) => label),
+      }));
+  return {
+    stage: name,
+    playbook: head.playbook,
+    noun: items[0]?.source.kind === 'file' ? 'file' : nounOf(head),
+    will: verbsOf(head).will,
+    summary: head.summary,
+    renamed: items.filter(({ action, source }) => action === 'move' && source.kind === 'key' && source.newName).length,
+    mechanisms: head.mechanisms ?? {},
+    differences: differenceSentences(head.differences),
+    exposesPlaintext: head.exposesPlaintext,
+    quorum: Math.max(0, ...[...head.prepare, ...head.each].map(({ quorum = 0 }) => quorum)),
+    blocks: head.blocks,
+    blocked: reasonsOf('block'),
+    skipped: reasonsOf('skip'),
+  };
+}

@@ -1,0 +1,109 @@
+/** Says what people must do before a migration can go on. It follows from the check, so nothing open is left out. */
+
+import { relative } from 'node:path';
+import { isKind } from '../device/adapter.ts';
+import { quoted } from '../encoding/shell-word.ts';
+import { labelText, locatorName } from '../keys/key-record.ts';
+import { isCleared } from '../ledger/gate/findings.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import { isDataDone } from '../ledger/listed-files.ts';
+import { groupBy } from '../lists-by-key.ts';
+import type { StageDocument, Wait } from '../report/documents.ts';
+import { keys as counted } from '../report/page.ts';
+import type { CheckedObject } from '../workflows/checks/check-device.ts';
+import type { OpenMigration } from './progress.ts';
+import { givenInputs } from './stage.ts';
+
+interface Situation {
+  readonly objects: readonly CheckedObject[];
+  /** Null: the migration is about all objects. */
+  readonly listed: ReadonlyMap<string, unknown> | null;
+  readonly stages: readonly StageDocument[];
+  readonly ledger: Ledger;
+  readonly allowPlaintext: boolean;
+  readonly cutOver: boolean;
+}
+
+export const isListed = (object: CheckedObject, listed: Situation['listed']): boolean =>
+  listed === null || ('key' in object && listed.has(locatorName(object.key.locator)));
+
+/** True for a replaced key that lacks only the statement about unlisted data. The first step of `retire` records it. */
+export function lacksOnlyStatement(object: CheckedObject, ledger: Ledger): boolean {
+  if (object.result.finding !== 'open-data' || object.result.file !== undefined || !('key' in object)) return false;
+  const data = ledger.openDataOf(ledger.find(object.key));
+  return data !== null && isDataDone({ ...data, elsewhere: 'stated' });
+}
+
+export function examplesOf(objects: readonly CheckedObject[]): string {
+  const labels = objects
+    .slice(0, 3)
+    .map((each) => ('key' in each ? (labelText(each.key.locator.label) ?? each.key.locator.label) : each.other.name));
+  return `${labels.join(', ')}${objects.length > labels.length ? ', …' : ''}`;
+}
+
+export function waitsOf(work: OpenMigration, situation: Situation): readonly Wait[] {
+  const { migration, from, to, options } = work;
+  const { objects, listed, stages, ledger } = situation;
+  const here = (path: string): string => relative('.', path) || '.';
+  const again = `keyferry migrate${options.wave === undefined ? '' : ` --wave ${quoted(options.wave)}`}`;
+  const waits: Wait[] = [];
+  const open = stages.filter(
+    ({ run, isLater, summary }) => run === undefined && (isLater === true || summary.move > 0),
+  );
+  const exposing = open.filter(({ stage, exposesPlaintext }) => exposesPlaintext || stage === 'data');
+  if (exposing.length > 0 && !situation.allowPlaintext) {
+    const what = exposing
+      .map(({ summary, noun, isLater }) => counted(isLater ? summary.total : summary.move, noun))
+      .join(' and ');
+    waits.push({
+      what: 'plaintext',
+      text: `${what} must pass through this computer in plaintext. To allow it, run: ${again} --allow-plaintext`,
+    });
+  } else if (open.some(({ stage }) => stage === 'cut-over') && !situation.cutOver)
+    waits.push({
+      what: 'cut-over',
+      text: `The re-encrypted files lie beside the old ones. When the applications change to ${to.name}, run: ${again} --cut-over`,
+    });
+
+  const kindOf = (object: CheckedObject): Wait['what'] | null => {
+    const { finding } = object.result;
+    if (finding === 'uncertified') return 'certificates';
+    if (lacksOnlyStatement(object, ledger)) return givenInputs(work).elsewhere ? null : 'data';
+    if (finding === 'open-data' && waits.length > 0) return null;
+    const isData = 'other' in object && object.other.kind === 'data';
+    return isData && exposing.some(({ stage }) => stage === 'objects') ? null : 'decision';
+  };
+  const groups = groupBy(
+    objects.filter((object) => isListed(object, listed) && !isCleared(object.result)),
+    kindOf,
+  );
+  for (const [what, group] of groups) {
+    const which = `${counted(group.length, what === 'decision' ? 'object' : 'replaced key')} (${examplesOf(group)})`;
+    if (what === 'certificates')
+      waits.push({
+        what,
+        text: `No certificate yet for ${which}. Have the CSRs in ${here(migration.requests)} signed, put the certificates into ${here(migration.certificates)} as *.pem, and run: ${again}`,
+      });
+    if (what === 'data') {
+      const list =
+        migration.data === undefined
+          ? `List that data in a manifest, and name it under data in ${migration.file}. If there is none, say`
+          : `If ${here(migration.data)} lists all of it, say`;
+      waits.push({
+        what,
+        text: `Data may still need ${which}. ${list} so, and who knows it, with elsewhere under inputs in ${migration.file}.`,
+      });
+    }
+    if (what === 'decision') {
+      const lacking =
+        isKind(from, 'pkcs11') && isKind(to, 'pkcs11')
+          ? ''
+          : ` From ${from.adapter} to ${to.adapter}, no stage replaces keys or copies other objects.`;
+      waits.push({
+        what,
+        text: `${from.name} is still needed for ${which}.${lacking} To leave objects behind, name a list under leave in ${migration.file}. For the reasons, run: keyferry check`,
+      });
+    }
+  }
+  return waits;
+}

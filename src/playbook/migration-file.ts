@@ -1,0 +1,85 @@
+/** Reads `migration.yaml`, which says what should become of the keys of one device. */
+import { existsSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { type ArgsOf, object, optional, path, required } from '../schema/shape.ts';
+import { decodeText, readSource } from '../storage/text.ts';
+import { checkShape } from './check-shape.ts';
+import { expandPath, Problems, summarise } from './source-tree.ts';
+import { KEBAB_PATTERN } from './symbols.ts';
+import { parseYaml } from './yaml.ts';
+
+/**
+ * The stages in their order, each with the playbook that comes with keyferry. The survey chooses the one for `move`.
+ */
+export const STAGES = {
+  move: 'to-hsm',
+  replace: 'replace-keys',
+  'replace-pairs': 'replace-signing-keys',
+  objects: 'copy-objects',
+  certificates: 'store-certificates',
+  data: 'reencrypt-data',
+  'cut-over': 'commit-data',
+  'retire-1': 'retire-keys-1-stop-encrypting',
+  'retire-2': 'retire-keys-2-stop-decrypting',
+  'retire-3': 'retire-keys-3-destroy',
+} as const;
+export type StageName = keyof typeof STAGES;
+
+export const MIGRATION = object({
+  keyferry: required({ kind: 'enum', values: [1], description: 'version of the format' }),
+  migration: required({
+    kind: 'string',
+    pattern: KEBAB_PATTERN,
+    description: 'the name, by which it finds its own runs',
+  }),
+  from: required({ kind: 'string', description: 'the old device in the devices file' }),
+  to: required({ kind: 'string', description: 'the new device' }),
+  keys: optional(path('a list of the keys, with new names and waves. Default: all keys and other objects')),
+  data: optional(path('a manifest of the files that are encrypted under non-exportable keys')),
+  leave: optional(path('a list of the objects that stay behind, with who has decided that and why')),
+  requests: optional(path('the folder for the CSRs of new key pairs. Default: requests')),
+  certificates: optional(path('the folder into which you put their certificates, as *.pem. Default: certificates')),
+  inputs: optional({
+    kind: 'map',
+    of: { kind: 'union', of: [{ kind: 'string' }, { kind: 'number' }, { kind: 'boolean' }] },
+    description: 'inputs for every playbook that has them',
+  }),
+  approval: optional({
+    ...object({
+      quorum: required({ kind: 'integer', minimum: 1, maximum: 100, description: 'how many approvers must sign' }),
+    }),
+    description: 'each run that changes a device waits for signatures',
+  }),
+  playbooks: optional({
+    ...object(
+      Object.fromEntries(
+        Object.keys(STAGES).map((stage) => [stage, optional(path('your own playbook for this stage'))]),
+      ),
+    ),
+    description: 'playbooks in place of those that come with keyferry',
+  }),
+});
+
+/** Paths are absolute. */
+export type Migration = ArgsOf<typeof MIGRATION> & Readonly<Record<'file' | 'requests' | 'certificates', string>>;
+
+/** Throws `file-unreadable`, or `playbook-invalid` with all problems. */
+export function readMigration(file: string): Migration {
+  if (!existsSync(file))
+    throw new KeyferryError('file-unreadable', `There is no ${file}.`, {
+      hint: 'Go to the folder of the migration, name the file with --migration FILE, or write one with: keyferry init',
+    });
+  const problems = new Problems();
+  const text = decodeText(readSource(file), file, problems);
+  const root = text === undefined ? undefined : parseYaml(text, { file }, problems);
+  const inFolder = (name: string): string => expandPath(name, dirname(resolve(file)));
+  const values =
+    root && (checkShape(root, MIGRATION, { problems, path: inFolder }) as ArgsOf<typeof MIGRATION> | undefined);
+  if (root !== undefined && values?.from !== undefined && values.from === values.to)
+    problems.add(root.place, 'from and to name the same device');
+  if (values !== undefined && problems.count === 0)
+    return { requests: inFolder('requests'), certificates: inFolder('certificates'), ...values, file };
+  const diagnostics = problems.list();
+  throw new KeyferryError('playbook-invalid', summarise(`The migration ${file}`, diagnostics), { diagnostics });
+}
