@@ -5,7 +5,7 @@ import { generateActionDocs } from './action-docs.ts';
 import { generateCommandLineDocs } from './command-line-docs.ts';
 import { generateDevicesFileDocs } from './devices-file-docs.ts';
 import { type GeneratedFile, generateErrorDocs } from './error-docs.ts';
-import { generatePlaybookDocs } from './playbook-docs.ts';
+import { generateMigrationDocs, generatePlaybookDocs } from './playbook-docs.ts';
 import { generateRouteDocs } from './routes.ts';
 
 const ADAPTERS = await loadAdapters();
@@ -15,6 +15,7 @@ export function generateDocuments(): readonly GeneratedFile[] {
     generateCommandLineDocs(),
     generateErrorDocs(),
     generatePlaybookDocs(),
+    generateMigrationDocs(),
     generateRouteDocs(),
     ...generateDevicesFileDocs(ADAPTERS),
     ...generateActionDocs(ADAPTERS),

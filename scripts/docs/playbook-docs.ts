@@ -1,5 +1,7 @@
 /** The generated parts of docs/playbooks.md: the fields of a playbook, and the names that expressions can use. */
+
 import { CONTRACTS } from '../../src/device/kit/contracts.ts';
+import { MIGRATION } from '../../src/playbook/migration-file.ts';
 import { CANARY, PLAYBOOK, STEP, STEP_OR_GROUP } from '../../src/playbook/shape.ts';
 import { COUNT_TYPES, ITEM_FIELDS, KEY_FIELDS, ROW_FIELDS } from '../../src/playbook/symbols.ts';
 import type { Shape } from '../../src/schema/shape.ts';
@@ -20,6 +22,9 @@ export function generatePlaybookDocs(): GeneratedFile {
     contracts: contracts(),
   });
 }
+
+export const generateMigrationDocs = (): GeneratedFile =>
+  withGeneratedParts('docs/migrate.md', { migration: shapeTable(MIGRATION, new Map(), 'field') });
 
 const list = (all: readonly string[]): string => all.map((name) => `\`${name}\``).join(', ');
 const typed = (fields: Readonly<Record<string, string>>): string =>

@@ -131,11 +131,11 @@ export async function retire(
     confirm: ask,
   });
   if (result !== null) runs.push(result);
-  for (const { reason, count, examples } of plan.skipped)
-    waitingFor.push({
-      what: 'step',
-      text: `Step ${step} is not possible yet for ${counted(count, 'key')} (${examples[0]}${count > 1 ? ', …' : ''}): ${reason}.`,
-    });
+  const [usual] = plan.skipped;
+  if (usual !== undefined) {
+    const fact = `Step ${step} is not possible yet for ${counted(plan.summary.skip, 'key')}`;
+    waitingFor.push({ what: 'step', text: `${fact}. For example, ${usual.examples[0]}: ${usual.reason}.` });
+  }
   const stages = [{ ...plan, ...(result === null ? {} : { run: result.run }) }];
   // The standing and the check are from before the run.
   return resultOf(work, result === null ? { ...found, stages } : { runs, waitingFor, stages });

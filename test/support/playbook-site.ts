@@ -270,7 +270,7 @@ export async function filesToReencrypt(site: PlaybookSite, bytes = 1000): Promis
 }
 
 /** Reads the keys of the simulated devices `source` and `target`, so that a test can encrypt files with them. */
-export function filesUnder(site: PlaybookSite): EncryptedFiles {
+export function filesUnder(site: Pick<PlaybookSite, 'dir'>): EncryptedFiles {
   const files = new EncryptedFiles(site.dir);
   const valuesOn = (device: string): ReadonlyMap<string, Buffer> =>
     new Map(

@@ -1,0 +1,232 @@
+/** Tests lists of keys, and the guards of `migrate` and `retire`. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { openSession } from '../../src/index.ts';
+import type { PlanDocument } from '../../src/report/documents.ts';
+import { MigrationSite, simulated, waits, work } from '../support/migration-site.ts';
+
+const QUICK = 'inputs: { wrapping_bits: 2048 }';
+
+async function aSite(devices?: string): Promise<MigrationSite> {
+  const site = new MigrationSite(devices);
+  await site.fill('key-', 3);
+  site.describe(QUICK);
+  return site;
+}
+
+const planWith = (
+  site: MigrationSite,
+  list: string | Uint8Array,
+  code = 0,
+  ...args: string[]
+): Promise<PlanDocument> => {
+  site.write('list', list);
+  return site.json(code, 'plan', 'to-hsm', '--keys', 'list', ...args);
+};
+
+describe('a list of keys', () => {
+  const TABLE = 'label,new-label,Owner\nkey-0001,Zürich,"Berg, Anna"\nkey-0003,,\n';
+
+  test('gives the same plan however people have saved it', async () => {
+    const site = await aSite();
+    const saved = [
+      TABLE,
+      `\ufeff${TABLE.replaceAll('\n', '\r\n')}`,
+      Buffer.from(`\ufeff${TABLE}`, 'utf16le'),
+      'Keys of the payments team;;\n;;\nLABEL;New Label;Owner\n\n key-0001 ;Zürich;Berg, Anna\n;;\nkey-0003;;',
+      'Key name\tnew_name\tOwner\nkey-0001\tZürich\tBerg, Anna\nkey-0003\n',
+      site.workbook([
+        ['Keys of the payments team'],
+        [],
+        ['Label', 'New-Label', 'Owner'],
+        ['key-0001', 'Zürich', 'Berg, Anna'],
+        [],
+        ['key-0003'],
+      ]),
+    ];
+    for (const list of saved) {
+      const { items, format } = await planWith(site, list);
+      expect([format, items.map(({ label, newName, columns }) => [label, newName, columns])]).toEqual([
+        2,
+        [
+          ['key-0001', { label: 'Zürich' }, { Owner: 'Berg, Anna' }],
+          ['key-0003', undefined, undefined],
+        ],
+      ]);
+    }
+  });
+
+  test('can be names, ids or URIs, or what the survey has written', async () => {
+    const site = await aSite();
+    await site.fill('web-', 1, { type: 'ec-p256' });
+    const { keys } = await site.json<{ keys: { label: string; id: string }[] }>(0, 'keys', 'source');
+    const id = keys.find(({ label }) => label === 'key-0002')?.id;
+    const labels = async (list: string) => (await planWith(site, list)).items.map(({ label }) => label).sort();
+    expect(await labels(`web-0001\n${id}\n\npkcs11:object=key-0003;type=secret-key\n`)).toEqual([
+      'key-0002',
+      'key-0003',
+      'web-0001',
+    ]);
+    expect(await labels((await site.keyferry('survey', 'source', '--format', 'csv')).stdout)).toHaveLength(4);
+  });
+
+  test.each([
+    ['key-0001\nkey-0O02\n', 'list:2: source has no key "key-0O02"; did you mean key-0002?'],
+    ['label\nkey-0001\nkey-0002\nkey-0001\n', 'list:4: the row names the same key as list:2; delete one of them'],
+    ['label,new-label\nkey-0001,a\nkey-0002,a\n', 'list:3: list:2 has the new label "a" too'],
+  ])('%j blocks the plan, also with --skip-blocked', async (list, reason) => {
+    const site = await aSite();
+    expect((await planWith(site, list, 3)).blocks).toEqual([reason]);
+    await site.json(3, 'run', 'to-hsm', '--keys', 'list', '--yes', '--skip-blocked');
+    site.describe('keys: list');
+    expect(await site.json(2, 'migrate', '--yes')).toMatchObject({
+      error: { message: expect.stringContaining(reason) },
+    });
+    expect(await site.labels('target')).toEqual([]);
+  });
+
+  test('is refused with the row and the cause', async () => {
+    const site = await aSite();
+    const refusals: readonly (readonly [string | Uint8Array, string])[] = [
+      [
+        'id,owner\n1.23E+15,x\n',
+        '"line":2,"column":1,"message":"a spreadsheet has turned the id into the number 1.23E+15',
+      ],
+      [
+        site.workbook([
+          ['label', 'id'],
+          ['key-0001', 1020],
+        ]),
+        '"line":2,"column":2,"message":"a spreadsheet has turned the id into the number 1020',
+      ],
+      ['label,new-lable\nkey-0001,a\n', 'the column new-lable would be ignored'],
+      ['what,who\nkey-0001,x\n', 'no heading has the column label or id'],
+      ['label,owner\n,x\n', 'the row names no key'],
+      ['pkcs11:object=key-0001?pin-value=4711\n', 'a PIN must not be written in a URI'],
+      ['\n', 'the list names no key'],
+      [site.workbook([['label'], ['key-0001']]).subarray(0, 300), 'cannot be read as a workbook'],
+    ];
+    for (const [list, cause] of refusals) {
+      const error = JSON.stringify(await planWith(site, list, 2));
+      expect(error).toContain(cause);
+      expect(error).not.toContain('4711');
+    }
+  });
+
+  test('takes the place of the default prefix, and of nothing else', async () => {
+    const site = await aSite(simulated('source', 'luna-classic') + simulated('target', 'cloudhsm'));
+    site.write('list', 'key-0001\nkey-0002\n');
+    const plan = [
+      'plan',
+      'classic-to-cloudhsm',
+      '--device',
+      'classic=source',
+      '--device',
+      'cluster=target',
+      '--keys',
+      'list',
+    ];
+    expect(await site.json(0, ...plan)).toMatchObject({ summary: { move: 2 } });
+    expect(await site.json(0, ...plan, '-i', 'prefix=key-0002')).toMatchObject({ summary: { move: 1 } });
+  });
+
+  test('gives a new name only to the alias of a KMS key, which a plan without the list still finds', async () => {
+    const quotas = ', wrapping-keys: 2, quotas: { GetParametersForImport: 100 }';
+    const site = await aSite(simulated('source', 'pkcs11') + simulated('target', 'kms', quotas));
+    site.write('list', 'label,new-label\nkey-0001,ledger\n');
+    await site.json(0, 'run', 'to-kms', '--keys', 'list', '--yes');
+    expect((await site.keyferry('report', '--format', 'mapping')).stdout).toContain('alias/keyferry/ledger');
+    expect((await site.json<PlanDocument>(0, 'plan', 'to-kms', '--keys', 'list')).summary).toMatchObject({
+      duplicate: 1,
+      move: 0,
+    });
+    expect((await site.json<PlanDocument>(0, 'plan', 'to-kms')).summary).toMatchObject({ block: 0 });
+  });
+});
+
+describe('a migration', () => {
+  test('takes one wave, and retires neither other waves nor what is left behind', async () => {
+    const site = await aSite();
+    site.write('keys.csv', 'label,wave\nkey-0001,Pilot\nkey-0002,rest\nkey-0003,rest\n');
+    site.write('leave.csv', 'label,by,reason\nkey-0003,Anna Berg,the test system was shut down in May\n');
+    site.describe(`keys: keys.csv\nleave: leave.csv\n${QUICK}`);
+    expect(await site.json(2, 'migrate', '--wave', 'pilto')).toMatchObject({ error: { code: 'manifest-invalid' } });
+    expect(await site.migrate(0, '--wave', 'pilot')).toMatchObject({ state: 'done', check: { canGo: false } });
+    expect(waits(await site.retire(4, 1))).toEqual(['migration']);
+    expect(await site.migrate(0)).toMatchObject({ state: 'done', check: { canGo: true } });
+    await site.retire(0, 1, '--wave', 'pilot');
+    expect([await site.labels('target'), await site.labels('source', 'key.encrypt')]).toEqual([
+      ['key-0001', 'key-0002'],
+      ['key-0002', 'key-0003'],
+    ]);
+  });
+
+  test('with an approval changes no device before the signatures, and then continues its run', async () => {
+    const site = await aSite();
+    site.describe(`approval: { quorum: 2 }\n${QUICK}`);
+    const { runs } = await site.migrate(4);
+    expect([waits(await site.migrate(4)), await site.labels('target')]).toEqual([['signatures'], []]);
+    await site.sign();
+    expect((await site.migrate(0)).runs).toMatchObject([{ run: runs[0]?.run, summary: { migrated: 3 } }]);
+    expect(waits(await site.retire(4, 1))).toEqual(['signatures']);
+    await site.sign();
+    expect(await site.migrate(0)).toMatchObject({ runs: [] });
+    expect(await site.labels('source', 'key.encrypt')).toHaveLength(3);
+  });
+
+  test.each([
+    ['inputs: { extractible: true }', ['migrate', '--yes'], 'cannot use the input extractible'],
+    ['inputs: { prefix: key- }', ['migrate', '--yes'], 'Choose the keys with a list'],
+    ['form: source', ['migrate', '--yes'], 'unknown field form'],
+    ['', ['migrate'], 'needs an answer, but there is no terminal'],
+    ['', ['retire', '--yes'], '--yes needs --step'],
+    [
+      '',
+      ['retire', '--step', '1', '--yes', '-i', 'without_successor=true'],
+      'only keys that have a copy or a successor',
+    ],
+    [
+      `playbooks: { move: ${join(import.meta.dirname, '../../playbooks/retire-keys-1-stop-encrypting.yaml')} }`,
+      ['migrate', '--yes'],
+      'which migrate never does',
+    ],
+  ])('with "%s" refuses %j', async (lines, args, message) => {
+    const site = await aSite();
+    site.describe(lines);
+    const { code, stderr } = await site.keyferry(...args);
+    expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
+    expect([await site.labels('target'), existsSync(join(site.dir, 'requests'))]).toEqual([[], false]);
+  });
+
+  test('refuses a later step of the retirement before an earlier one', async () => {
+    const site = await aSite();
+    await site.migrate(0);
+    expect(await site.retire(3, 2)).toMatchObject({ state: 'blocked', runs: [] });
+    expect(await site.labels('source', 'key.decrypt')).toHaveLength(3);
+  });
+
+  test('says where a stage does not exist for its target', async () => {
+    const site = await aSite(simulated('source', 'pkcs11') + simulated('target', 'yubihsm'));
+    await site.fill('fixed-', 1, { isExportable: false });
+    const result = await site.migrate(4);
+    expect([work(result), result.waitingFor]).toEqual([
+      { move: 3 },
+      [{ what: 'decision', text: expect.stringContaining('From pkcs11 to yubihsm, no stage replaces keys') }],
+    ]);
+  });
+
+  test('works in the library, with one question', async () => {
+    const site = await aSite();
+    const session = await openSession({ devices: join(site.dir, 'devices.yaml'), home: join(site.dir, '.keyferry') });
+    const file = join(site.dir, 'migration.yaml');
+    await expect(session.migrate(file, { confirm: () => false })).rejects.toMatchObject({
+      code: 'confirmation-required',
+    });
+    expect(work(await session.migrate(file, { confirm: ({ stages }) => stages[0]?.summary.move === 3 }))).toEqual({
+      move: 3,
+    });
+    await expect(session.retire(file, undefined as never)).rejects.toMatchObject({ code: 'usage' });
+    expect(work(await session.retire(file, 1))).toEqual({ 'retire-1': 3 });
+  });
+});

@@ -1,0 +1,175 @@
+/** Leaves an HSM with `migrate`, `check`, `retire` and `evidence`, and without the name of a playbook. */
+import { execFileSync } from 'node:child_process';
+import { createCipheriv, randomBytes } from 'node:crypto';
+import { readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { startCli } from '../support/built-cli.ts';
+import { MigrationSite, waits, work } from '../support/migration-site.ts';
+import { aPair, aSecret, write } from '../support/object-kinds.ts';
+import { CK, CLASS, KEY, PlainModule } from '../support/plain-module.ts';
+import { atDay, filesUnder } from '../support/playbook-site.ts';
+import { sized } from '../support/sizes.ts';
+import { SOFTHSM_MODULE } from '../support/softhsm.ts';
+import { SOURCE_PIN, softHsmMigration } from '../support/softhsm-migration.ts';
+
+const STATED = 'elsewhere: "no other data, says Anna Berg"';
+
+/** The steps after the keys have arrived. `destroy` runs the commands of the last step. */
+async function retireAll(
+  site: MigrationSite,
+  keys: number,
+  destroy: (code: number) => ReturnType<MigrationSite['retire']>,
+) {
+  expect(Object.keys(work(await site.retire(0, 1)))).toEqual(['retire-1']);
+  expect(await site.retire(0, 1)).toMatchObject({ runs: [], standing: { inUse: 0, decryptOnly: expect.any(Number) } });
+  expect(await site.json(0, 'check')).toMatchObject({ canGo: true });
+  expect(work(await site.retire(0, 2))).toEqual({ 'retire-2': keys });
+  expect(await site.migrate(0)).toMatchObject({ state: 'done', runs: [] });
+  const early = await site.retire(4, 3);
+  expect([early.runs, early.waitingFor]).toEqual([
+    [],
+    [{ what: 'step', text: expect.stringContaining('may be destroyed after') }],
+  ]);
+  expect(waits(await destroy(4))).toEqual(['signatures']);
+  expect(await site.labels('source')).toHaveLength(keys);
+  expect(waits(await site.migrate(0))).toEqual([]);
+  await site.sign();
+  expect((await destroy(0)).runs).toMatchObject([{ state: 'done', summary: { migrated: keys } }]);
+  expect([await site.labels('source'), (await site.labels('target')).length]).toEqual([[], keys]);
+  expect(await site.json(0, 'check')).toMatchObject({ canGo: true });
+  expect(await site.migrate(0)).toMatchObject({ state: 'done', runs: [] });
+  await site.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+  expect(readdirSync(join(site.dir, 'evidence'))).toContain('VERIFY.txt');
+}
+
+test('simulated keys, some of them not exportable, with data and certificates, until the evidence of their destruction', async () => {
+  const [moving, staying, pairs] = sized([30, 4, 2], [710, 75, 15]) as [number, number, number];
+  const site = new MigrationSite();
+  await site.fill('pay-', moving);
+  await site.fill('data-', staying, { isExportable: false });
+  await site.fill('web-', pairs, { type: 'ec-p256', isExportable: false });
+  expect(await site.migrate(0, '--dry-run')).toMatchObject({ state: 'planned', runs: [] });
+  expect(await site.labels('target')).toEqual([]);
+  const first = await site.migrate(4);
+  expect([work(first), waits(first)]).toEqual([
+    { move: moving, replace: staying, 'replace-pairs': pairs },
+    ['certificates', 'data'],
+  ]);
+  expect(await site.migrate(4)).toMatchObject({ runs: [], waitingFor: first.waitingFor });
+
+  site.certify();
+  const files = filesUnder(site);
+  for (const label of await site.labels('source', 'key.label.startsWith("data-")'))
+    files.add(`${label}.bin`, 'aes-cbc', randomBytes(1000), { key: label });
+  site.describe(`data: ${files.writeManifest()}\ninputs: { ${STATED} }`);
+  const second = await site.migrate(4);
+  expect([work(second), waits(second)]).toEqual([{ certificates: pairs }, ['plaintext']]);
+  const third = await site.migrate(4, '--allow-plaintext');
+  expect([work(third), waits(third)]).toEqual([{ data: staying }, ['cut-over']]);
+  expect((await site.json<{ standing: object }>(0, 'retire')).standing).toMatchObject({
+    inUse: moving + pairs,
+    stillNeeded: staying,
+  });
+  expect(work(await site.migrate(0, '--cut-over'))).toEqual({ 'cut-over': staying });
+  expect(files.wrongFiles('files.csv.new')).toEqual([]);
+  expect(await site.migrate(0, '--allow-plaintext', '--cut-over')).toMatchObject({ state: 'done', runs: [] });
+  await retireAll(site, moving + staying + pairs, (code) => site.retire(code, 3, '--skip-wait'));
+});
+
+test('mixed keys on two SoftHSM tokens, with new names and a shifted clock', async () => {
+  const { dir, env } = softHsmMigration();
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const token = (name: string, label: string) =>
+    `  ${name}: { adapter: pkcs11, driver: pkcs11, module: ${SOFTHSM_MODULE}, token: ${label}, pin: { env: ${name.toUpperCase()}_PIN } }\n`;
+  const site = new MigrationSite(token('source', 'old-hsm') + token('target', 'new-hsm'), env);
+  const module = PlainModule.load(SOFTHSM_MODULE);
+  const old = module.open('old-hsm', SOURCE_PIN);
+  const kinds = [
+    aSecret('aes', KEY.AES, 32),
+    aSecret('des', KEY.DES3, 24),
+    aSecret('mac', KEY.GENERIC_SECRET, 32),
+    aPair('www', 'rsa-2048', { certificates: 1 }),
+    aPair('ec', 'P-256'),
+  ];
+  for (const kind of kinds) write(module, old, kind);
+  const [value, iv] = [randomBytes(32), randomBytes(16)];
+  const flags = [CK.TOKEN, CK.PRIVATE, CK.SENSITIVE, CK.ENCRYPT, CK.DECRYPT].map((flag): [number, boolean] => [
+    flag,
+    true,
+  ]);
+  module.create(old, [
+    [CK.CLASS, CLASS.SECRET_KEY],
+    [CK.KEY_TYPE, KEY.AES],
+    [CK.LABEL, 'fixed'],
+    [CK.ID, randomBytes(8)],
+    [CK.EXTRACTABLE, false],
+    [CK.VALUE, value],
+    ...flags,
+  ]);
+  const cipher = createCipheriv('aes-256-cbc', value, iv);
+  site.write('a.bin', Buffer.concat([cipher.update('the archive'), cipher.final()]));
+  site.write('files.csv', `path,key,new-key,algorithm,iv\na.bin,fixed,fixed-2027,aes-cbc,0x${iv.toString('hex')}\n`);
+  site.write('keys.csv', 'label,new-label,new-id\naes,,\ndes,,\nmac,,\nwww,www-2027,0a0b\nec,,\nfixed,fixed-2027,\n');
+  site.describe(`keys: keys.csv\ndata: files.csv\ninputs: { ${STATED} }`);
+  expect(work(await site.migrate(0, '--allow-plaintext', '--cut-over'))).toEqual({
+    move: 5,
+    replace: 1,
+    data: 1,
+    'cut-over': 1,
+  });
+  const listing = execFileSync(
+    'pkcs11-tool',
+    ['--module', SOFTHSM_MODULE, '--token-label', 'new-hsm', '--login', '--pin', 'env:TARGET_PIN', '--list-objects'],
+    { env: { ...process.env, ...env }, encoding: 'utf8', stdio: 'pipe' },
+  );
+  expect([
+    listing.match(/label: +www-2027\n/g)?.length,
+    listing.match(/ID: +0a:?0b\n/g)?.length,
+    /label: +www\n/.test(listing),
+  ]).toEqual([3, 3, false]);
+  expect(await site.json(2, 'retire', '--step', '3', '--skip-wait')).toMatchObject({
+    error: { message: expect.stringContaining('is not simulated') },
+  });
+  let days = 0;
+  const { sign } = site;
+  site.sign = () => atDay(days, () => sign.call(site));
+  await retireAll(site, 6, (code) => {
+    days = 31;
+    return atDay(days, () => site.retire(code, 3));
+  });
+});
+
+test('migrate and retire, killed again and again and simply repeated, end with every key exactly once', async () => {
+  const site = new MigrationSite();
+  await site.fill('pay-', sized(24, 200));
+  await site.fill('web-', 3, { type: 'ec-p256' });
+  await site.fill('data-', 4, { isExportable: false });
+  site.describe(`inputs: { ${STATED}, wrapping_bits: 2048 }`);
+  let seed = 20261226;
+  const throughKills = async (args: readonly string[], kills: number) => {
+    let killed = 0;
+    for (let round = 0; round < kills; round += 1) {
+      seed = (seed * 48271) % 2147483647;
+      const kill = { signal: 'SIGKILL', nth: 1 + (seed % 30), afterMs: seed % 3 } as const;
+      if ((await startCli([...args, '--yes'], { cwd: site.dir, signals: [kill] }).result).signal !== null) killed += 1;
+    }
+    expect(killed).toBeGreaterThan(1);
+    expect(await site.json(0, ...args, '--yes')).toMatchObject({ state: 'done' });
+  };
+  await throughKills(['migrate'], sized(8, 40));
+  const labels = await site.labels('source');
+  expect([await site.labels('target'), labels.filter((label) => /transit|canary/.test(label))]).toEqual([labels, []]);
+  await throughKills(['retire', '--step', '1'], sized(3, 12));
+  expect([await site.labels('source'), await site.labels('source', '(key.encrypt || key.sign)')]).toEqual([labels, []]);
+  expect(await site.json(0, 'check')).toMatchObject({ canGo: true });
+});
+
+test('a workbook with a row for each of many keys is planned', async () => {
+  const count = sized(1000, 20_000);
+  const site = new MigrationSite();
+  await site.fill('key-', count);
+  const rows = (await site.labels('source')).map((label) => [label, `new-${label}`, 'payments']);
+  site.write('keys.xlsx', site.workbook([['Label', 'New label', 'Owner'], ...rows]));
+  expect(await site.json(0, 'plan', 'to-hsm', '--keys', 'keys.xlsx')).toMatchObject({ summary: { move: count } });
+});

@@ -1,0 +1,144 @@
+/**
+ * A folder with a migration, and the people around it: approvers, a certificate authority, and the owner of the data.
+ */
+import { execFileSync } from 'node:child_process';
+import { generateKeyPairSync, randomBytes } from 'node:crypto';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished } from 'vitest';
+import type { MigrationDocument } from '../../src/report/documents.ts';
+import type { CliResult } from './built-cli.ts';
+import { CertificateAuthority } from './certificate-authority.ts';
+import { runCli } from './cli-in-process.ts';
+
+const APPROVERS = ['anna', 'bert'];
+
+export const simulated = (name: string, adapter: string, more = ''): string =>
+  `  ${name}: { adapter: ${adapter}, driver: simulated, state: simulated/${name}${more} }\n`;
+
+export class MigrationSite {
+  readonly dir = mkdtempSync(join(tmpdir(), 'keyferry-migration-'));
+  readonly #env: Readonly<Record<string, string>>;
+
+  /** `devices` are the entries `source` and `target` of the devices file. */
+  constructor(devices = simulated('source', 'pkcs11') + simulated('target', 'pkcs11'), env = {}) {
+    onTestFinished(() => rmSync(this.dir, { recursive: true, force: true }));
+    this.#env = env;
+    for (const name of APPROVERS) {
+      const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+      this.write(`${name}.key`, privateKey.export({ format: 'pem', type: 'pkcs8' }));
+      this.write(`${name}.pem`, publicKey.export({ format: 'pem', type: 'spki' }));
+    }
+    const approvers = APPROVERS.map((name) => `  ${name}: { public-key: ${name}.pem }\n`).join('');
+    this.write('devices.yaml', `devices:\n${devices}approvers:\n${approvers}`);
+    this.describe('');
+  }
+
+  write(name: string, content: string | Uint8Array): void {
+    writeFileSync(join(this.dir, name), content, { mode: 0o600 });
+  }
+
+  /** Writes migration.yaml with these further lines. */
+  describe(lines: string): void {
+    this.write('migration.yaml', `keyferry: 1\nmigration: leave\nfrom: source\nto: target\n${lines}\n`);
+  }
+
+  keyferry(...args: readonly string[]): Promise<CliResult> {
+    return runCli(args, { cwd: this.dir, env: this.#env });
+  }
+
+  async json<Result = Record<string, unknown>>(code: number, ...args: readonly string[]): Promise<Result> {
+    const result = await this.keyferry(...args, '--json');
+    expect([args, result.code], result.stdout + result.stderr).toEqual([args, code]);
+    return JSON.parse(result.stdout || (result.stderr.trimEnd().split('\n').at(-1) ?? ''));
+  }
+
+  migrate(code: number, ...args: readonly string[]): Promise<MigrationDocument> {
+    return this.json(code, 'migrate', '--yes', ...args);
+  }
+
+  retire(code: number, step: number, ...args: readonly string[]): Promise<MigrationDocument> {
+    return this.json(code, 'retire', '--yes', '--step', `${step}`, ...args);
+  }
+
+  async fill(prefix: string, count: number, { type = 'aes-256', isExportable = true } = {}): Promise<void> {
+    const share = isExportable ? '0' : '1';
+    await this.json(
+      0,
+      'simulator',
+      'fill',
+      'source',
+      ...['--count', `${count}`, '--type', type, '--prefix', prefix, '--nonextractable-share', share],
+    );
+  }
+
+  /** Returns the labels of the secret and private keys, sorted. */
+  async labels(device: string, where = 'true'): Promise<string[]> {
+    const { keys } = await this.json<{ keys: { label: string }[] }>(
+      0,
+      'keys',
+      device,
+      '--where',
+      `key.class != "public" && ${where}`,
+    );
+    return keys.map(({ label }) => label).sort();
+  }
+
+  /** Both approvers sign for the run that waits. */
+  async sign(): Promise<void> {
+    const folder = `signing-${randomBytes(4).toString('hex')}`;
+    mkdirSync(join(this.dir, folder));
+    type Requests = { run: string; requests: { approver: string; file: string }[] };
+    const { run, requests } = await this.json<Requests>(0, 'approval-request', '--out', folder);
+    for (const { approver, file } of requests) {
+      execFileSync('openssl', ['dgst', '-sha256', '-sign', `${approver}.key`, '-out', `${file}.sig`, file], {
+        cwd: this.dir,
+      });
+      await this.json(0, 'approve', run, '--as', approver, '--signature', `${file}.sig`);
+    }
+  }
+
+  /** An authority answers every CSR. */
+  certify(): void {
+    const authority = new CertificateAuthority(join(this.dir, 'authority'));
+    for (const name of readdirSync(join(this.dir, 'requests')).filter((each) => each.endsWith('.csr')))
+      this.write(`certificates/${name}.pem`, authority.issue(join(this.dir, 'requests', name)));
+  }
+
+  /** Returns a workbook (xlsx) with one sheet. Numbers are stored as numbers. */
+  workbook(rows: readonly (readonly (string | number)[])[]): Buffer {
+    const MAIN = 'http://schemas.openxmlformats.org/spreadsheetml/2006/main';
+    const RELATIONS = 'http://schemas.openxmlformats.org/officeDocument/2006/relationships';
+    const cell = (value: string | number, place: string) =>
+      typeof value === 'number'
+        ? `<c r="${place}"><v>${value}</v></c>`
+        : `<c r="${place}" t="inlineStr"><is><t>${value}</t></is></c>`;
+    const lines = rows.map(
+      (row, at) =>
+        `<row r="${at + 1}">${row.map((value, column) => cell(value, `${'ABCDEFGH'[column]}${at + 1}`)).join('')}</row>`,
+    );
+    const parts = mkdtempSync(join(this.dir, 'workbook-'));
+    for (const folder of ['xl/_rels', 'xl/worksheets']) mkdirSync(join(parts, folder), { recursive: true });
+    writeFileSync(
+      join(parts, 'xl/workbook.xml'),
+      `<workbook xmlns="${MAIN}" xmlns:r="${RELATIONS}"><sheets><sheet name="Keys" sheetId="1" r:id="r1"/></sheets></workbook>`,
+    );
+    writeFileSync(
+      join(parts, 'xl/_rels/workbook.xml.rels'),
+      `<Relationships><Relationship Id="r1" Type="${RELATIONS}/worksheet" Target="worksheets/sheet1.xml"/></Relationships>`,
+    );
+    writeFileSync(
+      join(parts, 'xl/worksheets/sheet1.xml'),
+      `<worksheet xmlns="${MAIN}"><sheetData>${lines.join('')}</sheetData></worksheet>`,
+    );
+    execFileSync('/usr/bin/python3', ['-m', 'zipfile', '-c', 'keys.xlsx', 'xl'], { cwd: parts });
+    return readFileSync(join(parts, 'keys.xlsx'));
+  }
+}
+
+export const waits = ({ waitingFor }: MigrationDocument): string[] => waitingFor.map(({ what }) => what).sort();
+
+/** Maps the stages that have got a run to the number of their items. */
+export const work = ({ stages }: MigrationDocument): Record<string, number> =>
+  Object.fromEntries(stages.flatMap(({ stage, run, summary }) => (run === undefined ? [] : [[stage, summary.move]])));
