@@ -85,8 +85,10 @@ function decodeBytes(value: string): Uint8Array {
   return Uint8Array.from(Buffer.concat(pieces.map((piece, at) => Buffer.from(piece, at % 2 === 1 ? 'hex' : 'utf8'))));
 }
 
-/** Writes path and query attributes as one URI. Attributes that are undefined are left out. */
-export function pkcs11Uri(attributes: PathAttributes & QueryAttributes): string {
+/** Writes path and query attributes as one URI, without those that are undefined. A label may be given as bytes. */
+export function pkcs11Uri(
+  attributes: Omit<PathAttributes, 'object'> & QueryAttributes & { readonly object?: string | Uint8Array | undefined },
+): string {
   const written = (names: readonly (keyof typeof attributes)[]): string[] =>
     names.flatMap((name) => {
       const value = attributes[name];

@@ -57,7 +57,7 @@ export class AllRuns {
  */
 export async function* allRunsCsv(all: AllRuns): AsyncIterable<string> {
   yield reportHeading;
-  for (const { run, stored } of all.latest.all) yield reportLine(run, stored);
+  for (const { run, stored, plan } of all.latest.all) yield reportLine(run, stored, plan);
 }
 
 export async function* allRunsJson({ records, unreadable, latest }: AllRuns): AsyncIterable<string> {
@@ -66,8 +66,8 @@ export async function* allRunsJson({ records, unreadable, latest }: AllRuns): As
     startedAt: new Date(record.startedAt).toISOString(),
   }));
   yield `{"runs":${JSON.stringify(listed)},"unreadable":${JSON.stringify(unreadable)},"items":[`;
-  for (const [index, { run, stored }] of latest.all.entries())
-    yield `${JSON.stringify({ run, ...itemJson(stored) })}${index === latest.all.length - 1 ? '' : ','}`;
+  for (const [index, { run, stored, plan }] of latest.all.entries())
+    yield `${JSON.stringify({ run, ...itemJson(stored, plan) })}${index === latest.all.length - 1 ? '' : ','}`;
   yield ']}';
 }
 
@@ -125,8 +125,8 @@ export async function* allRunsPage(
     ],
     columns: [...KEY_COLUMNS, 'Run'],
     keys: latest.all,
-    rowOf: ({ run, stored, word }) => {
-      const { style, cells } = keyRow(stored, word);
+    rowOf: ({ run, stored, plan, word }) => {
+      const { style, cells } = keyRow(stored, plan, word);
       return { style, cells: [...cells, run] };
     },
     closing: [

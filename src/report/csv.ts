@@ -3,7 +3,9 @@
  * a spreadsheet would execute as a formula get a leading apostrophe (OWASP "CSV Injection").
  */
 import type { StoredItem } from '../journal/journal.ts';
+import type { PlanHead } from '../plan-model/model.ts';
 import { type RunRecord, targetOf } from './run-record.ts';
+import { targetUri } from './target-uri.ts';
 
 /** Maps the heading of each column to the function that reads its cell. The columns are in this order. */
 export type CsvColumns<Row> = Readonly<Record<string, (row: Row) => string | number | null>>;
@@ -43,10 +45,12 @@ export const REPORT_COLUMNS: CsvColumns<ReturnType<typeof rowOf>> = {
   verification_result: ({ stored }) => stored.verification?.result ?? null,
   error_code: ({ stored }) => stored.error?.code ?? null,
   error_message: ({ stored }) => stored.error?.message ?? null,
+  target_uri: ({ stored, plan }) => targetUri(stored, plan),
 };
 
-const rowOf = (run: string, stored: StoredItem) => ({
+const rowOf = (run: string, stored: StoredItem, plan: PlanHead) => ({
   run,
+  plan,
   stored,
   record: stored.item.source.kind === 'key' ? stored.item.source.record : null,
   target: targetOf(stored),
@@ -60,9 +64,14 @@ export const csvLine = <Row>(columns: CsvColumns<Row>, row: Row): string =>
     .join(',')}\r`;
 
 export const reportHeading = csvHeading(REPORT_COLUMNS);
-export const reportLine = (run: string, stored: StoredItem): string => csvLine(REPORT_COLUMNS, rowOf(run, stored));
+export const reportLine = (run: string, stored: StoredItem, plan: PlanHead): string =>
+  csvLine(REPORT_COLUMNS, rowOf(run, stored, plan));
 
-export async function* csvReport({ run, items }: Pick<RunRecord, 'run' | 'items'>): AsyncIterable<string> {
+export async function* csvReport({
+  run,
+  plan,
+  items,
+}: Pick<RunRecord, 'run' | 'plan' | 'items'>): AsyncIterable<string> {
   yield reportHeading;
-  for await (const stored of items()) yield reportLine(run, stored);
+  for await (const stored of items()) yield reportLine(run, stored, plan);
 }

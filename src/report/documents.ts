@@ -121,6 +121,8 @@ export interface ReportedItem extends ListedFields {
   readonly reason: string | null;
   readonly source: Readonly<Record<string, unknown>>;
   readonly target: { readonly locator: unknown; readonly kcv: unknown } | null;
+  /** Only in reports, for a key that has arrived on a PKCS#11 device: its URI there (RFC 7512). */
+  readonly targetUri?: string;
   readonly verification: ComparedItem['verification'];
   readonly error: ErrorRecord | null;
 }

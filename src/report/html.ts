@@ -40,6 +40,7 @@ import {
   verificationsOf,
   type WorkSession,
 } from './run-record.ts';
+import { targetUri } from './target-uri.ts';
 
 /** The facts about all keys that the page needs. They are collected in a single pass over the keys. */
 interface KeyFacts extends Course {
@@ -53,9 +54,19 @@ interface KeyFacts extends Course {
   readonly listSha256: string;
 }
 
-export const KEY_COLUMNS = ['Label', 'Type', 'State', 'Source id', 'Target id', 'KCV', 'Compared by', 'Why'] as const;
+export const KEY_COLUMNS = [
+  'Label',
+  'Type',
+  'State',
+  'Source id',
+  'Target id',
+  'KCV',
+  'Compared by',
+  'Why',
+  'URI',
+] as const;
 
-export function keyRow(stored: StoredItem, word: string | null = null): KeyRow {
+export function keyRow(stored: StoredItem, plan: PlanHead, word: string | null = null): KeyRow {
   const { item, reason, error, verification } = stored;
   const record = item.source.kind === 'key' ? item.source.record : null;
   const locator = targetOf(stored)?.locator;
@@ -71,6 +82,7 @@ export function keyRow(stored: StoredItem, word: string | null = null): KeyRow {
       record?.kcv ?? '',
       verification === null ? '' : `${verification.method} (${verification.result})`,
       withoutOwnName((reason ?? error?.message ?? '').replace(/^(already-there|blocked): /, ''), item),
+      targetUri(stored, plan) ?? '',
     ],
   };
 }
@@ -93,7 +105,7 @@ async function factsOf(record: RunRecord): Promise<KeyFacts> {
     }
   }
   const list = createHash('sha256');
-  for await (const line of csvReport({ run: record.run, items })) list.update(`${line}\n`);
+  for await (const line of csvReport({ run: record.run, plan: record.plan, items })) list.update(`${line}\n`);
   return { ...found, listSha256: list.digest('hex') };
 }
 
@@ -103,7 +115,7 @@ function addKey(found: KeyFacts, stored: StoredItem, plan: PlanHead): void {
   if (state === 'migrated' && verification?.result === 'same') found.compared += 1;
   const isFailure = state === 'failed' || state === 'needs-attention';
   const isMissing = isFailure || isMissed(plan, stored);
-  rows.push(keyRow(stored, outcomeWord(plan)));
+  rows.push(keyRow(stored, plan, outcomeWord(plan)));
   if (isMissing && failed.length < PRINTED_KEYS) failed.push(stored);
   else if (item.source.kind === 'key') others.add(locatorName(item.source.record.locator));
   if (at !== null && isFailure) failures.push(at);
@@ -146,13 +158,14 @@ function sentence(record: RunRecord): string {
 }
 
 /** `total` is the number of all failed keys, including those that are not in `failed`. */
-function failedKeys(failed: readonly StoredItem[], total: number, noun: string): Markup | '' {
+function failedKeys(failed: readonly StoredItem[], total: number, plan: PlanHead): Markup | '' {
   const listed = failed.map((stored) => {
-    const [label = '', type = '', state = '', id = ''] = keyRow(stored).cells;
-    const why = keyRow(stored).cells.at(-1) ?? '';
+    const { cells } = keyRow(stored, plan);
+    const [label = '', type = '', state = '', id = ''] = cells;
+    const why = cells[KEY_COLUMNS.indexOf('Why')] ?? '';
     return { group: why === '' ? state : `${state} (${why})`, cells: [label, type, id] };
   });
-  return keyList(['Label', 'Type', 'Id'], listed, { total, noun });
+  return keyList(['Label', 'Type', 'Id'], listed, { total, noun: nounOf(plan) });
 }
 
 function attentionOf(record: RunRecord, { failed }: KeyFacts, whole: Overview | null): Markup {
@@ -199,7 +212,7 @@ function attentionOf(record: RunRecord, { failed }: KeyFacts, whole: Overview | 
   return attention(
     problems,
     notes,
-    failedKeys(failed, counts.failed + counts.needsAttention + missedCount(plan, record.skippedBy), nounOf(plan)),
+    failedKeys(failed, counts.failed + counts.needsAttention + missedCount(plan, record.skippedBy), plan),
   );
 }
 

@@ -8,10 +8,13 @@ import type { PlanHead } from '../plan-model/model.ts';
 import { approvalJson } from './approval-json.ts';
 import type { ReportedItem, RunDocument, StatusDocument } from './documents.ts';
 import { type RecordedObject, type RunRecord, targetOf, verificationsOf, type WorkSession } from './run-record.ts';
+import { targetUri } from './target-uri.ts';
 
-export function itemJson(stored: StoredItem): ReportedItem {
+/** Without `plan`, the item has no URI. */
+export function itemJson(stored: StoredItem, plan?: PlanHead): ReportedItem {
   const { item } = stored;
   const { source } = item;
+  const uri = plan === undefined ? null : targetUri(stored, plan);
   return {
     key: item.key,
     label: item.label,
@@ -24,6 +27,7 @@ export function itemJson(stored: StoredItem): ReportedItem {
         ? { locator: source.record.locator, kcv: source.record.kcv }
         : { locator: null, kcv: null, path: source.path, size: source.size },
     target: targetOf(stored),
+    ...(uri === null ? {} : { targetUri: uri }),
     verification: stored.verification,
     error: stored.error,
   };
@@ -124,7 +128,7 @@ export async function* jsonReport(record: RunRecord): AsyncIterable<string> {
   let previous: string | null = null;
   for await (const stored of record.items()) {
     if (previous !== null) yield `${previous},`;
-    previous = JSON.stringify(itemJson(stored));
+    previous = JSON.stringify(itemJson(stored, plan));
   }
   if (previous !== null) yield previous;
   yield `],"checks":${JSON.stringify(record.checks.map((check) => ({ ...check, at: time(check.at) })))}}`;

@@ -11,6 +11,7 @@ import type { RunRecord } from './run-record.ts';
 
 export interface LatestItem {
   readonly run: string;
+  readonly plan: RunRecord['plan'];
   /** See `outcomeWord`. */
   readonly word: string | null;
   readonly stored: StoredItem;
@@ -35,7 +36,7 @@ export class LatestItems {
       const index = indexes.get(name) ?? this.all.length;
       if (!saysMore(stored, this.all[index]?.stored)) continue;
       indexes.set(name, index);
-      this.all[index] = { run, word, stored: withSharedParts(stored) };
+      this.all[index] = { run, plan, word, stored: withSharedParts(stored) };
     }
   }
 }

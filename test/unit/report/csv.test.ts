@@ -80,6 +80,7 @@ describe('csvReport', () => {
       ['verification_result', 'different'],
       ['error_code', 'verification-failed'],
       ['error_message', 'the target has another key'],
+      ['target_uri', ''],
     ]);
   });
 

@@ -148,7 +148,7 @@ describe('the table of keys', () => {
     expect(table.matches()).toBe('10,000 keys, the first 200 shown');
 
     table.search('FAILED payments');
-    expect(table.rows()).toEqual([['payments-7', 'aes-256', 'failed', '0a', '', 'a1b2c3', '', 'refused']]);
+    expect(table.rows()).toEqual([['payments-7', 'aes-256', 'failed', '0a', '', 'a1b2c3', '', 'refused', '']]);
     expect(table.matches()).toBe('1 key');
 
     table.search('');

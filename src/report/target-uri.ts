@@ -1,0 +1,39 @@
+/** Gives the PKCS#11 URI (RFC 7512) by which applications find a key on its new device. */
+import { pkcs11Uri } from '../encoding/pkcs11-uri.ts';
+import { type StoredItem, targetKeyOf } from '../journal/journal.ts';
+import { type KeyClass, labelText } from '../keys/key-record.ts';
+import type { PlanHead } from '../plan-model/model.ts';
+import { workOf } from '../plan-model/work.ts';
+
+/** Plans record only the name of an adapter, and a report must work without loading it. */
+const PKCS11_ADAPTERS = ['pkcs11', 'luna-classic', 'cloudhsm'];
+
+const TYPES: Readonly<Record<KeyClass, string>> = {
+  secret: 'secret-key',
+  private: 'private',
+  public: 'public',
+  'public-key': 'public',
+  certificate: 'cert',
+  data: 'data',
+};
+
+/** Returns null unless the run has left the key, or its successor, on a PKCS#11 device. */
+export function targetUri(stored: StoredItem, plan: PlanHead): string | null {
+  const locator = targetKeyOf(stored)?.locator;
+  if (locator === undefined || !['migrated', 'replaced', 'skipped'].includes(stored.state)) return null;
+  const device = plan.devices.find(({ serial }) => serial === locator.serial);
+  if (device === undefined || !PKCS11_ADAPTERS.includes(device.adapter) || !leavesKeys(plan)) return null;
+  // The serial number has the slot behind it if the module shows one number for several tokens.
+  const [, serial = device.serial, slot] = /^(.*)@(\d+)$/.exec(device.serial) ?? [];
+  return pkcs11Uri({
+    'slot-id': slot,
+    serial,
+    token: device.label,
+    // The id of a data object is its application, for which URIs have no attribute.
+    id: locator.id === '' || locator.class === 'data' ? undefined : Buffer.from(locator.id, 'hex'),
+    object: labelText(locator.label) ?? Buffer.from(locator.label, 'hex'),
+    type: TYPES[locator.class],
+  });
+}
+
+const leavesKeys = (plan: PlanHead): boolean => ['move', 'replace'].includes(workOf(plan).kind);
