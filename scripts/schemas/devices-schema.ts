@@ -27,6 +27,8 @@ const SECRET: JsonSchema = {
   properties: Object.fromEntries(SECRET_SOURCES.map((source) => [source, SECRET_VALUES[source]])),
 };
 
+const URI: JsonSchema = { type: 'string', pattern: '^pkcs11:', description: 'a PKCS#11 URI (RFC 7512)' };
+
 export function generateDevicesSchema(adapters: Readonly<Record<string, AdapterSpec>>): GeneratedFile {
   const elsewhere = new Map([[DEVICE_ENTRY, { $ref: '#/$defs/device' }]]);
   const schema: JsonSchema = {
@@ -41,9 +43,14 @@ export function generateDevicesSchema(adapters: Readonly<Record<string, AdapterS
 function deviceSchema(adapters: readonly AdapterSpec[]): JsonSchema {
   return {
     description: DEVICE_ENTRY.description,
-    oneOf: adapters.flatMap((adapter) =>
-      Object.entries(adapter.drivers).map(([driver, { settings }]) => driverSchema(adapter, driver, settings)),
-    ),
+    oneOf: [
+      ...adapters.flatMap((adapter) =>
+        Object.entries(adapter.drivers).map(([driver, { settings }]) => driverSchema(adapter, driver, settings)),
+      ),
+      URI,
+      // The other settings depend on the adapter, which may be left out here.
+      { type: 'object', title: 'a PKCS#11 URI with more settings', properties: { uri: URI }, required: ['uri'] },
+    ],
   };
 }
 

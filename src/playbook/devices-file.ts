@@ -16,6 +16,7 @@ import { decodeText, readSource } from '../storage/text.ts';
 import { requireTrustworthy } from '../storage/trusted-file.ts';
 import { type Approver, readApprover } from './approver.ts';
 import { checkShape, type ShapeCheck } from './check-shape.ts';
+import { withPlainSettings } from './pkcs11-entry.ts';
 import { readSecretReference } from './secret-reference.ts';
 import {
   entriesOf,
@@ -32,7 +33,10 @@ import { parseYaml } from './yaml.ts';
 const DEVICE_NAME_PATTERN = '^[A-Za-z0-9][A-Za-z0-9_.-]*$';
 
 /** The shape of one device. `readDevice` checks it, because the settings depend on the adapter and the driver. */
-export const DEVICE_ENTRY: Shape = { ...ANYTHING, description: 'an adapter, a driver and its settings' };
+export const DEVICE_ENTRY: Shape = {
+  ...ANYTHING,
+  description: 'an adapter, a driver and its settings, or a PKCS#11 URI',
+};
 
 /** A destination of ssh. It must not look like an option. */
 export const DESTINATION = '^[^-\\s]\\S*$';
@@ -176,7 +180,8 @@ function readDevices(root: SourceNode, path: string, adapters: AdapterSpecs, pro
   checkShape(root, DEVICES, check);
   const devices: Record<string, DeviceSettings> = {};
   for (const { key, value } of entriesOf(fieldOf(root, 'devices'))) {
-    const settings = readDevice(key, value, adapters, check);
+    const entry = withPlainSettings(value, problems, (name) => existsSync(expand(name)));
+    const settings = readDevice(key, entry, adapters, check);
     if (settings !== undefined) devices[key] = settings;
   }
   const approvers: Record<string, Approver> = {};

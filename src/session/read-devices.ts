@@ -4,6 +4,7 @@ import { dirname, resolve } from 'node:path';
 import type { Adapter } from '../device/adapter.ts';
 import { isContract } from '../device/kit/contracts.ts';
 import { type DevicesFile, loadDevicesFile, namedAdapters, secretVariablesIn } from '../playbook/devices-file.ts';
+import { PKCS11, uriOf } from '../playbook/pkcs11-entry.ts';
 import { entriesOf, fieldOf, Problems, type SourceNode, textOf } from '../playbook/source-tree.ts';
 import { parseYaml } from '../playbook/yaml.ts';
 import { hideFromPrograms } from '../storage/program-environment.ts';
@@ -29,7 +30,7 @@ export function treeOf(path: string): SourceNode | undefined {
 /** Returns the adapters that a playbook or a devices file names under `devices`. */
 export const adapterNames = (document: SourceNode | undefined): readonly string[] =>
   entriesOf(fieldOf(document, 'devices')).flatMap(
-    ({ value }) => textOf(value) ?? textOf(fieldOf(value, 'adapter')) ?? [],
+    ({ value }) => textOf(fieldOf(value, 'adapter')) ?? (uriOf(value) === undefined ? textOf(value) : PKCS11) ?? [],
   );
 
 /**

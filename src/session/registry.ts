@@ -75,6 +75,10 @@ export async function adapterOf({ adapter, plugIn }: DeviceSettings): Promise<Ad
   return await load(ADAPTERS[adapter] ?? notLoaded(adapter));
 }
 
+/** Loads a PKCS#11 module in a process of its own, and lists its tokens. The caller checks that it is trustworthy. */
+export const tokensOfModule: typeof import('../adapters/pkcs11/adapter.ts').tokensOfModule = async (path) =>
+  await (await import('../adapters/pkcs11/adapter.ts')).tokensOfModule(path);
+
 export async function driverOf(settings: DeviceSettings): Promise<Driver> {
   const driver = (await adapterOf(settings)).drivers[settings.driver];
   if (driver === undefined)

@@ -4,12 +4,15 @@
  */
 import { mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import type { FillRequest } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { DESTINATION } from '../playbook/devices-file.ts';
+import { entriesOf, fieldOf, textOf } from '../playbook/source-tree.ts';
 import { systemReason } from '../storage/read-file.ts';
 import { pathExists, writeWholeFile } from '../storage/write-file.ts';
 import { packagedPlaybook, packagedSchemas } from './package-files.ts';
+import { treeOf } from './read-devices.ts';
 
 /** Names of the adapters. Default: those of the first route in starter.json, which the demo also uses. */
 export interface RouteWish {
@@ -54,16 +57,21 @@ export interface Starter {
 export interface StarterFiles {
   /** Name of the playbook in the new folder. */
   readonly playbook: string;
-  /** See `StarterRoute.sample`. */
-  readonly sample: string;
+  /** See `StarterRoute.sample`. Null if the devices are real. */
+  readonly sample: string | null;
   readonly written: readonly string[];
 }
+
+/** The settings of one device in the devices file. */
+export type DeviceEntry = Readonly<Record<string, string | { readonly prompt: string }>>;
+export type RealDevices = Readonly<Record<'source' | 'target', DeviceEntry>>;
 
 export async function readStarter(): Promise<Starter> {
   return JSON.parse(await readFile(packagedPlaybook('starter.json'), 'utf8')) as Starter;
 }
 
 export const DEVICES_FILE = 'devices.yaml';
+const MIGRATION_FILE = 'migration.yaml';
 
 function chooseRoute({ routes }: Starter, { from, to }: RouteWish): StarterRoute {
   const route = routes.find((each) => each.from === (from ?? each.from) && each.to === (to ?? each.to));
@@ -81,7 +89,7 @@ const existsAlready = (path: string): KeyferryError =>
 
 /**
  * Creates the folder if necessary. Rejects with `usage` if there is no such route or device, or if there is another
- * file with one of the names. In that case, nothing is written.
+ * devices file or playbook with one of the names. In that case, nothing is written.
  */
 export async function writeStarter(
   dir: string,
@@ -89,19 +97,45 @@ export async function writeStarter(
   hosts: Readonly<Record<string, string>> = {},
 ): Promise<StarterFiles> {
   const route = chooseRoute(await readStarter(), wish);
-  const files: readonly (readonly [string, string])[] = [
-    [DEVICES_FILE, route.devices],
-    [route.playbook, route.playbook],
-  ];
+  const [source = ''] = route.sample.split(' ');
+  const target = entriesOf(fieldOf(treeOf(fileURLToPath(packagedPlaybook(route.devices))), 'devices')).find(
+    ({ key, value }) => key !== source && textOf(fieldOf(value, 'adapter')) === route.to,
+  );
+  if (target === undefined) throw new Error(`${route.devices} has no device for ${route.to}`);
+  const written = await writeFiles(dir, {
+    [DEVICES_FILE]: withHosts(await packagedText(route.devices), hosts),
+    [route.playbook]: await packagedText(route.playbook),
+    [MIGRATION_FILE]: migrationText(source, target.key),
+  });
+  return { playbook: route.playbook, sample: route.sample, written };
+}
+
+/** Like `writeStarter`, for two real tokens. */
+export async function writeRealStarter(dir: string, devices: RealDevices): Promise<StarterFiles> {
+  const playbook = 'to-hsm.yaml';
+  const written = await writeFiles(dir, {
+    [DEVICES_FILE]: devicesText(devices),
+    [playbook]: await packagedText(playbook),
+    [MIGRATION_FILE]: migrationText('source', 'target'),
+  });
+  return { playbook, sample: null, written };
+}
+
+/** Returns the names of the files that have the wanted text now. */
+async function writeFiles(dir: string, files: Readonly<Record<string, string>>): Promise<readonly string[]> {
+  const written: string[] = [];
   try {
     const missing = new Map<string, string>();
-    for (const [name, packaged] of files) {
+    for (const [name, text] of Object.entries(files)) {
       const path = join(dir, name);
-      const original = inAnyFolder(await readFile(packagedPlaybook(packaged), 'utf8'));
-      const text = name === DEVICES_FILE ? withHosts(original, hosts) : original;
       if (!(await pathExists(path))) missing.set(path, text);
       // The same text is there if this command was killed before it had written all files. Then it continues.
-      else if ((await readFile(path, 'utf8')) !== text) throw existsAlready(path);
+      else if ((await readFile(path, 'utf8')) !== text) {
+        // The other files are of use without this one, and operators give its name to playbooks of their own.
+        if (name === MIGRATION_FILE) continue;
+        throw existsAlready(path);
+      }
+      written.push(name);
     }
     if (missing.size === 0) throw existsAlready(join(dir, DEVICES_FILE));
     await mkdir(dir, { recursive: true, mode: 0o755 });
@@ -114,8 +148,42 @@ export async function writeStarter(
       cause: error,
     });
   }
-  return { playbook: route.playbook, sample: route.sample, written: files.map(([name]) => name) };
+  return written;
 }
+
+const migrationText = (from: string, to: string): string => `# The whole migration. Its devices are in ${DEVICES_FILE}.
+keyferry: 1
+migration: ${from}-to-${to}
+from: ${from}
+to: ${to}
+
+# Optional:
+# keys: keys.xlsx                        # which keys, new names, waves
+# data: data/files.csv                   # files under non-exportable keys
+# leave: leave.csv                       # what stays, who decided, and why
+# inputs: { extractable: false }         # inputs of the playbooks
+# approval: { quorum: 2 }                # before each run that changes a device
+# playbooks: { move: ./our-move.yaml }   # in place of a shipped playbook
+`;
+
+function devicesText(devices: RealDevices): string {
+  // Labels come from devices. A JSON string is valid YAML, whatever it contains.
+  const yaml = (value: DeviceEntry[string]): string =>
+    typeof value === 'string' ? JSON.stringify(value) : `{ prompt: ${yaml(value.prompt)} }`;
+  const entries = Object.entries(devices).flatMap(([name, entry]) => [
+    `  ${name}:`,
+    ...Object.entries(entry).map(([setting, value]) => `    ${setting}: ${yaml(value)}`),
+  ]);
+  return `# yaml-language-server: $schema=${packagedSchemas}devices.schema.json
+#
+# These are real devices. Never write a PIN here. In place of prompt, pin can name env, file or command.
+devices:
+${entries.join('\n')}
+`;
+}
+
+const packagedText = async (name: string): Promise<string> =>
+  inAnyFolder(await readFile(packagedPlaybook(name), 'utf8'));
 
 /**
  * Adapts the comments at the top of the files. In the package, they contain paths that are not valid in the new folder.

@@ -5,6 +5,7 @@
  */
 import type { Adapter } from '../../device/adapter.ts';
 import { PKCS11_ACTION_SPECS } from './actions/actions.ts';
+import type { ListedToken } from './host/list-tokens.ts';
 import { CKG, CKM, LUNA_CKM } from './module/constants.ts';
 import { nativeDriver } from './native-driver.ts';
 import { oaepRule, type Pkcs11Profile } from './profile.ts';
@@ -55,3 +56,6 @@ export const pkcs11: Adapter = {
   actions: PKCS11_ACTION_SPECS,
   runbook: inWords,
 };
+
+export const tokensOfModule = async (path: string): Promise<readonly ListedToken[]> =>
+  await (await import('./host/list-tokens.ts')).tokensOfModule(path);

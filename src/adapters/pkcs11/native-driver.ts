@@ -56,10 +56,12 @@ export const SLOT: Field = optional({
 export const NATIVE_DRIVER: ObjectShape = {
   kind: 'object',
   fields: {
-    module: required(program('the PKCS#11 module, a shared library')),
+    module: required(program('the PKCS#11 module, a shared library; an installed one needs no folder')),
     token: optional({ kind: 'string', description: 'the label of the token' }),
     slot: SLOT,
     serial: optional({ kind: 'string', description: 'the serial number of the token' }),
+    manufacturer: optional({ kind: 'string', description: 'the manufacturer that the token must report' }),
+    model: optional({ kind: 'string', description: 'the model that the token must report' }),
     pin: required({ kind: 'opaque', type: 'secret', description: 'the user PIN' }),
     'library-parameters': optional({ kind: 'string', description: 'the text that the module expects in C_Initialize' }),
     sessions: optional({
@@ -121,6 +123,8 @@ export const readSelector = (values: Values): TokenSelector =>
     slot: number(values, 'slot'),
     slotText: text(values, 'slot'),
     serial: text(values, 'serial'),
+    manufacturer: text(values, 'manufacturer'),
+    model: text(values, 'model'),
   });
 
 export const readSessions = (values: Values, context: OpenContext): number =>

@@ -1,9 +1,15 @@
 /**
- * The command `init`: writes a devices file and a playbook with comments, as a start for the operator's own files. It
- * never overwrites a file.
+ * The command `init`: writes a devices file, a playbook and migration.yaml, as a start for the operator's own files.
+ * It never overwrites a file.
  */
 import { quoted } from '../../encoding/shell-word.ts';
-import { type RouteWish, readStarter, writeStarter } from '../../session/starter.ts';
+import {
+  type RouteWish,
+  readStarter,
+  type StarterFiles,
+  writeRealStarter,
+  writeStarter,
+} from '../../session/starter.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { commandName } from '../terminal/printed-commands.ts';
 import { canAsk, choose } from '../terminal/prompt.ts';
@@ -16,12 +22,12 @@ export interface InitOptions extends CommonOptions, RouteWish {
 
 export async function init(shell: Shell, dir: string, options: InitOptions): Promise<number> {
   const { host = {} } = options;
-  const files = await writeStarter(dir, await chosenRoute(shell, options), host);
+  const files = await writeChosen(shell, dir, options);
   const inDir = dir === '.' ? [] : [`cd ${quoted(dir)}`];
   const logins = [...new Set(Object.values(host))].map((each) => `ssh ${quoted(each)} keyferry --version`);
-  // Devices on other hosts are to become real ones soon, so they get no sample keys, and nothing runs before somebody
-  // has read the plan.
-  const isTrial = logins.length === 0;
+  // Devices on other hosts are to become real ones soon. Real devices get no sample keys, and nothing runs on them
+  // before somebody has read the plan.
+  const isTrial = logins.length === 0 && files.sample !== null;
   const fill = isTrial ? [`simulator fill ${files.sample} --count 10 --prefix payments-`] : [];
   const commands = ['devices', ...fill, `plan ${files.playbook}`, ...(isTrial ? [`run ${files.playbook}`] : [])].map(
     (each) => `${commandName(shell.io)} ${each}`,
@@ -34,13 +40,21 @@ export async function init(shell: Shell, dir: string, options: InitOptions): Pro
   return 0;
 }
 
+const REAL_TOKENS = { title: 'between two real tokens: look for PKCS#11 modules on this computer' };
+
 /**
  * Asks the operator which migration the files are for. Does not ask if the options already say it, or if there is no
  * terminal.
  */
-async function chosenRoute({ io }: Shell, options: InitOptions): Promise<RouteWish> {
-  if (options.from !== undefined || options.to !== undefined || options.json || options.yes || !canAsk(io))
-    return options;
+async function writeChosen({ io }: Shell, dir: string, options: InitOptions): Promise<StarterFiles> {
+  const { host = {} } = options;
   const [first, ...others] = (await readStarter()).routes;
-  return first === undefined ? options : await choose(io, 'Which keys do you want to move?', [first, ...others]);
+  const isDecided = options.from !== undefined || options.to !== undefined || options.json || options.yes;
+  if (isDecided || !canAsk(io) || first === undefined) return await writeStarter(dir, options, host);
+  // The modules of other hosts cannot be found from here.
+  const real = Object.keys(host).length === 0 ? [REAL_TOKENS] : [];
+  const question = `Which keys do you want to move? 1 to ${others.length + 1} begin with simulated devices.`;
+  const choice = await choose<RouteWish & { title: string }>(io, question, [first, ...others, ...real]);
+  if (choice !== REAL_TOKENS) return await writeStarter(dir, choice, host);
+  return await writeRealStarter(dir, await (await import('../views/token-picker.ts')).pickTokens(io));
 }

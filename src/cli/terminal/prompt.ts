@@ -39,7 +39,7 @@ export async function agrees(io: Io, question: string, isEnterYes: boolean): Pro
  * Returns the typed line without surrounding spaces, or null if the input ended without one. Empty lines that were
  * typed before the question do not count: somebody who has not seen the question cannot agree by pressing Enter.
  */
-async function answerTo(io: Io, question: string): Promise<string | null> {
+export async function answerTo(io: Io, question: string): Promise<string | null> {
   const { createInterface } = await import('node:readline');
   // With `terminal: false`, Ctrl-C still arrives as a signal.
   const lines = createInterface({ input: io.stdin, terminal: false });

@@ -5,6 +5,7 @@ import { escapeControls } from '../terminal/display-width.ts';
 import { count } from '../terminal/quantities.ts';
 import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
+import { deviceKind } from './device-kind.ts';
 import { failureText } from './failure-view.ts';
 
 export interface DeviceLine {
@@ -65,7 +66,7 @@ export class DevicesHuman implements DevicesView {
 }
 
 function deviceText({ settings, description, error }: DeviceLine, styles: Styles): string[] {
-  const heading = `${styles.bold(escapeControls(settings.name))}  ${settings.adapter} by ${settings.driver}`;
+  const heading = `${styles.bold(escapeControls(settings.name))}  ${deviceKind(settings)}`;
   if (description === null) {
     const lines = error === null ? [] : failureText(error, styles).split('\n');
     return [`${heading}  ${styles.red('cannot be used')}`, ...lines.map((line) => `  ${line}`), ''];

@@ -27,6 +27,7 @@ import type { Screen } from '../terminal/screen.ts';
 import { resultLines } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { type Cell, type Column, tableLines } from '../terminal/table.ts';
+import { deviceKind } from './device-kind.ts';
 import { LABEL, labelOfItem, REASON_COLUMN } from './item-table.ts';
 
 export interface PlanView {
@@ -172,7 +173,7 @@ function deviceLines(devices: readonly PlanDevice[], styles: Styles): string[] {
   return devices.map((device) => {
     const name = device.name === device.role ? device.role : `${device.role} → ${device.name}`;
     const trust = device.trust === 'hardware' ? styles.green('hardware') : styles.yellow(device.trust.toUpperCase());
-    return `  ${styles.bold(escapeControls(name))}  ${device.adapter} by ${device.driver}, token "${escapeControls(device.label)}", serial ${escapeControls(device.serial)}  ${trust}`;
+    return `  ${styles.bold(escapeControls(name))}  ${deviceKind(device)}, token "${escapeControls(device.label)}", serial ${escapeControls(device.serial)}  ${trust}`;
   });
 }
 

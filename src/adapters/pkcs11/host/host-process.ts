@@ -296,7 +296,7 @@ const OTHER_THREADS = 4;
 function forkHost(options: HostProcessOptions): ChildProcess {
   const program = fileURLToPath(options.program ?? DEFAULT_PROGRAM);
   const threads = `UV_THREADPOOL_SIZE=${options.setup.sessions + OTHER_THREADS}`;
-  const execArgv = [threads, process.execPath, ...(program.endsWith('.ts') ? ['--import', tsxUrl()] : [])];
+  const execArgv = [threads, process.execPath, ...loaderOptions(program)];
   const child = fork(program, [String(process.pid)], {
     execPath: '/usr/bin/env',
     execArgv,
@@ -314,7 +314,6 @@ function forkHost(options: HostProcessOptions): ChildProcess {
   return child;
 }
 
-/**
- * Only used in a checkout, where the program is TypeScript and needs tsx. In the published package it is JavaScript.
- */
-const tsxUrl = (): string => pathToFileURL(createRequire(import.meta.url).resolve('tsx')).href;
+/** In a checkout, the program is TypeScript and needs tsx. In the published package it is JavaScript. */
+export const loaderOptions = (program: string): string[] =>
+  program.endsWith('.ts') ? ['--import', pathToFileURL(createRequire(import.meta.url).resolve('tsx')).href] : [];

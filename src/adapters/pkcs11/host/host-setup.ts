@@ -1,5 +1,6 @@
 /** Defines what the engine tells a device host before the host opens its device. */
 import type { OpenContext } from '../../../device/adapter.ts';
+import type { TokenSelector } from '../login/select-token.ts';
 import type { CapabilityOverrides, Pkcs11Profile } from '../profile.ts';
 
 /**
@@ -12,7 +13,7 @@ export interface HostSetup {
   readonly profile: Pkcs11Profile;
   readonly modulePath: string;
   readonly libraryParameters?: string;
-  readonly selector: { readonly token?: string; readonly slot?: number; readonly serial?: string };
+  readonly selector: TokenSelector;
   readonly sessions: number;
   readonly home: string;
   readonly retryPin: boolean;

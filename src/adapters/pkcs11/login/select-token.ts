@@ -13,6 +13,8 @@ export interface TokenSelector {
   /** In decimal, or in hex after `0x`. A slot number has 64 bits, which a JavaScript number cannot hold. */
   readonly slotText?: string;
   readonly serial?: string;
+  readonly manufacturer?: string;
+  readonly model?: string;
 }
 
 const NO_TOKENS =
@@ -32,6 +34,8 @@ export async function selectToken(
     (token) =>
       (selector.token === undefined || token.label === selector.token) &&
       (selector.serial === undefined || token.serial === selector.serial) &&
+      (selector.manufacturer === undefined || token.manufacturer === selector.manufacturer) &&
+      (selector.model === undefined || token.model === selector.model) &&
       (slot === undefined || token.slot === BigInt(slot)),
   );
   const [only] = matches;
@@ -56,7 +60,7 @@ export async function selectToken(
     : only;
 }
 
-async function listTokens(name: string, module: Cryptoki): Promise<TokenInfo[]> {
+export async function listTokens(name: string, module: Cryptoki): Promise<TokenInfo[]> {
   try {
     const tokens: TokenInfo[] = [];
     for (const slot of await module.C_GetSlotList(true)) {
@@ -90,6 +94,8 @@ function describeSelector(selector: TokenSelector): string {
   const parts = [
     ...(selector.token === undefined ? [] : [`labelled "${selector.token}"`]),
     ...(selector.serial === undefined ? [] : [`of serial ${selector.serial}`]),
+    ...(selector.manufacturer === undefined ? [] : [`made by "${selector.manufacturer}"`]),
+    ...(selector.model === undefined ? [] : [`of model "${selector.model}"`]),
     ...(slot === undefined ? [] : [`in slot ${slot}`]),
   ];
   return parts.length === 0 ? 'available, and the devices file has no label, serial or slot' : parts.join(' and ');

@@ -1,0 +1,21 @@
+/** The program that loads one module, tells its parent which tokens the module has, and ends. It opens no session. */
+import { toFailure } from '../../../device/hosting/messages.ts';
+import { listTokens } from '../login/select-token.ts';
+import { loadNativeModule } from '../native/native-module.ts';
+
+/** A module may have started threads that would keep the process alive. */
+const end = (): void => void process.kill(process.pid, 'SIGKILL');
+
+async function answer(path: string): Promise<object> {
+  try {
+    const module = await loadNativeModule({ path });
+    const tokens = await listTokens(path, module);
+    await module.C_Finalize().catch(() => undefined);
+    return { tokens };
+  } catch (error) {
+    return { failure: toFailure(error) };
+  }
+}
+
+process.on('disconnect', end);
+process.once('message', async (path: string) => process.send?.(await answer(path), end));

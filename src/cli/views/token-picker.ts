@@ -1,0 +1,90 @@
+/** Lets the operator pick two tokens. A module is loaded only after the operator has picked it, and nobody logs in. */
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { expandPath } from '../../playbook/source-tree.ts';
+import { tokensOfModule } from '../../session/registry.ts';
+import type { DeviceEntry, RealDevices } from '../../session/starter.ts';
+import { type InstalledModule, installedModules, moduleAt } from '../../storage/pkcs11-modules.ts';
+import { requireTrustworthy } from '../../storage/trusted-file.ts';
+import { escapeControls } from '../terminal/display-width.ts';
+import type { Io } from '../terminal/io.ts';
+import { answerTo, choose } from '../terminal/prompt.ts';
+
+type Token = Awaited<ReturnType<typeof tokensOfModule>>[number];
+
+interface PickedToken {
+  readonly module: InstalledModule;
+  /** All tokens of the module. */
+  readonly tokens: readonly Token[];
+  readonly token: Token;
+}
+
+export async function pickTokens(io: Io): Promise<RealDevices> {
+  const source = await pickToken(io, 'has the keys');
+  const target = await pickToken(io, 'gets the keys', source);
+  return { source: entryOf(source), target: entryOf(target) };
+}
+
+/** Asks again after a module that cannot be used, because many installed modules have no device. */
+async function pickToken(io: Io, role: string, source?: PickedToken): Promise<PickedToken> {
+  for (;;) {
+    const module = await pickModule(io, role, source?.module);
+    try {
+      const tokens = await trustedTokens(module);
+      // Two modules can show the same token, for example a vendor's module and p11-kit's proxy.
+      const isSource = ({ serial, label, slot }: Token): boolean =>
+        serial === source?.token.serial &&
+        label === source.token.label &&
+        (module.path !== source.module.path || slot === source.token.slot);
+      const [first, ...others] = tokens
+        .filter((token) => !isSource(token))
+        .map((token) => ({ token, title: escapeControls(`${token.label} (${token.model}, serial ${token.serial})`) }))
+        .sort((a, b) => a.title.localeCompare(b.title, 'en'));
+      if (first !== undefined) {
+        const { token } = await choose(io, `Which token ${role}?`, [first, ...others]);
+        return { module, tokens, token };
+      }
+      await io.stderr.write(`This module shows no ${tokens.length === 0 ? 'initialised' : 'other'} token.\n`);
+    } catch (error) {
+      if (!(error instanceof KeyferryError) || error.code === 'usage') throw error;
+      await io.stderr.write(`${escapeControls(error.message)}\n  ${escapeControls(error.hint)}\n`);
+    }
+  }
+}
+
+async function pickModule(io: Io, role: string, earlier?: InstalledModule): Promise<InstalledModule> {
+  const installed = installedModules().filter(({ path }) => path !== earlier?.path);
+  const choices = [...(earlier === undefined ? [] : [earlier]), ...installed].map((module) => ({
+    module,
+    title: escapeControls(`${module.name}  ${module.path}`),
+  }));
+  const [first, ...others] = choices;
+  const question = `Which PKCS#11 module reaches the token that ${role}? keyferry loads it.`;
+  const another = { module: undefined, title: 'another module' };
+  const { module } = first === undefined ? another : await choose(io, question, [first, ...others, another]);
+  if (module !== undefined) return module;
+  const path = await answerTo(io, `Path of the module of the token that ${role}: `);
+  if (path !== null && path !== '') return moduleAt(expandPath(path, '.'));
+  throw new KeyferryError('usage', 'No module was named; nothing was written.', {
+    hint: "Look up the path of the PKCS#11 module in the vendor's manual, and run keyferry init again.",
+  });
+}
+
+function trustedTokens({ path, configuration }: InstalledModule): Promise<readonly Token[]> {
+  for (const file of [configuration ?? [], path].flat()) requireTrustworthy(file, { isSecret: false });
+  return tokensOfModule(path);
+}
+
+/** Serial numbers and slots can change, so the entry has them only if the label is not enough. */
+function entryOf({ module, tokens, token }: PickedToken): DeviceEntry {
+  const namesakes = tokens.filter(({ label }) => label === token.label);
+  const twins = namesakes.filter(({ serial }) => serial === token.serial);
+  return {
+    adapter: module.adapter,
+    driver: 'pkcs11',
+    module: module.path,
+    token: token.label,
+    ...(namesakes.length > 1 && { serial: token.serial }),
+    ...(twins.length > 1 && { slot: String(token.slot) }),
+    ...(!token.hasPinPad && { pin: { prompt: `User PIN of the token ${escapeControls(token.label)}` } }),
+  };
+}
