@@ -36,6 +36,7 @@ export interface DeviceSurvey {
   readonly source: BoundDevice;
   readonly targets: readonly BoundDevice[];
   readonly keys: readonly SurveyedKey[];
+  readonly certificates: SurveyRequest['certificates'];
 }
 
 /** `to` has the names of the destinations. All devices are closed again when this resolves. */
@@ -77,7 +78,8 @@ export async function surveyDevice(
       });
     }
     const tested = targets.length === 0 ? await withWrapRefusals(source, keys) : keys;
-    return { source, targets, keys: surveyKeys({ keys: tested, destinations, certificates, ledger, now: new Date() }) };
+    const surveyed = surveyKeys({ keys: tested, destinations, certificates, ledger, now: new Date() });
+    return { source, targets, keys: surveyed, certificates };
   } finally {
     display.stop();
     await close();

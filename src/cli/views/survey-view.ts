@@ -1,27 +1,25 @@
-/** Shows a survey: a summary that fits on a screen, or every key as a page, CSV or JSON. */
+/** Shows a survey: a summary that fits on a screen, or every key as a page, CSV, JSON or CycloneDX. */
 
 import { createHash } from 'node:crypto';
-import type { BoundDevice } from '../../device/adapter.ts';
 import { keyKind, shownLabel } from '../../keys/key-record.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { type CsvColumns, csvHeading, csvLine } from '../../report/csv.ts';
 import { SURVEY_ROUTES, type SurveyedKey, type SurveyRoute } from '../../survey/survey.ts';
 import type { SurveyCommand } from '../../survey/survey-commands.ts';
+import { CYCLONEDX_START, surveyCyclonedx } from '../../survey/survey-cyclonedx.ts';
+import type { DeviceSurvey } from '../../survey/survey-device.ts';
 import { surveyJson } from '../../survey/survey-json.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { count, quantity } from '../terminal/quantities.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';
 
-export interface SurveyResult {
-  readonly source: BoundDevice;
-  readonly targets: readonly BoundDevice[];
-  readonly keys: readonly SurveyedKey[];
+export interface SurveyResult extends DeviceSurvey {
   /** Shown only in the summary. */
   readonly commands: readonly SurveyCommand[];
 }
 
-export type SurveyFormat = 'summary' | 'csv' | 'html' | 'json';
+export type SurveyFormat = 'summary' | 'csv' | 'html' | 'json' | 'cyclonedx';
 
 export interface SurveyView {
   show(result: SurveyResult): Promise<void>;
@@ -34,6 +32,7 @@ const WRITERS: Readonly<
   csv: csvLines,
   html: htmlLines,
   json: surveyJson,
+  cyclonedx: surveyCyclonedx,
 };
 
 /**
@@ -45,7 +44,12 @@ export async function surveyFile(
   screen: Screen,
 ): Promise<{ readonly lines: AsyncIterable<string> | Iterable<string>; readonly start: string }> {
   const { PAGE_START } = await import('../../report/page.ts');
-  const starts = { csv: csvHeading(SURVEY_COLUMNS).trimEnd(), html: PAGE_START, json: '{"device":' };
+  const starts = {
+    csv: csvHeading(SURVEY_COLUMNS).trimEnd(),
+    html: PAGE_START,
+    json: '{"device":',
+    cyclonedx: CYCLONEDX_START,
+  };
   return { lines: WRITERS[format](result, screen), start: starts[format] };
 }
 

@@ -1,9 +1,10 @@
 /**
- * Artifacts are public keys (PEM), wrapped keys and packages for other clouds. The journal has the digest of each file
- * before the file is written. So a run recognises its own files after a crash or a retry, and never replaces a file
- * that belongs to another run, key or person.
+ * Artifacts are public keys and certificates (PEM), wrapped keys and packages for other clouds. The journal has the
+ * digest of each file before the file is written. So a run recognises its own files after a crash or a retry, and never
+ * replaces a file that belongs to another run, key or person.
  */
 import { createHash } from 'node:crypto';
+import { pemBlock } from '../../encoding/pem.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { ClearKey } from '../../keys/clear-key.ts';
 import { readRegularFile, systemReason } from '../../storage/read-file.ts';
@@ -28,12 +29,22 @@ export function readBytes(path: string): Buffer {
 export function artifactBytes(data: unknown): Uint8Array {
   if (data instanceof Uint8Array) return data;
   if (typeof data === 'object' && data !== null) {
-    const artifact = data as { kind?: unknown; pem?: unknown; bytes?: unknown };
+    const artifact = data as { kind?: unknown; pem?: unknown; bytes?: unknown; certificates?: unknown };
     if (artifact.kind === 'public-key' && typeof artifact.pem === 'string') return Buffer.from(artifact.pem, 'utf8');
     if (artifact.kind === 'wrapped-key' && artifact.bytes instanceof Uint8Array) return artifact.bytes;
+    if (artifact.kind === 'certificates' && Array.isArray(artifact.certificates))
+      return certificateBytes(artifact.certificates);
   }
-  throw new KeyferryError('argument-invalid', 'file.write takes a public key or a wrapped key', {
+  throw new KeyferryError('argument-invalid', 'file.write takes a public key or a wrapped key, or certificates', {
     ...(data instanceof ClearKey ? { hint: 'Use file.write-plaintext for a key in clear.' } : {}),
+  });
+}
+
+function certificateBytes(certificates: readonly { readonly der: Uint8Array }[]): Uint8Array {
+  if (certificates.length > 0) return Buffer.from(certificates.map(({ der }) => pemBlock('CERTIFICATE', der)).join(''));
+  throw new KeyferryError('argument-invalid', 'the key has no certificate, so no file was written', {
+    scope: 'item',
+    hint: 'To pass over such keys, give the step a condition: when: steps.ID.pem != ""',
   });
 }
 

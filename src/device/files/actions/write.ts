@@ -1,5 +1,6 @@
-/** write writes a public key or a wrapped key to a file. */
+/** write writes a public key, certificates or a wrapped key to a file. */
 import { object, optional, path, required } from '../../../schema/shape.ts';
+import { readRegularFile } from '../../../storage/read-file.ts';
 import { block, note } from '../../kit/action.ts';
 import { artifactBytes, type FileContent, forecastOf, reconcileArtifacts, writeArtifacts } from '../artifact.ts';
 import { fileAction } from '../connection.ts';
@@ -12,11 +13,20 @@ const filesOf = (args: { path: string; data: unknown; replace?: boolean | undefi
   { path: args.path, bytes: artifactBytes(args.data), replace: args.replace },
 ];
 
+function hasCertificate(file: string): boolean {
+  const start = '-----BEGIN CERTIFICATE-----';
+  try {
+    return readRegularFile(file, start.length).toString('latin1').startsWith(start);
+  } catch {
+    return false;
+  }
+}
+
 export const writeFile = fileAction({
   spec: {
     name: 'write',
     summary:
-      'Write a public key or a wrapped key to a file. A file that another run or person has written stays as it is',
+      'Write a public key, certificates or a wrapped key to a file. A file that another run or person has written stays as it is',
     effect: 'change',
     unique: ['path'],
     establishes: 'package',
@@ -33,8 +43,8 @@ export const writeFile = fileAction({
     if (file === undefined) return [];
     if (replace === true || !(await exists(file))) return await folderFindings(file);
     const there = `${file} already exists, and keyferry never replaces it`;
-    // Whoever exports a public key again gets the same file.
-    return contentProblem(file, 'public-key') === null
+    // Whoever exports a public key or a certificate again gets the same file.
+    return contentProblem(file, 'public-key') === null || hasCertificate(file)
       ? [note(`${there}; the step fails if the new key is another one`)]
       : [block(`${there}; move it, or choose another folder`)];
   },
