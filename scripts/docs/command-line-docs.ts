@@ -46,6 +46,7 @@ const JSON_FIELDS: readonly (readonly [command: string, form: string])[] = [
   ['evidence verify', '{"run","signature","files","approvals","others"}'],
   ['devices', '{"devices":[{"name","adapter","driver","reachable","trust","serial","label","capabilities","error"}]}'],
   ['keys', '{"keys":[{"handle","id","label","class","type","bits","kcv","attributes","exportable","reason"}]}'],
+  ['playbooks', '{"playbooks":[{"name","job","title"}]}'],
   ['any command that fails', 'on stderr: {"error":{"code","message","device","outcome","hint"}}'],
 ];
 

@@ -4,9 +4,10 @@
  */
 import { fileURLToPath } from 'node:url';
 import { type Argument, Command, CommanderError, Help, type Option } from 'commander';
+import { quoted } from '../encoding/shell-word.ts';
 import { ERROR_CODES, type ErrorCode } from '../errors/codes.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { packageVersion } from '../session/package-files.ts';
+import { packagedPlaybooks, packageVersion } from '../session/package-files.ts';
 import { addLaboratoryCommands } from './laboratory-commands.ts';
 import {
   addLookCommands,
@@ -26,11 +27,10 @@ export async function runCommandLine(args: readonly string[], shell: Shell): Pro
     const [first, name = '-'] = args;
     if (first === 'help' && Object.hasOwn(ERROR_CODES, name))
       return await (await import('./commands/explain-error.ts')).explainError(shell, name as ErrorCode);
-    // For an unknown command, commander would print the help of keyferry itself. The command alone gets an error and a
-    // suggestion.
-    const isUnknown =
-      first === 'help' && !name.startsWith('-') && !program.commands.some((each) => each.name() === name);
-    await program.parseAsync(isUnknown ? args.slice(1) : args, { from: 'user' });
+    const commands = program.commands.map((each) => each.name());
+    if (first === 'help' && !name.startsWith('-') && name !== 'help' && !commands.includes(name))
+      return await (await import('./commands/help.ts')).help(shell, name, commands);
+    await program.parseAsync(args, { from: 'user' });
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
     if (error.exitCode === 0) return;
@@ -43,9 +43,28 @@ export async function runCommandLine(args: readonly string[], shell: Shell): Pro
   }
 }
 
+const LIST_COMMANDS = 'List the commands with keyferry --help, and the playbooks with keyferry playbooks';
+
+/** Words that people know from other tools, and the command with their meaning. */
+const FOREIGN_WORDS: readonly (readonly [RegExp, string])[] = [
+  [/^(apply|up|sync|copy|move|exec)$/, 'To carry out a playbook or a plan: keyferry run PLAYBOOK'],
+  [/^(ls|list)$/, 'To list keys: keyferry keys DEVICE. There are also devices, runs and playbooks'],
+  [/^(diff|preview)$/, 'To see what a run would do: keyferry plan PLAYBOOK'],
+  [/^(undo|revert)$/, 'To delete what a run created: keyferry rollback'],
+  [/^(doc|docs|explain|describe)$/, 'To explain a command, playbook, action or error: keyferry help NAME'],
+];
+
+function intendedCommand(word: string): string | undefined {
+  if (/\.ya?ml$/.test(word) || packagedPlaybooks().includes(word))
+    return `To see what this playbook would do: keyferry plan ${quoted(word)}`;
+  return FOREIGN_WORDS.find(([words]) => words.test(word))?.[1];
+}
+
 function usageError(error: CommanderError): KeyferryError {
   const [message = '', ...suggestion] = error.message.replace(/^error: /, '').split('\n');
-  const hint = suggestion.join(' ').replace(/^\(|\)$/g, '');
+  const similar = suggestion.join(' ').replace(/^\(|\)$/g, '');
+  const [, unknown] = /^unknown command '(.*)'$/.exec(message) ?? [];
+  const hint = unknown === undefined ? similar : (intendedCommand(unknown) ?? (similar || LIST_COMMANDS));
   const text = message.charAt(0).toUpperCase() + message.slice(1);
   return new KeyferryError('usage', text, hint === '' ? {} : { hint });
 }
@@ -83,7 +102,7 @@ function overview(program: Command, helper: Help): string {
     `More commands: ${others.join(', ')}`,
     `Options of every command: ${options.join('  ')}`,
     EXIT_CODES,
-    'keyferry help COMMAND explains a command, and keyferry help CODE an error.',
+    'keyferry help NAME explains a command, playbook, action or error code.',
     `Guides: ${GUIDES}`,
     '',
   ]
@@ -137,7 +156,7 @@ export function createProgram(shell: Shell): Command {
     })
     .helpOption('-h, --help', 'show this help')
     .addHelpCommand(
-      new Command('help').argument('[COMMAND]').summary('show the help of a command, or explain an error code'),
+      new Command('help').argument('[COMMAND]').summary('explain a command, playbook, action or error code'),
     )
     .version(packageVersion(), '-V, --version', 'show the version');
   addCommonOptions(program);

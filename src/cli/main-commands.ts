@@ -58,7 +58,8 @@ export function addStartCommands(program: Command, shell: Shell): void {
     .command('init')
     .summary('write a starter devices file and playbook')
     .description(
-      'Asks which keys you want to move. Then writes a commented devices file (simulated devices, with an example of real ones) and a playbook.\n' +
+      'Asks which keys you want to move. Then writes a commented devices file (simulated devices, with an example of real ones), a playbook and migration.yaml.\n' +
+        'For real tokens, it lists the PKCS#11 modules of this computer, loads those that you pick, and shows their tokens. It never logs in.\n' +
         'Overwrites nothing. Without a terminal, or with --from or --to, it does not ask.',
     )
     .argument('[DIR]', 'where to', '.')
@@ -173,7 +174,12 @@ export function addLookCommands(program: Command, shell: Shell): void {
     )
     .argument('<DEVICE>', 'name in the devices file')
     .option('--to <DEVICE>', 'a device that the keys may go to (repeatable)', listed, [])
-    .addOption(new Option('--format <FORMAT>', 'every key instead of a summary').choices(['csv', 'json', 'html']))
+    .addOption(
+      new Option(
+        '--format <FORMAT>',
+        'every key instead of a summary; cyclonedx is a cryptographic bill of materials',
+      ).choices(['csv', 'json', 'html', 'cyclonedx']),
+    )
     .option(
       '-o, --out <FILE>',
       'write every key to a file, as CSV unless --format says more; replaces an earlier survey',
@@ -186,6 +192,16 @@ export function addLookCommands(program: Command, shell: Shell): void {
       execute(shell, async (command, device: string) =>
         (await import('./commands/survey.ts')).survey(shell, device, optionsOf(command)),
       ),
+    );
+  program
+    .command('playbooks')
+    .summary('list the playbooks that come with keyferry, by job')
+    .description(
+      'Lists the playbooks that come with keyferry, by job. keyferry help NAME shows the devices, inputs and steps of one. Needs no device.',
+    )
+    .addHelpText('after', example('keyferry playbooks', 'keyferry help to-hsm', 'keyferry help unwrap-key'))
+    .action(
+      execute(shell, async (command) => (await import('./commands/playbooks.ts')).playbooks(shell, optionsOf(command))),
     );
   program
     .command('validate')

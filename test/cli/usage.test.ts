@@ -10,6 +10,7 @@ const COMMANDS = [
   'init',
   'devices',
   'keys',
+  'playbooks',
   'validate',
   'graph',
   'plan',

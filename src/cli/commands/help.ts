@@ -1,0 +1,135 @@
+/** `keyferry help NAME` for the playbooks and actions that come with keyferry. Commander explains the commands. */
+import { fileURLToPath } from 'node:url';
+import type { ActionSpec } from '../../device/action-spec.ts';
+import { BUILT_INS } from '../../device/files/adapter.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { groupBy } from '../../lists-by-key.ts';
+import { factOf } from '../../plan/gated-steps.ts';
+import type { Playbook, Step } from '../../playbook/model.ts';
+import { describeShape, nameType } from '../../schema/describe-shape.ts';
+import { nearest } from '../../schema/nearest.ts';
+import { readPlaybook } from '../../session/named-playbook.ts';
+import { packagedPlaybook, packagedPlaybooks } from '../../session/package-files.ts';
+import { loadAdapters } from '../../session/registry.ts';
+import type { Shell } from '../shell.ts';
+import { laidOut } from '../terminal/display-width.ts';
+import { createScreen, resultLines, type Screen } from '../terminal/screen.ts';
+import { definitionLines } from '../views/definition-lines.ts';
+
+interface OfferedAction {
+  /** With its role for a built-in action, as playbooks write it. */
+  readonly name: string;
+  /** Null for a built-in action. */
+  readonly adapter: string | null;
+  readonly spec: ActionSpec;
+}
+
+/** Rejects with `usage` if nothing has this name. `commands` are the names of the commands, for the suggestion. */
+export async function help({ io }: Shell, name: string, commands: readonly string[]): Promise<void> {
+  const screen = createScreen(io, '');
+  const playbooks = packagedPlaybooks();
+  const stem = name.replace(/\.yaml$/, '');
+  const actions = await allActions();
+  // A step names its action after the role of a device, as in target.unwrap-key.
+  const named = actions.filter(({ spec }) => spec.name === name.slice(name.indexOf('.') + 1));
+  const exact = named.filter((action) => action.name === name);
+  const meant = name.includes('.') && exact.length > 0 ? exact : named;
+  const parts = [...groupBy(meant, ({ spec }) => JSON.stringify(spec)).values()].map((same) =>
+    actionLines(screen, same),
+  );
+  if (playbooks.includes(stem))
+    parts.unshift(playbookLines(screen, await readPlaybook(fileURLToPath(packagedPlaybook(`${stem}.yaml`)))));
+  if (parts.length > 0) return await resultLines(screen, parts.flatMap((lines) => ['', ...lines]).slice(1));
+  const similar = nearest(name, [...commands, ...playbooks, ...actions.map((action) => action.name)]);
+  throw new KeyferryError('usage', `Unknown command '${name}', and no playbook, action or error has this name`, {
+    hint:
+      similar === undefined ? 'List the names with keyferry --help and keyferry playbooks' : `Did you mean ${similar}?`,
+  });
+}
+
+async function allActions(): Promise<readonly OfferedAction[]> {
+  return [
+    ...Object.values(await loadAdapters()).flatMap(({ name: adapter, actions }) =>
+      Object.values(actions).map((spec) => ({ name: spec.name, adapter, spec })),
+    ),
+    ...Object.entries(BUILT_INS).flatMap(([role, actions]) =>
+      Object.values(actions).map((spec) => ({ name: `${role}.${spec.name}`, adapter: null, spec })),
+    ),
+  ];
+}
+
+const sentences = (...parts: readonly (string | undefined | false)[]): string =>
+  parts.flatMap((part) => (part ? [`${part.charAt(0).toUpperCase()}${part.slice(1)}.`] : [])).join(' ');
+
+const defaultOf = (value: unknown): string | false => value !== undefined && `default: ${JSON.stringify(value)}`;
+
+/** All `offers` have the same declaration. */
+function actionLines(screen: Screen, offers: readonly OfferedAction[]): readonly string[] {
+  const [first] = offers;
+  if (first === undefined) return [];
+  const { summary, effect, exposes, pointOfNoReturn, input, outputs } = first.spec;
+  const where = first.adapter === null ? 'every playbook' : offers.map(({ adapter }) => adapter).join(', ');
+  const warnings = [exposes !== undefined && 'exposes keys in plaintext', pointOfNoReturn && 'cannot be undone'];
+  return [
+    laidOut(`${screen.styles.bold(first.name)}, an action of ${where}`, screen.width),
+    laidOut(sentences(summary, `effect: ${effect}`, ...warnings), screen.width),
+    ...definitionLines(
+      screen,
+      'Arguments',
+      Object.entries(input.fields).map(([name, { shape, required, default: usual }]) => [
+        name,
+        sentences(required && 'required', shape.description, describeShape(shape), defaultOf(usual)),
+      ]),
+    ),
+    ...definitionLines(
+      screen,
+      'Outputs',
+      Object.entries(outputs).map(([name, { type, description }]) => [name, sentences(description, nameType(type))]),
+    ),
+  ];
+}
+
+function playbookLines(screen: Screen, playbook: Playbook): readonly string[] {
+  const { name, title, devices, inputs, prepare, canary, each, afterEach, file } = playbook;
+  // The summary of the action would make a harmless move look as if it destroyed the source keys.
+  const isCleanUp = (step: Step): boolean => step.spec.establishes === 'destroyed' && factOf(step, playbook) === null;
+  const steps = (heading: string, block: readonly Step[]): readonly string[] =>
+    definitionLines(
+      screen,
+      heading,
+      block.map((step) => [
+        `${step.target}.${step.action}`,
+        sentences(
+          step.name ?? (isCleanUp(step) ? 'delete an auxiliary key, such as a wrapping key' : step.spec.summary),
+          step.when !== null && 'only under a condition',
+          step.approval !== null && `needs a quorum of ${step.approval.quorum}`,
+        ),
+      ]),
+    );
+  const item = playbook.over?.kind === 'files' ? 'file' : 'key';
+  return [
+    `${screen.styles.bold(name)}, a playbook`,
+    laidOut(sentences(title, playbook.exposesPlaintext && 'needs --allow-plaintext'), screen.width),
+    ...definitionLines(screen, 'Devices (--device ROLE=NAME)', Object.entries(devices)),
+    ...definitionLines(
+      screen,
+      'Inputs (-i NAME=VALUE)',
+      Object.entries(inputs).map(([input, spec]) => [
+        input,
+        sentences(
+          spec.default === undefined && 'required',
+          spec.description,
+          spec.enum && `one of ${spec.enum.join(', ')}`,
+          defaultOf(spec.default),
+        ),
+      ]),
+    ),
+    ...steps('Steps at the start', prepare),
+    ...steps('Canary', canary === null ? [] : [canary]),
+    ...steps(`Steps for each ${item}`, each),
+    ...steps(`Steps after each ${item}`, afterEach),
+    ...steps('Steps at the end', playbook.finally),
+    '',
+    `File: ${file?.path}`,
+  ];
+}

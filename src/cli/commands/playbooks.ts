@@ -1,0 +1,25 @@
+/** The command `playbooks`: lists the playbooks that come with keyferry by their job. */
+import { groupBy } from '../../lists-by-key.ts';
+import { playbooksByJob } from '../../session/playbook-jobs.ts';
+import type { CommonOptions, Shell } from '../shell.ts';
+import { createScreen, resultLines } from '../terminal/screen.ts';
+import { definitionLines } from '../views/definition-lines.ts';
+
+export async function playbooks({ io }: Shell, { json }: CommonOptions): Promise<number> {
+  const screen = createScreen(io, '');
+  const all = playbooksByJob();
+  if (json) {
+    await screen.json({ playbooks: all });
+    return 0;
+  }
+  const lines = [...groupBy(all, ({ job }) => job)].flatMap(([job, group]) =>
+    definitionLines(
+      screen,
+      `${job.charAt(0).toUpperCase()}${job.slice(1)}`,
+      group.map(({ name, title }) => [name, title]),
+    ),
+  );
+  await resultLines(screen, [...lines.slice(1), '']);
+  await screen.next(`help ${all[0]?.name}`, 'see the devices, inputs and steps of a playbook');
+  return 0;
+}

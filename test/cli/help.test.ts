@@ -1,0 +1,54 @@
+/** Tests `playbooks`, `help` for playbooks and actions, and the hints for unknown commands. */
+import { expect, test } from 'vitest';
+import { packagedPlaybooks } from '../../src/session/package-files.ts';
+import type { ListedPlaybook } from '../../src/session/playbook-jobs.ts';
+import { keyferry } from '../support/cli-in-process.ts';
+
+const widest = (text: string): number =>
+  Math.max(...text.split('\n').map((line) => (line.startsWith('File: ') ? 0 : line.length)));
+
+test('every shipped playbook has a job and a title, and those for any source come first', async () => {
+  const listed = (await keyferry(['playbooks', '--json'])).json.playbooks as ListedPlaybook[];
+  expect(listed.map(({ name }) => name).sort()).toEqual([...packagedPlaybooks()].sort());
+  expect(listed.filter(({ job, title }) => job === 'other' || title === '')).toEqual([]);
+  expect([...new Set(listed.map(({ job }) => job))]).toEqual([
+    'move',
+    'replace',
+    'check or retire',
+    'back up',
+    'hand over',
+    'administer',
+  ]);
+  expect(listed.slice(0, 2).map(({ name }) => name)).toEqual(['to-hsm', 'to-kms']);
+  const { stdout } = await keyferry(['playbooks'], 80);
+  expect(stdout).toMatch(/^Move\n {2}to-hsm +Move keys/);
+  expect(widest(stdout)).toBeLessThanOrEqual(80);
+});
+
+test.each([
+  [
+    'to-hsm',
+    [/^to-hsm, a playbook\nMove keys/, /source +key-source/, /prefix .*Default: ""/s, /Delete an auxiliary key/],
+  ],
+  ['retire-keys-3-destroy.yaml', [/Needs a quorum of/, /Destroy a key/]],
+  ['unwrap-key', [/an action of pkcs11, luna-classic, cloudhsm/, /an action of yubihsm/, /Required\./, /Outputs/]],
+  ['target.unwrap-key', [/^unwrap-key, an action/]],
+  ['file.write', [/^file\.write, an action of every playbook/, /path +Required/]],
+])('help explains %s within 80 columns', async (name, patterns) => {
+  const { code, stdout } = await keyferry(['help', name], 80);
+  expect(code).toBe(0);
+  for (const pattern of patterns) expect(stdout).toMatch(pattern);
+  expect(widest(stdout)).toBeLessThanOrEqual(80);
+});
+
+test.each([
+  ['apply', 'keyferry run PLAYBOOK'],
+  ['to-hsm', 'keyferry plan to-hsm'],
+  ['zzzzzz', 'keyferry playbooks'],
+  ['help unwrap-kye', 'Did you mean unwrap-key?'],
+  ['help zzzzzz', 'keyferry playbooks'],
+])('keyferry %s says what to do', async (line, hint) => {
+  const { code, stdout, stderr } = await keyferry(line.split(' '));
+  expect({ code, stdout }).toEqual({ code: 2, stdout: '' });
+  expect(stderr).toContain(hint);
+});
