@@ -20,6 +20,7 @@ export type { KeyTarget } from './device/store/key-target.ts';
 export type { OpenStore } from './device/store/open-store.ts';
 export { actionsIn, creationsIn, type StoreAction } from './device/store/store-actions.ts';
 export { KeyferryError } from './errors/keyferry-error.ts';
+export type { EcbSample } from './keys/fingerprint.ts';
 export { PROBE_BLOCKS, PROBE_MESSAGE, PROBE_SESSION_KEY } from './keys/fingerprint.ts';
 export type { KeyRef } from './keys/key-record.ts';
 export type { Secret } from './keys/secret.ts';

@@ -37,6 +37,7 @@ import {
   withPrimaryKeys,
   withSigningKeys,
   withTokens,
+  withVaults,
 } from './support/playbook-site.ts';
 
 /** Eight keys, two of which are not extractable. After the run, the target has the six others and nothing more. */
@@ -309,6 +310,14 @@ const SCENARIOS: Readonly<Record<string, (site: PlaybookSite) => Promise<void>>>
   'to-hsm.yaml': (site) => {
     site.devices = 'devices.pkcs11.yaml';
     return migration(site, 'to-hsm.yaml', ['source', 'target']);
+  },
+  'to-vault.yaml': (site) => {
+    withVaults(site, 'pkcs11');
+    return migration(site, 'to-vault.yaml', ['source', 'target']);
+  },
+  'vault-to-vault.yaml': (site) => {
+    withVaults(site, 'vault');
+    return migration(site, 'vault-to-vault.yaml', ['source', 'target']);
   },
   'to-kms.yaml': async (site) => {
     withAccount(site, 'source', 'pkcs11');

@@ -13,7 +13,7 @@
  */
 import type { DataCipherName } from '../formats/encrypted-data/data-cipher.ts';
 import type { Difference } from '../keys/differences.ts';
-import type { Fingerprint, FingerprintMethod } from '../keys/fingerprint.ts';
+import type { EcbSample, Fingerprint, FingerprintMethod } from '../keys/fingerprint.ts';
 import type { KeyClass, KeyRecord, KeyRef, KeyType, Locator, ObjectClass } from '../keys/key-record.ts';
 import type { Secret } from '../keys/secret.ts';
 import type { ObjectShape, ValueType } from '../schema/shape.ts';
@@ -100,9 +100,9 @@ export interface KeyDevice extends Device {
   fingerprint(request: FingerprintRequest): Promise<Fingerprint | null>;
   /**
    * For copies without a common fingerprint method: one device encrypts random data, the other decrypts it (`answer`).
-   * null: the key cannot do this.
+   * null: the key cannot do this. A device that cannot encrypt the given data returns a sample with data of its own.
    */
-  challenge(request: ChallengeRequest): Promise<Uint8Array | null>;
+  challenge(request: ChallengeRequest): Promise<Uint8Array | EcbSample | null>;
   answer(request: ChallengeRequest & { readonly challenge: Uint8Array }): Promise<boolean | null>;
   /**
    * Encrypts or decrypts data, for files whose key cannot leave the device. Changes nothing. Rejects with
@@ -193,6 +193,12 @@ export interface Capabilities {
   readonly uniqueIds: boolean;
   /** True if only the vendor's tool can switch off the uses of a key. */
   readonly hasFixedUsage?: true;
+  /** True if the device refuses a second key with the same label. */
+  readonly hasUniqueLabels?: true;
+  /** True if the type of a key decides its uses, so that a copy may have other uses than its source. */
+  readonly hasNoUsageFlags?: true;
+  /** True if AES keys have no fingerprint, so that only a challenge between two devices can compare them. */
+  readonly needsChallenges?: true;
   /** True if triple-DES keys decrypt, but do not encrypt, as in FIPS mode. */
   readonly onlyDecryptsTripleDes?: true;
   readonly sessions: number;
@@ -357,7 +363,7 @@ export interface FingerprintRequest {
 /** encrypt: the key encrypts 32 random bytes. wrap: it wraps a 16-byte session key. */
 export type ChallengeKind = 'encrypt' | 'wrap';
 
-interface ChallengeRequest {
+export interface ChallengeRequest {
   readonly key: KeyRef;
   readonly kind: ChallengeKind;
   readonly data: Uint8Array;
@@ -409,7 +415,7 @@ export interface AdapterSpec {
   readonly summary: string;
   /** Set when keyferry has loaded the adapter from outside. */
   readonly plugIn?: PlugIn;
-  readonly drivers: Readonly<Record<string, Pick<Driver, 'settings'>>>;
+  readonly drivers: Readonly<Record<string, Pick<Driver, 'settings' | 'secretVariables'>>>;
   readonly actions: Readonly<Record<string, ActionSpec>>;
   /**
    * How the vendor's tools copy keys to another device of this kind. `condition` is the end of a sentence with "if".
@@ -422,6 +428,8 @@ export interface Driver {
   /** The settings of a devices-file entry with this driver, without `adapter` and `driver`. */
   readonly settings: ObjectShape;
   open(settings: DeviceSettings, context: OpenContext): Promise<KeyDevice>;
+  /** The environment variables from which the driver may read secrets. No program that keyferry starts gets them. */
+  readonly secretVariables?: readonly string[];
   /** Only for `simulated`. Absent: the simulator cannot look like a certain real device. */
   readonly twin?: TwinBuilder;
 }
@@ -478,8 +486,10 @@ export interface RemoteHost {
 }
 
 export interface OpenContext {
-  /** Resolves a secret setting such as `pin`. Called at most once for each setting. */
-  secret(setting: string): Promise<Secret>;
+  /** Resolves a secret setting such as `pin`, or `variable` if it is absent. Called at most once for each setting. */
+  secret(setting: string, variable?: string): Promise<Secret>;
+  /** The environment of the caller. Absent: the device is opened on another host, or by a test. */
+  readonly env?: Readonly<Record<string, string | undefined>>;
   /** Absolute path of the home folder, which remembers refused PINs. */
   readonly home: string;
   /** True with `--retry-pin`: a PIN that was refused before may be tried again. */

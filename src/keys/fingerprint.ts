@@ -20,6 +20,16 @@ export type FingerprintMethod = (typeof FINGERPRINT_METHODS)[number];
 export interface Fingerprint {
   readonly method: FingerprintMethod;
   readonly value: string;
+  /**
+   * An EcbSample of the same key, in hex: the data, then the ciphertext. It is kept for copies without fingerprints.
+   */
+  readonly sample?: string;
+}
+
+/** Two blocks of public data, and their encryption in ECB mode. Only the same key agrees with both. */
+export interface EcbSample {
+  readonly data: Uint8Array;
+  readonly encrypted: Uint8Array;
 }
 
 /**

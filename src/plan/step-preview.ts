@@ -6,9 +6,11 @@ import { sameFingerprint } from '../keys/fingerprint.ts';
 import { isKeyRef, type KeyRecord } from '../keys/key-record.ts';
 import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
 import { Gate } from '../ledger/gate/gate.ts';
+import { needsChallenge } from '../ledger/gate/material.ts';
 import { judgeRetirement } from '../ledger/gate/waiting-time.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
+import { ChallengedCopies } from './challenged-copies.ts';
 import type { Draft } from './decide-items.ts';
 import { arrivalDevices, commonFingerprints, type Route, writesReceipt } from './routes.ts';
 import { adoptOutputs } from './sources.ts';
@@ -25,6 +27,7 @@ export interface PreviewContext {
   readonly routes: readonly Route[];
   /** Absent if the steps are previewed only to find copies that exist already. */
   readonly gate?: Gate | undefined;
+  readonly challengedCopies?: ChallengedCopies;
   /** The reason with which the operator overrides the gate. */
   readonly override?: string | undefined;
   /** True if the devices are also asked which attributes will differ on the copies. */
@@ -37,7 +40,7 @@ export interface PreviewContext {
   readonly answers: Map<string, Findings>;
 }
 
-export interface PreviewOptions extends Omit<PreviewContext, 'answers' | 'targets' | 'gate'> {
+export interface PreviewOptions extends Omit<PreviewContext, 'answers' | 'targets' | 'gate' | 'challengedCopies'> {
   /** The gate is asked only if the ledger of the earlier runs is given. */
   readonly ledger?: Ledger | undefined;
   readonly openFolders?: OpenFolders | undefined;
@@ -62,6 +65,7 @@ export function previewContext(options: PreviewOptions): PreviewContext {
       isWriting: writer < lastReader,
       judgeRetirement: (key, days) => judgeRetirement(key, { ledger, days, now }),
     }),
+    challengedCopies: new ChallengedCopies(devices),
     answers: new Map(),
   };
 }
@@ -88,9 +92,10 @@ export async function previewCalls(
   if (bound === undefined) {
     throw new KeyferryError('device-unknown', `no device is bound to ${step.target}, which step ${step.id} needs`);
   }
-  return step.spec.effect === 'read'
-    ? await askOnce(step, calls, bound, context)
-    : await bound.device.preview(step.action, calls, context.salt);
+  if (step.spec.effect === 'read') return await askOnce(step, calls, bound, context);
+  const findings = await bound.device.preview(step.action, calls, context.salt);
+  const copies = context.salt === null ? undefined : context.challengedCopies;
+  return await Promise.all(findings.map(async (own, at) => (await copies?.findings(step, calls[at] ?? {})) ?? own));
 }
 
 /**
@@ -181,8 +186,10 @@ function findingsIfNotComparable(draft: Draft, context: PreviewContext): readonl
   ];
 }
 
-function isComparable({ locator }: KeyRecord, { playbook, devices }: PreviewContext): boolean {
+function isComparable({ locator, attributes }: KeyRecord, { playbook, devices }: PreviewContext): boolean {
   const source = playbook.over?.kind === 'keys' ? devices.get(playbook.over.from) : undefined;
+  if (needsChallenge(locator, source, ...arrivalDevices(playbook, devices)))
+    return attributes.encrypt === true || attributes.decrypt === true;
   if (locator.fingerprint === null || source === undefined) return false;
   const common = commonFingerprints(source.description.capabilities, arrivalDevices(playbook, devices));
   return common.includes(locator.fingerprint.method);

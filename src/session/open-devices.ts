@@ -81,8 +81,10 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
       wrapMechanisms,
       notice,
       packedKeys: async (serial, salt) => (await import('./folder-history.ts')).packedKeys(options.home, serial, salt),
-      secret: async (setting) => {
-        const reference = secretSettingOf(settings, setting);
+      env: caller.env,
+      secret: async (setting, variable) => {
+        const isAbsent = variable !== undefined && settings.values[setting] === undefined;
+        const reference = isAbsent ? { env: variable } : secretSettingOf(settings, setting);
         if ('prompt' in reference) await awaitTurn(settings.name);
         return await resolveSecret(reference, {
           env: caller.env,

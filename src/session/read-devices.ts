@@ -62,7 +62,10 @@ function plugInsOf(root: SourceNode | undefined, source: DevicesSource): Record<
 async function load(root: SourceNode | undefined, source: DevicesSource): Promise<DevicesFile> {
   const names = adapterNames(root);
   const adapters = await loadAdapters((name) => names.includes(name), plugInsOf(root, source));
-  return loadDevicesFile({ path: source.devices, adapters });
+  const file = loadDevicesFile({ path: source.devices, adapters });
+  for (const { adapter, driver } of Object.values(file.devices))
+    hideFromPrograms(adapters[adapter]?.drivers[driver]?.secretVariables ?? []);
+  return file;
 }
 
 /** For commands that open no device of the file. */

@@ -33,6 +33,10 @@ const ADAPTERS: Readonly<Record<string, Loaders>> = {
     real: async () => (await import('../adapters/yubihsm/adapter.ts')).yubihsm,
     simulated: async () => (await import('../simulators/yubihsm/driver.ts')).simulatedYubiHsm,
   },
+  vault: {
+    real: async () => (await import('../adapters/vault/adapter.ts')).vault as Adapter,
+    simulated: async () => (await import('../simulators/vault/driver.ts')).simulatedVault,
+  },
   parcel: {
     real: async () => (await import('../adapters/parcel/adapter.ts')).parcel,
   },

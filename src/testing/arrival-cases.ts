@@ -1,11 +1,33 @@
 /** The cases that keep a target from losing, doubling or changing a key. They run once for each route. */
+import { createCipheriv, randomBytes } from 'node:crypto';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type KeyRef, usesIn } from '../keys/key-record.ts';
 import { pemFromSpki } from '../keys/public-key.ts';
 import { type Case, type Fixture, keyIn, namesOf } from './fixture.ts';
-import { acceptedTransfer, complete, newSample, type Route, receive, type Sample } from './routes.ts';
-import { AES, KINDS, type Kind, knownFingerprint, rsaMechanisms, spkiOf } from './samples.ts';
+import {
+  acceptedTransfer,
+  complete,
+  newSample,
+  type Route,
+  receive,
+  type Sample,
+  type SampleOptions,
+} from './routes.ts';
+import { AES, HMAC, KINDS, type Kind, knownFingerprint, rsaMechanisms, spkiOf } from './samples.ts';
 import { holds, refusal, same, skip } from './verdicts.ts';
+
+async function checkSample(device: Fixture['device'], key: KeyRef, material: Uint8Array): Promise<void> {
+  const offered = randomBytes(32);
+  const result = await device.challenge({ key, kind: 'encrypt', data: offered });
+  holds(result !== null, 'An AES key without a fingerprint must make a challenge.');
+  const { data, encrypted } = 'encrypted' in result ? result : { data: offered, encrypted: result };
+  const expected = createCipheriv(`aes-${material.length * 8}-ecb`, material, null).update(data);
+  holds(data.length === 32 && expected.equals(encrypted), 'The challenge must be the encryption of its 32 bytes.');
+}
+
+/** A device recognises only keys with a fingerprint by itself. keyferry compares the others. */
+const knownSample = (fixture: Fixture, options?: SampleOptions): Sample =>
+  newSample(fixture, fixture.description.capabilities.needsChallenges ? HMAC : AES, options);
 
 /** Compares every fingerprint that the device gives for the key with the one computed from its material. */
 export async function checkFingerprints(
@@ -14,6 +36,7 @@ export async function checkFingerprints(
   { kind, material }: Pick<Sample, 'kind' | 'material'>,
 ): Promise<void> {
   const { fingerprints, onlyDecryptsTripleDes } = description.capabilities;
+  if (kind.facts.type === 'aes' && description.capabilities.needsChallenges) await checkSample(device, key, material);
   const usual = kind.facts.type === 'des3' && onlyDecryptsTripleDes === true ? 'decrypt-ecb' : kind.method;
   for (const method of fingerprints) {
     // A second salt shows an adapter that ignores the salt or remembers a result too long.
@@ -37,7 +60,7 @@ async function checkCopy(fixture: Fixture, key: KeyRef, sample: Sample): Promise
   const gained = usesIn(copy.attributes).filter((use) => source.attributes[use] !== true);
   // Key services allow signing and verifying only together.
   same(
-    gained.filter((use) => use !== 'verify'),
+    gained.filter((use) => use !== 'verify' && !fixture.description.capabilities.hasNoUsageFlags),
     [],
     'The new key must have no uses that its source lacks.',
   );
@@ -111,7 +134,7 @@ const onceCases = (route: Route): readonly Case[] => [
   {
     name: 'expect says that an arrived key is already there',
     async check(fixture) {
-      const transfer = await acceptedTransfer(fixture, route, newSample(fixture));
+      const transfer = await acceptedTransfer(fixture, route, knownSample(fixture));
       const already = async (): Promise<KeyRef | null> =>
         (await fixture.device.expect(transfer.creation, transfer.source)).already;
       same(await already(), null, 'Before the key arrives, expect must give null as already.');
@@ -124,8 +147,8 @@ const onceCases = (route: Route): readonly Case[] => [
     name: 'preview calls an arrived key a duplicate, and no other key',
     async check(fixture) {
       fixture.skipIfOtherKeys();
-      const arrived = await acceptedTransfer(fixture, route, newSample(fixture));
-      const other = await route.prepare(fixture, newSample(fixture));
+      const arrived = await acceptedTransfer(fixture, route, knownSample(fixture));
+      const other = await route.prepare(fixture, knownSample(fixture));
       const calls = [arrived, other].map(({ creation }) => fixture.withoutArtifacts(creation).args);
       const duplicates = async (): Promise<readonly boolean[]> =>
         (await fixture.device.preview(arrived.creation.action, calls, fixture.salt)).map((findings) =>
@@ -139,10 +162,12 @@ const onceCases = (route: Route): readonly Case[] => [
   {
     name: 'another key with the same label does not count as arrived',
     async check(fixture) {
-      const first = newSample(fixture);
+      const first = knownSample(fixture);
       await receive(fixture, route, first);
-      const namesake = newSample(fixture, AES, { label: first.like.record.label });
-      const { creation, source } = await acceptedTransfer(fixture, route, namesake);
+      const namesake = knownSample(fixture, { label: first.like.record.label });
+      const { creation, source } = await (fixture.description.capabilities.hasUniqueLabels
+        ? route.prepare(fixture, namesake)
+        : acceptedTransfer(fixture, route, namesake));
       const { already, expectation } = await fixture.device.expect(creation, source);
       same(already, null, 'expect must not give a key with other material as already.');
       const { state } = await fixture.device.reconcile({ ...creation, expectation }, source);

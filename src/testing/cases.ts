@@ -100,6 +100,7 @@ const keyCases = (route: Route): readonly Case[] => [
         (await fixture.device.repeatedKeys(fixture.salt)).map((copies) =>
           namesOf(copies.map((locator) => ({ locator }))),
         );
+      if (fixture.description.capabilities.hasUniqueLabels) skip('The device has only one key with each label.');
       const first = await receive(fixture, route, sample);
       await receive(fixture, route, newSample(fixture, AES, { label }));
       same(await repeated(), [], 'repeatedKeys must not report different keys.');
@@ -114,8 +115,10 @@ const keyCases = (route: Route): readonly Case[] => [
     name: 'answers a challenge with the same key, but not with another key',
     async check(fixture) {
       const { device } = fixture;
-      const request = { key: await anyKey(fixture, route), kind: 'encrypt', data: randomBytes(32) } as const;
-      const challenge = (await device.challenge?.(request)) ?? skip('The device makes no challenges.');
+      const offered = { key: await anyKey(fixture, route), kind: 'encrypt', data: randomBytes(32) } as const;
+      const result = (await device.challenge?.(offered)) ?? skip('The device makes no challenges.');
+      const { data, encrypted: challenge } = 'encrypted' in result ? result : { ...offered, encrypted: result };
+      const request = { ...offered, data };
       same(await device.answer?.({ ...request, challenge }), true, 'The same key must answer the challenge.');
       const key = await anyKey(fixture, route);
       same(await device.answer?.({ ...request, challenge, key }), false, 'Another key must fail the challenge.');

@@ -66,7 +66,9 @@ export interface Route {
 }
 
 export const wrappingPair = (fixture: Fixture): Promise<Outputs> =>
-  fixture.shared('generate-rsa-key-pair', { purpose: 'wrapping', 'modulus-bits': 2048 });
+  'get-wrapping-key' in fixture.adapter.actions
+    ? fixture.perform(fixture.call(fixture.action('get-wrapping-key'), {}))
+    : fixture.shared('generate-rsa-key-pair', { purpose: 'wrapping', 'modulus-bits': 2048 });
 
 const firstMechanism = ({ description }: Fixture, { facts }: Kind): WrapMechanism =>
   rsaMechanisms(description.capabilities.unwrap, facts.class)[0] ??

@@ -119,7 +119,8 @@ const pairCases = (kind: (typeof PAIRS)[number]): readonly Case[] => [
         const key = keyIn(pair, `${half}_key`);
         const { type, bits, curve, attributes, exportable, class: keyClass } = await device.read(key);
         same([keyClass, type, bits, curve], [half, ...expected], `The ${half} key must be of the requested kind.`);
-        same(usesIn(attributes), [half === 'private' ? 'sign' : 'verify'], `The ${half} key must have one use.`);
+        if (!fixture.description.capabilities.hasNoUsageFlags)
+          same(usesIn(attributes), [half === 'private' ? 'sign' : 'verify'], `The ${half} key must have one use.`);
         if (half === 'private') same([exportable, attributes.sensitive], [false, true], 'The key must be protected.');
         same(Buffer.from(await device.publicKey(key)), spki, 'Both halves must show the same public key.');
         const fingerprint = await device.fingerprint({ key, salt, methods: ['encrypt-ecb', 'public-key'] });

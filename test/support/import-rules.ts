@@ -47,6 +47,9 @@ const ROOM_LAYERS = ['kit', 'hosting'];
 /** The adapters of devices behind PKCS#11: they alone build on what such devices share. */
 const PKCS11_ADAPTERS = ['src/adapters/luna-classic', 'src/adapters/cloudhsm'];
 
+/** These adapters are written like those from outside. */
+const ENTRY_ADAPTERS = ['src/adapters/vault'];
+
 /** A layer may always import itself. `adapter` means the own folder of one device. */
 const LAYERS: Readonly<Record<string, Layer>> = {
   main: {
@@ -106,7 +109,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'a report is made from what was recorded, never from a live engine or device',
   },
   simulators: {
-    may: ['adapter', 'pkcs11', ...ROOM_LAYERS, 'adapter-port', ...DEVICE_DATA, ...BASE],
+    may: ['adapter', 'adapter-entry', 'pkcs11', ...ROOM_LAYERS, 'adapter-port', ...DEVICE_DATA, ...BASE],
     reason:
       'a simulator speaks the codecs and constants of the real device, and knows nothing of the engine that drives it',
   },
@@ -292,6 +295,8 @@ function layerProblem(path: string, layer: string, target: string): string | nul
       ? null
       : 'no adapter imports another: what they share belongs into the port or into a room of all adapters';
   }
+  if (layer === 'adapter' && ENTRY_ADAPTERS.includes(adapterFolder(path)))
+    return other === 'adapter-entry' ? null : 'this adapter shows that keyferry/adapter is enough, so it has only that';
   if (layer === 'adapter' && other === 'pkcs11' && !PKCS11_ADAPTERS.includes(adapterFolder(path)))
     return `only adapters of devices behind PKCS#11 build on it: what every device shares is in src/device/kit/`;
   if (layer === 'adapter-registry' && other === 'adapter' && !target.endsWith('/adapter.ts'))

@@ -33,6 +33,7 @@ import {
   withSigningKeys,
   withSpareHsm,
   withTokens,
+  withVaults,
 } from './playbook-site.ts';
 
 export interface PlaybookRun {
@@ -92,6 +93,18 @@ export const PLAYBOOK_RUNS: Readonly<Record<string, PlaybookRun>> = {
       await site.json('simulator', 'fill', 'source', '--count', '1', '--type', 'ec-p256');
     },
     args: ['--device', 'target=account'],
+  },
+  'to-vault.yaml': {
+    prepare: (site) => {
+      withVaults(site, 'pkcs11');
+      return site.fill('source', 2, 0);
+    },
+  },
+  'vault-to-vault.yaml': {
+    prepare: (site) => {
+      withVaults(site, 'vault');
+      return site.fill('source', 2, 0);
+    },
   },
   'replace-keys.yaml': {
     prepare: (site) => {

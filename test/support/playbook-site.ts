@@ -144,6 +144,13 @@ export function twoClusters(site: PlaybookSite): void {
   site.write('devices.yaml', `devices:\n${cluster('old')}${cluster('new')}`);
 }
 
+/** A simulated Vault as the device `target`, and a source with this adapter. */
+export function withVaults(site: PlaybookSite, adapter: string): void {
+  const device = (name: string, kind: string): string =>
+    `  ${name}: { adapter: ${kind}, driver: simulated, state: state/${name} }\n`;
+  site.write('devices.yaml', `devices:\n${device('source', adapter)}${device('target', 'vault')}`);
+}
+
 /** With a quota that does not make the test wait: four seconds for each set of import parameters are AWS's. */
 export function withAccount(site: PlaybookSite, name: string, adapter: string, region = 'eu-west-1'): void {
   const account = `adapter: kms, driver: simulated, region: ${region}, state: state/account, wrapping-keys: 2`;

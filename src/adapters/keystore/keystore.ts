@@ -1,7 +1,9 @@
 /** An opened keystore: the keys of its file, which never change, and the temporary keys of a run in memory. */
+import { createCipheriv } from 'node:crypto';
 import { basename } from 'node:path';
 import type { KeyStore, ProbeMethod, StoreFacts } from '../../device/store/key-store.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { EcbSample } from '../../keys/fingerprint.ts';
 import { type Locator, labelHex } from '../../keys/key-record.ts';
 import { Chains, inWords } from './chains.ts';
 import { type HeldKey, keysOf } from './file-keys.ts';
@@ -47,6 +49,11 @@ export class Keystore implements KeyStore<HeldKey> {
 
   async probe(key: HeldKey, method: ProbeMethod): Promise<Uint8Array | null> {
     return probe(key, method);
+  }
+
+  async challenge({ bits, material, attributes }: HeldKey, data: Uint8Array): Promise<EcbSample | null> {
+    if (attributes.encrypt !== true && attributes.decrypt !== true) return null;
+    return { data, encrypted: createCipheriv(`aes-${bits}-ecb`, material, null).update(data) };
   }
 
   async publicKey({ spki }: HeldKey): Promise<Uint8Array> {

@@ -2,9 +2,11 @@
 
 import type { Secret } from '../../keys/secret.ts';
 import type { ArgsOf, ObjectShape } from '../../schema/shape.ts';
+import { traced } from '../../storage/trace.ts';
 import { ADAPTER_API, type Adapter, type Driver, type KeyDevice } from '../adapter.ts';
 import { specsOf, tableOf } from '../kit/action.ts';
 import { deviceOver, methodsOf } from '../kit/device-methods.ts';
+import { forgetHoldings } from './arrivals.ts';
 import { asKeyferryError } from './foreign-errors.ts';
 import { generatingActions } from './generation.ts';
 import { type KeySource, sourceActions } from './key-source.ts';
@@ -19,8 +21,15 @@ export interface StoreContext {
   readonly name: string;
   /** The number of calls that keyferry would like to make at the same time. */
   readonly sessions: number;
-  /** Resolves a setting that is a secret. keyferry removes its value from the adapter's errors. */
-  secret(setting: string): Promise<Secret>;
+  /**
+   * Resolves a setting that is a secret. If the devices file lacks it, `variable` is read, which must be one of the
+   * driver's `secretVariables`. keyferry removes the value from the adapter's errors.
+   */
+  secret(setting: string, variable?: string): Promise<Secret>;
+  /** Reads an environment variable that is no secret. Undefined if it is empty or not set. */
+  variable(name: string): string | undefined;
+  /** Writes the lines of `--trace` around one call of the device. Both texts must be free of secrets. */
+  trace<Result>(call: string, work: () => Promise<Result>, resultOf: (result: Result) => string): Promise<Result>;
 }
 
 /** The settings of an entry in the devices file, without the secrets. */
@@ -33,6 +42,8 @@ export type SettingsOf<Settings extends ObjectShape> = {
 /** One way to reach a device. Its name is the `driver` in the devices file. */
 export interface StoreDriver<Store extends KeyStore, Settings extends ObjectShape = ObjectShape> {
   readonly settings: Settings;
+  /** The environment variables that `secret` may read. No program that keyferry starts gets them. */
+  readonly secretVariables?: readonly string[];
   open(settings: SettingsOf<Settings>, context: StoreContext): Promise<Store>;
 }
 
@@ -49,7 +60,7 @@ export interface AdapterDefinition<Store extends KeyStore> {
   readonly drivers: Readonly<Record<string, StoreDriver<Store>>>;
   /** Set if the device can hand out wrapped keys. It then fulfils the contract `key-source`. */
   readonly source?: KeySource<Store>;
-  /** Set if the device can receive wrapped keys. It then fulfils the contract `key-target`. */
+  /** Set if the device can receive wrapped keys. With `generatePair`, it fulfils the contract `key-target`. */
   readonly target?: KeyTarget<Store>;
   /**
    * Further actions. Every adapter has `find-keys`, `get-attributes`, `require-attribute`, `export-public-key` and
@@ -77,19 +88,35 @@ export function defineAdapter<Store extends KeyStore>(definition: AdapterDefinit
   const actions = tableOf(all.map(withSafeOutcome));
   const driverOf = (driver: StoreDriver<Store>): Driver => ({
     settings: driver.settings,
+    secretVariables: driver.secretVariables,
     async open(settings, context) {
       const secrets: string[] = [];
       const translated = (error: unknown): Error => asKeyferryError(error, settings.name, 'read', secrets);
-      const secret = async (setting: string): Promise<Secret> => {
-        const value = await context.secret(setting);
+      const secret = async (setting: string, variable?: string): Promise<Secret> => {
+        const value = await context.secret(
+          setting,
+          driver.secretVariables?.find((each) => each === variable),
+        );
         secrets.push(value.reveal());
         return value;
       };
       let store: Store | undefined;
       try {
-        store = await driver.open(settings.values, { name: settings.name, sessions: context.sessions, secret });
+        store = await driver.open(settings.values, {
+          name: settings.name,
+          sessions: context.sessions,
+          secret,
+          variable: (variable) => context.env?.[variable] || undefined,
+          trace: (call, work, resultOf) =>
+            traced(work, () => ({
+              device: settings.name,
+              call,
+              input: {},
+              output: (result) => ({ result: resultOf(result) }),
+            })),
+        });
         const open = new OpenStore(settings.name, store, await store.describe());
-        return withErrors(new StoreDevice(open, actions, settings), translated);
+        return withErrors(new StoreDevice(open, actions, settings, target?.storedAs === undefined), translated);
       } catch (error) {
         await store?.close?.().catch(() => undefined);
         throw translated(error);
@@ -99,7 +126,10 @@ export function defineAdapter<Store extends KeyStore>(definition: AdapterDefinit
   const drivers = Object.entries(definition.drivers).map(([each, driver]) => [each, driverOf(driver)]);
   const adapter: Adapter = {
     api: ADAPTER_API,
-    provides: [...(source ? (['key-source'] as const) : []), ...(target ? (['key-target'] as const) : [])],
+    provides: [
+      ...(source ? (['key-source'] as const) : []),
+      ...(target?.generatePair ? (['key-target'] as const) : []),
+    ],
     name,
     summary,
     drivers: Object.fromEntries(drivers),
@@ -122,6 +152,8 @@ const withSafeOutcome = <Store extends KeyStore>(action: StoreAction<Store>): St
       return await action.perform(open, call);
     } catch (error) {
       throw asKeyferryError(error, open.name, action.spec.effect === 'read' ? 'read' : 'change');
+    } finally {
+      if (action.spec.effect !== 'read') forgetHoldings(open);
     }
   },
 });

@@ -42,7 +42,7 @@ export function generatingActions<Store extends KeyStore>(
   /** Returns undefined if the device cannot generate this key. */
   const generatorOf = (key: NewKey): KeySource<Store>['generate'] | undefined => {
     if (key.attributes.unwrap === true) return target?.generatePair;
-    return key.attributes.extractable === true && source?.canGenerate({ ...key, id: '' }) ? source.generate : undefined;
+    return source?.canGenerate({ ...key, id: '' }) ? source.generate : undefined;
   };
   const UNABLE = 'keyferry cannot generate such a key there';
   const generation = <Input extends ObjectShape>(
@@ -77,7 +77,7 @@ export function generatingActions<Store extends KeyStore>(
     attributes:
       purpose === 'wrapping' ? { unwrap: true, extractable: false, local: true } : { sign: true, extractable },
   }));
-  if (source === undefined) return target === undefined ? [] : [rsa];
+  if (source === undefined) return target?.generatePair === undefined ? [] : [rsa];
   return [
     rsa,
     generation(EC_PAIR, ({ label, curve, extractable }) => ({

@@ -11,7 +11,7 @@ import { keyInWords, type OpenStore } from './open-store.ts';
 import { actionsIn, creationsIn, type StoreAction } from './store-actions.ts';
 
 export interface KeySource<Store extends KeyStore> {
-  /** Generates the exportable throw-away key that `key` describes, for the canary. */
+  /** Generates the throw-away key that `key` describes, for the canary. It is exportable if `key` says so. */
   generate(store: Store, key: StoredKey): Promise<void>;
   /** False if `generate` cannot create such a key. Keys of that kind then move without a canary of their own. */
   canGenerate(key: StoredKey): boolean;
@@ -81,8 +81,14 @@ function wrapKey<Store extends KeyStore>(source: KeySource<Store>): StoreAction<
       const { mechanism } = args;
       const key = await open.locate(args.key);
       const reason = refusal(open, key, mechanism);
-      if (reason !== null) throw open.fail('key-not-permitted', `the ${keyInWords(key)} cannot be wrapped: ${reason}.`);
-      const bytes = await source.wrap(open.store, key, await open.locate(args['wrapping-key']), mechanism);
+      if (reason !== null) {
+        const code = open.record(key).exportable ? 'capability-missing' : 'key-not-extractable';
+        throw open.fail(code, `the ${keyInWords(key)} cannot be wrapped: ${reason}.`);
+      }
+      const wrappingKey = await open.locate(args['wrapping-key']);
+      if (wrappingKey.class !== 'public')
+        throw open.fail('argument-invalid', `the ${keyInWords(wrappingKey)} is no wrapping key.`);
+      const bytes = await source.wrap(open.store, key, wrappingKey, mechanism);
       const payload = {
         class: key.class,
         type: key.type,

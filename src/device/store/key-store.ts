@@ -2,7 +2,7 @@
  * The small port for the authors of adapters. They write a KeyStore, and `defineAdapter` derives the whole KeyDevice
  * from it: the inventory, the search by locator and by mark, and the proof of what a lost call has done.
  */
-import type { FingerprintMethod } from '../../keys/fingerprint.ts';
+import type { EcbSample, FingerprintMethod } from '../../keys/fingerprint.ts';
 import type { KeyAttributes, KeyType, NamedCurve } from '../../keys/key-record.ts';
 import type { Capabilities, Trust } from '../adapter.ts';
 
@@ -26,6 +26,8 @@ export interface StoredKey extends KeyName {
   readonly attributes: KeyAttributes;
   /** Why the key cannot leave the device. Absent: `attributes.extractable` decides. */
   readonly reason?: string | undefined;
+  /** Set if the device lets nobody use the key: its state, in a few words. keyferry then does not try the key. */
+  readonly unusableState?: string | undefined;
 }
 
 export interface StoreFacts {
@@ -50,8 +52,8 @@ export type ProbeMethod = Exclude<FingerprintMethod, 'public-key'>;
 export interface KeyStore<Key extends StoredKey = StoredKey> {
   /** Asks the device each time, because keyferry also uses it to see that the device still answers. */
   describe(): Promise<StoreFacts>;
-  /** Reads the keys from the device, never from a cache. With a label, the other keys may be left out. */
-  keys(label?: string): Promise<readonly Key[]>;
+  /** Reads the keys from the device, never from a cache. With a label and an id, the other keys may be left out. */
+  keys(label?: string, id?: string): Promise<readonly Key[]>;
   /**
    * Uses a secret key on fixed public data, and returns the result: for example, `encrypt-ecb` encrypts PROBE_BLOCKS.
    * Null if the key cannot do this.
@@ -59,6 +61,15 @@ export interface KeyStore<Key extends StoredKey = StoredKey> {
   probe(key: Key, method: ProbeMethod): Promise<Uint8Array | null>;
   /** The public key of a pair as SubjectPublicKeyInfo (DER). */
   publicKey(key: Key): Promise<Uint8Array>;
+  /** Uses a private key once. False if the device has only its public key. Absent: there are no such keys. */
+  hasPrivateKey?(key: Key): Promise<boolean>;
+  /**
+   * Encrypts `data` with an AES key in ECB mode, or other blocks if the device must choose them. This compares the key
+   * with a copy on a device that has `needsChallenges`. Null if the key cannot do this.
+   */
+  challenge?(key: Key, data: Uint8Array): Promise<EcbSample | null>;
+  /** True if this key has produced the sample. Null if the key cannot check that. */
+  answer?(key: Key, sample: EcbSample): Promise<boolean | null>;
   delete(key: Key): Promise<void>;
   close?(): Promise<void>;
 }

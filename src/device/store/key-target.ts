@@ -1,23 +1,36 @@
 /** The actions with which a KeyStore receives wrapped keys. They recognise a key that has arrived already. */
 
-import type { Fingerprint, FingerprintMethod } from '../../keys/fingerprint.ts';
-import { type KeyRef, labelText, usageOf } from '../../keys/key-record.ts';
+import { foreignDifferences, keyDifference } from '../../keys/differences.ts';
+import { type KeyRef, labelText, USAGE_ATTRIBUTES, usageOf } from '../../keys/key-record.ts';
 import type { WrappedKey } from '../../keys/wrapped-key.ts';
-import type { LastingArgsOf } from '../../schema/shape.ts';
-import type { Finding } from '../adapter.ts';
-import { block, done } from '../kit/action.ts';
+import { type LastingArgsOf, object, optional } from '../../schema/shape.ts';
+import { done, note } from '../kit/action.ts';
 import { keyAttributes } from '../kit/arguments.ts';
 import { targetCompanions } from '../kit/companions.ts';
-import { UNWRAP_INPUT } from '../kit/contracts.ts';
+import { GENERATE_RSA_KEY_PAIR, UNWRAP_INPUT } from '../kit/contracts.ts';
 import { UNWRAP_KEY } from '../kit/create-object.ts';
-import { matchCopies } from '../kit/match-copies.ts';
-import type { KeyName, KeyOf, KeyStore, StoredKey } from './key-store.ts';
+import { arrivalFindings } from './arrivals.ts';
+import type { KeyOf, KeyStore, StoredKey } from './key-store.ts';
 import { keyInWords, type OpenStore } from './open-store.ts';
-import { creationsIn, type StoreAction } from './store-actions.ts';
+import { actionsIn, creationsIn, type StoreAction } from './store-actions.ts';
 
 export interface KeyTarget<Store extends KeyStore> {
   /** Generates the RSA key pair that `key` describes. Its private half must never leave the device. */
-  generatePair(store: Store, key: StoredKey): Promise<void>;
+  generatePair?(store: Store, key: StoredKey): Promise<void>;
+  /**
+   * For a device with one RSA key pair for all imports, in place of `generatePair`. The action `get-wrapping-key`
+   * returns it. `keys` must find it by its label, and leave it out of the list of all keys.
+   */
+  readonly wrappingKey?: StoredKey;
+  /**
+   * For a device whose keys have only a name: returns the key with the id and the uses that the device will report. No
+   * two keys can then have the same label.
+   */
+  storedAs?(store: Store, key: StoredKey): StoredKey;
+  /** Says how an arrived key differs from the result of one import. It then fails, and a rollback keeps it. */
+  whyChanged?(store: Store, key: KeyOf<Store>): string | null;
+  /** Sentences for the plan about a key that will arrive. */
+  notes?(store: Store, key: StoredKey): readonly string[];
   /** Creates the key that `key` describes, from the wrapped secret or the wrapped PKCS#8. */
   unwrap(store: Store, key: StoredKey, wrapped: WrappedKey, unwrappingKey: KeyOf<Store>): Promise<void>;
   /** Says why the device would not take such a key, so that the plan blocks it. Null if it would. */
@@ -25,16 +38,41 @@ export interface KeyTarget<Store extends KeyStore> {
 }
 
 export function targetActions<Store extends KeyStore>(target: KeyTarget<Store>): readonly StoreAction<Store>[] {
-  return [unwrapKey(target), ...targetCompanions<OpenStore<Store>>()];
+  const { wrappingKey } = target;
+  return [
+    unwrapKey(target),
+    ...(wrappingKey ? [getWrappingKey(wrappingKey)] : []),
+    ...targetCompanions<OpenStore<Store>>(),
+  ];
 }
 
-type Args = Partial<LastingArgsOf<typeof UNWRAP_INPUT>> & { readonly like: KeyRef };
+const getWrappingKey = (key: StoredKey): StoreAction<KeyStore> =>
+  actionsIn()({
+    spec: {
+      name: 'get-wrapping-key',
+      summary: 'Find the RSA key pair with which the device unwraps all keys',
+      effect: 'read',
+      input: object({}),
+      outputs: {
+        public_key: GENERATE_RSA_KEY_PAIR.outputs.public_key,
+        private_key: GENERATE_RSA_KEY_PAIR.outputs.private_key,
+      },
+    },
+    perform: async (open) => done({ public_key: open.ref({ ...key, class: 'public' }), private_key: open.ref(key) }),
+  });
+
+const INPUT = object({
+  ...UNWRAP_INPUT.fields,
+  label: optional({ kind: 'string', description: 'The label of the new key, in place of that of `like`' }),
+});
+
+type Args = Partial<LastingArgsOf<typeof INPUT>> & { readonly like: KeyRef };
 
 /** Returns the key that the call creates, or the reason why there can be none. */
 function arrivingKey<Store extends KeyStore>(target: KeyTarget<Store>, store: Store, args: Args): StoredKey | string {
   const { locator, record } = args.like;
   const payload = args['wrapped-key']?.payload;
-  const label = labelText(locator.label);
+  const label = args.label ?? labelText(locator.label);
   if (label === undefined) return 'its label is no text';
   if (locator.class !== 'secret' && locator.class !== 'private') return 'only secret and private keys are unwrapped';
   const arriving: StoredKey = {
@@ -51,7 +89,7 @@ function arrivingKey<Store extends KeyStore>(target: KeyTarget<Store>, store: St
       ...keyAttributes(args.attributes),
     },
   };
-  return target.refusal?.(store, arriving) ?? arriving;
+  return target.refusal?.(store, arriving) ?? target.storedAs?.(store, arriving) ?? arriving;
 }
 
 function unwrapKey<Store extends KeyStore>(target: KeyTarget<Store>): StoreAction<Store> {
@@ -60,14 +98,35 @@ function unwrapKey<Store extends KeyStore>(target: KeyTarget<Store>): StoreActio
     if (typeof arriving === 'string') throw open.fail('capability-missing', `the key cannot arrive: ${arriving}.`);
     return arriving;
   };
+  const hasUniqueLabels = target.storedAs !== undefined;
   return creationsIn<Store>()({
-    spec: { ...UNWRAP_KEY, input: UNWRAP_INPUT },
-    previewAll: (open, calls, salt) =>
-      arrivalFindings(
-        open,
-        calls.map(({ like, ...args }) => like && { like, key: arrivingKey(target, open.store, { ...args, like }) }),
-        salt,
-      ),
+    spec: { ...UNWRAP_KEY, input: INPUT, ...(hasUniqueLabels ? { unique: ['name'] } : {}) },
+    async previewAll(open, calls, salt) {
+      const arrivals = calls.map(
+        ({ like, ...args }) => like && { like, key: arrivingKey(target, open.store, { ...args, like }) },
+      );
+      const findings = await arrivalFindings(open, arrivals, { salt, hasUniqueLabels });
+      return findings.map((own, index) => {
+        const key = arrivals[index]?.key;
+        if (own.length > 0 || typeof key !== 'object') return own;
+        // The plan compares the output `name` of all keys, and blocks the second key with a label.
+        const name = hasUniqueLabels ? [{ ...note(''), outputs: { name: key.label } }] : [];
+        return [...name, ...(target.notes?.(open.store, key) ?? []).map(note)];
+      });
+    },
+    async differences(open, { like, ...args }) {
+      const key = like && arrivingKey(target, open.store, { ...args, like });
+      if (like?.record === undefined || typeof key !== 'object') return [];
+      const { attributes } = like.record;
+      const uses = USAGE_ATTRIBUTES.filter(
+        (use) => (key.attributes[use] ?? attributes[use]) !== attributes[use] && use in attributes,
+      );
+      const reason = `On ${open.name}, the type of a key decides its uses`;
+      return [
+        ...foreignDifferences(like.record, open.name, false),
+        ...(hasUniqueLabels ? uses.map((use) => keyDifference(use, attributes[use] === true, reason)) : []),
+      ];
+    },
     target: requiredKey,
     async create(open, { args }) {
       const wrapped = args['wrapped-key'];
@@ -81,61 +140,16 @@ function unwrapKey<Store extends KeyStore>(target: KeyTarget<Store>): StoreActio
       const differing = Object.entries(requiredKey(open, args).attributes).filter(
         ([name, value]) => (Reflect.get(created.attributes, name) ?? value) !== value,
       );
+      const messages = [
+        ...differing.map(
+          ([name, value]) => `${open.name} has not set ${name} to ${value} for the ${keyInWords(created)}.`,
+        ),
+        ...[target.whyChanged?.(open.store, created) ?? []].flat(),
+      ];
       return done(
         { key: open.ref(created, args.like.locator.fingerprint) },
-        differing.map(([name, value]) => ({
-          code: 'attribute-mismatch',
-          message: `${open.name} has not set ${name} to ${value} for the ${keyInWords(created)}.`,
-        })),
+        messages.map((message) => ({ code: 'attribute-mismatch', message })),
       );
     },
-  });
-}
-
-/** A source key, with the name that its copy would get or the reason why it cannot arrive. */
-export interface Arrival {
-  readonly like: KeyRef;
-  readonly key: KeyName | string;
-}
-
-const nameOf = (key: KeyName): string => JSON.stringify([key.class, key.label, key.id]);
-
-/**
- * For the preview of an action that brings keys: says which ones the device has already, under any name, and which
- * names other keys have taken. An entry is undefined if only the run will know its key.
- */
-export async function arrivalFindings<Store extends KeyStore>(
-  open: OpenStore<Store>,
-  arrivals: readonly (Arrival | undefined)[],
-  salt: Uint8Array | null,
-): Promise<readonly (readonly Finding[])[]> {
-  const named = arrivals.flatMap((each) =>
-    each === undefined || typeof each.key === 'string' ? [] : [{ each, source: each.like.locator, name: each.key }],
-  );
-  const keys = named.length === 0 ? [] : await open.store.keys();
-  const fingerprint = async (key: KeyOf<Store>, method: FingerprintMethod): Promise<Fingerprint | null> =>
-    salt === null ? null : await open.fingerprint(key, salt, [method]);
-  const copies = await matchCopies(named, {
-    keys,
-    kindOf: (key) => key,
-    fingerprint,
-    isNamesake: (key, { name }) => nameOf(key) === nameOf(name),
-  });
-  const copyOf = new Map(named.map(({ each }, index) => [each, copies[index]]));
-  const taken = new Set(keys.map(nameOf));
-  return arrivals.map((each): readonly Finding[] => {
-    if (each === undefined) return [];
-    if (typeof each.key === 'string') return [block(`${open.name} cannot take it: ${each.key}`)];
-    const copy = copyOf.get(each);
-    const { fingerprint } = each.like.locator;
-    if (copy) {
-      const reason = `already on ${open.name} as ${keyInWords(copy)}`;
-      // A key with another name may belong to somebody else, so the plan does nothing more with it.
-      const outputs = nameOf(copy) === nameOf(each.key) ? { outputs: { key: open.ref(copy, fingerprint) } } : {};
-      return [{ level: 'duplicate', reason, ...outputs }];
-    }
-    if (!taken.has(nameOf(each.key))) return [];
-    const why = fingerprint === null || salt === null ? 'the two cannot be compared' : 'it is another key';
-    return [block(`${open.name} has a ${keyInWords(each.key)} already, and ${why}`)];
   });
 }

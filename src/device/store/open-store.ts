@@ -1,4 +1,5 @@
 /** Translates between the keys of a KeyStore and the locators, records and fingerprints that keyferry uses. */
+import { setTimeout } from 'node:timers/promises';
 import type { ErrorCode } from '../../errors/codes.ts';
 import { type ErrorDetails, KeyferryError } from '../../errors/keyferry-error.ts';
 import { type Fingerprint, type FingerprintMethod, fingerprintOf } from '../../keys/fingerprint.ts';
@@ -43,10 +44,20 @@ export class OpenStore<Store extends KeyStore = KeyStore> {
 
   /** Returns null if the device has no such key. */
   async named(name: KeyName | Pick<Locator, 'class' | 'id' | 'label'>): Promise<KeyOf<Store> | null> {
-    const all = await this.store.keys(name.label);
+    const all = await this.store.keys(name.label, name.id);
     const found = all.filter((key) => key.class === name.class && key.label === name.label && key.id === name.id);
     if (found.length > 1) throw this.fail('key-ambiguous', `${found.length} objects are the ${keyInWords(name)}.`);
     return found[0] ?? null;
+  }
+
+  /** Looks for the result of a call that may still be on its way, as often as the settle rule of the device says. */
+  async settled<Found>(look: () => Promise<Found | null>, wasAnswered = false): Promise<Found | null> {
+    const { reads = 1, intervalMs = 0 } = this.facts.capabilities.settle ?? {};
+    for (let read = 1; ; read += 1) {
+      const found = await look();
+      if (found !== null || wasAnswered || read >= reads) return found;
+      await setTimeout(intervalMs);
+    }
   }
 
   /** Returns the stored key that has the name in the reference, or null. */
@@ -71,6 +82,7 @@ export class OpenStore<Store extends KeyStore = KeyStore> {
     salt: Uint8Array,
     methods: readonly FingerprintMethod[],
   ): Promise<Fingerprint | null> {
+    if (key.unusableState !== undefined) return null;
     const isSecret = key.class === 'secret';
     for (const method of methods) {
       if (!this.facts.capabilities.fingerprints.includes(method) || isSecret === (method === 'public-key')) continue;
@@ -83,7 +95,12 @@ export class OpenStore<Store extends KeyStore = KeyStore> {
   /** True if the key has this fingerprint. Null if the two cannot be compared. */
   async hasFingerprint(key: KeyOf<Store>, wanted: Fingerprint, salt: Uint8Array): Promise<boolean | null> {
     const own = await this.fingerprint(key, salt, [wanted.method]);
-    return own === null ? null : own.value === wanted.value;
+    return own === null ? null : own.value === wanted.value && (await this.isComplete(key));
+  }
+
+  /** False for a pair that lacks its private key. It has the same fingerprint as the complete pair. */
+  async isComplete(key: KeyOf<Store>): Promise<boolean> {
+    return key.class !== 'private' || ((await this.store.hasPrivateKey?.(key)) ?? true);
   }
 
   /** Returns the value for an output of the type `key`. */
@@ -108,6 +125,7 @@ export class OpenStore<Store extends KeyStore = KeyStore> {
       bits,
       ...(algorithm === undefined ? {} : { algorithm }),
       ...(curve === undefined ? {} : { curve }),
+      ...(key.unusableState === undefined ? {} : { unusableState: key.unusableState }),
       kcv: null,
       attributes,
       exportable: reason === null,

@@ -47,13 +47,13 @@ const finder: ObjectFinder<OpenStore, NewKeyName, void, KeyOf<KeyStore>> = {
     if (found !== null) return found;
     throw open.fail('key-not-found', `the ${keyInWords(target)} was created and is not there.`);
   },
-  async search(open, { expectation }, target, source) {
+  async search(open, { expectation, wasAnswered }, target, source) {
     const id = target.id ?? markerOf(expectation);
     if (expectation === undefined || id === undefined)
       return ambiguous('the journal does not say which key was expected');
     // `identify` refuses a name that is taken.
     if (expectation.kind === 'count' && expectation.named > 0) return ABSENT;
-    const found = await open.named({ ...target, id });
+    const found = await open.settled(() => open.named({ ...target, id }), wasAnswered);
     if (found === null) return ABSENT;
     return (await isSource(open, found, source)) === false
       ? ambiguous(`the ${keyInWords(found)} on ${open.name} is not the key that was to arrive`)

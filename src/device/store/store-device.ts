@@ -1,13 +1,20 @@
 /** Derives the methods of a KeyDevice from a KeyStore. */
-import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
+import { type EcbSample, FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
 import { carriesMark, KEY_CLASSES, type KeyRecord, type KeyRef, type Locator } from '../../keys/key-record.ts';
-import type { DeviceDescription, DeviceSettings, FingerprintRequest, InventoryQuery, KeyDevice } from '../adapter.ts';
+import type {
+  ChallengeRequest,
+  DeviceDescription,
+  DeviceSettings,
+  FingerprintRequest,
+  InventoryQuery,
+  KeyDevice,
+} from '../adapter.ts';
 import { ActingDevice } from '../kit/acting-device.ts';
-import type { ActionTable } from '../kit/action.ts';
+import type { ActionTable, Arguments } from '../kit/action.ts';
 import { inParallel } from '../kit/in-parallel.ts';
 import { groupRepeated } from '../kit/repeated-keys.ts';
-import type { KeyStore } from './key-store.ts';
-import type { OpenStore } from './open-store.ts';
+import type { KeyOf, KeyStore } from './key-store.ts';
+import { keyInWords, type OpenStore } from './open-store.ts';
 
 /** The number of keys in one batch of the inventory. */
 const BATCH = 64;
@@ -15,9 +22,16 @@ const BATCH = 64;
 export class StoreDevice<Store extends KeyStore> extends ActingDevice<OpenStore<Store>> implements KeyDevice {
   readonly #open: OpenStore<Store>;
   readonly #settings: DeviceSettings;
+  readonly #keepsIds: boolean;
 
-  constructor(open: OpenStore<Store>, actions: ActionTable<OpenStore<Store>>, settings: DeviceSettings) {
+  constructor(
+    open: OpenStore<Store>,
+    actions: ActionTable<OpenStore<Store>>,
+    settings: DeviceSettings,
+    keepsIds: boolean,
+  ) {
     super(open, actions);
+    this.#keepsIds = keepsIds;
     this.#open = open;
     this.#settings = settings;
   }
@@ -28,7 +42,13 @@ export class StoreDevice<Store extends KeyStore> extends ActingDevice<OpenStore<
     const none = { wrap: [], unwrap: [], generate: [], uniqueIds: false, capacity: null, rates: {} };
     return {
       ...{ name, adapter, driver, trust, serial, label, manufacturer, model, firmware },
-      capabilities: { ...none, sessions: 1, settle: { reads: 1, intervalMs: 0 }, ...capabilities },
+      capabilities: {
+        ...none,
+        sessions: 1,
+        settle: { reads: 1, intervalMs: 0 },
+        ...(this.#keepsIds ? {} : { hasUniqueLabels: true }),
+        ...capabilities,
+      },
     };
   }
 
@@ -49,25 +69,48 @@ export class StoreDevice<Store extends KeyStore> extends ActingDevice<OpenStore<
       );
   }
 
-  async read(key: KeyRef): Promise<KeyRecord> {
-    return this.#open.record(await this.#open.locate(key));
+  async read(ref: KeyRef): Promise<KeyRecord> {
+    const key = await this.#open.locate(ref);
+    if (key.class === ref.locator.class) return this.#open.record(key);
+    const { sign: verify = false, decrypt: encrypt = false, unwrap: wrap = false } = key.attributes;
+    return this.#open.record({ ...key, class: 'public', reason: undefined, attributes: { verify, encrypt, wrap } });
   }
 
   async publicKey(key: KeyRef): Promise<Uint8Array> {
     return await this.#open.store.publicKey(await this.#open.locate(key));
   }
 
-  async fingerprint({ key, salt, methods }: FingerprintRequest): Promise<Fingerprint | null> {
+  async fingerprint({ key: ref, salt, methods, byUse }: FingerprintRequest): Promise<Fingerprint | null> {
+    const open = this.#open;
     this.keepSalt(salt);
-    return await this.#open.fingerprint(await this.#open.locate(key), salt, methods);
+    const key = await open.locate(ref);
+    const fingerprint = await open.fingerprint(key, salt, methods);
+    if (fingerprint !== null && byUse === true && !(await open.isComplete(key)))
+      throw open.fail('verification-failed', `it has only the public key of the ${keyInWords(key)}.`);
+    return fingerprint;
   }
 
-  async challenge(): Promise<null> {
-    return null;
+  async challenge(request: ChallengeRequest): Promise<EcbSample | null> {
+    const key = await this.#challenged(request);
+    return key && ((await this.#open.store.challenge?.(key, request.data)) ?? null);
   }
 
-  async answer(): Promise<null> {
-    return null;
+  async answer(request: ChallengeRequest & { readonly challenge: Uint8Array }): Promise<boolean | null> {
+    const key = await this.#challenged(request);
+    const sample = { data: request.data, encrypted: request.challenge };
+    return key && ((await this.#open.store.answer?.(key, sample)) ?? null);
+  }
+
+  /** Returns null if the key takes no such challenge. */
+  async #challenged({ key: ref, kind }: ChallengeRequest): Promise<KeyOf<Store> | null> {
+    if (kind !== 'encrypt' || ref.locator.type !== 'aes') return null;
+    const key = await this.#open.locate(ref);
+    return key.unusableState === undefined ? key : null;
+  }
+
+  /** A copy has the id of its source, or one that the device derives from its label. Only its label can take a mark. */
+  protected override hasMarkedId(args: Arguments): boolean {
+    return this.#keepsIds || args.like === undefined;
   }
 
   async repeatedKeys(salt: Uint8Array): Promise<readonly (readonly Locator[])[]> {

@@ -35,7 +35,11 @@ export async function hasMaterial(holder: BoundDevice, locator: Locator, materia
       methods: [fingerprint.method],
       byUse: true,
     });
-    return now === null ? null : sameFingerprint(now, fingerprint);
+    if (now !== null) return sameFingerprint(now, fingerprint);
+    if (fingerprint.sample === undefined) return null;
+    const sample = Buffer.from(fingerprint.sample, 'hex');
+    const [data, challenge] = [sample.subarray(0, CHALLENGE_BYTES), sample.subarray(CHALLENGE_BYTES)];
+    return await holder.device.answer({ key, kind: 'encrypt', data, challenge });
   } catch (error) {
     if (hasCode(error, 'key-not-found') || hasCode(error, 'verification-failed')) return false;
     if (hasCode(error, 'key-ambiguous')) return null;
@@ -53,6 +57,22 @@ export async function readIfThere(holder: BoundDevice, key: KeyRef, hasKcv = fal
   }
 }
 
+const CHALLENGE_BYTES = 32;
+
+/**
+ * Each block is a random GCM nonce with the counter 1. Its encryption is the GCM tag of an empty message (NIST SP
+ * 800-38D §7.1), so a device that has only GCM can check it too.
+ */
+function challengeBlocks(): Uint8Array {
+  const data = randomBytes(CHALLENGE_BYTES);
+  for (const counter of [12, 28]) data.writeUInt32BE(1, counter);
+  return data;
+}
+
+/** True if only a challenge can compare this key with its copy, because one of the devices has no fingerprint of it. */
+export const needsChallenge = ({ type }: Locator, ...devices: readonly (BoundDevice | undefined)[]): boolean =>
+  type === 'aes' && devices.some((each) => each?.description.capabilities.needsChallenges === true);
+
 interface Side {
   readonly bound: BoundDevice;
   readonly key: KeyRef;
@@ -65,16 +85,18 @@ interface Side {
 export async function crossCompare(
   one: Side,
   other: Side,
-): Promise<{ readonly kind: ChallengeKind; readonly isSame: boolean } | null> {
+): Promise<{ readonly kind: ChallengeKind; readonly isSame: boolean; readonly sample: string } | null> {
   for (const kind of ['encrypt', 'wrap'] as const) {
     for (const [maker, answerer] of [
       [one, other],
       [other, one],
     ] as const) {
-      const data = randomBytes(kind === 'encrypt' ? 32 : 16);
-      const challenge = await maker.bound.device.challenge({ key: maker.key, kind, data });
-      const isSame = challenge && (await answerer.bound.device.answer({ key: answerer.key, kind, challenge, data }));
-      if (isSame !== null) return { kind, isSame };
+      const offered = kind === 'encrypt' ? challengeBlocks() : randomBytes(16);
+      const result = await maker.bound.device.challenge({ key: maker.key, kind, data: offered });
+      if (result === null) continue;
+      const { data, encrypted: challenge } = 'encrypted' in result ? result : { data: offered, encrypted: result };
+      const isSame = await answerer.bound.device.answer({ key: answerer.key, kind, challenge, data });
+      if (isSame !== null) return { kind, isSame, sample: Buffer.concat([data, challenge]).toString('hex') };
     }
   }
   return null;

@@ -7,7 +7,7 @@ import type { BoundDevice } from '../../device/adapter.ts';
 import { FINGERPRINT_METHODS, type FingerprintMethod, sameFingerprint } from '../../keys/fingerprint.ts';
 import { isOtherKcv, type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../../keys/key-record.ts';
 import type { Arrival, KeyEntry, Mark } from '../entry.ts';
-import { crossCompare, hasMaterial, type Material, readIfThere, refOn, saltBytes } from './material.ts';
+import { crossCompare, hasMaterial, type Material, needsChallenge, readIfThere, refOn, saltBytes } from './material.ts';
 
 /** `material` is the fingerprint that was compared. A comparison by encryption or by the check value has none. */
 export type Match = { readonly isSame: boolean; readonly material?: Material } | null;
@@ -68,15 +68,19 @@ export class OldKey {
       const isSame = await hasMaterial(holder, candidate, material);
       if (isSame !== null) return { isSame, material };
     }
-    for await (const material of this.#records(holder)) {
-      const isSame = await hasMaterial(holder, candidate, material);
-      if (isSame !== null) return { isSame, material };
-    }
+    // A key that still works gives a new sample, and the step that switches it off records that sample.
+    const isSampled = needsChallenge(candidate, holder);
+    const recorded = isSampled ? null : await this.#compareRecords(holder, candidate);
+    if (recorded !== null) return recorded;
     const key = refOn(holder, { ...candidate, fingerprint: null });
     const copy = await readIfThere(holder, key, true);
     if (copy === null) return { isSame: false };
     const crossed = await crossCompare({ bound: this.bound, key: this.#ref }, { bound: holder, key });
+    const { fingerprint } = this.record.locator;
+    if (crossed?.isSame && isSampled && fingerprint !== null)
+      return { isSame: true, material: { fingerprint: { ...fingerprint, sample: crossed.sample }, salt: this.#salt } };
     if (crossed !== null) return { isSame: crossed.isSame };
+    if (isSampled) return await this.#compareRecords(holder, candidate);
     const { kcv } = this.record;
     if (isOtherKcv(kcv, copy.kcv)) return { isSame: false };
     return kcv !== null && kcv === copy.kcv && this.isSwitchedOff ? { isSame: true } : null;
@@ -96,6 +100,14 @@ export class OldKey {
     if (then !== null && mark?.by.salt === then.salt && mark.fingerprint.method === then.fingerprint.method)
       return sameFingerprint(mark.fingerprint, then.fingerprint);
     return kcv !== null && kcv === this.record.kcv ? true : null;
+  }
+
+  async #compareRecords(holder: BoundDevice, candidate: Locator): Promise<Match> {
+    for await (const material of this.#records(holder)) {
+      const isSame = await hasMaterial(holder, candidate, material);
+      if (isSame !== null) return { isSame, material };
+    }
+    return null;
   }
 
   get #ref(): KeyRef {

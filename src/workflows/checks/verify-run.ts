@@ -11,9 +11,9 @@ import { VERIFY_CHECK, type Verification, type VerifiedCounts } from '../../jour
 import { type Journal, type StoredItem, targetKeyOf } from '../../journal/journal.ts';
 import { FINGERPRINT_METHODS, type Fingerprint, sameFingerprint } from '../../keys/fingerprint.ts';
 import { isOtherKcv, type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../../keys/key-record.ts';
-import type { Witness } from '../../ledger/entry.ts';
+import type { Mark, Witness } from '../../ledger/entry.ts';
 import type { Gate } from '../../ledger/gate/gate.ts';
-import { hasCode, hasMaterial, readIfThere, refOn, saltBytes } from '../../ledger/gate/material.ts';
+import { hasCode, hasMaterial, needsChallenge, readIfThere, refOn, saltBytes } from '../../ledger/gate/material.ts';
 import { weaknessOf } from '../../ledger/gate/other-ways.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { witnessOf } from '../../ledger/run-facts.ts';
@@ -317,7 +317,8 @@ async function compareMaterial(
     );
   if (verification?.result === 'different')
     return failure('verification-failed', `"${planned.label}" on ${target.device} does not match its source`);
-  const result = await compareRecorded(run, target, recorded);
+  const sampled = isReplaced ? undefined : entry?.compared;
+  const result = (await compareSample(run, target, sampled)) ?? (await compareRecorded(run, target, recorded));
   return isReplaced ? { verification: null, error: result.error, isReplaced } : result;
 }
 
@@ -386,8 +387,20 @@ async function compareRecorded(
     await device.fingerprint({ key, salt, methods: FINGERPRINT_METHODS });
     return { verification: null, error: null };
   }
-  const verification = verdict(current.method, 'strong', sameFingerprint(current, recorded));
+  return resultByRecord(key, verdict(current.method, 'strong', sameFingerprint(current, recorded)));
+}
+
+function resultByRecord(key: KeyRef, verification: Verification): Result {
   const message = `the key on ${key.device} does not match the key that the run recorded`;
   const error = verification.result === 'same' ? null : new KeyferryError('verification-failed', message);
   return { verification, error, isByRecord: true };
+}
+
+/** A copy without a fingerprint is compared with the sample that was recorded before its source was switched off. */
+async function compareSample({ devices }: Verifying, key: KeyRef, mark: Mark | undefined): Promise<Result | null> {
+  const holder = boundDevice(devices, key.device);
+  if (mark?.fingerprint.sample === undefined || !needsChallenge(key.locator, holder)) return null;
+  await holder.device.read(key, { kcv: false });
+  const isSame = await hasMaterial(holder, key.locator, { fingerprint: mark.fingerprint, salt: mark.by.salt });
+  return isSame === null ? null : resultByRecord(key, verdict('cross-encrypt', 'strong', isSame));
 }

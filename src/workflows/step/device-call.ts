@@ -10,10 +10,19 @@
  */
 
 import { arrivalOf } from '../../device/action-spec.ts';
-import type { ActionCall, Expectation, Forecast, Mark, Outputs, SourceFingerprint } from '../../device/adapter.ts';
+import type {
+  ActionCall,
+  Expectation,
+  Forecast,
+  Mark,
+  Outputs,
+  Reconciliation,
+  SourceFingerprint,
+} from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { CallId } from '../../journal/entry.ts';
 import { isKeyRef } from '../../keys/key-record.ts';
+import { bringsOneKey, challengedSource, isCopyOf } from '../../plan/challenged-copies.ts';
 import { newDraft, previewEach } from '../../plan/decide-items.ts';
 import { isKept, makesCopy } from '../../plan/routes.ts';
 import { adoptOutputs } from '../../plan/sources.ts';
@@ -62,7 +71,8 @@ export async function changeDevice(
   const source = sourceFingerprint(run, step, context);
   let expectation: Expectation | null = null;
   if (step.spec.effect === 'create' || step.spec.leaves !== undefined) {
-    const forecast = await device.expect(requestFor(run, step, context, { args, expectation }), source);
+    const request = requestFor(run, step, context, { args, expectation });
+    const forecast = await withChallengedCopy(run, step, args, await device.expect(request, source));
     if (forecast.already !== null) {
       const outputs = await outputsToFinish(run, step, context, forecast);
       return outputs === null ? 'step.skip' : recordResult(step, context, outputs, [], false);
@@ -107,6 +117,37 @@ export async function changeDevice(
     if (error.scope === 'run') throw suspensionOf(error);
     return 'step.unknown';
   }
+}
+
+/** Without a fingerprint, the device only knows that the name is taken. A challenge shows whether that is the copy. */
+async function withChallengedCopy(
+  { devices }: ChangingRun,
+  step: Step,
+  args: ActionCall['args'],
+  forecast: Forecast,
+): Promise<Forecast> {
+  const { expectation, already } = forecast;
+  const source = bringsOneKey(step) ? challengedSource(step, args, devices) : null;
+  if (source === null || already !== null || expectation.kind !== 'count' || expectation.named === 0) return forecast;
+  const key = { kind: 'key', device: step.target, locator: expectation.locator } as const;
+  return (await isCopyOf(source, key, devices)) ? { expectation, already: key, outputs: { key } } : forecast;
+}
+
+/**
+ * Without a fingerprint, the device finds the key of a lost call by its name. But another program may have taken that
+ * name meanwhile, and the run must neither count nor delete that program's key.
+ */
+export async function withChallengedResult(
+  { devices }: Pick<RunBasis, 'devices'>,
+  step: Step,
+  args: ActionCall['args'],
+  answer: Reconciliation,
+): Promise<Reconciliation> {
+  const source = challengedSource(step, args, devices);
+  const key = answer.state === 'done' ? answer.outputs[arrivalOf(step.spec)?.key ?? ''] : undefined;
+  if (source === null || !isKeyRef(key) || (await isCopyOf(source, { ...key, device: step.target }, devices)))
+    return answer;
+  return { state: 'ambiguous', reason: 'the key with its name is not the key that was to arrive' };
 }
 
 export function requestFor(

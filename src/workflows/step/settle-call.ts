@@ -13,7 +13,7 @@ import { boundDevice, requireDevices, requireDevicesAfter } from '../calls/run-d
 import type { StopSwitch } from '../calls/stop-switch.ts';
 import { Suspension, suspensionOf } from '../calls/suspension.ts';
 import { endsInTime } from '../calls/timeout.ts';
-import { type ChangingRun, type Creation, requestFor, sourceFingerprint } from './device-call.ts';
+import { type ChangingRun, type Creation, requestFor, sourceFingerprint, withChallengedResult } from './device-call.ts';
 import type { SequenceEvent } from './sequence.machine.ts';
 import type { OpenCall, SequenceContext } from './sequence-context.ts';
 import { keepResult, noteApplied, recordResult } from './step-result.ts';
@@ -127,12 +127,14 @@ async function askDevice(
   const { device, settings } = boundDevice(run.targets, step.target);
   const request = requestFor(run, step, context, openCall);
   const source = sourceFingerprint(run, step, context);
+  const ask = async (): Promise<Reconciliation> =>
+    await withChallengedResult(run, step, request.args, await device.reconcile(request, source));
   // Somebody may have set the clock back since the call.
   const lostAt = Math.min(openCall.lostAt, run.clock.now());
   for (let isFirst = true; ; isFirst = false) {
     const askedAt = run.clock.now();
     // A person may still make the change, for example an officer with a quorum token. The call then stays open.
-    const answer = await run.approvals.untilSigned(() => patiently(run.clock, () => device.reconcile(request, source)));
+    const answer = await run.approvals.untilSigned(() => patiently(run.clock, ask));
     const waitMs = answer.state === 'absent' ? (answer.appearsWithinMs ?? 0) : 0;
     const endsAt = lostAt + waitMs;
     if (endsAt <= askedAt) return answer;

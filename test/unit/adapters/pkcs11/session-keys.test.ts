@@ -45,7 +45,7 @@ describe('session keys with a known value', () => {
     expect(before?.method).toBe('wrap-kw');
     expect(await target.fingerprint({ key: arrived.outputs.key as KeyRef, ...request })).toEqual(before);
     const challenge = await source.challenge({ key: like, kind: 'wrap', data: SALT });
-    if (challenge === null) throw new Error('no challenge');
+    if (!(challenge instanceof Uint8Array)) throw new Error('no challenge');
     const answer = { key: arrived.outputs.key as KeyRef, kind: 'wrap', challenge, data: SALT } as const;
     expect(await target.answer(answer)).toBe(true);
     expect(await target.answer({ ...answer, data: new Uint8Array(16) })).toBe(false);

@@ -1,0 +1,18 @@
+/** The adapter `vault`: the transit engine of HashiCorp Vault and OpenBao, as a source and as a target. */
+import { type DefinedAdapter, defineAdapter, type StoreDriver } from '../../adapter.ts';
+import { httpsDriver } from './https.ts';
+import { source, target } from './transfer.ts';
+import type { Transit } from './transit.ts';
+import { VERSION_ACTIONS } from './versions.ts';
+
+export const vaultWith = (drivers: Readonly<Record<string, StoreDriver<Transit>>>): DefinedAdapter =>
+  defineAdapter({
+    name: 'vault',
+    summary: 'The transit engine of HashiCorp Vault or OpenBao',
+    drivers,
+    source,
+    target,
+    actions: VERSION_ACTIONS,
+  });
+
+export const vault: DefinedAdapter = vaultWith({ https: httpsDriver });

@@ -1,0 +1,73 @@
+/** Makes Vault a source and a target for single keys. */
+import { createPublicKey } from 'node:crypto';
+import type { KeySource, KeyTarget, StoredKey, WrappedKey } from '../../adapter.ts';
+import { type TransitKey, TYPES_IN_WORDS, typeOf, usesOf, WRAPPING_KEY } from './keys.ts';
+import { idOf, nameOf, temporaryName, whyUnnamable } from './names.ts';
+import { base64, hashOf, type Transit } from './transit.ts';
+
+export const blobOf = ({ bytes, mechanism }: Pick<WrappedKey, 'bytes' | 'mechanism'>): object => ({
+  ciphertext: base64(bytes),
+  hash_function: hashOf(mechanism),
+});
+
+/** Vault cannot allow the rotation of an imported key later. */
+export const IMPORT_OPTIONS = { allow_rotation: true };
+
+/** Names the parts of a key that no export contains. */
+export const lossesOf = ({ policy }: TransitKey): readonly string[] => [
+  ...(policy.type === 'hmac'
+    ? []
+    : ['the separate HMAC key of each version cannot travel, so the copy cannot verify results of hmac/NAME']),
+  ...(policy.convergent_encryption
+    ? ['convergent encryption cannot travel: the copy decrypts old data, but its ciphertexts are random']
+    : []),
+  ...(policy.auto_rotate_period ? ['its auto_rotate_period does not travel'] : []),
+];
+
+export const source: KeySource<Transit> = {
+  canGenerate: (key) => typeOf(key) !== undefined,
+  generate: (transit, key) =>
+    transit.change(`keys/${temporaryName(key)}`, {
+      type: typeOf(key),
+      exportable: key.attributes.extractable === true,
+      ...(key.type === 'generic-secret' ? { key_size: key.bits / 8 } : {}),
+    }),
+  importPublicKey(transit, key, spki) {
+    const publicKey = createPublicKey({ key: Buffer.from(spki), type: 'spki', format: 'der' });
+    const body = { type: `rsa-${key.bits}`, public_key: publicKey.export({ type: 'spki', format: 'pem' }) };
+    return transit.change(`keys/${temporaryName(key)}/import`, body);
+  },
+  wrap: (transit, key, wrappingKey, mechanism) => transit.wrap(key, wrappingKey, mechanism),
+  refusal: (_transit, key) =>
+    typeOf(key) === undefined
+      ? `only Vault has keys of the type ${key.algorithm}; use the playbook vault-to-vault`
+      : null,
+  notes: (_transit, key) => [
+    ...(key.policy.latest_version > 1
+      ? ['each version of its key in Vault moves as a key of its own: NAME, NAME:v2 and so on']
+      : []),
+    ...lossesOf(key),
+  ],
+};
+
+export const target: KeyTarget<Transit> = {
+  wrappingKey: WRAPPING_KEY,
+  refusal: (_transit, key) =>
+    whyUnnamable(key.label) ?? (typeOf(key) === undefined ? `Vault has only ${TYPES_IN_WORDS}` : null),
+  storedAs: (_transit, key): StoredKey => ({
+    ...key,
+    id: idOf(nameOf(key.label), 1),
+    attributes: { ...usesOf(key), extractable: key.attributes.extractable },
+  }),
+  notes: (_transit, { label }) => (nameOf(label) === label ? [] : [`its name in Vault will be ${nameOf(label)}`]),
+  unwrap: (transit, key, wrapped) =>
+    transit.change(`keys/${nameOf(key.label)}/import`, {
+      ...IMPORT_OPTIONS,
+      ...blobOf(wrapped),
+      type: typeOf(key),
+      exportable: key.attributes.extractable === true,
+    }),
+  // A name is no lock: an import that overlaps with another one, or with `encrypt`, succeeds and adds a version.
+  whyChanged: (_transit, { policy: { name, latest_version: latest } }) =>
+    latest === 1 ? null : `${name} has ${latest} versions, and keyferry has imported only one`,
+};

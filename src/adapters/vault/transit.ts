@@ -1,0 +1,217 @@
+/** One mount of the transit engine, as a KeyStore. */
+import { createPublicKey, randomUUID } from 'node:crypto';
+import { type EcbSample, type KeyStore, PROBE_MESSAGE, type ProbeMethod, type StoreFacts } from '../../adapter.ts';
+import { type Api, errorText, type Reply } from './api.ts';
+import { type Policy, type TransitKey, versionsOf, WRAPPING_KEY } from './keys.ts';
+import { namesFor } from './names.ts';
+
+export interface TransitOptions extends Pick<StoreFacts, 'trust'> {
+  readonly mount: string;
+  readonly sessions: number;
+}
+
+/** Vault reads and writes only the RSA-AES key wrap. */
+const MECHANISMS = ['rsa-aes-kwp-sha256', 'rsa-aes-kwp-sha1'];
+/** The number of keys that an inventory asks for at the same time. */
+const BATCH = 64;
+const NONCE_BYTES = 12;
+/** The GCM tag of an empty message is the encryption of its nonce and this counter (NIST SP 800-38D §7.1). */
+const COUNTER = Buffer.of(0, 0, 0, 1);
+
+export const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64');
+/** Ciphertexts, HMACs and signatures begin with `vault:vN:`. */
+const bytesOf = (result: string): Buffer => Buffer.from(result.slice(result.lastIndexOf(':') + 1), 'base64');
+export const hashOf = (mechanism: string): string => (mechanism.endsWith('sha1') ? 'SHA1' : 'SHA256');
+
+/** A missing key and an empty mount have no error text. A missing mount has one, and a proxy sends no list at all. */
+const isAbsent = ({ status, body: { errors } }: Reply): boolean =>
+  status === 404 && Array.isArray(errors) && errors.length === 0;
+
+export class Transit implements KeyStore<TransitKey> {
+  readonly api: Api;
+  readonly #options: TransitOptions;
+
+  constructor(api: Api, options: TransitOptions) {
+    this.api = api;
+    this.#options = options;
+  }
+
+  async describe(): Promise<StoreFacts> {
+    const { api } = this;
+    const { mount, trust, sessions } = this.#options;
+    const healthCall = { method: 'GET', path: 'sys/health?standbyok=true&perfstandbyok=true' } as const;
+    const health = await api.send(healthCall);
+    const { cluster_id: cluster, version } = health.body;
+    if (health.status !== 200 || typeof cluster !== 'string') throw api.refusal(healthCall, health);
+    return {
+      // The uuid stays when the mount is moved, and changes when it is created again.
+      serial: `vault:${cluster}:${await this.#mountId()}`,
+      ...{ trust, manufacturer: 'Vault or OpenBao', model: 'transit', label: mount, firmware: String(version) },
+      capabilities: {
+        ...{ wrap: MECHANISMS, unwrap: MECHANISMS, generate: ['aes', 'generic-secret', 'rsa', 'ec'], sessions },
+        ...{ fingerprints: ['mac', 'public-key'], needsChallenges: true, hasNoUsageFlags: true },
+        // An import can still take effect after its connection was cut.
+        settle: { reads: 3, intervalMs: trust === 'simulated' ? 0 : 250 },
+      },
+    };
+  }
+
+  async #mountId(): Promise<string> {
+    const { api } = this;
+    const { mount } = this.#options;
+    const call = { method: 'GET', path: `sys/internal/ui/mounts/${mount}` } as const;
+    const reply = await api.reply(call);
+    if (errorText(reply).includes('preflight capability check'))
+      throw api.fail('permission-missing', `there is no mount ${mount}, or the token has no right on it.`, {
+        hint: 'Check the setting mount, and the policies of the token.',
+      });
+    const { type, uuid, path } = api.dataOf<Readonly<Record<'type' | 'uuid' | 'path', string>>>(call, reply);
+    if (type !== 'transit' || !`/${path}`.endsWith(`/${mount}/`))
+      throw api.fail('devices-invalid', `${mount} is no mount of the transit engine.`, {
+        hint: 'Correct the setting mount.',
+      });
+    // Vault Community ignores the header, and would import the keys into the root namespace.
+    if (api.namespace !== undefined && (await api.reply(call, `keyferry-${randomUUID()}`)).status === 200)
+      throw api.fail('devices-invalid', `this server has no namespaces, and would ignore ${api.namespace}.`, {
+        hint: 'Remove the setting namespace and the variable VAULT_NAMESPACE.',
+      });
+    return uuid;
+  }
+
+  async keys(label?: string, id?: string): Promise<readonly TransitKey[]> {
+    if (label === WRAPPING_KEY.label) return [WRAPPING_KEY];
+    const names =
+      label === undefined
+        ? ((await this.#find<{ keys: string[] }>('keys/?list=true'))?.keys ?? [])
+        : namesFor(label, id);
+    const keys: TransitKey[] = [];
+    for (let start = 0; start < names.length; start += BATCH)
+      for (const policy of await Promise.all(names.slice(start, start + BATCH).map((name) => this.policy(name))))
+        keys.push(...(policy === null ? [] : versionsOf(policy)));
+    return keys;
+  }
+
+  /** Returns null if there is no such key. */
+  policy(name: string): Promise<Policy | null> {
+    return this.#find(`keys/${name}`);
+  }
+
+  async publicKey(key: TransitKey): Promise<Uint8Array> {
+    const entry =
+      key === WRAPPING_KEY ? await this.read<{ public_key: string }>('wrapping_key') : key.policy.keys?.[key.version];
+    if (typeof entry !== 'object' || entry.public_key === '')
+      throw this.api.fail('key-not-permitted', `Vault shows no public key for "${key.label}".`);
+    const jwk = { kty: 'OKP', crv: 'Ed25519', x: Buffer.from(entry.public_key, 'base64').toString('base64url') };
+    const publicKey = createPublicKey(key.curve === 'Ed25519' ? { key: jwk, format: 'jwk' } : entry.public_key);
+    return publicKey.export({ type: 'spki', format: 'der' });
+  }
+
+  async hasPrivateKey(key: TransitKey): Promise<boolean> {
+    if (!canProduce(key)) return true;
+    const body = { input: base64(PROBE_MESSAGE), key_version: key.version };
+    return (await this.#use('sign', key, body, 'does not contain a private part')) !== null;
+  }
+
+  /** Vault computes the HMAC of any other type with a separate key. */
+  async probe(key: TransitKey, method: ProbeMethod): Promise<Uint8Array | null> {
+    const isHmac = method === 'mac' && key.policy.type === 'hmac';
+    return isHmac && canProduce(key) ? bytesOf(await this.authenticate('hmac', key)) : null;
+  }
+
+  /** Returns the HMAC or the signature of the probe message. */
+  async authenticate(operation: 'hmac' | 'sign', key: TransitKey): Promise<string> {
+    const body = { input: base64(PROBE_MESSAGE), key_version: key.version, ...contextOf(key) };
+    const result = await this.#use(operation, key, body);
+    return String(result?.hmac ?? result?.signature);
+  }
+
+  /** Vault chooses each nonce itself, so it cannot encrypt given blocks. */
+  async challenge(key: TransitKey): Promise<EcbSample | null> {
+    if (!canProduce(key)) return null;
+    const results = (await Promise.all([this.encryptNothing(key), this.encryptNothing(key)])).map(bytesOf);
+    return {
+      data: Buffer.concat(results.flatMap((result) => [result.subarray(0, NONCE_BYTES), COUNTER])),
+      encrypted: Buffer.concat(results.map((result) => result.subarray(NONCE_BYTES))),
+    };
+  }
+
+  async answer(key: TransitKey, { data, encrypted }: EcbSample): Promise<boolean | null> {
+    const ciphertexts = [0, 16].flatMap((start) => {
+      const [block, tag] = [data.subarray(start, start + 16), encrypted.subarray(start, start + 16)];
+      const isUsable = COUNTER.equals(block.subarray(NONCE_BYTES)) && tag.length === 16;
+      return isUsable ? `vault:v${key.version}:${base64(Buffer.concat([block.subarray(0, NONCE_BYTES), tag]))}` : [];
+    });
+    if (ciphertexts.length < 2) return null;
+    return (await Promise.all(ciphertexts.map((ciphertext) => this.decrypts(key, ciphertext)))).every(Boolean);
+  }
+
+  /** `encrypt` creates a key that is missing. It uses `type` only then, so an invalid type prevents that. */
+  async encryptNothing(key: TransitKey): Promise<string> {
+    const body = { plaintext: '', key_version: key.version, type: 'none', ...contextOf(key) };
+    return String((await this.#use('encrypt', key, body))?.ciphertext);
+  }
+
+  async decrypts(key: TransitKey, ciphertext: string): Promise<boolean> {
+    const result = await this.#use('decrypt', key, { ciphertext, ...contextOf(key) }, 'message authentication failed');
+    return result?.plaintext === '';
+  }
+
+  async wrap({ policy, version }: TransitKey, wrappingKey: TransitKey, mechanism: string): Promise<Uint8Array> {
+    const path = `byok-export/${wrappingKey.policy.name}/${policy.name}/${version}?hash=${hashOf(mechanism)}`;
+    const wrapped = (await this.read<{ keys: Record<string, string | undefined> }>(path)).keys[version];
+    if (wrapped === undefined)
+      throw this.api.fail('key-not-found', `Vault exports no version ${version} of ${policy.name}.`);
+    return Buffer.from(wrapped, 'base64');
+  }
+
+  /** Vault deletes all versions together, so this refuses a key that has more of them than the caller knows of. */
+  async delete({ policy: { name, latest_version: latest } }: TransitKey, versions = 1): Promise<void> {
+    if (latest !== versions)
+      throw this.api.fail(
+        'key-stale',
+        `${name} has ${latest} versions instead of ${versions}, and Vault would delete all of them.`,
+        { hint: 'Find out who has added a version, and whether data needs it.' },
+      );
+    await this.change(`keys/${name}/config`, { deletion_allowed: true });
+    await this.api.data({ method: 'DELETE', path: this.#path(`keys/${name}`), isChange: true });
+  }
+
+  async close(): Promise<void> {
+    this.api.close();
+  }
+
+  read<Data>(path: string): Promise<Data> {
+    return this.api.data({ method: 'GET', path: this.#path(path) });
+  }
+
+  change(path: string, body: object): Promise<void> {
+    return this.api.data({ method: 'POST', path: this.#path(path), body, isChange: true });
+  }
+
+  async #find<Data>(path: string): Promise<Data | null> {
+    const call = { method: 'GET', path: this.#path(path) } as const;
+    const reply = await this.api.reply(call);
+    return isAbsent(reply) ? null : this.api.dataOf<Data>(call, reply);
+  }
+
+  /** Returns null if Vault refuses with the text `expected`. */
+  async #use(
+    operation: string,
+    { policy }: TransitKey,
+    body: object,
+    expected?: string,
+  ): Promise<Readonly<Record<string, unknown>> | null> {
+    const call = { method: 'POST', path: this.#path(`${operation}/${policy.name}`), body } as const;
+    const reply = await this.api.reply(call);
+    return expected !== undefined && errorText(reply).includes(expected) ? null : this.api.dataOf(call, reply);
+  }
+
+  #path(path: string): string {
+    return `${this.#options.mount}/${path}`;
+  }
+}
+
+/** False if the version may only decrypt and verify. */
+export const canProduce = ({ version, policy }: TransitKey): boolean => version >= policy.min_encryption_version;
+
+const contextOf = ({ policy }: TransitKey): object => (policy.derived ? { context: base64(PROBE_MESSAGE) } : {});

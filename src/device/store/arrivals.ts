@@ -1,0 +1,117 @@
+/** Finds out for a plan which keys a store has already, under any name, and which names other keys have taken. */
+import type { Fingerprint, FingerprintMethod } from '../../keys/fingerprint.ts';
+import type { KeyRef } from '../../keys/key-record.ts';
+import { groupBy } from '../../lists-by-key.ts';
+import type { Finding } from '../adapter.ts';
+import { block } from '../kit/action.ts';
+import { inParallel } from '../kit/in-parallel.ts';
+import { matchCopies } from '../kit/match-copies.ts';
+import type { KeyName, KeyStore, StoredKey } from './key-store.ts';
+import { keyInWords, type OpenStore } from './open-store.ts';
+
+/** A source key, with the name that its copy would get or the reason why it cannot arrive. */
+interface Arrival {
+  readonly like: KeyRef;
+  readonly key: KeyName | string;
+}
+
+interface Search {
+  readonly salt: Uint8Array | null;
+  readonly hasUniqueLabels: boolean;
+}
+
+const nameOf = (key: KeyName): string => JSON.stringify([key.class, key.label, key.id]);
+
+/** The keys of a store, read and fingerprinted once for all previews of a plan. */
+class Holdings {
+  readonly salt: string;
+  readonly byLabel: ReadonlyMap<string, readonly StoredKey[]>;
+  readonly #open: OpenStore;
+  readonly #keys: readonly StoredKey[];
+  readonly #byMaterial = new Map<FingerprintMethod, ReadonlyMap<string | undefined, readonly StoredKey[]>>();
+
+  constructor(open: OpenStore, keys: readonly StoredKey[], salt: string) {
+    this.#open = open;
+    this.#keys = keys;
+    this.salt = salt;
+    this.byLabel = groupBy(keys, ({ label }) => label);
+  }
+
+  /** The list only suggests keys. Each one is read again, because somebody may have deleted or replaced it. */
+  async withMaterial(wanted: Fingerprint, salt: Uint8Array): Promise<readonly StoredKey[]> {
+    const open = this.#open;
+    const { method, value } = wanted;
+    if (!this.#byMaterial.has(method)) {
+      const all = await inParallel(this.#keys, open.parallel, (key) => open.fingerprint(key, salt, [method]));
+      const values = new Map(this.#keys.map((key, index) => [key, all[index]?.value]));
+      this.#byMaterial.set(
+        method,
+        groupBy(this.#keys, (key) => values.get(key)),
+      );
+    }
+    const copies: StoredKey[] = [];
+    for (const listed of this.#byMaterial.get(method)?.get(value) ?? []) {
+      const key = await open.named(listed);
+      if (key !== null && (await open.hasFingerprint(key, wanted, salt))) copies.push(key);
+    }
+    return copies;
+  }
+}
+
+const HOLDINGS = new WeakMap<OpenStore, Holdings>();
+
+/** Call this when the store has changed. */
+export const forgetHoldings = (open: OpenStore): void => void HOLDINGS.delete(open);
+
+/** Each plan has a salt of its own, and so gets a new list. */
+async function holdingsOf(open: OpenStore, salt: Uint8Array | null): Promise<Holdings> {
+  const saltHex = Buffer.from(salt ?? []).toString('hex');
+  const known = HOLDINGS.get(open);
+  const holdings = known?.salt === saltHex ? known : new Holdings(open, await open.store.keys(), saltHex);
+  HOLDINGS.set(open, holdings);
+  return holdings;
+}
+
+/** An entry of `arrivals` is undefined if only the run will know its key. */
+export async function arrivalFindings<Store extends KeyStore>(
+  open: OpenStore<Store>,
+  arrivals: readonly (Arrival | undefined)[],
+  { salt, hasUniqueLabels }: Search,
+): Promise<readonly (readonly Finding[])[]> {
+  const named = arrivals.flatMap((each) =>
+    each === undefined || typeof each.key === 'string' ? [] : [{ each, source: each.like.locator, name: each.key }],
+  );
+  const holdings = named.length === 0 ? undefined : await holdingsOf(open, salt);
+  const candidates = new Map<string, { readonly key: StoredKey; readonly fingerprint: Fingerprint }>();
+  for (const { fingerprint } of named.map(({ source }) => source)) {
+    if (fingerprint === null || salt === null) continue;
+    for (const key of (await holdings?.withMaterial(fingerprint, salt)) ?? [])
+      candidates.set(`${nameOf(key)}${fingerprint.method}`, { key, fingerprint });
+  }
+  const copies = await matchCopies(named, {
+    keys: [...candidates.values()],
+    kindOf: ({ key }) => key,
+    fingerprint: async ({ fingerprint }, method) => (fingerprint.method === method ? fingerprint : null),
+    isNamesake: ({ key }, { name }) => nameOf(key) === nameOf(name),
+  });
+  const copyOf = new Map(named.map(({ each }, index) => [each, copies[index]?.key]));
+  return arrivals.map((each): readonly Finding[] => {
+    if (each === undefined) return [];
+    const { key, like } = each;
+    if (typeof key === 'string') return [block(`${open.name} cannot take it: ${key}`)];
+    const copy = copyOf.get(each);
+    const { fingerprint } = like.locator;
+    if (copy) {
+      const reason = `already on ${open.name} as ${keyInWords(copy)}`;
+      // A key with another name may belong to somebody else, so the plan does nothing more with it.
+      const outputs = nameOf(copy) === nameOf(key) ? { outputs: { key: open.ref(copy, fingerprint) } } : {};
+      return [{ level: 'duplicate', reason, ...outputs }];
+    }
+    const taken = holdings?.byLabel.get(key.label)?.find((other) => hasUniqueLabels || nameOf(other) === nameOf(key));
+    if (taken === undefined) return [];
+    const isCompared =
+      salt !== null && open.facts.capabilities.fingerprints.some((method) => method === fingerprint?.method);
+    const why = isCompared ? 'it is another key' : 'nothing shows that it is the same key';
+    return [block(`${open.name} has a ${keyInWords(taken)} already, and ${why}`)];
+  });
+}

@@ -1,0 +1,59 @@
+/**
+ * A device recognises a copy by its fingerprint. If one of the two devices has no fingerprint of a key, only keyferry
+ * can compare the keys, with a challenge between them. It does this for the keys that have the name of the source key.
+ */
+import type { BoundDevice, Finding } from '../device/adapter.ts';
+import { isKeyRef, type KeyRef, labelText } from '../keys/key-record.ts';
+import { DeviceIndex } from '../ledger/gate/device-index.ts';
+import { crossCompare, hasCode, needsChallenge, refOn } from '../ledger/gate/material.ts';
+import type { Step } from '../playbook/model.ts';
+
+type Devices = ReadonlyMap<string, BoundDevice>;
+
+/** Returns the source key if the step copies a key that only a challenge can compare. */
+export function challengedSource(step: Step, args: Readonly<Record<string, unknown>>, devices: Devices): KeyRef | null {
+  const like = step.spec.role?.kind === 'unwrap' && step.spec.effect === 'create' ? args[step.spec.role.like] : null;
+  if (!isKeyRef(like) || !devices.has(like.device)) return null;
+  return needsChallenge(like.locator, devices.get(like.device), devices.get(step.target)) ? like : null;
+}
+
+/** Other actions may bring more than one key, so the comparison of one key does not show that their work is done. */
+export const bringsOneKey = ({ action }: Step): boolean => action === 'unwrap-key';
+
+/** False also if nothing can compare the keys. */
+export async function isCopyOf(source: KeyRef, copy: KeyRef, devices: Devices): Promise<boolean> {
+  const [from, to] = [devices.get(source.device), devices.get(copy.device)];
+  if (from === undefined || to === undefined || copy.locator.type !== source.locator.type) return false;
+  return (await crossCompare({ bound: from, key: source }, { bound: to, key: copy }))?.isSame === true;
+}
+
+export class ChallengedCopies {
+  readonly #devices: Devices;
+  readonly #indexes: ReadonlyMap<string, DeviceIndex>;
+
+  constructor(devices: Devices) {
+    this.#devices = devices;
+    this.#indexes = new Map([...devices].map(([role, bound]) => [role, new DeviceIndex(bound)]));
+  }
+
+  /** Returns the findings that replace those of the device, or null if the device has no copy. */
+  async findings(step: Step, args: Readonly<Record<string, unknown>>): Promise<readonly Finding[] | null> {
+    const source = bringsOneKey(step) ? challengedSource(step, args, this.#devices) : null;
+    const index = this.#indexes.get(step.target);
+    if (source === null || index === undefined) return null;
+    const { name } = index.bound.settings;
+    for (const locator of await index.namesakes(source.locator)) {
+      const key = refOn(index.bound, locator);
+      const label = `"${labelText(locator.label)}"`;
+      try {
+        if (await isCopyOf(source, key, this.#devices))
+          return [{ level: 'duplicate', reason: `already on ${name} as secret key ${label}`, outputs: { key } }];
+      } catch (error) {
+        if (hasCode(error, 'key-ambiguous'))
+          return [{ level: 'block', reason: `${name} has several keys ${label} with one id, and any may be its copy` }];
+        if (!hasCode(error, 'key-not-found')) throw error;
+      }
+    }
+    return null;
+  }
+}
