@@ -83,6 +83,8 @@ function problemsOf(hsm: YubiHsm, args: Args): readonly (string | null)[] {
   const hasLabel =
     args.like !== undefined || args.label !== undefined || isLater(args, 'like') || isLater(args, 'label');
   if (!hasLabel) return ['it needs "label", or a key that it is "like"'];
+  // A triple-DES key has the length of AES-192, so only its type shows the difference.
+  if ((args.material?.type ?? args.like?.locator.type) === 'des3') return ['a YubiHSM stores no triple-DES keys'];
   const { problem } = args.material === undefined ? { problem: null } : checkClearKey('aes', args.material.reveal());
   if (problem !== null) return [`the key cannot be imported: ${problem}`];
   const request = requestFor(hsm, args);

@@ -114,6 +114,7 @@ describe('import-key and put-symmetric-key', () => {
   it.each([
     [{ material: clear(new Uint8Array(20)) }, 'it holds 20 bytes, and an AES key has 16, 24 or 32'],
     [{ material: clear(new Uint8Array(32)) }, 'all its bytes are the same, so it cannot be a key'],
+    [{ material: new ClearKey('des3', BYTES.slice(0, 24)) }, 'a YubiHSM stores no triple-DES keys'],
     [{ material: { bytes: BYTES } }, 'must be an artifact (The key from export-key'],
     [{ capabilities: ['encrypt-cbc'] }, 'could not be compared with its bytes'],
     [{ label: undefined }, 'it needs "label", or a key that it is "like"'],
