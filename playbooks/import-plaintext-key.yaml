@@ -6,8 +6,8 @@
 # ######################################################################################################
 #
 # Does the same as imSymKey of the old tools, with more checks. keyferry refuses files with a wrong length or with hex or base64 in them,
-# and the plan marks keys that look like a password. It does not import a key that the cluster has already. It compares each new key with
-# its file, and then shreds or renames the file.
+# and the plan marks keys that look like a password. It does not import a key that the device has already. It compares each new key with
+# its file, and then shreds or renames the file. For PKCS#12, JKS, PEM and JWK files, use to-hsm.yaml with the adapter keystore.
 #
 #   keyferry plan playbooks/import-plaintext-key.yaml -d devices.yaml -i files='keys/*.key'
 #   keyferry run  playbooks/import-plaintext-key.yaml -d devices.yaml -i files='keys/*.key' -i after=shred --allow-plaintext
@@ -16,7 +16,7 @@ playbook: import-plaintext-key
 title: Import symmetric keys IN CLEAR from files
 
 devices:
-  cluster: cloudhsm
+  cluster: pkcs11 # any PKCS#11 device; choose one with another name by --device cluster=NAME
 
 inputs:
   files: { type: string, description: "the files with one key each; the file name may contain * and ?" }
@@ -39,7 +39,7 @@ each:
       attributes: { extractable: "${{ inputs.extractable }}" }
 
 # These steps run only for keys that were imported and compared. Before that, keyferry checks again that the file holds this key and
-# that the cluster has it.
+# that the device has it.
 after-each:
   # Overwrites the file once and deletes it. Journaling file systems, SSDs, snapshots and backups may still keep older copies.
   - do: file.shred

@@ -84,11 +84,12 @@ function encodedAs(bytes: Uint8Array, isPlausible: LengthRule['isPlausible']): s
   if (!isPrintable(characters)) return containerOf(bytes);
   const text = Buffer.from(characters).toString('latin1');
   // Parameters or certificates can come before the key.
-  if (/-----BEGIN [A-Z0-9 ]*PRIVATE KEY|^PuTTY-User-Key-File/.test(text)) return PRIVATE_KEY;
+  if (/-----BEGIN OPENSSH PRIVATE KEY|^PuTTY-User-Key-File/.test(text))
+    return `a private key for SSH; convert it to PEM, and ${USE_KEYSTORE}`;
+  if (/-----BEGIN [A-Z0-9 ]*PRIVATE KEY/.test(text)) return PRIVATE_KEY;
   const [, label] = /-----BEGIN ([A-Z0-9 ]+)-----/.exec(text) ?? [];
   if (label !== undefined) return `PEM text (${label})`;
-  if (/^\s*\{/.test(text) && /"kty"\s*:/.test(text))
-    return /"d"\s*:/.test(text) ? PRIVATE_KEY : 'a JSON Web Key, whose member "k" would be a secret key in base64url';
+  if (/^\s*\{/.test(text) && /"kty"\s*:/.test(text)) return `a JSON Web Key; ${USE_KEYSTORE}`;
   const form = textFormOf(text);
   const container = form === null ? null : containerOf(form.bytes);
   if (container !== null) return container;
@@ -99,7 +100,8 @@ function encodedAs(bytes: Uint8Array, isPlausible: LengthRule['isPlausible']): s
   return `${name}${newline}: the text of ${length} bytes; decode it first (${decoderOf(text, form, bytes)})`;
 }
 
-const PRIVATE_KEY = 'a private key, and only secret keys are imported from such files';
+const USE_KEYSTORE = 'import it with the adapter keystore (docs/keystores.md)';
+const PRIVATE_KEY = `a private key; ${USE_KEYSTORE}`;
 
 /** The beginnings of binary files with keys, in hex. */
 const CONTAINERS: readonly (readonly [RegExp, string])[] = [
@@ -108,11 +110,8 @@ const CONTAINERS: readonly (readonly [RegExp, string])[] = [
   // RFC 5958 §3: a SEQUENCE, and one with an OID below pkcs-5 or pkcs-12.
   [/^30(?:81|82..)?..30(?:81)?..060[9a]2a864886f70d010[5c]/, `an encrypted form of ${PRIVATE_KEY}`],
   // RFC 7292 §4: a SEQUENCE and the version 3.
-  [
-    /^30(?:81|82..|83....)?..02010330/,
-    'a PKCS#12 file, which holds private keys; only secret keys are imported, from files with their bytes',
-  ],
-  [/^(?:feedfeed|cececece)0000000/, 'a Java key store; only secret keys are imported, from files with their bytes'],
+  [/^30(?:81|82..|83....)?..02010330/, `a PKCS#12 file; ${USE_KEYSTORE}`],
+  [/^(?:feedfeed|cececece)0000000/, `a Java keystore; ${USE_KEYSTORE}`],
 ];
 
 /** Bytes that could be an AES key never become a string. */

@@ -156,6 +156,8 @@ describe('a file with a private key', () => {
     ['as a JSON Web Key', () => JSON.stringify(privateKey.export({ format: 'jwk' }))],
     ['in PKCS#12', () => execFileSync('openssl', bag, { input: pem, stdio: 'pipe' })],
   ])('is named as such: %s', (_, content) => {
-    expect(checkClearKey('aes', Buffer.from(content())).problem).toMatch(/private keys?[,;] (and )?only secret keys/);
+    expect(checkClearKey('aes', Buffer.from(content())).problem).toMatch(
+      /(private key|JSON Web Key|PKCS#12 file); import it with the adapter keystore/,
+    );
   });
 });
