@@ -172,7 +172,11 @@ export async function removeCanary(run: CanaryRun, prepared: Prepared): Promise<
     if (unclear !== null) run.leftovers.add(sourceRole(run.playbook), 'the throw-away key of the canary', unclear);
   } catch (error) {
     if (!(error instanceof KeyferryError) || error.scope === 'run') throw error;
-    run.leftovers.add(sourceRole(run.playbook), 'the throw-away key of the canary', error.message);
+    // A source may keep its canary only in memory. The copies carry the mark of the run, so they are found without it.
+    if (error.code === 'key-not-found')
+      await run.ownObjects.forgetDeleted(earlierCalls, [step, ...each, ...afterEach], step);
+    if (error.code !== 'key-not-found' || earlierCalls.has(step.id))
+      run.leftovers.add(sourceRole(run.playbook), 'the throw-away key of the canary', error.message);
   }
 }
 
