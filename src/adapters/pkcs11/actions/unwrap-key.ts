@@ -25,7 +25,7 @@ import { isPair } from '../operations/pair-proof.ts';
 import { unwrap } from '../operations/unwrap.ts';
 import { lacksCurve, missingCurve } from '../probes/curve-probe.ts';
 import { lengthFindings, tripleDesFindings } from '../probes/key-limits.ts';
-import { hybridRefusal } from '../probes/unwrap-probe.ts';
+import { curveRefusal, hybridRefusal } from '../probes/unwrap-probe.ts';
 import type { ResolvedWrap } from '../probes/wrap-probe.ts';
 import type { Token } from '../token.ts';
 import {
@@ -142,7 +142,9 @@ export async function unwrapBlocks(
   // The source may have said already what is wrong with the key.
   if (unmovable !== null) return record?.exportable === false ? [] : [block(unmovable)];
   const isUsable = token.mechanisms.has(mechanismOfAlgorithm(record?.algorithm) ?? -1);
-  return isUsable ? [] : [block(`${token.name} does not support ${record?.algorithm} keys`)];
+  if (!isUsable) return [block(`${token.name} does not support ${record?.algorithm} keys`)];
+  const unable = wrap === undefined || !record?.exportable ? null : await curveRefusal(token, wrap, record.algorithm);
+  return unable === null ? [] : [block(unable)];
 }
 
 export const unwrapKey = pkcs11Creation({

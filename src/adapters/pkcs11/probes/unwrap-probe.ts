@@ -3,12 +3,15 @@
  * devices do not let a key that has arrived wrapped unwrap another one. So before a plan accepts such keys, the device
  * unwraps a temporary key of this process, once for each mechanism.
  */
-import { constants, createCipheriv, publicEncrypt, randomBytes } from 'node:crypto';
+import { constants, createCipheriv, generateKeyPair, publicEncrypt, randomBytes } from 'node:crypto';
+import { promisify } from 'node:util';
 import type { ErrorCode } from '../../../errors/codes.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import type { WrappedPayload } from '../../../keys/wrapped-key.ts';
 import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
-import { asKeyferryError } from '../module/ckr-errors.ts';
+import { asKeyferryError, isUnexplained } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKO } from '../module/constants.ts';
+import { numberOfAlgorithm } from '../objects/key-algorithms.ts';
 import type { Template } from '../objects/template.ts';
 import { unwrap } from '../operations/unwrap.ts';
 import { transportPair } from '../plaintext/clear-transport.ts';
@@ -21,49 +24,83 @@ const REFUSALS = new WeakMap<Token, Map<string, Promise<string | null>>>();
  * Returns the reason for the plan if a test has shown that the device cannot do this. Returns null for mechanisms that
  * take one call.
  */
-export function hybridRefusal(token: Token, wrap: ResolvedWrap): Promise<string | null> {
+export const hybridRefusal = async (token: Token, wrap: ResolvedWrap): Promise<string | null> =>
+  wrap.keyWrap === undefined ? null : await refusalOf(token, wrap, 'aes');
+
+/**
+ * Like `hybridRefusal`, for keys on an Edwards or Montgomery curve, which have no canary. SoftHSM 2.6.1 uses Ed25519
+ * keys, but cannot unwrap them.
+ */
+export async function curveRefusal(token: Token, wrap: ResolvedWrap, algorithm = ''): Promise<string | null> {
+  const kind = CURVE_KINDS.find((each) => each === algorithm);
+  if (kind === undefined || wrap.kind !== 'rsa-aes-kwp' || (await refusalOf(token, wrap, kind)) === null) return null;
+  // A device that refuses an EC key too may only dislike temporary private keys.
+  return (await refusalOf(token, wrap, 'ec')) === null ? `${token.name} cannot unwrap ${kind} keys` : null;
+}
+
+const CURVE_KINDS = ['ed25519', 'ed448', 'x25519', 'x448'] as const;
+type Kind = 'aes' | 'ec' | (typeof CURVE_KINDS)[number];
+
+function refusalOf(token: Token, wrap: ResolvedWrap, kind: Kind): Promise<string | null> {
   const canTest = token.isProbing && token.profile.rsaKeyPairGen.some((number) => token.mechanisms.has(number));
-  if (wrap.keyWrap === undefined || !canTest) return Promise.resolve(null);
+  if (!canTest) return Promise.resolve(null);
   const refusals = REFUSALS.get(token) ?? new Map<string, Promise<string | null>>();
   REFUSALS.set(token, refusals);
-  const refusal = refusals.get(wrap.name) ?? probe(token, wrap);
-  refusals.set(wrap.name, refusal);
-  refusal.catch(() => refusals.delete(wrap.name));
+  const name = `${wrap.name}/${kind}`;
+  const refusal = refusals.get(name) ?? probe(token, wrap, kind);
+  refusals.set(name, refusal);
+  refusal.catch(() => refusals.delete(name));
   return refusal;
 }
 
-const TEMPORARY_KEY: Template = {
-  required: [
-    ulongAttribute(CKA.CLASS, CKO.SECRET_KEY),
-    ulongAttribute(CKA.KEY_TYPE, CKK.AES),
-    boolAttribute(CKA.TOKEN, false),
-    boolAttribute(CKA.ENCRYPT, true),
-  ],
-  optional: [],
-};
+const generatePair = promisify(generateKeyPair);
 
-async function probe(token: Token, wrap: ResolvedWrap): Promise<string | null> {
+async function temporaryKey(kind: Kind): Promise<{ bytes: Buffer; payload: WrappedPayload; template: Template }> {
+  const templateOf = (cko: number, ckk: number, use: number): Template => ({
+    required: [
+      ulongAttribute(CKA.CLASS, cko),
+      ulongAttribute(CKA.KEY_TYPE, ckk),
+      boolAttribute(CKA.TOKEN, false),
+      boolAttribute(use, true),
+    ],
+    optional: [],
+  });
+  if (kind === 'aes') {
+    const template = templateOf(CKO.SECRET_KEY, CKK.AES, CKA.ENCRYPT);
+    return { bytes: randomBytes(16), payload: { class: 'secret', type: 'aes', bits: 128 }, template };
+  }
+  // The types of Node.js have one overload for each curve, and all of them have the same form.
+  const { privateKey } = await (kind === 'ec'
+    ? generatePair(kind, { namedCurve: 'P-256' })
+    : generatePair(kind as 'ed25519'));
+  return {
+    bytes: privateKey.export({ type: 'pkcs8', format: 'der' }),
+    payload: { class: 'private', type: kind === 'ec' ? kind : 'other', bits: 0 },
+    template: templateOf(CKO.PRIVATE_KEY, numberOfAlgorithm(kind) ?? CKK.EC, kind[0] === 'x' ? CKA.DERIVE : CKA.SIGN),
+  };
+}
+
+async function probe(token: Token, wrap: ResolvedWrap, kind: Kind): Promise<string | null> {
   const pair = await attempt(() => transportPair(token));
   // Without a temporary key pair, there is no test. The canary of the run still goes the whole way.
   if (pair === null) return null;
+  const { bytes, payload, template } = await temporaryKey(kind);
   const oneUse = randomBytes(32);
   const padding = { padding: constants.RSA_PKCS1_OAEP_PADDING, oaepHash: wrap.hash ?? 'sha1' };
   const cipher = createCipheriv('id-aes256-wrap-pad', oneUse, KWP_IV);
-  const parts = [
-    publicEncrypt({ key: pair.publicKey, ...padding }, oneUse),
-    cipher.update(randomBytes(16)),
-    cipher.final(),
-  ];
-  const payload = { class: 'secret', type: 'aes', bits: 128 } as const;
+  const parts = [publicEncrypt({ key: pair.publicKey, ...padding }, oneUse), cipher.update(bytes), cipher.final()];
   const wrapped = { kind: 'wrapped-key', mechanism: wrap.name, bytes: Buffer.concat(parts), payload } as const;
   try {
-    await discard(token, await unwrap(token, wrap, wrapped, pair.privateKey, TEMPORARY_KEY));
+    await discard(token, await unwrap(token, wrap, wrapped, pair.privateKey, template));
     return null;
   } catch (cause) {
     const operation = 'unwrap a temporary key';
     const error = asKeyferryError(cause, { device: token.name, operation, effect: 'reading' });
     if (!(error instanceof KeyferryError)) throw error;
-    if (!REFUSED.has(error.code) || error.scope === 'transient') return null;
+    // SoftHSM gives no reason. For a curve, the test with an EC key shows that the device works otherwise.
+    const isRefused =
+      (REFUSED.has(error.code) && error.scope !== 'transient') || (kind !== 'aes' && isUnexplained(cause));
+    if (!isRefused) return null;
     const why = error.message.replace(`${token.name}: `, '').replace(/\.$/, '');
     return `${token.name} cannot unwrap keys with ${wrap.name}: ${why}`;
   }
