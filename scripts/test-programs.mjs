@@ -20,6 +20,11 @@ export const PROGRAMS = [
     why: 'the HTML report is opened, searched and printed as its readers do it',
   },
   {
+    places: ['/usr/bin/keytool', '/usr/local/bin/keytool', '/opt/homebrew/opt/openjdk/bin/keytool'],
+    debianPackage: 'default-jre-headless',
+    why: "it writes Java's keystores, and signs with the keys that have moved out of them",
+  },
+  {
     places: ['/usr/bin/openssl', '/usr/local/bin/openssl', '/opt/homebrew/bin/openssl'],
     debianPackage: 'openssl',
     why: 'key material is wrapped and approvals are signed with it',

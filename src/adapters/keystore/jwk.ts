@@ -65,6 +65,9 @@ function entryOf(jwk: Jwk): Entry {
 }
 
 function usesOf({ key_ops: operations, use, alg = '' }: Jwk): readonly Usage[] | undefined {
+  // A restriction that keyferry cannot read must not become a key without restrictions.
+  if (![undefined, 'sig', 'enc'].includes(use)) throw unsupported('a "use" other than "sig" and "enc"');
+  if (operations?.some((operation) => !OPERATIONS.has(operation))) throw unsupported('an unknown value in "key_ops"');
   if (operations !== undefined) return operations.flatMap((operation) => OPERATIONS.get(operation) ?? []);
   if (/^A\d+KW$/.test(alg)) return ['wrap', 'unwrap'];
   if (use === 'sig' || /^([HREP]S\d|Ed)/.test(alg)) return SIGNING;

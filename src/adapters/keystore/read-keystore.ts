@@ -66,5 +66,5 @@ async function contentsOf(path: string, bytes: Buffer, passwords: Passwords): Pr
   if (/^30(?:[0-7].|80|81..|82.{4}|83.{6}|84.{8})02010330/.test(start))
     return (await import('./pkcs12.ts')).readPkcs12(bytes, passwords);
   const text = textFrom(bytes);
-  return /^\s*(\[\s*)?\{/.test(text) ? readJwk(text) : await readPem(bytes, passwords);
+  return /^\s*\{|"kty"\s*:/.test(text) ? readJwk(text) : await readPem(bytes, passwords);
 }
