@@ -34,6 +34,8 @@ export interface PlanOf {
   /** Paths, of a playbook over files. */
   readonly files?: readonly string[];
   readonly inputs?: Readonly<Record<string, Json>>;
+  /** The adapters of the devices, for roles that take several. */
+  readonly adapters?: Readonly<Record<string, string>>;
   /** Labels of keys that the plan leaves where they are. */
   readonly skipped?: readonly string[];
 }
@@ -69,7 +71,7 @@ export async function runbookPlan(of: PlanOf): Promise<{ readonly plan: Plan; re
     digest: 'd1ce5700'.repeat(8),
     document: null,
     inputs: { ...Object.fromEntries(defaults), ...of.inputs },
-    devices: Object.entries(playbook.devices).map(([role, adapter]) => ({
+    devices: Object.entries({ ...playbook.devices, ...of.adapters }).map(([role, adapter]) => ({
       ...{ role, name: `${role}-hsm`, adapter, driver: 'simulated', trust: 'simulated', serial: 'S1', label: role },
     })),
     approvers: {},

@@ -18,6 +18,8 @@ async function written(of: PlanOf, adapters: Parameters<typeof writeRunbook>[2] 
   return await writeRunbook(plan, playbook, adapters);
 }
 
+const IMPORT_INTO_CLUSTER = { playbook: 'import-plaintext-key', adapters: { cluster: 'cloudhsm' }, records: [] };
+
 const textOf = (runbook: Runbook): string => [...runbookText(runbook)].join('\n');
 
 function commandsOf(runbook: Runbook): string[] {
@@ -116,7 +118,7 @@ describe('the commands of a runbook', () => {
   });
 
   test('carry a key in clear under RSA between the cluster and openssl', async () => {
-    const of = { playbook: 'import-plaintext-key', records: [], files: ['keys/one.key'] };
+    const of = { ...IMPORT_INTO_CLUSTER, files: ['keys/one.key'] };
     const runbook = await written({ ...of, inputs: { files: 'keys/*' } });
     expect(runbook.parts.map(({ tool }) => tool?.name ?? null)).toEqual(['cloudhsm-cli', null, 'cloudhsm-cli', null]);
     const text = textOf(runbook);
@@ -241,7 +243,7 @@ describe('the commands of a runbook', () => {
   });
 
   test('a key from a file in clear arrives as one that cannot leave, unless the playbook lets it', async () => {
-    const of = { playbook: 'import-plaintext-key', records: [], files: ['keys/one.key', 'keys/no way.key'] };
+    const of = { ...IMPORT_INTO_CLUSTER, files: ['keys/one.key', 'keys/no way.key'] };
     const commands = commandsOf(await written({ ...of, inputs: { files: 'keys/*' } }, WITH_KEY_MGMT_UTIL));
     expect(commands.filter((command) => command.includes('-f keys/'))).toEqual([
       expect.stringMatching(/^imSymKey -f keys\/one\.key -w <[^<>]+> -t 31 -l \S+-clear -sess$/),
