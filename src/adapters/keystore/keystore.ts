@@ -56,13 +56,19 @@ export class Keystore implements KeyStore<HeldKey> {
     return { data, encrypted: createCipheriv(`aes-${bits}-ecb`, material, null).update(data) };
   }
 
+  async answer(key: HeldKey, { data, encrypted }: EcbSample): Promise<boolean | null> {
+    const own = await this.challenge(key, data);
+    return own && Buffer.compare(own.encrypted, encrypted) === 0;
+  }
+
   async publicKey({ spki }: HeldKey): Promise<Uint8Array> {
     if (spki === undefined) throw new KeyferryError('argument-invalid', 'A secret key has no public key.');
     return spki;
   }
 
   add(key: HeldKey): void {
-    this.#temporary.add(key);
+    // Unlike a key of the file, this key can leave only wrapped.
+    this.#temporary.add(key.class === 'public' ? key : { ...key, attributes: { ...key.attributes, sensitive: true } });
   }
 
   /** Says why the key with this name cannot be deleted. Null if it is not in the file. */
