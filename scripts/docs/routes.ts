@@ -6,8 +6,8 @@ import type { GeneratedFile } from './error-docs.ts';
 import { withGeneratedParts } from './generated-parts.ts';
 
 const HSMS = ['pkcs11', 'luna-classic', 'cloudhsm', 'yubihsm'] as const;
-export const SOURCES = [...HSMS] as const;
-export const TARGETS = [...HSMS, 'kms'] as const;
+export const SOURCES = [...HSMS, 'vault', 'keystore'] as const;
+export const TARGETS = [...HSMS, 'kms', 'vault'] as const;
 export const KINDS = ['AES', 'HMAC', 'RSA', 'EC'] as const;
 
 export interface Cell {
@@ -36,7 +36,8 @@ const OBSTACLES: readonly Obstacle[] = [
     text: 'A YubiHSM unwraps only AES, RSA and EC keys from other devices.',
   },
   {
-    concerns: ({ source, target, kind }) => source === 'yubihsm' && target === 'kms' && kind === 'AES',
+    concerns: ({ source, target, kind }) =>
+      ['yubihsm', 'vault'].includes(source) && target === 'kms' && ['AES', 'HMAC'].includes(kind),
     inPlan: /for private keys only/,
     text: 'The source has only RSA-AES key wrap, and KMS takes secrets only with RSA-OAEP. Go through an HSM: `to-hsm -i extractable=true`, then `to-kms`.',
   },

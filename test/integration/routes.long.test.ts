@@ -1,4 +1,5 @@
 /** Runs every cell of the table in docs/routes.md on simulated devices. */
+import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { KINDS, obstacleOf, playbookTo, SOURCES, TARGETS } from '../../scripts/docs/routes.ts';
@@ -30,8 +31,31 @@ prepare:
 async function aSite(source: string, target: string): Promise<PlaybookSite> {
   const site = new PlaybookSite();
   const entry = (role: string, adapter: string) =>
-    `  ${role}: { adapter: ${adapter}, driver: simulated, state: ${role}${SETTINGS[adapter] ?? ''} }\n`;
+    adapter === 'keystore'
+      ? `  ${role}: { adapter: keystore, driver: file, path: keys.json }\n`
+      : `  ${role}: { adapter: ${adapter}, driver: simulated, state: ${role}${SETTINGS[adapter] ?? ''} }\n`;
   site.write(site.devices, `devices:\n${entry('source', source)}${entry('target', target)}`);
+  if (source === 'keystore') {
+    const pairs = {
+      RSA: generateKeyPairSync('rsa', { modulusLength: 2048 }),
+      EC: generateKeyPairSync('ec', { namedCurve: 'P-256' }),
+    };
+    const keys = [
+      ...Object.entries({ AES: 'A256GCM', HMAC: 'HS256' }).map(([kid, alg]) => ({
+        kty: 'oct',
+        kid,
+        alg,
+        k: randomBytes(32).toString('base64url'),
+      })),
+      ...Object.entries(pairs).map(([kid, { privateKey }]) => ({
+        ...privateKey.export({ format: 'jwk' }),
+        kid,
+        use: 'sig',
+      })),
+    ];
+    site.write('keys.json', JSON.stringify({ keys }));
+    return site;
+  }
   site.write('make-keys.yaml', generating(source));
   await site.json('run', 'make-keys.yaml', '--yes');
   return site;
@@ -59,19 +83,28 @@ test.each(SOURCES.flatMap((source) => TARGETS.map((target) => ({ source, target 
   'from $source to $target',
   async ({ source, target }) => {
     const site = await aSite(source, target);
-    const planning = await site.keyferry('plan', playbookTo(target), '--out', 'all.plan', '--json');
+    // An RSA key of Vault both signs and decrypts, and a KMS key has only one usage.
+    const usage = source === 'vault' && target === 'kms' ? ['-i', 'usage=SIGN_VERIFY'] : [];
+    const planning = await site.keyferry('plan', playbookTo(target), ...usage, '--out', 'all.plan', '--json');
     const plan: PlanDocument = JSON.parse(planning.stdout);
-    expect([plan.blocks, plan.exposesPlaintext]).toEqual([[], false]);
+    expect([plan.blocks, plan.exposesPlaintext]).toEqual([[], source === 'keystore']);
     const moving = KINDS.filter((kind) => obstacleOf({ source, target, kind }) === undefined);
     for (const kind of KINDS) {
       const obstacle = obstacleOf({ source, target, kind });
-      const { action, reason, mechanism } = plan.items.find(({ label }) => label === kind) ?? {};
+      const { action, reason, mechanism } = plan.items.find(({ label }) => label.split(/[ :]/)[0] === kind) ?? {};
       if (obstacle === undefined)
         expect([kind, reason, mechanism]).toEqual([kind, null, expect.stringMatching(/^rsa-/)]);
       else expect([action, reason]).toEqual(['block', expect.stringMatching(obstacle.inPlan)]);
     }
 
-    const running = await site.keyferry('run', 'all.plan', '--yes', '--skip-blocked', '--json');
+    const running = await site.keyferry(
+      'run',
+      'all.plan',
+      '--yes',
+      '--skip-blocked',
+      ...(source === 'keystore' ? ['--allow-plaintext'] : []),
+      '--json',
+    );
     expect(JSON.parse(running.stdout)).toMatchObject({
       summary: { migrated: moving.length, failed: 0 },
       leftovers: [],
@@ -81,7 +114,7 @@ test.each(SOURCES.flatMap((source) => TARGETS.map((target) => ({ source, target 
     const usable = there.keys.filter(({ record }) => record?.unusableState === undefined);
     expect([here.keys.length, usable.length]).toEqual([KINDS.length, moving.length]);
     for (const kind of moving) {
-      expect(items.find(({ label }) => label === kind)?.verification).toMatchObject({
+      expect(items.find(({ label }) => label.split(/[ :]/)[0] === kind)?.verification).toMatchObject({
         strength: 'strong',
         result: 'same',
       });
