@@ -1,7 +1,9 @@
 /** An opened keystore: the keys of its file, which never change, and the temporary keys of a run in memory. */
+import { createCipheriv } from 'node:crypto';
 import { basename } from 'node:path';
 import type { KeyStore, ProbeMethod, StoreFacts } from '../../device/store/key-store.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { EcbSample } from '../../keys/fingerprint.ts';
 import { type Locator, labelHex } from '../../keys/key-record.ts';
 import { Chains, inWords } from './chains.ts';
 import { type HeldKey, keysOf } from './file-keys.ts';
@@ -49,13 +51,24 @@ export class Keystore implements KeyStore<HeldKey> {
     return probe(key, method);
   }
 
+  async challenge({ bits, material, attributes }: HeldKey, data: Uint8Array): Promise<EcbSample | null> {
+    if (attributes.encrypt !== true && attributes.decrypt !== true) return null;
+    return { data, encrypted: createCipheriv(`aes-${bits}-ecb`, material, null).update(data) };
+  }
+
+  async answer(key: HeldKey, { data, encrypted }: EcbSample): Promise<boolean | null> {
+    const own = await this.challenge(key, data);
+    return own && Buffer.compare(own.encrypted, encrypted) === 0;
+  }
+
   async publicKey({ spki }: HeldKey): Promise<Uint8Array> {
     if (spki === undefined) throw new KeyferryError('argument-invalid', 'A secret key has no public key.');
     return spki;
   }
 
   add(key: HeldKey): void {
-    this.#temporary.add(key);
+    // Unlike a key of the file, this key can leave only wrapped.
+    this.#temporary.add(key.class === 'public' ? key : { ...key, attributes: { ...key.attributes, sensitive: true } });
   }
 
   /** Says why the key with this name cannot be deleted. Null if it is not in the file. */
