@@ -73,7 +73,7 @@ function usageError(error: CommanderError): KeyferryError {
  * `keyferry --help` describes only these commands. It lists the others by name, so that the help fits on one screen.
  */
 const WHOLE_JOB = ['init', 'migrate', 'check', 'retire', 'evidence'];
-const EVERYDAY = ['demo', 'devices', 'plan', 'run', 'status', 'overview'];
+const EVERYDAY = ['demo', 'plan', 'run', 'status'];
 
 const EXIT_CODES =
   'Exit codes: 0 done, 1 keys failed or missing, 2 usage or playbook, 3 plan blocked, 4 approval needed, 5 verification failed, ' +

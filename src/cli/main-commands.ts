@@ -34,6 +34,7 @@ const KEYS = [
 ] as const;
 const MIGRATION = ['-m, --migration <FILE>', 'the file of the migration', 'migration.yaml'] as const;
 const WAVE = ['--wave <NAME>', 'only the keys of the list that have this name in the column wave'] as const;
+const VERBOSE = ['--verbose', 'show all steps and inputs of the plan, also on a terminal', false] as const;
 const planFormat = (): Option =>
   new Option('--format <FORMAT>', 'html: write only the page, to --out FILE or to stdout').choices(['html']);
 const PLAN_PAGE = ['--html <FILE>', 'also write the plan as a page to read, print and sign'] as const;
@@ -47,7 +48,7 @@ export function addStartCommands(program: Command, shell: Shell): void {
     .command('demo')
     .summary('show a complete migration on simulated devices')
     .description(
-      'Creates a folder with a devices file and a playbook, fills a simulated HSM with keys, and moves them to another HSM: plan, run, verify.\n' +
+      'Creates a folder with a devices file and a playbook, fills a simulated HSM with keys, and moves them to another HSM: plan, run, verify, migrate.\n' +
         'Prints the command for each step. No real device is touched.',
     )
     .option('-y, --yes', 'do not ask', false)
@@ -249,6 +250,7 @@ export function addLookCommands(program: Command, shell: Shell): void {
     .option(...OVERRIDE)
     .option('--no-fingerprint', 'do not use any key; the plan then does not find keys that exist already')
     .option('--items', 'list all items', false)
+    .option(...VERBOSE)
     .option(...PLAN_PAGE)
     .addOption(planFormat())
     .addHelpText(
@@ -271,6 +273,7 @@ export function addLookCommands(program: Command, shell: Shell): void {
     .argument('<FILE>', 'a plan file')
     .option('-o, --out <FILE>', 'with --format html: the file of the page')
     .option('--items', 'list all items', false)
+    .option(...VERBOSE)
     .option(...PLAN_PAGE)
     .addOption(planFormat())
     .addHelpText(
@@ -306,6 +309,7 @@ export function addMoveCommands(program: Command, shell: Shell): void {
     .option('--expect-digest <DIGEST>', 'refuse the plan if its digest is different')
     .option('--no-fingerprint', 'do not use any key while planning')
     .option('--items', 'list all items of the plan', false)
+    .option(...VERBOSE)
     .option('-o, --out <FILE>', 'with --dry-run: write the plan to a file')
     .option('--force', 'with --out: replace the file if it exists', false)
     .addHelpText('after', example('keyferry run playbook.yaml', 'keyferry run friday.plan --yes --expect-digest 3b1f…'))

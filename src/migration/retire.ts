@@ -115,7 +115,7 @@ export async function retire(
   const name = `retire-${step}` as const;
   const written = await playbookOf(work, name);
   const playbook = options.skipWait
-    ? await withSteps(work, written, 'each', (each) => (each.do === 'verify.retired' ? null : each))
+    ? await withSteps(work, written, 'each', (each, at) => (written.each[at]?.spec.asksRuns ? null : each))
     : written;
   const keyList = {
     found: new Map(keys.map(({ key }) => locatorName(key.locator)).map((each) => [each, listed?.get(each) ?? {}])),

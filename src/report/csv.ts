@@ -2,7 +2,9 @@
  * Writes the report of a run as CSV (RFC 4180): a heading and one row per item. Labels come from devices, so cells that
  * a spreadsheet would execute as a formula get a leading apostrophe (OWASP "CSV Injection").
  */
+
 import type { StoredItem } from '../journal/journal.ts';
+import type { Listing } from '../plan-model/key-list.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import { type RunRecord, targetOf } from './run-record.ts';
 import { targetUri } from './target-uri.ts';
@@ -46,6 +48,11 @@ export const REPORT_COLUMNS: CsvColumns<ReturnType<typeof rowOf>> = {
   error_code: ({ stored }) => stored.error?.code ?? null,
   error_message: ({ stored }) => stored.error?.message ?? null,
   target_uri: ({ stored, plan }) => targetUri(stored, plan),
+  wave: ({ listing }) => listing.wave ?? null,
+  list_columns: ({ listing }) =>
+    Object.entries(listing.columns ?? {})
+      .map((cell) => cell.join(': '))
+      .join('; '),
 };
 
 const rowOf = (run: string, stored: StoredItem, plan: PlanHead) => ({
@@ -53,6 +60,7 @@ const rowOf = (run: string, stored: StoredItem, plan: PlanHead) => ({
   plan,
   stored,
   record: stored.item.source.kind === 'key' ? stored.item.source.record : null,
+  listing: (stored.item.source.kind === 'key' ? stored.item.source : {}) as Listing,
   target: targetOf(stored),
 });
 

@@ -1,9 +1,11 @@
 /** Tests lists of keys, and the guards of `migrate` and `retire`. */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { openSession } from '../../src/index.ts';
 import type { PlanDocument } from '../../src/report/documents.ts';
+import { runCli } from '../support/cli-in-process.ts';
 import { MigrationSite, simulated, waits, work } from '../support/migration-site.ts';
 
 const QUICK = 'inputs: { wrapping_bits: 2048 }';
@@ -229,4 +231,18 @@ describe('a migration', () => {
     await expect(session.retire(file, undefined as never)).rejects.toMatchObject({ code: 'usage' });
     expect(work(await session.retire(file, 1))).toEqual({ 'retire-1': 3 });
   });
+});
+
+test('the plans of run and migrate fit on a terminal of 80 by 24, and a reason stands once', async () => {
+  const site = await aSite();
+  await site.fill('more-', 50);
+  await site.fill('fixed-', 45, { isExportable: false });
+  const lines = async (...args: string[]) =>
+    (await runCli(args, { cwd: site.dir, columns: 80 })).stdout.trimEnd().split('\n');
+  for (const screen of [await lines('plan', 'to-hsm'), await lines('migrate', '--dry-run')]) {
+    expect(screen.length, screen.join('\n')).toBeLessThan(24);
+    expect(screen.filter((line) => line.length > 80)).toEqual([]);
+    expect(screen.join(' ')).toMatch(/rsa-oaep-sha256.* 45 keys/);
+  }
+  expect(await lines('plan', 'to-hsm', '--verbose')).toContain('For each key:');
 });

@@ -1,17 +1,16 @@
 /** Leaves an HSM with `migrate`, `check`, `retire` and `evidence`, and without the name of a playbook. */
-import { execFileSync } from 'node:child_process';
 import { createCipheriv, randomBytes } from 'node:crypto';
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { startCli } from '../support/built-cli.ts';
 import { MigrationSite, waits, work } from '../support/migration-site.ts';
-import { aPair, aSecret, write } from '../support/object-kinds.ts';
+import { aPair, aSecret, see, write } from '../support/object-kinds.ts';
 import { CK, CLASS, KEY, PlainModule } from '../support/plain-module.ts';
 import { atDay, filesUnder } from '../support/playbook-site.ts';
 import { sized } from '../support/sizes.ts';
 import { SOFTHSM_MODULE } from '../support/softhsm.ts';
-import { SOURCE_PIN, softHsmMigration } from '../support/softhsm-migration.ts';
+import { SOURCE_PIN, softHsmMigration, TARGET_PIN } from '../support/softhsm-migration.ts';
 
 const STATED = 'elsewhere: "no other data, says Anna Berg"';
 
@@ -118,16 +117,9 @@ test('mixed keys on two SoftHSM tokens, with new names and a shifted clock', asy
     data: 1,
     'cut-over': 1,
   });
-  const listing = execFileSync(
-    'pkcs11-tool',
-    ['--module', SOFTHSM_MODULE, '--token-label', 'new-hsm', '--login', '--pin', 'env:TARGET_PIN', '--list-objects'],
-    { env: { ...process.env, ...env }, encoding: 'utf8', stdio: 'pipe' },
-  );
-  expect([
-    listing.match(/label: +www-2027\n/g)?.length,
-    listing.match(/ID: +0a:?0b\n/g)?.length,
-    /label: +www\n/.test(listing),
-  ]).toEqual([3, 3, false]);
+  const pairs = kinds.filter((kind) => kind.kind === 'pair');
+  const arrived = see(module, module.open('new-hsm', TARGET_PIN), pairs, 'www');
+  expect(arrived.map(({ label, id }) => [label, id])).toEqual(Array(3).fill(['www-2027', '0a0b']));
   expect(await site.json(2, 'retire', '--step', '3', '--skip-wait')).toMatchObject({
     error: { message: expect.stringContaining('is not simulated') },
   });

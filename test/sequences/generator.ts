@@ -143,6 +143,31 @@ export const safetySequences = (...themes: readonly ThemeName[]): fc.Arbitrary<S
 export const progressSequences = (): fc.Arbitrary<Sequence> =>
   fc.oneof(...(['move', 'data', 'signing', 'everything'] as const).map(confused));
 
+export const WHOLE_JOB = ['migrate', 'migrate', 'retire 1', 'retire 2', 'wait', 'retire 3'];
+
+/** The job with `migrate` and `retire`. Accidents, rollbacks and their own steps out of order disturb it. */
+export function migrationSequences(): fc.Arbitrary<Sequence> {
+  const theme = THEMES.everything;
+  const episode = weighted(
+    [5, accidents(theme)],
+    [3, step('rollback', ['migrate', 'retire'], ['', 'first'])],
+    [2, step(['migrate', 'retire 1', 'retire 2', 'retire 3', 'check'])],
+    [1, step('run', playbooksOf(theme.recipe), SKIP.trim())],
+  );
+  const placed = fc.tuple(among(numbers(0, WHOLE_JOB.length - 1)), episode);
+  return fc
+    .tuple(among(theme.victims), fc.array(placed, { minLength: 1, maxLength: 4, size: 'max' }))
+    .map(([victim, episodes]) => ({
+      theme: 'everything',
+      victim,
+      start: 0,
+      steps: WHOLE_JOB.flatMap((each, at) => [
+        each,
+        ...episodes.flatMap(([place, steps]) => (place === at ? steps : [])),
+      ]),
+    }));
+}
+
 export function allSequences(): fc.Arbitrary<Sequence> {
   const safety = safetySequences(...(Object.keys(THEMES) as ThemeName[]), 'move', 'data', 'data', 'handover');
   return fc.oneof({ weight: 7, arbitrary: safety }, { weight: 1, arbitrary: progressSequences() });

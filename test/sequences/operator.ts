@@ -6,13 +6,16 @@
  * | `run PLAYBOOK [ARGUMENT…]` | runs the playbook, with the approvals that it asks for |
  * | `start PLAYBOOK [ARGUMENT…]` | runs the playbook until it waits for approvals |
  * | `rollback`, `retry`, `verify`, `resume` or `cancel`, with `PLAYBOOK [first]` | takes its newest or its first run |
+ * | `migrate`, `retire STEP` | does that with migration.yaml, with all consents. Their runs go by these words |
  * | `check` | checks the old device, and reads the overview |
  * | `next [receiver]` | types the command that the overview suggests, at the site of the source or of the target |
  */
+
 import { resolve } from 'node:path';
 import type { Said } from '../support/cli-in-process.ts';
 import { certify } from './certificates.ts';
 import type { Home } from './history.ts';
+import { MANIFEST } from './listed-files.ts';
 import { commandFor, receivingHome } from './playbooks.ts';
 import type { Referee } from './referee.ts';
 
@@ -39,6 +42,10 @@ export class Operator {
     } else if (['rollback', 'retry', 'verify', 'resume', 'cancel'].includes(verb)) {
       const run = site.runs.filter(({ playbook }) => playbook === subject).at(more[0] === 'first' ? 0 : -1);
       if (run !== undefined) await this.type(run.home, [verb, run.id]);
+    } else if (verb === 'migrate' || verb === 'retire') {
+      await this.#inMigration(
+        verb === 'migrate' ? [verb, '--allow-plaintext', '--cut-over'] : [verb, '--step', subject, '--skip-blocked'],
+      );
     } else if (verb === 'check') {
       await this.type('home', ['check', 'source', site.theme.hasTwoSites ? 'parcel' : 'target']);
       await this.suggestion('home');
@@ -64,6 +71,21 @@ export class Operator {
     const said = await this.#referee.keyferry(home, ASKING.includes(command) ? [...args, '--yes'] : args);
     if (said.code !== WAITING_FOR_APPROVAL || !isApproved) return said;
     return await this.#approve(home, command === 'run' ? (site.runs.at(-1)?.id ?? '') : subject);
+  }
+
+  async #inMigration(args: readonly string[]): Promise<void> {
+    const { site } = this.#referee;
+    const inputs = { elsewhere: 'nothing, says Anna', subject: 'CN={label}', wrapping_bits: 2048 };
+    site.write(
+      'migration.yaml',
+      JSON.stringify({ keyferry: 1, migration: 'job', from: 'source', to: 'target', data: MANIFEST, inputs }),
+    );
+    certify(site, 'target');
+    const { json } = await this.#referee.keyferry('home', [...args, '--yes', '--json']);
+    const waiting = (json.runs as { run: string; state: string }[] | undefined)?.find(
+      ({ state }) => state === 'waiting',
+    );
+    if (waiting !== undefined) await this.#approve('home', waiting.run);
   }
 
   async #approve(home: Home, run: string): Promise<Said> {

@@ -98,7 +98,7 @@ export class Site {
     this.transcript.push(`  $ keyferry ${args.join(' ')} --home ${home} (exit code ${said.code})\n${output}`);
     const known = new Set(this.history.runs.map(({ id }) => id));
     for (const id of this.#runIds(home))
-      if (!known.has(id)) this.history.runs.push({ id, home, playbook: args[1] ?? '' });
+      if (!known.has(id)) this.history.runs.push({ id, home, playbook: (args[0] === 'run' ? args[1] : args[0]) ?? '' });
     return said;
   }
 

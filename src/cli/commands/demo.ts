@@ -24,6 +24,7 @@ import { createScreen, type Screen } from '../terminal/screen.ts';
 import { following } from '../views/follow-run.ts';
 import { planView } from '../views/plan-view.ts';
 import { countVerified, verifyView } from '../views/verify-view.ts';
+import { migrate } from './migrate.ts';
 import { changesOnlySimulators, isBlocked } from './plan.ts';
 import { fillDevice } from './simulator-fill.ts';
 
@@ -73,7 +74,7 @@ export async function demo(shell: Shell, options: CommonOptions & DemoOptions): 
     concurrency: null,
   });
   try {
-    return await migrate(shell, { bound, guide, playbook, options: { ...options, ...inDemo }, question, dir });
+    return await showMigration(shell, { bound, guide, playbook, options: { ...options, ...inDemo }, question, dir });
   } finally {
     await bound.close();
   }
@@ -88,7 +89,13 @@ interface Migration {
   readonly dir: string;
 }
 
-async function migrate(shell: Shell, { bound, guide, playbook, options, question, dir }: Migration): Promise<number> {
+/** The exit code of a migration that waits for people. */
+const WAITING = 4;
+
+async function showMigration(
+  shell: Shell,
+  { bound, guide, playbook, options, question, dir }: Migration,
+): Promise<number> {
   await guide.step('The plan says what would happen to every key, and why', [`keyferry plan ${playbook}`]);
   const plan = await planFor(shell, bound, { fingerprint: true });
   if (!options.json) await planView(createScreen(shell.io), { isJson: false, allItems: false }).show(plan);
@@ -114,16 +121,30 @@ async function migrate(shell: Shell, { bound, guide, playbook, options, question
       view.show(result.run, verifyRun({ journal, playbook: bound.playbook, devices: bound.devices, isRecorded })),
     );
     isVerified = counts.different === 0;
-    const { over } = bound.playbook;
+    await bound.close();
+    await guide.step(
+      'One command does the rest of the job, and says what people must do. It is always safe to repeat',
+      ['keyferry migrate'],
+    );
+    const whole = {
+      migration: join(dir, 'migration.yaml'),
+      yes: true,
+      dryRun: false,
+      allowPlaintext: false,
+      cutOver: false,
+    };
+    // The demo has no data and no certificate authority, so the migration ends by waiting for them.
+    const exitCode = await migrate(shell, { ...options, ...whole, input: {} });
+    if (exitCode !== 0 && exitCode !== WAITING) return exitCode;
     const name = commandName(shell.io);
     await guide.end([
       // `npm run demo` works even if the command `keyferry` is not installed. The suggested commands need it, and `npm
       // link` installs it.
       ...(shell.io.env.npm_lifecycle_event === 'demo' ? ['npm link'] : []),
       `cd ${dir}`,
-      ...(over?.kind === 'keys' ? [`${name} keys ${over.from}`] : []),
-      `${name} status --items`,
-      `${name} report --format html --out report.html`,
+      `${name} check`,
+      `${name} retire`,
+      `${name} report --all --format html --out report.html`,
       `${name} graph ${playbook}`,
     ]);
   }

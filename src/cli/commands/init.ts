@@ -35,7 +35,7 @@ export async function init(shell: Shell, dir: string, options: InitOptions): Pro
   const next = [...inDir, ...logins, ...commands].map((command) => `  ${command}\n`).join('');
   const text = options.json
     ? `${JSON.stringify({ dir, files: files.written })}\n`
-    : `Wrote ${files.written.join(', ')}.\nNext:\n${next}`;
+    : `Wrote ${files.written.join(', ')}.\nNext:\n${next}To do the whole job of migration.yaml instead, run: ${commandName(shell.io)} migrate\n`;
   await shell.io.stdout.write(text);
   return 0;
 }

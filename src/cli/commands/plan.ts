@@ -21,6 +21,7 @@ export interface PlanOptions extends ListOptions {
   readonly force: boolean;
   readonly fingerprint: boolean;
   readonly items: boolean;
+  readonly verbose: boolean;
   /** The path of an HTML file to which the plan is also written. */
   readonly html?: string;
   /** `html`: only the page is written, to `out` or to stdout. */
@@ -54,7 +55,7 @@ export async function runPlan(shell: Shell, file: string, options: CommonOptions
     if (options.out !== undefined) {
       await writePlanFile(options.out, plan, { force: options.force });
     }
-    await planView(screen, { isJson: options.json, allItems: options.items }).show(plan);
+    await planView(screen, { isJson: options.json, allItems: options.items, isVerbose: options.verbose }).show(plan);
     if (options.out !== undefined && !options.json)
       await screen.note(
         `Plan written to ${options.out}. Run it with: keyferry ${runOf(options.out, bound, plan, shell)}`,
@@ -108,14 +109,14 @@ async function showOtherRoutes(screen: Screen, plan: Plan, { playbook, devices }
 export async function showPlan(
   shell: Shell,
   file: string,
-  options: CommonOptions & Pick<PlanOptions, 'items' | 'html' | 'format' | 'out'>,
+  options: CommonOptions & Pick<PlanOptions, 'items' | 'verbose' | 'html' | 'format' | 'out'>,
 ): Promise<number> {
   if (options.out !== undefined && options.format === undefined)
     throw new KeyferryError('usage', '--out needs --format html, because the plan is already in a file.');
   const plan = await readPlanFile(file);
   const screen = createScreen(shell.io);
   if (options.format === 'html') return await onlyPage(screen, plan, options.out);
-  await planView(screen, { isJson: options.json, allItems: options.items }).show(plan);
+  await planView(screen, { isJson: options.json, allItems: options.items, isVerbose: options.verbose }).show(plan);
   await writePage(screen, plan, options.html);
   return isBlocked(plan.head) ? 3 : 0;
 }

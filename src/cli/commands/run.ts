@@ -32,6 +32,7 @@ export interface RunOptions extends ListOptions {
   readonly expectDigest?: string;
   readonly fingerprint: boolean;
   readonly items: boolean;
+  readonly verbose: boolean;
   readonly out?: string;
   readonly force: boolean;
   readonly override?: string;
@@ -66,7 +67,7 @@ async function shownRun(shell: Shell, ready: ReadyRun, options: CommonOptions & 
   const { plan } = ready;
   const screen = createScreen(shell.io);
   if (!options.json || options.dryRun)
-    await planView(screen, { isJson: options.json, allItems: options.items }).show(
+    await planView(screen, { isJson: options.json, allItems: options.items, isVerbose: options.verbose }).show(
       options.json ? plan : remainingPlan(plan, ready),
     );
   if (!options.json) {

@@ -4,6 +4,7 @@
  */
 
 import { keyKind } from '../../keys/key-record.ts';
+import { addTo } from '../../lists-by-key.ts';
 import { differenceSentences } from '../../plan/differences.ts';
 import { asksForAll } from '../../plan/missed-keys.ts';
 import { pinnedDocument } from '../../plan-model/digest.ts';
@@ -38,10 +39,16 @@ export interface PlanViewOptions {
   readonly isJson: boolean;
   /** If true, shows all items. If false, shows only the first blocked and moving items, and counts the others. */
   readonly allItems: boolean;
+  /** If false, a terminal gets only what the answer depends on. Files and pipes always get the whole plan. */
+  readonly isVerbose?: boolean;
 }
 
 export function planView(screen: Screen, options: PlanViewOptions): PlanView {
-  return options.isJson ? new PlanJson(screen) : new PlanHuman(screen, options.allItems);
+  if (options.isJson) return new PlanJson(screen);
+  const isShort = screen.width !== null && options.isVerbose !== true && !options.allItems;
+  return isShort
+    ? { show: (plan) => screen.result(shortPlan(plan, screen.styles).join('\n')) }
+    : new PlanHuman(screen, options.allItems);
 }
 
 export class PlanJson implements PlanView {
@@ -60,6 +67,8 @@ export class PlanJson implements PlanView {
 const SHOWN = 40;
 /** Without `--items`, at most this many reasons for not moving are shown. */
 const SHOWN_REASONS = 8;
+/** The short plan shows this many reasons for each kind of item. */
+const SHORT_REASONS = 4;
 
 export class PlanHuman implements PlanView {
   readonly #screen: Screen;
@@ -133,6 +142,62 @@ export class PlanHuman implements PlanView {
   }
 }
 
+/**
+ * The plan for one screen: the devices, the counts, the mechanisms, and everything that is lost, deleted or blocked.
+ */
+function shortPlan({ head, items }: Plan, styles: Styles): string[] {
+  const noun = items[0]?.source.kind === 'file' ? 'file' : nounOf(head);
+  const steps = [...head.prepare, ...head.each, ...(head.afterEach ?? []), ...head.finally];
+  // Without items, the steps are all that the plan does.
+  const weighty = steps.filter(
+    (step) => items.length === 0 || step.quorum !== undefined || (step.pointOfNoReturn && step.deletes !== 'temporary'),
+  );
+  const declared = declaredInputs(head);
+  const inputs = Object.entries(head.inputs).filter(
+    ([name, value]) => (name === 'prefix' && value !== '') || value !== declared[name]?.default,
+  );
+  const { will, not } = verbsOf(head);
+  const counted = (
+    title: string,
+    action: PlanItem['action'],
+    textsOf: (item: PlanItem) => readonly string[],
+  ): string[] => {
+    const groups = new Map<string, PlanItem[]>();
+    for (const item of items) for (const text of item.action === action ? textsOf(item) : []) addTo(groups, text, item);
+    const sorted = [...groups].sort(([, one], [, other]) => other.length - one.length);
+    const lines = sorted.slice(0, SHORT_REASONS).map(([text, all]) => {
+      const examples = `${all.slice(0, 2).map(labelOfItem).join(', ')}${all.length > 2 ? ', …' : ''}`;
+      return `${title} ${quantity(all.length, noun)} (${escapeControls(examples)})${text && `: ${escapeControls(text)}`}`;
+    });
+    return sorted.length > lines.length
+      ? [...lines, `${title} ${count(sorted.length - lines.length)} other cases, which --items lists`]
+      : lines;
+  };
+  const general = ({ reason }: PlanItem): string[] => [(reason ?? '').split(/ as |: /)[0] ?? ''];
+  return [
+    `${styles.bold(`Plan: ${escapeControls(head.title)}`)} ${styles.dim(`(${escapeControls(head.playbook)})`)}`,
+    `Digest ${head.digest}`,
+    ...deviceLines(head.devices, styles),
+    ...(inputs.length === 0
+      ? []
+      : [`Inputs: ${escapeControls(inputs.map(([name, value]) => `${name}=${JSON.stringify(value)}`).join(', '))}`]),
+    ...stepLines('Steps to know about:', weighty, styles),
+    ...mechanismSentences(head).map(escapeControls),
+    ...noteLines(head, styles),
+    ...differenceLines(head, styles),
+    ...counted(`Will ${will}:`, 'move', ({ source, notes }) => [
+      '',
+      ...(source.kind === 'key' && source.newName ? ['new name'] : []),
+      ...notes,
+    ]),
+    ...counted(`Not ${not}:`, 'duplicate', general),
+    ...counted(asksForAll(head) ? styles.red('Will be missing:') : `Not ${not}:`, 'skip', general),
+    ...counted(styles.red('Blocked:'), 'block', ({ reason }) => [reason ?? '']),
+    styles.dim('--verbose shows all steps and inputs, and --items all keys.'),
+    ...closingLines(head, `${noun}s`, styles),
+  ].filter((line) => line !== '');
+}
+
 const ID: Column = { title: 'ID', shrinkTo: 9, cut: 'middle' };
 
 const reasonsOf = ({ reason, notes, source }: PlanItem): string =>
@@ -177,16 +242,19 @@ function deviceLines(devices: readonly PlanDevice[], styles: Styles): string[] {
   });
 }
 
+type Declarations = Readonly<Record<string, { readonly description?: unknown; readonly default?: unknown } | null>>;
+
+const declaredInputs = (head: PlanHead): Declarations =>
+  (pinnedDocument(head) as { readonly inputs?: Declarations } | null)?.inputs ?? {};
+
 /** Shows each input with the description from the playbook, which says what the value means. */
 function inputLines(head: PlanHead, styles: Styles): string[] {
   const inputs = Object.entries(head.inputs);
   if (inputs.length === 0) return [];
-  const { inputs: declared } = (pinnedDocument(head) ?? {}) as {
-    readonly inputs?: Readonly<Record<string, { readonly description?: unknown } | null>>;
-  };
+  const declared = declaredInputs(head);
   const lines = inputs.map(([name, value]) => {
     const text = typeof value === 'string' && value !== '' ? value : JSON.stringify(value);
-    const description = declared?.[name]?.description;
+    const description = declared[name]?.description;
     const meaning = typeof description === 'string' ? `  ${styles.dim(escapeControls(description))}` : '';
     return `  ${escapeControls(name)}: ${styles.cyan(escapeControls(text))}${meaning}`;
   });

@@ -81,6 +81,8 @@ describe('csvReport', () => {
       ['error_code', 'verification-failed'],
       ['error_message', 'the target has another key'],
       ['target_uri', ''],
+      ['wave', ''],
+      ['list_columns', ''],
     ]);
   });
 
