@@ -43,6 +43,7 @@ dd { margin: 0; overflow-wrap: anywhere; }
 table { border-collapse: collapse; width: 100%; font-size: .875rem; }
 th, td { text-align: left; vertical-align: top; padding: .375rem 1.25rem .375rem 0; border-bottom: 1px solid var(--line); white-space: nowrap; }
 td.long { white-space: normal; overflow-wrap: anywhere; min-width: 6rem; }
+td.uri, .keys td.uri { max-width: 7rem; white-space: nowrap; overflow: hidden; text-overflow: ellipsis; user-select: all; }
 th:last-child, td:last-child { padding-right: 0; }
 th { font-weight: 600; }
 .keys { font-size: .8125rem; }
@@ -98,6 +99,7 @@ export const PAGE_SCRIPT = `
       const isLongId = /^[0-9a-f]{17,}$/.test(text);
       cell.textContent = isLongId ? text.slice(0, 8) + '…' + text.slice(-4) : text;
       if (isLongId) cell.title = text;
+      else if (text.startsWith('pkcs11:')) Object.assign(cell, { className: 'uri', title: text });
       else if (text.length > 22) cell.className = 'long';
       line.append(cell);
     }
