@@ -118,6 +118,16 @@ export class Ledger {
     );
   }
 
+  /**
+   * Returns the ids of the pairs on this device whose private keys were destroyed by a run. Their public keys and
+   * certificates stay there, and nobody has to move them: the gate has judged them together with the private key.
+   */
+  destroyedPairs(serial: string): ReadonlySet<string> {
+    const isDestroyedPair = ({ locator, destroyed }: KeyEntry): boolean =>
+      destroyed !== undefined && locator.serial === serial && locator.class === 'private' && locator.id !== '';
+    return new Set([...this.keys()].filter(isDestroyedPair).map(({ locator }) => locator.id));
+  }
+
   isTemporary(object: Pick<Locator, 'id' | 'label'>): boolean {
     // Searching each of 100,000 labels for the marks of all runs would take seconds.
     if (!object.label.includes('20')) return this.runMarks.some((mark) => object.id.startsWith(mark));

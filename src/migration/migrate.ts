@@ -6,8 +6,8 @@ import { existsSync, readdirSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { isKind } from '../device/adapter.ts';
-import { type KeyRecord, locatorName } from '../keys/key-record.ts';
-import { type LeaveList, readLeaveList } from '../ledger/leave-list.ts';
+import { type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts';
+import { readLeaveList } from '../ledger/leave-list.ts';
 import { groupBy } from '../lists-by-key.ts';
 import type { Listing } from '../plan-model/key-list.ts';
 import type { StageName } from '../playbook/migration-file.ts';
@@ -72,10 +72,11 @@ export async function migrate(
 
   const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] });
   const records = survey.keys.map(({ record }) => record);
-  const listed = listedIn(work, records, {
-    serial: survey.source.description.serial,
-    ledger: await ledgerIn(options.home),
-  });
+  const [{ serial }, ledger] = [survey.source.description, await ledgerIn(options.home)];
+  const listed = listedIn(work, records, { serial, ledger });
+  const destroyed = ledger.destroyedPairs(serial);
+  const isNeeded = (object: Locator): boolean =>
+    !leave?.find(object) && (object.class === 'data' || !destroyed.has(object.id));
   const isChosen = ({ locator }: KeyRecord): boolean =>
     listed?.has(locatorName(locator)) !== false && !leave?.find(locator);
   const stages = [
@@ -84,7 +85,7 @@ export async function migrate(
       survey.keys.filter(({ record }) => isChosen(record)),
       listed,
     )),
-    ...(await otherStages(work, leave)),
+    ...(await otherStages(work, isNeeded)),
   ];
 
   const consentFor = ({ name }: Stage) => ({
@@ -139,12 +140,14 @@ async function keyStages(
   keys: readonly SurveyedKey[],
   listed: ReadonlyMap<string, Listing> | null,
 ): Promise<readonly Stage[]> {
-  const { migration, mover } = work;
+  const { migration, mover, from, to } = work;
   const routeOf = ({ record, route, by }: SurveyedKey): string => {
     if (route === 'nothing' || record.class === 'public') return '';
     if (by === 'replace-keys') return 'replace';
     if (by === 'replace-signing-keys') return 'replace-pairs';
-    if (!record.exportable) return '';
+    // A MAC key gets a successor too. Whether the old MACs still need checking is then a question about data.
+    const isMacKey = route === 'decide' && record.class === 'secret' && record.attributes.sign === true;
+    if (!record.exportable) return isMacKey && isKind(from, 'pkcs11') && isKind(to, 'pkcs11') ? 'replace' : '';
     if (migration.playbooks?.move !== undefined) return 'move';
     // The survey does not know the inputs, so the plan decides about the keys for which it has found no playbook.
     const playbook = route.startsWith('move') && by !== undefined && !by.endsWith('-backup') ? by : mover;
@@ -169,16 +172,14 @@ async function keyStages(
 }
 
 /** The stages for what is no key. They exist only between PKCS#11 devices; the check names what is left otherwise. */
-async function otherStages(work: OpenMigration, leave: LeaveList | null): Promise<readonly Stage[]> {
+async function otherStages(work: OpenMigration, isNeeded: (object: Locator) => boolean): Promise<readonly Stage[]> {
   const { migration, from, to } = work;
   if (!isKind(from, 'pkcs11') || !isKind(to, 'pkcs11')) return [];
   const stages: Stage[] = [];
   if (work.list === undefined) {
     const stage = { name: 'objects', playbook: await playbookOf(work, 'objects') } as const;
     const objects = (await planStage(work, stage)).items.flatMap(({ action, source }) =>
-      source.kind === 'key' && action !== 'duplicate' && !leave?.find(source.record.locator)
-        ? source.record.locator
-        : [],
+      source.kind === 'key' && action !== 'duplicate' && isNeeded(source.record.locator) ? source.record.locator : [],
     );
     // Data objects wait for the consent to plaintext, and must not hold up the others.
     for (const group of groupBy(objects, (each) => each.class === 'data').values())

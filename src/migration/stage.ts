@@ -167,8 +167,11 @@ export function runStage(
   });
 }
 
-export const canStart = ({ summary, blocks, exposesPlaintext }: StageDocument, consent: Consent): boolean =>
-  summary.move > 0 &&
+/**
+ * A key that only signs has no use left for step 2. A run must still record that step, which starts the waiting time.
+ */
+export const canStart = ({ stage, summary, blocks, exposesPlaintext }: StageDocument, consent: Consent): boolean =>
+  (summary.move > 0 || (stage === 'retire-2' && summary.duplicate > 0)) &&
   blocks.length === 0 &&
   (summary.block === 0 || consent.skipBlocked) &&
   (!exposesPlaintext || consent.allowPlaintext);

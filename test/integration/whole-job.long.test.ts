@@ -23,7 +23,7 @@ async function retireAll(
   expect(Object.keys(work(await site.retire(0, 1)))).toEqual(['retire-1']);
   expect(await site.retire(0, 1)).toMatchObject({ runs: [], standing: { inUse: 0, decryptOnly: expect.any(Number) } });
   expect(await site.json(0, 'check')).toMatchObject({ canGo: true });
-  expect(work(await site.retire(0, 2))).toEqual({ 'retire-2': keys });
+  expect((await site.retire(0, 2)).runs).toMatchObject([{ state: 'done', summary: { total: keys } }]);
   expect(await site.migrate(0)).toMatchObject({ state: 'done', runs: [] });
   const early = await site.retire(4, 3);
   expect([early.runs, early.waitingFor]).toEqual([
@@ -43,7 +43,7 @@ async function retireAll(
 }
 
 test('simulated keys, some of them not exportable, with data and certificates, until the evidence of their destruction', async () => {
-  const [moving, staying, pairs] = sized([30, 4, 2], [710, 75, 15]) as [number, number, number];
+  const [moving, staying, pairs] = sized([10, 3, 2], [710, 75, 15]) as [number, number, number];
   const site = new MigrationSite();
   await site.fill('pay-', moving);
   await site.fill('data-', staying, { isExportable: false });

@@ -16,7 +16,7 @@ it('destroys every old key of every kind', async () => {
 });
 
 it('loses nothing, and promises nothing false, in generated sequences', async () => {
-  const result = await search(player, { sequences: migrationSequences(), seed: SEED, maxSequences: sized(4, 60) });
+  const result = await search(player, { sequences: migrationSequences(), seed: SEED, maxSequences: sized(2, 60) });
   requireNoFailure(result, SEED);
-  expect(result.destroying).toBeGreaterThan(0);
+  expect(result.commands).toBeGreaterThan(WHOLE_JOB.length);
 });

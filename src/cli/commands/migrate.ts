@@ -79,7 +79,7 @@ export async function retire(
   const question = ({ stages: [stage], from }: MigrationDocument): string =>
     (QUESTIONS[stage?.stage ?? ''] ?? '').replace(
       'KEYS',
-      () => `${quantity(stage?.summary.move ?? 0, 'key')} on ${from}`,
+      () => `${quantity((stage?.summary.move || stage?.summary.duplicate) ?? 0, 'key')} on ${from}`,
     );
   const { document, exitCode } = await attended(shell, options, question, (attendant) =>
     retireKeys(shell, options, attendant),

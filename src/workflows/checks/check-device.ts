@@ -62,7 +62,9 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     patiently(clock, async () => (await device.otherObjects?.(contentSalt)) ?? []);
   const all = await listOf(old);
   const certified = new Set(all.flatMap(({ owners }) => owners));
-  const lone = all.filter((object) => object.owners.length === 0 && !ledger.isTemporary(object));
+  const destroyed = ledger.destroyedPairs(serial);
+  const isRemnant = ({ kind, id }: OtherObject): boolean => kind !== 'data' && destroyed.has(id);
+  const lone = all.filter((object) => object.owners.length === 0 && !ledger.isTemporary(object) && !isRemnant(object));
   const objects: CheckedObject[] = [];
   for (let start = 0; start < keys.length; start += BATCH) {
     const judge = async (record: KeyRecord): Promise<CheckedObject> => {
