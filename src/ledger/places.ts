@@ -60,8 +60,10 @@ export function placesIn(ledger: Ledger): Places {
     const isGone = seenAt < (device.listed?.at ?? 0) && destroyed === undefined && entry.arrivals.length === 0;
     if (!isGone && !entry.isLogin && ledger.isCounted(locator)) keys.push(placed(entry, ledger));
   }
+  const destroyed = new Map([...old.keys()].map((serial) => [serial, ledger.destroyedPairs(serial)]));
   const objects = [...ledger.objects.values()]
     .filter(({ serial, object }) => old.has(serial) && !ledger.isTemporary(object))
+    .filter(({ serial, object }) => object.kind === 'data' || destroyed.get(serial)?.has(object.id) !== true)
     .map(
       (entry): PlacedObject => ({
         entry,
