@@ -15,7 +15,7 @@ title: Retire old keys, step 2 of 3. They can no longer decrypt
 
 devices:
   source: pkcs11 # the old device, whose keys are retired
-  target: pkcs11 # the device that the applications use now
+  target: key-holder # the device that the applications use now
 
 inputs:
   prefix: { type: string, default: payments-, description: retires the keys whose label begins with this text }

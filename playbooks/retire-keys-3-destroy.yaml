@@ -13,7 +13,7 @@ title: Retire old keys, step 3 of 3. They are destroyed for ever
 
 devices:
   source: pkcs11 # the old device, whose keys are destroyed
-  target: pkcs11 # the device that the applications use now
+  target: key-holder # the device that the applications use now
 
 inputs:
   prefix: { type: string, default: payments-, description: destroys the keys whose label begins with this text }

@@ -67,6 +67,15 @@ export class KnownToken {
     return { label, publicKey: null, secrets: [{ name: label, bytes: value }] };
   }
 
+  makeHmac(label: string, bytes = 32): KnownKey {
+    const value = randomBytes(bytes);
+    this.#create(label, CLASS.SECRET_KEY, KEY.GENERIC_SECRET, [
+      [CK.SIGN, true],
+      [CK.VALUE, value],
+    ]);
+    return { label, publicKey: null, secrets: [{ name: label, bytes: value }] };
+  }
+
   makeRsa(label: string): KnownKey {
     const { privateKey, publicKey } = evenRsaPair();
     const jwk: JsonWebKey = privateKey.export({ format: 'jwk' });

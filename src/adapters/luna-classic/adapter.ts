@@ -12,7 +12,7 @@ export const lunaClassic: Adapter = {
   name: 'luna-classic',
   extends: 'pkcs11',
   summary: 'AWS CloudHSM Classic, Luna 5 to 7 (PKCS#11)',
-  provides: ['key-source', 'key-target'],
+  provides: ['key-source', 'key-target', 'key-holder'],
   drivers: { pkcs11: nativeDriver(LUNA_CLASSIC_PROFILE) },
   actions: PKCS11_ACTION_SPECS,
   runbook: LUNA_RUNBOOK,

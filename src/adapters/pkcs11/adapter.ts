@@ -50,7 +50,7 @@ export const NEUTRAL_PROFILE: Pkcs11Profile = {
 export const pkcs11: Adapter = {
   name: 'pkcs11',
   summary: 'any HSM or token with a PKCS#11 module',
-  provides: ['key-source', 'key-target'],
+  provides: ['key-source', 'key-target', 'key-holder'],
   drivers: { pkcs11: nativeDriver(NEUTRAL_PROFILE) },
   actions: PKCS11_ACTION_SPECS,
   runbook: inWords,

@@ -62,18 +62,19 @@ async function proofOf(transit: Transit, version: TransitKey): Promise<string> {
   return await transit.authenticate(version.policy.type === 'hmac' ? 'hmac' : 'sign', version);
 }
 
+async function fits(transit: Transit, version: TransitKey, proof: string): Promise<boolean> {
+  if (version.class === 'secret' && version.policy.supports_encryption) return await transit.decrypts(version, proof);
+  return (
+    (await proofOf(transit, version)) === proof &&
+    (version.class === 'secret' || (await transit.hasPrivateKey(version)))
+  );
+}
+
 /** True if the versions of this key are the first versions of the source key. */
 async function beginsLike(transit: Transit, policy: Policy, { type, derived, proofs }: Proofs): Promise<boolean> {
   if (policy.type !== type || policy.derived !== derived || policy.min_decryption_version > 1) return false;
-  for (const version of versionsOf(policy).slice(0, proofs.length)) {
-    const proof = proofs[version.version - 1] ?? '';
-    const isSame =
-      version.class === 'secret' && policy.supports_encryption
-        ? await transit.decrypts(version, proof)
-        : (await proofOf(transit, version)) === proof &&
-          (version.class === 'secret' || (await transit.hasPrivateKey(version)));
-    if (!isSame) return false;
-  }
+  for (const version of versionsOf(policy).slice(0, proofs.length))
+    if (!(await fits(transit, version, proofs[version.version - 1] ?? ''))) return false;
   return true;
 }
 
@@ -150,12 +151,31 @@ const wrapVersions = action({
 const labelFor = ({ like, label }: { readonly like: KeyRef; readonly label?: string | undefined }): string =>
   label ?? Buffer.from(like.locator.label, 'hex').toString();
 
-/** The reference has the number of imported versions as its unique id, so that `delete-versions` deletes no others. */
-function outputsOf(open: Open, policy: Policy, versions = policy.latest_version): { key: KeyRef; versions: number } {
+const COUNT_DIGITS = 8;
+
+/**
+ * The unique id of the reference has the number of imported versions and the proof of the first one. With these,
+ * `delete-versions` deletes neither a later version nor a later key with the same name.
+ */
+function outputsOf(
+  open: Open,
+  policy: Policy,
+  proofs?: Proofs,
+  versions = policy.latest_version,
+): { key: KeyRef; versions: number } {
   const [first] = versionsOf(policy);
   if (first === undefined) throw open.fail('reply-malformed', `${policy.name} has no version.`);
   const ref = open.ref(first);
-  return { key: { ...ref, locator: { ...ref.locator, uniqueId: versions.toString(16).padStart(8, '0') } }, versions };
+  const uniqueId =
+    versions.toString(16).padStart(COUNT_DIGITS, '0') + Buffer.from(proofs?.proofs[0] ?? '').toString('hex');
+  return { key: { ...ref, locator: { ...ref.locator, uniqueId } }, versions };
+}
+
+/** Returns null if the name is free, or belongs to other material now. */
+async function remaining(open: Open, ref: KeyRef): Promise<TransitKey | null> {
+  const first = await open.stored(ref);
+  const proof = Buffer.from(ref.locator.uniqueId?.slice(COUNT_DIGITS) ?? '', 'hex').toString();
+  return first !== null && (proof === '' || (await fits(open.store, first, proof))) ? first : null;
 }
 
 const importVersions = action({
@@ -195,7 +215,11 @@ const importVersions = action({
         ),
       ];
     return [
-      { level: 'duplicate', reason: `already on ${open.name} with all its versions`, outputs: outputsOf(open, policy) },
+      {
+        level: 'duplicate',
+        reason: `already on ${open.name} with all its versions`,
+        outputs: outputsOf(open, policy, proofs),
+      },
     ];
   },
   async expect(open, { args }) {
@@ -203,7 +227,7 @@ const importVersions = action({
     const policy = await open.store.policy(name);
     const expectation = { kind: 'named', name, count: policy === null ? 0 : 1 } as const;
     if (policy === null || !(await isCopy(open.store, policy, args.proofs))) return { expectation, already: null };
-    const outputs = outputsOf(open, policy);
+    const outputs = outputsOf(open, policy, args.proofs);
     return { expectation, already: outputs.key, outputs };
   },
   async perform(open, { args }) {
@@ -223,7 +247,7 @@ const importVersions = action({
     try {
       for (let imported = 1; ; imported += 1) {
         const policy = await store.read<Policy>(`keys/${name}`);
-        const outputs = outputsOf(open, policy, imported);
+        const outputs = outputsOf(open, policy, args.proofs, imported);
         const message = `${name} has ${policy.latest_version} versions, and keyferry has imported only ${imported}`;
         if (policy.latest_version !== imported) return done(outputs, [{ code: 'verification-failed', message }]);
         const next = later[imported - 1];
@@ -242,7 +266,7 @@ const importVersions = action({
     if (expectation.count > 0) return ABSENT;
     const policy = await open.settled(() => open.store.policy(expectation.name), wasAnswered);
     if (policy === null) return ABSENT;
-    const outputs = outputsOf(open, policy);
+    const outputs = outputsOf(open, policy, args.proofs);
     // A rollback has no proofs. It compares the number of versions with its journal, and the material with the source.
     if (wasAnswered) return applied(done(outputs));
     const { proofs } = args;
@@ -286,10 +310,12 @@ const deleteVersions = action({
     pointOfNoReturn: true,
   },
   async perform(open, { args }) {
-    await open.store.delete(await open.locate(args.key), Number.parseInt(args.key.locator.uniqueId ?? '1', 16));
+    const first = await remaining(open, args.key);
+    if (first === null) throw open.fail('key-not-found', 'there is no key with this name and material.');
+    await open.store.delete(first, Number.parseInt(args.key.locator.uniqueId?.slice(0, COUNT_DIGITS) ?? '1', 16));
     return done({});
   },
-  reconcile: async (open, { args }) => ((await open.stored(args.key)) === null ? applied(done({})) : ABSENT),
+  reconcile: async (open, { args }) => ((await remaining(open, args.key)) === null ? applied(done({})) : ABSENT),
 });
 
 export const VERSION_ACTIONS: readonly StoreAction<Transit>[] = [

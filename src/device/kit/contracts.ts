@@ -135,6 +135,16 @@ export const IMPORT_CERTIFICATES = {
   outputs: {},
 } as const;
 
+export const REQUIRE_SUCCESSOR = {
+  name: 'require-successor',
+  summary: 'Check that the device has a copy or a successor of a key',
+  effect: 'read',
+  input: object({ like: key('The old key, which is on another device') }),
+  outputs: { key: { type: 'key', lifetime: 'run', description: 'The copy or successor' } },
+  role: { kind: 'check' },
+  claimsCopy: true,
+} as const;
+
 /** Adds arguments that not every device of the contract has. */
 const withOptions = (spec: ActionSpec, fields: ObjectShape['fields']): ActionSpec => ({
   ...spec,
@@ -148,6 +158,7 @@ const withOptions = (spec: ActionSpec, fields: ObjectShape['fields']): ActionSpe
 export const HINTS: Readonly<Record<string, readonly string[]>> = {
   'import-public-key': ['like'],
   'wrap-key': ['strict'],
+  'require-successor': ['certificates'],
 };
 
 const contract = (name: ContractName, summary: string, specs: readonly ActionSpec[]): AdapterSpec => ({
@@ -186,6 +197,17 @@ export const CONTRACTS: Readonly<Record<ContractName, AdapterSpec>> = {
     IMPORT_PUBLIC_HALF,
     IMPORT_CERTIFICATES,
     DELETE_KEY,
+  ]),
+  'key-holder': contract('key-holder', 'Any device whose keys can take the place of retired keys', [
+    withOptions(REQUIRE_SUCCESSOR, {
+      certificates: optional({
+        kind: 'opaque',
+        type: 'artifact',
+        accepts: isCertificates,
+        description:
+          'A hint: the certificates of the old key. A device that stores certificates must then have one too',
+      }),
+    }),
   ]),
 };
 

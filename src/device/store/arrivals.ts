@@ -1,6 +1,6 @@
 /** Finds out for a plan which keys a store has already, under any name, and which names other keys have taken. */
 import type { Fingerprint, FingerprintMethod } from '../../keys/fingerprint.ts';
-import type { KeyRef } from '../../keys/key-record.ts';
+import { type KeyRef, labelText } from '../../keys/key-record.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import type { Finding } from '../adapter.ts';
 import { block } from '../kit/action.ts';
@@ -70,6 +70,20 @@ async function holdingsOf(open: OpenStore, salt: Uint8Array | null): Promise<Hol
   const holdings = known?.salt === saltHex ? known : new Holdings(open, await open.store.keys(), saltHex);
   HOLDINGS.set(open, holdings);
   return holdings;
+}
+
+/** Returns a usable key with the label of the old key, or else one with its material. */
+export async function successorOf(
+  open: OpenStore,
+  { locator }: KeyRef,
+  salt: Uint8Array | null,
+): Promise<StoredKey | undefined> {
+  const label = labelText(locator.label) ?? '';
+  const fits = (key: StoredKey): boolean => key.class === locator.class && key.unusableState === undefined;
+  const named =
+    label === '' ? undefined : (await open.store.keys(label)).find((key) => key.label === label && fits(key));
+  if (named !== undefined || locator.fingerprint === null || salt === null) return named;
+  return (await (await holdingsOf(open, salt)).withMaterial(locator.fingerprint, salt)).find(fits);
 }
 
 /** An entry of `arrivals` is undefined if only the run will know its key. */

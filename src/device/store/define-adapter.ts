@@ -129,6 +129,7 @@ export function defineAdapter<Store extends KeyStore>(definition: AdapterDefinit
     provides: [
       ...(source ? (['key-source'] as const) : []),
       ...(target?.generatePair ? (['key-target'] as const) : []),
+      ...(target ? (['key-holder'] as const) : []),
     ],
     name,
     summary,

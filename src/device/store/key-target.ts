@@ -1,15 +1,16 @@
 /** The actions with which a KeyStore receives wrapped keys. They recognise a key that has arrived already. */
 
 import { foreignDifferences, keyDifference } from '../../keys/differences.ts';
-import { type KeyRef, labelText, USAGE_ATTRIBUTES, usageOf } from '../../keys/key-record.ts';
+import { type KeyRef, labelText, USAGE_ATTRIBUTES, type Usage, usageOf } from '../../keys/key-record.ts';
 import type { WrappedKey } from '../../keys/wrapped-key.ts';
 import { type LastingArgsOf, object, optional } from '../../schema/shape.ts';
-import { done, note } from '../kit/action.ts';
+import type { Finding } from '../adapter.ts';
+import { block, done, note } from '../kit/action.ts';
 import { keyAttributes } from '../kit/arguments.ts';
 import { targetCompanions } from '../kit/companions.ts';
-import { GENERATE_RSA_KEY_PAIR, UNWRAP_INPUT } from '../kit/contracts.ts';
+import { GENERATE_RSA_KEY_PAIR, REQUIRE_SUCCESSOR, UNWRAP_INPUT } from '../kit/contracts.ts';
 import { UNWRAP_KEY } from '../kit/create-object.ts';
-import { arrivalFindings } from './arrivals.ts';
+import { arrivalFindings, successorOf } from './arrivals.ts';
 import type { KeyOf, KeyStore, StoredKey } from './key-store.ts';
 import { keyInWords, type OpenStore } from './open-store.ts';
 import { actionsIn, creationsIn, type StoreAction } from './store-actions.ts';
@@ -41,6 +42,7 @@ export function targetActions<Store extends KeyStore>(target: KeyTarget<Store>):
   const { wrappingKey } = target;
   return [
     unwrapKey(target),
+    requireSuccessor,
     ...(wrappingKey ? [getWrappingKey(wrappingKey)] : []),
     ...targetCompanions<OpenStore<Store>>(),
   ];
@@ -60,6 +62,29 @@ const getWrappingKey = (key: StoredKey): StoreAction<KeyStore> =>
     },
     perform: async (open) => done({ public_key: open.ref({ ...key, class: 'public' }), private_key: open.ref(key) }),
   });
+
+const NO_SUCCESSOR = 'no usable successor: no key with its label, and no copy of its material';
+const ON_ITSELF = 'the key is on this device itself; choose the device that the applications use now';
+
+/** This only finds a candidate. The gate compares its material before it lets the old key go. */
+const requireSuccessor = actionsIn()({
+  spec: REQUIRE_SUCCESSOR,
+  async previewAll(open, calls, salt) {
+    const findings: (readonly Finding[])[] = [];
+    for (const { like } of calls) {
+      if (like?.locator.serial === open.facts.serial) findings.push([block(`${open.name}: ${ON_ITSELF}`)]);
+      else if (like === undefined || (await successorOf(open, like, salt))) findings.push([]);
+      else findings.push([{ level: 'skip', reason: `${open.name} has ${NO_SUCCESSOR}` }]);
+    }
+    return findings;
+  },
+  async perform(open, { args: { like } }) {
+    if (like.locator.serial === open.facts.serial) throw open.fail('argument-invalid', `${ON_ITSELF}.`);
+    const key = await successorOf(open, like, open.salt);
+    if (key === undefined) throw open.fail('key-not-found', `there is ${NO_SUCCESSOR}.`);
+    return done({ key: open.ref(key) });
+  },
+});
 
 const INPUT = object({
   ...UNWRAP_INPUT.fields,
@@ -121,10 +146,11 @@ function unwrapKey<Store extends KeyStore>(target: KeyTarget<Store>): StoreActio
       const uses = USAGE_ATTRIBUTES.filter(
         (use) => (key.attributes[use] ?? attributes[use]) !== attributes[use] && use in attributes,
       );
-      const reason = `On ${open.name}, the type of a key decides its uses`;
+      const reason = (use: Usage): string =>
+        `On ${open.name}, the type of a key decides its uses, so the copy ${attributes[use] ? 'lacks' : 'has'} these`;
       return [
         ...foreignDifferences(like.record, open.name, false),
-        ...(hasUniqueLabels ? uses.map((use) => keyDifference(use, attributes[use] === true, reason)) : []),
+        ...(hasUniqueLabels ? uses.map((use) => keyDifference(use, attributes[use] === true, reason(use))) : []),
       ];
     },
     target: requiredKey,
@@ -136,7 +162,7 @@ function unwrapKey<Store extends KeyStore>(target: KeyTarget<Store>): StoreActio
         throw open.fail('capability-missing', `it cannot unwrap with ${wrapped.mechanism}.`);
       await target.unwrap(open.store, requiredKey(open, args), wrapped, await open.locate(args['unwrapping-key']));
     },
-    compare(open, { args }, created) {
+    async compare(open, { args }, created) {
       const differing = Object.entries(requiredKey(open, args).attributes).filter(
         ([name, value]) => (Reflect.get(created.attributes, name) ?? value) !== value,
       );
@@ -147,7 +173,7 @@ function unwrapKey<Store extends KeyStore>(target: KeyTarget<Store>): StoreActio
         ...[target.whyChanged?.(open.store, created) ?? []].flat(),
       ];
       return done(
-        { key: open.ref(created, args.like.locator.fingerprint) },
+        { key: await open.arrivedRef(created, args.like.locator.fingerprint) },
         messages.map((message) => ({ code: 'attribute-mismatch', message })),
       );
     },

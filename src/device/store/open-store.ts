@@ -2,7 +2,7 @@
 import { setTimeout } from 'node:timers/promises';
 import type { ErrorCode } from '../../errors/codes.ts';
 import { type ErrorDetails, KeyferryError } from '../../errors/keyferry-error.ts';
-import { type Fingerprint, type FingerprintMethod, fingerprintOf } from '../../keys/fingerprint.ts';
+import { type Fingerprint, type FingerprintMethod, fingerprintOf, PROBE_BLOCKS } from '../../keys/fingerprint.ts';
 import { type KeyRecord, type KeyRef, type Locator, labelHex, labelText } from '../../keys/key-record.ts';
 import type { KeyName, KeyOf, KeyStore, StoredKey, StoreFacts } from './key-store.ts';
 
@@ -101,6 +101,30 @@ export class OpenStore<Store extends KeyStore = KeyStore> {
   /** False for a pair that lacks its private key. It has the same fingerprint as the complete pair. */
   async isComplete(key: KeyOf<Store>): Promise<boolean> {
     return key.class !== 'private' || ((await this.store.hasPrivateKey?.(key)) ?? true);
+  }
+
+  /**
+   * Returns the reference to a key that has arrived. A key without a fingerprint gets a sample as its unique id, so
+   * that no deletion can hit a later key with the same name.
+   */
+  async arrivedRef(key: KeyOf<Store>, fingerprint: Fingerprint | null): Promise<KeyRef> {
+    const ref = this.ref(key, fingerprint);
+    const isSampled =
+      key.type === 'aes' && this.facts.capabilities.needsChallenges === true && key.unusableState === undefined;
+    const sample = isSampled ? await this.store.challenge?.(key, PROBE_BLOCKS) : null;
+    if (!sample) return ref;
+    return {
+      ...ref,
+      locator: { ...ref.locator, uniqueId: Buffer.concat([sample.data, sample.encrypted]).toString('hex') },
+    };
+  }
+
+  /** False if the reference has a sample from `arrivedRef`, and this key has not produced it. */
+  async fitsSample(key: KeyOf<Store>, { locator }: KeyRef): Promise<boolean> {
+    const sample = Buffer.from(locator.uniqueId ?? '', 'hex');
+    if (sample.length !== 2 * PROBE_BLOCKS.length) return true;
+    const [data, encrypted] = [sample.subarray(0, PROBE_BLOCKS.length), sample.subarray(PROBE_BLOCKS.length)];
+    return (await this.store.answer?.(key, { data, encrypted })) !== false;
   }
 
   /** Returns the value for an output of the type `key`. */

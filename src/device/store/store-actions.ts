@@ -82,6 +82,7 @@ export const actionsIn = <Store extends KeyStore>() => actionsOver<OpenStore<Sto
 /** Returns the key, or null if its name is free or belongs to other material now. */
 async function remaining(open: OpenStore, ref: KeyRef): Promise<KeyOf<KeyStore> | null> {
   const found = await open.stored(ref);
+  if (found !== null && !(await open.fitsSample(found, ref))) return null;
   const { fingerprint } = ref.locator;
   const salt = ref.salt === undefined ? open.salt : Buffer.from(ref.salt, 'hex');
   if (found === null || fingerprint === null || salt === null) return found;

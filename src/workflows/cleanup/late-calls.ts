@@ -23,7 +23,7 @@ import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';
 import type { StopSwitch } from '../calls/stop-switch.ts';
 import { reportRepeatedKeys, type SearchingRun } from '../checks/repeated-keys.ts';
-import type { Creation } from '../step/device-call.ts';
+import { type Creation, withChallengedResult } from '../step/device-call.ts';
 
 interface CleaningRun extends DeletingRun, SearchingRun, Pick<RunBasis, 'id'> {
   readonly leftovers: LeftoverList;
@@ -131,7 +131,9 @@ async function removeUnlessKnown(run: CleaningRun, creation: Creation, known: Re
   const { step, item, request, source } = creation;
   const { device } = boundDevice(run.targets, step.target);
   if (creation.outputs === null) {
-    const answer = await patiently(run.clock, () => device.reconcile(request, source));
+    const answer = await patiently(run.clock, async () =>
+      withChallengedResult(run, step, request.args, await device.reconcile(request, source)),
+    );
     if (answer.state === 'absent') return true;
     if (answer.state === 'ambiguous') return false;
     creation.outputs = adoptOutputs(answer.outputs, step.target);

@@ -7,7 +7,7 @@
 
 import type { Finding } from '../../../device/adapter.ts';
 import { block, done } from '../../../device/kit/action.ts';
-import { key } from '../../../device/kit/arguments.ts';
+import { REQUIRE_SUCCESSOR } from '../../../device/kit/contracts.ts';
 import { inParallel } from '../../../device/kit/in-parallel.ts';
 import { isCertificates } from '../../../formats/certificates/certificates.ts';
 import { KEY_TYPES, type KeyRef, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
@@ -23,7 +23,7 @@ import { isCertified } from '../objects/public-half.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 
 const input = object({
-  like: key('The old key, which is on another device'),
+  ...REQUIRE_SUCCESSOR.input.fields,
   certificates: optional({
     kind: 'opaque',
     type: 'artifact',
@@ -98,15 +98,7 @@ async function newSuccessor(token: Token, old: OldKey): Promise<Successor> {
 }
 
 export const requireSuccessor = pkcs11Action({
-  spec: {
-    name: 'require-successor',
-    summary: 'Check that the device has a copy or a successor of a key',
-    effect: 'read',
-    input,
-    outputs: { key: { type: 'key', lifetime: 'run', description: 'The copy or successor' } },
-    role: { kind: 'check' },
-    claimsCopy: true,
-  },
+  spec: { ...REQUIRE_SUCCESSOR, input },
   previewAll: (token, calls, salt) =>
     token.guard('reading', 'look for successors', async () => {
       await token.ensureIndexed();
