@@ -37,8 +37,10 @@ export const P384: KnownCurve = { name: 'P-384', parameters: Buffer.from('06052b
  * those.
  */
 function evenRsaPair() {
-  for (;;) {
-    const pair = generateKeyPairSync('rsa', { modulusLength: 2048 });
+  for (let attempt = 0; ; attempt += 1) {
+    // The stored keys of costly-crypto.mjs repeat, and none of them may fit. An unknown option gives a new key.
+    const options = { modulusLength: 2048, ...(attempt < 24 ? {} : { isNew: true }) };
+    const pair = generateKeyPairSync('rsa', options);
     if (pair.privateKey.export({ type: 'pkcs8', format: 'der' }).length % 8 === 0) return pair;
   }
 }
