@@ -276,6 +276,7 @@ describe('the commands of a runbook', () => {
       inputs,
       records: isOfFiles ? [] : [aRecord('payments-1')],
       files: isOfFiles ? ['/data/a'] : [],
+      ...(name.startsWith('retire-keys') ? { adapters: { target: 'pkcs11' } } : {}),
     };
     const { plan, playbook } = await runbookPlan(of);
     const onCluster = plan.head.devices.map((device) => ({ ...device, adapter: 'cloudhsm' }));
