@@ -159,11 +159,18 @@ export interface RequestOptions {
   readonly now: number;
 }
 
+const NAMED_KEYS = 3;
+
 /** Writes a request for the approval of a step to the journal. It replaces an earlier request for the same step. */
 export async function requestApproval(step: Step, { journal, generation, now }: RequestOptions): Promise<void> {
   if (step.approval === null) throw new Error(`step ${step.id} needs no approval`);
   const { quorum, validForMs = DEFAULT_VALID_FOR_MS } = step.approval;
-  const about = subjectOf(step, journal.head().plan as PlanHead);
+  const labels: string[] = [];
+  for await (const { item } of journal.items()) {
+    if (item.action === 'move') labels.push(item.label);
+    if (labels.length === NAMED_KEYS) break;
+  }
+  const about = subjectOf(step, journal.head().plan as PlanHead, labels);
   const request = newRequest({ generation, step: step.id, quorum, validForMs, now, about });
   await journal.append({ kind: 'approval', event: 'requested', ...request });
 }

@@ -2,7 +2,7 @@
  * Requests for approval, and the statement that an approver signs. The statement names the run, the step, the digest of
  * the plan, the approver, and the nonce and expiry of the request. The digest covers the playbook, inputs, devices,
  * keys and approvers. A digest means nothing to a person, so the statement also names the action, the playbook, the
- * devices and the number of keys.
+ * devices, the number of keys and some of their labels.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -88,9 +88,22 @@ export function newRequest(wish: RequestWish): ApprovalRequest {
 const ascii = (text: string): string =>
   text.replace(/[^\x20-\x7e]/gu, (character) => `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`);
 
+/** A label can be very long, and some devices sign only a few kilobytes. */
+const LABEL_CHARACTERS = 48;
+
+function labelsText(labels: readonly string[], { summary, keyList }: PlanHead): string {
+  const names = labels.map((label) =>
+    JSON.stringify(label.length > LABEL_CHARACTERS ? `${label.slice(0, LABEL_CHARACTERS)}...` : label),
+  );
+  const more = summary.move - labels.length;
+  return `${names.join(', ')}${more > 0 ? ` and ${more} more` : ''}${keyList === undefined ? '' : ` (list: ${keyList})`}`;
+}
+
+/** `labels` are those of the first items that the plan processes. */
 export function subjectOf(
   { target, action, approval }: Pick<Step, 'target' | 'action'> & Partial<Pick<Step, 'approval'>>,
   plan: PlanHead,
+  labels: readonly string[] = [],
 ): ApprovalSubject {
   const scope = { inputs: plan.inputs, steps: {} };
   const statement = approval?.statement?.map((part) =>
@@ -103,6 +116,7 @@ export function subjectOf(
     playbook: ascii(`${plan.playbook} (${plan.title})`),
     devices: ascii(devices.join(', ')) || 'none',
     keys: `${isOfFiles ? 'none; files: ' : ''}${plan.summary.move} of ${plan.summary.total} will ${verbsOf(plan).will}`,
+    ...(labels.length === 0 ? {} : { labels: ascii(labelsText(labels, plan)) }),
     ...(statement === undefined ? {} : { statement: ascii(statement.join('').trim()) }),
   };
 }

@@ -399,10 +399,15 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .command('overview')
     .summary('show the whole migration on one screen')
     .description(
-      'Shows where all objects of the old device are after all runs, what needs attention, and the next command. Reads only the home folder, so only check says whether the device can go. As a page to read, print and sign: report --all --format html.',
+      'Shows where all objects of the old device are after all runs, what needs attention, and the next command. Reads only the home folder, so only check says whether the device can go.',
     )
     .option('--items', 'list all keys', false)
-    .addHelpText('after', example('keyferry overview', 'keyferry overview --items', 'keyferry overview --json'))
+    .addOption(new Option('--format <FORMAT>', 'html: a page to read, print and sign').choices(['html']))
+    .addOption(new Option('--out <FILE>', 'write the page to this file').implies({ format: 'html' }))
+    .addHelpText(
+      'after',
+      example('keyferry overview', 'keyferry overview --items', 'keyferry overview --format html --out migration.html'),
+    )
     .action(
       execute(shell, async (command) => (await import('./commands/overview.ts')).overview(shell, optionsOf(command))),
     );

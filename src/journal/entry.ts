@@ -179,6 +179,8 @@ export interface ApprovalSubject {
   readonly playbook: string;
   readonly devices: string;
   readonly keys: string;
+  /** Names the first keys, and the list that has selected them. Absent in requests of earlier releases. */
+  readonly labels?: string;
   /** The sentence from the playbook that the approvers sign. */
   readonly statement?: string;
 }

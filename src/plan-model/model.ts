@@ -190,6 +190,8 @@ export interface PlanHead {
    * releases.
    */
   readonly playbookFile?: PlaybookFile;
+  /** How many keys only the default of `prefix` leaves out. Absent if there are none. The digest does not cover it. */
+  readonly leftOutByDefault?: number;
   /** The list that has narrowed the playbook, in words. */
   readonly keyList?: string;
   /** The name of the migration whose command has made the plan. The digest does not cover it. */

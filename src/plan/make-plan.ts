@@ -89,6 +89,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     exposesPlaintext,
     inventory,
     present,
+    leftOutByDefault = 0,
     blocks = [],
   } = await planItems(context, options.onProgress, keyList);
   if (present !== undefined) options.onInventory?.(present);
@@ -148,6 +149,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     version: options.version,
     createdAt: (options.now?.() ?? new Date()).toISOString(),
     ...(inventory === undefined ? {} : { inventory }),
+    ...(leftOutByDefault === 0 ? {} : { leftOutByDefault }),
     ...(keyList === undefined ? {} : { keyList: listInWords(keyList) }),
     ...(migration === undefined ? {} : { migration }),
     ...(override === undefined ? {} : { override }),

@@ -8,7 +8,7 @@ import type { CountedDifference, PlanHead, PlanItem } from '../plan-model/model.
 import type { Step } from '../playbook/model.ts';
 import { AMBIGUOUS, type Candidate, type Draft, decideItems, exposesKeys, PREVIEW_ITEMS } from './decide-items.ts';
 import { DifferenceCounter } from './differences.ts';
-import { leftOutWarnings, unselectedWarnings } from './left-out-keys.ts';
+import { leftOutByDefault, leftOutWarnings, unselectedWarnings } from './left-out-keys.ts';
 import { keepsNames, listedKeys } from './listed-keys.ts';
 import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './sources.ts';
 import type { PreviewContext } from './step-preview.ts';
@@ -26,6 +26,7 @@ interface PlannedItems {
   /** The mistakes in the list of keys. */
   readonly blocks?: readonly string[];
   readonly inventory?: PlanHead['inventory'];
+  readonly leftOutByDefault?: number;
   /** All keys of the source device, also those that the playbook does not select. */
   readonly present?: readonly KeyRecord[];
 }
@@ -92,6 +93,7 @@ interface Candidates {
   /** The mistakes in the list of keys. */
   readonly blocks?: readonly string[];
   readonly inventory?: PlanHead['inventory'];
+  readonly leftOutByDefault?: number;
   /** All keys of the source device, also those that the playbook does not select. */
   readonly present?: readonly KeyRecord[];
 }
@@ -143,6 +145,7 @@ async function keyCandidates(
   return {
     blocks,
     inventory: serial === undefined ? undefined : { serial, keys: names.length },
+    leftOutByDefault: listed === undefined ? leftOutByDefault({ device, keys, over, playbook, inputs }) : 0,
     present: keys.map(({ record }) => record),
     candidates,
     warnings,

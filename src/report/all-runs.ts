@@ -4,13 +4,14 @@
  */
 import { createHash } from 'node:crypto';
 import { reportHeading, reportLine } from './csv.ts';
-import { deviceTable, KEY_COLUMNS, keyRow } from './html.ts';
+import { deviceTable, KEY_COLUMNS, keyRow, simulatedNote } from './html.ts';
 import { itemJson, summaryJson } from './json.ts';
 import { LatestItems } from './latest-items.ts';
 import { type Mapping, type Mappings, mappingsOf } from './mapping.ts';
 import { html, type Markup } from './markup.ts';
+import { approvalsOfAll, headlineOf, stagesPicture } from './migration-summary.ts';
 import type { Overview } from './overview.ts';
-import { concernTexts, exceptionsOf, placeShares } from './overview-parts.ts';
+import { concernTexts, exceptionsOf } from './overview-parts.ts';
 import { attention, count, pageLines, signatureLines, table, time } from './page.ts';
 import { overridesOf, type RunRecord } from './run-record.ts';
 
@@ -96,16 +97,17 @@ export async function* allRunsPage(
   const period =
     first === undefined || last === undefined ? '' : ` · ${time(first.startedAt)} to ${time(last.startedAt)}`;
   yield* pageLines({
-    title: 'The latest state of every key',
-    subtitle: `All runs${period}`,
-    sentence: overview.sentence,
-    shares: placeShares(overview),
+    title: 'The whole migration',
+    banner: simulatedNote(overview.simulated)[0],
+    subtitle: `The whole migration${period}`,
+    sentence: headlineOf(overview),
+    shares: stagesPicture(overview),
     sections: [
       [
         'What needs attention',
         attention([...warnings, ...concernTexts(overview)], [...overrides, ...overview.knowledge]),
       ],
-      ['Keys that did not simply move', exceptionsOf(overview)],
+      ['Who approved what', approvalsOfAll(records, overview)],
       ['Devices', devicesOf(records)],
       [
         'Runs',
@@ -122,6 +124,7 @@ export async function* allRunsPage(
           ]),
         ),
       ],
+      ['Keys that did not simply move', exceptionsOf(overview)],
     ],
     columns: [...KEY_COLUMNS, 'Run'],
     keys: latest.all,

@@ -12,7 +12,7 @@ import { FOR_PEOPLE, isForPeople, nothingToDo, nounOf, outcomeWord, TRIAL, workO
 import { type Course, courseChart, type Share } from './charts.ts';
 import { csvReport } from './csv.ts';
 import { keyList, PRINTED_KEYS } from './key-list.ts';
-import { html, type Markup } from './markup.ts';
+import { type Content, html, type Markup } from './markup.ts';
 import { type Overview, overviewOf } from './overview.ts';
 import { concernTexts, exceptionsOf } from './overview-parts.ts';
 import {
@@ -168,10 +168,20 @@ function failedKeys(failed: readonly StoredItem[], total: number, plan: PlanHead
   return keyList(['Label', 'Type', 'Id'], listed, { total, noun: nounOf(plan) });
 }
 
+/** Nobody may read "Nothing." while keys stay behind, nor take the failures of other runs for those of this one. */
+function concernsBeside({ run }: RunRecord, whole: Overview): readonly Content[] {
+  const texts = concernTexts(whole, run);
+  if (texts.length === 0 || whole.runs < 2) return texts;
+  if (run === whole.newestRun)
+    return [html`<b>In the whole migration, after all ${count(whole.runs)} runs:</b>`, ...texts];
+  return [
+    html`Later runs exist, and the whole migration has ${keys(texts.length, 'open point')}. Next: <code>keyferry overview</code>`,
+  ];
+}
+
 function attentionOf(record: RunRecord, { failed }: KeyFacts, whole: Overview | null): Markup {
-  const { counts, devices, leftovers, held, checks, plan, state, isOwned } = record;
+  const { counts, leftovers, held, checks, plan, state, isOwned } = record;
   const verified = verificationsOf(record).at(-1);
-  const simulated = devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name);
   const problems = [
     ...(state === 'done' || state === 'rolled-back' || isOwned
       ? []
@@ -190,7 +200,7 @@ function attentionOf(record: RunRecord, { failed }: KeyFacts, whole: Overview | 
         `${device === 'file' ? 'Still there' : `Still on ${device}`}: ${object} (${reason}).`,
     ),
     ...overridesOf(record).map((text) => `The operator overrode the gate, and said: ${text}`),
-    ...(whole === null ? [] : concernTexts(whole, record.run)),
+    ...(whole === null ? [] : concernsBeside(record, whole)),
   ];
   const notes = [
     ...(whole === null || whole.runs < 2
@@ -207,7 +217,6 @@ function attentionOf(record: RunRecord, { failed }: KeyFacts, whole: Overview | 
         ]
       : []),
     ...machineEvents(record, time),
-    ...simulatedNote(simulated),
   ];
   return attention(
     problems,
@@ -351,6 +360,7 @@ export async function* htmlReport(
   const exceptions = overview === null || others.size === 0 ? '' : exceptionsOf(overview, (name) => others.has(name));
   yield* pageLines({
     title: `${plan.title}, run ${run}`,
+    banner: simulatedNote(record.devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name))[0],
     subtitle: `${plan.title} · ${time(record.startedAt)}`,
     sentence: sentence(record),
     shares: sharesOf(record),
@@ -358,7 +368,12 @@ export async function* htmlReport(
       ['What needs attention', attentionOf(record, found, overview)],
       ...(exceptions === ''
         ? []
-        : [[`${failed.length === 0 ? 'Keys' : 'Other keys'} that did not simply move`, exceptions] as const]),
+        : [
+            [
+              `${failed.length === 0 ? 'Keys' : 'Other keys'} that did not simply move, and where they are now`,
+              exceptions,
+            ] as const,
+          ]),
       ['How the run went', courseOf(record, found)],
       ['Devices', deviceTable(record.devices)],
       ['Comparison with the source', verifiedOf(record, found)],

@@ -1,13 +1,10 @@
 /** The parts of HTML pages that show an overview, and its rows. All pages that people sign use them. */
 import { locatorDigest, locatorName } from '../keys/key-record.ts';
+import { isOff } from '../ledger/entry.ts';
 import { outcomeOf, type Place, type PlacedKey } from '../ledger/places.ts';
-import type { Share } from './charts.ts';
 import { keyList } from './key-list.ts';
 import { type Content, html, type Markup } from './markup.ts';
 import { type Overview, PLACES } from './overview.ts';
-
-export const placeShares = ({ counts }: Overview): readonly Share[] =>
-  (Object.keys(PLACES) as Place[]).map((place) => ({ ...PLACES[place], count: counts[place] }));
 
 /**
  * Says for each concern what it is and which command helps. `own`: leaves out what the page about this run says anyway.
@@ -59,13 +56,22 @@ export function* placeRows(overview: Overview): Iterable<PlaceRow> {
   yield* objectRows(overview);
 }
 
+/** The place of a retired key says neither that it has a successor, nor which step it has reached. */
+function placeName({ place, arrival, entry }: PlacedKey): string {
+  const name = place === 'retired' && !isOff(entry.decryption) ? 'stopped encrypting' : PLACES[place].name;
+  return arrival === 'replaced' && (place === 'retired' || place === 'destroyed') ? `replaced, old key ${name}` : name;
+}
+
 /** Names every object that did not simply move. `isListed`: only these keys, by their `locatorName`. */
 export function exceptionsOf(overview: Overview, isListed?: (name: string) => boolean): Markup {
   const isException = ({ place, arrival, entry }: PlacedKey): boolean =>
     (arrival !== 'moved' || place === 'needsAttention') && (isListed?.(locatorName(entry.locator)) ?? true);
   const objects = isListed === undefined ? [...objectRows(overview)].filter(({ place }) => place !== 'moved') : [];
-  const listed = [...overview.places.keys.filter(isException).map(keyRow), ...objects].map((row) => {
-    const { name } = PLACES[row.place];
+  const rows = [
+    ...overview.places.keys.filter(isException).map((key) => ({ ...keyRow(key), name: placeName(key) })),
+    ...objects.map((row) => ({ ...row, name: PLACES[row.place].name })),
+  ];
+  const listed = rows.map(({ name, ...row }) => {
     const why = (row.reason ?? '').replace(/^(already-there|blocked): /, '');
     return { group: why === '' ? name : `${name} (${why})`, cells: [row.label, row.kind, row.id, row.run ?? ''] };
   });

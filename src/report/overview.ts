@@ -7,6 +7,7 @@ import { DAY_MS, dayOf, retirementOf } from '../ledger/gate/waiting-time.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { type Place, type Places, placesIn } from '../ledger/places.ts';
 import { concernsOf } from './concerns.ts';
+import { type Stages, stagesOf } from './migration-summary.ts';
 import { nextStep } from './next-step.ts';
 import { count, keys, time } from './page.ts';
 import type { RunRecord } from './run-record.ts';
@@ -53,6 +54,7 @@ export interface Overview {
   /** The number of objects on the old devices, with those that runs have destroyed. */
   readonly total: number;
   readonly counts: Readonly<Record<Place, number>>;
+  readonly stages: Stages;
   readonly sentence: string;
   /** Says how old the facts are, and what the last check has found. No overview clears a device. */
   readonly knowledge: readonly string[];
@@ -62,6 +64,9 @@ export interface Overview {
   readonly places: Places;
   /** The number of runs that this overview knows. */
   readonly runs: number;
+  readonly newestRun: string | undefined;
+  /** The names of the simulated devices that runs or checks have used. */
+  readonly simulated: readonly string[];
 }
 
 export interface KnownRuns {
@@ -81,9 +86,16 @@ export function overviewOf(runs: KnownRuns): Overview {
   for (const unnamed of places.unnamed) counts.toDo += unnamed.count;
   const total = Object.values(counts).reduce((sum, many) => sum + many, 0);
   const concerns = concernsOf(runs, places);
+  const simulated = [
+    ...runs.records.flatMap(({ devices }) =>
+      devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name),
+    ),
+    ...[...runs.ledger.checks.values()].flatMap((check) => check.simulated),
+  ];
   return {
     total,
     counts,
+    stages: stagesOf(places, runs.ledger),
     sentence:
       [...keySentences(places, total, counts), ...fileSentences(runs.ledger)].join(' ') ||
       'No run has moved a key yet.',
@@ -92,6 +104,8 @@ export function overviewOf(runs: KnownRuns): Overview {
     next: nextStep(runs, places, concerns),
     places,
     runs: runs.records.length,
+    newestRun: runs.records.at(-1)?.run,
+    simulated: [...new Set(simulated)],
   };
 }
 

@@ -32,6 +32,13 @@ figcaption { display: flex; justify-content: space-between; gap: 1rem; font-size
 .left-out, .rolled-back { fill: var(--out); } .to-do { fill: var(--open); } .failed, .needs-attention { fill: var(--bad); }
 .legend { display: flex; flex-wrap: wrap; gap: .25rem 1.5rem; padding: 0; margin: .75rem 0; list-style: none; }
 .legend svg { display: inline; width: .75rem; height: .75rem; margin-right: .375rem; }
+.banner { margin: 0 0 1.25rem; padding: .5rem 1rem; border: .125rem solid var(--open); border-radius: .375rem; font-weight: 600; }
+.stages { display: grid; grid-template-columns: repeat(auto-fit, minmax(9rem, 1fr)); gap: .75rem; margin: .5rem 0 1rem; padding: 0;
+  list-style: none; counter-reset: stage; font-size: .875rem; break-inside: avoid; }
+.stages li { display: grid; grid-row: span 4; grid-template-rows: subgrid; gap: .375rem; padding: .75rem; background: var(--card); border-radius: .375rem; }
+.stages b::before { counter-increment: stage; content: counter(stage) ". "; color: var(--soft); }
+.stages strong { font-size: 2.25rem; line-height: 1.1; }
+.stages svg { height: .625rem; background: var(--line); border-radius: .25rem; }
 .attention, .notes { border-left: .25rem solid var(--bad); background: var(--card); padding: .75rem 1rem; border-radius: .375rem; }
 .attention.none { border-color: var(--good); }
 .notes { border-color: var(--line); color: var(--soft); margin-top: .5rem; }
@@ -67,7 +74,7 @@ input { font: inherit; color: inherit; background: var(--card); border: 1px soli
   body { max-width: none; padding: 0; }
   h1 { margin-bottom: 1rem; } h2 { margin: 1.25rem 0 .5rem; break-after: avoid; }
   th, td { padding-top: .2rem; padding-bottom: .2rem; } th[colspan] { break-after: avoid; }
-  svg, .attention, .notes { print-color-adjust: exact; }
+  svg, .stages, .attention, .notes { print-color-adjust: exact; }
   .wide { overflow: visible; }
   .course { height: 5rem; }
   .signatures { grid-template-columns: repeat(3, 1fr); padding-top: 2.5rem; }

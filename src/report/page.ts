@@ -42,11 +42,14 @@ export interface KeyRow {
 
 export interface Page<Key> {
   readonly title: string;
+  /** A warning above everything else, so that nobody can overlook it. */
+  readonly banner?: string | undefined;
   /** A line above `sentence`. */
   readonly subtitle: string;
   /** The main heading: one sentence that says what happened or what will happen. */
   readonly sentence: string;
-  readonly shares: readonly Share[];
+  /** The parts of the bar below `sentence`, or another picture in its place. */
+  readonly shares: readonly Share[] | Markup;
   readonly sections: readonly (readonly [heading: string, content: Content])[];
   readonly columns: readonly string[];
   readonly keys: Iterable<Key>;
@@ -79,7 +82,7 @@ ${content}
 
 /** Each key gets a line of its own, so that the text of a long page is never in memory as a whole. */
 export function* pageLines<Key>(page: Page<Key>): Iterable<string> {
-  const { title, subtitle, sentence, shares, sections, columns, closing, isLive = false } = page;
+  const { title, banner, subtitle, sentence, shares, sections, columns, closing, isLive = false } = page;
   const headings = columns.map(
     (name, index) => html`<th data-column="${index}"><button type="button">${name}</button></th>`,
   );
@@ -87,8 +90,8 @@ export function* pageLines<Key>(page: Page<Key>): Iterable<string> {
 <body${isLive ? html` data-live="yes"` : ''}>
 <p id="live" class="soft" role="status"></p>
 <main data-part="top">
-<header><p class="soft">${subtitle}</p><h1>${sentence}</h1></header>
-${countsBar(shares)}
+<header>${banner === undefined ? '' : html`<p class="banner">${banner}</p>`}<p class="soft">${subtitle}</p><h1>${sentence}</h1></header>
+${shares instanceof Markup ? shares : countsBar(shares)}
 ${sections.map(sectionOf)}</main>
 <section class="screen"><h2>All keys</h2>
 <p><input id="search" type="search" placeholder="Search, for example: payments failed" aria-label="Search keys"> <span id="matches" class="soft" role="status"></span></p>

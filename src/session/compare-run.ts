@@ -77,6 +77,8 @@ export async function withComparison<Shown>(
 function absentRole({ over, devices }: Playbook, { without, all }: VerifyOptions): string | undefined {
   const removable = over?.kind === 'keys' ? [over.from] : Object.keys(devices);
   if (without === undefined || removable.includes(without)) return without;
+  // Playbooks for one route name their roles after the products, such as `classic`.
+  if (without === 'source' && over?.kind === 'keys' && !(without in devices)) return over.from;
   if (all) return undefined;
   throw new KeyferryError('usage', `verify can work without ${removable.join(' or ')}, but not without ${without}.`);
 }

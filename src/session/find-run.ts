@@ -1,4 +1,6 @@
 /** Finds the run that an operator means: by its id, by the beginning of its id, or as the latest one. */
+import { existsSync } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isOver, type RunRecord } from '../report/run-record.ts';
 import { openHome } from '../storage/home.ts';
@@ -28,9 +30,17 @@ export async function findRun(home: string, name: string = LATEST): Promise<stri
   }
   const [latest] = runs;
   if (latest !== undefined) return latest;
-  throw new KeyferryError('run-unknown', `There is no run in ${home} yet.`, {
-    hint: 'Start one with: keyferry run PLAYBOOK',
-  });
+  throw new KeyferryError('run-unknown', `There is no run in ${home} yet.`, { hint: firstStep(resolve(home)) });
+}
+
+/** In a subfolder, a new run would begin a second state directory that knows nothing of the first. */
+function firstStep(home: string): string {
+  const folder = dirname(home);
+  if (existsSync(join(folder, 'migration.yaml'))) return 'Start the migration with: keyferry migrate';
+  const above = dirname(folder);
+  return above !== folder && existsSync(join(above, basename(home), 'runs'))
+    ? `Change to ${above}, which has runs.`
+    : 'Start one with: keyferry run PLAYBOOK';
 }
 
 /** Returns the name that suggested commands use for the run: `latest`, or the whole id if a newer run exists. */

@@ -58,8 +58,8 @@ export async function knownRuns(home: string, use?: (record: RunRecord) => Promi
 export const ledgerIn = async (home: string): Promise<Ledger> => (await knownRuns(home)).ledger;
 
 /** Rejects with `run-unknown` if there is neither a run nor a check. */
-export async function overviewIn(home: string): Promise<Overview> {
-  const known = await knownRuns(home);
+export async function overviewIn(home: string, use?: (record: RunRecord) => Promise<void>): Promise<Overview> {
+  const known = await knownRuns(home, use);
   if (known.records.length + known.unreadable.length + known.ledger.checks.size === 0) await findRun(home);
   return overviewOf({ ...known, manifest: known.ledger.files.hasLists ? undefined : manifestBeside(home) });
 }

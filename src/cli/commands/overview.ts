@@ -1,11 +1,30 @@
-/** The command `overview`: shows the whole migration on one screen. It reads only the home folder. */
+/** The command `overview`: shows the whole migration on one screen or as a page. It reads only the home folder. */
+import { AllRuns, allRunsPage } from '../../report/all-runs.ts';
+import { PAGE_START } from '../../report/page.ts';
 import { overviewIn } from '../../session/read-ledger.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
-import { createScreen } from '../terminal/screen.ts';
+import { createScreen, resultLines } from '../terminal/screen.ts';
 import { overviewView } from '../views/overview-view.ts';
+import { writeReport } from './report.ts';
 
-export async function overview(shell: Shell, options: CommonOptions & { readonly items: boolean }): Promise<number> {
+interface OverviewOptions {
+  readonly items: boolean;
+  readonly format?: 'html';
+  readonly out?: string;
+}
+
+export async function overview(shell: Shell, options: CommonOptions & OverviewOptions): Promise<number> {
   const screen = createScreen(shell.io);
-  await overviewView(screen, options).show(await overviewIn(options.home));
+  if (options.format === undefined) {
+    await overviewView(screen, options).show(await overviewIn(options.home));
+    return 0;
+  }
+  const all = new AllRuns();
+  const page = allRunsPage(all, await overviewIn(options.home, (record) => all.add(record)));
+  if (options.out === undefined) await resultLines(screen, page);
+  else {
+    await writeReport(options.out, page, PAGE_START);
+    await screen.note(`Page of the whole migration written to ${options.out}`);
+  }
   return 0;
 }

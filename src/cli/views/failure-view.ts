@@ -11,7 +11,9 @@ export function failureText(error: unknown, styles: Styles): string {
     const stack = error instanceof Error ? (error.stack ?? error.message) : String(error);
     return `${styles.red('This is a bug in keyferry:')} ${escapeLines(stack)}`;
   }
-  const lines = [`${styles.red('Error:')} ${escapeLines(error.message)} ${styles.dim(`[${error.code}]`)}`];
+  // The playbook asks for these signatures, so nothing has gone wrong.
+  const word = error.code === 'approval-waiting' ? styles.yellow('Waiting:') : styles.red('Error:');
+  const lines = [`${word} ${escapeLines(error.message)} ${styles.dim(`[${error.code}]`)}`];
   for (const problem of error.diagnostics) lines.push(`  ${escapeControls(formatDiagnostic(problem))}`);
   if (error.device !== undefined || error.native !== undefined) {
     const native =

@@ -96,7 +96,15 @@ function resultText(result: RunResult, { styles }: Screen): string[] {
     ...(idle === null ? [] : [idle]),
     ...missedLines(result, missed, styles),
     ...leftoverLines(result.leftovers, styles),
+    ...(isOver(state) ? defaultLines(plan, styles) : []),
   ];
+}
+
+/** Without this line, "Done" would seem to cover the whole device. */
+function defaultLines({ leftOutByDefault, inputs }: RunResult['plan'], styles: Styles): string[] {
+  if (leftOutByDefault === undefined) return [];
+  const prefix = escapeControls(JSON.stringify(inputs?.prefix));
+  return [styles.yellow(`The default of prefix, ${prefix}, has left out ${quantity(leftOutByDefault, 'key')}.`)];
 }
 
 function missedLines({ plan, missed = [] }: RunResult, total: number, styles: Styles): string[] {

@@ -1,0 +1,109 @@
+/** Creates the first part of the page of a whole migration, for readers who will not read the rest. */
+import { isOff, type KeyEntry } from '../ledger/entry.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import type { Places } from '../ledger/places.ts';
+import { nounOf, verbsOf } from '../plan-model/work.ts';
+import { html, type Markup } from './markup.ts';
+import type { Overview } from './overview.ts';
+import { count, keys, table, time } from './page.ts';
+import type { RunRecord } from './run-record.ts';
+
+/** The number of objects that have reached each stage. An object also counts for the stages that it has passed. */
+export type Stages = Readonly<Record<keyof typeof STAGES, number>>;
+
+const STAGES = {
+  arrived: ['Moved or replaced', 'The target has a copy or a successor.'],
+  finished: ['Data and certificates', 'No known data or certificate is outstanding.'],
+  decryptOnly: ['Stopped encrypting', 'The old key no longer encrypts or signs.'],
+  switchedOff: ['Switched off', 'The old key cannot be used.'],
+  destroyed: ['Destroyed', 'The old key is deleted from its device.'],
+} as const;
+
+export function stagesOf(places: Places, ledger: Ledger): Stages {
+  const copied = places.objects.filter(({ place }) => place === 'moved').length;
+  const arrived = places.keys.filter(({ arrival, place }) => arrival !== null && place !== 'needsAttention');
+  // The place does not show what was still open when a key was destroyed or left behind.
+  const finished = arrived.filter(({ entry, arrival }) => {
+    const lacksCertificate = arrival === 'replaced' && entry.isCertified !== false && entry.certificate?.isMissing;
+    return !lacksCertificate && ledger.openDataOf(entry) === null;
+  });
+  const destroyedOr = (isMeant: (entry: KeyEntry) => boolean): number =>
+    places.keys.filter(({ entry }) => entry.destroyed !== undefined || isMeant(entry)).length;
+  return {
+    arrived: arrived.length + copied,
+    finished: finished.length + copied,
+    decryptOnly: destroyedOr(({ isSwitchedOff }) => isSwitchedOff),
+    switchedOff: destroyedOr(({ decryption }) => isOff(decryption)),
+    destroyed: destroyedOr(() => false),
+  };
+}
+
+const totalOf = ({ total, places }: Overview): string => keys(total, places.objects.length === 0 ? 'key' : 'object');
+
+/** Returns one sentence. Its second half names the worst open point, and tells of progress only if there is none. */
+export function headlineOf(overview: Overview): string {
+  const { total, stages, counts, places, concerns, sentence } = overview;
+  if (total === 0) return sentence.replaceAll('. ', ', and ');
+  const { arrived, finished, decryptOnly, switchedOff, destroyed } = stages;
+  const hasSuccessors = places.keys.some(({ arrival }) => arrival === 'replaced');
+  const lost = places.keys.filter(({ entry, arrival }) => entry.destroyed !== undefined && arrival === null).length;
+  const failed = counts.needsAttention;
+  const endings: readonly (readonly [many: number, one: string, several: string])[] = [
+    [lost, 'and # was destroyed without a known copy', 'and # were destroyed without a known copy'],
+    [failed, 'and # has failed or is missing', 'and # have failed or are missing'],
+    [arrived - finished, 'but # still waits for data or a certificate', 'but # still wait for data or certificates'],
+    [arrived === total ? concerns.length : 0, 'but # point needs attention', 'but # points need attention'],
+    [destroyed, 'and # old key is destroyed', 'and # old keys are destroyed'],
+    [switchedOff, 'and # old key is switched off', 'and # old keys are switched off'],
+    [decryptOnly, 'and # old key has stopped encrypting', 'and # old keys have stopped encrypting'],
+  ];
+  const [many = 0, one = '', several = ''] = endings.find(([number]) => number > 0) ?? [];
+  const ending = many === 0 ? '' : `, ${(many === 1 ? one : several).replace('#', count(many))}`;
+  const verb = arrived === 1 || total === 1 ? 'is' : 'are';
+  return `${count(arrived)} of ${totalOf(overview)} ${verb} ${hasSuccessors ? 'moved or replaced' : 'on the target'}${ending}.`;
+}
+
+export function stagesPicture(overview: Overview): Markup {
+  const { total, stages, sentence, places } = overview;
+  if (total === 0) return html``;
+  const cards = (Object.keys(STAGES) as (keyof Stages)[]).map((stage) => {
+    const [name, meaning] = STAGES[stage];
+    const many = stages[stage];
+    // One missing key among thousands must not look like a full bar, nor one finished key like an empty one.
+    const width = many === 0 || many === total ? (100 * many) / total : 3 + (94 * many) / total;
+    return html`<li><b>${name}</b> <strong>${count(many)}</strong> <svg viewBox="0 0 100 1" preserveAspectRatio="none" aria-hidden="true"><rect class="${many === total ? 'moved' : 'already-there'}" width="${width.toFixed(1)}" height="1"/></svg> <span class="soft">${meaning}</span></li>`;
+  });
+  const others = places.objects.length === 0 ? '' : ' Only keys are retired and destroyed.';
+  return html`<p class="soft">Each bar stands for all ${totalOf(overview)}.${others}</p>
+<ol class="stages">${cards}</ol>
+<p>${sentence}</p>`;
+}
+
+/** Lists the valid signatures, and the statements about data on which the second stage rests. */
+export function approvalsOfAll(records: readonly RunRecord[], { places }: Overview): Markup {
+  const rows = records.flatMap(({ run, plan, approvals, signatures, isOver }) =>
+    approvals.records.map(({ request, state, approvers }) => {
+      const signed = signatures.filter(({ nonce }) => nonce === request.nonce);
+      const result = state === 'granted' ? 'approved' : isOver ? 'not used' : state;
+      const { move } = plan.summary;
+      const what = move === 0 ? '' : `${keys(move, nounOf(plan))} to ${verbsOf(plan).will}`;
+      return html`<tr><td class="long"><div><b>${what}</b></div><div class="soft">${plan.title}, step ${request.step}</div></td>
+<td class="long">${signed.length === 0 ? 'nobody' : signed.map(({ approver, at }) => html`<div><b>${approver}</b>, ${time(at)}</div>`)}</td>
+<td>${result} (${approvers.length} of ${request.quorum})</td><td>${run}</td></tr>`;
+    }),
+  );
+  const unasked = records.filter(({ approvals }) => approvals.records.length === 0).length;
+  const statements = new Map<string, number>();
+  for (const { entry, arrival } of places.keys) {
+    const { text = null, at = 0 } = entry.statement ?? {};
+    if (text !== null && arrival === 'replaced') statements.set(text, Math.max(at, statements.get(text) ?? 0));
+  }
+  const signatures =
+    rows.length === 0
+      ? html`<p>No run has asked for an approval.</p>`
+      : html`<div class="wide"><table><thead><tr><th>Request</th><th>Signed by</th><th>State</th><th>Run</th></tr></thead>
+<tbody>${rows}</tbody></table></div>
+<p class="soft">${unasked === 0 ? '' : `${keys(unasked, 'other run')} did not ask for an approval.`}</p>`;
+  const stated = [...statements].map(([text, at]) => [text, time(at)]);
+  return html`${signatures}${stated.length === 0 ? '' : table(['The operator’s statement about data that no list names', 'Recorded'], stated)}`;
+}
