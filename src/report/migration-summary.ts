@@ -52,7 +52,7 @@ export function headlineOf(overview: Overview): string {
     [lost, 'and # was destroyed without a known copy', 'and # were destroyed without a known copy'],
     [failed, 'and # has failed or is missing', 'and # have failed or are missing'],
     [arrived - finished, 'but # still waits for data or a certificate', 'but # still wait for data or certificates'],
-    [arrived === total ? concerns.length : 0, 'but # point needs attention', 'but # points need attention'],
+    [arrived === total || decryptOnly > 0 ? concerns.length : 0, 'but # point needs attention', 'but # points need attention'],
     [destroyed, 'and # old key is destroyed', 'and # old keys are destroyed'],
     [switchedOff, 'and # old key is switched off', 'and # old keys are switched off'],
     [decryptOnly, 'and # old key has stopped encrypting', 'and # old keys have stopped encrypting'],
@@ -87,8 +87,8 @@ export function approvalsOfAll(records: readonly RunRecord[], { places }: Overvi
       const result = state === 'granted' ? 'approved' : isOver ? 'not used' : state;
       const { move } = plan.summary;
       const what = move === 0 ? '' : `${keys(move, nounOf(plan))} to ${verbsOf(plan).will}`;
-      return html`<tr><td class="long"><div><b>${what}</b></div><div class="soft">${plan.title}, step ${request.step}</div></td>
-<td class="long">${signed.length === 0 ? 'nobody' : signed.map(({ approver, at }) => html`<div><b>${approver}</b>, ${time(at)}</div>`)}</td>
+      return html`<tr><td class="long"><div><b>${what}</b></div><div class="soft">${plan.title} (${request.step})</div></td>
+<td class="long">${signed.length === 0 ? 'nobody' : signed.map(({ approver, at }) => html`<div><b>${approver}</b> <span class="time">${time(at)}</span></div>`)}</td>
 <td>${result} (${approvers.length} of ${request.quorum})</td><td>${run}</td></tr>`;
     }),
   );

@@ -17,6 +17,7 @@ h1 { font-size: 1.75rem; line-height: 1.25; margin: .25rem 0 1.5rem; text-wrap: 
 h2 { font-size: 1.125rem; margin: 2.5rem 0 .75rem; }
 p { margin: .5rem 0; } p:empty { display: none; }
 .soft, dt, th, figcaption { color: var(--soft); }
+.time { white-space: nowrap; }
 .bad { color: var(--bad); }
 code { font: .875em ui-monospace, monospace; overflow-wrap: anywhere; }
 svg { display: block; width: 100%; }

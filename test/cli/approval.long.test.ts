@@ -125,7 +125,7 @@ describe('a migration that needs approvals from two of three people', () => {
     const files = readdirSync(join(desk.dir, 'to-sign')).sort();
     expect(files).toEqual(['alice', 'bob', 'carol'].map((name) => `approval-${desk.run()}-wrapper-${name}.txt`));
     expect(readFileSync(join(desk.dir, 'to-sign', files[0] ?? ''), 'ascii')).toMatch(
-      /^keyferry-approval-v1\nrun: \S+\nstep: wrapper\nplan: [0-9a-f]{64}\napprover: alice\nnonce: [0-9a-f]{32}\nexpires: \S+Z\naction: classic\.import-public-key\nplaybook: .+\ndevices: classic \(serial \S+, simulated\), .+\nkeys: \d+ of \d+ will move\n$/,
+      /^keyferry-approval-v1\nrun: \S+\nstep: wrapper\nplan: [0-9a-f]{64}\napprover: alice\nnonce: [0-9a-f]{32}\nexpires: \S+Z\naction: classic\.import-public-key\nplaybook: .+\ndevices: classic \(serial \S+, simulated\), .+\nkeys: \d+ of \d+ will move\nlabels: "[^"]+", .+\n$/,
     );
 
     const taken = await approve(desk, 'alice', await desk.sign('alice', 'wrapper'));

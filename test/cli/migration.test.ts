@@ -206,6 +206,7 @@ describe('a migration', () => {
     expect((await keyferry('verify', '--without', 'cluster')).stderr).toContain(
       'without classic, but not without cluster',
     );
+    expect((await keyferry('verify', '--without', 'source')).code).toBe(0);
     const proven = await keyferry('verify', '--without', 'classic');
     expect(proven).toMatchObject({ code: 0, stdout: expect.stringContaining('all match') });
     clear('cluster');
