@@ -52,7 +52,11 @@ export function headlineOf(overview: Overview): string {
     [lost, 'and # was destroyed without a known copy', 'and # were destroyed without a known copy'],
     [failed, 'and # has failed or is missing', 'and # have failed or are missing'],
     [arrived - finished, 'but # still waits for data or a certificate', 'but # still wait for data or certificates'],
-    [arrived === total || decryptOnly > 0 ? concerns.length : 0, 'but # point needs attention', 'but # points need attention'],
+    [
+      arrived === total || decryptOnly > 0 ? concerns.length : 0,
+      'but # point needs attention',
+      'but # points need attention',
+    ],
     [destroyed, 'and # old key is destroyed', 'and # old keys are destroyed'],
     [switchedOff, 'and # old key is switched off', 'and # old keys are switched off'],
     [decryptOnly, 'and # old key has stopped encrypting', 'and # old keys have stopped encrypting'],

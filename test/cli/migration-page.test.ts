@@ -50,7 +50,9 @@ test('the page of the whole migration shows each stage only when it is reached, 
     headline: '4 of 4 keys are moved or replaced, and 4 old keys are destroyed.',
     stages: [4, 4, 4, 4, 4],
   });
-  expect(page).toMatch(/4 keys to be destroyed.*<b>anna<\/b> <span class="time">\d{4}-.*<b>bert<\/b>.*approved \(2 of 2\)/s);
+  expect(page).toMatch(
+    /4 keys to be destroyed.*<b>anna<\/b> <span class="time">\d{4}-.*<b>bert<\/b>.*approved \(2 of 2\)/s,
+  );
   expect(page).toContain('no data of R&amp;D, says Anna Berg');
   await site.keyferry('report', '--all', '--format', 'html', '--out', 'all.html');
   expect(readFileSync(join(site.dir, 'all.html'), 'utf8')).toBe(page);
