@@ -108,6 +108,7 @@ export async function* allRunsPage(
         attention([...warnings, ...concernTexts(overview)], [...overrides, ...overview.knowledge]),
       ],
       ['Who approved what', approvalsOfAll(records, overview)],
+      ['Keys that did not simply move', exceptionsOf(overview)],
       ['Devices', devicesOf(records)],
       [
         'Runs',
@@ -124,7 +125,6 @@ export async function* allRunsPage(
           ]),
         ),
       ],
-      ['Keys that did not simply move', exceptionsOf(overview)],
     ],
     columns: [...KEY_COLUMNS, 'Run'],
     keys: latest.all,

@@ -12,11 +12,11 @@ import type { RunRecord } from './run-record.ts';
 export type Stages = Readonly<Record<keyof typeof STAGES, number>>;
 
 const STAGES = {
-  arrived: ['Moved or replaced', 'The target has a copy or a successor.'],
-  finished: ['Data and certificates', 'No known data or certificate is outstanding.'],
-  decryptOnly: ['Stopped encrypting', 'The old key no longer encrypts or signs.'],
-  switchedOff: ['Switched off', 'The old key cannot be used.'],
-  destroyed: ['Destroyed', 'The old key is deleted from its device.'],
+  arrived: ['Moved or replaced', 'with a copy or a successor on the target'],
+  finished: ['Data and certificates', 'with no known data or certificate outstanding'],
+  decryptOnly: ['Stopped encrypting', 'no longer able to encrypt or sign on the old device'],
+  switchedOff: ['Switched off', 'no longer usable on the old device'],
+  destroyed: ['Destroyed', 'deleted from the old device'],
 } as const;
 
 export function stagesOf(places: Places, ledger: Ledger): Stages {
@@ -80,7 +80,7 @@ export function stagesPicture(overview: Overview): Markup {
   const others = places.objects.length === 0 ? '' : ' Only keys are retired and destroyed.';
   return html`<p class="soft">Each bar stands for all ${totalOf(overview)}.${others}</p>
 <ol class="stages">${cards}</ol>
-<p>${sentence}</p>`;
+<p>${sentence === headlineOf(overview) ? '' : sentence}</p>`;
 }
 
 /** Lists the valid signatures, and the statements about data on which the second stage rests. */
