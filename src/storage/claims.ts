@@ -157,6 +157,12 @@ const REMEMBERED_MS = 30 * 86_400_000;
 const READABLE_BY_ALL = 0o004;
 const contentOf = (lock: string): string => lock.replace(/\.db$/, '.claim');
 
+/**
+ * The claims without a lock that this process has read. Nobody locks such a claim again, and a computer can remember
+ * hundreds of them, which a process would otherwise open for each of its own claims.
+ */
+const unlocked = new Map<string, ReadClaim>();
+
 /** Without the lock of the folder, a claim may be half written. So it counts as held, and is not touched. */
 function* claimsIn(
   path: string,
@@ -164,7 +170,9 @@ function* claimsIn(
 ): Iterable<{ readonly lock: string; readonly pid: number; readonly others: ReadClaim }> {
   // The age of a file is measured by the clock that wrote its time. The clock of this process may differ.
   const now = statSync(path).mtimeMs;
-  for (const name of readdirSync(path)) {
+  const names = readdirSync(path);
+  if (unlocked.size > names.length) unlocked.clear();
+  for (const name of names) {
     const [, pid] = CLAIM.exec(name) ?? [];
     const lock = join(path, name);
     const others = pid === undefined ? null : readClaim(lock, hasFolderLock, now);
@@ -179,6 +187,8 @@ function readClaim(lock: string, hasFolderLock: boolean, now: number): ReadClaim
   if (!stats?.isFile()) return null;
   // The process of another account was killed before its claim was complete.
   if (stats.uid !== process.getuid?.() && (stats.mode & READABLE_BY_ALL) === 0) return null;
+  const known = unlocked.get(lock);
+  if (known?.modifiedAt === stats.mtimeMs && now - stats.mtimeMs <= REMEMBERED_MS) return known;
   const isHeld = !hasFolderLock || isLocked(lock);
   let content: Buffer;
   try {
@@ -193,13 +203,15 @@ function readClaim(lock: string, hasFolderLock: boolean, now: number): ReadClaim
   const hashes = new Set<number>();
   for (let at = SALT_BYTES; at + HASH_BYTES <= content.length; at += HASH_BYTES)
     hashes.add(content.readUIntBE(at, HASH_BYTES));
-  return {
+  const read: ReadClaim = {
     uid: stats.uid,
     isHeld,
     isForgotten: content.length > REMEMBERED_BYTES || now - stats.mtimeMs > REMEMBERED_MS,
     modifiedAt: stats.mtimeMs,
     has: (text) => hashes.has(hashOf(salt, text)),
   };
+  if (!isHeld && !read.isForgotten) unlocked.set(lock, read);
+  return read;
 }
 
 const SALT_BYTES = 16;

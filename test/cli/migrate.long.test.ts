@@ -148,6 +148,22 @@ describe('a list of keys', () => {
 });
 
 describe('a migration', () => {
+  test.each([
+    ['kms', ', wrapping-keys: 2, quotas: { GetParametersForImport: 100 }'],
+    ['yubihsm', ''],
+    ['vault', ''],
+  ])('to %s retires the old keys only after their copies have arrived', async (adapter, settings) => {
+    const site = await aSite(simulated('source', 'pkcs11') + simulated('target', adapter, settings));
+    site.describe(QUICK);
+    await site.retire(4, 1);
+    expect(await site.migrate(0)).toMatchObject({ state: 'done', check: { canGo: true } });
+    await site.retire(0, 1);
+    expect(await site.labels('source', 'key.encrypt')).toEqual([]);
+    await site.retire(0, 2);
+    expect(await site.labels('source', 'key.decrypt')).toEqual([]);
+    expect(await site.json(0, 'check')).toMatchObject({ canGo: true });
+  });
+
   test('takes one wave, and retires neither other waves nor what is left behind', async () => {
     const site = await aSite();
     site.write('keys.csv', 'label,wave\nkey-0001,Pilot\nkey-0002,rest\nkey-0003,rest\n');

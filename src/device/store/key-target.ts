@@ -4,12 +4,12 @@ import { foreignDifferences, keyDifference } from '../../keys/differences.ts';
 import { type KeyRef, labelText, USAGE_ATTRIBUTES, type Usage, usageOf } from '../../keys/key-record.ts';
 import type { WrappedKey } from '../../keys/wrapped-key.ts';
 import { type LastingArgsOf, object, optional } from '../../schema/shape.ts';
-import type { Finding } from '../adapter.ts';
-import { block, done, note } from '../kit/action.ts';
+import { done, note } from '../kit/action.ts';
 import { keyAttributes } from '../kit/arguments.ts';
 import { targetCompanions } from '../kit/companions.ts';
-import { GENERATE_RSA_KEY_PAIR, REQUIRE_SUCCESSOR, UNWRAP_INPUT } from '../kit/contracts.ts';
+import { GENERATE_RSA_KEY_PAIR, UNWRAP_INPUT } from '../kit/contracts.ts';
 import { UNWRAP_KEY } from '../kit/create-object.ts';
+import { successorAction } from '../kit/require-successor.ts';
 import { arrivalFindings, successorOf } from './arrivals.ts';
 import type { KeyOf, KeyStore, StoredKey } from './key-store.ts';
 import { keyInWords, type OpenStore } from './open-store.ts';
@@ -63,26 +63,15 @@ const getWrappingKey = (key: StoredKey): StoreAction<KeyStore> =>
     perform: async (open) => done({ public_key: open.ref({ ...key, class: 'public' }), private_key: open.ref(key) }),
   });
 
-const NO_SUCCESSOR = 'no usable successor: no key with its label, and no copy of its material';
-const ON_ITSELF = 'the key is on this device itself; choose the device that the applications use now';
-
-/** This only finds a candidate. The gate compares its material before it lets the old key go. */
-const requireSuccessor = actionsIn()({
-  spec: REQUIRE_SUCCESSOR,
-  async previewAll(open, calls, salt) {
-    const findings: (readonly Finding[])[] = [];
-    for (const { like } of calls) {
-      if (like?.locator.serial === open.facts.serial) findings.push([block(`${open.name}: ${ON_ITSELF}`)]);
-      else if (like === undefined || (await successorOf(open, like, salt))) findings.push([]);
-      else findings.push([{ level: 'skip', reason: `${open.name} has ${NO_SUCCESSOR}` }]);
+const requireSuccessor = successorAction<OpenStore>({
+  serial: (open) => open.facts.serial,
+  async successors(open, old, salt) {
+    const found: (KeyRef | null)[] = [];
+    for (const like of old) {
+      const key = await successorOf(open, like, salt);
+      found.push(key === undefined ? null : open.ref(key));
     }
-    return findings;
-  },
-  async perform(open, { args: { like } }) {
-    if (like.locator.serial === open.facts.serial) throw open.fail('argument-invalid', `${ON_ITSELF}.`);
-    const key = await successorOf(open, like, open.salt);
-    if (key === undefined) throw open.fail('key-not-found', `there is ${NO_SUCCESSOR}.`);
-    return done({ key: open.ref(key) });
+    return found;
   },
 });
 

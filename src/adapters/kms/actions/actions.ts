@@ -28,6 +28,7 @@ import { pointAlias } from './point-alias.ts';
 import { refuseOtherMaterial } from './refuse-other-material.ts';
 import { replicateKey } from './replicate-key.ts';
 import { requireAttribute } from './require-attribute.ts';
+import { requireSuccessor } from './require-successor.ts';
 import { restoreAlias } from './restore-alias.ts';
 import { rotateKey } from './rotate-key.ts';
 import { scheduleDeletion } from './schedule-deletion.ts';
@@ -36,6 +37,7 @@ export const KMS_ACTIONS = tableOf<KmsConnection>([
   findKeys,
   findKey,
   requireAttribute,
+  requireSuccessor,
   getAttributes,
   describeKmsKey,
   getPublicKey,

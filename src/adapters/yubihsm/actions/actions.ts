@@ -21,6 +21,7 @@ import { importPublicKey, putPublicWrapKey } from './put-public-wrap-key.ts';
 import { putWrapKey } from './put-wrap-key.ts';
 import { exportPublicKey, findKeys, getAttributes, getPublicKey, requireAttribute } from './read-actions.ts';
 import { acknowledgeLog, readLog } from './read-log.ts';
+import { requireSuccessor } from './require-successor.ts';
 import { unwrapKey } from './unwrap-key.ts';
 import { exportRsaWrapped, exportWrapped, wrapKey } from './wrap-key.ts';
 
@@ -29,6 +30,7 @@ export const YUBIHSM_ACTIONS = tableOf<YubiHsm>([
   findKeys,
   findObjects,
   requireAttribute,
+  requireSuccessor,
   getAttributes,
   generateKey,
   generateRsaKeyPair,

@@ -1,0 +1,46 @@
+/** The action of the contract key-holder, for devices that store no certificates. */
+import type { KeyRef } from '../../keys/key-record.ts';
+import type { Finding } from '../adapter.ts';
+import type { ActingConnection } from './acting-device.ts';
+import { type Action, actionsOver, block, done } from './action.ts';
+import { REQUIRE_SUCCESSOR } from './contracts.ts';
+
+export interface KeyHolder<Connection> {
+  serial(connection: Connection): string;
+  /** Returns the usable key that takes the place of each old key, or null. Without a salt, no material is compared. */
+  successors(
+    connection: Connection,
+    old: readonly KeyRef[],
+    salt: Uint8Array | null,
+  ): Promise<readonly (KeyRef | null)[]>;
+}
+
+const NO_SUCCESSOR = 'no usable copy or successor';
+const ON_ITSELF = 'the key is on this device itself; choose the device that the applications use now';
+
+/** The action only finds a candidate. The gate compares its material before it lets the old key go. */
+export function successorAction<Connection extends ActingConnection>(
+  holder: KeyHolder<Connection>,
+): Action<Connection> {
+  const isOnItself = (connection: Connection, key: KeyRef): boolean => key.locator.serial === holder.serial(connection);
+  return actionsOver<Connection>()({
+    spec: REQUIRE_SUCCESSOR,
+    async previewAll(connection, calls, salt) {
+      const { name = 'the device' } = connection;
+      const old = calls.flatMap(({ like }) => like ?? []);
+      const found = await holder.successors(connection, old, salt);
+      const lacking = new Set(old.filter((_, index) => found[index] === null));
+      return calls.map(({ like }): readonly Finding[] => {
+        if (like === undefined) return [];
+        if (isOnItself(connection, like)) return [block(`${name}: ${ON_ITSELF}`)];
+        return lacking.has(like) ? [{ level: 'skip', reason: `${name} has ${NO_SUCCESSOR}` }] : [];
+      });
+    },
+    async perform(connection, { args: { like } }) {
+      if (isOnItself(connection, like)) throw connection.fail('argument-invalid', `${ON_ITSELF}.`);
+      const [key] = await holder.successors(connection, [like], connection.salt ?? null);
+      if (!key) throw connection.fail('key-not-found', `there is ${NO_SUCCESSOR}.`);
+      return done({ key });
+    },
+  });
+}
