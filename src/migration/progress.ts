@@ -53,7 +53,10 @@ export async function openMigration(caller: Caller, options: MigrationOptions, f
     for (const name of Object.keys((await playbookOf(work, stage, stage === 'move' ? mover : undefined)).inputs))
       known.add(name);
   for (const name of given) {
-    const hint = name === 'prefix' ? 'Choose the keys with a list under keys.' : suggestion(name, known);
+    const hint =
+      name === 'prefix'
+        ? 'Choose the keys with a list under keys.'
+        : (suggestion(name, known) ?? 'No playbook of this migration has it. Remove it.');
     if (name === 'prefix' || !known.has(name))
       throw new KeyferryError('input-invalid', `The migration cannot use the input ${name}; nothing was done.`, {
         hint,

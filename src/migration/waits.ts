@@ -99,9 +99,12 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
         isKind(from, 'pkcs11') && isKind(to, 'pkcs11')
           ? ''
           : ` From ${from.adapter} to ${to.adapter}, no stage replaces keys or copies other objects.`;
+      const cause = group.every(({ result }) => result.finding === 'service-need')
+        ? ` They have arrived, but ${to.name} may need their material again. Keep them on another HSM, or in a backup that another HSM has tried.`
+        : lacking;
       waits.push({
         what,
-        text: `${from.name} is still needed for ${which}.${lacking} To leave objects behind, name a list under leave in ${migration.file}. For the reasons, run: keyferry check`,
+        text: `${from.name} is still needed for ${which}.${cause} To leave objects behind, name a list under leave in ${migration.file}. For the reasons, run: keyferry check`,
       });
     }
   }

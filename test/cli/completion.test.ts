@@ -31,7 +31,7 @@ describe('the bash completion', () => {
   });
 
   test('offers the commands', () => {
-    expect(offers('re')).toEqual(['resume', 'retry', 'report', 'rehearse']);
+    expect(offers('re')).toEqual(['retire', 'resume', 'retry', 'report', 'rehearse']);
   });
 
   test('offers the subcommands of a command', () => {

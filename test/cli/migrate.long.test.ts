@@ -148,20 +148,41 @@ describe('a list of keys', () => {
 });
 
 describe('a migration', () => {
-  test.each([
-    ['kms', ', wrapping-keys: 2, quotas: { GetParametersForImport: 100 }'],
-    ['yubihsm', ''],
-    ['vault', ''],
-  ])('to %s retires the old keys only after their copies have arrived', async (adapter, settings) => {
-    const site = await aSite(simulated('source', 'pkcs11') + simulated('target', adapter, settings));
-    site.describe(QUICK);
+  test('to KMS keeps the old keys, because KMS may need their material again', async () => {
+    const quotas = ', wrapping-keys: 2, quotas: { GetParametersForImport: 100 }';
+    const site = await aSite(simulated('source', 'pkcs11') + simulated('target', 'kms', quotas));
+    site.describe('');
+    const plan = ['plan', 'retire-keys-1-stop-encrypting', '-i', 'prefix=key-'];
+    expect((await site.keyferry(...plan)).stdout).toContain('target has no usable copy or successor');
+    const { waitingFor } = await site.migrate(4);
+    expect(waitingFor.map(({ text }) => text).join()).toContain('target may need their material again');
+    expect((await site.json<PlanDocument>(3, ...plan)).summary).toMatchObject({ block: 3, skip: 0 });
     await site.retire(4, 1);
+    expect(await site.labels('source', 'key.encrypt')).toHaveLength(3);
+  });
+
+  test.each(['yubihsm', 'vault'])('to %s retires an old key only after its copy has arrived', async (adapter) => {
+    const site = new MigrationSite(simulated('source', 'pkcs11') + simulated('target', adapter));
+    const attributes =
+      'attributes: { encrypt: true, decrypt: true, sign: false, verify: false, wrap: false, unwrap: false }';
+    const step = `{ do: source.generate-key, with: { type: aes, bits: 256, label: ledger, extractable: true, ${attributes} } }`;
+    site.write('one.yaml', `keyferry: 1\nplaybook: one\ndevices: { source: pkcs11 }\nprepare: [${step}]\n`);
+    await site.json(0, 'run', 'one.yaml', '--yes');
+    await site.retire(4, 1);
+    expect(await site.labels('source', 'key.encrypt')).toEqual(['ledger']);
     expect(await site.migrate(0)).toMatchObject({ state: 'done', check: { canGo: true } });
     await site.retire(0, 1);
     expect(await site.labels('source', 'key.encrypt')).toEqual([]);
     await site.retire(0, 2);
     expect(await site.labels('source', 'key.decrypt')).toEqual([]);
     expect(await site.json(0, 'check')).toMatchObject({ canGo: true });
+  });
+
+  test('to a YubiHSM names the uses that AES keys lose there, and keeps the old keys', async () => {
+    const site = await aSite(simulated('source', 'pkcs11') + simulated('target', 'yubihsm'));
+    const { stages, check } = await site.migrate(4);
+    expect(JSON.stringify(stages)).toContain('wrap=true, unwrap=true: target does not support this use');
+    expect(check).toMatchObject({ canGo: false, counts: { 'lost-use': 3 } });
   });
 
   test('takes one wave, and retires neither other waves nor what is left behind', async () => {

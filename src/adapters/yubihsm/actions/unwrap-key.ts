@@ -8,7 +8,8 @@ import type { Finding } from '../../../device/adapter.ts';
 import { blocks, blocksOnError, done, note } from '../../../device/kit/action.ts';
 import { artifact, attributes, key, mechanism } from '../../../device/kit/arguments.ts';
 import { UNWRAP_KEY } from '../../../device/kit/create-object.ts';
-import { allowLost } from '../../../device/kit/lost-restrictions.ts';
+import { allowLost, differencesWithout } from '../../../device/kit/lost-restrictions.ts';
+import { keyDifference } from '../../../keys/differences.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { type ArgsOf, object, optional } from '../../../schema/shape.ts';
 import { putRsaWrappedKey } from '../commands/wrapping.ts';
@@ -93,21 +94,12 @@ async function problemsOf(hsm: YubiHsm, args: Partial<Args>): Promise<readonly (
 /** Returns differences from the source key that do not block the migration. */
 function notesOf(hsm: YubiHsm, { like, ...args }: Partial<Args>): readonly Finding[] {
   if (like === undefined) return [];
-  const { missingUses, id } = arrivingObject(hsm, { ...args, like });
+  const { id } = arrivingObject(hsm, { ...args, like });
   const sourceId = like.locator.id;
   const isReplaced = id === undefined && args['new-id'] !== true && sourceId !== '';
-  return [
-    ...(missingUses.length === 0
-      ? []
-      : [
-          note(
-            `it arrives without ${missingUses.join(', ')}, because ${hsm.name} does not support this for such a key`,
-          ),
-        ]),
-    ...(isReplaced
-      ? [note(`its id ${sourceId} is not possible on a YubiHSM (four hex digits), so the new key gets a free id`)]
-      : []),
-  ];
+  return isReplaced
+    ? [note(`its id ${sourceId} is not possible on a YubiHSM (four hex digits), so the new key gets a free id`)]
+    : [];
 }
 
 export const unwrapKey = yubihsmCreation({
@@ -128,6 +120,14 @@ export const unwrapKey = yubihsmCreation({
       all[index] = findings.length > 0 ? findings : notesOf(hsm, calls[index] ?? {});
     }
     return all;
+  },
+  async differences(hsm, args) {
+    const { like } = args;
+    const missingUses = like === undefined ? [] : arrivingObject(hsm, { ...args, like }).missingUses;
+    return [
+      ...differencesWithout({ ...UNWRAP_KEY, effect: 'create', input }, args, hsm.name),
+      ...missingUses.map((use) => keyDifference(use, true, `${hsm.name} does not support this use for such a key`)),
+    ];
   },
   target(hsm, args) {
     const { type: objectType, label, id } = arrivingObject(hsm, args);

@@ -376,8 +376,13 @@ describe('unwrap-key', () => {
     const unwrapper = pair.outputs.private_key as KeyRef;
     const wrapped = await wrapFor(target, unwrapper, new Uint8Array(32).fill(7));
     const args = { 'wrapped-key': wrapped, 'unwrapping-key': unwrapper, like: FOREIGN };
+    expect((await target.differences?.('unwrap-key', [args]))?.flat()).toContainEqual({
+      object: 'key',
+      attribute: 'wrap',
+      from: 'true',
+      reason: 'token does not support this use for such a key',
+    });
     expect(await findingsOf(target, 'unwrap-key', args)).toEqual([
-      'note: it arrives without wrap, because token does not support this for such a key',
       'note: its id aabbccddeeff00112233 is not possible on a YubiHSM (four hex digits), so the new key gets a free id',
     ]);
     const call = { action: 'unwrap-key', args };
