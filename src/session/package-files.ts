@@ -28,6 +28,10 @@ export function loadFailure(error: unknown): KeyferryError | null {
   const isBadModule = error instanceof SyntaxError && /^file:|compileSourceTextModule/.test(error.stack ?? '');
   const isMissingFile = 'path' in error && PACKAGE_PATHS.some((path) => String(error.path).startsWith(path));
   if (!isBadModule && !isMissingFile && !('code' in error && LOAD_ERRORS.includes(error.code))) return null;
+  return unloadable(error);
+}
+
+function unloadable(error: Error): KeyferryError {
   const message = `A part of keyferry could not be loaded, so the command stopped: ${error.message}`;
   return new KeyferryError('package-unloadable', message, { cause: error });
 }
@@ -36,8 +40,13 @@ export function loadFailure(error: unknown): KeyferryError | null {
 export const packagedPlaybook = (name: string): URL => new URL(`../../playbooks/${name}`, import.meta.url);
 
 /** The names of the playbooks in the package. */
-export const packagedPlaybooks = (): readonly string[] =>
-  readdirSync(packagedPlaybook('')).flatMap((file) => /^([a-z0-9-]+)\.yaml$/.exec(file)?.[1] ?? []);
+export function packagedPlaybooks(): readonly string[] {
+  try {
+    return readdirSync(packagedPlaybook('')).flatMap((file) => /^([a-z0-9-]+)\.yaml$/.exec(file)?.[1] ?? []);
+  } catch (error) {
+    throw unloadable(error as Error);
+  }
+}
 
 /**
  * Returns the path of the playbook that a command line names. A name without an extension, such as `replace-keys`, is a

@@ -11,6 +11,7 @@ beforeAll(() => {
   copy = mkdtempSync(join(tmpdir(), 'incomplete-package-'));
   cpSync(dirname(MAIN), join(copy, 'dist'), { recursive: true });
   cpSync(join(REPOSITORY, 'package.json'), join(copy, 'package.json'));
+  cpSync(join(REPOSITORY, 'playbooks'), join(copy, 'playbooks'), { recursive: true });
   symlinkSync(join(REPOSITORY, 'node_modules'), join(copy, 'node_modules'));
 });
 afterAll(() => rmSync(copy, { recursive: true, force: true }));
@@ -49,6 +50,11 @@ test.each([
   expect(stderr).not.toContain('    at ');
   const json = without(part, () => keyferry('status', 'latest', '--json'));
   expect(JSON.parse(json.stderr)).toMatchObject({ error: { code: 'package-unloadable' } });
+});
+
+test('without the playbooks, their list says what is missing and exits with 8', () => {
+  const { code, stderr } = without('playbooks', () => keyferry('playbooks'));
+  expect([code, stderr]).toEqual([8, expect.stringMatching(/could not be loaded.*playbooks/)]);
 });
 
 test('without the view for errors, an error keeps its message and its exit code', () => {

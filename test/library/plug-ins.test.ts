@@ -33,7 +33,7 @@ function aSite(code = SOURCE, { hasOwnCopy = false } = {}) {
     for (const part of [
       'package.json',
       'dist/adapter.js',
-      ...['device', 'errors', 'keys', 'schema', 'encoding', 'formats'].map((each) => `dist/${each}`),
+      ...['device', 'errors', 'keys', 'schema', 'encoding', 'formats', 'storage'].map((each) => `dist/${each}`),
       'dist/lists-by-key.js',
     ])
       cpSync(join(REPOSITORY, part), join(keyferry, part), { recursive: true });

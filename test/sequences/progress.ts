@@ -28,6 +28,10 @@ export async function finishJob(referee: Referee, operator: Operator): Promise<v
 /** The survey names a playbook for each group of keys. The operator runs the first one that belongs to the job. */
 async function followSurvey(referee: Referee, operator: Operator, args: readonly string[]): Promise<void> {
   const { stdout } = await operator.type('home', ['survey', ...args]);
+  if (stdout.includes('keyferry plan to-hsm') && referee.site.theme.recipe.includes('run hsm-to-hsm')) {
+    await operator.type('home', ['run', 'to-hsm']);
+    return;
+  }
   const step = referee.site.theme.recipe.find((each) => stdout.includes(each.replace(/^run/, '')));
   if (step !== undefined) await operator.perform(step);
 }

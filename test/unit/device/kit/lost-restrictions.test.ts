@@ -13,8 +13,8 @@ import { object } from '../../../../src/schema/shape.ts';
 import { ADAPTERS } from '../../../support/adapters.ts';
 import { filesDevice } from '../../../support/file-actions.ts';
 
-/** These bring whole objects from another YubiHSM, which knows no restrictions either. */
-const WHOLE_OBJECTS: readonly string[] = ['import-wrapped', 'import-rsa-wrapped'];
+/** These bring whole objects from another YubiHSM or Vault, which knows no restrictions either. */
+const WHOLE_OBJECTS: readonly string[] = ['import-wrapped', 'import-rsa-wrapped', 'import-versions'];
 
 test('every action that brings a key to a device has the argument allow-lost', () => {
   const arrivals = Object.values(ADAPTERS).flatMap(({ name, actions }) =>
