@@ -8,11 +8,12 @@ import { Transit } from '../../adapters/vault/transit.ts';
 import type { Adapter, Driver, FillRequest } from '../../device/adapter.ts';
 import type { TwinBuilder } from '../../device/twin.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { object } from '../../schema/shape.ts';
+import { object, optional } from '../../schema/shape.ts';
 import { STATE_SETTING } from '../state-file.ts';
+import { rehearsedFaults, VAULT_FAULTS_SHAPE, type VaultFault, withFaults } from './faults.ts';
 import { TransitEngine } from './transit-engine.ts';
 
-const SETTINGS = object({ state: STATE_SETTING });
+const SETTINGS = object({ state: STATE_SETTING, faults: optional(VAULT_FAULTS_SHAPE) });
 
 function fill(engine: TransitEngine, { count, type, prefix, nonextractableShare }: FillRequest): number {
   if (type === 'aes-192' || type === 'des3')
@@ -31,7 +32,7 @@ function fill(engine: TransitEngine, { count, type, prefix, nonextractableShare 
 const TWIN: TwinBuilder = {
   lacking:
     'The simulated Vault has no policies, derived keys, ChaCha20 keys or minimum versions, so a rehearsal shows none of their effects.',
-  settings: () => ({}),
+  settings: (original) => ({ faults: rehearsedFaults(original) }),
   async store({ state }, keys) {
     const engine = new TransitEngine(state);
     try {
@@ -60,14 +61,11 @@ export const simulatedVault: Driver = {
   settings: SETTINGS,
   twin: TWIN,
   async open(settings, context) {
-    const { state } = settings.values;
+    const { state, faults = [] } = settings.values;
     const engine = new TransitEngine(typeof state === 'string' ? state : null);
+    const send = withFaults(faults as readonly VaultFault[], (request) => engine.respond(request));
     const simulated = defineDriver(SETTINGS, async (_settings, storeContext) => {
-      const api = new Api(
-        { send: async (request) => engine.respond(request), close: () => engine.close() },
-        { token: null },
-        storeContext,
-      );
+      const api = new Api({ send, close: () => engine.close() }, { token: null }, storeContext);
       return new Transit(api, { mount: 'transit', trust: 'simulated', sessions: 1 });
     });
     const driver = (vaultWith({ simulated }) as Adapter).drivers.simulated as Driver;
