@@ -3,7 +3,7 @@ import { isOff } from '../ledger/entry.ts';
 import type { PlacedKey, Places } from '../ledger/places.ts';
 import type { Concern, KnownRuns, Turn } from './overview.ts';
 import { verificationsOf } from './run-record.ts';
-import { groupsOf, inputOf, isBetweenHsms, NOTHING_ELSE, playbookFor } from './suggested-commands.ts';
+import { endsInRetirement, groupsOf, inputOf, NOTHING_ELSE, playbookFor } from './suggested-commands.ts';
 
 export function nextStep(runs: KnownRuns, places: Places, concerns: readonly Concern[]): string | null {
   const commandAt = (turn: Turn): string | undefined =>
@@ -34,7 +34,7 @@ function retirement({ ledger }: KnownRuns, places: Places): string | null {
   const old = places.keys.filter(
     ({ place, arrival }) => arrival !== null && ['moved', 'replaced', 'retired'].includes(place),
   );
-  const groups = groupsOf(old, ledger).filter(({ route }) => isBetweenHsms(route));
+  const groups = groupsOf(old, ledger).filter(({ route }) => endsInRetirement(route));
   const having = (isOpen: (key: PlacedKey) => boolean) => groups.find(({ keys }) => keys.some(isOpen));
   const encrypting = having(({ entry }) => !isOff(entry.encryption) && !isOff(entry.decryption));
   if (encrypting !== undefined) return `run ${playbookFor('retire-keys-1-stop-encrypting', encrypting.route)}`;

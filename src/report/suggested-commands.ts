@@ -54,6 +54,10 @@ export const isBetweenHsms = ({ source, target }: Route): boolean =>
   target !== undefined &&
   [source, target].every(({ adapter }) => PKCS11_ADAPTERS.includes(adapter));
 
+/** Vault keeps its keys itself, unlike AWS KMS, which may need the old key again. */
+export const endsInRetirement = (route: Route): boolean =>
+  isBetweenHsms(route.target?.adapter === 'vault' ? { ...route, target: route.source } : route);
+
 /**
  * The playbooks that come with keyferry call their devices `source` and `target`, and the folder of a handover
  * `parcel`.

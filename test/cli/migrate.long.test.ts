@@ -178,6 +178,16 @@ describe('a migration', () => {
     expect(await site.json(0, 'check')).toMatchObject({ canGo: true });
   });
 
+  test('to Vault by playbook leads the overview to the retirement', async () => {
+    const site = await aSite(simulated('source', 'pkcs11') + simulated('target', 'vault'));
+    await site.json(0, 'run', 'to-vault', '--yes');
+    await site.json(0, 'verify');
+    const { next } = await site.json<{ next: string }>(0, 'overview');
+    expect(next).toContain('run retire-keys-1-stop-encrypting');
+    await site.json(0, ...next.split(' ').slice(1), '--yes');
+    expect(await site.labels('source', 'key.encrypt')).toEqual([]);
+  });
+
   test('to a YubiHSM names the uses that AES keys lose there, and keeps the old keys', async () => {
     const site = await aSite(simulated('source', 'pkcs11') + simulated('target', 'yubihsm'));
     const { stages, check } = await site.migrate(4);
