@@ -98,6 +98,7 @@ export async function migrate(
     const isLater = [...plans].some(([{ name }, plan]) => NEEDS[stage.name]?.includes(name) && hasWork(plan));
     plans.set(stage, { ...stageDocument(stage, await planStage(work, stage)), ...(isLater ? { isLater } : {}) });
   }
+  dropFinishedData(plans);
   const isAllowed = (stage: Stage, plan: StageDocument): boolean =>
     (stage.name !== 'cut-over' || options.cutOver) &&
     (plan.isLater === true ? stage.name !== 'data' || options.allowPlaintext : canStart(plan, consentFor(stage)));
@@ -197,6 +198,19 @@ async function otherStages(work: OpenMigration, isNeeded: (object: Locator) => b
     for (const name of ['data', 'cut-over'] as const)
       stages.push({ name, playbook: await playbookOf(work, name), input: { manifest } });
   return stages;
+}
+
+/**
+ * Once the old keys are destroyed, nothing can be planned for their files. That is no block if the cut-over has
+ * replaced all of these files. The check at the end still looks at every old key that is left.
+ */
+function dropFinishedData(plans: Map<Stage, StageDocument>): void {
+  const named = (wanted: StageName) => [...plans].find(([{ name }]) => name === wanted);
+  const [data, cutOver] = [named('data'), named('cut-over')];
+  if (data === undefined || cutOver === undefined) return;
+  const [stage, { summary }] = data;
+  if (summary.total > 0 && summary.block === summary.total && cutOver[1].summary.duplicate === summary.total)
+    plans.delete(stage);
 }
 
 async function makeFolders(folders: readonly string[]): Promise<void> {

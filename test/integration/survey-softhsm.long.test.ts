@@ -21,7 +21,7 @@ const NONE = /^$/;
 
 /** Label, what generate-key gets, and the expected route, reason and concern. */
 const SECRETS: readonly (readonly [string, Record<string, unknown>, string, RegExp, RegExp])[] = [
-  ['aes-leaves', { extractable: true }, 'move', /^hsm-to-hsm moves it to target$/, NONE],
+  ['aes-leaves', { extractable: true }, 'move', /^to-hsm moves it to target$/, NONE],
   [
     'aes-stays',
     {},

@@ -25,9 +25,10 @@ async function reportedKeys(dir: string, home: string): Promise<readonly string[
   const { stdout } = await runCli(['report', '--format', 'json', '--home', home], { cwd: dir });
   const { items } = JSON.parse(stdout) as { readonly items: readonly object[] };
   return items.map((item) =>
-    JSON.stringify({ ...item, key: null }, (name, value) =>
-      name === 'serial' ? undefined : name === 'fingerprint' ? value.method : value,
-    ),
+    JSON.stringify({ ...item, key: null }, (name, value) => {
+      if (name === 'targetUri') return value?.replace(/serial=\w+/, 'serial=');
+      return name === 'serial' ? undefined : name === 'fingerprint' ? value.method : value;
+    }),
   );
 }
 

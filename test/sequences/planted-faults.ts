@@ -40,8 +40,8 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
         OLD_KEY,
         'async compare(holder, candidate)',
         `const move = this.entry?.arrivals.find(({ source }) => source !== null);
-         const recorded = move && { fingerprint: move.source, salt: move.by.salt };
-         if (recorded && (await hasMaterial(holder, candidate, recorded))) return { isSame: true };`,
+         const planted = move && { fingerprint: move.source, salt: move.by.salt };
+         if (planted && (await hasMaterial(holder, candidate, planted))) return { isSame: true };`,
       ),
     ],
     theme: 'move',
