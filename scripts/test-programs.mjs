@@ -46,6 +46,11 @@ export const PROGRAMS = [
     why: 'it passes on the PKCS#11 calls to hosts without keyferry',
   },
   {
+    places: ['/usr/bin/pkcs11-tool', '/usr/local/bin/pkcs11-tool', '/opt/homebrew/bin/pkcs11-tool'],
+    debianPackage: 'opensc',
+    why: 'it uses the keys that have come back from Vault, as an application does',
+  },
+  {
     places: ['/usr/bin/xxd', '/usr/local/bin/xxd', '/opt/homebrew/bin/xxd'],
     debianPackage: 'xxd',
     why: 'messages advise to decode keys with it, and tests run this advice',

@@ -200,15 +200,19 @@ export const CONTRACTS: Readonly<Record<ContractName, AdapterSpec>> = {
     DELETE_KEY,
   ]),
   'key-holder': contract('key-holder', 'Any device whose keys can take the place of retired keys', [
-    withOptions(REQUIRE_SUCCESSOR, {
-      certificates: optional({
-        kind: 'opaque',
-        type: 'artifact',
-        accepts: isCertificates,
-        description:
-          'A hint: the certificates of the old key. A device that stores certificates must then have one too',
-      }),
-    }),
+    // A folder with receipts stands for a device at another place, so it has no key to return.
+    withOptions(
+      { ...REQUIRE_SUCCESSOR, outputs: {} },
+      {
+        certificates: optional({
+          kind: 'opaque',
+          type: 'artifact',
+          accepts: isCertificates,
+          description:
+            'A hint: the certificates of the old key. A device that stores certificates must then have one too',
+        }),
+      },
+    ),
   ]),
 };
 

@@ -155,12 +155,15 @@ describe('JWK', () => {
     const ed = ed25519();
     const rsa = jwkOf('rsa.pem');
     const { d } = jwkOf('ca.pem');
+    // Node 24 refuses some of these keys itself, and does not say why.
     for (const jwk of [
       { ...jwkOf('ec.pem'), d },
       { ...ed, d },
       { ...rsa, dp: rsa.dq },
     ])
-      await expect(open(JSON.stringify(jwk))).rejects.toThrow('does not belong to its public key');
+      await expect(open(JSON.stringify(jwk))).rejects.toThrow(
+        /does not belong to its public key|private key that is damaged/,
+      );
   });
 
   it.each([
