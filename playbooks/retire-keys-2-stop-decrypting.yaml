@@ -46,6 +46,6 @@ each:
     with: { key: "${{ key }}" }
 
 policy:
-  concurrency: 8
+  concurrency: 64
   ramp: [1, 10, 100%]
   stop-when: failed > 10 || failed_share > 0.05

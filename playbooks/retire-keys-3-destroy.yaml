@@ -48,6 +48,6 @@ each:
         encrypted under these keys can never be read again. The operator says what else is encrypted under them: ${{ inputs.elsewhere }}
 
 policy:
-  concurrency: 8
+  concurrency: 8 # few at a time, because Ctrl-C cannot stop the keys that are under way
   ramp: [1, 10, 100%]
   stop-when: failed > 0

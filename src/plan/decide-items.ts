@@ -12,6 +12,7 @@
 
 import type { Finding } from '../device/adapter.ts';
 import { SamePaths } from '../device/files/same-path.ts';
+import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
@@ -205,7 +206,8 @@ async function previewGroup<Item extends Candidate>(
     });
     await findEarlierCopies(asked, context);
     await previewItems(asked, context);
-    await Promise.all(asked.filter(({ action }) => action === 'skip').map((draft) => noteRefutation(draft, context)));
+    const skipped = asked.filter(({ action }) => action === 'skip');
+    await inParallel(skipped, keysAtOnce(context.devices.values()), (draft) => noteRefutation(draft, context));
     open = open.filter(({ candidate }) => {
       const [mechanisms, draft] = [choices(candidate), drafts.get(candidate)];
       if (mechanisms === null || draft?.action !== 'block') return false;
@@ -234,7 +236,10 @@ function draftOf({ source }: Candidate, context: PreviewContext, mechanism: stri
  * Finds the copies of keys that have no fingerprint, for example because they were retired and have no use left. The
  * fingerprints that earlier runs recorded count then.
  */
-async function findEarlierCopies(drafts: readonly Draft[], { playbook, gate, salt }: PreviewContext): Promise<void> {
+async function findEarlierCopies(
+  drafts: readonly Draft[],
+  { playbook, gate, salt, devices }: PreviewContext,
+): Promise<void> {
   const { over, each } = playbook;
   const isMoving = each.some((step) => step.spec.role?.kind !== 'replace' && makesCopy(step, playbook));
   if (gate === undefined || salt === null || over?.kind !== 'keys' || !isMoving) return;
@@ -248,7 +253,7 @@ async function findEarlierCopies(drafts: readonly Draft[], { playbook, gate, sal
     conclude(draft, 'duplicate', `already on ${on.bound.settings.name}: ${how}`);
     draft.comparedBy = copy.fingerprint.method;
   };
-  await Promise.all(drafts.map(findCopy));
+  await inParallel(drafts, keysAtOnce(devices.values()), findCopy);
 }
 
 async function previewItems(drafts: readonly Draft[], context: PreviewContext): Promise<void> {
@@ -345,8 +350,8 @@ async function previewStep(
   if (findings.length !== calls.length) {
     throw new Error(`${step.target} gave ${findings.length} answers to ${calls.length} previews of ${step.action}`);
   }
-  const objections = await Promise.all(
-    askedDrafts.map((draft, at) => gateFindings(step, calls[at] ?? {}, draft, context)),
+  const objections = await inParallel(askedDrafts.entries(), keysAtOnce(context.devices.values()), ([at, draft]) =>
+    gateFindings(step, calls[at] ?? {}, draft, context),
   );
   for (const [at, draft] of askedDrafts.entries()) {
     // The gate blocks a key also for a step in `after-each`.
@@ -361,7 +366,9 @@ async function previewStep(
   }
   await noteDifferences(step, askedDrafts, calls, context);
   if (step.spec.establishes === 'successor')
-    await Promise.all(askedDrafts.map((draft) => noteFoundSuccessor(step, draft, context)));
+    await inParallel(askedDrafts, keysAtOnce(context.devices.values()), (draft) =>
+      noteFoundSuccessor(step, draft, context),
+    );
 }
 
 async function noteDifferences(

@@ -1,6 +1,8 @@
 /** Lets the devices of a plan say what each step would do. */
+
 import type { BoundDevice, Device, Finding } from '../device/adapter.ts';
 import { withFiles } from '../device/files/adapter.ts';
+import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { sameFingerprint } from '../keys/fingerprint.ts';
 import { isKeyRef, type KeyRecord } from '../keys/key-record.ts';
@@ -80,8 +82,11 @@ export async function previewCalls(
   context: PreviewContext,
 ): Promise<readonly (readonly Finding[])[]> {
   const { role, isFinal } = step.spec;
+  const limit = keysAtOnce(context.devices.values());
   if (role?.kind === 'compare')
-    return Promise.all(asked.map((draft, at) => comparisonPreview(draft, calls[at]?.[role.target], context)));
+    return inParallel(asked.entries(), limit, ([at, draft]) =>
+      comparisonPreview(draft, calls[at]?.[role.target], context),
+    );
   // If a step in `each` fails, the run deletes the imported key. The file must still exist then, because it may be the
   // only other copy.
   if (isFinal === true && step.block !== 'after-each') {
@@ -95,7 +100,12 @@ export async function previewCalls(
   if (step.spec.effect === 'read') return await askOnce(step, calls, bound, context);
   const findings = await bound.device.preview(step.action, calls, context.salt);
   const copies = context.salt === null ? undefined : context.challengedCopies;
-  return await Promise.all(findings.map(async (own, at) => (await copies?.findings(step, calls[at] ?? {})) ?? own));
+  if (copies === undefined) return findings;
+  return await inParallel(
+    findings.entries(),
+    limit,
+    async ([at, own]) => (await copies.findings(step, calls[at] ?? {})) ?? own,
+  );
 }
 
 /**

@@ -13,9 +13,6 @@ import { readDevices } from './read-devices.ts';
 import { ledgerIn } from './read-ledger.ts';
 import { withDevicesBySerial } from './result-devices.ts';
 
-/** Sessions that may work at the same time on each device. */
-const SESSIONS = 16;
-
 export interface CheckResult {
   readonly report: CheckReport;
   readonly objects: readonly CheckedObject[];
@@ -33,7 +30,7 @@ export async function checkOldDevice(
   const settings = new Map([names.old, ...names.others].map((name) => [name, namedDevice(file, name)]));
   const leave = options.leave === undefined ? null : readLeaveList(options.leave);
   const ledger = await ledgerIn(options.home);
-  const open = await deviceOpener(caller, { options, sessions: SESSIONS, order: Object.keys(file.devices) });
+  const open = await deviceOpener(caller, { options, order: Object.keys(file.devices) });
   let opened = await openDevices(caller, settings, open);
   try {
     const [old, ...others] = [names.old, ...new Set(names.others)].flatMap((name) => opened.devices.get(name) ?? []);

@@ -36,10 +36,13 @@ export function namedDevice(
 /** Opens one device. Tests pass their own function. */
 export type OpenDevice = (role: string, settings: DeviceSettings) => Promise<BoundDevice>;
 
+/** No shipped playbook uses more. A device opens a session only when a call needs it, and may allow fewer. */
+const DEFAULT_SESSIONS = 64;
+
 export interface OpenOptions {
   readonly options: SessionOptions;
   /** Sessions that may work at the same time on each device. */
-  readonly sessions: number;
+  readonly sessions?: number;
   readonly wrapMechanisms?: OpenContext['wrapMechanisms'];
   /**
    * Device names in the order of the devices file. PINs are asked for in this order. A command that opens only one
@@ -54,7 +57,7 @@ export interface OpenOptions {
 }
 
 export async function deviceOpener(caller: Caller, request: OpenOptions): Promise<OpenDevice> {
-  const { options, sessions, wrapMechanisms, order = [], needed = 'all' } = request;
+  const { options, sessions = DEFAULT_SESSIONS, wrapMechanisms, order = [], needed = 'all' } = request;
   // The home folder records refused PINs. If others could change it, they could make keyferry repeat a wrong PIN until
   // the token is locked.
   await openHome(options.home);

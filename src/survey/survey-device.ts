@@ -3,8 +3,9 @@
 import { fileURLToPath } from 'node:url';
 import type { AdapterSpec } from '../device/adapter.ts';
 import { type BoundDevice, type DeviceSettings, type Finding, isKind, notYet } from '../device/adapter.ts';
+import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { type KeyRecord, locatorName } from '../keys/key-record.ts';
+import { type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts';
 import { RESTRICTION_NAMES } from '../keys/restrictions.ts';
 import { type MakePlanOptions, makePlan } from '../plan/make-plan.ts';
 import { keyRefOf } from '../plan/sources.ts';
@@ -29,9 +30,6 @@ import {
   survey as surveyKeys,
 } from './survey.ts';
 
-/** Sessions that may work at the same time on each device. */
-const SESSIONS = 16;
-
 export interface DeviceSurvey {
   readonly source: BoundDevice;
   readonly targets: readonly BoundDevice[];
@@ -50,7 +48,7 @@ export async function surveyDevice(
     throw new KeyferryError('usage', `${name} is the surveyed device, so it cannot be a destination.`);
   }
   const names = [name, ...new Set(options.to)];
-  const open = await deviceOpener(caller, { options, sessions: SESSIONS, order: Object.keys(file.devices) });
+  const open = await deviceOpener(caller, { options, order: Object.keys(file.devices) });
   const { devices, close } = await openDevices(
     caller,
     new Map(names.map((each) => [each, namedDevice(file, each)])),
@@ -201,10 +199,11 @@ async function successorsOn(
     );
     const calls = staying.map((key) => ({ like: keyRefOf(key, source.settings.name) }));
     const answers = await target.device.preview(action, calls, null);
-    for (const [index, { id, locator }] of staying.entries()) {
+    const found = await inParallel(staying.entries(), keysAtOnce([target]), async ([index, { id, locator }]) => {
       const isCertified = (certificates.get(id) ?? []).length > 0;
-      successors.set(locatorName(locator), await successorIn(target, answers[index] ?? [], { by, isCertified }));
-    }
+      return [locatorName(locator), await successorIn(target, answers[index] ?? [], { by, isCertified })] as const;
+    });
+    for (const [name, successor] of found) successors.set(name, successor);
   }
   return successors;
 }
@@ -238,22 +237,18 @@ const CERTIFICATES = 'export-certificates';
  * certificates.
  */
 async function certificatesOf(
-  { device, settings }: BoundDevice,
+  source: BoundDevice,
   keys: readonly KeyRecord[],
   { actions }: AdapterSpec,
 ): Promise<ReadonlyMap<string, readonly string[]>> {
-  const certificates = new Map<string, readonly string[]>();
-  if (actions[CERTIFICATES] === undefined) return certificates;
-  for (const { locator, id } of keys.filter((key) => key.class === 'private')) {
-    if (certificates.has(id)) continue;
-    const key = { kind: 'key', device: settings.name, locator };
-    const { outputs } = await device.perform({ action: CERTIFICATES, args: { key } });
-    certificates.set(
-      id,
-      String(outputs.pem)
-        .split(/(?<=-----END CERTIFICATE-----\n)/)
-        .filter(Boolean),
-    );
-  }
-  return certificates;
+  if (actions[CERTIFICATES] === undefined) return new Map();
+  const locators = new Map<string, Locator>();
+  for (const { id, locator } of keys) if (locator.class === 'private' && !locators.has(id)) locators.set(id, locator);
+  const read = async ([id, locator]: [string, Locator]): Promise<[string, readonly string[]]> => {
+    const key = { kind: 'key', device: source.settings.name, locator };
+    const { outputs } = await source.device.perform({ action: CERTIFICATES, args: { key } });
+    const certificates = String(outputs.pem).split(/(?<=-----END CERTIFICATE-----\n)/);
+    return [id, certificates.filter(Boolean)];
+  };
+  return new Map(await inParallel(locators, keysAtOnce([source]), read));
 }

@@ -5,7 +5,7 @@
  * out.
  */
 import type { AliasListEntry, KeyMetadata } from '@aws-sdk/client-kms';
-import { inParallel } from '../../device/kit/in-parallel.ts';
+import { inParallel } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { KmsConnection } from './connection.ts';
 import { isDenied, isNamed } from './errors.ts';

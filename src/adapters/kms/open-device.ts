@@ -18,9 +18,9 @@ import type {
   Reconciliation,
   Trust,
 } from '../../device/adapter.ts';
+import { inParallel } from '../../device/in-parallel.ts';
 import { ActingDevice } from '../../device/kit/acting-device.ts';
 import { type Arguments, block, markerOf, type Source } from '../../device/kit/action.ts';
-import { inParallel } from '../../device/kit/in-parallel.ts';
 import type { Surroundings } from '../../device/twin.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Fingerprint, FingerprintMethod } from '../../keys/fingerprint.ts';

@@ -4,7 +4,7 @@
  */
 
 import type { KeyMetadata } from '@aws-sdk/client-kms';
-import { inParallel } from '../../device/kit/in-parallel.ts';
+import { inParallel } from '../../device/in-parallel.ts';
 import type { KmsKeySurroundings, Surroundings } from '../../device/twin.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { addTo } from '../../lists-by-key.ts';

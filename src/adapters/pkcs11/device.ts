@@ -17,6 +17,7 @@ import type {
   OtherObject,
   StoredCertificate,
 } from '../../device/adapter.ts';
+import { inParallel } from '../../device/in-parallel.ts';
 import { ActingDevice } from '../../device/kit/acting-device.ts';
 import type { Arguments } from '../../device/kit/action.ts';
 import { asObject } from '../../device/kit/arguments.ts';
@@ -36,6 +37,7 @@ import { objectInWords } from '../../keys/other-object.ts';
 import { PKCS11_ACTIONS } from './actions/actions.ts';
 import { fillToken } from './fill.ts';
 import { asKeyferryError } from './module/ckr-errors.ts';
+import type { Handle } from './module/cryptoki.ts';
 import { allCertificates, repeatedCertificates } from './objects/certificates.ts';
 import { countKeys, type KeyCounts, repeatedKeys } from './objects/duplicates.ts';
 import type { KeyFacts } from './objects/key-facts.ts';
@@ -52,7 +54,10 @@ import { checkAndFingerprint, checkValue, fingerprintKey } from './operations/fi
 import { isPair } from './operations/pair-proof.ts';
 import { withLabelLimit } from './probes/label-limit.ts';
 import { withWriteProtection } from './probes/write-protection.ts';
-import { ENUMERATION_BATCH, type Token } from './token.ts';
+import type { Token } from './token.ts';
+
+/** The inventory yields this many keys at a time. */
+const BATCH = 256;
 
 export interface Pkcs11DeviceOptions {
   readonly token: Token;
@@ -121,14 +126,13 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
     try {
       for (const [keyClass, handles] of await token.findAll()) {
         await token.noticeUniqueIds(handles[0]);
-        for (let start = 0; start < handles.length; start += ENUMERATION_BATCH) {
-          const batch = handles.slice(start, start + ENUMERATION_BATCH);
-          const readings = batch.map((handle) => token.factsIfThere(handle, keyClass, query.kcv === false));
-          const facts = (await Promise.all(readings)).flatMap((key) => key ?? []);
+        for (let start = 0; start < handles.length; start += BATCH) {
+          const batch = handles.slice(start, start + BATCH);
+          const read = (handle: Handle) => token.factsIfThere(handle, keyClass, query.kcv === false);
+          const facts = (await inParallel(batch, token.parallel, read)).flatMap((key) => key ?? []);
           for (const key of facts) put(build, key, key.handle);
-          if (classes.includes(keyClass)) yield await Promise.all(facts.map((key) => this.#record(key, query)));
-          // A simulated module answers without a turn of the event loop, and Ctrl-C needs one.
-          await new Promise(setImmediate);
+          if (classes.includes(keyClass))
+            yield await inParallel(facts, token.parallel, (key) => this.#record(key, query));
         }
         if (keyClass === 'public') token.index.publishPublicKeys(build);
       }
@@ -211,11 +215,12 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
 
   async read(key: KeyRef, options: { readonly kcv?: boolean } = {}): Promise<KeyRecord> {
     if (isObjectClass(key?.locator?.class)) return await this.#readObject(key, null);
-    return await this.#withKey('read', key, async (facts) => {
-      const kcv =
-        options.kcv === false ? await this.#token.shownCheckValue(facts) : await checkValue(this.#token, facts);
-      return recordOf(this.#token, facts, kcv, null);
-    });
+    const isShown = options.kcv === false;
+    const record = async (facts: KeyFacts): Promise<KeyRecord> => {
+      const kcv = isShown ? await this.#token.shownCheckValue(facts) : await checkValue(this.#token, facts);
+      return await recordOf(this.#token, facts, kcv, null);
+    };
+    return await this.#withKey('read', key, record, isShown);
   }
 
   /** A device with exactly `expected` keys has no repeated ones. `keyCounts` returns this number in another process. */
@@ -278,12 +283,17 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
     );
   }
 
-  async #withKey<T>(verb: string, key: KeyRef, work: (facts: KeyFacts) => Promise<T> | T): Promise<T> {
+  async #withKey<T>(
+    verb: string,
+    key: KeyRef,
+    work: (facts: KeyFacts) => Promise<T> | T,
+    withCheckValue = false,
+  ): Promise<T> {
     if (key?.locator === undefined) throw new KeyferryError('argument-invalid', 'This is not a key on a device.');
     return await this.#token.guard(
       'reading',
       () => `${verb} the ${inWords(key.locator)}`,
-      async () => work(await this.#token.facts(await locate(this.#token, key), key.locator.class)),
+      async () => work(await this.#token.facts(await locate(this.#token, key), key.locator.class, withCheckValue)),
     );
   }
 }

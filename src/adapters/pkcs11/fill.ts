@@ -1,8 +1,10 @@
 /**
  * Generates sample keys on a simulated device with the device's own functions. Key pairs get a self-signed certificate.
  */
+
 import { randomBytes } from 'node:crypto';
 import type { FillRequest, PairType } from '../../device/adapter.ts';
+import { inParallel } from '../../device/in-parallel.ts';
 import { withSignature } from '../../formats/certificates/certificate-request.ts';
 import { certificateToSign } from '../../formats/certificates/sample-certificate.ts';
 import { type KeyType, labelHex } from '../../keys/key-record.ts';
@@ -14,7 +16,7 @@ import { createCertificate } from './objects/certificates.ts';
 import { spkiAt } from './objects/public-half.ts';
 import { templateOf } from './objects/template.ts';
 import { canSign, sign } from './operations/signature.ts';
-import { ENUMERATION_BATCH, type Token } from './token.ts';
+import type { Token } from './token.ts';
 
 type SecretType = Exclude<FillRequest['type'], PairType>;
 
@@ -58,10 +60,11 @@ export async function fillToken(token: Token, request: FillRequest): Promise<num
       id: randomBytes(16).toString('hex'),
       extractable: Math.floor(number * share) === Math.floor((number - 1) * share),
     });
-  for (let start = 1; start <= request.count; start += ENUMERATION_BATCH) {
-    const end = Math.min(request.count, start + ENUMERATION_BATCH - 1);
-    await Promise.all(Array.from({ length: end - start + 1 }, (_, index) => generateKey(start + index)));
-  }
+  await inParallel(
+    Array.from({ length: request.count }, (_, index) => index + 1),
+    token.parallel,
+    generateKey,
+  );
   return request.count;
 }
 

@@ -5,6 +5,7 @@
  */
 
 import type { Capabilities, DeviceDescription, OpenContext, Trust } from '../../device/adapter.ts';
+import { allOf } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import type { KeyType } from '../../keys/key-record.ts';
@@ -87,15 +88,18 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     const token = await makeToken(options, info, connection);
     token.isPinTyped = isPinTyped;
     connection.onLoginLost = () => token.dropHandles();
-    await resolveWrapMechanisms(token, mechanismsToTest(options));
-    narrowWrapping(token, options.capabilities ?? {});
-    if (token.isProbing) token.sessionKeyWay = await findSessionKeyWay(token);
-    token.onlyDecryptsTripleDes = await onlyDecryptsTripleDes(token);
     token.storesCertificates = options.capabilities?.certificates;
-    token.canDigestKeys = await probeDigest(token);
+    const [, onlyDecrypts, canDigestKeys, trust] = await allOf([
+      probeWrapping(token, options),
+      onlyDecryptsTripleDes(token),
+      probeDigest(token),
+      trustOf(options.trust, module, info),
+    ]);
+    token.onlyDecryptsTripleDes = onlyDecrypts;
+    token.canDigestKeys = canDigestKeys;
     return new Pkcs11Device({
       token,
-      description: describe(options, token, await trustOf(options.trust, module, info)),
+      description: describe(options, token, trust),
       keyLimit: options.capabilities?.keyLimit ?? options.profile.keyLimit,
       close: async () => {
         await connection.close();
@@ -128,6 +132,12 @@ async function makeToken(options: OpenPkcs11Options, info: TokenInfo, connection
     isProbing: capabilities.probe ?? true,
     restrictionMemory: new RestrictionMemory(options.home, info),
   });
+}
+
+async function probeWrapping(token: Token, options: OpenPkcs11Options): Promise<void> {
+  await resolveWrapMechanisms(token, mechanismsToTest(options));
+  narrowWrapping(token, options.capabilities ?? {});
+  if (token.isProbing) token.sessionKeyWay = await findSessionKeyWay(token);
 }
 
 /**

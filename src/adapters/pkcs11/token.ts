@@ -3,6 +3,7 @@
  * learnt about it.
  */
 
+import { inParallel } from '../../device/in-parallel.ts';
 import { actionsOver } from '../../device/kit/action.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Fingerprint } from '../../keys/fingerprint.ts';
@@ -38,17 +39,6 @@ import type { ResolvedWrap } from './probes/wrap-probe.ts';
 import type { Pkcs11Profile } from './profile.ts';
 
 const NAMELESS = { type: 'other', id: '', label: '' } as const;
-
-/** The number of objects of a long list that are read at the same time. */
-export const ENUMERATION_BATCH = 256;
-
-export async function inBatches<T>(items: readonly T[], read: (item: T) => Promise<void>): Promise<void> {
-  for (let start = 0; start < items.length; start += ENUMERATION_BATCH) {
-    await Promise.all(items.slice(start, start + ENUMERATION_BATCH).map(read));
-    // Answers of a simulated module arrive without a turn of the event loop, so other work gets its turn here.
-    await new Promise(setImmediate);
-  }
-}
 
 /** Nothing may be copied or judged while a use or the length of the key is unknown. */
 function whole(facts: KeyFacts): KeyFacts {
@@ -146,7 +136,7 @@ export class Token {
     this.restrictionMemory = options.restrictionMemory;
   }
 
-  /** How many keys are previewed at the same time. */
+  /** How many keys are read at the same time. */
   get parallel(): number {
     return this.pool.limit;
   }
@@ -194,13 +184,12 @@ export class Token {
   }
 
   /**
-   * Deletes one object after the other. NSS 3.87 never returns from some calls if several threads delete objects at the
-   * same time.
+   * NSS 3.87 never returns from some calls if several threads delete objects, so there one deletion follows the other.
    */
   destroy(handle: Handle): Promise<void> {
-    const isDestroyed = this.#lastDestruction.then(() =>
-      this.pool.use((session) => this.module.C_DestroyObject(session, handle)),
-    );
+    const destroy = (): Promise<void> => this.pool.use((session) => this.module.C_DestroyObject(session, handle));
+    if (!this.info.manufacturer.startsWith('Mozilla')) return destroy();
+    const isDestroyed = this.#lastDestruction.then(destroy);
     this.#lastDestruction = isDestroyed.catch(() => undefined);
     return isDestroyed;
   }
@@ -283,7 +272,7 @@ export class Token {
     const indexed = new Map([...this.index.entries()].map(([name, handle]) => [handle, name]));
     for (const [keyClass, handles] of await this.findAll()) {
       const newHandles = handles.filter((handle) => !indexed.delete(handle));
-      await inBatches(newHandles, async (handle) => {
+      await inParallel(newHandles, this.parallel, async (handle) => {
         const object = await this.nameIfThere(handle, keyClass);
         if (object !== undefined) this.index.add(object, handle);
       });
@@ -302,7 +291,7 @@ export class Token {
     const build = this.index.begin();
     try {
       for (const [keyClass, handles] of await this.findAll()) {
-        await inBatches(handles, async (handle) => {
+        await inParallel(handles, this.parallel, async (handle) => {
           const name = await this.nameIfThere(handle, keyClass);
           if (name !== undefined) put(build, name, handle);
         });

@@ -9,9 +9,6 @@ import { createScreen } from '../terminal/screen.ts';
 import type { DeviceLine } from '../views/devices-view.ts';
 import { devicesView } from '../views/devices-view.ts';
 
-/** More sessions than any run uses, so that the output shows the device's own limit. */
-const SESSIONS = 64;
-
 export interface DevicesOptions extends CommonOptions {
   /** The name of the device to test. */
   readonly test?: string;
@@ -34,7 +31,6 @@ export async function devices(shell: Shell, names: readonly string[], options: D
     names.length === 0 ? Object.values(file.devices) : names.map((name) => namedDevice(file, name));
   const open = await deviceOpener(shell, {
     options,
-    sessions: SESSIONS,
     order: Object.keys(file.devices),
     needed: 'any',
   });

@@ -22,7 +22,7 @@ export async function keys(shell: Shell, name: string, options: CommonOptions & 
   const settings = namedDevice(await readDevices(options), name);
   const condition = options.where === undefined ? null : compileKeyCondition(options.where);
   const matchesWhere = (record: KeyRecord): boolean => condition === null || condition(keyScope(record, name));
-  const open = await deviceOpener(shell, { options, sessions: 4 });
+  const open = await deviceOpener(shell, { options });
   const { devices, close } = await openDevices(shell, new Map([[name, settings]]), open);
   try {
     const device = devices.get(name)?.device;

@@ -10,9 +10,9 @@ import type { Difference } from '../../keys/differences.ts';
 import { carriesMark, isKeyRef, isObjectClass, labelText, renamed } from '../../keys/key-record.ts';
 import { arrivalOf } from '../action-spec.ts';
 import type { ActionCall, ActionResult, Device, Finding, Forecast, Mark, Reconciliation } from '../adapter.ts';
+import { inParallel } from '../in-parallel.ts';
 import { type Action, type ActionTable, type Arguments, blocksOnError, type Source } from './action.ts';
 import { checkedArguments, type Purpose } from './check-arguments.ts';
-import { inParallel } from './in-parallel.ts';
 import { differencesWithout, lossesWithout } from './lost-restrictions.ts';
 
 /** The part of a connection that ActingDevice needs. */

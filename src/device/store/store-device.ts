@@ -9,9 +9,9 @@ import type {
   InventoryQuery,
   KeyDevice,
 } from '../adapter.ts';
+import { inParallel } from '../in-parallel.ts';
 import { ActingDevice } from '../kit/acting-device.ts';
 import type { ActionTable, Arguments } from '../kit/action.ts';
-import { inParallel } from '../kit/in-parallel.ts';
 import { groupRepeated } from '../kit/repeated-keys.ts';
 import type { KeyOf, KeyStore } from './key-store.ts';
 import { keyInWords, type OpenStore } from './open-store.ts';

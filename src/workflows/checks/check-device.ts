@@ -2,8 +2,10 @@
  * Asks the gate about every object of an old device, for `keyferry check`. It reads the devices as they are now, and
  * changes nothing on them.
  */
+
 import { randomBytes } from 'node:crypto';
 import type { BoundDevice, OtherObject } from '../../device/adapter.ts';
+import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import type { KeyRecord } from '../../keys/key-record.ts';
@@ -19,7 +21,6 @@ import { objectName } from '../../ledger/record-facts.ts';
 import type { CheckResult, ListedObject, RecordHead } from '../../ledger/records.ts';
 import { compareLocators } from '../../plan/sources.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
-import { allOf } from '../calls/all-of.ts';
 import { patiently } from '../calls/retry.ts';
 import { type CallClock, systemClock } from '../clock.ts';
 
@@ -44,9 +45,6 @@ export interface CheckedDevice {
   readonly objects: readonly CheckedObject[];
 }
 
-/** The gate judges this many keys at the same time. Devices queue the calls above their number of sessions. */
-const BATCH = 64;
-
 /** Rejects if a device cannot be used. A single key that cannot be read gets the finding `unreadable`. */
 export async function checkDevice(options: CheckOptions): Promise<CheckedDevice> {
   const { old, others, ledger, onProgress, clock = systemClock() } = options;
@@ -66,16 +64,12 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   const isRemnant = ({ kind, id }: OtherObject): boolean => kind !== 'data' && destroyed.has(id);
   const lone = all.filter((object) => object.owners.length === 0 && !ledger.isTemporary(object) && !isRemnant(object));
   const objects: CheckedObject[] = [];
-  for (let start = 0; start < keys.length; start += BATCH) {
-    const judge = async (record: KeyRecord): Promise<CheckedObject> => {
-      const isCertified = record.class === 'private' && certified.has(record.id);
-      return { key: viewOf(record), isCertified, result: await check.judgeKey(record) };
-    };
-    objects.push(...(await allOf(keys.slice(start, start + BATCH).map(judge))));
-    onProgress(objects.length, keys.length);
-    // Simulated devices answer without a turn of the event loop, and Ctrl-C needs one.
-    await new Promise(setImmediate);
-  }
+  const judge = async (record: KeyRecord): Promise<CheckedObject> => {
+    const isCertified = record.class === 'private' && certified.has(record.id);
+    return { key: viewOf(record), isCertified, result: await check.judgeKey(record) };
+  };
+  for await (const object of inOrder(keys, keysAtOnce([old, ...others]), judge))
+    onProgress(objects.push(object), keys.length);
   const elsewhere = new Map<string, BoundDevice>();
   for (const other of lone.length === 0 ? [] : others.toReversed())
     for (const object of await listOf(other)) if (object.digest !== null) elsewhere.set(contentOf(object), other);

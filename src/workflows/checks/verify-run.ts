@@ -5,6 +5,7 @@
 import type { Fact } from '../../device/action-spec.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
 import { verifyResult } from '../../device/files/reencryption.ts';
+import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
 import type { ErrorCode } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { VERIFY_CHECK, type Verification, type VerifiedCounts } from '../../journal/entry.ts';
@@ -68,22 +69,22 @@ const BATCH = 256;
  * attention, so that `keyferry retry` processes it again.
  */
 export async function* verifyRun(options: VerifyOptions): AsyncIterable<VerifiedItem> {
-  const { journal, isRecorded } = options;
+  const { journal, devices, isRecorded } = options;
   const verifying = verifyingOf(options);
   let counts: VerifiedCounts = NONE_VERIFIED;
   const repeated = new Map<number, KeyferryError>();
   const observer = { notice: options.notice ?? (() => undefined) };
   const search = { ...verifying, clock: systemClock(), observer };
   for await (const { item, error } of repeatedArrivals(search)) repeated.set(item.item.index, error);
-  for await (const batch of batchesOf(itemsOnTarget(journal), options.isChosen)) {
-    const earlier = await earlierCopies(verifying, batch);
-    for (const stored of batch) {
-      const compared = await verifyStored(verifying, stored, earlier);
-      const verified = { ...compared, error: repeated.get(stored.item.index) ?? compared.error };
-      counts = countVerdict(counts, verified);
-      if (isRecorded) noteVerdict(journal, stored, verified);
-      yield verified;
-    }
+  const compare = async ({ stored, earlier }: Comparable) => ({
+    stored,
+    compared: await verifyStored(verifying, stored, earlier),
+  });
+  for await (const { stored, compared } of inOrder(comparables(verifying), keysAtOnce(devices.values()), compare)) {
+    const verified = { ...compared, error: repeated.get(stored.item.index) ?? compared.error };
+    counts = countVerdict(counts, verified);
+    if (isRecorded) noteVerdict(journal, stored, verified);
+    yield verified;
   }
   const result = counts.different === 0 ? 'passed' : 'failed';
   if (isRecorded) await journal.append({ kind: 'check', name: VERIFY_CHECK, result, detail: counts });
@@ -134,6 +135,18 @@ async function verifyStored(
 export async function* itemsOnTarget(run: Pick<Journal, 'items'>): AsyncIterable<StoredItem> {
   for await (const stored of run.items(['migrated', 'replaced', 'skipped', 'needs-attention']))
     if (isOnTarget(stored)) yield stored;
+}
+
+interface Comparable {
+  readonly stored: StoredItem;
+  readonly earlier: ReadonlyMap<number, EarlierCopy>;
+}
+
+async function* comparables(run: Verifying): AsyncIterable<Comparable> {
+  for await (const batch of batchesOf(itemsOnTarget(run.journal), run.isChosen)) {
+    const earlier = await earlierCopies(run, batch);
+    for (const stored of batch) yield { stored, earlier };
+  }
 }
 
 async function* batchesOf(

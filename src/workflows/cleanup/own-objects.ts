@@ -6,13 +6,13 @@
  */
 
 import type { Mark } from '../../device/adapter.ts';
+import { allOf } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { CANARY_ITEM } from '../../journal/entry.ts';
 import { carriesMark, isKeyRef, type KeyRef, locatorName } from '../../keys/key-record.ts';
 import { markText } from '../../keys/run-mark.ts';
 import { isTemplateKnown, namedSteps, templateReferences } from '../../plan/preview-arguments.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
-import { allOf } from '../calls/all-of.ts';
 import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';
 import { describeObject } from '../calls/leftovers.ts';

@@ -5,13 +5,13 @@
  */
 
 import type { Outputs } from '../../device/adapter.ts';
+import { inOrder } from '../../device/in-parallel.ts';
 import { type ItemState, ROLLBACK_CHECK, type RollbackScope } from '../../journal/entry.ts';
 import type { Journal, StoredItem } from '../../journal/journal.ts';
 import { locatorName } from '../../keys/key-record.ts';
 import { isDeletedAgain } from '../../plan/routes.ts';
 import { undoWords } from '../../plan-model/work.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
-import { allOf } from '../calls/all-of.ts';
 import type { StopSwitch } from '../calls/stop-switch.ts';
 import { Suspension } from '../calls/suspension.ts';
 import { type UndoRun, undoAll } from '../step/undo.ts';
@@ -29,14 +29,12 @@ const STATES: readonly ItemState[] = ['migrated', 'replaced', 'needs-attention',
 export async function* planRollback(run: RollbackRun, override: string | undefined): AsyncIterable<RollbackItem> {
   const prepared = preparedOutputs(run);
   yield* resultsOfPrepare(run, prepared);
-  for await (const batch of batches(run)) {
-    const judged = await allOf(
-      batch.map((stored) => judgeItem(run, stored, { prepared, isPlan: true, override })),
-    ).catch((error: unknown) => {
-      // No state machine runs yet that could pause, so the command ends with the error itself.
-      throw error instanceof Suspension ? (error.error ?? error) : error;
-    });
-    for (const each of judged) if (each !== null) yield each.item;
+  try {
+    for await (const judged of eachItem(run, (stored) => judgeItem(run, stored, { prepared, isPlan: true, override })))
+      if (judged !== null) yield judged.item;
+  } catch (error) {
+    // No state machine runs yet that could pause, so the command ends with the error itself.
+    throw error instanceof Suspension ? (error.error ?? error) : error;
   }
 }
 
@@ -60,11 +58,10 @@ export async function recordRollback(journal: Journal, items: readonly number[],
 export async function rollBack(run: RollbackRun): Promise<void> {
   const { agreedItems, override } = recordedScope(run.journal);
   const prepared = preparedOutputs(run);
-  for await (const batch of batches(run)) {
-    const agreed = batch.filter(({ item }) => agreedItems.has(item.index));
-    await allOf(agreed.map((stored) => rollBackItem(run, stored, { prepared, override, isPlan: false })));
-    if (run.stop.isInterrupted) throw new Suspension('stopped', null);
-  }
+  const undo = async (stored: StoredItem): Promise<void> => {
+    if (agreedItems.has(stored.item.index)) await rollBackItem(run, stored, { prepared, override, isPlan: false });
+  };
+  for await (const _ of eachItem(run, undo)) if (run.stop.isInterrupted) throw new Suspension('stopped', null);
   await run.journal.flush();
 }
 
@@ -80,22 +77,26 @@ function recordedScope(
 }
 
 /**
- * The items of a batch are processed together. Items with the same name are never in one batch, because a newer object
- * hides an older one.
+ * Works on the items from the last to the first, many at the same time. Items with the same name wait for each other,
+ * because a newer object hides an older one.
  */
-async function* batches(run: RollbackRun): AsyncIterable<readonly StoredItem[]> {
-  let batch = new Map<string, StoredItem>();
-  for await (const stored of run.journal.items(STATES, 'reverse')) {
+function eachItem<Result>(
+  run: RollbackRun,
+  work: (stored: StoredItem) => Promise<Result>,
+): AsyncIterable<Result | null> {
+  const latest = new Map<string, Promise<Result>>();
+  return inOrder(run.journal.items(STATES, 'reverse'), run.concurrency, async (stored) => {
     const { source, action } = stored.item;
-    if (action !== 'move') continue;
+    if (action !== 'move') return null;
     const name = source.kind === 'key' ? locatorName(source.record.locator) : source.path;
-    if (batch.size === run.concurrency || batch.has(name)) {
-      yield [...batch.values()];
-      batch = new Map();
+    const result = latest.get(name)?.then(() => work(stored)) ?? work(stored);
+    latest.set(name, result);
+    try {
+      return await result;
+    } finally {
+      if (latest.get(name) === result) latest.delete(name);
     }
-    batch.set(name, stored);
-  }
-  if (batch.size > 0) yield [...batch.values()];
+  });
 }
 
 async function rollBackItem(run: RollbackRun, stored: StoredItem, options: JudgeOptions): Promise<void> {

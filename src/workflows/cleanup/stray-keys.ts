@@ -3,12 +3,12 @@
  * deletes them, because the other run may still be active.
  */
 
+import { allOf } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { RunStore } from '../../journal/owned-run.ts';
 import { carriesMark, isKeyRef, type KeyRef, labelText } from '../../keys/key-record.ts';
 import { markOfRun } from '../../keys/run-mark.ts';
 import { isDeletedAgain } from '../../plan/routes.ts';
-import { allOf } from '../calls/all-of.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';
 import { describeObject } from '../calls/leftovers.ts';
 import { patiently } from '../calls/retry.ts';

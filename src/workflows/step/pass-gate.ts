@@ -5,7 +5,7 @@
 
 import type { ActionCall, Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Entry } from '../../journal/entry.ts';
+import { CANARY_ITEM, type Entry } from '../../journal/entry.ts';
 import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts';
 import { isKeyRef, type KeyRecord, type KeyRef, locatorName } from '../../keys/key-record.ts';
 import type { Gate, Verdict } from '../../ledger/gate/gate.ts';
@@ -48,9 +48,12 @@ export async function passGate(
     const reason = item && (await run.gate.judgeSuccessor(item));
     return item === null || reason === null ? {} : refuse(item.label, reason);
   }
+  const canary = context.item === CANARY_ITEM && context.source !== null && locatorName(context.source.ref.locator);
   let passage: Passage = {};
   for (const key of Object.values(args).filter(isKeyRef)) {
     if (key.locator.class === 'public' && loss === 'use') continue;
+    // The canary has no copy, so the gate would try every key of the other devices with every kind of fingerprint.
+    if (locatorName(key.locator) === canary) continue;
     const record = await readNow(run, step, key);
     const isItem = item !== null && locatorName(item.locator) === locatorName(key.locator);
     const question = questionOf(step, run.playbook, context.values);

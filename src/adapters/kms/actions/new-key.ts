@@ -4,8 +4,8 @@
  */
 
 import type { Finding, Reconciliation } from '../../../device/adapter.ts';
+import { inParallel } from '../../../device/in-parallel.ts';
 import { ABSENT, block } from '../../../device/kit/action.ts';
-import { inParallel } from '../../../device/kit/in-parallel.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import type { KmsConnection } from '../connection.ts';
 import { sourceDigest } from '../key-tags.ts';

@@ -1,5 +1,5 @@
 /** require-successor: finds the enabled KMS key that keyferry has created from an old key. */
-import { inParallel } from '../../../device/kit/in-parallel.ts';
+import { inParallel } from '../../../device/in-parallel.ts';
 import { successorAction } from '../../../device/kit/require-successor.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import type { KmsConnection } from '../connection.ts';

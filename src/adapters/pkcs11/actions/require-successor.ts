@@ -6,9 +6,9 @@
  */
 
 import type { Finding } from '../../../device/adapter.ts';
+import { inParallel } from '../../../device/in-parallel.ts';
 import { block, done } from '../../../device/kit/action.ts';
 import { REQUIRE_SUCCESSOR } from '../../../device/kit/contracts.ts';
-import { inParallel } from '../../../device/kit/in-parallel.ts';
 import { isCertificates } from '../../../formats/certificates/certificates.ts';
 import { KEY_TYPES, type KeyRef, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
 import { type LastingArgsOf, object, optional } from '../../../schema/shape.ts';

@@ -5,10 +5,10 @@
  */
 
 import type { Finding, Violation } from '../../../device/adapter.ts';
+import { inParallel } from '../../../device/in-parallel.ts';
 import { block, done } from '../../../device/kit/action.ts';
 import { artifact, attributes, id, key, keyAttributes, mechanism } from '../../../device/kit/arguments.ts';
 import { UNWRAP_KEY } from '../../../device/kit/create-object.ts';
-import { inParallel } from '../../../device/kit/in-parallel.ts';
 import type { KeyAttributes } from '../../../keys/key-record.ts';
 import { type KeyRef, labelHex } from '../../../keys/key-record.ts';
 import type { WrappedPayload } from '../../../keys/wrapped-key.ts';

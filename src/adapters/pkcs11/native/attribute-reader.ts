@@ -55,9 +55,10 @@ const UNAVAILABLE = 0xffff_ffff_ffff_ffffn;
 const UNASKED_LENGTH = 1;
 /**
  * Before the call, the buffer for a value is filled with this byte. If it contains nothing else after the call, the
- * module has written nothing.
+ * module has written nothing. The byte is not 0xff, because every unwrapped key has CK_UNAVAILABLE_INFORMATION as the
+ * value of CKA_KEY_GEN_MECHANISM.
  */
-const UNUSED = 0xff;
+const UNUSED = 0xa5;
 
 /** With these errors, the module has still returned all attributes that it can return. */
 const PARTIAL: ReadonlySet<number> = new Set([CKR.ATTRIBUTE_TYPE_INVALID, CKR.ATTRIBUTE_SENSITIVE]);

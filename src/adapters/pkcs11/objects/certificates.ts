@@ -5,6 +5,7 @@
 
 import { createHash, X509Certificate } from 'node:crypto';
 import type { StoredCertificate } from '../../../device/adapter.ts';
+import { inParallel } from '../../../device/in-parallel.ts';
 import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
 import type { Certificate } from '../../../formats/certificates/certificates.ts';
 import type { TraitName, Traits } from '../../../keys/traits.ts';
@@ -15,7 +16,7 @@ import { CKA, CKO } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';
 import type { PartialReading } from '../module/retried-reads.ts';
 import { type ArrivingObject, sampleOf, templateWith } from '../probes/trait-probe.ts';
-import { inBatches, type Token } from '../token.ts';
+import type { Token } from '../token.ts';
 import { createObject } from './template.ts';
 import { traitsIn, traitTypes } from './traits.ts';
 
@@ -180,7 +181,7 @@ class CertificateList {
     const existing = new Set(handles);
     for (const handle of earlierHandles) if (!existing.has(handle)) this.#certificates.delete(handle);
     const newHandles = handles.filter((handle) => !this.#certificates.has(handle));
-    await inBatches(newHandles, async (handle) => void (await this.#read(handle)));
+    await inParallel(newHandles, this.#token.parallel, async (handle) => void (await this.#read(handle)));
     this.#byId = new Map();
     this.#byPublicKey = new Map();
     this.#bySubject = new Map();

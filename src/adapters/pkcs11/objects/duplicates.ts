@@ -6,13 +6,14 @@
  */
 
 import type { Finding } from '../../../device/adapter.ts';
+import { inParallel } from '../../../device/in-parallel.ts';
 import { groupRepeated } from '../../../device/kit/repeated-keys.ts';
 import { FINGERPRINT_METHODS, type FingerprintMethod } from '../../../keys/fingerprint.ts';
 import type { KeyClass, Locator } from '../../../keys/key-record.ts';
 import { addTo } from '../../../lists-by-key.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import { fingerprintKey } from '../operations/fingerprints.ts';
-import { inBatches, type Token } from '../token.ts';
+import type { Token } from '../token.ts';
 import { inWords } from './locate.ts';
 import { nameOf, type ObjectName, parseName } from './object-index.ts';
 
@@ -185,7 +186,7 @@ class DuplicateSearch {
 
   async #fingerprintAll(method: FingerprintMethod, keyClass: KeyClass): Promise<void> {
     const entries = [...this.#token.index.entries()].filter(([name]) => name.startsWith(`${keyClass}/`));
-    await inBatches(entries, async ([name, handle]) => {
+    await inParallel(entries, this.#token.parallel, async ([name, handle]) => {
       const facts = await this.#token.factsIfThere(handle, keyClass);
       if (facts === undefined) return;
       const fingerprint = await fingerprintKey(this.#token, facts, this.salt, [method]);

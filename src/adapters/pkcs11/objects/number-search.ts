@@ -3,11 +3,12 @@
  * after a search without a result, keyferry looks for a key that is certainly there. If the module does not find that
  * key either, keyferry reads the keys of the token itself.
  */
+import { inParallel } from '../../../device/in-parallel.ts';
 import { addTo } from '../../../lists-by-key.ts';
 import { hexOf } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';
-import { inBatches, type Token } from '../token.ts';
+import type { Token } from '../token.ts';
 import type { KeyFacts } from './key-facts.ts';
 import type { IndexMark, ObjectIndex } from './object-index.ts';
 
@@ -79,8 +80,9 @@ async function listedWith(token: Token, keyClass: HalfClass, { type, value }: Ke
   const known = lists.get(kind);
   const { entries: added, mark } = token.index.since(known?.mark ?? null);
   const entries: NumberList['entries'] = known?.mark.additions === mark.additions ? known.entries : new Map();
-  await inBatches(
+  await inParallel(
     added.filter(([name]) => name.startsWith(`${kind}/`)),
+    token.parallel,
     async (entry) => {
       const facts = await token.factsIfThere(entry[1], keyClass);
       const number = facts === undefined ? '' : hexOf(numberIn(facts, type));

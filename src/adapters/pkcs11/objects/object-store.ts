@@ -3,6 +3,7 @@
  * because a search for each object would take time that grows with the square of their number.
  */
 
+import { inParallel } from '../../../device/in-parallel.ts';
 import { type Fingerprint, sameFingerprint } from '../../../keys/fingerprint.ts';
 import {
   type KeyRecord,
@@ -25,7 +26,7 @@ import { bytesOf, hexOf } from '../module/attribute-codec.ts';
 import { isGone } from '../module/ckr-errors.ts';
 import { CKA } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
-import { inBatches, type Token } from '../token.ts';
+import type { Token } from '../token.ts';
 import { certificateTraits, spkiOfCertificate } from './certificates.ts';
 import { otherObjects } from './other-objects.ts';
 import { findSpki } from './public-half.ts';
@@ -81,7 +82,7 @@ function namesOn(token: Token, objectClass: ObjectClass, isFresh = false): Promi
 
 async function listNames(token: Token, objectClass: ObjectClass): Promise<Names> {
   const names: Names = new Map();
-  await inBatches(await token.find(objectClass), async (handle) => {
+  await inParallel(await token.find(objectClass), token.parallel, async (handle) => {
     const readings = await token.read(handle, [idType(objectClass), CKA.LABEL]).catch((error: unknown) => {
       if (!isGone(error)) throw error;
     });
@@ -161,7 +162,7 @@ export async function loneObjects(token: Token, salt: Uint8Array | null): Promis
   const lone = new Set(others.map(({ kind, id, label, digest }) => [kind, id, label, digest].join('/')));
   const records: KeyRecord[] = [];
   for (const objectClass of OBJECT_CLASSES)
-    await inBatches([...(await namesOn(token, objectClass, true)).values()].flat(), async (handle) => {
+    await inParallel([...(await namesOn(token, objectClass, true)).values()].flat(), token.parallel, async (handle) => {
       const object = await readObject(token, objectClass, handle);
       if (object === null) return;
       const record = recordOfObject(token, object, salt);

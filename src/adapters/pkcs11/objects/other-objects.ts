@@ -2,8 +2,10 @@
  * Lists the objects of a token besides its keys: certificates, public keys of partners, and data objects. Those that no
  * private key takes along would be lost with the device.
  */
+
 import { createHash } from 'node:crypto';
 import type { OtherObject } from '../../../device/adapter.ts';
+import { inParallel } from '../../../device/in-parallel.ts';
 import { labelText } from '../../../keys/key-record.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
 import { boolAttribute, hexOf, ulongAttribute } from '../module/attribute-codec.ts';
@@ -60,16 +62,14 @@ async function certificates(token: Token, pairIds: ReadonlySet<string>): Promise
 async function dataObjects(token: Token, salt: Uint8Array | null): Promise<readonly OtherObject[]> {
   const template = [ulongAttribute(CKA.CLASS, CKO.DATA), boolAttribute(CKA.TOKEN, true)];
   const handles = await token.pool.use((session) => token.module.findObjects(session, template));
-  const found: OtherObject[] = [];
-  for (const handle of handles) {
+  return await inParallel(handles, token.parallel, async (handle): Promise<OtherObject> => {
     const attributes = await token.read(handle, [CKA.LABEL, CKA.APPLICATION]);
     const [label = '', id = ''] = attributes.map((attribute) => hexOf(attribute?.value ?? null));
     const text = label || id;
     const name = text === '' ? 'one without a name' : `"${labelText(text) ?? text}"`;
     const digest = salt === null ? null : await contentDigest(token, handle, salt);
-    found.push({ kind: 'data', id, label, name, digest, owners: [] });
-  }
-  return found;
+    return { kind: 'data', id, label, name, digest, owners: [] };
+  });
 }
 
 /** Applications keep secrets in data objects, so the content is wiped here. Returns null if the token hides it. */

@@ -4,6 +4,7 @@
  * would prevent a second import.
  */
 
+import { inParallel } from '../../../device/in-parallel.ts';
 import { type ClearKey, type ClearMethod, fingerprintClearKey } from '../../../keys/clear-key.ts';
 import { addTo } from '../../../lists-by-key.ts';
 import { isGone } from '../module/ckr-errors.ts';
@@ -11,7 +12,7 @@ import type { Handle } from '../module/cryptoki.ts';
 import { isStill } from '../objects/locate.ts';
 import { type IndexMark, type ObjectName, parseName } from '../objects/object-index.ts';
 import { fingerprintKey, fingerprintMethods } from '../operations/fingerprints.ts';
-import { inBatches, type Token } from '../token.ts';
+import type { Token } from '../token.ts';
 
 const METHODS: readonly ClearMethod[] = ['encrypt-ecb', 'decrypt-ecb', 'wrap-kw'];
 const SEARCHES = new WeakMap<Token, MaterialSearch>();
@@ -91,7 +92,7 @@ class MaterialSearch {
     const newEntries = entries.filter(
       ([name, handle]) => name.startsWith('secret/') && !this.#seen.has(`${handle}/${name}`),
     );
-    await inBatches(newEntries, (entry) => this.#readOne(...entry));
+    await inParallel(newEntries, this.#token.parallel, (entry) => this.#readOne(...entry));
     this.#mark = mark;
   }
 

@@ -6,6 +6,7 @@
  * mechanisms, except for ambiguous numbers. Each test costs calls to the device. So for a playbook, keyferry tests only
  * the mechanisms that the playbook can use.
  */
+
 import {
   constants,
   createCipheriv,
@@ -15,6 +16,7 @@ import {
   privateDecrypt,
 } from 'node:crypto';
 import { promisify } from 'node:util';
+import { allOf } from '../../../device/in-parallel.ts';
 import { PROBE_BLOCKS } from '../../../keys/fingerprint.ts';
 import { WRAP_MECHANISMS, type WrapMechanism, type WrapMechanismName } from '../../../keys/wrap-mechanism.ts';
 import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
@@ -54,13 +56,13 @@ export async function resolveWrapMechanisms(token: Token, named?: readonly strin
   // Fingerprints of keys that can only wrap need aes-kw.
   const isNamed = ({ name }: WrapMechanism): boolean => named?.includes(name) !== false || name === 'aes-kw';
   const isOaep = ({ kind }: WrapMechanism): boolean => kind === 'rsa-oaep';
+  const testAll = (mechanisms: readonly WrapMechanism[]) => allOf(mechanisms.map((each) => probe.test(each)));
   try {
-    for (const mechanism of MECHANISMS) if (isOaep(mechanism) && isNamed(mechanism)) await probe.test(mechanism);
+    await testAll(MECHANISMS.filter(isOaep).filter(isNamed));
     // Without any RSA-OAEP, the tests of the AES mechanisms take many more calls.
     for (const mechanism of MECHANISMS) if (isOaep(mechanism) && !probe.hasOaep) await probe.test(mechanism);
-    for (const mechanism of MECHANISMS) if (isNamed(mechanism)) await probe.test(mechanism);
-    if (named?.some((name) => !probe.wrap.has(name) || !probe.unwrap.has(name)))
-      for (const mechanism of MECHANISMS) await probe.test(mechanism);
+    await testAll(MECHANISMS.filter(isNamed));
+    if (named?.some((name) => !probe.wrap.has(name) || !probe.unwrap.has(name))) await testAll(MECHANISMS);
   } finally {
     await probe.cleanUp();
   }
@@ -178,9 +180,9 @@ class WrapProbe {
   readonly #token: Token;
   readonly #tested = new Set<string>();
   /** CKF_… bits by mechanism number. RSA-OAEP has one number for all hashes. */
-  readonly #flags = new Map<number, number>();
+  readonly #flags = new Map<number, Promise<number>>();
   readonly #made: Handle[] = [];
-  readonly #formats = new Map<number, KeyWrapFormat | 'none' | 'unknown'>();
+  readonly #formats = new Map<number, Promise<KeyWrapFormat | 'none' | 'unknown'>>();
   #payload: Promise<{ readonly handle: Handle; readonly ciphertext: Uint8Array } | null> | undefined;
   #kek: Promise<Handle | null> | undefined;
   #publicKey: Promise<Handle | null> | undefined;
@@ -215,9 +217,9 @@ class WrapProbe {
 
   async #flagsOf(number: number): Promise<number> {
     const { module, info } = this.#token;
-    const flags = this.#flags.get(number) ?? (await module.C_GetMechanismInfo(info.slot, number)).flags;
+    const flags = this.#flags.get(number) ?? module.C_GetMechanismInfo(info.slot, number).then(({ flags }) => flags);
     this.#flags.set(number, flags);
-    return flags;
+    return await flags;
   }
 
   async #resolve(descriptor: WrapMechanism, rule: WrapRule): Promise<ResolvedWrap | null> {
@@ -244,8 +246,9 @@ class WrapProbe {
   async #judge(descriptor: WrapMechanism, mechanism: Mechanism): Promise<Verdict> {
     const { kind, hash } = descriptor;
     if (hash !== undefined) return await this.#judgeRsa(mechanism, { kind, hash });
-    const format = this.#formats.get(mechanism.type) ?? (await this.#format(mechanism));
-    this.#formats.set(mechanism.type, format);
+    const formatTest = this.#formats.get(mechanism.type) ?? this.#format(mechanism);
+    this.#formats.set(mechanism.type, formatTest);
+    const format = await formatTest;
     if (format === 'unknown') return 'unknown';
     return format === descriptor.kind ? 'proven' : 'other';
   }
@@ -340,8 +343,7 @@ class WrapProbe {
 
   async cleanUp(): Promise<void> {
     (await this.#kekBytes)?.fill(0);
-    // One after the other, because each call at the same time would open another session.
-    for (const handle of this.#made) await discard(this.#token, handle);
+    await allOf(this.#made.map((handle) => discard(this.#token, handle)));
   }
 }
 

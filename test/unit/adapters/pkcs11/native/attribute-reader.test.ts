@@ -90,6 +90,13 @@ describe('a module that follows the standard', () => {
     expect(module.calls).toBe(1);
   });
 
+  test('the mechanism of an unwrapped key, whose bits are all set, takes no extra call', async () => {
+    const unavailable = Buffer.alloc(8, 0xff);
+    module = new FakeModule([...KEY, [CKA.KEY_GEN_MECHANISM, unavailable]]);
+    expect(await read([...TYPES, CKA.KEY_GEN_MECHANISM])).toEqual([...VALUES, unavailable]);
+    expect(module.calls).toBe(1);
+  });
+
   test('an unusually long value takes an extra call that asks for its length', async () => {
     const modulus = Buffer.alloc(5000, 7);
     module = new FakeModule([...KEY, [CKA.MODULUS, modulus]]);
