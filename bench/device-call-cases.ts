@@ -1,62 +1,18 @@
-/**
- * What calls to a device cost: how many there are for each key, and how much a network slows them down. Both cases move
- * keys between SoftHSM tokens.
- */
+/** Counts the calls to SoftHSM tokens that each further key needs. */
 import { join } from 'node:path';
-import { type CaseOptions, type CaseResult, caseResult, median, round } from './case.ts';
-import type { EngineReply } from './engine-messages.ts';
+import { type CaseOptions, type CaseResult, caseResult, round } from './case.ts';
 import { meteredModule, readCallCounts } from './metered-module.ts';
 import { runEngine } from './run-engine.ts';
 import type { KeyKind } from './softhsm-tokens.ts';
 
-const DELAY_MS = 5;
-
-interface MeteredRun {
-  readonly reply: EngineReply;
-  readonly calls: ReadonlyMap<string, number>;
-}
-
 let runs = 0;
 
-async function runMetered(keys: number, delayMs: number, dir: string, kind: KeyKind = 'aes'): Promise<MeteredRun> {
+async function countCalls(keys: number, dir: string, kind: KeyKind): Promise<ReadonlyMap<string, number>> {
   runs += 1;
   const counts = join(dir, `calls-${runs}`);
-  const env = { CALL_DELAY_MS: String(delayMs), CALL_COUNTS: counts };
-  const reply = await runEngine({ keys, kind, devices: 'softhsm', parentDir: dir, module: meteredModule(dir), env });
-  return { reply, calls: readCallCounts(counts) };
-}
-
-/**
- * The speed with a delay in every call, as a share of the speed without. The runs alternate, because the machine's own
- * speed changes.
- */
-export async function networkCase({ keys, rounds, dir, progress }: CaseOptions): Promise<CaseResult> {
-  const pairs: { readonly near: EngineReply; readonly far: EngineReply }[] = [];
-  for (let number = 1; number <= rounds; number += 1) {
-    progress(`network: round ${number} of ${rounds}, ${keys} keys`);
-    const near = (await runMetered(keys, 0, dir)).reply;
-    pairs.push({ near, far: (await runMetered(keys, DELAY_MS, dir)).reply });
-  }
-  const seconds = ({ planSeconds, runSeconds }: EngineReply): number => planSeconds + runSeconds;
-  const ratios = pairs.map(({ near, far }) => seconds(near) / seconds(far));
-  const of = (value: (reply: EngineReply) => number, place: 'near' | 'far'): number =>
-    round(median(pairs.map((pair) => value(pair[place]))), 2);
-  return caseResult({
-    name: 'network',
-    keysPerSecond: round(keys / of(seconds, 'far')),
-    ratio: median(ratios),
-    goal: 0.85,
-    better: 'higher',
-    unit: 'share',
-    detail: {
-      keys,
-      delayMs: DELAY_MS,
-      ratios: ratios.map((ratio) => round(ratio, 2)),
-      openSeconds: [of((reply) => reply.openSeconds, 'near'), of((reply) => reply.openSeconds, 'far')],
-      planSeconds: [of((reply) => reply.planSeconds, 'near'), of((reply) => reply.planSeconds, 'far')],
-      runSeconds: [of((reply) => reply.runSeconds, 'near'), of((reply) => reply.runSeconds, 'far')],
-    },
-  });
+  const env = { CALL_DELAY_MS: '0', CALL_COUNTS: counts };
+  await runEngine({ keys, kind, devices: 'softhsm', parentDir: dir, module: meteredModule(dir), env });
+  return readCallCounts(counts);
 }
 
 /**
@@ -68,8 +24,8 @@ export async function deviceCallsCase(
   { keys, dir, progress }: Omit<CaseOptions, 'rounds'>,
 ): Promise<CaseResult> {
   progress(`${name}: ${keys} and ${2 * keys} keys`);
-  const few = (await runMetered(keys, 0, dir, kind)).calls;
-  const many = (await runMetered(2 * keys, 0, dir, kind)).calls;
+  const few = await countCalls(keys, dir, kind);
+  const many = await countCalls(2 * keys, dir, kind);
   const perKey = [...many].map(([call, count]): [string, number] => [call, (count - (few.get(call) ?? 0)) / keys]);
   return caseResult({
     name,

@@ -55,9 +55,7 @@ async function measure(request: EngineRequest): Promise<EngineReply> {
   const home = `${request.dir}/home`;
   const store = await openRunStore(home);
   if (request.devices !== 'softhsm') await fillSource(request);
-  const opening = performance.now();
   const devices = await openEngineDevices(request, usableMechanisms(playbook, inputs));
-  const openSeconds = (performance.now() - opening) / 1000;
   globalThis.gc?.();
   const cpuBefore = process.cpuUsage();
   const cpuBegun = threadSeconds();
@@ -99,7 +97,6 @@ async function measure(request: EngineRequest): Promise<EngineReply> {
   const { heapUsed, external } = process.memoryUsage();
   for (const { device } of devices.values()) await device.close();
   return {
-    openSeconds,
     planSeconds: (planned - begun) / 1000,
     runSeconds: (ended - planned) / 1000,
     migrated: result.counts.migrated,

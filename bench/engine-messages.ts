@@ -18,8 +18,6 @@ export interface EngineRequest {
 }
 
 export interface EngineReply {
-  /** From the first call of the drivers until both devices can be used. */
-  readonly openSeconds: number;
   readonly planSeconds: number;
   /** From the first line of the journal to the end of `finally`. */
   readonly runSeconds: number;

@@ -2,16 +2,18 @@
  * `npm run bench`: measures speed and memory, as ratios where that is possible. Results go to stdout, progress goes to
  * stderr.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { runBareOaepLoop } from './bare-oaep-loop.ts';
 import { runByHandLoop } from './by-hand-loop.ts';
 import type { CaseOptions, CaseResult } from './case.ts';
 import { commandMemoryCase } from './command-memory-case.ts';
-import { deviceCallsCase, networkCase } from './device-call-cases.ts';
+import { deviceCallsCase } from './device-call-cases.ts';
 import { deadMachineCase, machinesCase } from './machines-cases.ts';
 import { memoryCase } from './memory-case.ts';
+import { meteredModule } from './metered-module.ts';
+import { networkCases } from './network-cases.ts';
 import { type BenchOptions, readOptions, USAGE } from './options.ts';
 import { otherHostCase } from './other-host-case.ts';
 import { jsonReport, tableReport } from './report.ts';
@@ -19,8 +21,16 @@ import { runBareSoftHsmLoop } from './softhsm-bare-loop.ts';
 import { startUpCase } from './start-up-case.ts';
 import { transferCase } from './transfer-case.ts';
 
-type Case = (base: Pick<CaseOptions, 'dir' | 'progress'>, options: BenchOptions) => Promise<CaseResult>;
+interface Base extends Pick<CaseOptions, 'dir' | 'progress'> {
+  /** A folder in a file system in memory. SoftHSM writes a file for each key, so a disk would decide every ratio. */
+  readonly inMemory: string;
+}
 
+type Case = (base: Base, options: BenchOptions) => Promise<CaseResult | readonly CaseResult[]>;
+
+const SHARED_MEMORY = '/dev/shm';
+
+/** The cases whose names end in `memory` take long, and run only with `--only`. */
 const CASES: Readonly<Record<string, Case>> = {
   'rsa-oaep-simulators': (base, { isQuick, keys }) =>
     transferCase(
@@ -34,20 +44,27 @@ const CASES: Readonly<Record<string, Case>> = {
     ),
   softhsm: (base, { isQuick }) => {
     const count = isQuick ? 60 : 600;
-    const bare = async (): Promise<number> => (await runBareSoftHsmLoop({ count })).keysPerSecond;
+    const bare = async (): Promise<number> =>
+      (await runBareSoftHsmLoop({ count, parentDir: base.inMemory })).keysPerSecond;
     return transferCase(
-      { name: 'softhsm', devices: 'softhsm', goal: 1.5, bare },
-      { ...base, keys: count, rounds: isQuick ? 1 : 3 },
+      { name: 'softhsm', devices: 'softhsm', goal: 0.8, bare },
+      { ...base, dir: base.inMemory, keys: count, rounds: isQuick ? 1 : 3 },
     );
   },
   'by-hand': (base, { isQuick }) => {
-    const bare = async (): Promise<number> => runByHandLoop(isQuick ? 20 : 200, base.dir);
+    const bare = async (): Promise<number> => runByHandLoop(isQuick ? 20 : 200, base.inMemory);
     return transferCase(
       { name: 'by-hand', devices: 'softhsm', goal: 10, bare },
-      { ...base, keys: isQuick ? 60 : 600, rounds: isQuick ? 1 : 3 },
+      { ...base, dir: base.inMemory, keys: isQuick ? 60 : 600, rounds: isQuick ? 1 : 3 },
     );
   },
-  network: (base, { isQuick }) => networkCase({ ...base, keys: isQuick ? 60 : 600, rounds: isQuick ? 1 : 11 }),
+  network: (base, { isQuick }) =>
+    networkCases(meteredModule(base.dir), {
+      ...base,
+      dir: base.inMemory,
+      keys: isQuick ? 30 : 400,
+      rounds: isQuick ? 1 : 5,
+    }),
   'other-host': (base, { isQuick }) => otherHostCase({ ...base, keys: isQuick ? 30 : 300, rounds: isQuick ? 1 : 5 }),
   'device-calls': (base, { isQuick }) =>
     deviceCallsCase({ name: 'device-calls', kind: 'aes', goal: 10 }, { ...base, keys: isQuick ? 60 : 200 }),
@@ -66,18 +83,21 @@ async function main(args: readonly string[]): Promise<number> {
   const unknown = options.only.find((name) => !Object.hasOwn(CASES, name));
   if (unknown !== undefined) throw new TypeError(`there is no case ${unknown}`);
   const dir = mkdtempSync(join(tmpdir(), 'keyferry-bench-'));
+  const inMemory = mkdtempSync(join(existsSync(SHARED_MEMORY) ? SHARED_MEMORY : dir, 'keyferry-bench-'));
   try {
     const progress = (text: string): void => void process.stderr.write(`${text}\n`);
     if (options.isQuick) progress('quick: counts too small to judge the goals by');
+    if (!existsSync(SHARED_MEMORY))
+      progress(`There is no ${SHARED_MEMORY}, so the cases with SoftHSM depend on the disk.`);
     const results: CaseResult[] = [];
     for (const [name, run] of Object.entries(CASES)) {
-      if (options.only.length > 0 && !options.only.includes(name)) continue;
-      results.push(await run({ dir, progress }, options));
+      if (options.only.length > 0 ? !options.only.includes(name) : name.endsWith('memory')) continue;
+      results.push(...[await run({ dir, inMemory, progress }, options)].flat());
     }
     process.stdout.write(options.isJson ? jsonReport(results, options.isQuick) : tableReport(results));
     return 0;
   } finally {
-    rmSync(dir, { recursive: true, force: true });
+    for (const folder of [inMemory, dir]) rmSync(folder, { recursive: true, force: true });
   }
 }
 

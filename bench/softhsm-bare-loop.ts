@@ -3,7 +3,8 @@
  * module, with nothing planned, journalled, read back or settled. Per key: OAEP-SHA1 wrap on token A, unwrap as a token
  * object on token B, the ECB fingerprint of both compared.
  */
-import { rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { CK, CLASS, type Handle, KEY, MECHANISM, PlainModule, type Template } from '../test/support/plain-module.ts';
 import { makeSoftHsmToken, type SoftHsmToken } from '../test/support/softhsm.ts';
 
@@ -21,9 +22,10 @@ interface Loop {
 /** Makes two tokens of its own with `count` AES-256 keys on the first, and times only the moving. */
 export async function runBareSoftHsmLoop(options: {
   readonly count: number;
+  readonly parentDir: string;
 }): Promise<{ readonly keysPerSecond: number }> {
   const before = process.env.SOFTHSM2_CONF;
-  const a = makeSoftHsmToken({ label: 'a' });
+  const a = makeSoftHsmToken({ label: 'a', dir: mkdtempSync(join(options.parentDir, 'bare-')) });
   const b = makeSoftHsmToken({ label: 'b', dir: a.dir });
   // SoftHSM reads this in every C_Initialize.
   process.env.SOFTHSM2_CONF = b.conf;
