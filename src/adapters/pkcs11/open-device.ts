@@ -25,7 +25,7 @@ import { fingerprintMethods, probeDigest } from './operations/fingerprints.ts';
 import { findSessionKeyWay } from './operations/session-keys.ts';
 import { onlyDecryptsTripleDes } from './probes/key-limits.ts';
 import { RestrictionMemory } from './probes/restriction-memory.ts';
-import { type ResolvedWrap, resolveWrapMechanisms } from './probes/wrap-probe.ts';
+import { prepareProbePair, type ResolvedWrap, resolveWrapMechanisms } from './probes/wrap-probe.ts';
 import type { CapabilityOverrides, Pkcs11Profile } from './profile.ts';
 import { Token } from './token.ts';
 
@@ -56,6 +56,7 @@ export interface OpenPkcs11Options {
 export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs11Device> {
   const { name } = options;
   const module = withRetriedReads(options.module);
+  if (options.capabilities?.probe !== false) prepareProbePair();
   const info = await selectToken(name, module, options.selector, options.profile);
   const isLoginRequired = options.profile.needsLogin === true || (info.flags & CKF.LOGIN_REQUIRED) !== 0;
   let isPinTyped = false;
@@ -65,6 +66,8 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     slot: info.slot,
     isLoginRequired,
     isProbing: options.capabilities?.probe ?? true,
+    // NSS 3.87 never returns from some calls if several threads delete objects at the same time.
+    hasSerialDeletions: info.manufacturer.startsWith('Mozilla'),
     logIn: async (session) => {
       if (!isLoginRequired) return;
       const pin = await options.pin();

@@ -120,7 +120,6 @@ export class Token {
   /** Counts the calls of `forget`. Facts that were requested before such a call may be outdated when they arrive. */
   #forgotten = 0;
   #hasUniqueIds: boolean | null = null;
-  #lastDestruction: Promise<unknown> = Promise.resolve();
   #refreshing: Promise<void> | null = null;
 
   constructor(options: TokenOptions) {
@@ -183,15 +182,8 @@ export class Token {
     return readings;
   }
 
-  /**
-   * NSS 3.87 never returns from some calls if several threads delete objects, so there one deletion follows the other.
-   */
   destroy(handle: Handle): Promise<void> {
-    const destroy = (): Promise<void> => this.pool.use((session) => this.module.C_DestroyObject(session, handle));
-    if (!this.info.manufacturer.startsWith('Mozilla')) return destroy();
-    const isDestroyed = this.#lastDestruction.then(destroy);
-    this.#lastDestruction = isDestroyed.catch(() => undefined);
-    return isDestroyed;
+    return this.pool.use((session) => this.module.C_DestroyObject(session, handle));
   }
 
   async facts(handle: Handle, keyClass: KeyClass, withCheckValue = false): Promise<KeyFacts> {

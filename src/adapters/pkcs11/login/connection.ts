@@ -30,6 +30,8 @@ export interface ConnectionOptions {
   readonly isLoginRequired: boolean;
   /** True if temporary session keys may be created. */
   readonly isProbing: boolean;
+  /** True if the module gets one deletion after the other. */
+  readonly hasSerialDeletions?: boolean;
 }
 
 /** Functions of the module that use no session. */
@@ -114,6 +116,8 @@ export class Connection {
    * twice.
    */
   #isReady: Promise<void> = Promise.resolve();
+  /** The module's handles of all objects that this login has begun to delete. */
+  readonly #deleted = new Set<Handle>();
   #lastDeletion: Promise<unknown> = Promise.resolve();
   #canSearchPrivate = true;
   #callsUnderWay = 0;
@@ -175,8 +179,12 @@ export class Connection {
   }
 
   async #call(name: string, ...args: readonly unknown[]): Promise<unknown> {
-    const { module } = this.#options;
-    return await (Reflect.get(module, name) as ModuleCall).apply(module, args.map(ownHandle));
+    const { module, hasSerialDeletions } = this.#options;
+    const call = (): Promise<unknown> => (Reflect.get(module, name) as ModuleCall).apply(module, args.map(ownHandle));
+    if (name !== 'C_DestroyObject' || hasSerialDeletions !== true) return await call();
+    const deletion = this.#lastDeletion.then(call);
+    this.#lastDeletion = deletion.catch(() => undefined);
+    return await deletion;
   }
 
   /** Sessions are not closed while `work` is using them, because some modules crash then. */
@@ -194,7 +202,10 @@ export class Connection {
     const login = this.#login;
     const isOutdated = (value: unknown): boolean => typeof value === 'bigint' && loginOf(value) !== login;
     if (isOutdated(session) || args.some(isOutdated)) throw await this.#errorAfterLoss(name, 'not-applied');
-    if (name === 'C_DestroyObject' && args[0] === this.#witness) this.#witness = null;
+    if (name === 'C_DestroyObject') {
+      this.#deleted.add(withoutLogin(args[0] as Handle));
+      if (args[0] === this.#witness) this.#witness = null;
+    }
     const result = await this.#counted(() => this.#tryCall(name, session, args));
     if ('answer' in result) return withLogin(result.answer, login);
     if (result.isLoginLost) this.#logInAgain(login);
@@ -251,9 +262,12 @@ export class Connection {
           return false;
         });
         if (!isPrivate) continue;
-        this.#witness = numbered(object, loginOf(session));
+        if (!this.#deleted.has(object)) this.#witness = numbered(object, loginOf(session));
         return true;
       }
+      // During a rollback, other calls may have deleted all of them since the search.
+      if (objects.length > 0 && objects.every((object) => this.#deleted.has(object)))
+        return await this.#canCreatePrivateKey(session);
       // This login has shown a private object before, and keyferry did not delete it.
       if (this.#witness !== null && failure !== null) throw failure;
       if (this.#witness !== null) return false;
@@ -304,10 +318,7 @@ export class Connection {
       try {
         const key = await this.#call('C_GenerateKey', session, { type: CKM.AES_KEY_GEN }, PRIVATE_SESSION_KEY);
         const isPrivate = await this.#isPrivate(session, key as Handle);
-        // Several searches can need this proof at the same time, but NSS 3.87 hangs if deletions overlap.
-        const deletion = this.#lastDeletion.then(() => this.#call('C_DestroyObject', session, key));
-        this.#lastDeletion = deletion.catch(() => undefined);
-        await deletion;
+        await this.#call('C_DestroyObject', session, key);
         if (isPrivate) return true;
       } catch (error) {
         if (!(error instanceof CryptokiError) || isDoubtful(error)) throw error;
@@ -322,6 +333,7 @@ export class Connection {
     if (lostLogin !== this.#login) return;
     this.#login += 1n;
     this.#witness = null;
+    this.#deleted.clear();
     this.onLoginLost();
     this.#isReady = this.#restore();
     // Each later call reports the failure.

@@ -3,7 +3,7 @@
  * because a search for each object would take time that grows with the square of their number.
  */
 
-import { inParallel } from '../../../device/in-parallel.ts';
+import { allOf, inParallel } from '../../../device/in-parallel.ts';
 import { type Fingerprint, sameFingerprint } from '../../../keys/fingerprint.ts';
 import {
   type KeyRecord,
@@ -158,11 +158,13 @@ export const recordOfObject = (token: Token, object: ReadObject, salt: Uint8Arra
 
 /** Lists the objects that no key takes along. Throws CryptokiError. */
 export async function loneObjects(token: Token, salt: Uint8Array | null): Promise<readonly KeyRecord[]> {
-  const others = (await otherObjects(token, null)).filter(({ owners }) => owners.length === 0);
+  const listing = allOf(OBJECT_CLASSES.map((objectClass) => namesOn(token, objectClass, true)));
+  const [all] = await allOf([otherObjects(token, null), listing]);
+  const others = all.filter(({ owners }) => owners.length === 0);
   const lone = new Set(others.map(({ kind, id, label, digest }) => [kind, id, label, digest].join('/')));
   const records: KeyRecord[] = [];
   for (const objectClass of OBJECT_CLASSES)
-    await inParallel([...(await namesOn(token, objectClass, true)).values()].flat(), token.parallel, async (handle) => {
+    await inParallel([...(await namesOn(token, objectClass)).values()].flat(), token.parallel, async (handle) => {
       const object = await readObject(token, objectClass, handle);
       if (object === null) return;
       const record = recordOfObject(token, object, salt);

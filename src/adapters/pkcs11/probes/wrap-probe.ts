@@ -89,6 +89,9 @@ const probePair = () => {
   return pair;
 };
 
+/** Begins to generate the pair, which takes as long as dozens of calls. A failure shows when the pair is needed. */
+export const prepareProbePair = (): void => void probePair().catch(() => undefined);
+
 /** The template of a session object with an RSA public key that only wraps. */
 export function wrappingKeyTemplate(publicKey: KeyObject): readonly Attribute[] {
   const { n = '', e = '' } = publicKey.export({ format: 'jwk' });

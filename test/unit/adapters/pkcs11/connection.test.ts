@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { Connection } from '../../../../src/adapters/pkcs11/login/connection.ts';
 import { createLoginGuard } from '../../../../src/adapters/pkcs11/login/login.ts';
 import { CKA, CKR, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
-import { CryptokiError, type Handle } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
+import { type Cryptoki, CryptokiError, type Handle } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { Secret } from '../../../../src/keys/secret.ts';
@@ -235,6 +235,39 @@ describe('after a lost connection', () => {
     expect(module.findObjects(session, [])).not.toContain(handle);
     await connection.close();
   });
+});
+
+it('a login does not count as lost because keyferry has just deleted the objects that should prove it', async () => {
+  const { module, session } = aModule();
+  for (let count = 0; count < 6; count += 1) await makeAes({ module, session }, { TOKEN: true, PRIVATE: true });
+  let afterSearch: ((found: readonly Handle[]) => Promise<void>) | undefined;
+  // The last key proves the login first, and the next search finds others.
+  const findObjects: Cryptoki['findObjects'] = async (own, wanted, limit) => {
+    const all = module.findObjects(own, wanted).toSorted();
+    const found = afterSearch === undefined ? all.slice(-1) : all.slice(0, limit);
+    await afterSearch?.(found);
+    return found;
+  };
+  const connection = new Connection({
+    authorise: () => Promise.reject(new Error('no key asks for the PIN here')),
+    device: 'hsm',
+    module: new Proxy(inPromises(module), {
+      get: (real, name) => (name === 'findObjects' ? findObjects : Reflect.get(real, name)),
+    }),
+    slot: 0n,
+    isLoginRequired: true,
+    isProbing: true,
+    logIn: async () => undefined,
+  });
+  await connection.open();
+  const [own, other] = [await connection.module.C_OpenSession(0n), await connection.module.C_OpenSession(0n)];
+  expect(await connection.module.findObjects(own, template({ LABEL: 'none' }))).toEqual([]);
+  afterSearch = async (found) => {
+    for (const handle of found) await connection.module.C_DestroyObject(other, handle);
+  };
+  expect(await connection.module.findObjects(own, template({ LABEL: 'none' }))).toEqual([]);
+  expect(module.findObjects(session, template({ TOKEN: true }))).toHaveLength(2);
+  await connection.close();
 });
 
 describe('a key that asks for the PIN at each use', () => {
