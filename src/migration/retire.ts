@@ -7,7 +7,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { ENCRYPTING, locatorName } from '../keys/key-record.ts';
 import type { KeyView } from '../ledger/entry.ts';
 import { FINDINGS } from '../ledger/gate/findings.ts';
-import { retirementOf } from '../ledger/gate/waiting-time.ts';
+import { DAY_MS, retirementOf } from '../ledger/gate/waiting-time.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { checkJson } from '../report/check-report.ts';
@@ -26,6 +26,7 @@ import {
   playbookOf,
   runStage,
   stageDocument,
+  type Work,
   withSteps,
 } from './stage.ts';
 import { examplesOf, isListed, lacksOnlyStatement } from './waits.ts';
@@ -44,6 +45,19 @@ function nextStepOf(key: KeyView, ledger: Ledger): RetirementStep {
   if (key.uses.some((use) => ENCRYPTING.includes(use))) return 1;
   const entry = ledger.find(key);
   return key.uses.length > 0 || entry === undefined || retirementOf(entry) === undefined ? 2 : 3;
+}
+
+/** This is only information. The playbook of step 3 judges each key itself. */
+async function endOfWaitingTime(work: Work, keys: readonly KeyView[], ledger: Ledger): Promise<string | undefined> {
+  if (keys.length === 0) return undefined;
+  const input = (await playbookOf(work, 'retire-3')).inputs.after_days;
+  const days = Number(input && (givenInputs(work).after_days ?? input.default));
+  const since = keys.reduce((last, key) => {
+    const entry = ledger.find(key);
+    return Math.max(last, (entry && retirementOf(entry))?.at ?? 0);
+  }, 0);
+  const end = new Date(since + days * DAY_MS);
+  return Number.isNaN(end.getTime()) ? undefined : end.toISOString();
 }
 
 export async function retire(
@@ -104,7 +118,9 @@ export async function retire(
       what: 'migration',
       text: `${from.name} is still needed for ${counted(needed.length, 'key')} (${examplesOf(needed)}), which retire leaves alone. To see what is missing, run: keyferry migrate`,
     });
-  const found = { runs, standing, waitingFor, check: checkJson(report) };
+  const switchedOff = ready.flatMap(({ key, next }) => (next === 3 ? key : []));
+  const waitingTimeEnds = await endOfWaitingTime(work, switchedOff, ledger);
+  const found = { runs, standing, waitingTimeEnds, waitingFor, check: checkJson(report) };
   const step = options.step ?? ([1, 2, 3] as const).find((each) => before(each) > 0);
   // A key that has missed an earlier step goes into the plan too, which then says so.
   const keys = ready.filter(

@@ -218,6 +218,13 @@ export interface MigrationDocument {
   readonly standing?:
     | Readonly<Record<'inUse' | 'decryptOnly' | 'switchedOff' | 'destroyed' | 'stillNeeded', number>>
     | undefined;
+  /**
+   * Only with `standing`: when the waiting time of the last key that is switched off ends, in ISO 8601. Absent if no
+   * key is switched off, or if the playbook of step 3 has no input `after_days`.
+   */
+  readonly waitingTimeEnds?: string | undefined;
+  /** Only in the states `paused` and `failed`: why the run has stopped, if one error has stopped it. */
+  readonly error?: ErrorRecord | undefined;
 }
 
 /** The plan of one run of a migration. */
