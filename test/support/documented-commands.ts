@@ -15,7 +15,9 @@ export function missingPart(
   if (tool !== 'npm') return null;
   const [verb, script] = rest;
   if (verb !== 'run')
-    return verb === undefined || ['ci', 'test', 'link', 'rebuild', 'install'].includes(verb) ? null : `npm ${verb}`;
+    return verb === undefined || ['ci', 'test', 'link', 'pack', 'rebuild', 'install'].includes(verb)
+      ? null
+      : `npm ${verb}`;
   if (script === undefined || !known.npmScripts.includes(script)) return `npm run ${script ?? ''}`;
   const separator = rest.indexOf('--');
   return script === 'keyferry' && separator !== -1 ? missingOfKeyferry(known.program, rest.slice(separator + 1)) : null;

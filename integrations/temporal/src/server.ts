@@ -1,0 +1,59 @@
+/** Connects to Temporal with the SDK's environment configuration: `TEMPORAL_*` variables, or a profile in a TOML file. */
+import { Client, Connection, isGrpcServiceError } from '@temporalio/client';
+import { loadClientConnectConfig } from '@temporalio/envconfig';
+import { EXIT, FleetError, messageOf } from './fleet-error.ts';
+
+const CONNECT_TIMEOUT_MS = 5_000;
+const CALL_TIMEOUT_MS = 30_000;
+
+export function serverSettings() {
+  let settings: ReturnType<typeof loadClientConnectConfig>;
+  try {
+    settings = loadClientConnectConfig();
+  } catch (error) {
+    // The lines after the first quote the TOML file, which can hold an API key.
+    throw new FleetError(
+      `The settings for Temporal cannot be read (${messageOf(error).split('\n')[0]}); nothing was changed.`,
+      'Correct the TEMPORAL_ variables or the profile.',
+    );
+  }
+  const { connectionOptions, namespace = 'default' } = settings;
+  // The SDK would fall back to localhost, where a forgotten test server could start a second fleet.
+  if (!connectionOptions.address)
+    throw new FleetError(
+      'No Temporal server is named; nothing was changed.',
+      'Set TEMPORAL_ADDRESS to HOST:PORT, or name a profile with TEMPORAL_PROFILE.',
+    );
+  return { connectionOptions, namespace };
+}
+
+/** `ifLost` says what may have changed if the server fails in the middle of the work. */
+export async function withClient<Result>(ifLost: string, work: (client: Client) => Promise<Result>): Promise<Result> {
+  const { connectionOptions, namespace } = serverSettings();
+  const unusable = (error: unknown, effect: string): FleetError =>
+    new FleetError(
+      `Temporal at ${connectionOptions.address}, namespace ${namespace}, cannot be used (${messageOf(error)}); ${effect}.`,
+      'Check the server, and the address, namespace, TLS settings and API key. Then repeat the command.',
+      EXIT.unreachable,
+    );
+  let connection: Connection | undefined;
+  let isConnected = false;
+  try {
+    connection = await Connection.connect({ ...connectionOptions, connectTimeout: CONNECT_TIMEOUT_MS });
+    const client = new Client({ connection, namespace });
+    // Without this call, a wrong namespace would look like a fleet that nobody has started.
+    await withTimeout(client, () => client.workflowService.describeNamespace({ namespace }));
+    isConnected = true;
+    return await work(client);
+  } catch (error) {
+    if (!isConnected) throw unusable(error, 'nothing was changed');
+    const cause = [error, (error as Error).cause].find(isGrpcServiceError);
+    throw cause === undefined ? error : unusable(cause, ifLost);
+  } finally {
+    await connection?.close();
+  }
+}
+
+/** The SDK gives a call no deadline of its own. */
+export const withTimeout = <Result>(client: Client, call: () => Promise<Result>): Promise<Result> =>
+  client.withDeadline(Date.now() + CALL_TIMEOUT_MS, call);

@@ -1,0 +1,13 @@
+import { defineConfig } from 'vitest/config';
+
+export default defineConfig({
+  test: {
+    include: ['test/*.test.ts'],
+    // Each file loads SoftHSM into a process of its own.
+    pool: 'forks',
+    maxWorkers: 2,
+    // Each wait of a test has a shorter limit, and then shows the logs.
+    testTimeout: 3_600_000,
+    hookTimeout: 600_000,
+  },
+});
