@@ -51,6 +51,9 @@ export function activitiesOf(fleetPath: string, site: string, logOfSite: Log): A
         if ('log' in report) log(report.log);
         if ('counts' in report) counts = report.counts;
       });
+      // keyferry's own hints are for people who work without the fleet.
+      if (outcome.kind === 'waiting' || (outcome.kind === 'attention' && !TRANSIENT.includes(outcome.code)))
+        log(`To go on, use "keyferry-fleet continue ${job.name}". Give each keyferry command --home ${entry.home}`);
     } catch (error) {
       // The error stays in the log. Temporal would store its message and its stack.
       log(error instanceof FleetError ? `${error.message} ${error.hint}` : messageOf(error));

@@ -54,9 +54,11 @@ export async function callLibrary(entry: Entry, task: Task, context: CallContext
 /** A run can end well and still have skipped keys. So a step counts only if the device shows it afterwards. */
 async function retire(session: Session, file: string, step: Step, { log, ...options }: CallContext): Promise<Outcome> {
   let result = await session.retire(file, step, options);
-  if (result.state === 'done' && result.standing === undefined)
+  let outcome = outcomeOf(result, log);
+  if (outcome.kind === 'finished' && result.standing === undefined) {
     result = await session.retire(file, step, { ...options, dryRun: true });
-  const outcome = outcomeOf(result, log);
+    outcome = outcomeOf(result, log);
+  }
   const { standing, waitingTimeEnds } = result;
   if (standing === undefined || outcome.kind === 'attention') return outcome;
 
@@ -75,7 +77,8 @@ async function retire(session: Session, file: string, step: Step, { log, ...opti
 function outcomeOf({ state, stages, runs, waitingFor, error }: MigrationDocument, log: CallContext['log']): Outcome {
   for (const { run, state, summary } of runs)
     log(`Run ${run} is ${state}: ${summary.total} in all, ${summary.failed} failed, ${summary.pending} pending.`);
-  for (const { stage, blocks, blocked } of stages) {
+  // The plan of a later stage is blocked only because an earlier stage has not run yet.
+  for (const { stage, blocks, blocked } of stages.filter(({ isLater }) => isLater !== true)) {
     for (const reason of blocks) log(`The stage ${stage} is blocked: ${reason}`);
     for (const { count, examples, reason } of blocked) log(`${count} blocked (${examples.join(', ')}): ${reason}`);
   }

@@ -30,7 +30,7 @@ const MAX_PROBLEMS = 20;
 export function readFleet(path: string): Fleet {
   const yaml = new CheckedYaml(path);
   const top = yaml.fields(yaml.root, 'the file', ['keyferry', 'fleet', 'sites', 'migrations'], ['heartbeat-seconds']);
-  yaml.value(top.get('keyferry'), 'keyferry must be 1', (value) => value === 1);
+  yaml.value(top.get('keyferry'), 'keyferry must be the number 1', (value) => value === 1);
   const fleet = yaml.name(top.get('fleet'));
   const heartbeatSeconds = yaml.value(
     top.get('heartbeat-seconds'),
@@ -79,13 +79,17 @@ class CheckedYaml {
   constructor(path: string) {
     this.#path = path;
     const options = { lineCounter: this.#lines, prettyErrors: false, uniqueKeys: false };
-    this.#document = parseDocument(readText(path), options);
+    const source = readText(path);
+    this.#document = parseDocument(source, options);
     this.root = this.#document.contents;
     // Later errors of the parser mostly follow from the first.
     const [error] = [...this.#document.errors, ...this.#document.warnings];
     if (error === undefined) return;
-    const text = error.code === 'MULTIPLE_DOCS' ? 'the file must hold one YAML document' : error.message;
-    this.#problems.push({ offset: error.pos[0], text });
+    const why = error.code === 'MULTIPLE_DOCS' ? 'a second document begins here' : error.message;
+    this.#problems.push({ offset: error.pos[0], text: `this is not valid YAML: ${why}` });
+    // Nobody can see this character, which comes along with text from web pages and word processors.
+    const offset = source.indexOf('\u00A0');
+    if (offset !== -1) this.#problems.push({ offset, text: 'this is a no-break space; type a plain space' });
     this.throwProblems();
   }
 

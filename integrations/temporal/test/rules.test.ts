@@ -45,8 +45,9 @@ describe('the fleet file', () => {
     [`${GOOD}  loans: { site: north, file: north/x/../cards/migration.yaml }`, ':7:31: cards has this file too'],
     [GOOD.replace('cards:', 'Cards/1:'), ':6:3: a name has up to 64 small letters'],
     [GOOD.replace('home: north', 'home: ~'), ':4:18: a path is expected here'],
-    [GOOD.replace('  cards', '\tcards'), ':6:1: Tabs are not allowed'],
-    [GOOD.replace('keyferry: 1', 'keyferry: 2'), ':1:11: keyferry must be 1'],
+    [GOOD.replace('  cards', '\tcards'), ':6:1: this is not valid YAML: Tabs are not allowed'],
+    [GOOD.replace('fleet: ', 'fleet:\u00A0'), ':2:7: this is a no-break space'],
+    [GOOD.replace('keyferry: 1', 'keyferry: 2'), ':1:11: keyferry must be the number 1'],
     ['', ':1:1: the file must be a map'],
     [Buffer.from(`${GOOD}# Zürich`, 'latin1'), 'is not UTF-8 in line 7'],
   ])('is refused with the place of the mistake: %#', (content, problem) => {
