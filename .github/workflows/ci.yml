@@ -60,3 +60,13 @@ jobs:
         run: |
           npm install --no-save --prefix /opt/current node@24
           runuser -u node -- env PATH="/opt/current/node_modules/.bin:$PATH" npm test
+      - name: Run the fleet on Temporal at full size without root
+        run: |
+          runuser -u node -- bash -euo pipefail -c '
+            work=$(mktemp -d)
+            source .ci/require-program.sh
+            require_program temporal temporalio-cli
+            cd integrations/temporal
+            npm ci
+            KEYFERRY_TEST_SIZE=full npm test
+          '
