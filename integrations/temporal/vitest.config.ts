@@ -5,7 +5,8 @@ export default defineConfig({
     include: ['test/*.test.ts'],
     // Each file loads SoftHSM into a process of its own.
     pool: 'forks',
-    maxWorkers: 2,
+    // The three files with a server often wait for it, so they run side by side even on two cores.
+    maxWorkers: 3,
     // Each wait of a test has a shorter limit, and then shows the logs.
     testTimeout: 3_600_000,
     hookTimeout: 600_000,

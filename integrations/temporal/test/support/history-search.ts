@@ -1,5 +1,7 @@
 /** Searches everything that the Temporal server has stored for the secrets of the sites. */
-import { type Canary, CanarySearch, filesBelow, type Place } from '../../../../test/support/canary-search.ts';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Canary, CanarySearch, type Place } from '../../../../test/support/canary-search.ts';
 import type { FleetFixture } from './fleet-fixture.ts';
 
 /** Every text and every payload in a message of Temporal's API, as its plain bytes. */
@@ -10,7 +12,8 @@ function leavesOf(value: unknown): readonly Uint8Array[] {
 }
 
 export async function searchServer({ server: { client, folder }, migrations }: FleetFixture, more: Canary[] = []) {
-  const places: Place[] = filesBelow(folder).filter(({ where }) => where.startsWith('temporal.db'));
+  // SQLite's rollback journal comes and goes while the server runs. All committed data is in this one file.
+  const places: Place[] = [{ where: 'temporal.db', bytes: readFileSync(join(folder, 'temporal.db')) }];
   const lengths: number[] = [];
   for await (const { workflowId, runId } of client.workflow.list()) {
     const handle = client.workflow.getHandle(workflowId, runId);

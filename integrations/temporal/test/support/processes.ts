@@ -43,6 +43,6 @@ export async function until(isTrue: () => unknown, explain: () => string | Promi
   const deadline = Date.now() + MAX_WAIT_MS;
   while (!(await isTrue())) {
     if (Date.now() > deadline) throw new Error(`The test has waited in vain.\n${await explain()}`);
-    await sleep(150);
+    await sleep(250);
   }
 }
