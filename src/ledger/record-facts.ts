@@ -1,6 +1,6 @@
 /** Turns an inventory, a check or a refusal into facts of the ledger. Add them after the runs, oldest first. */
 import type { OtherObject } from '../device/adapter.ts';
-import { plannedLocator } from '../plan-model/digest.ts';
+import { compactLocator } from '../keys/compact-record.ts';
 import { type Dated, type KeyEntry, type KeyView, newer, type ObjectEntry, type Witness } from './entry.ts';
 import { FINDINGS, isCleared } from './gate/findings.ts';
 import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';
@@ -41,7 +41,7 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
       });
       continue;
     }
-    const view = { ...line.key, locator: plannedLocator(line.key.locator) };
+    const view = { ...line.key, locator: compactLocator(line.key.locator) };
     const entry = sightings.entryOf(view, at);
     if (entry === undefined) continue;
     entry.see(view, fact, kind === 'check');
@@ -87,7 +87,7 @@ function addResult(
   const earlier = entry.arrivals.find(({ locator }) => locator.serial === copy?.serial);
   if (copy !== undefined) {
     const { fingerprint } = copy;
-    const locator = plannedLocator(copy, view.locator);
+    const locator = compactLocator(copy, view.locator);
     const found = { ...fact, kind: 'copy', locator, source: fingerprint, isCompared: true } as const;
     // The run that created the copy knows which differences were meant.
     entry.arrive({ ...(earlier?.by.run && earlier.state !== 'deleted' ? earlier : found), at, state: 'holds' });

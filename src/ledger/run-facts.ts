@@ -4,12 +4,13 @@
  */
 import type { Fact } from '../device/action-spec.ts';
 import { isAlreadyThere, type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
+import { compactLocator } from '../keys/compact-record.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, type Locator } from '../keys/key-record.ts';
 import { markText } from '../keys/run-mark.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 import { addTo } from '../lists-by-key.ts';
-import { pinnedDocument, plannedLocator } from '../plan-model/digest.ts';
+import { pinnedDocument } from '../plan-model/digest.ts';
 import { factLines, namedDifferences } from '../plan-model/facts.ts';
 import type { PlanDevice, PlanHead, PlanStepLine } from '../plan-model/model.ts';
 import { workOf } from '../plan-model/work.ts';
@@ -299,7 +300,7 @@ class RunFacts {
   }
 
   #addKey(stored: StoredItem, record: KeyRecord, ending: Ending, fact: Dated): void {
-    const view = { ...viewOf(record), locator: plannedLocator(record.locator) };
+    const view = { ...viewOf(record), locator: compactLocator(record.locator) };
     const entry = this.#sightings.entryOf(view, this.#plannedAt);
     if (entry === undefined) return;
     const { plan } = this.#record;
@@ -383,7 +384,7 @@ class RunFacts {
       at: fact.at,
       kind: isReplaced ? 'successor' : isService ? 'service-copy' : 'copy',
       // A copy that the plan found has the material of its source, and usually its name.
-      locator: plannedLocator(
+      locator: compactLocator(
         arrived ?? {
           ...record.locator,
           serial: target.serial,
@@ -423,7 +424,7 @@ class RunFacts {
       entry.receipt = undefined;
     const earlier = entry.packings.find(({ locator, state }) => locator.serial === folder.serial && state === 'holds');
     if (ending === 'found' && earlier !== undefined) return;
-    const locator = plannedLocator({ ...record.locator, serial: folder.serial, uniqueId: undefined }, entry.locator);
+    const locator = compactLocator({ ...record.locator, serial: folder.serial, uniqueId: undefined }, entry.locator);
     const packing: Arrival = {
       ...fact,
       kind: 'copy',

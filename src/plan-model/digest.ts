@@ -6,96 +6,14 @@
 import { createHash } from 'node:crypto';
 import type { BoundDevice } from '../device/adapter.ts';
 import { canonicalJson } from '../encoding/canonical-json.ts';
-import { ATTRIBUTE_NAMES, type KeyAttributes, type KeyRecord, type Locator } from '../keys/key-record.ts';
-import type { Traits } from '../keys/traits.ts';
+import { compactRecord } from '../keys/compact-record.ts';
+import type { KeyRecord } from '../keys/key-record.ts';
 import type { Json } from '../playbook/model.ts';
 import type { PlanDevice, PlanHead, PlanItem } from './model.ts';
 
-/** Thousands of keys in a plan have the same few texts and attributes, so each value is kept in memory only once. */
-const SHARED_TEXTS = new Map<string, string>();
-const SHARED_ATTRIBUTES = new Map<number, KeyAttributes>();
-
-function shared<T extends string>(text: T): T {
-  const known = SHARED_TEXTS.get(text);
-  if (known === undefined) SHARED_TEXTS.set(text, text);
-  return (known ?? text) as T;
-}
-
-const SHARED_TRAITS = new Map<string, Traits>();
-
-/** Only traits without a name or a key in them are the same for many keys. */
-function sharedTraits(traits: Traits): Traits {
-  if (traits.subject !== undefined || traits['public-key-info'] !== undefined) return traits;
-  const text = JSON.stringify(traits);
-  const known = SHARED_TRAITS.get(text);
-  if (known === undefined) SHARED_TRAITS.set(text, traits);
-  return known ?? traits;
-}
-
-/** Returns the attributes in a fixed order. */
-function plannedAttributes(attributes: KeyAttributes): KeyAttributes {
-  // Each attribute is absent, false or true: one digit of a number with base 3.
-  let pattern = 0;
-  for (const name of ATTRIBUTE_NAMES) {
-    const value = attributes[name];
-    pattern = pattern * 3 + (value === undefined ? 0 : value ? 2 : 1);
-  }
-  const known = SHARED_ATTRIBUTES.get(pattern);
-  if (known !== undefined) return known;
-  const ordered: KeyAttributes = Object.fromEntries(
-    ATTRIBUTE_NAMES.flatMap((name) => (attributes[name] === undefined ? [] : [[name, attributes[name]]])),
-  );
-  SHARED_ATTRIBUTES.set(pattern, ordered);
-  return ordered;
-}
-
-/** Returns the locator with its fields in a fixed order. Fields that are the same in `like` share their memory. */
-export function plannedLocator(locator: Locator, like: Locator = locator): Locator {
-  const { serial, class: keyClass, type, id, label, fingerprint, uniqueId } = locator;
-  const value = fingerprint?.value === like.fingerprint?.value ? like.fingerprint?.value : undefined;
-  return {
-    serial: shared(serial),
-    class: shared(keyClass),
-    type: shared(type),
-    id: id === like.id ? like.id : id,
-    label: label === like.label ? like.label : label,
-    fingerprint:
-      fingerprint === null ? null : { method: shared(fingerprint.method), value: value ?? fingerprint.value },
-    ...(uniqueId === undefined ? {} : { uniqueId }),
-  };
-}
-
-/**
- * Returns the record with its fields in a fixed order. Plans have no handle, because it differs between processes. The
- * result needs less than half of the memory of a record from another process.
- */
-export function plannedRecord(record: KeyRecord, handle = ''): KeyRecord {
-  const { id } = record.locator;
-  return {
-    locator: plannedLocator(record.locator),
-    handle,
-    label: record.label,
-    labelIsHex: record.labelIsHex,
-    // In a record from another process, `record.id` is a second copy of the same text. Only one copy is kept.
-    id: record.id === id ? id : record.id,
-    class: shared(record.class),
-    type: shared(record.type),
-    bits: record.bits,
-    algorithm: record.algorithm,
-    curve: record.curve,
-    kcv: record.kcv,
-    attributes: plannedAttributes(record.attributes),
-    exportable: record.exportable,
-    reason: record.reason,
-    ...(record.isLogin === undefined ? {} : { isLogin: record.isLogin }),
-    ...(record.restrictions === undefined ? {} : { restrictions: record.restrictions }),
-    ...(record.traits === undefined ? {} : { traits: sharedTraits(record.traits) }),
-  };
-}
-
 /** For commands that list all keys of a device. Keeps what plans leave out. */
 export const listedRecord = (record: KeyRecord): KeyRecord =>
-  record.isUnclear === true ? record : plannedRecord(record, record.handle);
+  record.isUnclear === true ? record : compactRecord(record, record.handle);
 
 /** Returns an item as one line of JSON. Plan files contain this line, and the digest covers it. */
 export function itemLine(item: PlanItem): string {
@@ -113,7 +31,7 @@ export function itemLine(item: PlanItem): string {
       item.source.kind === 'key'
         ? {
             kind: 'key',
-            record: plannedRecord(item.source.record),
+            record: compactRecord(item.source.record),
             mechanism: item.source.mechanism,
             newName: item.source.newName,
             wave: item.source.wave,

@@ -7,14 +7,8 @@
 import { closeSync, readSync } from 'node:fs';
 import { canonicalJson } from '../encoding/canonical-json.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import {
-  digestDocument,
-  documentDigest,
-  ItemsHash,
-  itemLine,
-  pinnedDocument,
-  plannedRecord,
-} from '../plan-model/digest.ts';
+import { compactRecord } from '../keys/compact-record.ts';
+import { digestDocument, documentDigest, ItemsHash, itemLine, pinnedDocument } from '../plan-model/digest.ts';
 import { PLAN_FORMAT, type Plan, type PlanHead, type PlanItem, summaryOf } from '../plan-model/model.ts';
 import type { Json } from '../playbook/model.ts';
 import { openRegularFile, readNamedFile, textFrom } from '../storage/read-file.ts';
@@ -138,7 +132,7 @@ function parseItem(line: Line, index: number, path: string): PlanItem {
       item.source !== null
     ) {
       const { source } = item;
-      return source.kind === 'key' ? { ...item, source: { ...source, record: plannedRecord(source.record) } } : item;
+      return source.kind === 'key' ? { ...item, source: { ...source, record: compactRecord(source.record) } } : item;
     }
   } catch (error) {
     if (!(error instanceof SyntaxError) && !(error instanceof TypeError)) {

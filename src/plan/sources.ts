@@ -7,8 +7,8 @@ import { basename } from 'node:path';
 import type { BoundDevice, InventoryQuery, Outputs } from '../device/adapter.ts';
 import { manifestFiles, type SourceFile, sourceFiles } from '../device/files/source-files.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { compactRecord } from '../keys/compact-record.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, type KeyRef, type Locator, locatorName } from '../keys/key-record.ts';
-import { plannedRecord } from '../plan-model/digest.ts';
 import type { PlannedKey } from '../playbook/key-scope.ts';
 import { keyScope as fieldScope } from '../playbook/key-scope.ts';
 import type { ItemScope, KeyScope, Over, Playbook, Scope } from '../playbook/model.ts';
@@ -83,7 +83,7 @@ export async function readSourceKeys(over: OverKeys, options: SourceKeysOptions)
   for await (const batch of source.device.inventory({ ...inventoryQuery(source, options), objects: over.isObjects })) {
     for (const object of batch) {
       if (over.isObjects && !isObjectClass(object.class)) continue;
-      const record = plannedRecord(object);
+      const record = compactRecord(object);
       records.push(record);
       if (object.isUnclear === true) unclear.add(record);
     }

@@ -4,8 +4,8 @@
  */
 import type { StoredItem } from '../journal/journal.ts';
 import { targetKeyOf } from '../journal/journal.ts';
+import { compactLocator, compactRecord } from '../keys/compact-record.ts';
 import { locatorName } from '../keys/key-record.ts';
-import { plannedLocator, plannedRecord } from '../plan-model/digest.ts';
 import { outcomeWord, workOf } from '../plan-model/work.ts';
 import type { RunRecord } from './run-record.ts';
 
@@ -55,8 +55,8 @@ function saysMore({ state }: StoredItem, earlier: StoredItem | undefined): boole
 function withSharedParts(stored: StoredItem): StoredItem {
   const { item } = stored;
   if (item.source.kind !== 'key') return stored;
-  const record = plannedRecord(item.source.record);
+  const record = compactRecord(item.source.record);
   const locator = targetKeyOf(stored)?.locator;
-  const target = locator && { ...(stored.target as object), locator: plannedLocator(locator, record.locator) };
+  const target = locator && { ...(stored.target as object), locator: compactLocator(locator, record.locator) };
   return { ...stored, item: { ...item, source: { kind: 'key', record } }, target: target ?? stored.target };
 }

@@ -3,10 +3,10 @@
  * first needed. It only suggests keys: the gate reads each of them again before it relies on one.
  */
 import type { BoundDevice, OtherObject } from '../../device/adapter.ts';
+import { compactLocator } from '../../keys/compact-record.ts';
 import type { Locator } from '../../keys/key-record.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
 import { addTo, groupBy } from '../../lists-by-key.ts';
-import { plannedLocator } from '../../plan-model/digest.ts';
 import { type Material, refOn, saltBytes } from './material.ts';
 
 type Keys = ReadonlyMap<string, readonly Locator[]>;
@@ -36,7 +36,7 @@ export class DeviceIndex {
     const { byName, byLabel } = await this.#once('names', async () => {
       const keys: Locator[] = [];
       for await (const batch of this.bound.device.inventory({ classes: ['secret', 'private'], kcv: false }))
-        keys.push(...batch.map(({ locator }) => plannedLocator(locator)));
+        keys.push(...batch.map(({ locator }) => compactLocator(locator)));
       return { byName: groupBy(keys, fullName), byLabel: groupBy(keys, labelName) };
     });
     const labelled = key.label === '' ? [] : (byLabel.get(labelName(key)) ?? []);
@@ -55,7 +55,7 @@ export class DeviceIndex {
         fingerprint: query,
       }))
         for (const { locator } of batch)
-          if (locator.fingerprint !== null) addTo(found, locator.fingerprint.value, plannedLocator(locator));
+          if (locator.fingerprint !== null) addTo(found, locator.fingerprint.value, compactLocator(locator));
       return found;
     });
     return keys.get(fingerprint.value) ?? [];
