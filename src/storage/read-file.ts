@@ -38,15 +38,14 @@ const MAX_BYTES = 1_048_576;
 export function readRegularFile(path: string, maxBytes: number = MAX_BYTES): Buffer {
   const fd = openRegularFile(path);
   try {
-    const blocks: Buffer[] = [];
-    for (let left = maxBytes + 1; left > 0; ) {
-      const block = Buffer.alloc(Math.min(left, BLOCK_BYTES));
-      const length = readSync(fd, block, 0, block.length, null);
-      if (length === 0) break;
-      blocks.push(block.subarray(0, length));
-      left -= length;
+    let buffer = Buffer.alloc(Math.min(fstatSync(fd).size, maxBytes) + 1);
+    for (let filled = 0; ; ) {
+      const length = readSync(fd, buffer, filled, buffer.length - filled, null);
+      filled += length;
+      if (length === 0 || filled > maxBytes) return buffer.subarray(0, filled);
+      // A file can grow, and the files in /proc say that they are empty.
+      if (filled === buffer.length) buffer = Buffer.concat([buffer], Math.min(2 * filled + BLOCK_BYTES, maxBytes + 1));
     }
-    return Buffer.concat(blocks);
   } finally {
     closeSync(fd);
   }
