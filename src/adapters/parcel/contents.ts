@@ -14,13 +14,14 @@ import { OBJECT_FILE, objectFileAsWritten } from './object-file.ts';
 
 export const KEY_FILE = '.wrap';
 export const RECEIPT = '.receipt.txt';
+export const ENDINGS = [KEY_FILE, OBJECT_FILE, RECEIPT] as const;
+export type Ending = (typeof ENDINGS)[number];
 const LIST = /^list-[0-9a-f]{12}\.txt$/;
 /** A list has about a hundred bytes for each file. */
 const MAX_LIST_BYTES = 64 * 1024 * 1024;
 
 /** Hidden files belong to other programs. On a FAT stick, macOS writes a file `._NAME` beside each file. */
-const isOurs = (name: string): boolean =>
-  !name.startsWith('.') && [KEY_FILE, OBJECT_FILE, RECEIPT].some((ending) => name.endsWith(ending));
+const hasEnding = (name: string, ending: Ending): boolean => !name.startsWith('.') && name.endsWith(ending);
 
 const asWritten = (name: string, bytes: Buffer): string =>
   (name.endsWith(KEY_FILE) ? keyFileAsWritten : name.endsWith(OBJECT_FILE) ? objectFileAsWritten : textAsWritten)(
@@ -41,30 +42,25 @@ interface List {
   readonly files: ReadonlyMap<string, string>;
 }
 
+/** The files of one kind, with what the lists say about them. All kinds at once would need twice the memory. */
 export class Contents {
   readonly folder: string;
-  /** Names of all files of keys and objects, and of all receipts in the folder. */
   readonly names: readonly string[];
   readonly #names: ReadonlySet<string>;
   readonly #lists: readonly List[];
 
   /** Throws `file-unreadable`. `signers`: the people whose signatures count. */
-  constructor(folder: string, signers: readonly KeyObject[]) {
+  constructor(folder: string, ending: Ending, signers: readonly KeyObject[]) {
     const names = namesIn(folder);
     this.folder = folder;
-    this.names = names.filter(isOurs);
+    this.names = names.filter((name) => hasEnding(name, ending));
     this.#names = new Set(this.names);
-    this.#lists = names.filter((name) => LIST.test(name)).map((name) => readList(join(folder, name), signers));
+    this.#lists = names.filter((name) => LIST.test(name)).map((name) => readList(join(folder, name), ending, signers));
   }
 
   /** The listed files that are not in the folder. */
   get missing(): readonly string[] {
-    return [...new Set(this.#lists.flatMap(({ files }) => [...files.keys()]))].filter((name) => !this.has(name));
-  }
-
-  /** True if a list has no signature that counts. */
-  get hasUnsignedLists(): boolean {
-    return this.#lists.some(({ isSigned }) => !isSigned);
+    return [...new Set(this.#lists.flatMap(({ files }) => [...files.keys()].filter((name) => !this.has(name))))];
   }
 
   has(name: string): boolean {
@@ -92,6 +88,21 @@ export class Contents {
   }
 }
 
+const FILES_BETWEEN_PAUSES = 200;
+
+/**
+ * For loops over all files of a folder, which can take minutes. Without turns of the event loop, Ctrl-C would not work,
+ * and a device on another host would get no heartbeat and end the connection.
+ */
+export async function* withPauses<Value>(values: Iterable<Value>): AsyncIterable<Value> {
+  let count = 0;
+  for (const value of values) {
+    yield value;
+    count += 1;
+    if (count % FILES_BETWEEN_PAUSES === 0) await new Promise(setImmediate);
+  }
+}
+
 /** Throws `file-unreadable`. */
 export function namesIn(folder: string): readonly string[] {
   try {
@@ -101,13 +112,12 @@ export function namesIn(folder: string): readonly string[] {
   }
 }
 
-function readList(path: string, signers: readonly KeyObject[]): List {
+function readList(path: string, ending: Ending, signers: readonly KeyObject[]): List {
   const bytes = readNamedFile(path, 'The list', MAX_LIST_BYTES);
-  const rows = [...textAsWritten(bytes).matchAll(/^([0-9a-f]{64}) [ *]([a-z0-9.-]+)$/gm)];
-  return {
-    isSigned: signers.length > 0 && isSignedBy(path, bytes, signers),
-    files: new Map(rows.flatMap(([, sha256 = '', name = '']) => (isOurs(name) ? [[name, sha256]] : []))),
-  };
+  const files = new Map<string, string>();
+  for (const [, sha256 = '', name = ''] of textAsWritten(bytes).matchAll(/^([0-9a-f]{64}) [ *]([a-z0-9.-]+)$/gm))
+    if (hasEnding(name, ending)) files.set(name, sha256);
+  return { isSigned: files.size > 0 && signers.length > 0 && isSignedBy(path, bytes, signers), files };
 }
 
 /** Throws `file-unreadable` if the signature exists and cannot be read. */

@@ -4,19 +4,25 @@
  */
 import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
 import type {
+  ActionCall,
+  ActionResult,
   DeviceDescription,
   DeviceSettings,
+  Finding,
   FingerprintRequest,
   FolderFacts,
+  Forecast,
   InventoryQuery,
   KeyDevice,
   OpenContext,
+  Reconciliation,
 } from '../../device/adapter.ts';
 import { ActingDevice } from '../../device/kit/acting-device.ts';
+import type { Arguments, Source } from '../../device/kit/action.ts';
 import { groupRepeated } from '../../device/kit/repeated-keys.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
-import { carriesMark, type KeyRecord, type KeyRef, type Locator } from '../../keys/key-record.ts';
+import { carriesMark, isKeyRef, type KeyRecord, type KeyRef, type Locator } from '../../keys/key-record.ts';
 import { spkiFromPem } from '../../keys/public-key.ts';
 import { EVIDENCE_CURVES, keyProblem } from '../../keys/signing-key.ts';
 import { pemFrom, readNamedFile } from '../../storage/read-file.ts';
@@ -27,6 +33,7 @@ import { PACKING_MECHANISMS } from './p11wrap-form.ts';
 import { Parcel } from './parcel.ts';
 
 const SESSIONS = 16;
+const INVENTORY_BATCH = 1000;
 
 export async function openParcel(
   { name, adapter, driver, values }: DeviceSettings,
@@ -100,6 +107,35 @@ class ParcelDevice extends ActingDevice<Parcel> implements KeyDevice {
     this.#description = description;
   }
 
+  override async preview(
+    name: string,
+    calls: readonly Arguments[],
+    salt: Uint8Array | null,
+  ): Promise<readonly (readonly Finding[])[]> {
+    await this.#loadFor(calls[0] ?? {});
+    return await super.preview(name, calls, salt);
+  }
+
+  override async expect(call: ActionCall, source: Source): Promise<Forecast> {
+    await this.#loadFor(call.args);
+    return await super.expect(call, source);
+  }
+
+  override async perform(call: ActionCall): Promise<ActionResult> {
+    await this.#loadFor(call.args);
+    return await super.perform(call);
+  }
+
+  override async reconcile(call: ActionCall, source: Source): Promise<Reconciliation> {
+    await this.#loadFor(call.args);
+    return await super.reconcile(call, source);
+  }
+
+  /** Only actions on keys need the index. */
+  async #loadFor(args: Arguments): Promise<void> {
+    if (Object.values(args).some(isKeyRef)) await this.#parcel.load();
+  }
+
   async describe(): Promise<DeviceDescription> {
     return this.#description;
   }
@@ -110,18 +146,21 @@ class ParcelDevice extends ActingDevice<Parcel> implements KeyDevice {
 
   async *inventory({ classes, fingerprint, objects }: InventoryQuery): AsyncIterable<readonly KeyRecord[]> {
     const isKnown = fingerprint !== undefined && this.#parcel.isOwnSalt(fingerprint.salt);
-    const files = objects === true ? this.#parcel.objects.current(true) : this.#parcel.packed(true);
-    const records = files.map(({ record }) => record);
-    yield records
-      .filter((record) => classes?.includes(record.class) ?? true)
-      .map((record) => (isKnown ? record : { ...record, locator: { ...record.locator, fingerprint: null } }));
+    const files = objects === true ? this.#parcel.objects.current(true) : await this.#parcel.readAgain();
+    for (let start = 0; start < files.length; start += INVENTORY_BATCH)
+      yield files
+        .slice(start, start + INVENTORY_BATCH)
+        .filter(({ record }) => classes?.includes(record.class) ?? true)
+        .map(({ record }) => (isKnown ? record : { ...record, locator: { ...record.locator, fingerprint: null } }));
   }
 
   async read(key: KeyRef): Promise<KeyRecord> {
+    await this.#parcel.load();
     return this.#parcel.intact(key).record;
   }
 
   async publicKey(key: KeyRef): Promise<Uint8Array> {
+    await this.#parcel.load();
     const { publicKey } = this.#parcel.open(key);
     if (publicKey === null) throw this.#parcel.fail('capability-missing', 'the key has no public half.');
     return spkiFromPem(publicKey.pem);
@@ -130,22 +169,20 @@ class ParcelDevice extends ActingDevice<Parcel> implements KeyDevice {
   async repeatedKeys(salt: Uint8Array): Promise<readonly (readonly Locator[])[]> {
     const isKnown = this.#parcel.isOwnSalt(salt);
     // Revisions, and files without a fingerprint, are versions of a key, which a folder keeps on purpose.
-    const records = this.#parcel
-      .packed(true)
-      .flatMap(({ record }) =>
-        record.locator.uniqueId === undefined && record.locator.fingerprint !== null ? record : [],
-      );
+    const records = (await this.#parcel.readAgain()).flatMap(({ record }) =>
+      record.locator.uniqueId === undefined && record.locator.fingerprint !== null ? record : [],
+    );
     return await groupRepeated(records, async ({ locator }) => (isKnown ? locator.fingerprint : null));
   }
 
   async marked(...marks: readonly string[]): Promise<readonly KeyRef[]> {
-    return this.#parcel
-      .packed(true)
+    return (await this.#parcel.readAgain())
       .filter(({ record }) => carriesMark(record.locator, ...marks))
       .map(({ record }) => ({ kind: 'key', device: this.#parcel.name, locator: record.locator }));
   }
 
   async fingerprint({ key, salt, methods }: FingerprintRequest): Promise<Fingerprint | null> {
+    await this.#parcel.load();
     const fingerprint = this.#parcel.fingerprintIn(this.#parcel.intact(key));
     return fingerprint !== null && methods.includes(fingerprint.method) && this.#parcel.isOwnSalt(salt)
       ? fingerprint
@@ -161,10 +198,12 @@ class ParcelDevice extends ActingDevice<Parcel> implements KeyDevice {
   }
 
   async confirmedAt(key: KeyRef): Promise<number | null> {
+    await this.#parcel.load();
     return confirmedAt(this.#parcel, key);
   }
 
   async hasReceipt(key: KeyRef): Promise<boolean> {
+    await this.#parcel.load();
     return hasReceipt(this.#parcel, key);
   }
 

@@ -34,6 +34,10 @@ export class KeyIndex {
   readonly #later = new Map<string, Packed[]>();
   readonly #unread = new Set<string>();
 
+  constructor(entries: Iterable<Packed> = []) {
+    for (const packed of entries) this.add(packed);
+  }
+
   add(packed: Packed): void {
     this.delete(packed.file);
     this.#byFile.set(packed.file, packed);

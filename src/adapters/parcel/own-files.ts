@@ -11,6 +11,7 @@ import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts
 import { addTo } from '../../lists-by-key.ts';
 import { fileExists } from '../../storage/read-file.ts';
 import { createPrivateFile, fileError } from '../../storage/write-file.ts';
+import type { Ending } from './contents.ts';
 
 async function append(path: string, lines: readonly string[]): Promise<void> {
   try {
@@ -45,10 +46,12 @@ export class OwnFiles {
     return append(this.#path, [`${sha256}  ${name}`]);
   }
 
-  /** Maps names to the SHA-256 of their newest content. */
-  all(): ReadonlyMap<string, string> {
-    const rows = [...textOf(this.#path).matchAll(/^([0-9a-f]{64}) {2}(\S+)$/gm)];
-    return new Map(rows.map(([, sha256 = '', name = '']) => [name, sha256]));
+  /** Maps the names with this ending to the SHA-256 of their newest content. */
+  all(ending: Ending): ReadonlyMap<string, string> {
+    const files = new Map<string, string>();
+    for (const [, sha256 = '', name = ''] of textOf(this.#path).matchAll(/^([0-9a-f]{64}) {2}(\S+)$/gm))
+      if (name.endsWith(ending)) files.set(name, sha256);
+    return files;
   }
 }
 

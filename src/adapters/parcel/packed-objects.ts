@@ -84,8 +84,8 @@ export class PackedObjects {
 
   #read(isFresh: boolean): Map<string, Packed[]> {
     if (!isFresh && this.#revisions !== undefined) return this.#revisions;
-    const contents = this.#parcel.contents();
-    const files = [...contents.names, ...contents.missing].filter((name) => name.endsWith(OBJECT_FILE));
+    const contents = this.#parcel.contents(OBJECT_FILE);
+    const files = [...contents.names, ...contents.missing];
     const revisions = new Map<string, Packed[]>();
     for (const file of files.sort((a, b) => revisionOf(a) - revisionOf(b)))
       addTo(revisions, stemOf(file), this.#look(contents, file));

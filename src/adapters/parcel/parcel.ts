@@ -10,6 +10,7 @@ import type { ActingConnection } from '../../device/kit/acting-device.ts';
 import type { ErrorCode, ErrorScope } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { ADDRESS_FILE } from '../../keys/address-fingerprint.ts';
+import { compactRecord } from '../../keys/compact-record.ts';
 import { type Fingerprint, fingerprintOf, sameFingerprint } from '../../keys/fingerprint.ts';
 import {
   isObjectClass,
@@ -30,7 +31,17 @@ import {
   unreadableFile,
 } from '../../storage/read-file.ts';
 import { fileError, writeWholeFile } from '../../storage/write-file.ts';
-import { Contents, KEY_FILE, newList, sha256Of, signatureOf } from './contents.ts';
+import {
+  Contents,
+  ENDINGS,
+  type Ending,
+  KEY_FILE,
+  newList,
+  RECEIPT,
+  sha256Of,
+  signatureOf,
+  withPauses,
+} from './contents.ts';
 import { isGuessable, keyFileAsWritten, keyFileName, type PackedKey, readKeyFile, writeKeyFile } from './key-file.ts';
 import { KeyIndex, type Packed, revisionOf } from './key-index.ts';
 import { KnownFingerprints, OwnFiles } from './own-files.ts';
@@ -70,9 +81,12 @@ export class Parcel implements ActingConnection {
   readonly #own: OwnFiles;
   readonly #known: KnownFingerprints;
   #index: KeyIndex | undefined;
-  /** The lists as they were when the index was made. */
+  /** Only lost files and interrupted calls need the lists after the index is made, so they are read again then. */
   #lists: Contents | undefined;
   #receipts: Contents | undefined;
+  #loading: Promise<void> | undefined;
+  /** Counts the files that this process has written or deleted. */
+  #changes = 0;
 
   /** Throws `file-unreadable` or `argument-invalid` if the folder has no usable `to.pem`. */
   constructor(settings: ParcelSettings) {
@@ -117,27 +131,44 @@ export class Parcel implements ActingConnection {
   }
 
   /** Reads the lists again. */
-  contents(): Contents {
+  contents(ending: Ending): Contents {
     const { folder, signers, signingKey } = this.#settings;
-    return new Contents(folder, [...signers, ...(signingKey === null ? [] : [createPublicKey(signingKey)])]);
+    return new Contents(folder, ending, [...signers, ...(signingKey === null ? [] : [createPublicKey(signingKey)])]);
   }
 
   /**
    * Only signatures of the other side count for receipts. The folder is read once, because there can be many thousand.
    */
   receipts(): Contents {
-    this.#receipts ??= new Contents(this.folder, this.#settings.signers);
+    this.#receipts ??= new Contents(this.folder, RECEIPT, this.#settings.signers);
     return this.#receipts;
   }
 
-  /** A parcel can have many thousand keys, so their wrapped bytes are not kept. `isFresh`: reads the folder again. */
-  packed(isFresh = false): readonly Packed[] {
-    return this.#read(isFresh).current();
+  /** Reads the folder again. A parcel can have many thousand keys, so their wrapped bytes are not kept. */
+  async readAgain(): Promise<readonly Packed[]> {
+    const changes = this.#changes;
+    const index = new KeyIndex();
+    for await (const packed of withPauses(this.#entries())) index.add(packed);
+    // If this process has changed the folder in a pause, the new index may have missed it.
+    this.#index = changes === this.#changes ? index : new KeyIndex(this.#entries());
+    this.#lists = undefined;
+    return this.#index.current();
+  }
+
+  /** Reads the folder ahead of the first use of `index`, which cannot pause. That use reports a failure. */
+  async load(): Promise<void> {
+    if (this.#index !== undefined) return;
+    this.#loading ??= this.readAgain().then(
+      () => undefined,
+      () => undefined,
+    );
+    await this.#loading;
   }
 
   /** The files as they were when the folder was last read. */
   get index(): KeyIndex {
-    return this.#read(false);
+    this.#index ??= new KeyIndex(this.#entries());
+    return this.#index;
   }
 
   /** The fingerprint that the file shows, or else the one that this side saw when it packed or compared the key. */
@@ -157,7 +188,7 @@ export class Parcel implements ActingConnection {
    * once. These releases wrote each such secret to the first file name, and replaced that file in every run.
    */
   async recall(packedKeys: () => Promise<readonly Locator[]>): Promise<void> {
-    const written = this.#known.exists ? new Map<string, string>() : this.#own.all();
+    const written = this.#known.exists ? new Map<string, string>() : this.#own.all(KEY_FILE);
     if (written.size === 0) return;
     const entries = (await packedKeys()).filter(isGuessable).flatMap((locator) => {
       const { fingerprint } = locator;
@@ -187,24 +218,24 @@ export class Parcel implements ActingConnection {
   /** A file that is lost or cannot be read has no SHA-256. Then the lists say which content it had. */
   #wasWrittenFor({ file, sha256 }: Packed, { fingerprint }: Locator): boolean {
     const isListed = (content: string): boolean =>
-      ['signed', 'listed'].includes(this.#lists?.standingOf(file, content) ?? '');
+      ['signed', 'listed'].includes(this.#keyLists().standingOf(file, content));
     return this.#known
       .of(file)
       .filter((each) => sameFingerprint(each.fingerprint, fingerprint))
       .some((each) => (sha256 === '' ? isListed(each.sha256) : each.sha256 === sha256));
   }
 
-  #read(isFresh: boolean): KeyIndex {
-    if (!isFresh && this.#index !== undefined) return this.#index;
-    const contents = this.contents();
-    const index = new KeyIndex();
-    for (const name of contents.names) if (name.endsWith(KEY_FILE)) index.add(this.#look(contents, name));
+  /** Yields the entry of every key file in the folder or in a list. */
+  *#entries(): Iterable<Packed> {
+    const contents = this.contents(KEY_FILE);
+    for (const name of contents.names) yield this.#look(contents, name);
     for (const name of contents.missing)
-      if (name.endsWith(KEY_FILE))
-        index.add(this.#unreadable(name, '', 'its file is missing, although a list names it'));
-    this.#index = index;
-    this.#lists = contents;
-    return index;
+      yield this.#unreadable(name, '', 'its file is missing, although a list names it');
+  }
+
+  #keyLists(): Contents {
+    this.#lists ??= this.contents(KEY_FILE);
+    return this.#lists;
   }
 
   /**
@@ -222,18 +253,23 @@ export class Parcel implements ActingConnection {
       if (index.in(file)?.sha256 !== '') index.delete(file);
       return undefined;
     }
-    const packed = this.#look(this.#lists ?? this.contents(), file);
+    const packed = this.#look(this.#keyLists(), file);
     // This process may have written the file since the lists were read.
     if (packed.sha256 !== index.in(file)?.sha256) index.add(packed);
     return index.in(file);
   }
 
   #look(contents: Contents, name: string): Packed {
+    const earlier = this.#index?.in(name);
     let sha256: string;
     let key: PackedKey;
     try {
       const content = contents.read(name);
       sha256 = content.sha256;
+      // An unchanged file keeps its entry, so that the memory never holds two for each key.
+      const isUnchanged = earlier?.problem === null && earlier.sha256 === sha256 && sha256Of(content.bytes) === sha256;
+      const standing = contents.standingOf(name, sha256);
+      if (isUnchanged && (standing === 'signed' || (standing === 'listed' && !this.hasSigners))) return earlier;
       key = readKeyFile(content.bytes, name);
     } catch (error) {
       if (!(error instanceof KeyferryError)) throw error;
@@ -383,17 +419,21 @@ export class Parcel implements ActingConnection {
       await change();
     } catch (error) {
       throw fileError(error, `${this.name}: ${join(this.folder, file)} cannot be changed`);
+    } finally {
+      this.#changes += 1;
     }
   }
 
   /** The files that this side has written and no list of this side names. Maps names to SHA-256. */
-  unlisted(): ReadonlyMap<string, string> {
-    const contents = this.contents();
+  async unlisted(): Promise<ReadonlyMap<string, string>> {
     const files = new Map<string, string>();
-    for (const [name, sha256] of this.#own.all()) {
-      const standing = contents.has(name) ? contents.standingOf(name, sha256) : 'signed';
-      const isListed = standing === 'signed' || (standing === 'listed' && !this.canSign);
-      if (!isListed && contents.read(name).sha256 === sha256) files.set(name, sha256);
+    for (const ending of ENDINGS) {
+      const contents = this.contents(ending);
+      for await (const [name, sha256] of withPauses(this.#own.all(ending))) {
+        const standing = contents.has(name) ? contents.standingOf(name, sha256) : 'signed';
+        const isListed = standing === 'signed' || (standing === 'listed' && !this.canSign);
+        if (!isListed && contents.read(name).sha256 === sha256) files.set(name, sha256);
+      }
     }
     return files;
   }
@@ -403,7 +443,7 @@ export class Parcel implements ActingConnection {
    * there is nothing to list.
    */
   async writeList(): Promise<string | null> {
-    const files = this.unlisted();
+    const files = await this.unlisted();
     if (files.size === 0) return null;
     const { name, text } = newList(files);
     const { signingKey } = this.#settings;
@@ -442,7 +482,7 @@ function recordOf(packed: PackedKey, file: string, parcel: Parcel): KeyRecord {
   const fingerprint = packed.fingerprint ?? ofHalf;
   // Only their files tell revisions apart, and versions of a key without a fingerprint.
   const version = fingerprint === null || revisionOf(file) > 1 ? { uniqueId: sha256Of(file).slice(0, 32) } : {};
-  return {
+  const record: KeyRecord = {
     locator: { serial: parcel.serial, class: keyClass, type, id, label, fingerprint, ...version },
     handle: '',
     label: text ?? label,
@@ -455,4 +495,6 @@ function recordOf(packed: PackedKey, file: string, parcel: Parcel): KeyRecord {
     exportable: true,
     reason: null,
   };
+  // A text that was cut out of a file keeps the whole file in memory. Its clone does not.
+  return compactRecord(structuredClone(record));
 }

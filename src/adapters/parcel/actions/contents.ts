@@ -33,7 +33,7 @@ function fileFindings(parcel: Parcel, isForObjects: boolean): readonly Finding[]
   const others = `${folder} also has objects that no key takes along (${objects}); hsm-restore-objects restores them`;
   return [
     ...(objects > 0 ? [note(others)] : []),
-    ...(parcel.packed().length > 0
+    ...(parcel.index.current().length > 0
       ? []
       : [block(`${folder} has no file of a key (*${KEY_FILE}); choose the right folder`)]),
   ];
@@ -94,5 +94,5 @@ export const writeList = parcelAction({
         ],
   perform: async (parcel) => done({ list: (await parcel.writeList()) ?? '' }),
   /** The list is written again if a file is in none. */
-  reconcile: async (parcel) => (parcel.unlisted().size === 0 ? applied(done({ list: '' })) : ABSENT),
+  reconcile: async (parcel) => ((await parcel.unlisted()).size === 0 ? applied(done({ list: '' })) : ABSENT),
 });

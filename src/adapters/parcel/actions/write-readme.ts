@@ -3,19 +3,18 @@
 import { ABSENT, done } from '../../../device/kit/action.ts';
 import { object, withDefault } from '../../../schema/shape.ts';
 import { textAsWritten } from '../carried-files.ts';
-import { KEY_FILE } from '../contents.ts';
+import { KEY_FILE, withPauses } from '../contents.ts';
 import { mechanismOf, type PackingMechanism } from '../p11wrap-form.ts';
 import type { Parcel } from '../parcel.ts';
 import { README_FILE, readmeText } from '../readme.ts';
 import { parcelAction } from './parcel-action.ts';
 
-function mechanismsIn(parcel: Parcel): readonly PackingMechanism[] {
-  const contents = parcel.contents();
-  const found = contents.names
-    .filter((name) => name.endsWith(KEY_FILE))
-    .flatMap((name) => /^Wrapping-Algorithm: (.*)$/m.exec(textAsWritten(contents.read(name).bytes))?.[1] ?? [])
-    .flatMap((algorithm) => mechanismOf(algorithm) ?? []);
-  return [...new Set(found)].sort();
+async function mechanismsIn(parcel: Parcel): Promise<readonly PackingMechanism[]> {
+  const contents = parcel.contents(KEY_FILE);
+  const algorithms = new Set<string>();
+  for await (const name of withPauses(contents.names))
+    algorithms.add(/^Wrapping-Algorithm: (.*)$/m.exec(textAsWritten(contents.read(name).bytes))?.[1] ?? '');
+  return [...new Set([...algorithms].flatMap((algorithm) => mechanismOf(algorithm) ?? []))].sort();
 }
 
 export const writeReadme = parcelAction({
@@ -33,7 +32,7 @@ export const writeReadme = parcelAction({
     outputs: {},
   },
   async perform(parcel, { args: { custodians } }) {
-    await parcel.write(README_FILE, readmeText(mechanismsIn(parcel), custodians));
+    await parcel.write(README_FILE, readmeText(await mechanismsIn(parcel), custodians));
     return done({});
   },
   /** Writing the same file again does no harm. */
