@@ -3,6 +3,7 @@
  * change an old run after newer runs have ended. The newest fact counts.
  */
 import type { OtherObject } from '../device/adapter.ts';
+import { sharedText } from '../keys/compact-record.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import {
   isOtherKcv,
@@ -93,10 +94,10 @@ export interface KeyView {
 
 export const viewOf = (record: KeyRecord): KeyView => ({
   locator: record.locator,
-  kind: keyKind(record),
+  kind: sharedText(keyKind(record)),
   kcv: record.kcv,
   exportable: record.exportable,
-  uses: usesIn(record.attributes),
+  uses: sharedUses(usesIn(record.attributes)),
   isLogin: record.isLogin,
 });
 
@@ -198,7 +199,7 @@ export class KeyEntry {
     this.couldEncrypt ||= view.uses.includes('encrypt') || view.uses.includes('wrap');
     if (at < this.seenAt) return;
     this.seenAt = at;
-    this.kind = view.kind;
+    this.kind = sharedText(view.kind);
     this.kcv = view.kcv ?? this.kcv;
     this.exportable = view.exportable;
     this.isLogin = view.isLogin === true;
@@ -218,7 +219,7 @@ export class KeyEntry {
   lose(devices: readonly Pick<NamedDevice, 'serial'>[], at: number, state: 'lost' | 'deleted' = 'lost'): void {
     const changed = (arrival: Arrival): Arrival =>
       arrival.at <= at && arrival.state !== 'deleted' && devices.some(({ serial }) => serial === arrival.locator.serial)
-        ? { ...arrival, at, state }
+        ? compactArrival({ ...arrival, at, state })
         : arrival;
     if (this.arrivals.length > 0) this.arrivals = this.arrivals.map(changed);
     if (this.packings.length > 0) this.packings = this.packings.map(changed);
@@ -232,15 +233,27 @@ export class KeyEntry {
         .join();
     const earlier = this.outcomes.find((each) => serials(each) === serials(outcome));
     if (earlier !== undefined && earlier.at > outcome.at) return;
-    this.outcomes = [...this.outcomes.filter((each) => each !== earlier), outcome];
+    this.outcomes = this.outcomes.filter((each) => each !== earlier).concat(outcome);
     if (outcome.state === 'done' && this.objection !== undefined && this.objection.at <= outcome.at)
       this.objection = undefined;
   }
 }
 
-function withArrival(arrivals: readonly Arrival[], next: Arrival): readonly Arrival[] {
+/** V8 needs several times the memory for an object or a list that a spread has created and that has grown since. */
+const compactArrival = ({ by, at, kind, locator, source, isCompared, state }: Arrival): Arrival => ({
+  by,
+  at,
+  kind,
+  locator,
+  source,
+  isCompared,
+  state,
+});
+
+function withArrival(arrivals: readonly Arrival[], arrival: Arrival): readonly Arrival[] {
+  const next = compactArrival(arrival);
   const earlier = arrivals.find(({ locator }) => locator.serial === next.locator.serial);
-  if (earlier === undefined) return [...arrivals, next];
+  if (earlier === undefined) return arrivals.concat(next);
   return earlier.at > next.at ? arrivals : arrivals.map((each) => (each === earlier ? next : each));
 }
 

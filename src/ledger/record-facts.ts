@@ -86,17 +86,17 @@ function addResult(
   if (FINDINGS[finding].refutes) entry.lose(by.devices, at);
   const earlier = entry.arrivals.find(({ locator }) => locator.serial === copy?.serial);
   if (copy !== undefined) {
-    const { fingerprint } = copy;
     const locator = compactLocator(copy, view.locator);
+    const { fingerprint } = locator;
     const found = { ...fact, kind: 'copy', locator, source: fingerprint, isCompared: true } as const;
     // The run that created the copy knows which differences were meant.
     entry.arrive({ ...(earlier?.by.run && earlier.state !== 'deleted' ? earlier : found), at, state: 'holds' });
-    if (fingerprint !== null) entry.compared = newer(entry.compared, { ...fact, fingerprint });
+    if (fingerprint !== null) entry.compared = newer(entry.compared, { by, at, fingerprint });
   }
   const { successor } = entry;
   if (successor !== undefined && FINDINGS[finding].hasSuccessor) {
     entry.arrive({ ...successor, at, state: 'holds' });
-    entry.certificate = newer(entry.certificate, { ...fact, isMissing: finding === 'uncertified' });
+    entry.certificate = newer(entry.certificate, { by, at, isMissing: finding === 'uncertified' });
   }
   if (finding === 'confirmed') entry.receipt = newer(entry.receipt, fact);
   if (FINDINGS[finding].mayGo)
@@ -107,5 +107,5 @@ function addResult(
   const isListed = file !== undefined && files.of(entry.locator).some(({ path }) => path === file);
   const runs = isListed ? [files.stateOf(file) ?? []].flat() : entry.outcomes;
   const isDoneSince = (file !== undefined && !isListed) || runs.some((run) => run.state === 'done' && run.at > at);
-  entry.objection = isCleared(result) || isDoneSince ? undefined : { ...fact, reason };
+  entry.objection = isCleared(result) || isDoneSince ? undefined : { by, at, reason };
 }

@@ -365,7 +365,8 @@ class RunFacts {
     const isLost = ending === 'failed' && stored.wasMigrated;
     // Material may have reached the service although the item needs attention.
     if (isService && (ending === 'done' || ending === 'found' || stored.state === 'needs-attention')) {
-      if (entry.service === undefined || ending !== 'found') entry.service = { ...fact, name: target.name };
+      if (entry.service === undefined || ending !== 'found')
+        entry.service = { by: fact.by, at: fact.at, name: target.name };
       this.#ledger.hasServices = true;
     } else if (ending === 'rolled-back' && entry.service?.name === target.name) entry.service = undefined;
     if (ending !== 'found' && !isLost && (ending !== 'done' || arrived === undefined)) return;
@@ -398,7 +399,7 @@ class RunFacts {
       state: isLost ? 'lost' : 'holds',
     });
     if (isReplaced && ending === 'done' && this.#has('certificate-request'))
-      entry.certificate = newer(entry.certificate, { ...fact, isMissing: true });
+      entry.certificate = newer(entry.certificate, { by: fact.by, at: fact.at, isMissing: true });
   }
 
   /** Adds the facts about files that hold the key: packages, folders, and the receipts and trials for them. */
@@ -446,12 +447,12 @@ class RunFacts {
       this.#ledger.lastingRuns.add(this.#record.run);
     }
     if (this.#statement !== undefined && (isDone || ending === 'rolled-back'))
-      entry.statement = newer(entry.statement, { ...fact, text: isDone ? this.#statement : null });
+      entry.statement = newer(entry.statement, { by: fact.by, at: fact.at, text: isDone ? this.#statement : null });
     // The gate accepts a successor only with its certificate.
     if (gate === 'proven' && entry.certificate?.isMissing)
       entry.certificate = newer(entry.certificate, { by: fact.by, at: this.#plannedAt, isMissing: false });
     const fingerprint = this.#compared.get(index);
-    if (fingerprint !== undefined) entry.compared = newer(entry.compared, { ...fact, fingerprint });
+    if (fingerprint !== undefined) entry.compared = newer(entry.compared, { by: fact.by, at: fact.at, fingerprint });
     for (const [name, field] of Object.entries(SWITCHES)) {
       if (!this.#has(name as Fact) || (!isDone && ending !== 'rolled-back')) continue;
       // An earlier run knows since when the uses are off.

@@ -93,6 +93,7 @@ function withHalves(found: ReadonlyMap<string, Listing>, keys: readonly Locator[
   const pairOf = ({ type, id, label }: Locator): string => `${type}/${id || `label ${label}`}`;
   const pairs = new Set(keys.filter((key) => key.class === 'private' && found.has(locatorName(key))).map(pairOf));
   const halves = keys.filter((key) => key.class === 'public' && pairs.has(pairOf(key)));
+  if (halves.length === 0) return found;
   return new Map([...halves.map((key) => [locatorName(key), {}] as const), ...found]);
 }
 

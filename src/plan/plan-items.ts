@@ -69,7 +69,8 @@ function planItem(
 ): PlanItem {
   const { action, reasons } = draft;
   const mechanism = action === 'move' ? draft.scope.key?.mechanism : undefined;
-  const source = mechanism === undefined ? candidate.source : { ...candidate.source, mechanism };
+  // V8 needs several times the memory for an object that begins with a spread and then gets more fields.
+  const source = mechanism === undefined ? candidate.source : Object.assign({}, candidate.source, { mechanism });
   const index = previous === undefined ? 0 : previous.index + 1;
   // Most keys have the same notes as the key before them, so they share that list.
   const notes = previous !== undefined && isDeepStrictEqual(previous.notes, draft.notes) ? previous.notes : draft.notes;
@@ -78,13 +79,7 @@ function planItem(
   const item = { index, key, label, action, reason: action === 'move' ? null : reason, notes, source };
   const { gate, refutes, successor } = draft;
   const isAsked = gate !== undefined && (action === 'move' || action === 'duplicate');
-  if (!isAsked && !refutes && !successor) return item;
-  return {
-    ...item,
-    ...(isAsked ? { gate } : {}),
-    ...(refutes ? { refutes } : {}),
-    ...(successor ? { successor } : {}),
-  };
+  return Object.assign(item, isAsked && { gate }, refutes && { refutes }, successor && { successor });
 }
 
 interface Candidates {
