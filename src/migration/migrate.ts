@@ -7,7 +7,8 @@ import { mkdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { isKind } from '../device/adapter.ts';
 import { type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts';
-import { readLeaveList } from '../ledger/leave-list.ts';
+import { isCleared } from '../ledger/gate/findings.ts';
+import { type LeaveList, readLeaveList } from '../ledger/leave-list.ts';
 import { groupBy } from '../lists-by-key.ts';
 import type { Listing } from '../plan-model/key-list.ts';
 import type { StageName } from '../playbook/migration-file.ts';
@@ -21,7 +22,9 @@ import type { Follow } from '../session/start-run.ts';
 import { fileError } from '../storage/write-file.ts';
 import type { SurveyedKey } from '../survey/survey.ts';
 import { surveyDevice } from '../survey/survey-device.ts';
+import type { CheckedObject } from '../workflows/checks/check-device.ts';
 import {
+  chosenKeys,
   listedIn,
   type MigrationResult,
   type OpenMigration,
@@ -70,24 +73,7 @@ export async function migrate(
   const runs = [...(await resumeOwnRuns(work, (stage) => !stage.startsWith('retire')))];
   if (runs.some(({ state }) => !isOver(state))) return resultOf(work, { runs });
 
-  const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] });
-  const records = survey.keys.map(({ record }) => record);
-  const [{ serial }, ledger] = [survey.source.description, await ledgerIn(options.home)];
-  const listed = listedIn(work, records, { serial, ledger });
-  const destroyed = ledger.destroyedPairs(serial);
-  const isNeeded = (object: Locator): boolean =>
-    !leave?.find(object) && (object.class === 'data' || !destroyed.has(object.id));
-  const isChosen = ({ locator }: KeyRecord): boolean =>
-    listed?.has(locatorName(locator)) !== false && !leave?.find(locator);
-  const stages = [
-    ...(await keyStages(
-      work,
-      survey.keys.filter(({ record }) => isChosen(record)),
-      listed,
-    )),
-    ...(await otherStages(work, isNeeded)),
-  ];
-
+  const { stages, listed } = await findStages(work, leave);
   const consentFor = ({ name }: Stage) => ({
     allowPlaintext: options.allowPlaintext,
     skipBlocked: name !== 'cut-over',
@@ -120,19 +106,49 @@ export async function migrate(
     runs.push(result);
     if (result.exitCode !== 0) return resultOf(work, { runs, stages: shown() });
   }
-  const checked = await checkOldDevice(
-    work.caller,
-    { old: migration.from, others: [migration.to] },
-    { ...options, leave: migration.leave },
-  );
-  const waitingFor = waitsOf(work, {
-    objects: checked.objects,
-    listed,
-    stages: shown(),
-    ledger: await ledgerIn(options.home),
-    ...options,
-  });
-  return resultOf(work, { runs, stages: shown(), waitingFor, check: checkJson(checked.report) });
+  const { check, objects } = await checkOpenObjects(work);
+  const ledger = await ledgerIn(options.home);
+  const waitingFor = waitsOf(work, { objects, listed, stages: shown(), ledger, ...options });
+  return resultOf(work, { runs, stages: shown(), waitingFor, check });
+}
+
+interface FoundStages {
+  readonly stages: readonly Stage[];
+  /** Null: the migration has no list of keys. */
+  readonly listed: ReadonlyMap<string, Listing> | null;
+}
+
+/** The survey and the ledger end with this function, because the plans and the check need their memory. */
+async function findStages(work: OpenMigration, leave: LeaveList | null): Promise<FoundStages> {
+  const { migration, options } = work;
+  const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] });
+  const records = survey.keys.map(({ record }) => record);
+  const [{ serial }, ledger] = [survey.source.description, await ledgerIn(options.home)];
+  const listed = listedIn(work, records, { serial, ledger });
+  const destroyed = ledger.destroyedPairs(serial);
+  const isNeeded = (object: Locator): boolean =>
+    !leave?.find(object) && (object.class === 'data' || !destroyed.has(object.id));
+  const isChosen = ({ locator }: KeyRecord): boolean =>
+    listed?.has(locatorName(locator)) !== false && !leave?.find(locator);
+  const stages = [
+    ...(await keyStages(
+      work,
+      survey.keys.filter(({ record }) => isChosen(record)),
+      listed,
+    )),
+    ...(await otherStages(work, isNeeded)),
+  ];
+  return { stages, listed };
+}
+
+/** Returns only the objects for which the old device is still needed. */
+async function checkOpenObjects({ caller, migration, options }: OpenMigration): Promise<{
+  readonly check: MigrationDocument['check'];
+  readonly objects: readonly CheckedObject[];
+}> {
+  const names = { old: migration.from, others: [migration.to] };
+  const { objects, report } = await checkOldDevice(caller, names, { ...options, leave: migration.leave });
+  return { check: checkJson(report), objects: objects.filter(({ result }) => !isCleared(result)) };
 }
 
 /** Hands each group of the survey to its playbook. */
@@ -158,8 +174,10 @@ async function keyStages(
   for (const [route, group] of [...groupBy(keys, routeOf)].sort(([one], [other]) => (one < other ? -1 : 1))) {
     const [name, usual] = route.split(' ') as [StageName | '', string?];
     if (name === '') continue;
-    const names = group.map(({ record }) => locatorName(record.locator));
-    const keyList = { found: new Map(names.map((each) => [each, listed?.get(each) ?? {}])) };
+    const keyList = chosenKeys(
+      group.map(({ record }) => record.locator),
+      listed,
+    );
     // A plan creates no folder, so it looks at that of the migration until the folder for the requests exists.
     const folder = existsSync(migration.requests) ? migration.requests : dirname(resolve(migration.file));
     stages.push({
@@ -184,7 +202,7 @@ async function otherStages(work: OpenMigration, isNeeded: (object: Locator) => b
     );
     // Data objects wait for the consent to plaintext, and must not hold up the others.
     for (const group of groupBy(objects, (each) => each.class === 'data').values())
-      stages.push({ ...stage, keyList: { found: new Map(group.map((each) => [locatorName(each), {}])) } });
+      stages.push({ ...stage, keyList: chosenKeys(group, null) });
   }
   if (existsSync(migration.certificates) && readdirSync(migration.certificates).some((name) => name.endsWith('.pem')))
     stages.push({

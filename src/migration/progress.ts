@@ -1,7 +1,7 @@
 /** The parts that `migrate` and `retire` share: the keys of a migration, its own runs, and the result of a command. */
 import { type DeviceSettings, isKind } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import type { Locator } from '../keys/key-record.ts';
+import { type Locator, locatorName } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { listedKeys } from '../plan/listed-keys.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
@@ -86,6 +86,13 @@ export function listedIn(
       hint: 'Correct the list, then repeat the command.',
     },
   );
+}
+
+const UNLISTED: Listing = {};
+
+/** The list for a stage that works on these keys. They keep what the list of the migration says about them. */
+export function chosenKeys(keys: readonly Locator[], listed: ReadonlyMap<string, Listing> | null): KeyList {
+  return { found: new Map(keys.map(locatorName).map((name) => [name, listed?.get(name) ?? UNLISTED])) };
 }
 
 /** Continues the unfinished runs of these stages, oldest first, until one does not end. Only names all other runs. */

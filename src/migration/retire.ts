@@ -4,21 +4,30 @@
  */
 import { isKind } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { ENCRYPTING, locatorName } from '../keys/key-record.ts';
+import { ENCRYPTING } from '../keys/key-record.ts';
 import type { KeyView } from '../ledger/entry.ts';
 import { FINDINGS } from '../ledger/gate/findings.ts';
 import { retirementOf } from '../ledger/gate/waiting-time.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
 import type { Ledger } from '../ledger/ledger.ts';
+import type { KeyList } from '../plan-model/key-list.ts';
 import { checkJson } from '../report/check-report.ts';
-import type { StageDocument, Wait } from '../report/documents.ts';
+import type { MigrationDocument, StageDocument, Wait } from '../report/documents.ts';
 import { keys as counted } from '../report/page.ts';
 import { isOver } from '../report/run-record.ts';
 import type { Caller } from '../session/caller.ts';
 import { checkOldDevice } from '../session/check-old-device.ts';
 import { ledgerIn } from '../session/read-ledger.ts';
 import type { Attendant } from './migrate.ts';
-import { listedIn, type MigrationResult, openMigration, resultOf, resumeOwnRuns } from './progress.ts';
+import {
+  chosenKeys,
+  listedIn,
+  type MigrationResult,
+  type OpenMigration,
+  openMigration,
+  resultOf,
+  resumeOwnRuns,
+} from './progress.ts';
 import {
   givenInputs,
   type MigrationOptions,
@@ -52,7 +61,7 @@ export async function retire(
   { follow, confirm }: Attendant,
 ): Promise<MigrationResult> {
   const work = await openMigration(caller, options, follow);
-  const { migration, from } = work;
+  const { from } = work;
   const refuse = (message: string, hint: string): KeyferryError =>
     new KeyferryError('usage', `${message}; nothing was done.`, { hint });
   if (!isKind(from, 'pkcs11'))
@@ -70,6 +79,47 @@ export async function retire(
   const runs = [...(await resumeOwnRuns(work, (stage) => stage === `retire-${options.step}`))];
   if (runs.some(({ exitCode, state }) => exitCode !== 0 || !isOver(state))) return resultOf(work, { runs });
 
+  const { next, ...checked } = await findStep(work, options);
+  const found = { ...checked, runs };
+  if (next === null) return resultOf(work, found);
+
+  const { step, keyList } = next;
+  const { waitingFor } = found;
+  const name = `retire-${step}` as const;
+  const written = await playbookOf(work, name);
+  const playbook = options.skipWait
+    ? await withSteps(work, written, 'each', (each, at) => (written.each[at]?.spec.asksRuns ? null : each))
+    : written;
+  const stage = { name, playbook, keyList };
+  const planned = (plan: StageDocument): MigrationResult =>
+    resultOf({ ...work, options: { ...options, dryRun: true } }, { ...found, stages: [plan] });
+  if (options.dryRun) return planned(stageDocument(stage, await planStage(work, stage)));
+  const ask = async (plan: StageDocument): Promise<void> => await confirm?.(planned(plan).document);
+  const { plan, result } = await runStage(work, stage, {
+    allowPlaintext: false,
+    skipBlocked: options.skipBlocked,
+    confirm: ask,
+  });
+  if (result !== null) runs.push(result);
+  const [usual] = plan.skipped;
+  if (usual !== undefined) {
+    const fact = `Step ${step} is not possible yet for ${counted(plan.summary.skip, 'key')}`;
+    waitingFor.push({ what: 'step', text: `${fact}. For example, ${usual.examples[0]}: ${usual.reason}.` });
+  }
+  const stages = [{ ...plan, ...(result === null ? {} : { run: result.run }) }];
+  // The standing and the check are from before the run.
+  return resultOf(work, result === null ? { ...found, stages } : { runs, waitingFor, stages });
+}
+
+interface FoundStep extends Pick<MigrationDocument, 'standing' | 'check'> {
+  readonly waitingFor: Wait[];
+  /** Null if no key is ready for the step. */
+  readonly next: { readonly step: RetirementStep; readonly keyList: KeyList } | null;
+}
+
+/** The objects of the check and the ledger end with this function, because the plan needs their memory. */
+async function findStep(work: OpenMigration, options: RetireOptions): Promise<FoundStep> {
+  const { migration, from } = work;
   const names = { old: migration.from, others: [migration.to] };
   const { objects, report } = await checkOldDevice(work.caller, names, { ...options, leave: migration.leave });
   const { serial } = report.head.device;
@@ -104,39 +154,21 @@ export async function retire(
       what: 'migration',
       text: `${from.name} is still needed for ${counted(needed.length, 'key')} (${examplesOf(needed)}), which retire leaves alone. To see what is missing, run: keyferry migrate`,
     });
-  const found = { runs, standing, waitingFor, check: checkJson(report) };
+  const found = { standing, waitingFor, check: checkJson(report) };
   const step = options.step ?? ([1, 2, 3] as const).find((each) => before(each) > 0);
   // A key that has missed an earlier step goes into the plan too, which then says so.
   const keys = ready.filter(
     ({ next }) => step !== undefined && (options.skipWait && step === 3 ? next === 3 : next <= step),
   );
-  if (step === undefined || keys.length === 0) return resultOf(work, found);
-
-  const name = `retire-${step}` as const;
-  const written = await playbookOf(work, name);
-  const playbook = options.skipWait
-    ? await withSteps(work, written, 'each', (each, at) => (written.each[at]?.spec.asksRuns ? null : each))
-    : written;
-  const keyList = {
-    found: new Map(keys.map(({ key }) => locatorName(key.locator)).map((each) => [each, listed?.get(each) ?? {}])),
+  if (step === undefined || keys.length === 0) return { ...found, next: null };
+  return {
+    ...found,
+    next: {
+      step,
+      keyList: chosenKeys(
+        keys.map(({ key }) => key.locator),
+        listed,
+      ),
+    },
   };
-  const stage = { name, playbook, keyList };
-  const planned = (plan: StageDocument): MigrationResult =>
-    resultOf({ ...work, options: { ...options, dryRun: true } }, { ...found, stages: [plan] });
-  if (options.dryRun) return planned(stageDocument(stage, await planStage(work, stage)));
-  const ask = async (plan: StageDocument): Promise<void> => await confirm?.(planned(plan).document);
-  const { plan, result } = await runStage(work, stage, {
-    allowPlaintext: false,
-    skipBlocked: options.skipBlocked,
-    confirm: ask,
-  });
-  if (result !== null) runs.push(result);
-  const [usual] = plan.skipped;
-  if (usual !== undefined) {
-    const fact = `Step ${step} is not possible yet for ${counted(plan.summary.skip, 'key')}`;
-    waitingFor.push({ what: 'step', text: `${fact}. For example, ${usual.examples[0]}: ${usual.reason}.` });
-  }
-  const stages = [{ ...plan, ...(result === null ? {} : { run: result.run }) }];
-  // The standing and the check are from before the run.
-  return resultOf(work, result === null ? { ...found, stages } : { runs, waitingFor, stages });
 }

@@ -4,7 +4,6 @@ import { relative } from 'node:path';
 import { isKind } from '../device/adapter.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { labelText, locatorName } from '../keys/key-record.ts';
-import { isCleared } from '../ledger/gate/findings.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { isDataDone } from '../ledger/listed-files.ts';
 import { groupBy } from '../lists-by-key.ts';
@@ -15,6 +14,7 @@ import type { OpenMigration } from './progress.ts';
 import { givenInputs } from './stage.ts';
 
 interface Situation {
+  /** The objects for which the old device is still needed. */
   readonly objects: readonly CheckedObject[];
   /** Null: the migration is about all objects. */
   readonly listed: ReadonlyMap<string, unknown> | null;
@@ -74,7 +74,7 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
     return isData && exposing.some(({ stage }) => stage === 'objects') ? null : 'decision';
   };
   const groups = groupBy(
-    objects.filter((object) => isListed(object, listed) && !isCleared(object.result)),
+    objects.filter((object) => isListed(object, listed)),
     kindOf,
   );
   for (const [what, group] of groups) {
