@@ -8,6 +8,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { DATA_CIPHERS, type DataCipherName, looksRandom } from '../../formats/encrypted-data/data-cipher.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
 import type { BoundDevice } from '../adapter.ts';
+import { bulkBytes, discardBytes } from '../kit/bulk-bytes.ts';
 
 /** How a file is encrypted, with the key and its device. */
 export interface ContentKey {
@@ -23,6 +24,9 @@ export interface ContentKey {
 /** For CBC, a file is passed to the devices in pieces of this size. It is a multiple of every block size. */
 export const PIECE_BYTES = 1024 * 1024;
 
+/** The device decrypts this many further pieces while the caller works on one. */
+const PIECES_AHEAD = 2;
+
 interface Piece {
   readonly data: Uint8Array;
   readonly isLast: boolean;
@@ -30,7 +34,7 @@ interface Piece {
 
 /**
  * Decrypts a file piece by piece and removes the padding. Rejects with `data-invalid` if the file cannot be what the
- * key has encrypted.
+ * key has encrypted. Each piece is wiped when the caller asks for the next one, or stops.
  */
 export async function* decrypted(
   file: FileHandle,
@@ -43,16 +47,35 @@ export async function* decrypted(
   const first = from.isIvInFront === true ? iv.length : 0;
   const pieceBytes = block === 0 ? size - first : PIECE_BYTES;
   if (first > 0) onRead(iv);
-  for (let start = first; start < size || start === first; start += pieceBytes) {
-    const encrypted = Buffer.alloc(Math.min(pieceBytes, size - start));
-    const { bytesRead } = await file.read(encrypted, 0, encrypted.length, start);
-    if (bytesRead < encrypted.length || encrypted.length === 0)
-      throw new KeyferryError('data-invalid', 'the file is shorter than its encryption allows');
-    onRead(encrypted);
-    const { data } = await crypt(from, 'decrypt', encrypted, iv);
-    iv = encrypted.subarray(-block);
-    const isLast = start + pieceBytes >= size;
-    yield { data: isLast && block > 0 ? withoutPadding(data, block) : data, isLast };
+  const pending: Promise<Uint8Array>[] = [];
+  try {
+    for (let start = first; start < size || start === first; start += pieceBytes) {
+      const encrypted = bulkBytes(Math.min(pieceBytes, size - start));
+      const { bytesRead } = await file.read(encrypted, 0, encrypted.length, start);
+      if (bytesRead < encrypted.length || encrypted.length === 0)
+        throw new KeyferryError('data-invalid', 'the file is shorter than its encryption allows');
+      onRead(encrypted);
+      const piece = crypt(from, 'decrypt', encrypted, iv).then(({ data }) => {
+        discardBytes(encrypted);
+        return data;
+      });
+      // The piece can fail before its turn.
+      piece.catch(() => undefined);
+      pending.push(piece);
+      if (block > 0) iv = Uint8Array.from(encrypted.subarray(-block));
+      const isAllRead = start + pieceBytes >= size;
+      while (pending.length > (isAllRead ? 0 : PIECES_AHEAD)) {
+        const data = await (pending.shift() as Promise<Uint8Array>);
+        const isLast = isAllRead && pending.length === 0;
+        try {
+          yield { data: isLast && block > 0 ? withoutPadding(data, block) : data, isLast };
+        } finally {
+          discardBytes(data);
+        }
+      }
+    }
+  } finally {
+    for (const piece of pending) await piece.then(discardBytes, () => undefined);
   }
 }
 
@@ -92,11 +115,10 @@ export async function contentDigest(
 ): Promise<ContentDigest> {
   const digest = createHash('sha256');
   let isRandom: boolean | null = null;
-  for await (const { data } of ahead(decrypted(file, size, key))) {
+  for await (const { data } of decrypted(file, size, key)) {
     onPiece(data);
     isRandom ??= looksRandom(data);
     digest.update(data);
-    data.fill(0);
   }
   return { sha256: digest.digest('hex'), isRandom: isRandom ?? true };
 }
@@ -108,24 +130,4 @@ export function oneByOne<T>(start: () => Promise<T>): Promise<T> {
   const next = last.then(start);
   last = next.catch(() => undefined);
   return next;
-}
-
-/**
- * Asks for the next value before the caller has finished with the current one, so that both devices work at the same
- * time.
- */
-export async function* ahead<T>(source: AsyncGenerator<T>): AsyncGenerator<T> {
-  let next = source.next();
-  try {
-    for (;;) {
-      const { done, value } = await next;
-      if (done === true) return;
-      next = source.next();
-      // If the caller stops early, nobody awaits this promise any more.
-      next.catch(() => undefined);
-      yield value;
-    }
-  } finally {
-    await next.catch(() => undefined);
-  }
 }

@@ -14,8 +14,9 @@ import {
   requireIvLength,
 } from '../../formats/encrypted-data/data-cipher.ts';
 import { ignoreFixedMode, publishFile } from '../../storage/write-file.ts';
+import { discardBytes } from '../kit/bulk-bytes.ts';
 import type { FileServices, FilesConnection } from './connection.ts';
-import { ahead, type ContentKey, contentDigest, crypt, decrypted, PIECE_BYTES } from './encrypted-content.ts';
+import { type ContentKey, contentDigest, crypt, decrypted, PIECE_BYTES } from './encrypted-content.ts';
 import {
   type Encryption,
   type FileMark,
@@ -75,20 +76,20 @@ export async function reencrypt(
     let next = iv;
     const knownProof = from.algorithm === 'aes-gcm' ? 'gcm-tag' : request.sha256 === '' ? null : 'sha256';
     let guessedProof: 'readable' | 'none' | null = null;
-    for await (const { data, isLast } of ahead(decrypted(source, size, from, onRead))) {
+    for await (const { data, isLast } of decrypted(source, size, from, onRead)) {
       onPiece(data);
       if (knownProof === null) guessedProof ??= looksRandom(data) ? 'none' : 'readable';
       digest.update(data);
       const encrypted = await encryptPiece({ ...to, iv: next }, data, isLast);
-      data.fill(0);
-      if (gcmBytes > 0) iv = encrypted.iv;
-      next = encrypted.data.subarray(-DATA_CIPHERS[to.algorithm].block);
+      if (gcmBytes > 0) iv = Uint8Array.from(encrypted.iv);
+      else next = Uint8Array.from(encrypted.data.subarray(-DATA_CIPHERS[to.algorithm].block));
       if (isIvInFront && isBeginning) {
         if (to.algorithm === from.algorithm) requireIvLength(iv, from.iv);
         await append(iv);
       }
       isBeginning = false;
       await append(encrypted.data);
+      discardBytes(encrypted.data);
     }
     const content = digest.digest('hex');
     return {
@@ -154,6 +155,10 @@ export async function writeResult(
     try {
       const result = await openFile(part, constants.O_RDWR | constants.O_CREAT | constants.O_EXCL);
       const digests = { source: createHash('sha256'), result: createHash('sha256') };
+      const requireUnchanged = async (): Promise<void> => {
+        if (!isSameMark(markOf(before), markOf(await source.stat({ bigint: true }))))
+          throw changed(path, 'it changed while it was read');
+      };
       const written = await write({
         source,
         size: Number(before.size),
@@ -163,10 +168,13 @@ export async function writeResult(
           digests.result.update(bytes);
           await result.appendFile(bytes);
         },
+      }).catch(async (error: unknown) => {
+        // Pieces of two versions of a file look like damage.
+        if (error instanceof KeyferryError && error.code === 'data-invalid') await requireUnchanged();
+        throw error;
       });
+      await requireUnchanged();
       const original: FileMark = { ...markOf(before), sha256: digests.source.digest('hex') };
-      if (!isSameMark(original, markOf(await source.stat({ bigint: true }))))
-        throw changed(path, 'it changed while it was read');
       await takeAttributes(result, before, path);
       await result.sync();
       const mark = markOf(await result.stat({ bigint: true }));

@@ -9,8 +9,9 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { extname } from 'node:path';
 import { createInterface } from 'node:readline';
-import type { Readable } from 'node:stream';
+import type { Duplex, Readable } from 'node:stream';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import type { CryptRequest, CryptResult } from '../../../device/adapter.ts';
 import { Outbox } from '../../../device/hosting/device-server.ts';
 import type { DeviceHost } from '../../../device/hosting/hosted-device.ts';
 import { LastLines } from '../../../device/hosting/last-lines.ts';
@@ -19,8 +20,9 @@ import { type CallOutcome, KeyferryError } from '../../../errors/keyferry-error.
 import type { Secret } from '../../../keys/secret.ts';
 import { programEnvironment } from '../../../storage/program-environment.ts';
 import { isTracing, trace, traceDescriptor, writeTraceLine } from '../../../storage/trace.ts';
+import { DataPipe } from './data-pipe.ts';
 import { LAST_CALL_MS, registerHost, unregisterHost } from './host-register.ts';
-import { type HostSetup, TRACE_DESCRIPTOR } from './host-setup.ts';
+import { DATA_DESCRIPTOR, type HostSetup, TRACE_DESCRIPTOR } from './host-setup.ts';
 
 export interface HostProcessOptions {
   readonly setup: HostSetup;
@@ -38,6 +40,8 @@ export interface HostProcessOptions {
 interface Pending {
   readonly what: string;
   readonly changes: boolean;
+  /** True if the data of the call and of its answer go through the data pipe. */
+  readonly isCrypt?: boolean;
   readonly timeoutMs: number;
   /** The call is overdue when performance.now() reaches this value. */
   readonly deadline: number;
@@ -57,6 +61,7 @@ export class HostProcess implements DeviceHost {
   readonly #options: HostProcessOptions;
   readonly #child: ChildProcess;
   readonly #outbox: Outbox<ToHost<HostSetup>>;
+  readonly #data: DataPipe | undefined;
   readonly #printed = new LastLines();
   readonly #pending = new Map<number, Pending>();
   readonly #gone: Promise<void>;
@@ -76,6 +81,9 @@ export class HostProcess implements DeviceHost {
     this.#child = forkHost(options);
     this.#printed.listen(this.#child.stdout);
     this.#printed.listen(this.#child.stderr);
+    // A process that could not be started may have no streams.
+    const stream = this.#child.stdio?.[DATA_DESCRIPTOR] as Duplex | undefined;
+    this.#data = stream && new DataPipe(stream);
     this.#outbox = new Outbox((batch) => this.#send(batch));
     this.#child.on('message', (batch: readonly FromHost[]) => {
       for (const message of batch) this.#receive(message);
@@ -118,8 +126,13 @@ export class HostProcess implements DeviceHost {
     const timeoutMs = this.#options.callTimeoutMs;
     const deadline = performance.now() + timeoutMs;
     return new Promise((resolve, reject) => {
-      this.#pending.set(id, { what, changes, timeoutMs, deadline, resolve, reject });
-      this.#outbox.push({ ...request, id });
+      const isCrypt = request.kind === 'call' && request.method === 'crypt';
+      this.#pending.set(id, { what, changes, isCrypt, timeoutMs, deadline, resolve, reject });
+      if (isCrypt) {
+        const { data, ...rest } = request.args[0] as CryptRequest;
+        this.#data?.send(data);
+        this.#outbox.push({ ...request, args: [rest], id });
+      } else this.#outbox.push({ ...request, id });
       this.#timer ??= setTimeout(() => this.#checkTimes(), this.#options.callTimeoutMs);
     });
   }
@@ -186,7 +199,10 @@ export class HostProcess implements DeviceHost {
         this.#opening?.reject(fromFailure(message.failure));
         return;
       case 'answer':
-        this.#take(message.id)?.resolve(message.value);
+        if (this.#pending.get(message.id)?.isCrypt !== true) this.#take(message.id)?.resolve(message.value);
+        // The call stays pending until its data is complete, so the time limit and the end of the process still apply.
+        else
+          this.#data?.receive((data) => this.#take(message.id)?.resolve({ ...(message.value as CryptResult), data }));
         return;
       case 'failure':
         this.#take(message.id)?.reject(fromFailure(message.failure));
@@ -241,6 +257,8 @@ export class HostProcess implements DeviceHost {
     this.#loss = how;
     clearTimeout(this.#timer);
     await this.#lastWords();
+    // The callers free their data when their calls are rejected.
+    this.#data?.close();
     const { home, name } = this.#options.setup;
     trace({ device: name, process: this.#hung === undefined ? how : this.#hungFate(this.#hung) });
     // A process that has not ended stays registered, so that no later run opens the device at the same time.
@@ -303,10 +321,10 @@ function forkHost(options: HostProcessOptions): ChildProcess {
     env: programEnvironment(),
     serialization: 'advanced',
     detached: true,
-    stdio: ['ignore', 'pipe', 'pipe', 'ipc', ...(isTracing() ? [traceDescriptor() ?? ('pipe' as const)] : [])],
+    stdio: ['ignore', 'pipe', 'pipe', 'ipc', 'pipe', ...(isTracing() ? [traceDescriptor() ?? ('pipe' as const)] : [])],
   });
   // On another host, this process has no file, and passes the lines on. A pipe keeps them if the module crashes.
-  const lines = child.stdio[TRACE_DESCRIPTOR] as Readable | null | undefined;
+  const lines = child.stdio.at(TRACE_DESCRIPTOR) as Readable | null | undefined;
   if (lines)
     createInterface(lines)
       .on('line', writeTraceLine)

@@ -23,5 +23,6 @@ export interface HostSetup {
   readonly isTraced?: boolean;
 }
 
-/** It follows the standard streams and the channel to the engine. */
-export const TRACE_DESCRIPTOR = 4;
+/** These follow the standard streams and the channel to the engine. */
+export const DATA_DESCRIPTOR = 4;
+export const TRACE_DESCRIPTOR = 5;

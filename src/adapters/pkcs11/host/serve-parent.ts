@@ -4,11 +4,15 @@
  * when they are interrupted. No other function starts, and then this process ends. A resumed run waits for that before
  * it looks at the device (host-register.ts).
  */
+import { Socket } from 'node:net';
 import { Worker } from 'node:worker_threads';
+import type { CryptRequest, CryptResult } from '../../../device/adapter.ts';
 import { DeviceServer, type OpenDevice, Outbox } from '../../../device/hosting/device-server.ts';
 import type { FromHost, ToHost } from '../../../device/hosting/messages.ts';
+import { discardBytes } from '../../../device/kit/bulk-bytes.ts';
+import { DataPipe } from './data-pipe.ts';
 import { LAST_CALL_MS } from './host-register.ts';
-import type { HostSetup } from './host-setup.ts';
+import { DATA_DESCRIPTOR, type HostSetup } from './host-setup.ts';
 
 /**
  * A module that blocks the main thread also blocks the event `disconnect`, so another thread checks whether the parent
@@ -49,12 +53,32 @@ export function serveParent(
       if (error !== null) end();
     });
   });
-  const server = new DeviceServer(
-    open,
-    (message) => outbox.push(message),
-    () => void endCalls().finally(() => process.exit(0)),
-  );
+  const pipe = new DataPipe(new Socket({ fd: DATA_DESCRIPTOR }));
+  /** Maps the ids of the running calls of `crypt` to their data. */
+  const inputs = new Map<number, Uint8Array>();
+  const send = (message: FromHost): void => {
+    if (!('id' in message) || !inputs.has(message.id)) {
+      outbox.push(message);
+      return;
+    }
+    if (message.kind === 'answer') {
+      const { iv, data } = message.value as CryptResult;
+      // The IV can be a part of the same buffer as the data.
+      outbox.push({ ...message, value: { iv: Uint8Array.from(iv) } });
+      pipe.send(data, () => discardBytes(data));
+    } else outbox.push(message);
+    discardBytes(inputs.get(message.id) as Uint8Array);
+    inputs.delete(message.id);
+  };
+  const server = new DeviceServer(open, send, () => void endCalls().finally(() => process.exit(0)));
   process.on('message', (batch: readonly ToHost<HostSetup>[]) => {
-    for (const message of batch) server.receive(message);
+    for (const message of batch) {
+      if (message.kind !== 'call' || message.method !== 'crypt') server.receive(message);
+      else
+        pipe.receive((data) => {
+          inputs.set(message.id, data);
+          server.receive({ ...message, args: [{ ...(message.args[0] as CryptRequest), data }] });
+        });
+    }
   });
 }

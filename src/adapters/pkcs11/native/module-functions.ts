@@ -3,6 +3,7 @@
  * 8 bytes, as on all 64-bit Unix systems. Windows has other structures and is not supported.
  */
 import type * as Koffi from 'koffi';
+import { bulkBytes, discardBytes } from '../../../device/kit/bulk-bytes.ts';
 import { CKG, CKM, CKR, ckrName } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Mechanism } from '../module/cryptoki.ts';
 import { decodeTemplate, NESTED_TEMPLATES } from '../module/nested-template.ts';
@@ -206,7 +207,7 @@ export class CallMemory {
   room(length: number): Place {
     let chunk = this.#chunks.at(-1);
     if (chunk === undefined || chunk.length - this.#used < length) {
-      chunk = Buffer.from(new ArrayBuffer(Math.max(length, CHUNK_BYTES)));
+      chunk = bulkBytes(Math.max(length, CHUNK_BYTES));
       this.#chunks.push(chunk);
       this.#address = this.#addressOf(chunk);
       this.#used = 0;
@@ -249,7 +250,7 @@ export class CallMemory {
   }
 
   wipe(): void {
-    for (const chunk of this.#chunks) chunk.fill(0);
+    for (const chunk of this.#chunks) discardBytes(chunk);
   }
 
   #parameter(type: number, parameter: NonNullable<Mechanism['parameter']>): Place {

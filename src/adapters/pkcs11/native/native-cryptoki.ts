@@ -3,6 +3,7 @@
  * loaded module. Multi-part operations are left out. The module is initialised with CKF_OS_LOCKING_OK: without it,
  * overlapping calls failed in 3 of 4 runs on SoftHSM. Calls may overlap if each uses a session of its own.
  */
+import { bulkBytes } from '../../../device/kit/bulk-bytes.ts';
 import { boolOf } from '../module/attribute-codec.ts';
 import { CKA, CKR } from '../module/constants.ts';
 import {
@@ -367,7 +368,10 @@ export class NativeCryptoki implements Cryptoki {
         throw error;
       }
       await end();
-      return new Uint8Array(output.bytes.subarray(0, ulongAt(length.bytes, 0)));
+      const written = output.bytes.subarray(0, ulongAt(length.bytes, 0));
+      const result = new Uint8Array(bulkBytes(written.length).buffer);
+      result.set(written);
+      return result;
     });
   }
 

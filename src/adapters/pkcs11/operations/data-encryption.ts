@@ -5,6 +5,7 @@
  */
 
 import type { CryptRequest, CryptResult } from '../../../device/adapter.ts';
+import { bulkBytes, discardBytes } from '../../../device/kit/bulk-bytes.ts';
 import { DATA_CIPHERS, type DataCipherName, GCM_TAG_BYTES } from '../../../formats/encrypted-data/data-cipher.ts';
 import { isUnexplained } from '../module/ckr-errors.ts';
 import { confirmed } from '../module/confirmed-failure.ts';
@@ -25,7 +26,7 @@ const MOST_GCM_BYTES = 64 * 1024 * 1024;
  * SoftHSM 2.6.1 needs two to four times as long for each byte if a call has a megabyte, because its memory is locked
  * and wiped.
  */
-const CALL_BYTES = 128 * 1024;
+export const CALL_BYTES = 128 * 1024;
 
 /** Returns how many bytes of data fit into one file, for each algorithm that the token has. Null: any number. */
 export function dataCiphers(
@@ -117,13 +118,27 @@ async function cryptCbc(
       token.module[direction](session, { type, parameter: { kind: 'bytes', value } }, key, piece),
     );
   if (data.length <= atOnce) return await cryptPiece(data, iv);
-  const pieces: Uint8Array[] = [];
-  for (let start = 0; start < data.length; start += atOnce) pieces.push(data.subarray(start, start + atOnce));
-  const lastBlock = (encrypted: Uint8Array | undefined): Uint8Array => encrypted?.subarray(-block) ?? iv;
-  // All encrypted blocks are known when data is decrypted, so the sessions can work at the same time.
-  if (direction === 'decrypt')
-    return Buffer.concat(await Promise.all(pieces.map((piece, at) => cryptPiece(piece, lastBlock(pieces[at - 1])))));
-  const encrypted: Uint8Array[] = [];
-  for (const piece of pieces) encrypted.push(await cryptPiece(piece, lastBlock(encrypted.at(-1))));
-  return Buffer.concat(encrypted);
+  const output = bulkBytes(data.length);
+  const encrypted = direction === 'decrypt' ? data : output;
+  const cryptAt = async (start: number): Promise<void> => {
+    const piece = data.subarray(start, start + atOnce);
+    const result = await cryptPiece(piece, start === 0 ? iv : encrypted.subarray(start - block, start));
+    const { length } = result;
+    if (length === piece.length) output.set(result, start);
+    discardBytes(result);
+    if (length !== piece.length)
+      throw token.fail('device-refused', `${algorithm}: the device has returned ${length} bytes for ${piece.length}.`);
+  };
+  const starts = Array.from({ length: Math.ceil(data.length / atOnce) }, (_, index) => index * atOnce);
+  if (direction === 'encrypt') for (const start of starts) await cryptAt(start);
+  else {
+    // All encrypted blocks are known when data is decrypted, so the sessions can work at the same time. The caller may
+    // free the data after a failure, so no call must still be waiting then.
+    const failure = (await Promise.allSettled(starts.map(cryptAt))).find((each) => each.status === 'rejected');
+    if (failure !== undefined) {
+      discardBytes(output);
+      throw failure.reason;
+    }
+  }
+  return output;
 }
