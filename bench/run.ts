@@ -8,18 +8,24 @@ import { join } from 'node:path';
 import { runBareOaepLoop } from './bare-oaep-loop.ts';
 import { runByHandLoop } from './by-hand-loop.ts';
 import type { CaseOptions, CaseResult } from './case.ts';
-import { commandMemoryCase } from './command-memory-case.ts';
+import { commandMemoryCase, type MemoryCaseName } from './command-memory-case.ts';
 import { deviceCallsCase, networkCase } from './device-call-cases.ts';
 import { deadMachineCase, machinesCase } from './machines-cases.ts';
 import { memoryCase } from './memory-case.ts';
 import { type BenchOptions, readOptions, USAGE } from './options.ts';
 import { otherHostCase } from './other-host-case.ts';
+import { reencryptionCase } from './reencryption-case.ts';
 import { jsonReport, tableReport } from './report.ts';
 import { runBareSoftHsmLoop } from './softhsm-bare-loop.ts';
 import { startUpCase } from './start-up-case.ts';
 import { transferCase } from './transfer-case.ts';
 
 type Case = (base: Pick<CaseOptions, 'dir' | 'progress'>, options: BenchOptions) => Promise<CaseResult>;
+
+const commandMemory =
+  (name: MemoryCaseName): Case =>
+  (base, { isQuick, keys }) =>
+    commandMemoryCase(name, { ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) });
 
 const CASES: Readonly<Record<string, Case>> = {
   'rsa-oaep-simulators': (base, { isQuick, keys }) =>
@@ -53,11 +59,15 @@ const CASES: Readonly<Record<string, Case>> = {
     deviceCallsCase({ name: 'device-calls', kind: 'aes', goal: 10 }, { ...base, keys: isQuick ? 60 : 200 }),
   'device-calls-pair': (base, { isQuick }) =>
     deviceCallsCase({ name: 'device-calls-pair', kind: 'ec-pair', goal: 14 }, { ...base, keys: isQuick ? 60 : 200 }),
+  reencryption: (base, { isQuick }) =>
+    reencryptionCase({ ...base, megabytes: isQuick ? 8 : 256, rounds: isQuick ? 1 : 3 }),
   machines: (base, { isQuick }) => machinesCase({ ...base, keys: isQuick ? 200 : 600, rounds: isQuick ? 1 : 3 }),
   'dead-machine': (base, { isQuick }) => deadMachineCase({ ...base, keys: isQuick ? 200 : 600 }),
   memory: (base, { isQuick, keys }) => memoryCase({ ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) }),
-  'command-memory': (base, { isQuick, keys }) =>
-    commandMemoryCase({ ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) }),
+  'command-memory': commandMemory('command-memory'),
+  'migration-memory': commandMemory('migration-memory'),
+  'handover-memory': commandMemory('handover-memory'),
+  'backup-memory': commandMemory('backup-memory'),
   'start-up': (base, { isQuick }) => startUpCase({ ...base, rounds: isQuick ? 5 : 21 }),
 };
 

@@ -53,6 +53,7 @@ export const MECHANISM = {
   EC_KEY_PAIR_GEN: 0x1040,
   AES_KEY_GEN: 0x1080,
   AES_ECB: 0x1081,
+  AES_CBC: 0x1082,
   AES_KEY_WRAP: 0x2109,
 } as const;
 
@@ -223,6 +224,13 @@ export class PlainModule {
   decrypt(session: Handle, type: number, key: Handle, data: Buffer): Buffer {
     this.#call('C_DecryptInit', [ulong, mechanism, ulong], session, how(type), key);
     return this.#bytes('C_Decrypt', [ulong, pointer, ulong], session, data, data.length);
+  }
+
+  /** AES-CBC without padding. `output` has the length of `data`. */
+  cbc(call: 'C_Encrypt' | 'C_Decrypt', session: Handle, key: Handle, iv: Buffer, data: Buffer, output: Buffer): void {
+    const cbc = { mechanism: MECHANISM.AES_CBC, parameter: iv, length: iv.length };
+    this.#call(`${call}Init`, [ulong, mechanism, ulong], session, cbc, key);
+    this.#call(call, [ulong, pointer, ulong, pointer, inout], session, data, data.length, output, [output.length]);
   }
 
   sign(session: Handle, type: number, key: Handle, data: Buffer): Buffer {
