@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { runBareOaepLoop } from './bare-oaep-loop.ts';
 import { runByHandLoop } from './by-hand-loop.ts';
 import type { CaseOptions, CaseResult } from './case.ts';
-import { commandMemoryCase } from './command-memory-case.ts';
+import { commandMemoryCase, type MemoryCaseName } from './command-memory-case.ts';
 import { deviceCallsCase } from './device-call-cases.ts';
 import { deadMachineCase, machinesCase } from './machines-cases.ts';
 import { memoryCase } from './memory-case.ts';
@@ -16,6 +16,7 @@ import { meteredModule } from './metered-module.ts';
 import { networkCases } from './network-cases.ts';
 import { type BenchOptions, readOptions, USAGE } from './options.ts';
 import { otherHostCase } from './other-host-case.ts';
+import { reencryptionCase } from './reencryption-case.ts';
 import { jsonReport, tableReport } from './report.ts';
 import { runBareSoftHsmLoop } from './softhsm-bare-loop.ts';
 import { startUpCase } from './start-up-case.ts';
@@ -29,6 +30,11 @@ interface Base extends Pick<CaseOptions, 'dir' | 'progress'> {
 type Case = (base: Base, options: BenchOptions) => Promise<CaseResult | readonly CaseResult[]>;
 
 const SHARED_MEMORY = '/dev/shm';
+
+const commandMemory =
+  (name: MemoryCaseName): Case =>
+  (base, { isQuick, keys }) =>
+    commandMemoryCase(name, { ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) });
 
 /** The cases whose names end in `memory` take long, and run only with `--only`. */
 const CASES: Readonly<Record<string, Case>> = {
@@ -70,11 +76,15 @@ const CASES: Readonly<Record<string, Case>> = {
     deviceCallsCase({ name: 'device-calls', kind: 'aes', goal: 10 }, { ...base, keys: isQuick ? 60 : 200 }),
   'device-calls-pair': (base, { isQuick }) =>
     deviceCallsCase({ name: 'device-calls-pair', kind: 'ec-pair', goal: 14 }, { ...base, keys: isQuick ? 60 : 200 }),
+  reencryption: (base, { isQuick }) =>
+    reencryptionCase({ ...base, dir: base.inMemory, megabytes: isQuick ? 8 : 256, rounds: isQuick ? 1 : 3 }),
   machines: (base, { isQuick }) => machinesCase({ ...base, keys: isQuick ? 200 : 600, rounds: isQuick ? 1 : 3 }),
   'dead-machine': (base, { isQuick }) => deadMachineCase({ ...base, keys: isQuick ? 200 : 600 }),
   memory: (base, { isQuick, keys }) => memoryCase({ ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) }),
-  'command-memory': (base, { isQuick, keys }) =>
-    commandMemoryCase({ ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) }),
+  'command-memory': commandMemory('command-memory'),
+  'migration-memory': commandMemory('migration-memory'),
+  'handover-memory': commandMemory('handover-memory'),
+  'backup-memory': commandMemory('backup-memory'),
   'start-up': (base, { isQuick }) => startUpCase({ ...base, rounds: isQuick ? 5 : 21 }),
 };
 

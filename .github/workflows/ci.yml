@@ -34,8 +34,10 @@ jobs:
       # --init collects the children of killed processes.
       options: --init --tmpfs /dev/shm:rw,exec,size=8g
     steps:
-      # This action comes from GitHub itself and is named by major tag. Pin it by commit when others are added.
+      # The actions are named by major tag. The jobs have no secrets, and can only read the repository.
       - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+        with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
       - name: Install the programs for the tests as root
         run: npm ci && npm run pretest && chown -R node:node .
       - name: Run all checks without root
@@ -51,10 +53,18 @@ jobs:
       options: --init --tmpfs /dev/shm:rw,exec,size=8g
     steps:
       - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+        with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
       - name: Install the programs for the tests as root
         run: npm ci && npm run pretest && chown -R node:node .
       - name: Run the soak tests without root
-        run: runuser -u node -- npm run test:soak
+        run: |
+          runuser -u node -- bash -euo pipefail -c '
+            work=$(mktemp -d)
+            source .ci/require-program.sh
+            require_program vault vault
+            npm run test:soak
+          '
       # .ci/run gives the current Node only the tests that depend on the version.
       - name: Run npm test on the current Node without root
         run: |

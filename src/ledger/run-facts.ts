@@ -4,12 +4,13 @@
  */
 import type { Fact } from '../device/action-spec.ts';
 import { isAlreadyThere, type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
+import { compactLocator } from '../keys/compact-record.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, type Locator } from '../keys/key-record.ts';
 import { markText } from '../keys/run-mark.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 import { addTo } from '../lists-by-key.ts';
-import { pinnedDocument, plannedLocator } from '../plan-model/digest.ts';
+import { pinnedDocument } from '../plan-model/digest.ts';
 import { factLines, namedDifferences } from '../plan-model/facts.ts';
 import type { PlanDevice, PlanHead, PlanStepLine } from '../plan-model/model.ts';
 import { workOf } from '../plan-model/work.ts';
@@ -299,7 +300,7 @@ class RunFacts {
   }
 
   #addKey(stored: StoredItem, record: KeyRecord, ending: Ending, fact: Dated): void {
-    const view = { ...viewOf(record), locator: plannedLocator(record.locator) };
+    const view = { ...viewOf(record), locator: compactLocator(record.locator) };
     const entry = this.#sightings.entryOf(view, this.#plannedAt);
     if (entry === undefined) return;
     const { plan } = this.#record;
@@ -364,7 +365,8 @@ class RunFacts {
     const isLost = ending === 'failed' && stored.wasMigrated;
     // Material may have reached the service although the item needs attention.
     if (isService && (ending === 'done' || ending === 'found' || stored.state === 'needs-attention')) {
-      if (entry.service === undefined || ending !== 'found') entry.service = { ...fact, name: target.name };
+      if (entry.service === undefined || ending !== 'found')
+        entry.service = { by: fact.by, at: fact.at, name: target.name };
       this.#ledger.hasServices = true;
     } else if (ending === 'rolled-back' && entry.service?.name === target.name) entry.service = undefined;
     if (ending !== 'found' && !isLost && (ending !== 'done' || arrived === undefined)) return;
@@ -383,7 +385,7 @@ class RunFacts {
       at: fact.at,
       kind: isReplaced ? 'successor' : isService ? 'service-copy' : 'copy',
       // A copy that the plan found has the material of its source, and usually its name.
-      locator: plannedLocator(
+      locator: compactLocator(
         arrived ?? {
           ...record.locator,
           serial: target.serial,
@@ -397,7 +399,7 @@ class RunFacts {
       state: isLost ? 'lost' : 'holds',
     });
     if (isReplaced && ending === 'done' && this.#has('certificate-request'))
-      entry.certificate = newer(entry.certificate, { ...fact, isMissing: true });
+      entry.certificate = newer(entry.certificate, { by: fact.by, at: fact.at, isMissing: true });
   }
 
   /** Adds the facts about files that hold the key: packages, folders, and the receipts and trials for them. */
@@ -423,7 +425,7 @@ class RunFacts {
       entry.receipt = undefined;
     const earlier = entry.packings.find(({ locator, state }) => locator.serial === folder.serial && state === 'holds');
     if (ending === 'found' && earlier !== undefined) return;
-    const locator = plannedLocator({ ...record.locator, serial: folder.serial, uniqueId: undefined }, entry.locator);
+    const locator = compactLocator({ ...record.locator, serial: folder.serial, uniqueId: undefined }, entry.locator);
     const packing: Arrival = {
       ...fact,
       kind: 'copy',
@@ -445,12 +447,12 @@ class RunFacts {
       this.#ledger.lastingRuns.add(this.#record.run);
     }
     if (this.#statement !== undefined && (isDone || ending === 'rolled-back'))
-      entry.statement = newer(entry.statement, { ...fact, text: isDone ? this.#statement : null });
+      entry.statement = newer(entry.statement, { by: fact.by, at: fact.at, text: isDone ? this.#statement : null });
     // The gate accepts a successor only with its certificate.
     if (gate === 'proven' && entry.certificate?.isMissing)
       entry.certificate = newer(entry.certificate, { by: fact.by, at: this.#plannedAt, isMissing: false });
     const fingerprint = this.#compared.get(index);
-    if (fingerprint !== undefined) entry.compared = newer(entry.compared, { ...fact, fingerprint });
+    if (fingerprint !== undefined) entry.compared = newer(entry.compared, { by: fact.by, at: fact.at, fingerprint });
     for (const [name, field] of Object.entries(SWITCHES)) {
       if (!this.#has(name as Fact) || (!isDone && ending !== 'rolled-back')) continue;
       // An earlier run knows since when the uses are off.
