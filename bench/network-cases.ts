@@ -2,8 +2,8 @@
  * How much a network slows each command down. The commands run as a user runs them, on two SoftHSM tokens, once with a
  * delay in every device call and once without.
  */
-import { execFile } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { execFile, execFileSync } from 'node:child_process';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -14,16 +14,24 @@ import { BENCH_PIN, makeSoftHsmTokens } from './softhsm-tokens.ts';
 const MAIN = fileURLToPath(new URL('../../dist/main.js', import.meta.url));
 const DELAY_MS = 5;
 
-/** The commands run in this order. A command without a goal only prepares the next ones. RUN is the only run so far. */
-const COMMANDS: readonly { readonly line: string; readonly name?: string; readonly goal?: number }[] = [
+interface Command {
+  /** RUN stands for the run that has moved the keys. */
+  readonly line: string;
+  readonly name: string;
+  readonly goal: number;
+  /** True if the next command starts from the state before this one. */
+  readonly isUndone?: true;
+}
+
+/** The commands run in this order. */
+const COMMANDS: readonly Command[] = [
   { line: 'survey source --to target', name: 'network-survey', goal: 0.8 },
   { line: 'run hsm-to-hsm --yes', name: 'network', goal: 0.85 },
-  { line: 'rollback RUN --yes', name: 'network-rollback', goal: 0.8 },
-  { line: 'migrate --yes' },
   { line: 'verify', name: 'network-verify', goal: 0.8 },
   { line: 'check', name: 'network-check', goal: 0.8 },
   { line: 'migrate --yes', name: 'network-migrate', goal: 0.8 },
-  { line: 'run retire-keys-1-stop-encrypting --yes', name: 'network-retire', goal: 0.7 },
+  { line: 'run retire-keys-1-stop-encrypting --yes', name: 'network-retire', goal: 0.7, isUndone: true },
+  { line: 'rollback RUN --yes', name: 'network-rollback', goal: 0.8 },
 ];
 
 /** A folder with a migration between two tokens of its own. */
@@ -51,7 +59,9 @@ class Job {
   }
 
   /** Rejects unless the command ends with exit code 0. */
-  async measure(line: string): Promise<Sample> {
+  async measure({ line, isUndone }: Command): Promise<Sample> {
+    const saved = `${this.#dir}-saved`;
+    if (isUndone) execFileSync('cp', ['-Rp', this.#dir, saved]);
     const counts = join(this.#dir, 'calls');
     rmSync(counts, { force: true });
     const args = line
@@ -60,7 +70,12 @@ class Job {
     const start = performance.now();
     await promisify(execFile)(process.execPath, [MAIN, ...args], { cwd: this.#dir, env: this.#env });
     const seconds = (performance.now() - start) / 1000;
-    return { seconds, calls: [...readCallCounts(counts).values()].reduce((sum, count) => sum + count, 0) };
+    const calls = [...readCallCounts(counts).values()].reduce((sum, count) => sum + count, 0);
+    if (isUndone) {
+      this.remove();
+      renameSync(saved, this.#dir);
+    }
+    return { seconds, calls };
   }
 
   remove(): void {
@@ -88,13 +103,12 @@ export async function networkCases(
   for (let number = 1; number <= rounds; number += 1) {
     progress(`network: round ${number} of ${rounds}, ${keys} keys`);
     const [near, far] = [new Job(dir, { module, tokens }, 0), new Job(dir, { module, tokens }, DELAY_MS)];
-    for (const [at, { line }] of COMMANDS.entries())
-      samples[at]?.push({ near: await near.measure(line), far: await far.measure(line) });
+    for (const [at, command] of COMMANDS.entries())
+      samples[at]?.push({ near: await near.measure(command), far: await far.measure(command) });
     near.remove();
     far.remove();
   }
-  return COMMANDS.flatMap(({ name, goal }, at) => {
-    if (name === undefined || goal === undefined) return [];
+  return COMMANDS.map(({ name, goal }, at) => {
     const pairs = samples[at] ?? [];
     const ratios = pairs.map(({ near, far }) => near.seconds / far.seconds);
     const secondsOf = (place: 'near' | 'far'): number => median(pairs.map((pair) => pair[place].seconds));

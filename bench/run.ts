@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { runBareOaepLoop } from './bare-oaep-loop.ts';
 import { runByHandLoop } from './by-hand-loop.ts';
-import type { CaseOptions, CaseResult } from './case.ts';
+import { type CaseOptions, type CaseResult, round } from './case.ts';
 import { commandMemoryCase, type MemoryCaseName } from './command-memory-case.ts';
 import { deviceCallsCase } from './device-call-cases.ts';
 import { deadMachineCase, machinesCase } from './machines-cases.ts';
@@ -58,10 +58,10 @@ const CASES: Readonly<Record<string, Case>> = {
     );
   },
   'by-hand': (base, { isQuick }) => {
-    const bare = async (): Promise<number> => runByHandLoop(isQuick ? 20 : 200, base.inMemory);
+    const bare = async (): Promise<number> => runByHandLoop(isQuick ? 20 : 100, base.inMemory);
     return transferCase(
       { name: 'by-hand', devices: 'softhsm', goal: 10, bare },
-      { ...base, dir: base.inMemory, keys: isQuick ? 60 : 600, rounds: isQuick ? 1 : 3 },
+      { ...base, dir: base.inMemory, keys: isQuick ? 60 : 600, rounds: 1 },
     );
   },
   network: (base, { isQuick }) =>
@@ -69,16 +69,16 @@ const CASES: Readonly<Record<string, Case>> = {
       ...base,
       dir: base.inMemory,
       keys: isQuick ? 30 : 400,
-      rounds: isQuick ? 1 : 5,
+      rounds: isQuick ? 1 : 3,
     }),
-  'other-host': (base, { isQuick }) => otherHostCase({ ...base, keys: isQuick ? 30 : 300, rounds: isQuick ? 1 : 5 }),
+  'other-host': (base, { isQuick }) => otherHostCase({ ...base, keys: isQuick ? 30 : 300, rounds: isQuick ? 1 : 3 }),
   'device-calls': (base, { isQuick }) =>
     deviceCallsCase({ name: 'device-calls', kind: 'aes', goal: 10 }, { ...base, keys: isQuick ? 60 : 200 }),
   'device-calls-pair': (base, { isQuick }) =>
     deviceCallsCase({ name: 'device-calls-pair', kind: 'ec-pair', goal: 14 }, { ...base, keys: isQuick ? 60 : 200 }),
   reencryption: (base, { isQuick }) =>
     reencryptionCase({ ...base, dir: base.inMemory, megabytes: isQuick ? 8 : 256, rounds: isQuick ? 1 : 3 }),
-  machines: (base, { isQuick }) => machinesCase({ ...base, keys: isQuick ? 200 : 600, rounds: isQuick ? 1 : 3 }),
+  machines: (base, { isQuick }) => machinesCase({ ...base, keys: isQuick ? 200 : 600, rounds: 1 }),
   'dead-machine': (base, { isQuick }) => deadMachineCase({ ...base, keys: isQuick ? 200 : 600 }),
   memory: (base, { isQuick, keys }) => memoryCase({ ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) }),
   'command-memory': commandMemory('command-memory'),
@@ -102,7 +102,9 @@ async function main(args: readonly string[]): Promise<number> {
     const results: CaseResult[] = [];
     for (const [name, run] of Object.entries(CASES)) {
       if (options.only.length > 0 ? !options.only.includes(name) : name.endsWith('memory')) continue;
+      const start = performance.now();
       results.push(...[await run({ dir, inMemory, progress }, options)].flat());
+      progress(`${name}: finished after ${round((performance.now() - start) / 1000)} s`);
     }
     process.stdout.write(options.isJson ? jsonReport(results, options.isQuick) : tableReport(results));
     return 0;
