@@ -92,13 +92,11 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     token.isPinTyped = isPinTyped;
     connection.onLoginLost = () => token.dropHandles();
     token.storesCertificates = options.capabilities?.certificates;
-    const [, onlyDecrypts, canDigestKeys, trust] = await allOf([
-      probeWrapping(token, options),
-      onlyDecryptsTripleDes(token),
+    const [, canDigestKeys, trust] = await allOf([
+      probeMechanisms(token, options),
       probeDigest(token),
       trustOf(options.trust, module, info),
     ]);
-    token.onlyDecryptsTripleDes = onlyDecrypts;
     token.canDigestKeys = canDigestKeys;
     return new Pkcs11Device({
       token,
@@ -137,10 +135,12 @@ async function makeToken(options: OpenPkcs11Options, info: TokenInfo, connection
   });
 }
 
-async function probeWrapping(token: Token, options: OpenPkcs11Options): Promise<void> {
+/** Each of these tests needs the results of those before it. */
+async function probeMechanisms(token: Token, options: OpenPkcs11Options): Promise<void> {
   await resolveWrapMechanisms(token, mechanismsToTest(options));
   narrowWrapping(token, options.capabilities ?? {});
   if (token.isProbing) token.sessionKeyWay = await findSessionKeyWay(token);
+  token.onlyDecryptsTripleDes = await onlyDecryptsTripleDes(token);
 }
 
 /**
