@@ -128,14 +128,19 @@ export async function deadMachineCase({ keys, dir, progress }: Omit<CaseOptions,
   const ms = await onMachines(2, { keys, dir }, async ({ database, workers, isDone }) => {
     const isHelping = async (): Promise<boolean> => {
       const [row] = await database
-        .query('SELECT count(DISTINCT writer) AS writers FROM keyferry.entries')
+        .query(
+          "SELECT count(DISTINCT writer) AS writers FROM keyferry.entries WHERE payload::json #>> '{call,item}' IS NOT NULL",
+        )
         .catch(() => []);
       return Number(row?.writers) > 1;
     };
     while (!(await isHelping())) await sleep(100);
     workers[0]?.kill('SIGKILL');
     await isDone;
-    return Number((await database.query(LONGEST_WAIT))[0]?.ms);
+    const [wait] = await database.query(LONGEST_WAIT);
+    if (typeof wait?.ms !== 'string' && typeof wait?.ms !== 'number')
+      throw new Error('the killed machine was not working on any key');
+    return Number(wait.ms);
   });
   return caseResult({
     ...{ name: 'dead-machine', keysPerSecond: null, ratio: ms, goal: 60_000, better: 'lower', unit: 'ms' },

@@ -57,7 +57,10 @@ it('a run may add the usage wrap or unwrap to keys for its duration, after an ap
   const usage = async () => {
     const lists = await Promise.all(['source', 'target'].map((device) => run('keys', device)));
     return lists.map(({ stdout }) =>
-      (JSON.parse(stdout) as { keys: { label: string }[] }).keys.filter(({ label }) => label === 'data-only'),
+      (JSON.parse(stdout) as { keys: { label: string; handle: string }[] }).keys
+        .filter(({ label }) => label === 'data-only')
+        // A handle is valid in one process only.
+        .map(({ handle: _handle, ...key }) => key),
     );
   };
   const before = await usage();
