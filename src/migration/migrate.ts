@@ -118,7 +118,7 @@ interface FoundStages {
   readonly listed: ReadonlyMap<string, Listing> | null;
 }
 
-/** The survey and the ledger end with this function, because the plans and the check need their memory. */
+/** The survey and the ledger are local to this function, so that their memory is free for the plans and the check. */
 async function findStages(work: OpenMigration, leave: LeaveList | null): Promise<FoundStages> {
   const { migration, options } = work;
   const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] });

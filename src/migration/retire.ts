@@ -56,7 +56,7 @@ function nextStepOf(key: KeyView, ledger: Ledger): RetirementStep {
   return key.uses.length > 0 || entry === undefined || retirementOf(entry) === undefined ? 2 : 3;
 }
 
-/** This is only information. The playbook of step 3 judges each key itself. */
+/** The result only informs the caller. The playbook of step 3 checks the waiting time of each key itself. */
 async function endOfWaitingTime(work: Work, keys: readonly KeyView[], ledger: Ledger): Promise<string | undefined> {
   if (keys.length === 0) return undefined;
   const input = (await playbookOf(work, 'retire-3')).inputs.after_days;
@@ -131,7 +131,7 @@ interface FoundStep extends Pick<MigrationDocument, 'standing' | 'waitingTimeEnd
   readonly next: { readonly step: RetirementStep; readonly keyList: KeyList } | null;
 }
 
-/** The objects of the check and the ledger end with this function, because the plan needs their memory. */
+/** The checked objects and the ledger are local to this function, so that their memory is free for the plan. */
 async function findStep(work: OpenMigration, options: RetireOptions): Promise<FoundStep> {
   const { migration, from } = work;
   const names = { old: migration.from, others: [migration.to] };

@@ -265,7 +265,7 @@ export class Connection {
         if (!this.#deleted.has(object)) this.#witness = numbered(object, loginOf(session));
         return true;
       }
-      // During a rollback, other calls may have deleted all of them since the search.
+      // During a rollback, other calls may have deleted all these objects since the search.
       if (objects.length > 0 && objects.every((object) => this.#deleted.has(object)))
         return await this.#canCreatePrivateKey(session);
       // This login has shown a private object before, and keyferry did not delete it.

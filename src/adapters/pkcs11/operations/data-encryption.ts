@@ -5,6 +5,7 @@
  */
 
 import type { CryptRequest, CryptResult } from '../../../device/adapter.ts';
+import { allOf } from '../../../device/in-parallel.ts';
 import { bulkBytes, discardBytes } from '../../../device/kit/bulk-bytes.ts';
 import { DATA_CIPHERS, type DataCipherName, GCM_TAG_BYTES } from '../../../formats/encrypted-data/data-cipher.ts';
 import { isUnexplained } from '../module/ckr-errors.ts';
@@ -134,11 +135,10 @@ async function cryptCbc(
   else {
     // All encrypted blocks are known when data is decrypted, so the sessions can work at the same time. The caller may
     // free the data after a failure, so no call must still be waiting then.
-    const failure = (await Promise.allSettled(starts.map(cryptAt))).find((each) => each.status === 'rejected');
-    if (failure !== undefined) {
+    await allOf(starts.map(cryptAt)).catch((error: unknown) => {
       discardBytes(output);
-      throw failure.reason;
-    }
+      throw error;
+    });
   }
   return output;
 }
