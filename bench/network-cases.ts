@@ -99,22 +99,22 @@ export async function networkCases(
   mkdirSync(template);
   makeSoftHsmTokens(template, keys);
   const tokens = join(template, 'tokens');
-  const samples = COMMANDS.map((): { readonly near: Sample; readonly far: Sample }[] => []);
+  const samples = COMMANDS.map((): { readonly local: Sample; readonly remote: Sample }[] => []);
   for (let number = 1; number <= rounds; number += 1) {
     progress(`network: round ${number} of ${rounds}, ${keys} keys`);
-    const [near, far] = [new Job(dir, { module, tokens }, 0), new Job(dir, { module, tokens }, DELAY_MS)];
+    const [local, remote] = [new Job(dir, { module, tokens }, 0), new Job(dir, { module, tokens }, DELAY_MS)];
     for (const [at, command] of COMMANDS.entries())
-      samples[at]?.push({ near: await near.measure(command), far: await far.measure(command) });
-    near.remove();
-    far.remove();
+      samples[at]?.push({ local: await local.measure(command), remote: await remote.measure(command) });
+    local.remove();
+    remote.remove();
   }
   return COMMANDS.map(({ name, goal }, at) => {
     const pairs = samples[at] ?? [];
-    const ratios = pairs.map(({ near, far }) => near.seconds / far.seconds);
-    const secondsOf = (place: 'near' | 'far'): number => median(pairs.map((pair) => pair[place].seconds));
+    const ratios = pairs.map(({ local, remote }) => local.seconds / remote.seconds);
+    const secondsOf = (place: 'local' | 'remote'): number => median(pairs.map((pair) => pair[place].seconds));
     return caseResult({
       name,
-      keysPerSecond: round(keys / secondsOf('far')),
+      keysPerSecond: round(keys / secondsOf('remote')),
       ratio: median(ratios),
       goal,
       better: 'higher',
@@ -122,9 +122,9 @@ export async function networkCases(
       detail: {
         keys,
         delayMs: DELAY_MS,
-        calls: median(pairs.map(({ far }) => far.calls)),
+        calls: median(pairs.map(({ remote }) => remote.calls)),
         ratios: ratios.map((ratio) => round(ratio, 2)),
-        seconds: [round(secondsOf('near'), 2), round(secondsOf('far'), 2)],
+        seconds: [round(secondsOf('local'), 2), round(secondsOf('remote'), 2)],
       },
     });
   });

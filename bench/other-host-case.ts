@@ -26,10 +26,10 @@ async function startRelay(port: number): Promise<Server> {
     from.on('close', () => setTimeout(() => to.destroy(), delayMs));
     from.on('error', () => undefined);
   };
-  const server = createServer((near) => {
-    const far = connect(port, '127.0.0.1');
-    pass(near, far, DELAY_MS.there);
-    pass(far, near, DELAY_MS.back);
+  const server = createServer((local) => {
+    const remote = connect(port, '127.0.0.1');
+    pass(local, remote, DELAY_MS.there);
+    pass(remote, local, DELAY_MS.back);
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   return server;
@@ -57,7 +57,7 @@ async function roundTrip(): Promise<number> {
 }
 
 /** Returns the seconds that the whole command takes. */
-async function timedRun(keys: number, isFar: boolean, parentDir: string): Promise<number> {
+async function timedRun(keys: number, isRemote: boolean, parentDir: string): Promise<number> {
   const dir = mkdtempSync(join(parentDir, 'other-host-'));
   const conf = makeSoftHsmTokens(join(dir, 'softhsm'), keys);
   const hosts = await SshHosts.start({ [HOST]: { SOFTHSM2_CONF: conf } });
@@ -71,7 +71,7 @@ async function timedRun(keys: number, isFar: boolean, parentDir: string): Promis
     program('ssh', `${folder}/ssh -p ${portOf(relay)}`);
     program('keyferry', `${process.execPath} ${MAIN}`);
     const device = { adapter: 'pkcs11', driver: 'pkcs11', module: SOFTHSM_MODULE, pin: { env: 'PIN' } };
-    const there = isFar ? { host: HOST, command: join(bin, 'keyferry') } : {};
+    const there = isRemote ? { host: HOST, command: join(bin, 'keyferry') } : {};
     const devices = { source: { ...device, ...there, token: 'source' }, target: { ...device, token: 'target' } };
     writeFileSync(join(dir, 'devices.yaml'), JSON.stringify({ devices }), { mode: 0o600 });
     const env = { ...process.env, PATH: `${bin}${delimiter}${process.env.PATH}`, PIN: BENCH_PIN };
@@ -92,13 +92,13 @@ async function timedRun(keys: number, isFar: boolean, parentDir: string): Promis
  * because the machine's own speed changes.
  */
 export async function otherHostCase({ keys, rounds, dir, progress }: CaseOptions): Promise<CaseResult> {
-  const pairs: { readonly near: number; readonly far: number }[] = [];
+  const pairs: { readonly local: number; readonly remote: number }[] = [];
   for (let number = 1; number <= rounds; number += 1) {
     progress(`other-host: round ${number} of ${rounds}, ${keys} keys`);
-    pairs.push({ near: await timedRun(keys, false, dir), far: await timedRun(keys, true, dir) });
+    pairs.push({ local: await timedRun(keys, false, dir), remote: await timedRun(keys, true, dir) });
   }
-  const ratios = pairs.map(({ near, far }) => far / near);
-  const seconds = [median(pairs.map(({ near }) => near)), median(pairs.map(({ far }) => far))] as const;
+  const ratios = pairs.map(({ local, remote }) => remote / local);
+  const seconds = [median(pairs.map(({ local }) => local)), median(pairs.map(({ remote }) => remote))] as const;
   return caseResult({
     name: 'other-host',
     keysPerSecond: round(keys / seconds[1]),

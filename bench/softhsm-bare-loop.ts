@@ -1,7 +1,7 @@
 /**
  * What the engine over SoftHSM is measured against: the same calls in one thread of one process, straight on the
- * module, with nothing planned, journalled, read back or settled. Per key: OAEP-SHA1 wrap on token A, unwrap as a token
- * object on token B, the ECB fingerprint of both compared.
+ * module, with nothing planned, journalled, read back or reconciled. Per key: OAEP-SHA1 wrap on token A, unwrap as a
+ * token object on token B, the ECB fingerprint of both compared.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { lastJson } from './support/built-cli.ts';
 import { runCli } from './support/cli-in-process.ts';
-import { devicesFiles, PLAYBOOKS, PlaybookSite, playbooks } from './support/playbook-site.ts';
+import { devicesFiles, PLAYBOOKS, PlaybookFixture, playbooks } from './support/playbook-fixture.ts';
 
 test('every playbook is valid', async () => {
   const result = await runCli(['validate', '--json', ...playbooks], { cwd: PLAYBOOKS });
@@ -18,12 +18,12 @@ test('every playbook is valid', async () => {
 });
 
 test.each(devicesFiles)('%s names devices that open', async (file) => {
-  const site = new PlaybookSite();
-  site.devices = file;
-  mkdirSync(join(site.dir, 'handover'));
+  const fixture = new PlaybookFixture();
+  fixture.devices = file;
+  mkdirSync(join(fixture.dir, 'handover'));
   const { publicKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
-  site.write('handover/to.pem', publicKey.export({ type: 'spki', format: 'pem' }).toString());
-  const { devices } = (await site.json('devices')) as { devices: { adapter: string }[] };
+  fixture.write('handover/to.pem', publicKey.export({ type: 'spki', format: 'pem' }).toString());
+  const { devices } = (await fixture.json('devices')) as { devices: { adapter: string }[] };
   expect(devices.length).toBeGreaterThan(0);
   for (const device of devices) {
     const trust = device.adapter === 'parcel' ? 'software' : 'simulated';

@@ -9,12 +9,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { REPOSITORY } from './support/built-cli.ts';
-import { CanaryDesk } from './support/canary-desk.ts';
+import { CanaryFixture } from './support/canary-fixture.ts';
 import { canaryModule } from './support/canary-module.ts';
 import { type Canary, CanarySearch, filesBelow, formsOf } from './support/canary-search.ts';
 import { simulatedKeys } from './support/canary-simulated-keys.ts';
 import { makeSoftHsmToken, useSoftHsm } from './support/softhsm.ts';
-import { TokenWitness } from './support/token-witness.ts';
+import { TokenOracle } from './support/token-oracle.ts';
 
 const SOURCE_PIN = 'Kf7-source-PIN-xk29';
 const TARGET_PIN = 'Kf8-target-PIN-wq51';
@@ -55,7 +55,7 @@ const PLAYBOOK = readFileSync(join(REPOSITORY, 'playbooks/classic-to-cloudhsm.ya
 const TRACE = ['--trace', 'trace.jsonl'];
 
 /** All commands of a migration night, from the plan to the report. */
-async function aNight(desk: CanaryDesk, common: readonly string[], plan: string): Promise<void> {
+async function aNight(fixture: CanaryFixture, common: readonly string[], plan: string): Promise<void> {
   const commands = [
     ['devices'],
     ['keys', 'classic'],
@@ -68,7 +68,7 @@ async function aNight(desk: CanaryDesk, common: readonly string[], plan: string)
     ['report', '--format', 'json'],
   ];
   for (const command of commands) {
-    const { code, stderr } = await desk.run([...command, ...common]);
+    const { code, stderr } = await fixture.run([...command, ...common]);
     expect([command[0], code, code === 0 ? '' : stderr]).toEqual([command[0], 0, '']);
   }
 }
@@ -143,11 +143,11 @@ describe('the search', () => {
     const device = `  classic: { adapter: luna-classic, driver: simulated, pin: ${shell} }`;
     const other = '  cluster: { adapter: cloudhsm, driver: simulated, pin: { env: OPERATORS } }';
     writeFileSync(join(dir, 'devices.yaml'), `devices:\n${device}\n${other}\n`, { mode: 0o600 });
-    const desk = new CanaryDesk(dir, { OPERATORS: WRONG_PIN });
-    await desk.run(['devices']);
-    expect(names(desk.commandLines)).toContain('SOURCE_PIN');
-    expect(names(desk.environments)).toContain('TARGET_PIN');
-    expect(names(desk.environments)).not.toContain('WRONG_PIN');
+    const fixture = new CanaryFixture(dir, { OPERATORS: WRONG_PIN });
+    await fixture.run(['devices']);
+    expect(names(fixture.commandLines)).toContain('SOURCE_PIN');
+    expect(names(fixture.environments)).toContain('TARGET_PIN');
+    expect(names(fixture.environments)).not.toContain('WRONG_PIN');
   });
 });
 
@@ -193,10 +193,10 @@ describe('with SoftHSM', () => {
     const source = makeSoftHsmToken({ dir: join(dir, 'softhsm'), label: 'old-hsm', pin: SOURCE_PIN });
     makeSoftHsmToken({ dir: join(dir, 'softhsm'), label: 'new-hsm', pin: TARGET_PIN });
     useSoftHsm(source);
-    const witness = new TokenWitness(source.module, 'old-hsm', SOURCE_PIN);
+    const oracle = new TokenOracle(source.module, 'old-hsm', SOURCE_PIN);
     const make = (label: string, bytes: 16 | 24 | 32, extractable: boolean): void => {
       const value = oddParity(randomBytes(bytes));
-      witness.make({ type: bytes === 24 ? 'des3' : 'aes', label, id: randomBytes(8), value, extractable });
+      oracle.make({ type: bytes === 24 ? 'des3' : 'aes', label, id: randomBytes(8), value, extractable });
       keys.push(canary(label, value));
     };
     for (const way of Object.keys(WAYS)) {
@@ -206,7 +206,7 @@ describe('with SoftHSM', () => {
       make(`${way}-fixed`, 32, false);
     }
     for (let n = 0; n < 80; n += 1) make(`killed-${n}`, 32, true);
-    witness.close();
+    oracle.close();
     module = canaryModule(join(dir, 'softhsm'));
     mkdirSync(join(dir, 'pins'), { mode: 0o700 });
     for (const [name, pin] of Object.entries({ source: SOURCE_PIN, target: TARGET_PIN, wrong: WRONG_PIN }))
@@ -219,14 +219,14 @@ describe('with SoftHSM', () => {
     'a migration with PINs from %s leaves no PIN and no key anywhere',
     async (way, pin) => {
       const before = blobs();
-      const desk = new CanaryDesk(dir, way === 'env' ? { ...hsm, SOURCE_PIN, TARGET_PIN } : hsm);
-      await aNight(desk, prepare(way, pin.source, pin.target), `${way}.plan`);
+      const fixture = new CanaryFixture(dir, way === 'env' ? { ...hsm, SOURCE_PIN, TARGET_PIN } : hsm);
+      await aNight(fixture, prepare(way, pin.source, pin.target), `${way}.plan`);
 
       // The secrets were in use: device hosts ran, keys were wrapped, and the journal and the plan mention them.
-      const hosts = desk.commandLines.filter(({ bytes }) => Buffer.from(bytes).includes('host-main'));
+      const hosts = fixture.commandLines.filter(({ bytes }) => Buffer.from(bytes).includes('host-main'));
       expect(hosts.length).toBeGreaterThan(1);
       expect(blobs() - before).toBeGreaterThanOrEqual(3);
-      const places = desk.everything(KEPT);
+      const places = fixture.everything(KEPT);
       const telling = places
         .filter(({ bytes }) => Buffer.from(bytes).includes(`${way}-aes-256`))
         .map(({ where }) => where);
@@ -238,38 +238,38 @@ describe('with SoftHSM', () => {
   );
 
   test('a run that is killed while keys are moving leaves no PIN and no key, wrapped or clear', async () => {
-    const desk = new CanaryDesk(dir, hsm);
+    const fixture = new CanaryFixture(dir, hsm);
     const common = prepare('killed', WAYS.file.source, WAYS.file.target);
     const before = blobs();
     const signals = [{ signal: 'SIGKILL', kind: 'intent', action: 'unwrap-key', nth: 15 }] as const;
     const run = ['run', 'playbook.yaml', '--yes', '--concurrency', '2', ...common];
-    expect((await desk.start(run, { signals }).ended).signal).toBe('SIGKILL');
+    expect((await fixture.start(run, { signals }).ended).signal).toBe('SIGKILL');
     expect(blobs() - before).toBeGreaterThan(10);
     expect(
       filesBelow(join(dir, 'home-killed')).some(({ where, bytes }) => /-wal$/.test(where) && bytes.length > 0),
     ).toBe(true);
-    expect(search().in(desk.everything(KEPT))).toEqual([]);
+    expect(search().in(fixture.everything(KEPT))).toEqual([]);
 
-    const resumed = await desk.run(['resume', '--json', ...common]);
+    const resumed = await fixture.run(['resume', '--json', ...common]);
     expect([resumed.code, resumed.stderr]).toEqual([0, '']);
-    expect(search().in(desk.everything(KEPT))).toEqual([]);
+    expect(search().in(fixture.everything(KEPT))).toEqual([]);
   });
 
   test('an error omits the PIN that a crashing module prints, even if its line is too long to quote', async () => {
-    const desk = new CanaryDesk(dir, hsm);
+    const fixture = new CanaryFixture(dir, hsm);
     for (const leak of ['1', '290', '2000']) {
       const common = prepare(`leak-${leak}`, WAYS.file.source, WAYS.file.target);
       for (const json of [[], ['--json']]) {
-        const result = await desk.run(['keys', 'classic', '--retry-pin', ...json, ...common], { PIN_LEAK: leak });
+        const result = await fixture.run(['keys', 'classic', '--retry-pin', ...json, ...common], { PIN_LEAK: leak });
         expect(result.code).toBe(7);
         expect(result.stderr).toContain(leak === '1' ? '[redacted] is what I was given' : 'Its last output: xxx');
       }
     }
-    expect(search().in(desk.everything(KEPT))).toEqual([]);
+    expect(search().in(fixture.everything(KEPT))).toEqual([]);
   });
 
   test('a wrong PIN is in no error message, and not in the record of the refusal', async () => {
-    const desk = new CanaryDesk(dir, hsm);
+    const fixture = new CanaryFixture(dir, hsm);
     const common = prepare('wrong', '{ file: pins/wrong }', WAYS.file.target);
     const codes = [];
     for (const command of [
@@ -277,25 +277,25 @@ describe('with SoftHSM', () => {
       ['plan', 'playbook.yaml', '--json'],
       ['devices', '--json'],
     ]) {
-      const { code, stdout, stderr } = await desk.run([...command, ...common]);
+      const { code, stdout, stderr } = await fixture.run([...command, ...common]);
       expect(code).toBe(7);
       codes.push(stderr === '' ? JSON.parse(stdout).devices[0].error.code : JSON.parse(stderr).error.code);
     }
     expect(codes).toEqual(['login-refused', 'login-remembered', 'login-remembered']);
-    await desk.run(['keys', 'classic', ...common]);
+    await fixture.run(['keys', 'classic', ...common]);
     expect(readFileSync(join(dir, 'home-wrong/refused-pins.json'), 'utf8')).toContain('"refused"');
-    expect(search().in(desk.everything(KEPT))).toEqual([]);
+    expect(search().in(fixture.everything(KEPT))).toEqual([]);
   });
 });
 
 describe('with the simulators', () => {
   const STATES = ['state', 'pins', 'blobs'];
   let dir = '';
-  let desk = new CanaryDesk('');
+  let fixture = new CanaryFixture('');
 
   beforeAll(async () => {
     dir = aFolder();
-    desk = new CanaryDesk(dir, { TARGET_PIN });
+    fixture = new CanaryFixture(dir, { TARGET_PIN });
     mkdirSync(join(dir, 'pins'), { mode: 0o700 });
     mkdirSync(join(dir, 'blobs'));
     writeFileSync(join(dir, 'pins/source'), `${SOURCE_PIN}\n`, { mode: 0o600 });
@@ -316,7 +316,7 @@ describe('with the simulators', () => {
         '--prefix',
         `payments-${type}-`,
       ];
-      const filled = await desk.run([...fill, '--nonextractable-share', share ?? '']);
+      const filled = await fixture.run([...fill, '--nonextractable-share', share ?? '']);
       expect([filled.code, filled.stderr]).toEqual([0, '']);
     }
   });
@@ -333,7 +333,7 @@ describe('with the simulators', () => {
     const toFile =
       '  - do: file.write\n    with: { path: "blobs/${{ key.label }}", data: "${{ steps.wrapped.data }}" }\n';
     writeFileSync(join(dir, 'playbook.yaml'), PLAYBOOK.replace(/^ {2}- id: arrived$/m, `${toFile}$&`));
-    await aNight(desk, TRACE, 'night.plan');
+    await aNight(fixture, TRACE, 'night.plan');
 
     const keys = [...simulatedKeys(join(dir, 'state/classic')), ...simulatedKeys(join(dir, 'state/cluster'))];
     // 12 keys and the canary on the source, 11 of them and the canary and the pair's three numbers on the target.
@@ -342,7 +342,7 @@ describe('with the simulators', () => {
     const blobs = filesBelow(join(dir, 'blobs')).map(({ where, bytes }) => canary(`wrapped key ${where}`, bytes));
     expect(blobs.filter(({ bytes }) => bytes.length === 256).length).toBeGreaterThanOrEqual(11);
     const search = new CanarySearch([...PINS, ...keys.flatMap(keyCanaries), ...blobs.flatMap(wrappedCanaries)]);
-    expect(search.in(desk.everything(STATES))).toEqual([]);
+    expect(search.in(fixture.everything(STATES))).toEqual([]);
     // The simulator does keep its keys in clear, so the search must find them there.
     expect(search.in(filesBelow(join(dir, 'state'))).length).toBeGreaterThanOrEqual(25);
   });
@@ -351,10 +351,10 @@ describe('with the simulators', () => {
     writeFileSync(join(dir, 'pins/wrong'), `${WRONG_PIN}\n`, { mode: 0o600 });
     devices('{ file: pins/wrong }');
     for (const code of ['login-refused', 'login-remembered']) {
-      const result = await desk.run(['plan', 'playbook.yaml', '--json', '--home', 'other', ...TRACE]);
+      const result = await fixture.run(['plan', 'playbook.yaml', '--json', '--home', 'other', ...TRACE]);
       expect([result.code, JSON.parse(result.stderr).error.code]).toEqual([7, code]);
     }
-    await desk.run(['devices', '--home', 'other']);
-    expect(new CanarySearch(PINS).in(desk.everything(STATES))).toEqual([]);
+    await fixture.run(['devices', '--home', 'other']);
+    expect(new CanarySearch(PINS).in(fixture.everything(STATES))).toEqual([]);
   });
 });

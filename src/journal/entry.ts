@@ -108,6 +108,7 @@ export type Entry =
       readonly kind: 'outcome';
       readonly call: CallId;
       readonly result: 'applied' | 'not-applied' | 'unknown';
+      /** False while the call still has to be reconciled. */
       readonly settled: boolean;
       readonly outputs: Outputs | null;
       readonly error: ErrorRecord | null;

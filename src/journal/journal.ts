@@ -109,7 +109,7 @@ export interface Journal {
   lastWorkAt(before?: number): number;
   /**
    * Returns the intents of calls whose result is not known: they have no outcome, or only an outcome that is `unknown`
-   * and not settled.
+   * and not reconciled.
    */
   openIntents(): Iterable<StoredEntry>;
   /** The first entry. */

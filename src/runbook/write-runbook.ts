@@ -27,10 +27,10 @@ export async function writeRunbook(plan: Plan, pinned: Playbook, adapters: Runbo
   // The playbook may ask for any PKCS#11 device. The tools are those of the device that the plan has.
   const devices = Object.fromEntries(head.devices.map(({ role, adapter }) => [role, adapter]));
   const playbook = { ...effectivePlaybook(pinned, head.summary.move > 0), devices: { ...pinned.devices, ...devices } };
-  if (head.summary.move > MOST_KEYS) {
+  if (head.summary.move > MAX_KEYS) {
     throw new KeyferryError(
       'usage',
-      `The plan moves ${head.summary.move} keys, but a runbook can have at most ${MOST_KEYS}.`,
+      `The plan moves ${head.summary.move} keys, but a runbook can have at most ${MAX_KEYS}.`,
       {
         hint: 'Run the plan with keyferry, or plan fewer keys.',
       },
@@ -114,7 +114,7 @@ function stepByStep(items: readonly (readonly (readonly Headed[])[])[]): Headed[
 }
 
 /** The limit on the number of keys. Nobody types more keys by hand, and all entries are kept in memory. */
-const MOST_KEYS = 10_000;
+const MAX_KEYS = 10_000;
 
 interface Walk {
   /** The entries of each step, in order. */

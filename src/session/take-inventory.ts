@@ -4,7 +4,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { viewOf } from '../ledger/entry.ts';
 import { type RecordLine, writeRecord } from '../ledger/records.ts';
 import type { PlanHead } from '../plan-model/model.ts';
-import { patiently } from '../workflows/calls/retry.ts';
+import { withRetry } from '../workflows/calls/retry.ts';
 import { systemClock } from '../workflows/clock.ts';
 import type { BoundPlaybook } from './bound-playbook.ts';
 
@@ -37,7 +37,7 @@ export async function takeInventory(
 /** Returns null if the device cannot list them. The overview says so, and the run need not fail for it. */
 async function otherObjectsOf({ device }: BoundDevice) {
   try {
-    return await patiently(systemClock(), async () => (await device.otherObjects?.(null)) ?? []);
+    return await withRetry(systemClock(), async () => (await device.otherObjects?.(null)) ?? []);
   } catch (error) {
     if (error instanceof KeyferryError) return null;
     throw error;

@@ -12,7 +12,7 @@ import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { isAlive, markOf, type ProcessMark } from './process-mark.ts';
+import { isAlive, type ProcessMark, processIdentityOf } from './process-mark.ts';
 import { fileExists } from './read-file.ts';
 import { openSqlite, type SqliteDatabase, sqliteCode, stateError } from './sqlite.ts';
 import { createPrivateFile, createSharedFile, fileError } from './write-file.ts';
@@ -81,7 +81,12 @@ export async function lockForRun(path: string, run: string): Promise<Lock | null
     rmSync(ownerFile(path), { force: true });
     lock.release();
   };
-  const owner: LockOwner = { ...markOf(process.pid), host: hostname(), since: new Date().toISOString(), run };
+  const owner: LockOwner = {
+    ...processIdentityOf(process.pid),
+    host: hostname(),
+    since: new Date().toISOString(),
+    run,
+  };
   try {
     writeFileSync(ownerFile(path), `${JSON.stringify(owner)}\n`, { mode: 0o600 });
   } catch (error) {

@@ -11,7 +11,7 @@ export interface ProcessMark {
   readonly started: string;
 }
 
-export const markOf = (pid: number): ProcessMark => ({ pid, started: startOf(pid) ?? '' });
+export const processIdentityOf = (pid: number): ProcessMark => ({ pid, started: startOf(pid) ?? '' });
 
 export function isAlive(mark: ProcessMark): boolean {
   const started = startOf(mark.pid);

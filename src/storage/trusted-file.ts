@@ -15,7 +15,7 @@ const GROUP_OR_OTHERS_READ = 0o044;
 const STICKY = 0o1000;
 
 /** The largest number of symbolic links to follow. Linux has the same limit. */
-const MOST_LINKS = 40;
+const MAX_LINKS = 40;
 
 /**
  * Groups that may install programs for all users: `admin` on macOS, which owns the folders of Homebrew, and `staff` on
@@ -70,7 +70,7 @@ function wayTo(path: string): Way {
         continue;
       }
       links += 1;
-      if (links > MOST_LINKS) throw Object.assign(new Error('too many links'), { code: 'ELOOP' });
+      if (links > MAX_LINKS) throw Object.assign(new Error('too many links'), { code: 'ELOOP' });
       if (isForeign(stats)) throw unsafe(`The link ${next} belongs to another user, who could replace ${path}`);
       const target = readlinkSync(next);
       if (isAbsolute(target)) at = '/';

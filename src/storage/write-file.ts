@@ -8,7 +8,7 @@ import { chmodSync, closeSync, existsSync, linkSync, lstatSync, openSync, rmSync
 import { chmod, link, lstat, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { isAlive, markOf } from './process-mark.ts';
+import { isAlive, processIdentityOf } from './process-mark.ts';
 import { NotARegularFile } from './read-file.ts';
 
 interface PublishOptions {
@@ -129,7 +129,7 @@ async function newTemporaryName(path: string): Promise<string> {
     if (pid === undefined || isAlive({ pid: Number(pid), started })) continue;
     await rm(join(folder, name), { recursive: true, force: true }).catch(() => undefined);
   }
-  const { pid, started } = markOf(process.pid);
+  const { pid, started } = processIdentityOf(process.pid);
   return join(folder, `${prefix}${pid}-${started}-${randomBytes(6).toString('hex')}.tmp`);
 }
 

@@ -21,7 +21,7 @@ afterEach(() => {
   for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
 });
 
-interface Desk {
+interface Fixture {
   readonly migration: SimulatedMigration;
   readonly dir: string;
   keyferry(...args: string[]): Promise<CliResult>;
@@ -31,7 +31,7 @@ interface Desk {
   sign(name: string, step: string): Promise<string>;
 }
 
-async function aDesk(edit: (playbook: string) => string = approvalsAdded): Promise<Desk> {
+async function aFixture(edit: (playbook: string) => string = approvalsAdded): Promise<Fixture> {
   const migration = await simulatedMigration({ count: 4, edit });
   const { dir } = migration;
   folders.push(dir);
@@ -62,15 +62,15 @@ async function aDesk(edit: (playbook: string) => string = approvalsAdded): Promi
 }
 
 /** As another terminal sees it. */
-async function untilWaiting(desk: Desk): Promise<void> {
+async function untilWaiting(fixture: Fixture): Promise<void> {
   for (;;) {
-    const status = await desk.keyferry('status', '--json');
+    const status = await fixture.keyferry('status', '--json');
     if (status.code === 0 && lastJson(status).state === 'waiting') return;
   }
 }
 
-const approve = (desk: Desk, name: string, signature: string): Promise<CliResult> =>
-  desk.keyferry('approve', desk.run(), '--as', name, '--signature', signature, '--json');
+const approve = (fixture: Fixture, name: string, signature: string): Promise<CliResult> =>
+  fixture.keyferry('approve', fixture.run(), '--as', name, '--signature', signature, '--json');
 const errorOf = (result: CliResult): Record<string, unknown> =>
   (JSON.parse(result.stderr.trimEnd().split('\n').at(-1) ?? '') as { error: Record<string, unknown> }).error;
 
@@ -83,7 +83,7 @@ async function refused(result: Promise<CliResult> | CliResult, why: string | Reg
   expect(String(error.message)).toMatch(why);
 }
 
-async function expectMoved({ migration }: Desk, count = 4): Promise<void> {
+async function expectMoved({ migration }: Fixture, count = 4): Promise<void> {
   const source = (await migration.keys('classic')).filter((key) => key.class === 'secret');
   expect((await migration.keys('cluster')).map(keyName).sort()).toEqual(source.map(keyName).sort());
   expect(source).toHaveLength(count);
@@ -91,15 +91,15 @@ async function expectMoved({ migration }: Desk, count = 4): Promise<void> {
 
 describe('a migration that needs approvals from two of three people', () => {
   test('exits with 4 while approvals are missing, and continues on resume', async () => {
-    const desk = await aDesk();
-    const plan = await desk.keyferry('plan', 'playbook.yaml');
+    const fixture = await aFixture();
+    const plan = await fixture.keyferry('plan', 'playbook.yaml');
     expect(plan.stdout).toMatch(/classic\.import-public-key .*\(waits for 2 approvals\)/);
-    const first = await desk.keyferry('run', 'playbook.yaml', '--yes', '--json');
+    const first = await fixture.keyferry('run', 'playbook.yaml', '--yes', '--json');
     expect(first.code, first.stderr).toBe(4);
     expect(lastJson(first)).toMatchObject({ state: 'waiting', summary: { pending: 4, migrated: 0 } });
     expect(errorOf(first)).toMatchObject({ code: 'approval-waiting', outcome: 'not-applied' });
 
-    const status = await desk.keyferry('status', '--json');
+    const status = await fixture.keyferry('status', '--json');
     expect(lastJson(status)).toMatchObject({
       state: 'waiting',
       owned: false,
@@ -114,21 +114,21 @@ describe('a migration that needs approvals from two of three people', () => {
         },
       ],
     });
-    const shown = await desk.keyferry('status');
+    const shown = await fixture.keyferry('status');
     expect(shown.stdout).toMatch(
       /Waits for approval of step wrapper \(classic\.import-public-key\) until .*: 0 of 2 \(nobody yet\)/,
     );
     expect(shown.stdout).toContain('keyferry approval-request latest');
 
-    const asked = await desk.keyferry('approval-request', desk.run(), '--out', 'to-sign');
+    const asked = await fixture.keyferry('approval-request', fixture.run(), '--out', 'to-sign');
     expect(asked.code).toBe(0);
-    const files = readdirSync(join(desk.dir, 'to-sign')).sort();
-    expect(files).toEqual(['alice', 'bob', 'carol'].map((name) => `approval-${desk.run()}-wrapper-${name}.txt`));
-    expect(readFileSync(join(desk.dir, 'to-sign', files[0] ?? ''), 'ascii')).toMatch(
+    const files = readdirSync(join(fixture.dir, 'to-sign')).sort();
+    expect(files).toEqual(['alice', 'bob', 'carol'].map((name) => `approval-${fixture.run()}-wrapper-${name}.txt`));
+    expect(readFileSync(join(fixture.dir, 'to-sign', files[0] ?? ''), 'ascii')).toMatch(
       /^keyferry-approval-v1\nrun: \S+\nstep: wrapper\nplan: [0-9a-f]{64}\napprover: alice\nnonce: [0-9a-f]{32}\nexpires: \S+Z\naction: classic\.import-public-key\nplaybook: .+\ndevices: classic \(serial \S+, simulated\), .+\nkeys: \d+ of \d+ will move\nlabels: "[^"]+", .+\n$/,
     );
 
-    const taken = await approve(desk, 'alice', await desk.sign('alice', 'wrapper'));
+    const taken = await approve(fixture, 'alice', await fixture.sign('alice', 'wrapper'));
     expect(taken.code, taken.stderr).toBe(0);
     expect(lastJson(taken)).toMatchObject({
       step: 'wrapper',
@@ -137,36 +137,39 @@ describe('a migration that needs approvals from two of three people', () => {
       quorum: 2,
       state: 'waiting',
     });
-    expect((await desk.keyferry('resume', '--json')).code).toBe(4);
-    expect(lastJson(await approve(desk, 'bob', await desk.sign('bob', 'wrapper')))).toMatchObject({
+    expect((await fixture.keyferry('resume', '--json')).code).toBe(4);
+    expect(lastJson(await approve(fixture, 'bob', await fixture.sign('bob', 'wrapper')))).toMatchObject({
       state: 'approved',
     });
 
-    const second = await desk.keyferry('resume', '--json');
+    const second = await fixture.keyferry('resume', '--json');
     expect(second.code, second.stderr).toBe(4);
     expect(lastJson(second)).toMatchObject({ state: 'waiting', summary: { migrated: 0, pending: 4 } });
     for (const name of ['carol', 'bob'])
-      expect((await approve(desk, name, await desk.sign(name, 'arrived'))).code).toBe(0);
-    const last = await desk.keyferry('resume', '--json');
+      expect((await approve(fixture, name, await fixture.sign(name, 'arrived'))).code).toBe(0);
+    const last = await fixture.keyferry('resume', '--json');
     expect(last.code, last.stderr).toBe(0);
     expect(lastJson(last)).toMatchObject({ state: 'done', summary: { migrated: 4, pending: 0 }, leftovers: [] });
-    await expectMoved(desk);
-    const over = lastJson(await desk.keyferry('status', '--json')).approvals as { state: string; approved: string[] }[];
+    await expectMoved(fixture);
+    const over = lastJson(await fixture.keyferry('status', '--json')).approvals as {
+      state: string;
+      approved: string[];
+    }[];
     expect(over.map(({ state, approved }) => [state, approved])).toEqual([
       ['granted', ['alice', 'bob']],
       ['granted', ['carol', 'bob']],
     ]);
-    const late = await desk.keyferry('approval-request', desk.run(), '--json');
+    const late = await fixture.keyferry('approval-request', fixture.run(), '--json');
     expect(late.code).toBe(2);
     expect(errorOf(late)).toMatchObject({ code: 'run-finished' });
   });
 
   test('continues by itself with --wait when people approve in another process', async () => {
-    const desk = await aDesk();
-    const { result } = startCli(['run', 'playbook.yaml', '--yes', '--json', '--wait'], { cwd: desk.dir });
+    const fixture = await aFixture();
+    const { result } = startCli(['run', 'playbook.yaml', '--yes', '--json', '--wait'], { cwd: fixture.dir });
     const waitsFor = async (step: string): Promise<void> => {
       for (;;) {
-        const status = await desk.keyferry('status', '--json');
+        const status = await fixture.keyferry('status', '--json');
         if (status.code === 0) {
           const { state, owned, approvals } = lastJson(status) as {
             state: string;
@@ -181,163 +184,175 @@ describe('a migration that needs approvals from two of three people', () => {
       }
     };
     await waitsFor('wrapper');
-    const held = await desk.keyferry('resume', desk.run(), '--json');
+    const held = await fixture.keyferry('resume', fixture.run(), '--json');
     expect(held.code).toBe(6);
-    const alice = await desk.sign('alice', 'wrapper');
-    expect(lastJson(await approve(desk, 'alice', alice))).toMatchObject({ approved: ['alice'], state: 'waiting' });
-    await refused(approve(desk, 'alice', alice), 'alice has already approved step wrapper');
-    await refused(approve(desk, 'bob', alice), /signature of alice, not of bob/);
-    expect((await approve(desk, 'bob', await desk.sign('bob', 'wrapper'))).code).toBe(0);
+    const alice = await fixture.sign('alice', 'wrapper');
+    expect(lastJson(await approve(fixture, 'alice', alice))).toMatchObject({ approved: ['alice'], state: 'waiting' });
+    await refused(approve(fixture, 'alice', alice), 'alice has already approved step wrapper');
+    await refused(approve(fixture, 'bob', alice), /signature of alice, not of bob/);
+    expect((await approve(fixture, 'bob', await fixture.sign('bob', 'wrapper'))).code).toBe(0);
     await waitsFor('arrived');
     for (const name of ['bob', 'carol']) {
-      const taken = await approve(desk, name, await desk.sign(name, 'arrived'));
+      const taken = await approve(fixture, name, await fixture.sign(name, 'arrived'));
       expect(taken.code, taken.stderr).toBe(0);
     }
     const ended = await result;
     expect(ended.code, ended.stderr).toBe(0);
     expect(lastJson(ended)).toMatchObject({ state: 'done', summary: { migrated: 4 } });
-    await expectMoved(desk);
+    await expectMoved(fixture);
   });
 
   test('remembers who has signed when it is killed while it waits', async () => {
-    const desk = await aDesk();
-    const { child, result } = startCli(['run', 'playbook.yaml', '--yes', '--json', '--wait'], { cwd: desk.dir });
-    await untilWaiting(desk);
-    expect((await approve(desk, 'alice', await desk.sign('alice', 'wrapper'))).code).toBe(0);
+    const fixture = await aFixture();
+    const { child, result } = startCli(['run', 'playbook.yaml', '--yes', '--json', '--wait'], { cwd: fixture.dir });
+    await untilWaiting(fixture);
+    expect((await approve(fixture, 'alice', await fixture.sign('alice', 'wrapper'))).code).toBe(0);
     child.kill('SIGKILL');
     await result;
-    await refused(approve(desk, 'alice', 'alice-wrapper.sig'), 'already');
-    expect(lastJson(await approve(desk, 'carol', await desk.sign('carol', 'wrapper')))).toMatchObject({
+    await refused(approve(fixture, 'alice', 'alice-wrapper.sig'), 'already');
+    expect(lastJson(await approve(fixture, 'carol', await fixture.sign('carol', 'wrapper')))).toMatchObject({
       approved: ['alice', 'carol'],
       state: 'approved',
     });
-    const resumed = await desk.keyferry('resume', '--json');
+    const resumed = await fixture.keyferry('resume', '--json');
     expect(resumed.code, resumed.stderr).toBe(4);
     expect(errorOf(resumed).message).toContain('step arrived waits');
   });
 
   test('ends at once with 130 when it is interrupted while it waits', async () => {
-    const desk = await aDesk();
-    const { child, result } = startCli(['run', 'playbook.yaml', '--yes', '--json', '--wait'], { cwd: desk.dir });
-    await untilWaiting(desk);
+    const fixture = await aFixture();
+    const { child, result } = startCli(['run', 'playbook.yaml', '--yes', '--json', '--wait'], { cwd: fixture.dir });
+    await untilWaiting(fixture);
     child.kill('SIGINT');
     expect((await result).code).toBe(130);
-    expect(lastJson(await desk.keyferry('status', '--json'))).toMatchObject({ state: 'paused', owned: false });
-    expect((await desk.keyferry('resume', '--json')).code).toBe(4);
-    const cancelled = await desk.keyferry('cancel', desk.run(), '--yes', '--json');
+    expect(lastJson(await fixture.keyferry('status', '--json'))).toMatchObject({ state: 'paused', owned: false });
+    expect((await fixture.keyferry('resume', '--json')).code).toBe(4);
+    const cancelled = await fixture.keyferry('cancel', fixture.run(), '--yes', '--json');
     expect(lastJson(cancelled)).toMatchObject({ state: 'cancelled', leftovers: [] });
   });
 
   test('cleans up when another process cancels it while it waits', async () => {
-    const desk = await aDesk();
-    const { result } = startCli(['run', 'playbook.yaml', '--yes', '--json', '--wait'], { cwd: desk.dir });
-    await untilWaiting(desk);
-    expect((await desk.keyferry('cancel', desk.run(), '--yes', '--json')).code).toBe(0);
+    const fixture = await aFixture();
+    const { result } = startCli(['run', 'playbook.yaml', '--yes', '--json', '--wait'], { cwd: fixture.dir });
+    await untilWaiting(fixture);
+    expect((await fixture.keyferry('cancel', fixture.run(), '--yes', '--json')).code).toBe(0);
     expect(lastJson(await result)).toMatchObject({ state: 'cancelled', leftovers: [] });
-    expect(await desk.migration.keys('cluster')).toEqual([]);
+    expect(await fixture.migration.keys('cluster')).toEqual([]);
   });
 });
 
 describe('keyferry refuses a signature', () => {
   test('with the reason, and records nothing', async () => {
-    const desk = await aDesk();
-    expect((await desk.keyferry('run', 'playbook.yaml', '--yes', '--json')).code).toBe(4);
-    const otherRun = desk.run();
-    const replayed = await desk.sign('alice', 'wrapper');
-    cpSync(join(desk.dir, replayed), join(desk.dir, 'other-run.sig'));
-    expect((await desk.keyferry('cancel', otherRun, '--yes', '--json')).code).toBe(0);
-    const over = await desk.keyferry('approve', otherRun, '--as', 'alice', '--signature', replayed, '--json');
+    const fixture = await aFixture();
+    expect((await fixture.keyferry('run', 'playbook.yaml', '--yes', '--json')).code).toBe(4);
+    const otherRun = fixture.run();
+    const replayed = await fixture.sign('alice', 'wrapper');
+    cpSync(join(fixture.dir, replayed), join(fixture.dir, 'other-run.sig'));
+    expect((await fixture.keyferry('cancel', otherRun, '--yes', '--json')).code).toBe(0);
+    const over = await fixture.keyferry('approve', otherRun, '--as', 'alice', '--signature', replayed, '--json');
     expect(errorOf(over)).toMatchObject({ code: 'run-finished' });
 
     // Run names contain the time in seconds, so the second run has to start in another second.
     await new Promise((resolve) => setTimeout(resolve, 1_100));
-    expect((await desk.keyferry('run', 'playbook.yaml', '--yes', '--json')).code).toBe(4);
-    expect(desk.run()).not.toBe(otherRun);
+    expect((await fixture.keyferry('run', 'playbook.yaml', '--yes', '--json')).code).toBe(4);
+    expect(fixture.run()).not.toBe(otherRun);
     await refused(
-      approve(desk, 'alice', 'other-run.sig'),
-      `approves step wrapper of run ${otherRun}, not of run ${desk.run()}`,
+      approve(fixture, 'alice', 'other-run.sig'),
+      `approves step wrapper of run ${otherRun}, not of run ${fixture.run()}`,
     );
 
-    const good = await desk.sign('alice', 'wrapper');
-    const bytes = readFileSync(join(desk.dir, good));
+    const good = await fixture.sign('alice', 'wrapper');
+    const bytes = readFileSync(join(fixture.dir, good));
     writeFileSync(
-      join(desk.dir, 'altered.sig'),
+      join(fixture.dir, 'altered.sig'),
       bytes.map((byte, at) => (at === 100 ? byte ^ 1 : byte)),
     );
-    await refused(approve(desk, 'alice', 'altered.sig'), 'was altered, or the signature belongs to another run or key');
-    await refused(approve(desk, 'carol', good), /signature of alice, not of carol/);
-    await refused(approve(desk, 'alcie', good), 'the devices file has no such approver');
-    writeFileSync(join(desk.dir, 'empty.sig'), '');
-    await refused(approve(desk, 'alice', 'empty.sig'), 'empty or too long');
-    const missing = await approve(desk, 'alice', 'none.sig');
+    await refused(
+      approve(fixture, 'alice', 'altered.sig'),
+      'was altered, or the signature belongs to another run or key',
+    );
+    await refused(approve(fixture, 'carol', good), /signature of alice, not of carol/);
+    await refused(approve(fixture, 'alcie', good), 'the devices file has no such approver');
+    writeFileSync(join(fixture.dir, 'empty.sig'), '');
+    await refused(approve(fixture, 'alice', 'empty.sig'), 'empty or too long');
+    const missing = await approve(fixture, 'alice', 'none.sig');
     expect(missing.code).toBe(2);
     expect(errorOf(missing)).toMatchObject({ code: 'file-unreadable' });
 
     // Somebody replaces an approver's key with their own.
     const mallory = person('mallory');
-    writeFileSync(join(desk.dir, 'alice.pem'), mallory.pem);
+    writeFileSync(join(fixture.dir, 'alice.pem'), mallory.pem);
     writeFileSync(
-      join(desk.dir, 'mallory.sig'),
-      mallory.sign(readFileSync(join(desk.dir, 'to-sign', `approval-${desk.run()}-wrapper-alice.txt`), 'ascii')),
+      join(fixture.dir, 'mallory.sig'),
+      mallory.sign(readFileSync(join(fixture.dir, 'to-sign', `approval-${fixture.run()}-wrapper-alice.txt`), 'ascii')),
     );
-    await refused(approve(desk, 'alice', 'mallory.sig'), 'the public key of alice');
-    writeFileSync(join(desk.dir, 'alice.pem'), person('alice').pem);
+    await refused(approve(fixture, 'alice', 'mallory.sig'), 'the public key of alice');
+    writeFileSync(join(fixture.dir, 'alice.pem'), person('alice').pem);
 
-    expect(lastJson(await desk.keyferry('status', '--json')).approvals).toMatchObject([{ approved: [] }]);
-    expect(lastJson(await approve(desk, 'alice', good))).toMatchObject({ approved: ['alice'] });
-    await refused(approve(desk, 'alice', good), 'already');
+    expect(lastJson(await fixture.keyferry('status', '--json')).approvals).toMatchObject([{ approved: [] }]);
+    expect(lastJson(await approve(fixture, 'alice', good))).toMatchObject({ approved: ['alice'] });
+    await refused(approve(fixture, 'alice', good), 'already');
     // Signatures in base64 are accepted too, because they survive e-mail.
-    const bob = await desk.sign('bob', 'wrapper');
-    writeFileSync(join(desk.dir, 'bob.b64'), `${readFileSync(join(desk.dir, bob)).toString('base64')}\n`);
-    expect(lastJson(await approve(desk, 'bob', 'bob.b64'))).toMatchObject({
+    const bob = await fixture.sign('bob', 'wrapper');
+    writeFileSync(join(fixture.dir, 'bob.b64'), `${readFileSync(join(fixture.dir, bob)).toString('base64')}\n`);
+    expect(lastJson(await approve(fixture, 'bob', 'bob.b64'))).toMatchObject({
       approved: ['alice', 'bob'],
       state: 'approved',
     });
-    await refused(approve(desk, 'carol', bob), /signature of bob, not of carol/);
-    await refused(await desk.keyferry('approval-request', desk.run(), '--json'), 'does not wait for an approval now');
+    await refused(approve(fixture, 'carol', bob), /signature of bob, not of carol/);
+    await refused(
+      await fixture.keyferry('approval-request', fixture.run(), '--json'),
+      'does not wait for an approval now',
+    );
   });
 
   test('that arrives too late, even after a new request', async () => {
-    const desk = await aDesk((text) =>
+    const fixture = await aFixture((text) =>
       approvalsAdded(text).replace('approval: { quorum: 2 }', 'approval: { quorum: 1, valid-for: 3s }'),
     );
-    expect((await desk.keyferry('run', 'playbook.yaml', '--yes', '--json')).code).toBe(4);
-    const late = await desk.sign('alice', 'wrapper');
-    const statement = readFileSync(join(desk.dir, 'to-sign', `approval-${desk.run()}-wrapper-alice.txt`), 'ascii');
+    expect((await fixture.keyferry('run', 'playbook.yaml', '--yes', '--json')).code).toBe(4);
+    const late = await fixture.sign('alice', 'wrapper');
+    const statement = readFileSync(
+      join(fixture.dir, 'to-sign', `approval-${fixture.run()}-wrapper-alice.txt`),
+      'ascii',
+    );
     await new Promise((resolve) =>
       setTimeout(resolve, Math.max(0, Date.parse(/expires: (\S+)/.exec(statement)?.[1] ?? '') - Date.now()) + 100),
     );
-    await refused(approve(desk, 'alice', late), 'the request for step wrapper expired at');
-    expect(lastJson(await desk.keyferry('status', '--json'))).toMatchObject({ approvals: [{ state: 'expired' }] });
-    expect((await desk.keyferry('approval-request', desk.run(), '--out', 'again', '--json')).code).toBe(0);
-    expect(readFileSync(join(desk.dir, 'again', `approval-${desk.run()}-wrapper-alice.txt`), 'ascii')).not.toBe(
+    await refused(approve(fixture, 'alice', late), 'the request for step wrapper expired at');
+    expect(lastJson(await fixture.keyferry('status', '--json'))).toMatchObject({ approvals: [{ state: 'expired' }] });
+    expect((await fixture.keyferry('approval-request', fixture.run(), '--out', 'again', '--json')).code).toBe(0);
+    expect(readFileSync(join(fixture.dir, 'again', `approval-${fixture.run()}-wrapper-alice.txt`), 'ascii')).not.toBe(
       statement,
     );
-    await refused(approve(desk, 'alice', late), /signs a request for step wrapper that expired at .* and was replaced/);
+    await refused(
+      approve(fixture, 'alice', late),
+      /signs a request for step wrapper that expired at .* and was replaced/,
+    );
   });
 
   test('if the command line is wrong', async () => {
-    const desk = await aDesk();
-    expect((await desk.keyferry('run', 'playbook.yaml', '--yes', '--json')).code).toBe(4);
-    const without = await desk.keyferry('approve', desk.run(), '--as', 'alice', '--json');
+    const fixture = await aFixture();
+    expect((await fixture.keyferry('run', 'playbook.yaml', '--yes', '--json')).code).toBe(4);
+    const without = await fixture.keyferry('approve', fixture.run(), '--as', 'alice', '--json');
     expect([without.code, errorOf(without).code]).toEqual([2, 'usage']);
-    const unknown = await desk.keyferry('approval-request', '20200101-000000-000000', '--json');
+    const unknown = await fixture.keyferry('approval-request', '20200101-000000-000000', '--json');
     expect([unknown.code, errorOf(unknown).code]).toEqual([2, 'run-unknown']);
     await refused(
-      await desk.keyferry('approval-request', desk.run(), '--as', 'alcie', '--json'),
+      await fixture.keyferry('approval-request', fixture.run(), '--as', 'alcie', '--json'),
       'has no approver alcie',
     );
-    writeFileSync(join(desk.dir, `approval-${desk.run()}-wrapper-alice.txt`), 'mine');
-    const kept = await desk.keyferry('approval-request', desk.run(), '--as', 'alice', '--json');
+    writeFileSync(join(fixture.dir, `approval-${fixture.run()}-wrapper-alice.txt`), 'mine');
+    const kept = await fixture.keyferry('approval-request', fixture.run(), '--as', 'alice', '--json');
     expect([kept.code, errorOf(kept).code]).toEqual([2, 'file-unreadable']);
-    expect(readFileSync(join(desk.dir, `approval-${desk.run()}-wrapper-alice.txt`), 'utf8')).toBe('mine');
+    expect(readFileSync(join(fixture.dir, `approval-${fixture.run()}-wrapper-alice.txt`), 'utf8')).toBe('mine');
   });
 });
 
 describe('a plan', () => {
   test('with fewer approvers than a step needs is blocked', async () => {
-    const desk = await aDesk((text) => approvalsAdded(text).replace('quorum: 2', 'quorum: 4'));
-    const blocked = await desk.keyferry('run', 'playbook.yaml', '--yes', '--json');
+    const fixture = await aFixture((text) => approvalsAdded(text).replace('quorum: 2', 'quorum: 4'));
+    const blocked = await fixture.keyferry('run', 'playbook.yaml', '--yes', '--json');
     expect(blocked.code).toBe(3);
     expect(errorOf(blocked)).toMatchObject({ code: 'plan-blocked' });
   });

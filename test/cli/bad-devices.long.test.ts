@@ -175,7 +175,7 @@ describe('a run with a SoftHSM token', () => {
     const other = { ...bench(), env: { ...hsm.env, SOURCE_PIN: 'wrong-pin-2' } };
     const counted =
       /Device classic: .*has counted a wrong PIN since the last successful login, .*so keyferry tried no PIN/;
-    // This check does not look at the tokens: the witness would log in, which resets the counter.
+    // This check does not look at the tokens: the oracle would log in, which resets the counter.
     await expectRefused({ ...other, look: () => 0 }, run, {
       exit: 7,
       code: 'login-risky',

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { REPOSITORY } from '../support/built-cli.ts';
-import { CanaryDesk } from '../support/canary-desk.ts';
+import { CanaryFixture } from '../support/canary-fixture.ts';
 import { CanarySearch, text } from '../support/canary-search.ts';
 import { runCli } from '../support/cli-in-process.ts';
 
@@ -19,7 +19,7 @@ const PLAYBOOK = readFileSync(join(REPOSITORY, 'playbooks/classic-to-cloudhsm.ya
 
 describe('the error message does not contain the secret', () => {
   const dir = mkdtempSync(join(tmpdir(), 'keyferry-canary-'));
-  const desk = new CanaryDesk(dir);
+  const fixture = new CanaryFixture(dir);
   afterAll(() => rmSync(dir, { recursive: true, force: true }));
   /** The operator's own files that contain the secret. */
   const kept: string[] = [];
@@ -51,7 +51,7 @@ describe('the error message does not contain the secret', () => {
       expect(result.stderr).toContain('devices-invalid');
       expect(search.in([text('stderr', result.stderr)])).toEqual([]);
     }
-    expect(search.in(desk.everything(kept))).toEqual([]);
+    expect(search.in(fixture.everything(kept))).toEqual([]);
   });
 
   test('that a failing secret command prints', async () => {
@@ -61,9 +61,9 @@ describe('the error message does not contain the secret', () => {
       'devices:\n  classic: { adapter: luna-classic, driver: simulated, pin: { command: [sh, tell.sh] } }\n',
       { mode: 0o600 },
     );
-    const result = await desk.run(['devices', '-d', 'failing.yaml', '--json']);
+    const result = await fixture.run(['devices', '-d', 'failing.yaml', '--json']);
     expect([result.code, JSON.parse(result.stdout).devices[0].error.code]).toEqual([2, 'secret-unavailable']);
-    expect(search.in(desk.everything([...kept, 'tell.sh']))).toEqual([]);
+    expect(search.in(fixture.everything([...kept, 'tell.sh']))).toEqual([]);
   });
 
   test('from a file that others can read', async () => {
@@ -74,9 +74,9 @@ describe('the error message does not contain the secret', () => {
       'devices:\n  classic: { adapter: luna-classic, driver: simulated, pin: { file: open-pin } }\n',
       { mode: 0o600 },
     );
-    const result = await desk.run(['keys', 'classic', '-d', 'open.yaml', '--json']);
+    const result = await fixture.run(['keys', 'classic', '-d', 'open.yaml', '--json']);
     expect([result.code, JSON.parse(result.stderr).error.code]).toEqual([2, 'file-unsafe']);
-    expect(search.in(desk.everything([...kept, 'tell.sh', 'open-pin']))).toEqual([]);
+    expect(search.in(fixture.everything([...kept, 'tell.sh', 'open-pin']))).toEqual([]);
   });
 
   test('that is given as an input value, and a run with a secret reference does not print it either', async () => {
@@ -85,11 +85,11 @@ describe('the error message does not contain the secret', () => {
     const states = ['classic: { adapter: luna-classic', 'cluster: { adapter: cloudhsm'];
     const lines = states.map((start, at) => `  ${start}, driver: simulated, state: state/${at} }\n`);
     writeFileSync(join(dir, 'devices.yaml'), `devices:\n${lines.join('')}`, { mode: 0o600 });
-    const own = new CanaryDesk(dir, { TOKEN: OTHER_SECRET });
+    const own = new CanaryFixture(dir, { TOKEN: OTHER_SECRET });
     const wrong = await own.run(['plan', 'playbook.yaml', '-i', `token=${SECRET}`, '--json']);
     expect([wrong.code, JSON.parse(wrong.stderr).error.code]).toEqual([2, 'input-invalid']);
     expect(search.in([text('stderr', wrong.stderr), text('stdout', wrong.stdout)])).toEqual([]);
-    const right = new CanaryDesk(dir, { TOKEN: OTHER_SECRET });
+    const right = new CanaryFixture(dir, { TOKEN: OTHER_SECRET });
     const fill = await right.run(['simulator', 'fill', 'classic', '--count', '2', '--prefix', 'payments-']);
     expect(fill.code, fill.stderr).toBe(0);
     const run = await right.run(['run', 'playbook.yaml', '-i', 'token=env:TOKEN', '--yes']);

@@ -34,16 +34,16 @@ import { startJournalProcess } from '../support/journal-processes.ts';
 import { aPlanHead, aPlanItem, aRecord, aReportJournal, REPORT_RUN } from '../support/report-journal.ts';
 
 const { dir, person, remove } = people();
-const desk = mkdtempSync(join(tmpdir(), 'keyferry-evidence-'));
-const home = join(desk, 'home');
-const at = (...names: string[]): string => join(desk, ...names);
+const fixture = mkdtempSync(join(tmpdir(), 'keyferry-evidence-'));
+const home = join(fixture, 'home');
+const at = (...names: string[]): string => join(fixture, ...names);
 /** The key files of all people: `<name>.key` and `<name>.pem`. */
 const keyOf = (name: string): string => join(dir, `${name}.key`);
 const publicKeyOf = (name: string): string => join(dir, `${name}.pem`);
 const SALT = '5a17'.repeat(8);
 
 afterAll(() => {
-  rmSync(desk, { recursive: true, force: true });
+  rmSync(fixture, { recursive: true, force: true });
   remove();
 });
 
@@ -385,14 +385,14 @@ describe('keyferry evidence fails and leaves no files', () => {
     person('weak', 'rsa-1024');
     person('open');
     chmodSync(keyOf('open'), 0o644);
-    const before = readdirSync(desk);
+    const before = readdirSync(fixture);
     const refused = await keyferry(['evidence', '--home', home, ...args]);
     expect(refused).toMatchObject({ code, stdout: '', stderr: expect.stringContaining(message) });
-    expect(readdirSync(desk)).toEqual(before);
+    expect(readdirSync(fixture)).toEqual(before);
   });
 
   test('after Ctrl-C', async () => {
-    const before = readdirSync(desk);
+    const before = readdirSync(fixture);
     const onInterrupt = (close: () => Promise<void>) => {
       void close();
       return () => undefined;
@@ -400,7 +400,7 @@ describe('keyferry evidence fails and leaves no files', () => {
     const shell = { io: {}, interrupts: { onInterrupt } } as unknown as Shell;
     const options = { home, key: keyOf('operator'), out: at('new') } as CommonOptions & EvidenceOptions;
     await expect(evidence(shell, undefined, options)).rejects.toThrow(Interruption);
-    expect(readdirSync(desk)).toEqual(before);
+    expect(readdirSync(fixture)).toEqual(before);
   });
 
   test('while the run can still change, or its journal is damaged', async () => {

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { addressFingerprint } from '../../src/keys/address-fingerprint.ts';
 import { lastJson } from '../support/built-cli.ts';
 import { errorOf } from '../support/canary-refusals.ts';
-import { backUpHsm, PlaybookSite, withSpareHsm } from '../support/playbook-site.ts';
+import { backUpHsm, PlaybookFixture, withSpareHsm } from '../support/playbook-fixture.ts';
 
 const rsa = generateKeyPairSync('rsa', { modulusLength: 2048 });
 const ec = generateKeyPairSync('ec', { namedCurve: 'P-256' });
@@ -23,11 +23,11 @@ test.each([
   ['has another fingerprint', pem(rsa.publicKey), other, /to\.pem in .* does not have this fingerprint/],
   ['has a mistyped fingerprint', pem(rsa.publicKey), `x${fingerprint}`, /a fingerprint has 32 digits/],
 ])('nothing is wrapped if to.pem %s', async (_name, content, typed, says) => {
-  const site = new PlaybookSite();
-  withSpareHsm(site);
-  await site.fill('source', 1, 0);
-  if (content !== null) site.write('backup/to.pem', content);
-  const result = await site.keyferry('run', 'hsm-backup', '-i', `fingerprint=${typed}`, '--yes', '--json');
+  const fixture = new PlaybookFixture();
+  withSpareHsm(fixture);
+  await fixture.fill('source', 1, 0);
+  if (content !== null) fixture.write('backup/to.pem', content);
+  const result = await fixture.keyferry('run', 'hsm-backup', '-i', `fingerprint=${typed}`, '--yes', '--json');
   expect(result.code).not.toBe(0);
   expect(errorOf(result)).toMatchObject({
     message: expect.stringMatching(says),
@@ -35,22 +35,22 @@ test.each([
   });
   // Nobody may learn the right fingerprint from the folder or from the screen.
   expect(result.stdout + result.stderr.replace(typed, '')).not.toContain(fingerprint);
-  expect(readdirSync(join(site.dir, 'backup'))).toEqual(content === null ? [] : ['to.pem']);
+  expect(readdirSync(join(fixture.dir, 'backup'))).toEqual(content === null ? [] : ['to.pem']);
 });
 
 test('a file that was cut off is named, and the next backup writes it again', async () => {
-  const site = new PlaybookSite();
-  const address = await backUpHsm(site);
-  const [name = '', lost = ''] = readdirSync(join(site.dir, 'backup')).filter((each) => each.endsWith('.wrap'));
-  site.write(`backup/${name}`, readFileSync(join(site.dir, 'backup', name)).subarray(0, 900));
-  rmSync(join(site.dir, 'backup', lost));
-  const trial = await site.keyferry('run', 'hsm-backup-trial', '-i', 'name=spare', '--yes', '--skip-blocked');
+  const fixture = new PlaybookFixture();
+  const address = await backUpHsm(fixture);
+  const [name = '', lost = ''] = readdirSync(join(fixture.dir, 'backup')).filter((each) => each.endsWith('.wrap'));
+  fixture.write(`backup/${name}`, readFileSync(join(fixture.dir, 'backup', name)).subarray(0, 900));
+  rmSync(join(fixture.dir, 'backup', lost));
+  const trial = await fixture.keyferry('run', 'hsm-backup-trial', '-i', 'name=spare', '--yes', '--skip-blocked');
   expect(trial.code).toBe(1);
   expect(trial.stdout).toMatch(
     /2 keys were not tried:\n.*\.wrap, line \d+: .*\n.*its file is missing, although a list names it\n/,
   );
 
-  expect(lastJson(await site.keyferry('status', '--json'))).toMatchObject({ complete: false });
-  expect((await site.run('hsm-backup.yaml', '-i', `fingerprint=${address}`)).summary).toMatchObject({ migrated: 2 });
-  expect((await site.run('hsm-backup-trial.yaml', '-i', 'name=spare')).summary).toMatchObject({ migrated: 2 });
+  expect(lastJson(await fixture.keyferry('status', '--json'))).toMatchObject({ complete: false });
+  expect((await fixture.run('hsm-backup.yaml', '-i', `fingerprint=${address}`)).summary).toMatchObject({ migrated: 2 });
+  expect((await fixture.run('hsm-backup-trial.yaml', '-i', 'name=spare')).summary).toMatchObject({ migrated: 2 });
 });

@@ -9,7 +9,7 @@ import { parsePkcs11Uri } from '../../src/encoding/pkcs11-uri.ts';
 import { type CliOptions, type CliResult, startCli } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../support/softhsm.ts';
-import { TokenWitness } from '../support/token-witness.ts';
+import { TokenOracle } from '../support/token-oracle.ts';
 
 const MODULES = '.config/pkcs11/modules';
 
@@ -115,9 +115,9 @@ test('finds two tokens, and the report names each moved key by a URI', async () 
   writeDevices('other');
   expect((await keyferry(['devices', 'source'])).stdout).toContain('of model "other"');
   writeDevices('SoftHSM%20v2');
-  const witness = new TokenWitness(SOFTHSM_MODULE, 'a: old', '1234');
-  witness.make({ type: 'aes', label: 'pay;1', id: Buffer.of(0, 255), usage: ['encrypt', 'decrypt'] });
-  witness.close();
+  const oracle = new TokenOracle(SOFTHSM_MODULE, 'a: old', '1234');
+  oracle.make({ type: 'aes', label: 'pay;1', id: Buffer.of(0, 255), usage: ['encrypt', 'decrypt'] });
+  oracle.close();
   expect(await keyferry(['run', 'to-hsm.yaml', '--yes', '-i', 'wrapping_bits=2048'])).toMatchObject({ code: 0 });
   const report = async (...args: string[]): Promise<string> => (await runCli(['report', ...args], { cwd })).stdout;
   const { run, items } = JSON.parse(await report('--json'));

@@ -6,39 +6,39 @@ import { describe, expect, test } from 'vitest';
 import { openSession } from '../../src/index.ts';
 import type { PlanDocument } from '../../src/report/documents.ts';
 import { runCli } from '../support/cli-in-process.ts';
-import { MigrationSite, simulated, waits, work } from '../support/migration-site.ts';
+import { MigrationFixture, simulated, waits, work } from '../support/migration-fixture.ts';
 
 const QUICK = 'inputs: { wrapping_bits: 2048 }';
 
-async function aSite(devices?: string): Promise<MigrationSite> {
-  const site = new MigrationSite(devices);
-  await site.fill('key-', 3);
-  site.describe(QUICK);
-  return site;
+async function aFixture(devices?: string): Promise<MigrationFixture> {
+  const fixture = new MigrationFixture(devices);
+  await fixture.fill('key-', 3);
+  fixture.describe(QUICK);
+  return fixture;
 }
 
 const planWith = (
-  site: MigrationSite,
+  fixture: MigrationFixture,
   list: string | Uint8Array,
   code = 0,
   ...args: string[]
 ): Promise<PlanDocument> => {
-  site.write('list', list);
-  return site.json(code, 'plan', 'to-hsm', '--keys', 'list', ...args);
+  fixture.write('list', list);
+  return fixture.json(code, 'plan', 'to-hsm', '--keys', 'list', ...args);
 };
 
 describe('a list of keys', () => {
   const TABLE = 'label,new-label,Owner\nkey-0001,Zürich,"Berg, Anna"\nkey-0003,,\n';
 
   test('gives the same plan however people have saved it', async () => {
-    const site = await aSite();
+    const fixture = await aFixture();
     const saved = [
       TABLE,
       `\ufeff${TABLE.replaceAll('\n', '\r\n')}`,
       Buffer.from(`\ufeff${TABLE}`, 'utf16le'),
       'Keys of the payments team;;\n;;\nLABEL;New Label;Owner\n\n key-0001 ;Zürich;Berg, Anna\n;;\nkey-0003;;',
       'Key name\tnew_name\tOwner\nkey-0001\tZürich\tBerg, Anna\nkey-0003\n',
-      site.workbook([
+      fixture.workbook([
         ['Keys of the payments team'],
         [],
         ['Label', 'New-Label', 'Owner'],
@@ -48,7 +48,7 @@ describe('a list of keys', () => {
       ]),
     ];
     for (const list of saved) {
-      const { items, format } = await planWith(site, list);
+      const { items, format } = await planWith(fixture, list);
       expect([format, items.map(({ label, newName, columns }) => [label, newName, columns])]).toEqual([
         2,
         [
@@ -60,17 +60,17 @@ describe('a list of keys', () => {
   });
 
   test('can be names, ids or URIs, or what the survey has written', async () => {
-    const site = await aSite();
-    await site.fill('web-', 1, { type: 'ec-p256' });
-    const { keys } = await site.json<{ keys: { label: string; id: string }[] }>(0, 'keys', 'source');
+    const fixture = await aFixture();
+    await fixture.fill('web-', 1, { type: 'ec-p256' });
+    const { keys } = await fixture.json<{ keys: { label: string; id: string }[] }>(0, 'keys', 'source');
     const id = keys.find(({ label }) => label === 'key-0002')?.id;
-    const labels = async (list: string) => (await planWith(site, list)).items.map(({ label }) => label).sort();
+    const labels = async (list: string) => (await planWith(fixture, list)).items.map(({ label }) => label).sort();
     expect(await labels(`web-0001\n${id}\n\npkcs11:object=key-0003;type=secret-key\n`)).toEqual([
       'key-0002',
       'key-0003',
       'web-0001',
     ]);
-    expect(await labels((await site.keyferry('survey', 'source', '--format', 'csv')).stdout)).toHaveLength(4);
+    expect(await labels((await fixture.keyferry('survey', 'source', '--format', 'csv')).stdout)).toHaveLength(4);
   });
 
   test.each([
@@ -78,25 +78,25 @@ describe('a list of keys', () => {
     ['label\nkey-0001\nkey-0002\nkey-0001\n', 'list:4: the row names the same key as list:2; delete one of them'],
     ['label,new-label\nkey-0001,a\nkey-0002,a\n', 'list:3: list:2 has the new label "a" too'],
   ])('%j blocks the plan, also with --skip-blocked', async (list, reason) => {
-    const site = await aSite();
-    expect((await planWith(site, list, 3)).blocks).toEqual([reason]);
-    await site.json(3, 'run', 'to-hsm', '--keys', 'list', '--yes', '--skip-blocked');
-    site.describe('keys: list');
-    expect(await site.json(2, 'migrate', '--yes')).toMatchObject({
+    const fixture = await aFixture();
+    expect((await planWith(fixture, list, 3)).blocks).toEqual([reason]);
+    await fixture.json(3, 'run', 'to-hsm', '--keys', 'list', '--yes', '--skip-blocked');
+    fixture.describe('keys: list');
+    expect(await fixture.json(2, 'migrate', '--yes')).toMatchObject({
       error: { message: expect.stringContaining(reason) },
     });
-    expect(await site.labels('target')).toEqual([]);
+    expect(await fixture.labels('target')).toEqual([]);
   });
 
   test('is refused with the row and the cause', async () => {
-    const site = await aSite();
+    const fixture = await aFixture();
     const refusals: readonly (readonly [string | Uint8Array, string])[] = [
       [
         'id,owner\n1.23E+15,x\n',
         '"line":2,"column":1,"message":"a spreadsheet has turned the id into the number 1.23E+15',
       ],
       [
-        site.workbook([
+        fixture.workbook([
           ['label', 'id'],
           ['key-0001', 1020],
         ]),
@@ -107,18 +107,18 @@ describe('a list of keys', () => {
       ['label,owner\n,x\n', 'the row names no key'],
       ['pkcs11:object=key-0001?pin-value=4711\n', 'a PIN must not be written in a URI'],
       ['\n', 'the list names no key'],
-      [site.workbook([['label'], ['key-0001']]).subarray(0, 300), 'cannot be read as a workbook'],
+      [fixture.workbook([['label'], ['key-0001']]).subarray(0, 300), 'cannot be read as a workbook'],
     ];
     for (const [list, cause] of refusals) {
-      const error = JSON.stringify(await planWith(site, list, 2));
+      const error = JSON.stringify(await planWith(fixture, list, 2));
       expect(error).toContain(cause);
       expect(error).not.toContain('4711');
     }
   });
 
   test('takes the place of the default prefix, and of nothing else', async () => {
-    const site = await aSite(simulated('source', 'luna-classic') + simulated('target', 'cloudhsm'));
-    site.write('list', 'key-0001\nkey-0002\n');
+    const fixture = await aFixture(simulated('source', 'luna-classic') + simulated('target', 'cloudhsm'));
+    fixture.write('list', 'key-0001\nkey-0002\n');
     const plan = [
       'plan',
       'classic-to-cloudhsm',
@@ -129,99 +129,99 @@ describe('a list of keys', () => {
       '--keys',
       'list',
     ];
-    expect(await site.json(0, ...plan)).toMatchObject({ summary: { move: 2 } });
-    expect(await site.json(0, ...plan, '-i', 'prefix=key-0002')).toMatchObject({ summary: { move: 1 } });
+    expect(await fixture.json(0, ...plan)).toMatchObject({ summary: { move: 2 } });
+    expect(await fixture.json(0, ...plan, '-i', 'prefix=key-0002')).toMatchObject({ summary: { move: 1 } });
   });
 
   test('gives a new name only to the alias of a KMS key, which a plan without the list still finds', async () => {
     const quotas = ', wrapping-keys: 2, quotas: { GetParametersForImport: 100 }';
-    const site = await aSite(simulated('source', 'pkcs11') + simulated('target', 'kms', quotas));
-    site.write('list', 'label,new-label\nkey-0001,ledger\n');
-    await site.json(0, 'run', 'to-kms', '--keys', 'list', '--yes');
-    expect((await site.keyferry('report', '--format', 'mapping')).stdout).toContain('alias/keyferry/ledger');
-    expect((await site.json<PlanDocument>(0, 'plan', 'to-kms', '--keys', 'list')).summary).toMatchObject({
+    const fixture = await aFixture(simulated('source', 'pkcs11') + simulated('target', 'kms', quotas));
+    fixture.write('list', 'label,new-label\nkey-0001,ledger\n');
+    await fixture.json(0, 'run', 'to-kms', '--keys', 'list', '--yes');
+    expect((await fixture.keyferry('report', '--format', 'mapping')).stdout).toContain('alias/keyferry/ledger');
+    expect((await fixture.json<PlanDocument>(0, 'plan', 'to-kms', '--keys', 'list')).summary).toMatchObject({
       duplicate: 1,
       move: 0,
     });
-    expect((await site.json<PlanDocument>(0, 'plan', 'to-kms')).summary).toMatchObject({ block: 0 });
+    expect((await fixture.json<PlanDocument>(0, 'plan', 'to-kms')).summary).toMatchObject({ block: 0 });
   });
 });
 
 describe('a migration', () => {
   test('to KMS keeps the old keys, because KMS may need their material again', async () => {
     const quotas = ', wrapping-keys: 2, quotas: { GetParametersForImport: 100 }';
-    const site = await aSite(simulated('source', 'pkcs11') + simulated('target', 'kms', quotas));
-    site.describe('');
+    const fixture = await aFixture(simulated('source', 'pkcs11') + simulated('target', 'kms', quotas));
+    fixture.describe('');
     const plan = ['plan', 'retire-keys-1-stop-encrypting', '-i', 'prefix=key-'];
-    expect((await site.keyferry(...plan)).stdout).toContain('target has no usable copy or successor');
-    const { waitingFor } = await site.migrate(4);
+    expect((await fixture.keyferry(...plan)).stdout).toContain('target has no usable copy or successor');
+    const { waitingFor } = await fixture.migrate(4);
     expect(waitingFor.map(({ text }) => text).join()).toContain('target may need their material again');
-    expect((await site.json<PlanDocument>(3, ...plan)).summary).toMatchObject({ block: 3, skip: 0 });
-    await site.retire(4, 1);
-    expect(await site.labels('source', 'key.encrypt')).toHaveLength(3);
+    expect((await fixture.json<PlanDocument>(3, ...plan)).summary).toMatchObject({ block: 3, skip: 0 });
+    await fixture.retire(4, 1);
+    expect(await fixture.labels('source', 'key.encrypt')).toHaveLength(3);
   });
 
   test.each(['yubihsm', 'vault'])('to %s retires an old key only after its copy has arrived', async (adapter) => {
-    const site = new MigrationSite(simulated('source', 'pkcs11') + simulated('target', adapter));
+    const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', adapter));
     const attributes =
       'attributes: { encrypt: true, decrypt: true, sign: false, verify: false, wrap: false, unwrap: false }';
     const step = `{ do: source.generate-key, with: { type: aes, bits: 256, label: ledger, extractable: true, ${attributes} } }`;
-    site.write('one.yaml', `keyferry: 1\nplaybook: one\ndevices: { source: pkcs11 }\nprepare: [${step}]\n`);
-    await site.json(0, 'run', 'one.yaml', '--yes');
-    await site.retire(4, 1);
-    expect(await site.labels('source', 'key.encrypt')).toEqual(['ledger']);
-    expect(await site.migrate(0)).toMatchObject({ state: 'done', check: { canGo: true } });
-    await site.retire(0, 1);
-    expect(await site.labels('source', 'key.encrypt')).toEqual([]);
-    await site.retire(0, 2);
-    expect(await site.labels('source', 'key.decrypt')).toEqual([]);
-    expect(await site.json(0, 'check')).toMatchObject({ canGo: true });
+    fixture.write('one.yaml', `keyferry: 1\nplaybook: one\ndevices: { source: pkcs11 }\nprepare: [${step}]\n`);
+    await fixture.json(0, 'run', 'one.yaml', '--yes');
+    await fixture.retire(4, 1);
+    expect(await fixture.labels('source', 'key.encrypt')).toEqual(['ledger']);
+    expect(await fixture.migrate(0)).toMatchObject({ state: 'done', check: { canGo: true } });
+    await fixture.retire(0, 1);
+    expect(await fixture.labels('source', 'key.encrypt')).toEqual([]);
+    await fixture.retire(0, 2);
+    expect(await fixture.labels('source', 'key.decrypt')).toEqual([]);
+    expect(await fixture.json(0, 'check')).toMatchObject({ canGo: true });
   });
 
   test('to Vault by playbook leads the overview to the retirement', async () => {
-    const site = await aSite(simulated('source', 'pkcs11') + simulated('target', 'vault'));
-    await site.json(0, 'run', 'to-vault', '--yes');
-    await site.json(0, 'verify');
-    const { next } = await site.json<{ next: string }>(0, 'overview');
+    const fixture = await aFixture(simulated('source', 'pkcs11') + simulated('target', 'vault'));
+    await fixture.json(0, 'run', 'to-vault', '--yes');
+    await fixture.json(0, 'verify');
+    const { next } = await fixture.json<{ next: string }>(0, 'overview');
     expect(next).toContain('run retire-keys-1-stop-encrypting');
-    await site.json(0, ...next.split(' ').slice(1), '--yes');
-    expect(await site.labels('source', 'key.encrypt')).toEqual([]);
+    await fixture.json(0, ...next.split(' ').slice(1), '--yes');
+    expect(await fixture.labels('source', 'key.encrypt')).toEqual([]);
   });
 
   test('to a YubiHSM names the uses that AES keys lose there, and keeps the old keys', async () => {
-    const site = await aSite(simulated('source', 'pkcs11') + simulated('target', 'yubihsm'));
-    const { stages, check } = await site.migrate(4);
+    const fixture = await aFixture(simulated('source', 'pkcs11') + simulated('target', 'yubihsm'));
+    const { stages, check } = await fixture.migrate(4);
     expect(JSON.stringify(stages)).toContain('wrap=true, unwrap=true: target does not support this use');
     expect(check).toMatchObject({ canGo: false, counts: { 'lost-use': 3 } });
   });
 
   test('takes one wave, and retires neither other waves nor what is left behind', async () => {
-    const site = await aSite();
-    site.write('keys.csv', 'label,wave\nkey-0001,Pilot\nkey-0002,rest\nkey-0003,rest\n');
-    site.write('leave.csv', 'label,by,reason\nkey-0003,Anna Berg,the test system was shut down in May\n');
-    site.describe(`keys: keys.csv\nleave: leave.csv\n${QUICK}`);
-    expect(await site.json(2, 'migrate', '--wave', 'pilto')).toMatchObject({ error: { code: 'manifest-invalid' } });
-    expect(await site.migrate(0, '--wave', 'pilot')).toMatchObject({ state: 'done', check: { canGo: false } });
-    expect(waits(await site.retire(4, 1))).toEqual(['migration']);
-    expect(await site.migrate(0)).toMatchObject({ state: 'done', check: { canGo: true } });
-    await site.retire(0, 1, '--wave', 'pilot');
-    expect([await site.labels('target'), await site.labels('source', 'key.encrypt')]).toEqual([
+    const fixture = await aFixture();
+    fixture.write('keys.csv', 'label,wave\nkey-0001,Pilot\nkey-0002,rest\nkey-0003,rest\n');
+    fixture.write('leave.csv', 'label,by,reason\nkey-0003,Anna Berg,the test system was shut down in May\n');
+    fixture.describe(`keys: keys.csv\nleave: leave.csv\n${QUICK}`);
+    expect(await fixture.json(2, 'migrate', '--wave', 'pilto')).toMatchObject({ error: { code: 'manifest-invalid' } });
+    expect(await fixture.migrate(0, '--wave', 'pilot')).toMatchObject({ state: 'done', check: { canGo: false } });
+    expect(waits(await fixture.retire(4, 1))).toEqual(['migration']);
+    expect(await fixture.migrate(0)).toMatchObject({ state: 'done', check: { canGo: true } });
+    await fixture.retire(0, 1, '--wave', 'pilot');
+    expect([await fixture.labels('target'), await fixture.labels('source', 'key.encrypt')]).toEqual([
       ['key-0001', 'key-0002'],
       ['key-0002', 'key-0003'],
     ]);
   });
 
   test('with an approval changes no device before the signatures, and then continues its run', async () => {
-    const site = await aSite();
-    site.describe(`approval: { quorum: 2 }\n${QUICK}`);
-    const { runs } = await site.migrate(4);
-    expect([waits(await site.migrate(4)), await site.labels('target')]).toEqual([['signatures'], []]);
-    await site.sign();
-    expect((await site.migrate(0)).runs).toMatchObject([{ run: runs[0]?.run, summary: { migrated: 3 } }]);
-    expect(waits(await site.retire(4, 1))).toEqual(['signatures']);
-    await site.sign();
-    expect(await site.migrate(0)).toMatchObject({ runs: [] });
-    expect(await site.labels('source', 'key.encrypt')).toHaveLength(3);
+    const fixture = await aFixture();
+    fixture.describe(`approval: { quorum: 2 }\n${QUICK}`);
+    const { runs } = await fixture.migrate(4);
+    expect([waits(await fixture.migrate(4)), await fixture.labels('target')]).toEqual([['signatures'], []]);
+    await fixture.sign();
+    expect((await fixture.migrate(0)).runs).toMatchObject([{ run: runs[0]?.run, summary: { migrated: 3 } }]);
+    expect(waits(await fixture.retire(4, 1))).toEqual(['signatures']);
+    await fixture.sign();
+    expect(await fixture.migrate(0)).toMatchObject({ runs: [] });
+    expect(await fixture.labels('source', 'key.encrypt')).toHaveLength(3);
   });
 
   test.each([
@@ -241,24 +241,24 @@ describe('a migration', () => {
       'which migrate never does',
     ],
   ])('with "%s" refuses %j', async (lines, args, message) => {
-    const site = await aSite();
-    site.describe(lines);
-    const { code, stderr } = await site.keyferry(...args);
+    const fixture = await aFixture();
+    fixture.describe(lines);
+    const { code, stderr } = await fixture.keyferry(...args);
     expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
-    expect([await site.labels('target'), existsSync(join(site.dir, 'requests'))]).toEqual([[], false]);
+    expect([await fixture.labels('target'), existsSync(join(fixture.dir, 'requests'))]).toEqual([[], false]);
   });
 
   test('refuses a later step of the retirement before an earlier one', async () => {
-    const site = await aSite();
-    await site.migrate(0);
-    expect(await site.retire(3, 2)).toMatchObject({ state: 'blocked', runs: [] });
-    expect(await site.labels('source', 'key.decrypt')).toHaveLength(3);
+    const fixture = await aFixture();
+    await fixture.migrate(0);
+    expect(await fixture.retire(3, 2)).toMatchObject({ state: 'blocked', runs: [] });
+    expect(await fixture.labels('source', 'key.decrypt')).toHaveLength(3);
   });
 
   test('says where a stage does not exist for its target', async () => {
-    const site = await aSite(simulated('source', 'pkcs11') + simulated('target', 'yubihsm'));
-    await site.fill('fixed-', 1, { isExportable: false });
-    const result = await site.migrate(4);
+    const fixture = await aFixture(simulated('source', 'pkcs11') + simulated('target', 'yubihsm'));
+    await fixture.fill('fixed-', 1, { isExportable: false });
+    const result = await fixture.migrate(4);
     expect([work(result), result.waitingFor]).toEqual([
       { move: 3 },
       [{ what: 'decision', text: expect.stringContaining('From pkcs11 to yubihsm, no stage replaces keys') }],
@@ -266,9 +266,12 @@ describe('a migration', () => {
   });
 
   test('works in the library, with one question', async () => {
-    const site = await aSite();
-    const session = await openSession({ devices: join(site.dir, 'devices.yaml'), home: join(site.dir, '.keyferry') });
-    const file = join(site.dir, 'migration.yaml');
+    const fixture = await aFixture();
+    const session = await openSession({
+      devices: join(fixture.dir, 'devices.yaml'),
+      home: join(fixture.dir, '.keyferry'),
+    });
+    const file = join(fixture.dir, 'migration.yaml');
     await expect(session.migrate(file, { confirm: () => false })).rejects.toMatchObject({
       code: 'confirmation-required',
     });
@@ -281,11 +284,11 @@ describe('a migration', () => {
 });
 
 test('the plans of run and migrate fit on a terminal of 80 by 24, and a reason stands once', async () => {
-  const site = await aSite();
-  await site.fill('more-', 50);
-  await site.fill('fixed-', 45, { isExportable: false });
+  const fixture = await aFixture();
+  await fixture.fill('more-', 50);
+  await fixture.fill('fixed-', 45, { isExportable: false });
   const lines = async (...args: string[]) =>
-    (await runCli(args, { cwd: site.dir, columns: 80 })).stdout.trimEnd().split('\n');
+    (await runCli(args, { cwd: fixture.dir, columns: 80 })).stdout.trimEnd().split('\n');
   for (const screen of [await lines('plan', 'to-hsm'), await lines('migrate', '--dry-run')]) {
     expect(screen.length, screen.join('\n')).toBeLessThan(24);
     expect(screen.filter((line) => line.length > 80)).toEqual([]);

@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { MigrationSite } from '../support/migration-site.ts';
+import { MigrationFixture } from '../support/migration-fixture.ts';
 
-async function pageOf(site: MigrationSite) {
-  const { stdout: page } = await site.keyferry('overview', '--format', 'html');
+async function pageOf(fixture: MigrationFixture) {
+  const { stdout: page } = await fixture.keyferry('overview', '--format', 'html');
   return {
     page,
     headline: /<h1>(.*)<\/h1>/.exec(page)?.[1],
@@ -13,39 +13,39 @@ async function pageOf(site: MigrationSite) {
 }
 
 test('the page of the whole migration shows each stage only when it is reached, and who has approved', async () => {
-  const site = new MigrationSite();
-  await site.fill('pay-', 3);
-  await site.fill('data-', 1, { isExportable: false });
-  site.describe('inputs: { wrapping_bits: 2048, elsewhere: "no data of R&D, says Anna Berg" }');
-  expect((await site.keyferry('overview')).stderr).toContain('keyferry migrate');
-  const { runs } = await site.migrate(0);
-  expect(await pageOf(site)).toMatchObject({
+  const fixture = new MigrationFixture();
+  await fixture.fill('pay-', 3);
+  await fixture.fill('data-', 1, { isExportable: false });
+  fixture.describe('inputs: { wrapping_bits: 2048, elsewhere: "no data of R&D, says Anna Berg" }');
+  expect((await fixture.keyferry('overview')).stderr).toContain('keyferry migrate');
+  const { runs } = await fixture.migrate(0);
+  expect(await pageOf(fixture)).toMatchObject({
     headline: '4 of 4 keys are moved or replaced, but 1 still waits for data or a certificate.',
     stages: [4, 3, 0, 0, 0],
     page: expect.stringMatching(/<header><p class="banner">source and target are simulated/),
   });
-  const { stdout: oldReport } = await site.keyferry('report', String(runs[0]?.run), '--format', 'html');
+  const { stdout: oldReport } = await fixture.keyferry('report', String(runs[0]?.run), '--format', 'html');
   expect(oldReport).toContain('the whole migration has 1 open point');
   expect(oldReport).not.toContain('List this data');
 
-  await site.retire(0, 1);
-  expect((await pageOf(site)).stages).toEqual([4, 4, 4, 0, 0]);
-  await site.retire(0, 2);
-  const waiting = await site.keyferry('retire', '--yes', '--step', '3', '--skip-wait');
+  await fixture.retire(0, 1);
+  expect((await pageOf(fixture)).stages).toEqual([4, 4, 4, 0, 0]);
+  await fixture.retire(0, 2);
+  const waiting = await fixture.keyferry('retire', '--yes', '--step', '3', '--skip-wait');
   expect([waiting.code, waiting.stderr]).toEqual([4, expect.not.stringContaining('Error:')]);
-  expect(await pageOf(site)).toMatchObject({
+  expect(await pageOf(fixture)).toMatchObject({
     headline: '4 of 4 keys are moved or replaced, but 1 point needs attention.',
     stages: [4, 4, 4, 4, 0],
     page: expect.stringContaining('waiting (0 of 2)'),
   });
-  const { requests } = await site.json<{ requests: { file: string }[] }>(0, 'approval-request');
-  expect(readFileSync(join(site.dir, String(requests[0]?.file)), 'utf8')).toMatch(
+  const { requests } = await fixture.json<{ requests: { file: string }[] }>(0, 'approval-request');
+  expect(readFileSync(join(fixture.dir, String(requests[0]?.file)), 'utf8')).toMatch(
     /^labels: ("[\w-]+",? ){3}and 1 more \(list: .+\)$/m,
   );
 
-  await site.sign();
-  await site.retire(0, 3, '--skip-wait');
-  const { page, ...end } = await pageOf(site);
+  await fixture.sign();
+  await fixture.retire(0, 3, '--skip-wait');
+  const { page, ...end } = await pageOf(fixture);
   expect(end).toEqual({
     headline: '4 of 4 keys are moved or replaced, and 4 old keys are destroyed.',
     stages: [4, 4, 4, 4, 4],
@@ -54,16 +54,16 @@ test('the page of the whole migration shows each stage only when it is reached, 
     /4 keys to be destroyed.*<b>anna<\/b> <span class="time">\d{4}-.*<b>bert<\/b>.*approved \(2 of 2\)/s,
   );
   expect(page).toContain('no data of R&amp;D, says Anna Berg');
-  await site.keyferry('report', '--all', '--format', 'html', '--out', 'all.html');
-  expect(readFileSync(join(site.dir, 'all.html'), 'utf8')).toBe(page);
+  await fixture.keyferry('report', '--all', '--format', 'html', '--out', 'all.html');
+  expect(readFileSync(join(fixture.dir, 'all.html'), 'utf8')).toBe(page);
 });
 
 test('a run ends with the number of keys that the default of prefix has left out', async () => {
-  const site = new MigrationSite();
-  await site.fill('payments-', 1, { isExportable: false });
-  await site.fill('other-', 2, { isExportable: false });
-  await site.fill('exportable-', 1);
+  const fixture = new MigrationFixture();
+  await fixture.fill('payments-', 1, { isExportable: false });
+  await fixture.fill('other-', 2, { isExportable: false });
+  await fixture.fill('exportable-', 1);
   const replacing = ['run', 'replace-keys', '--yes'];
-  expect((await site.keyferry(...replacing)).stdout).toContain('prefix, "payments-", has left out 2 keys.');
-  expect((await site.keyferry(...replacing, '-i', 'prefix=other-')).stdout).not.toContain('has left out');
+  expect((await fixture.keyferry(...replacing)).stdout).toContain('prefix, "payments-", has left out 2 keys.');
+  expect((await fixture.keyferry(...replacing, '-i', 'prefix=other-')).stdout).not.toContain('has left out');
 });

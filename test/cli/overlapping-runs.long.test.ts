@@ -7,7 +7,7 @@ import { DEFAULT_QUOTAS } from '../../src/adapters/kms/settings.ts';
 import { claimDevices } from '../../src/journal/device-claims.ts';
 import { lastJson, REPOSITORY, startCli, untilStopped } from '../support/built-cli.ts';
 import { keyferry, type Said } from '../support/cli-in-process.ts';
-import { openDevices, siteAt } from '../support/engine-site.ts';
+import { fixtureAt, openDevices } from '../support/engine-fixture.ts';
 
 const ROUTES = {
   'classic-to-cloudhsm': 'cluster',
@@ -20,7 +20,7 @@ const COUNT = 4;
 /** 0: no limit. */
 const NO_QUOTAS = JSON.stringify(Object.fromEntries(Object.keys(DEFAULT_QUOTAS).map((name) => [name, 0])));
 
-interface Desk {
+interface Operator {
   readonly dir: string;
   /** Runs a command with this home folder. `edit` changes the devices file first. */
   keyferry(home: string, args: readonly string[], edit?: (devices: string) => string): Promise<Said>;
@@ -35,7 +35,7 @@ interface Desk {
 }
 
 /** A source with keys, two clusters and two accounts, all simulated. */
-async function aDesk(): Promise<Desk> {
+async function anOperator(): Promise<Operator> {
   const dir = mkdtempSync(join(tmpdir(), 'keyferry-two-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const written = [
@@ -53,7 +53,7 @@ async function aDesk(): Promise<Desk> {
     writeFileSync(path, devices, { mode: 0o600 });
     return [...args, '--json', '-d', path, '--home', join(dir, home)];
   };
-  const desk: Desk = {
+  const operator: Operator = {
     dir,
     keyferry: (home, args, edit = (text) => text) => keyferry(complete(home, args, edit(written))),
     begin: async (home, args, isElsewhere = false) => {
@@ -74,13 +74,13 @@ async function aDesk(): Promise<Desk> {
       expect(signal).toBe('SIGKILL');
     },
     labels: async (device) => {
-      const { json } = await desk.keyferry('looking', ['keys', device]);
+      const { json } = await operator.keyferry('looking', ['keys', device]);
       return (json.keys as { label: string }[]).map(({ label }) => label).sort();
     },
   };
   const fill = ['simulator', 'fill', 'classic', '--count', String(COUNT), '--type', 'aes-256', '--prefix', 'payments-'];
-  expect(await desk.keyferry('looking', fill)).toMatchObject({ code: 0 });
-  return desk;
+  expect(await operator.keyferry('looking', fill)).toMatchObject({ code: 0 });
+  return operator;
 }
 
 const runOf = (route: Route, ...more: readonly string[]): readonly string[] => [
@@ -94,11 +94,11 @@ const errorOf = ({ stderr }: Said) => JSON.parse(stderr.trimEnd().split('\n').at
 
 describe.each(Object.entries(ROUTES) as [Route, string][])('two runs of %s from one home folder', (route, target) => {
   test('never overlap: one moves the keys, and the other is refused with the name of the first', async () => {
-    const desk = await aDesk();
+    const operator = await anOperator();
     // The device has another name in the second devices file.
     const renamed = (text: string): string => text.replace(`  ${target}:`, '  renamed:');
-    const first = await desk.begin('home', runOf(route));
-    const lost = await desk.keyferry('home', runOf(route, '--device', `${target}=renamed`), renamed);
+    const first = await operator.begin('home', runOf(route));
+    const lost = await operator.keyferry('home', runOf(route, '--device', `${target}=renamed`), renamed);
     const won = await first.finish();
     expect([won.code, lost.code]).toEqual([0, 6]);
     const { code, message, hint } = errorOf(lost);
@@ -109,40 +109,40 @@ describe.each(Object.entries(ROUTES) as [Route, string][])('two runs of %s from 
       ),
     });
     expect(hint).toContain('run this command again');
-    expect(await desk.labels(target)).toHaveLength(COUNT);
-    const again = await desk.keyferry('home', runOf(route));
+    expect(await operator.labels(target)).toHaveLength(COUNT);
+    const again = await operator.keyferry('home', runOf(route));
     expect(again).toMatchObject({ code: 0, json: { summary: { migrated: 0, skipped: COUNT } } });
   });
 });
 
 test('a resume is refused while another run moves keys to its device, and goes on after that run', async () => {
-  const desk = await aDesk();
-  const paused = await desk.keyferry('home', runOf(MAIN), (text) =>
+  const operator = await anOperator();
+  const paused = await operator.keyferry('home', runOf(MAIN), (text) =>
     text.replace('state: cluster', 'state: cluster, faults: [{ call: C_UnwrapKey, kind: gone, nth: 4 }]'),
   );
   expect(paused).toMatchObject({ code: 7, json: { state: 'paused' } });
   const resume = ['resume', String(paused.json.run)];
 
-  const devices = await openDevices(siteAt(desk.dir));
-  const claimant = { home: join(desk.dir, 'home'), run: 'another-run', notice: async () => undefined };
+  const devices = await openDevices(fixtureAt(operator.dir));
+  const claimant = { home: join(operator.dir, 'home'), run: 'another-run', notice: async () => undefined };
   const claims = await claimDevices(claimant, [{ device: devices.of('cluster'), isExclusive: true }]);
-  const refused = await desk.keyferry('home', resume);
+  const refused = await operator.keyferry('home', resume);
   expect(errorOf(refused)).toMatchObject({ code: 'target-held', message: expect.stringContaining('Run another-run ') });
   expect(refused.code).toBe(6);
   claims.release();
   await devices.close();
 
-  expect(await desk.keyferry('home', resume)).toMatchObject({ code: 0, json: { state: 'done' } });
-  expect(await desk.labels('cluster')).toHaveLength(COUNT);
+  expect(await operator.keyferry('home', resume)).toMatchObject({ code: 0, json: { state: 'done' } });
+  expect(await operator.labels('cluster')).toHaveLength(COUNT);
 });
 
 test('a run names the wrapping keys that a stopped run from another home folder has left', async () => {
-  const desk = await aDesk();
-  const stopped = await desk.keyferry('one', runOf(MAIN), (text) =>
+  const operator = await anOperator();
+  const stopped = await operator.keyferry('one', runOf(MAIN), (text) =>
     text.replace('state: cluster', 'state: cluster, faults: [{ call: C_UnwrapKey, kind: gone, nth: 4 }]'),
   );
   expect(stopped).toMatchObject({ code: 7, json: { state: 'paused' } });
-  const { code, json } = await desk.keyferry('two', runOf(MAIN));
+  const { code, json } = await operator.keyferry('two', runOf(MAIN));
   const leftovers = json.leftovers as { device: string; object: string }[];
   const names = leftovers.map(({ device, object }) => `${device} ${object.replace(/ id .*/, '')}`).sort();
   expect([code, json.state, names]).toEqual([
@@ -155,40 +155,40 @@ test('a run names the wrapping keys that a stopped run from another home folder 
     ],
   ]);
   // They belong to the stopped run, which still deletes them. Runs from its own home folder know that.
-  const beside = await desk.keyferry('one', runOf(MAIN, '--device', 'cluster=other'));
+  const beside = await operator.keyferry('one', runOf(MAIN, '--device', 'cluster=other'));
   expect(beside).toMatchObject({ code: 0, json: { summary: { migrated: COUNT }, leftovers: [] } });
-  expect(await desk.keyferry('one', ['resume', String(stopped.json.run)])).toMatchObject({ code: 0 });
-  expect(await desk.labels('cluster')).toHaveLength(COUNT);
+  expect(await operator.keyferry('one', ['resume', String(stopped.json.run)])).toMatchObject({ code: 0 });
+  expect(await operator.labels('cluster')).toHaveLength(COUNT);
 });
 
 test.each(['home', 'another home'])(
   'a run from %s moves other keys to the device of a run that has not ended, and is refused if one key is the same',
   async (home) => {
-    const desk = await aDesk();
-    const [one = '', two = ''] = await desk.labels('classic');
-    const first = await desk.begin('home', runOf(MAIN, '-i', `prefix=${one}`));
-    const refused = await desk.keyferry(home, runOf(MAIN));
+    const operator = await anOperator();
+    const [one = '', two = ''] = await operator.labels('classic');
+    const first = await operator.begin('home', runOf(MAIN, '-i', `prefix=${one}`));
+    const refused = await operator.keyferry(home, runOf(MAIN));
     expect(refused.code).toBe(6);
     expect(errorOf(refused)).toMatchObject({
       code: 'target-held',
       message: expect.stringContaining(`Both runs would work on "${one}". Nothing was changed.`),
     });
-    const others = await desk.keyferry(home, runOf(MAIN, '-i', `prefix=${two}`));
+    const others = await operator.keyferry(home, runOf(MAIN, '-i', `prefix=${two}`));
     expect(others).toMatchObject({ code: 0, json: { summary: { migrated: 1 }, leftovers: [] } });
     // Nobody may delete keys of a device on which another run works.
-    const rollback = await desk.keyferry(home, ['rollback', String(others.json.run), '--yes']);
+    const rollback = await operator.keyferry(home, ['rollback', String(others.json.run), '--yes']);
     expect(errorOf(rollback)).toMatchObject({ code: 'target-held' });
     expect(await first.finish()).toMatchObject({ code: 0, json: { summary: { migrated: 1 } } });
-    expect(await desk.labels('cluster')).toEqual([one, two]);
+    expect(await operator.labels('cluster')).toEqual([one, two]);
   },
 );
 
 test('two runs from one home folder to two devices both move the keys', async () => {
-  const desk = await aDesk();
+  const operator = await anOperator();
   const runs = await Promise.all([
-    desk.keyferry('home', runOf(MAIN)),
-    desk.keyferry('home', runOf(MAIN, '--device', 'cluster=other')),
-    desk.keyferry('home', runOf('classic-to-kms')),
+    operator.keyferry('home', runOf(MAIN)),
+    operator.keyferry('home', runOf(MAIN, '--device', 'cluster=other')),
+    operator.keyferry('home', runOf('classic-to-kms')),
   ]);
   expect(runs.map(({ code, json }) => [code, json.summary])).toEqual(
     runs.map(() => [0, expect.objectContaining({ migrated: COUNT })]),
@@ -197,45 +197,45 @@ test('two runs from one home folder to two devices both move the keys', async ()
 
 /** A CloudHSM cluster has no id twice, so a second copy is refused there; SoftHSM is in two-runs.long.test.ts. */
 test('two runs that cannot see each other report each key that appears twice', async () => {
-  const desk = await aDesk();
+  const operator = await anOperator();
   // Both runs create their plans before the first key arrives.
-  const first = await desk.begin('one', runOf('classic-to-kms'), true);
-  const second = await desk.keyferry('two', runOf('classic-to-kms'));
+  const first = await operator.begin('one', runOf('classic-to-kms'), true);
+  const second = await operator.keyferry('two', runOf('classic-to-kms'));
   const runs = [await first.finish(), second];
-  const keys = await desk.labels('account');
+  const keys = await operator.labels('account');
   const twice = keys.length - COUNT;
   expect(twice).toBeGreaterThan(0);
   const last = runs.findIndex(({ json }) => (json.summary as { needsAttention: number }).needsAttention === twice);
   expect(runs[last]?.code).toBe(1);
   const home = ['one', 'two'][last] ?? '';
-  const status = await desk.keyferry(home, ['status', '--items']);
+  const status = await operator.keyferry(home, ['status', '--items']);
   expect(status.stdout.match(/has this key twice: another run/g)?.length).toBeGreaterThanOrEqual(twice);
 
   // The run that ended first could not see the second copy. Its operator learns of it from verify.
   for (const each of ['one', 'two']) {
-    const verified = await desk.keyferry(each, ['verify']);
+    const verified = await operator.keyferry(each, ['verify']);
     expect(verified).toMatchObject({ code: 5, json: { summary: { different: twice } } });
   }
 
   // Nobody has deleted a copy yet: a new run creates no third copy, and the keys still need attention.
-  const again = await desk.keyferry(home, ['retry', String(runs[last]?.json.run), '--yes']);
+  const again = await operator.keyferry(home, ['retry', String(runs[last]?.json.run), '--yes']);
   expect(again).toMatchObject({ code: 1, json: { summary: { needsAttention: twice } } });
-  expect(await desk.labels('account')).toEqual(keys);
+  expect(await operator.labels('account')).toEqual(keys);
 });
 
 describe.each(['home', 'another home'])('a killed run, after a run from %s has moved its keys,', (home) => {
   test.each(['resume', 'cancel'])('counts no key of the other run after %s', async (command) => {
-    const desk = await aDesk();
+    const operator = await anOperator();
     // The first key is the canary, and the first batch has one key.
-    await desk.kill('home', runOf(MAIN), 3);
-    const second = await desk.keyferry(home, runOf(MAIN));
+    await operator.kill('home', runOf(MAIN), 3);
+    const second = await operator.keyferry(home, runOf(MAIN));
     expect(second).toMatchObject({ code: 0, json: { state: 'done' } });
-    const runs = await desk.keyferry('home', ['runs']);
+    const runs = await operator.keyferry('home', ['runs']);
     const killed = (runs.json.runs as { run: string }[]).map(({ run }) => run).sort()[0] ?? '';
-    const first = await desk.keyferry('home', [command, killed, ...(command === 'cancel' ? ['--yes'] : [])]);
+    const first = await operator.keyferry('home', [command, killed, ...(command === 'cancel' ? ['--yes'] : [])]);
     const counts = [first, second].map(({ json }) => json.summary as { migrated: number; needsAttention: number });
     expect(counts.map(({ needsAttention }) => needsAttention)).toEqual([0, 0]);
     expect(counts.reduce((sum, { migrated }) => sum + migrated, 0)).toBe(COUNT);
-    expect(await desk.labels('cluster')).toHaveLength(COUNT);
+    expect(await operator.labels('cluster')).toHaveLength(COUNT);
   });
 });

@@ -78,26 +78,26 @@ test('strict TypeScript programs use the library, which leaves their process alo
 });
 
 test('the example adapter, as a package of its own, has strict types, conforms, and gets 200 keys through kills', async () => {
-  const site = join(dir, 'with-adapter');
-  mkdirSync(site, { mode: 0o755 });
+  const fixture = join(dir, 'with-adapter');
+  mkdirSync(fixture, { mode: 0o755 });
   const example = run(dir, 'npm pack --silent ./node_modules/keyferry/examples/folder-vault').trim();
   run(dir, `npm install --no-audit --no-fund ./${example}`);
-  cpSync(join(dir, 'node_modules/keyferry-folder-vault'), join(site, 'copy'), { recursive: true });
+  cpSync(join(dir, 'node_modules/keyferry-folder-vault'), join(fixture, 'copy'), { recursive: true });
   run(
-    site,
+    fixture,
     `${tool('tsc')} --strict --allowJs --checkJs --noEmit --module nodenext --target es2023 ${TYPES} copy/adapter.js`,
   );
 
   const guide = readFileSync(join(REPOSITORY, 'docs/adapters.md'), 'utf8');
   const block = (language: string) => new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, 's').exec(guide)?.[1] ?? '';
-  writeFileSync(join(site, 'conform.mjs'), block('js'));
-  const passed = run(site, 'node conform.mjs').match(/^passed /gm) ?? [];
+  writeFileSync(join(fixture, 'conform.mjs'), block('js'));
+  const passed = run(fixture, 'node conform.mjs').match(/^passed /gm) ?? [];
   expect(passed.length).toBeGreaterThan(10);
 
-  writeFileSync(join(site, 'devices.yaml'), block('yaml'), { mode: 0o600 });
+  writeFileSync(join(fixture, 'devices.yaml'), block('yaml'), { mode: 0o600 });
   // The signals come from a hook in the modules of the checkout. The adapter imports the installed copy of keyferry.
   const keyferry = (args: string[], signals: SignalAtEntry[] = []) =>
-    startCli([...args, '--json'], { cwd: site, env: { VAULT_PASSWORD: 'correct horse' }, signals }).result;
+    startCli([...args, '--json'], { cwd: fixture, env: { VAULT_PASSWORD: 'correct horse' }, signals }).result;
   await keyferry(['simulator', 'fill', 'source', '--count', '200', '--nonextractable-share', '0']);
   let command = ['run', 'to-hsm', '--yes'];
   for (const [nth, afterMs] of [
@@ -112,6 +112,6 @@ test('the example adapter, as a package of its own, has strict types, conforms, 
     command = ['resume'];
   }
   expect(lastJson(await keyferry(command))).toMatchObject({ state: 'done', summary: { migrated: 200 }, leftovers: [] });
-  expect(readdirSync(join(site, 'vault')).filter((name) => name.endsWith('.key'))).toHaveLength(200);
+  expect(readdirSync(join(fixture, 'vault')).filter((name) => name.endsWith('.key'))).toHaveLength(200);
   expect(lastJson(await keyferry(['check', 'source', 'target']))).toMatchObject({ canGo: true });
 });

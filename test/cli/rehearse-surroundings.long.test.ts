@@ -9,8 +9,8 @@ import { runCli } from '../support/cli-in-process.ts';
 import { aSigner, register } from '../support/cluster-fixtures.ts';
 import { NO_QUOTAS } from '../support/kms-route-files.ts';
 import { aKmsService } from '../support/kms-service-client.ts';
-import { OfficerAtSite } from '../support/quorum-officers.ts';
-import { errorOf } from '../support/shared-site.ts';
+import { OfficerAtTerminal } from '../support/quorum-officers.ts';
+import { errorOf } from '../support/shared-fixture.ts';
 
 vi.setConfig({ testTimeout: 240_000 });
 
@@ -103,7 +103,7 @@ test('the users of a cluster keep their keys, and officers approve with practice
   const create = ['run', 'quorum-create-user', '--yes', '--device', 'cluster=owner', '-i', 'username=alice'];
   const password = ['-i', 'password=file:password'];
   const terminal = { login: 'simulated-password', typed: 'correct-horse' };
-  const officer = new OfficerAtSite(join(rehearsal, 'state/owner'), terminal);
+  const officer = new OfficerAtTerminal(join(rehearsal, 'state/owner'), terminal);
   let result = await runCli([...create, ...password, ...inputs, '--json'], { cwd: rehearsal });
   let signatures = 0;
   for (let round = 0; result.code === 4 && round < 9; round += 1) {

@@ -11,27 +11,27 @@ import { lastJson } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
 import { aKmsService } from '../support/kms-service-client.ts';
 import { type SimulatedMigration, simulatedMigration } from '../support/simulated-migration.ts';
-import { newYubiSite } from '../support/yubihsm-route-site.ts';
+import { newYubiFixture } from '../support/yubihsm-route-fixture.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 60_000 });
 
-let site: SimulatedMigration;
-const keyferry = (...args: readonly string[]) => runCli(args, { cwd: site.dir });
-const names = (...path: readonly string[]): readonly string[] => readdirSync(join(site.dir, ...path)).sort();
+let fixture: SimulatedMigration;
+const keyferry = (...args: readonly string[]) => runCli(args, { cwd: fixture.dir });
+const names = (...path: readonly string[]): readonly string[] => readdirSync(join(fixture.dir, ...path)).sort();
 
 beforeAll(async () => {
-  site = await simulatedMigration({ count: 8, nonextractableShare: 0.25 });
+  fixture = await simulatedMigration({ count: 8, nonextractableShare: 0.25 });
 });
-afterAll(() => rmSync(site.dir, { recursive: true }));
+afterAll(() => rmSync(fixture.dir, { recursive: true }));
 
 test('writes a folder with the same keys and other bytes, and says first what it cannot know', async () => {
   const { code, stdout } = await keyferry('rehearse', 'rehearsal');
   expect(code).toBe(0);
   expect(stdout).toMatch(/^A rehearsal cannot know .*\nclassic: 8 keys/);
   expect(names('rehearsal')).toEqual(['README.md', 'devices.yaml', 'playbook.yaml', 'state']);
-  expect(readFileSync(join(site.dir, 'rehearsal/README.md'), 'utf8')).toMatch(/^A rehearsal cannot know /);
-  const real = await site.keys('classic');
-  const listed = await runCli(['keys', 'classic', '--json'], { cwd: join(site.dir, 'rehearsal') });
+  expect(readFileSync(join(fixture.dir, 'rehearsal/README.md'), 'utf8')).toMatch(/^A rehearsal cannot know /);
+  const real = await fixture.keys('classic');
+  const listed = await runCli(['keys', 'classic', '--json'], { cwd: join(fixture.dir, 'rehearsal') });
   const twins = JSON.parse(listed.stdout).keys as typeof real;
   const withoutBytes = ({ label, id, attributes }: (typeof real)[number]) => ({ label, id, attributes });
   expect(twins.map(withoutBytes)).toEqual(real.map(withoutBytes));
@@ -39,8 +39,8 @@ test('writes a folder with the same keys and other bytes, and says first what it
 });
 
 test('refuses a folder that is not empty, and leaves it as it is', async () => {
-  mkdirSync(join(site.dir, 'full'));
-  writeFileSync(join(site.dir, 'full/notes.txt'), 'mine');
+  mkdirSync(join(fixture.dir, 'full'));
+  writeFileSync(join(fixture.dir, 'full/notes.txt'), 'mine');
   const refusal = await keyferry('rehearse', 'full');
   expect(refusal).toMatchObject({ code: 2, stderr: expect.stringContaining('full exists and is not an empty folder') });
   expect(names('full')).toEqual(['notes.txt']);
@@ -52,7 +52,7 @@ test('leaves no folder if a device cannot be opened', async () => {
     '  classic: { adapter: luna-classic, driver: simulated, state: state/classic }',
     '  lost: { adapter: pkcs11, driver: pkcs11, module: /nowhere/module.so, pin: { env: NO_PIN } }',
   ].join('\n');
-  writeFileSync(join(site.dir, 'lost.yaml'), text, { mode: 0o600 });
+  writeFileSync(join(fixture.dir, 'lost.yaml'), text, { mode: 0o600 });
   const refusal = await keyferry('rehearse', 'never', '-d', 'lost.yaml');
   expect(refusal).toMatchObject({ code: 7, stderr: expect.stringContaining('/nowhere/module.so') });
   expect(names().filter((name) => name.includes('never'))).toEqual([]);
@@ -60,14 +60,14 @@ test('leaves no folder if a device cannot be opened', async () => {
 
 test('keeps unusual labels and the approvers', async () => {
   const { publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
-  writeFileSync(join(site.dir, 'alice.pem'), publicKey.export({ type: 'spki', format: 'pem' }));
+  writeFileSync(join(fixture.dir, 'alice.pem'), publicKey.export({ type: 'spki', format: 'pem' }));
   const text = [
     'devices: { "1.5": { adapter: pkcs11, driver: simulated, token: "Z\\u00ad\\u00fcrich: \\"1\\"" } }',
     'approvers: { alice: { public-key: alice.pem } }',
   ].join('\n');
-  writeFileSync(join(site.dir, 'unusual.yaml'), text, { mode: 0o600 });
+  writeFileSync(join(fixture.dir, 'unusual.yaml'), text, { mode: 0o600 });
   expect(await keyferry('rehearse', 'unusual', '-d', 'unusual.yaml')).toMatchObject({ code: 0, stderr: '' });
-  const file = await readDevicesFile(join(site.dir, 'unusual/devices.yaml'));
+  const file = await readDevicesFile(join(fixture.dir, 'unusual/devices.yaml'));
   expect(file.devices['1.5']?.values.token).toBe('Z\u00adürich: "1"');
   expect(Object.keys(file.approvers)).toEqual(['alice']);
 });
@@ -78,7 +78,7 @@ test('names the devices that cannot be simulated with their keys', async () => {
     '  classic: { adapter: luna-classic, driver: simulated, state: state/classic }',
     '  parcel: { adapter: parcel, driver: folder, path: parcel }',
   ].join('\n');
-  writeFileSync(join(site.dir, 'parcel.yaml'), text, { mode: 0o600 });
+  writeFileSync(join(fixture.dir, 'parcel.yaml'), text, { mode: 0o600 });
   const made = await keyferry('rehearse', 'without', '-d', 'parcel.yaml', '--json');
   expect(made).toMatchObject({ code: 0, stderr: '' });
   expect(lastJson(made)).toMatchObject({
@@ -90,8 +90,11 @@ test('names the devices that cannot be simulated with their keys', async () => {
 test('copies the keys of a KMS into another account, so that no plan of the rehearsal fits the real one', async () => {
   const text =
     'devices: { account: { adapter: kms, driver: simulated, account: "210987654321", state: state/account } }';
-  writeFileSync(join(site.dir, 'kms.yaml'), text, { mode: 0o600 });
-  const { service, call } = await aKmsService({ stateDir: join(site.dir, 'state/account'), account: '210987654321' });
+  writeFileSync(join(fixture.dir, 'kms.yaml'), text, { mode: 0o600 });
+  const { service, call } = await aKmsService({
+    stateDir: join(fixture.dir, 'state/account'),
+    account: '210987654321',
+  });
   const usages = {
     SYMMETRIC_DEFAULT: 'ENCRYPT_DECRYPT',
     HMAC_384: 'GENERATE_VERIFY_MAC',
@@ -102,7 +105,7 @@ test('copies the keys of a KMS into another account, so that no plan of the rehe
   await service.close();
   const made = await keyferry('rehearse', 'cloud', '-d', 'kms.yaml', '--json');
   expect(lastJson(made)).toMatchObject({ devices: [{ name: 'account', keys: 3, differences: [] }] });
-  const { stdout } = await runCli(['devices', '--json'], { cwd: join(site.dir, 'cloud') });
+  const { stdout } = await runCli(['devices', '--json'], { cwd: join(fixture.dir, 'cloud') });
   expect(stdout).toContain('aws:');
   expect(stdout).not.toContain('210987654321');
 });
@@ -115,11 +118,11 @@ test('a KMS of a rehearsal accepts a key policy that names the real account', as
   expect(await other.refusal('CreateKey', key)).toBe('MalformedPolicyDocumentException');
   const twin = await aKmsService({ ...options, policyAccount: '210987654321' });
   expect(await twin.refusal('CreateKey', key)).toBe('none');
-  expect(readFileSync(join(site.dir, 'cloud/devices.yaml'), 'utf8')).toContain('"policy-account":"210987654321"');
+  expect(readFileSync(join(fixture.dir, 'cloud/devices.yaml'), 'utf8')).toContain('"policy-account":"210987654321"');
 });
 
 test('copies the keys of a YubiHSM, which then have the same plan as the real ones', async () => {
-  const token = await newYubiSite(async (device) => {
+  const token = await newYubiFixture(async (device) => {
     const common = { label: 'payments-Zürich', extractable: true };
     await device.perform({ action: 'generate-ec-key-pair', args: { ...common, curve: 'P-256' } });
     await device.perform({ action: 'generate-rsa-key-pair', args: { ...common, bits: 2048, purpose: 'signing' } });
@@ -131,13 +134,13 @@ test('copies the keys of a YubiHSM, which then have the same plan as the real on
     `  token: { adapter: yubihsm, driver: simulated, state: ${token.state('token')} }`,
     '  account: { adapter: kms, driver: simulated, state: state/empty }',
   ].join('\n');
-  writeFileSync(join(site.dir, 'yubihsm.yaml'), text, { mode: 0o600 });
+  writeFileSync(join(fixture.dir, 'yubihsm.yaml'), text, { mode: 0o600 });
   const made = await keyferry('rehearse', 'usb', '-d', 'yubihsm.yaml', '--json');
   expect(made).toMatchObject({ code: 0, stderr: '' });
   const lacking = [expect.stringContaining('domains and delegated capabilities')];
   expect(lastJson(made)).toMatchObject({ devices: [{ name: 'token', differences: lacking }, { name: 'account' }] });
   const planIn = async (...args: readonly string[]) => {
-    const { stdout } = await runCli(['plan', 'yubihsm-to-kms', '--items', '--json', ...args], { cwd: site.dir });
+    const { stdout } = await runCli(['plan', 'yubihsm-to-kms', '--items', '--json', ...args], { cwd: fixture.dir });
     const { items } = JSON.parse(stdout) as { readonly items: readonly Readonly<Record<string, unknown>>[] };
     return items.map(({ key: _, ...item }) => item);
   };
@@ -152,7 +155,7 @@ test('repeats the same faults with the same seed', async () => {
     expect(await keyferry('rehearse', dir, '--faults', '--seed', seed)).toMatchObject({ code: 0 });
   // The delays are as long as this computer took to read a key.
   const faults = (dir: string) =>
-    readFileSync(join(site.dir, dir, 'devices.yaml'), 'utf8').replace(
+    readFileSync(join(fixture.dir, dir, 'devices.yaml'), 'utf8').replace(
       /,?\{"call":"\w+","kind":"latency","ms":\d+\}/g,
       '',
     );
@@ -171,13 +174,13 @@ test('a trial kills the run, resumes it, and finds every key in its place', asyn
     ],
   });
   expect(names('tried').filter((name) => name.startsWith('trial'))).toEqual([]);
-  expect(await site.keys('cluster')).toEqual([]);
+  expect(await fixture.keys('cluster')).toEqual([]);
 });
 
 test('trials refuse a folder whose devices are elsewhere', async () => {
   writeFileSync(
-    join(site.dir, 'full/devices.yaml'),
-    readFileSync(join(site.dir, 'devices.yaml'), 'utf8').replaceAll('state/', '../state/'),
+    join(fixture.dir, 'full/devices.yaml'),
+    readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8').replaceAll('state/', '../state/'),
     {
       mode: 0o600,
     },
@@ -190,8 +193,8 @@ test.each([
   ['keys', 'is outside of the rehearsal; nothing was changed'],
   ['../keys', 'is outside of the rehearsal; nothing was changed'],
 ])('trials refuse to use files elsewhere: %s', async (folder, reason) => {
-  mkdirSync(join(site.dir, 'keys'), { recursive: true });
-  const files = `files=${folder.startsWith('.') ? folder : join(site.dir, folder)}/*.key`;
+  mkdirSync(join(fixture.dir, 'keys'), { recursive: true });
+  const files = `files=${folder.startsWith('.') ? folder : join(fixture.dir, folder)}/*.key`;
   const args = ['import-plaintext-key', '--trials', '1', '--allow-plaintext', '-i', files, '-i', 'after=shred'];
   const refusal = await keyferry('rehearse', 'imports', ...args);
   expect(refusal).toMatchObject({ code: 2, stderr: expect.stringContaining(reason) });

@@ -3,7 +3,7 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { withOptions } from '../../src/cli/terminal/printed-commands.ts';
-import { PlaybookSite, withSpareHsm, withTokens } from '../support/playbook-site.ts';
+import { PlaybookFixture, withSpareHsm, withTokens } from '../support/playbook-fixture.ts';
 
 const io = { env: {}, carried: ' --home H' };
 
@@ -30,21 +30,21 @@ test('a line of JSON stays JSON', () => {
 });
 
 test('the hint of an error names the devices file and the home folder', async () => {
-  const site = new PlaybookSite();
-  withSpareHsm(site);
-  const { stderr } = await site.keyferry('status', '--home', 'my records');
+  const fixture = new PlaybookFixture();
+  withSpareHsm(fixture);
+  const { stderr } = await fixture.keyferry('status', '--home', 'my records');
   expect(stderr).toContain("keyferry run PLAYBOOK -d devices.yaml --home 'my records'\n");
 });
 
 test('the command that runs a plan file works, and says where the secrets come from', async () => {
-  const site = new PlaybookSite();
-  withTokens(site);
-  mkdirSync(join(site.dir, 'backup'));
+  const fixture = new PlaybookFixture();
+  withTokens(fixture);
+  mkdirSync(join(fixture.dir, 'backup'));
   const plan = ['plan', 'yubihsm-backup', '-i', 'folder=backup', '--out', 'a.plan', '--force', '--home', 'records'];
   const suggested = async (...more: string[]) =>
-    /Run it with: keyferry (.*)/.exec((await site.keyferry(...plan, ...more)).stderr)?.[1] ?? '';
+    /Run it with: keyferry (.*)/.exec((await fixture.keyferry(...plan, ...more)).stderr)?.[1] ?? '';
   expect(await suggested()).toBe('run a.plan -i wrap_key=prompt -d devices.yaml --home records');
   const command = await suggested('-i', 'wrap_key=env:WRAP_KEY');
   expect(command).toBe('run a.plan -i wrap_key=env:WRAP_KEY -d devices.yaml --home records');
-  expect(await site.json(...command.split(' '), '--yes')).toMatchObject({ state: 'done' });
+  expect(await fixture.json(...command.split(' '), '--yes')).toMatchObject({ state: 'done' });
 });

@@ -10,13 +10,13 @@ import { endTrace, startTrace, traced } from '../../src/storage/trace.ts';
 import { badModule } from '../support/bad-modules/compile.ts';
 import { installCli, REPOSITORY } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
-import { makeToken, PlaybookSite, withAccount, withTokens } from '../support/playbook-site.ts';
+import { makeToken, PlaybookFixture, withAccount, withTokens } from '../support/playbook-fixture.ts';
 
 type Line = Readonly<Record<string, unknown>>;
 
 const TRACE = ['--trace', 'trace.jsonl'];
-const textIn = ({ dir }: PlaybookSite): string => readFileSync(join(dir, 'trace.jsonl'), 'utf8');
-const linesIn = (site: PlaybookSite): Line[] => JSON.parse(`[${textIn(site).trim().replaceAll('\n', ',')}]`);
+const textIn = ({ dir }: PlaybookFixture): string => readFileSync(join(dir, 'trace.jsonl'), 'utf8');
+const linesIn = (fixture: PlaybookFixture): Line[] => JSON.parse(`[${textIn(fixture).trim().replaceAll('\n', ',')}]`);
 const having = (fields: Line): unknown => expect.objectContaining(fields);
 
 function unanswered(lines: readonly Line[]): unknown[] {
@@ -25,19 +25,19 @@ function unanswered(lines: readonly Line[]): unknown[] {
 }
 
 test('has the mechanism, public attributes, result and duration of each call, for one command after the other', async () => {
-  const site = new PlaybookSite();
-  site.devices = 'devices.pkcs11.yaml';
-  await site.fill('source', 1, 0);
-  await site.json('keys', 'source', ...TRACE);
-  await site.json('run', 'hsm-to-hsm', '--yes', ...TRACE);
-  const lines = linesIn(site);
+  const fixture = new PlaybookFixture();
+  fixture.devices = 'devices.pkcs11.yaml';
+  await fixture.fill('source', 1, 0);
+  await fixture.json('keys', 'source', ...TRACE);
+  await fixture.json('run', 'hsm-to-hsm', '--yes', ...TRACE);
+  const lines = linesIn(fixture);
   expect(lines.filter((line) => 'exitCode' in line).map(({ command }) => command)).toEqual(['keys', 'run']);
   const template = having({ CKA_KEY_TYPE: 'CKK_AES', CKA_SENSITIVE: true, CKA_LABEL: expect.stringMatching(/^pay/) });
   const call = { device: 'target', call: 'C_UnwrapKey' };
   expect(lines).toContainEqual(having({ ...call, mechanism: 'CKM_RSA_PKCS_OAEP', wrapped: { length: 384 }, template }));
   expect(lines).toContainEqual(having({ ...call, result: 'CKR_OK', ms: expect.any(Number) }));
   expect(unanswered(lines)).toEqual([]);
-  expect(statSync(join(site.dir, 'trace.jsonl')).mode & 0o777).toBe(0o600);
+  expect(statSync(join(fixture.dir, 'trace.jsonl')).mode & 0o777).toBe(0o600);
 });
 
 test.each([
@@ -45,57 +45,57 @@ test.each([
   ['hang', {}, 'was ended (SIGKILL)'],
   ['crash', { host: 'there' }, 'crashed (SIGSEGV)'],
 ])('shows the function in which a module has its %s (%j)', async (fault, settings, end) => {
-  const site = new PlaybookSite();
-  mkdirSync(join(site.dir, 'bin'));
-  symlinkSync(join(REPOSITORY, 'test/support/fake-ssh.mjs'), join(site.dir, 'bin/ssh'));
-  installCli(join(site.dir, 'bin'));
+  const fixture = new PlaybookFixture();
+  mkdirSync(join(fixture.dir, 'bin'));
+  symlinkSync(join(REPOSITORY, 'test/support/fake-ssh.mjs'), join(fixture.dir, 'bin/ssh'));
+  installCli(join(fixture.dir, 'bin'));
   const module = { module: badModule('bad-module'), 'library-parameters': `${fault}:C_FindObjectsInit` };
   const bad = { adapter: 'pkcs11', driver: 'pkcs11', ...module, pin: { env: 'PIN' }, ...settings };
-  site.write('devices.yaml', JSON.stringify({ devices: { bad } }));
-  const env = { PIN: '1234', PATH: `${site.dir}/bin:${process.env.PATH}`, FAKE_SSH: site.dir };
-  const command = runCli(['keys', 'bad', ...TRACE], { cwd: site.dir, env });
+  fixture.write('devices.yaml', JSON.stringify({ devices: { bad } }));
+  const env = { PIN: '1234', PATH: `${fixture.dir}/bin:${process.env.PATH}`, FAKE_SSH: fixture.dir };
+  const command = runCli(['keys', 'bad', ...TRACE], { cwd: fixture.dir, env });
   if (fault === 'hang') {
     // The line is there while the function hangs. Its id begins with the process of the module.
-    const hanging = () => linesIn(site).find(({ call }) => call === 'C_FindObjectsInit') ?? expect.fail();
+    const hanging = () => linesIn(fixture).find(({ call }) => call === 'C_FindObjectsInit') ?? expect.fail();
     process.kill(Number.parseInt(String((await vi.waitFor(hanging, 100_000)).id), 10), 'SIGKILL');
   }
   const { code, stderr } = await command;
   expect([code, stderr]).toEqual([7, expect.not.stringContaining('"call"')]);
-  const lines = linesIn(site);
+  const lines = linesIn(fixture);
   expect(lines).toContainEqual(having({ call: 'C_Login', pin: { length: 4 } }));
   expect(unanswered(lines)).toEqual(expect.arrayContaining(['findObjects', 'C_FindObjectsInit']));
   expect(lines).toContainEqual(having({ device: 'bad', process: expect.stringContaining(end) }));
 });
 
 test('has the commands of a YubiHSM, and only the length of a wrap key and of wrapped objects', async () => {
-  const site = new PlaybookSite();
-  withTokens(site);
-  await makeToken(site, '{ do: token.generate-key, with: { type: aes, bits: 256, label: pay, extractable: true } }');
-  mkdirSync(join(site.dir, 'backup'));
-  await site.json('run', 'yubihsm-backup', '--yes', '-i', 'folder=backup', '-i', 'wrap_key=env:WRAP_KEY', ...TRACE);
-  const lines = linesIn(site);
+  const fixture = new PlaybookFixture();
+  withTokens(fixture);
+  await makeToken(fixture, '{ do: token.generate-key, with: { type: aes, bits: 256, label: pay, extractable: true } }');
+  mkdirSync(join(fixture.dir, 'backup'));
+  await fixture.json('run', 'yubihsm-backup', '--yes', '-i', 'folder=backup', '-i', 'wrap_key=env:WRAP_KEY', ...TRACE);
+  const lines = linesIn(fixture);
   expect(lines).toContainEqual(having({ call: 'authenticate-session', result: 'ok' }));
   expect(lines).toContainEqual(having({ call: 'put-wrap-key', request: having({ key: { length: 32 } }) }));
   expect(lines).toContainEqual(having({ call: 'export-wrapped', reply: { length: expect.any(Number) } }));
-  expect(textIn(site)).not.toMatch(/5a5a5a|ZZZZ|Wlpa|90,90/);
+  expect(textIn(fixture)).not.toMatch(/5a5a5a|ZZZZ|Wlpa|90,90/);
 });
 
 test('has the operations of KMS, and only the length of import tokens and key material', async () => {
-  const site = new PlaybookSite();
-  withAccount(site, 'classic', 'luna-classic');
-  await site.fill('classic', 1, 0);
-  await site.json('run', 'classic-to-kms', '--yes', ...TRACE);
-  const lines = linesIn(site);
+  const fixture = new PlaybookFixture();
+  withAccount(fixture, 'classic', 'luna-classic');
+  await fixture.fill('classic', 1, 0);
+  await fixture.json('run', 'classic-to-kms', '--yes', ...TRACE);
+  const lines = linesIn(fixture);
   const request = having({ ImportToken: { length: expect.any(Number) }, EncryptedKeyMaterial: { length: 256 } });
   expect(lines).toContainEqual(having({ device: 'kms eu-west-1', call: 'ImportKeyMaterial', request }));
   expect(lines).toContainEqual(having({ call: 'ImportKeyMaterial', result: 'IncorrectKeyMaterialException' }));
   expect(lines).toContainEqual(having({ request: having({ WrappingAlgorithm: 'RSAES_OAEP_SHA_1' }) }));
-  expect(textIn(site)).not.toMatch(/[\w+]{65}/);
+  expect(textIn(fixture)).not.toMatch(/[\w+]{65}/);
 });
 
 test('has the commands of cloudhsm-cli, and no password', async () => {
-  const site = new PlaybookSite();
-  site.devices = 'devices.cluster.yaml';
+  const fixture = new PlaybookFixture();
+  fixture.devices = 'devices.cluster.yaml';
   const prepare = [
     {
       do: 'cluster.create-user',
@@ -103,11 +103,11 @@ test('has the commands of cloudhsm-cli, and no password', async () => {
     },
   ];
   const playbook = { devices: { cluster: 'cloudhsm' }, inputs: { password: { type: 'secret' } }, prepare };
-  site.write('user.yaml', JSON.stringify({ keyferry: 1, playbook: 'user', ...playbook }));
-  await site.json('run', 'user.yaml', '--yes', '-i', 'password=env:NEW_PASSWORD', ...TRACE);
+  fixture.write('user.yaml', JSON.stringify({ keyferry: 1, playbook: 'user', ...playbook }));
+  await fixture.json('run', 'user.yaml', '--yes', '-i', 'password=env:NEW_PASSWORD', ...TRACE);
   const args = expect.arrayContaining(['user', 'create', '--username', 'alice']);
-  expect(linesIn(site)).toContainEqual(having({ call: 'cloudhsm-cli', args, role: 'admin' }));
-  expect(textIn(site)).not.toMatch(/correct-horse|simulated-password/);
+  expect(linesIn(fixture)).toContainEqual(having({ call: 'cloudhsm-cli', args, role: 'admin' }));
+  expect(textIn(fixture)).not.toMatch(/correct-horse|simulated-password/);
 });
 
 test('has only the length of key values, unknown attributes, IVs and data, also in nested templates', async () => {
@@ -149,7 +149,7 @@ test.each([
   ['missing/trace.jsonl', 8, 'The trace cannot be written to missing/trace.jsonl'],
   ['hsm-to-hsm.yaml', 2, 'exists and is not a trace'],
 ])('refuses the file %s', async (file, code, message) => {
-  const site = new PlaybookSite();
-  const result = await site.keyferry('devices', '--trace', file);
+  const fixture = new PlaybookFixture();
+  const result = await fixture.keyferry('devices', '--trace', file);
   expect(result).toMatchObject({ code, stderr: expect.stringContaining(message) });
 });

@@ -8,7 +8,7 @@ import { simulatedMigration } from '../support/simulated-migration.ts';
 
 const RUN = ['run', 'playbook.yaml'];
 
-async function aSite() {
+async function aFixture() {
   const { dir: cwd, keys } = await simulatedMigration({ count: 4 });
   onTestFinished(() => rmSync(cwd, { recursive: true }));
   const cli = (...args: string[]) => runCli(args, { cwd });
@@ -31,7 +31,7 @@ async function aSite() {
 }
 
 test('plan and run --yes name an unfinished run over the same keys, and go on', async () => {
-  const { cli, interrupted, runs, stateOf } = await aSite();
+  const { cli, interrupted, runs, stateOf } = await aFixture();
   const first = await interrupted('-i', 'prefix=payments-0001');
   const advice = `Continue it with: keyferry resume ${first}`;
   const same = await cli('plan', 'playbook.yaml', '-i', 'prefix=payments-0001');
@@ -45,7 +45,7 @@ test('plan and run --yes name an unfinished run over the same keys, and go on', 
 });
 
 test('at a terminal, run resumes the unfinished run with its own inputs', async () => {
-  const { atTerminal, interrupted, keys, runs, stateOf } = await aSite();
+  const { atTerminal, interrupted, keys, runs, stateOf } = await aFixture();
   const first = await interrupted();
   const { code, stdout } = await atTerminal([...RUN, '-i', 'prefix=payments-0001'], [`Resume run ${first}`, 'y']);
   expect(code, stdout).toBe(0);
@@ -53,7 +53,7 @@ test('at a terminal, run resumes the unfinished run with its own inputs', async 
 });
 
 test('at a terminal, run asks its usual question if the operator does not want to resume', async () => {
-  const { atTerminal, interrupted, runs, stateOf } = await aSite();
+  const { atTerminal, interrupted, runs, stateOf } = await aFixture();
   const first = await interrupted();
   const { code, stdout } = await atTerminal(RUN, ['Resume run', 'n'], ['Move 4 keys?', 'y']);
   expect(code, stdout).toBe(0);
@@ -61,7 +61,7 @@ test('at a terminal, run asks its usual question if the operator does not want t
 });
 
 test('resume asks which of several runs to continue, and without a terminal names those that it leaves', async () => {
-  const { atTerminal, cli, interrupted, stateOf } = await aSite();
+  const { atTerminal, cli, interrupted, stateOf } = await aFixture();
   const ids: string[] = [];
   for (const number of [1, 2, 3]) ids.push(await interrupted('-i', `prefix=payments-000${number}`));
   const [oldest = '', middle = '', latest = ''] = ids.sort();
@@ -74,7 +74,7 @@ test('resume asks which of several runs to continue, and without a terminal name
 });
 
 test('a plan file counts only the keys that are left', async () => {
-  const { cli } = await aSite();
+  const { cli } = await aFixture();
   await cli('plan', 'playbook.yaml', '--out', 'all.plan');
   await cli(...RUN, '--yes', '-i', 'prefix=payments-0001');
   const first = await cli('run', 'all.plan', '--yes');

@@ -7,7 +7,7 @@ import { lunaClassic } from '../../src/adapters/luna-classic/adapter.ts';
 import { testPage } from '../../src/cli/views/device-test-view.ts';
 import type { AdapterSpec, KeyDevice } from '../../src/device/adapter.ts';
 import { type DeviceTest, type DeviceTestRequest, testDevice } from '../../src/testing/device-test.ts';
-import { listKeys, makeKey, openBent, temporaryHome } from '../support/pkcs11-devices.ts';
+import { listKeys, makeKey, openStubbed, temporaryHome } from '../support/pkcs11-devices.ts';
 import { deviceOver, toyAdapter, Vault } from './toy-vault.ts';
 
 async function run(
@@ -33,8 +33,8 @@ describe('the test of a device', () => {
       'C_DestroyObject',
     ] as const;
     const touched = new Set<unknown>();
-    const { device } = await openBent({
-      bend: (real) =>
+    const { device } = await openStubbed({
+      stub: (real) =>
         Object.fromEntries(
           uses.map((name) => [
             name,

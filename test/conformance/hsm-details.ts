@@ -167,7 +167,7 @@ export function hsmDetails(name: string, factory: () => Promise<KeyDevice>, expe
       expect(strange).toEqual([]);
     });
 
-    it('settles a create call that took effect, and one that did not', async () => {
+    it('reconciles a create call that took effect, and one that did not', async () => {
       const call = { action: 'generate-key', args: { type: 'aes', bits: 128, label: 'marked' } };
       const { expectation } = await device.expect(call, null);
       expect(expectation.kind).toBe('marker');
@@ -183,7 +183,7 @@ export function hsmDetails(name: string, factory: () => Promise<KeyDevice>, expe
     it.each([
       ['chosen by the device', {}],
       ['given in the call', { id: '00d7' }],
-    ])('finds a marked key whose id was %s, and settles its creation', async (_, ids) => {
+    ])('finds a marked key whose id was %s, and reconciles its creation', async (_, ids) => {
       const mark = { text: '5eed0123abcd', isTemporary: true };
       const call = { action: 'generate-key', args: { type: 'aes', bits: 128, label: 'of a run', ...ids }, mark };
       expect(await device.marked(mark.text)).toEqual([]);

@@ -101,7 +101,7 @@ export function kmsDetails(name: string, factory: () => Promise<KeyDevice>, trus
       expect((await importInto(device, key, material)).violations).toEqual([]);
     });
 
-    it('settles a create call that took effect, and one that did not', async () => {
+    it('reconciles a create call that took effect, and one that did not', async () => {
       const { expectation } = await device.expect(call('settled'), null);
       expect(expectation.kind).toBe('marker');
       const intent = { ...call('settled'), expectation };

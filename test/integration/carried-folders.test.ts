@@ -3,8 +3,8 @@ import { readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'n
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Contents } from '../../src/adapters/parcel/contents.ts';
-import { FolderSite } from '../support/folder-site.ts';
-import { backUp, PlaybookSite, withTokens } from '../support/playbook-site.ts';
+import { FolderFixture } from '../support/folder-fixture.ts';
+import { backUp, PlaybookFixture, withTokens } from '../support/playbook-fixture.ts';
 import { done, openSample } from '../support/stored-sample.ts';
 
 type Conversion = (text: string, isText: boolean) => string;
@@ -69,16 +69,16 @@ test.each([
 });
 
 test('the backup of a YubiHSM is restored after a conversion, as bytes and as base64', async () => {
-  const site = new PlaybookSite();
-  withTokens(site);
-  await backUp(site);
-  const folder = join(site.dir, 'backup');
+  const fixture = new PlaybookFixture();
+  withTokens(fixture);
+  await backUp(fixture);
+  const folder = join(fixture.dir, 'backup');
   const name = readdirSync(folder).find((each) => each.startsWith('symmetric'));
-  site.write(`backup/${name}`, `${readFileSync(join(folder, `${name}`)).toString('base64')}\n# the end\n`);
+  fixture.write(`backup/${name}`, `${readFileSync(join(folder, `${name}`)).toString('base64')}\n# the end\n`);
   convert(folder, (text) => `\xef\xbb\xbf# gepr\xc3\xbcft\r\n${text.replaceAll('\n', '\r\n')}\r\n`);
   const inputs = ['-i', 'files=backup/*.wrapped', '-i', 'wrap_key=env:WRAP_KEY'];
   // The spare device has the authentication key of the factory already.
-  expect(await site.json('run', 'yubihsm-restore', ...inputs, '--yes')).toMatchObject(done(2, 1));
+  expect(await fixture.json('run', 'yubihsm-restore', ...inputs, '--yes')).toMatchObject(done(2, 1));
 });
 
 test('a signature that cannot be read is an error, and no missing signature', async () => {
@@ -92,12 +92,12 @@ test('a signature that cannot be read is an error, and no missing signature', as
 
 test('a rollback reads each file of a folder a few times, and not once for each key', async () => {
   const count = 20;
-  const site = new FolderSite();
-  await site.fill('source', count, 0);
-  await site.open('target');
-  const { run } = await site.json('run', 'handover-2-pack', ...site.address, '--yes');
+  const fixture = new FolderFixture();
+  await fixture.fill('source', count, 0);
+  await fixture.open('target');
+  const { run } = await fixture.json('run', 'handover-2-pack', ...fixture.address, '--yes');
   const reads = vi.spyOn(Contents.prototype, 'read');
   onTestFinished(() => reads.mockRestore());
-  expect((await site.json('rollback', String(run), '--yes')).summary).toMatchObject({ rolledBack: count });
+  expect((await fixture.json('rollback', String(run), '--yes')).summary).toMatchObject({ rolledBack: count });
   expect(reads.mock.calls.length).toBeLessThan(8 * count);
 });

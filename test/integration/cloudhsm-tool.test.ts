@@ -38,12 +38,12 @@ if (args === 'user list') {
 } else answer(1, 'unknown command');
 `;
 
-interface Site {
+interface Fixture {
   readonly device: KeyDevice;
   know(keys: readonly unknown[]): void;
 }
 
-async function aSite(more: Readonly<Record<string, unknown>> = {}): Promise<Site> {
+async function aFixture(more: Readonly<Record<string, unknown>> = {}): Promise<Fixture> {
   const folder = mkdtempSync(join(tmpdir(), 'keyferry-tool-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const know = (keys: readonly unknown[]) =>
@@ -89,7 +89,7 @@ const listed = ({ locator }: KeyRef): unknown => ({
 
 describe('a cluster with a PKCS#11 module and cloudhsm-cli', () => {
   it('creates a key with the module and shares it with the tool', async () => {
-    const { device, know } = await aSite();
+    const { device, know } = await aFixture();
     const key = await makeKey(device, { label: 'shared' });
     know([listed(key)]);
     const share = { action: 'share-key', args: { key, username: 'user5' } };
@@ -106,7 +106,7 @@ describe('a cluster with a PKCS#11 module and cloudhsm-cli', () => {
   });
 
   it('passes on a refusal of the tool, and reports that nothing changed', async () => {
-    const { device } = await aSite();
+    const { device } = await aFixture();
     const args = { username: 'alice', role: 'crypto-user', password: new Secret('correct-horse') };
     const { expectation } = await device.expect({ action: 'create-user', args }, null);
     await expect(device.perform({ action: 'create-user', args, expectation })).rejects.toMatchObject({
@@ -117,9 +117,9 @@ describe('a cluster with a PKCS#11 module and cloudhsm-cli', () => {
   });
 
   it('blocks repairs, and blocks administration if the tool is missing', async () => {
-    const { device } = await aSite();
+    const { device } = await aFixture();
     expect((await device.preview('sync-repair', [{}], null))[0]).toMatchObject([{ level: 'block' }]);
-    const { device: bare } = await aSite({ tool: '/nonexistent/cloudhsm-cli' });
+    const { device: bare } = await aFixture({ tool: '/nonexistent/cloudhsm-cli' });
     const key = await makeKey(bare);
     for (const action of ['list-users', 'share-key', 'set-attribute']) {
       const args = { key, username: 'user5', name: 'wrap', value: false };

@@ -7,32 +7,32 @@ import { refusalsInWords } from '../../src/plan/choose-mechanism.ts';
 import type { PlanDocument } from '../../src/report/documents.ts';
 import { loadAdapters } from '../../src/session/registry.ts';
 import { errorOf } from '../support/canary-refusals.ts';
-import { PlaybookSite } from '../support/playbook-site.ts';
+import { PlaybookFixture } from '../support/playbook-fixture.ts';
 
 const QUICK = ['-i', 'wrapping_bits=2048'];
 
-function aSite(source = 'pkcs11', target = 'pkcs11'): PlaybookSite {
-  const site = new PlaybookSite();
+function aFixture(source = 'pkcs11', target = 'pkcs11'): PlaybookFixture {
+  const fixture = new PlaybookFixture();
   const entry = (role: string, adapter: string) =>
     `  ${role}: { driver: simulated, state: ${role}, adapter: ${adapter} }\n`;
-  site.write(site.devices, `devices:\n${entry('source', source)}${entry('target', target)}`);
-  return site;
+  fixture.write(fixture.devices, `devices:\n${entry('source', source)}${entry('target', target)}`);
+  return fixture;
 }
 
-async function withSecrets(site: PlaybookSite, ...bytes: readonly number[]): Promise<void> {
+async function withSecrets(fixture: PlaybookFixture, ...bytes: readonly number[]): Promise<void> {
   const steps = bytes.map((each) => ({
     do: 'source.generate-key',
     with: { type: 'generic-secret', bits: 8 * each, label: `secret-${each}`, extractable: true },
   }));
-  site.write(
+  fixture.write(
     'make.yaml',
     JSON.stringify({ keyferry: 1, playbook: 'make', devices: { source: 'key-source' }, prepare: steps }),
   );
-  await site.json('run', 'make.yaml', '--yes');
+  await fixture.json('run', 'make.yaml', '--yes');
 }
 
-const planOf = async (site: PlaybookSite, ...args: string[]): Promise<PlanDocument> =>
-  JSON.parse((await site.keyferry('plan', ...args, '--json')).stdout);
+const planOf = async (fixture: PlaybookFixture, ...args: string[]): Promise<PlanDocument> =>
+  JSON.parse((await fixture.keyferry('plan', ...args, '--json')).stdout);
 
 test('every adapter has what its contracts promise', async () => {
   for (const adapter of Object.values(await loadAdapters()))
@@ -54,27 +54,27 @@ test('every adapter has what its contracts promise', async () => {
 
 describe('a role with a contract', () => {
   test('refuses a device that does not provide it', async () => {
-    expect(errorOf(await aSite('pkcs11', 'kms').keyferry('plan', 'to-hsm', '--json'))).toMatchObject({
+    expect(errorOf(await aFixture('pkcs11', 'kms').keyferry('plan', 'to-hsm', '--json'))).toMatchObject({
       code: 'device-unknown',
       message: 'The playbook needs key-target as target, but the device target has the adapter kms.',
     });
   });
 
   test('refuses an argument that the device would ignore', async () => {
-    const site = aSite('pkcs11', 'yubihsm');
-    expect(errorOf(await site.keyferry('plan', 'to-hsm', '-i', 'keep=private', '--json'))).toMatchObject({
+    const fixture = aFixture('pkcs11', 'yubihsm');
+    expect(errorOf(await fixture.keyferry('plan', 'to-hsm', '-i', 'keep=private', '--json'))).toMatchObject({
       code: 'capability-missing',
       message: expect.stringContaining('sets keep for target.unwrap-key, and the adapter yubihsm does not have it'),
     });
   });
 
   test('never drops a certificate without a word', async () => {
-    const site = aSite('pkcs11', 'yubihsm');
-    await site.json('simulator', 'fill', 'source', '--count', '1', '--type', 'ec-p256');
-    expect((await planOf(site, 'to-hsm')).items).toMatchObject([
+    const fixture = aFixture('pkcs11', 'yubihsm');
+    await fixture.json('simulator', 'fill', 'source', '--count', '1', '--type', 'ec-p256');
+    expect((await planOf(fixture, 'to-hsm')).items).toMatchObject([
       { action: 'block', reason: expect.stringContaining('has 1 certificate, but keyferry stores none on target') },
     ]);
-    expect((await site.run('to-hsm', ...QUICK, '-i', 'without_certificates=true')).summary).toMatchObject({
+    expect((await fixture.run('to-hsm', ...QUICK, '-i', 'without_certificates=true')).summary).toMatchObject({
       migrated: 1,
     });
   });
@@ -82,43 +82,45 @@ describe('a role with a contract', () => {
 
 describe('mechanism: auto', () => {
   test('chooses for each key, and the digest of a plan in format 2 covers the choice', async () => {
-    const site = aSite();
-    await withSecrets(site, 100, 200, 512);
-    const plan = await planOf(site, 'to-hsm', ...QUICK, '--out', 'first.plan');
+    const fixture = aFixture();
+    await withSecrets(fixture, 100, 200, 512);
+    const plan = await planOf(fixture, 'to-hsm', ...QUICK, '--out', 'first.plan');
     expect(Object.fromEntries(plan.items.map(({ label, mechanism }) => [label, mechanism]))).toEqual({
       'secret-100': 'rsa-oaep-sha256',
       'secret-200': 'rsa-oaep-sha1',
       'secret-512': 'rsa-aes-kwp-sha256',
     });
-    expect([plan.format, (await planOf(site, 'hsm-to-hsm')).format]).toEqual([2, 1]);
-    expect((await site.keyferry('plan', 'show', 'first.plan')).stdout).toMatch(/^Wrapping: .*rsa-oaep-sha1 for 1 key/m);
-    site.write(
+    expect([plan.format, (await planOf(fixture, 'hsm-to-hsm')).format]).toEqual([2, 1]);
+    expect((await fixture.keyferry('plan', 'show', 'first.plan')).stdout).toMatch(
+      /^Wrapping: .*rsa-oaep-sha1 for 1 key/m,
+    );
+    fixture.write(
       'changed.plan',
-      readFileSync(join(site.dir, 'first.plan'), 'utf8').replace(
+      readFileSync(join(fixture.dir, 'first.plan'), 'utf8').replace(
         '"mechanism":"rsa-oaep-sha1"',
         '"mechanism":"rsa-oaep-sha256"',
       ),
     );
-    expect(errorOf(await site.keyferry('run', 'changed.plan', '--yes', '--json'))).toMatchObject({
+    expect(errorOf(await fixture.keyferry('run', 'changed.plan', '--yes', '--json'))).toMatchObject({
       code: 'plan-altered',
     });
-    expect((await site.json('run', 'first.plan', '--yes')).summary).toMatchObject({ migrated: 3 });
+    expect((await fixture.json('run', 'first.plan', '--yes')).summary).toMatchObject({ migrated: 3 });
   });
 
   test('gives the runbook only mechanisms that the source has, also for the canary', async () => {
-    const site = aSite('luna-classic', 'cloudhsm');
-    await site.fill('source', 1, 0);
-    const { mechanisms } = await planOf(site, 'to-hsm', '--out', 'first.plan');
-    const { code, stdout } = await site.keyferry('runbook', 'first.plan');
+    const fixture = aFixture('luna-classic', 'cloudhsm');
+    await fixture.fill('source', 1, 0);
+    const { mechanisms } = await planOf(fixture, 'to-hsm', '--out', 'first.plan');
+    const { code, stdout } = await fixture.keyferry('runbook', 'first.plan');
     expect([mechanisms, code]).toEqual([{ 'rsa-oaep-sha1': 1 }, 0]);
     expect(stdout).toContain('throw-away key');
     expect(stdout).not.toMatch(/rsa-oaep-sha256|-t SHA256|hash-function sha256/);
   });
 
   test('explains each candidate, and recommends none that has failed', async () => {
-    const site = aSite('yubihsm', 'kms');
-    await site.fill('source', 1, 0);
-    const { reason } = (await planOf(site, 'to-kms')).items.find(({ action }) => action === 'block') ?? {};
+    const fixture = aFixture('yubihsm', 'kms');
+    await fixture.fill('source', 1, 0);
+    const { reason } = (await planOf(fixture, 'to-kms')).items.find(({ action }) => action === 'block') ?? {};
     expect(reason).toMatch(/for private keys only/);
     expect(reason).not.toContain('rsa-oaep');
     expect(
@@ -139,15 +141,15 @@ describe('a playbook', () => {
   const CHECK = 'do: source.require-attribute, with: { key: "${{ key }}", name: trusted }, otherwise: skip';
 
   test('runs a step of a group only if both conditions hold, and shows its name', async () => {
-    const site = aSite();
-    await withSecrets(site, 16, 24, 32);
-    site.write(
+    const fixture = aFixture();
+    await withSecrets(fixture, 16, 24, 32);
+    fixture.write(
       'own.yaml',
       playbook(
         `  - when: key.bits > 128\n    steps:\n      - { name: Only trusted keys, when: key.bits < 256, ${CHECK} }\n`,
       ),
     );
-    const { items, each } = await planOf(site, 'own.yaml');
+    const { items, each } = await planOf(fixture, 'own.yaml');
     expect(items.filter(({ action }) => action === 'skip')).toMatchObject([{ label: 'secret-24' }]);
     expect(each).toMatchObject([{ id: 'each_1', summary: 'Only trusted keys' }]);
   });
@@ -165,9 +167,9 @@ describe('a playbook', () => {
       'auto is chosen for each key',
     ],
   ])('with the steps %s is refused', async (steps, message) => {
-    const site = aSite();
-    site.write('own.yaml', playbook(`${steps}\n`));
-    expect(await site.keyferry('validate', 'own.yaml')).toMatchObject({
+    const fixture = aFixture();
+    fixture.write('own.yaml', playbook(`${steps}\n`));
+    expect(await fixture.keyferry('validate', 'own.yaml')).toMatchObject({
       code: 2,
       stdout: expect.stringContaining(message),
     });

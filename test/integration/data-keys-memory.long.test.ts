@@ -7,16 +7,16 @@ import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type RunningCli, startCli, untilStopped } from '../support/built-cli.ts';
 import { type Canary, CanarySearch, filesBelow, text } from '../support/canary-search.ts';
-import { DataKeyDesk, type Place } from '../support/data-key-desk.ts';
+import { DataKeyFixture, type Place } from '../support/data-key-fixture.ts';
 import { memoryOf } from '../support/kms-route-memory.ts';
 
 const FILES = 12;
-let desk: DataKeyDesk;
+let fixture: DataKeyFixture;
 
 beforeAll(() => {
-  desk = new DataKeyDesk('soft');
+  fixture = new DataKeyFixture('soft');
 });
-afterAll(() => rmSync(desk.dir, { recursive: true, force: true }));
+afterAll(() => rmSync(fixture.dir, { recursive: true, force: true }));
 
 const LABEL: Canary = { name: 'label', bytes: Buffer.from('payments') };
 
@@ -53,19 +53,19 @@ it.each([
   ['soft', 'aes-kw'],
   ['nss', 'aes-cbc-nopad'],
 ] as const)('from %s with %s: no data key is in clear outside the devices', async (from, algorithm) => {
-  desk.goFrom(from);
+  fixture.goFrom(from);
   const canaries: Canary[] = [];
   for (let at = 1; at <= FILES; at += 1) {
     const path = `${from}-${at}`;
-    canaries.push({ name: path, bytes: desk.add(path, algorithm) });
+    canaries.push({ name: path, bytes: fixture.add(path, algorithm) });
   }
-  desk.writeManifest();
+  fixture.writeManifest();
   const looks = [1, 2, 6, FILES];
   const running = startCli(
     ['run', 'rewrap-data-keys.yaml', '-i', 'manifest=keys.csv', '--yes', '--json', '--concurrency', '1'],
     {
-      cwd: desk.dir,
-      env: desk.env,
+      cwd: fixture.dir,
+      env: fixture.env,
       signals: looks.map((nth) => ({ signal: 'SIGSTOP', kind: 'intent', action: 'write-data-key', nth })),
     },
   );
@@ -81,6 +81,6 @@ it.each([
   running.child.kill('SIGCONT');
   const result = await running.result;
   expect(result.code, result.stderr).toBe(0);
-  const places = [text('stdout', result.stdout), text('stderr', result.stderr), ...filesBelow(desk.dir)];
+  const places = [text('stdout', result.stdout), text('stderr', result.stderr), ...filesBelow(fixture.dir)];
   expect(new CanarySearch(canaries).in(places)).toEqual([]);
 });

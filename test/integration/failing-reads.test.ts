@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { makeToken, PlaybookSite, withAccount, withTokens } from '../support/playbook-site.ts';
+import { makeToken, PlaybookFixture, withAccount, withTokens } from '../support/playbook-fixture.ts';
 import { sized } from '../support/sizes.ts';
 
 interface ListedKey {
@@ -11,11 +11,11 @@ interface ListedKey {
   readonly attributes: object;
 }
 
-function planFaults(site: PlaybookSite, devices: readonly string[], faults: readonly object[]): void {
-  const text = readFileSync(join(site.dir, 'devices.yaml'), 'utf8');
+function planFaults(fixture: PlaybookFixture, devices: readonly string[], faults: readonly object[]): void {
+  const text = readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8');
   const settings = `$& faults: ${JSON.stringify(faults)},`;
-  site.write('failing.yaml', text.replaceAll(new RegExp(`(?:${devices.join('|')}): \\{`, 'g'), settings));
-  site.devices = 'failing.yaml';
+  fixture.write('failing.yaml', text.replaceAll(new RegExp(`(?:${devices.join('|')}): \\{`, 'g'), settings));
+  fixture.devices = 'failing.yaml';
 }
 
 const KMS_READS = [
@@ -31,14 +31,14 @@ const KMS_READS = [
 test('keys arrive in KMS, and a second run finds each of them', async () => {
   const count = sized(6, 500);
   const move = async (faults: readonly object[]) => {
-    const site = new PlaybookSite();
-    withAccount(site, 'cluster', 'cloudhsm');
-    await site.fill('cluster', count, 0);
-    planFaults(site, ['account'], faults);
-    const first = await site.json('run', 'cloudhsm-to-kms', '--yes');
-    const second = await site.json('run', 'cloudhsm-to-kms', '--yes');
-    site.devices = 'devices.yaml';
-    const keys = (await site.json('keys', 'account')).keys as readonly ListedKey[];
+    const fixture = new PlaybookFixture();
+    withAccount(fixture, 'cluster', 'cloudhsm');
+    await fixture.fill('cluster', count, 0);
+    planFaults(fixture, ['account'], faults);
+    const first = await fixture.json('run', 'cloudhsm-to-kms', '--yes');
+    const second = await fixture.json('run', 'cloudhsm-to-kms', '--yes');
+    fixture.devices = 'devices.yaml';
+    const keys = (await fixture.json('keys', 'account')).keys as readonly ListedKey[];
     // KMS gives each key a random id.
     const facts = keys.map((key) => JSON.stringify(key).replaceAll(key.id, 'ID'));
     return { first: first.summary, second: second.summary, facts: facts.sort() };
@@ -57,31 +57,31 @@ const YUBIHSM_READS = [
 
 test('keys leave a YubiHSM and arrive on another one', async () => {
   const count = sized(8, 100);
-  const site = new PlaybookSite();
-  withTokens(site);
+  const fixture = new PlaybookFixture();
+  withTokens(fixture);
   const steps = Array.from({ length: count }, (_, index) =>
     index % 2 === 0
       ? `{ do: token.generate-key, with: { type: aes, bits: 256, label: payments-${index}, extractable: true } }`
       : `{ do: token.generate-ec-key-pair, with: { label: payments-${index}, curve: P-256, extractable: true } }`,
   );
-  await makeToken(site, ...steps);
+  await makeToken(fixture, ...steps);
   // Only the attributes that say where a key was generated may differ.
   const keysOn = async (device: string) =>
-    ((await site.json('keys', device)).keys as readonly ListedKey[]).map((key) => ({
+    ((await fixture.json('keys', device)).keys as readonly ListedKey[]).map((key) => ({
       ...key,
       locator: null,
       attributes: { ...key.attributes, local: null, 'always-sensitive': null },
     }));
   const expected = await keysOn('token');
   planFaults(
-    site,
+    fixture,
     ['token', 'spare'],
     YUBIHSM_READS.map((command) => ({ command, kind: 'outer-error', probability: 0.1 })),
   );
   const secret = ['-i', 'wrap_key=env:WRAP_KEY', '--yes'];
-  const backup = await site.json('run', 'yubihsm-backup', '-i', 'folder=.', ...secret);
+  const backup = await fixture.json('run', 'yubihsm-backup', '-i', 'folder=.', ...secret);
   expect(backup).toMatchObject({ summary: { migrated: count + 1, skipped: 0 }, leftovers: [] });
-  const restore = await site.json('run', 'yubihsm-restore', '-i', 'files=*.wrapped', ...secret);
+  const restore = await fixture.json('run', 'yubihsm-restore', '-i', 'files=*.wrapped', ...secret);
   expect(restore).toMatchObject({ summary: { migrated: count, failed: 0 }, leftovers: [] });
   expect(await keysOn('spare')).toEqual(expected);
 });

@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { REPOSITORY } from '../support/built-cli.ts';
 import { readFences } from '../support/markdown.ts';
-import { atDay, PlaybookSite, RETIREMENT } from '../support/playbook-site.ts';
+import { atDay, PlaybookFixture, RETIREMENT } from '../support/playbook-fixture.ts';
 
-interface Place extends Readonly<Record<'site', PlaybookSite>> {
+interface Place extends Readonly<Record<'fixture', PlaybookFixture>> {
   readonly name: string;
 }
 
@@ -18,10 +18,10 @@ interface Place extends Readonly<Record<'site', PlaybookSite>> {
 function places(): Readonly<Record<'london' | 'berlin' | 'stranger', Place>> & { readonly folder: string } {
   const [london, berlin, stranger] = ['london', 'berlin', 'stranger'].map((name) => ({
     name,
-    site: new PlaybookSite(),
+    fixture: new PlaybookFixture(),
   }));
   if (london === undefined || berlin === undefined || stranger === undefined) throw new Error('no places');
-  const folder = join(london.site.dir, 'stick');
+  const folder = join(london.fixture.dir, 'stick');
   mkdirSync(folder);
   const signers: readonly (readonly [Place, Place])[] = [
     [london, berlin],
@@ -29,16 +29,16 @@ function places(): Readonly<Record<'london' | 'berlin' | 'stranger', Place>> & {
     [stranger, london],
   ];
   for (const [place, other] of signers) {
-    const openssl = (...args: string[]) => execFileSync('openssl', args, { cwd: place.site.dir, stdio: 'ignore' });
+    const openssl = (...args: string[]) => execFileSync('openssl', args, { cwd: place.fixture.dir, stdio: 'ignore' });
     openssl('genpkey', '-algorithm', 'EC', '-pkeyopt', 'ec_paramgen_curve:P-256', '-out', 'signing.key');
     openssl('pkey', '-in', 'signing.key', '-pubout', '-out', `${place.name}.pem`);
-    place.site.write('signing.key', readFileSync(join(place.site.dir, 'signing.key')));
+    place.fixture.write('signing.key', readFileSync(join(place.fixture.dir, 'signing.key')));
     const people = ['anna', 'bert'].map((name) => {
       openssl('genpkey', '-algorithm', 'EC', '-pkeyopt', 'ec_paramgen_curve:P-256', '-out', `${name}.key`);
       openssl('pkey', '-in', `${name}.key`, '-pubout', '-out', `${name}.pem`);
       return `  ${name}: { public-key: ${name}.pem }\n`;
     });
-    place.site.write(
+    place.fixture.write(
       'devices.yaml',
       `devices:
   ${place === london ? 'source' : 'target'}: { adapter: pkcs11, driver: simulated, state: simulated }
@@ -48,20 +48,20 @@ ${people.join('')}`,
     );
   }
   for (const [place, other] of signers)
-    cpSync(join(other.site.dir, `${other.name}.pem`), join(place.site.dir, `${other.name}.pem`));
+    cpSync(join(other.fixture.dir, `${other.name}.pem`), join(place.fixture.dir, `${other.name}.pem`));
   return { london, berlin, stranger, folder };
 }
 
 /** Labels with the reason why nothing happens to the key, or null. */
-async function reasons({ site }: Place, ...args: string[]): Promise<Readonly<Record<string, string | null>>> {
-  const { items } = JSON.parse((await site.keyferry('plan', ...args, '--json')).stdout) as {
+async function reasons({ fixture }: Place, ...args: string[]): Promise<Readonly<Record<string, string | null>>> {
+  const { items } = JSON.parse((await fixture.keyferry('plan', ...args, '--json')).stdout) as {
     items: { label: string; reason: string | null }[];
   };
   return Object.fromEntries(items.map(({ label, reason }) => [label, reason]));
 }
 
-async function open({ site }: Place, folder: string): Promise<string> {
-  const { stdout, stderr } = await site.keyferry(
+async function open({ fixture }: Place, folder: string): Promise<string> {
+  const { stdout, stderr } = await fixture.keyferry(
     'run',
     'handover-1-open.yaml',
     '-i',
@@ -73,13 +73,14 @@ async function open({ site }: Place, folder: string): Promise<string> {
   return /(?:[0-9a-f]{4}-){7}[0-9a-f]{4}/.exec(stdout + stderr)?.[0] ?? expect.fail(stderr);
 }
 
-const overviewOf = ({ site }: Place) => site.json('overview');
+const overviewOf = ({ fixture }: Place) => fixture.json('overview');
 
-const summaryOf = async ({ site }: Place, ...args: string[]) => (await site.json('run', ...args, '--yes')).summary;
+const summaryOf = async ({ fixture }: Place, ...args: string[]) =>
+  (await fixture.json('run', ...args, '--yes')).summary;
 
 test('old keys are retired and destroyed only with signed receipts, and the last one answers a question', async () => {
   const { london, berlin, stranger, folder } = places();
-  await london.site.fill('source', 3, 0);
+  await london.fixture.fill('source', 3, 0);
   const fingerprint = await open(berlin, folder);
   const attention = [{ text: expect.stringMatching(/^The handover "h" has been open since .* close it\.$/) }];
   // Nobody should close it before the folder is back.
@@ -93,7 +94,7 @@ test('old keys are retired and destroyed only with signed receipts, and the last
   expect(Object.values(early)).toEqual(Array(3).fill(expect.stringMatching(/no receipt with the signature/)));
 
   expect(await summaryOf(berlin, 'handover-3-unpack.yaml', '-i', 'name=h')).toMatchObject({ migrated: 3 });
-  await berlin.site.json('verify');
+  await berlin.fixture.json('verify');
   const next = expect.stringContaining('keyferry run handover-4-close -i name=h');
   expect(await overviewOf(berlin)).toMatchObject({ total: 3, attention, next });
   // The stranger signs the receipts of Berlin as his own.
@@ -109,7 +110,7 @@ test('old keys are retired and destroyed only with signed receipts, and the last
       join(folder, name),
       join(folder, name.replace('sig', 'txt')),
     ];
-    execFileSync('openssl', args, { cwd: stranger.site.dir });
+    execFileSync('openssl', args, { cwd: stranger.fixture.dir });
   }
   expect(Object.values(await reasons(london, STOP_ENCRYPTING, ...toParcel))).not.toContain(null);
   for (const [name, bytes] of own) writeFileSync(join(folder, name), bytes);
@@ -127,12 +128,12 @@ test('old keys are retired and destroyed only with signed receipts, and the last
   await atDay(31, async () => expect(Object.values(await reasons(london, ...destroy))).toEqual(Array(3).fill(unasked)));
   // A question from before the end of the waiting time is too early.
   await atDay(20, async () => {
-    await london.site.json('run', 'handover-6-ask.yaml', '--yes');
+    await london.fixture.json('run', 'handover-6-ask.yaml', '--yes');
     expect(await summaryOf(berlin, 'handover-7-answer.yaml')).toMatchObject({ migrated: 3 });
   });
   await atDay(31, async () => {
     expect(Object.values(await reasons(london, ...destroy))).toEqual(Array(3).fill(unasked));
-    await london.site.json('run', 'handover-6-ask.yaml', '--yes');
+    await london.fixture.json('run', 'handover-6-ask.yaml', '--yes');
     expect(Object.values(await reasons(london, ...destroy))).toEqual(Array(3).fill(unasked));
     expect(await summaryOf(berlin, 'handover-7-answer.yaml')).toMatchObject({ migrated: 3 });
     expect(Object.values(await reasons(london, ...destroy))).toEqual([null, null, null]);
@@ -146,7 +147,7 @@ test('the commands of the recipe work as they are printed', async () => {
   const recipe = text.slice(start, text.indexOf('\n## ', start + 1));
   const [settings = ''] = readFences(recipe).flatMap(({ language, text: yaml }) => (language === 'yaml' ? [yaml] : []));
   for (const name of ['parcel', 'signing-key', 'signed-by', 'path']) expect(settings).toContain(`${name}:`);
-  await london.site.fill('source', 3, 0);
+  await london.fixture.fill('source', 3, 0);
   let fingerprint = '';
   const steps = [...recipe.matchAll(/^\d\. (?:Back in|In) (Berlin|London)[\s\S]*?```sh\n([\s\S]*?)```/gm)];
   expect(steps).toHaveLength(4);
@@ -157,12 +158,12 @@ test('the commands of the recipe work as they are printed', async () => {
         .split(' ')
         .slice(1)
         .map((word) => word.replace(/^folder=stick$/, `folder=${folder}`));
-      const { site } = place === 'Berlin' ? berlin : london;
+      const { fixture } = place === 'Berlin' ? berlin : london;
       const typed = args.map((word) => (word.startsWith('fingerprint=') ? `fingerprint=${fingerprint}` : word));
-      const { code, stderr } = await site.keyferry(...typed, '--yes');
+      const { code, stderr } = await fixture.keyferry(...typed, '--yes');
       expect([command, code, stderr]).toEqual([command, 0, expect.any(String)]);
       fingerprint = /(?:[0-9a-f]{4}-){7}[0-9a-f]{4}/.exec(stderr)?.[0] ?? fingerprint;
     }
   }
-  expect(await berlin.site.keys('target')).toHaveLength(3);
+  expect(await berlin.fixture.keys('target')).toHaveLength(3);
 });

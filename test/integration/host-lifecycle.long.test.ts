@@ -10,7 +10,7 @@ import { Interruption } from '../../src/errors/interruption.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { KeyRef } from '../../src/keys/key-record.ts';
 import { Secret } from '../../src/keys/secret.ts';
-import { isAlive, markOf } from '../../src/storage/process-mark.ts';
+import { isAlive, processIdentityOf } from '../../src/storage/process-mark.ts';
 import { supportProgram } from '../support/support-program.ts';
 
 const PIN = 'host-pin-5512';
@@ -133,7 +133,7 @@ describe('a hosted device', () => {
     const device = await hosted();
     const pid = await hostPid(device);
     await device.close();
-    expect(isAlive(markOf(pid))).toBe(false);
+    expect(isAlive(processIdentityOf(pid))).toBe(false);
     expect(performed()).toEqual(['closed']);
     expect(await failure(device.read(key))).toMatchObject({ code: 'device-lost', outcome: 'not-applied' });
     expect(await failure(perform(device, 'echo'))).toMatchObject({ code: 'device-lost', outcome: 'not-applied' });
@@ -239,7 +239,7 @@ describe('a hang', () => {
     const [hung, bystander] = await Promise.all([failure(perform(device, action)), failure(perform(device, 'hang'))]);
     expect(hung).toMatchObject({ code: 'module-hung', outcome: 'unknown', operation: action });
     expect(bystander).toMatchObject({ code: 'module-hung', outcome: 'unknown' });
-    expect(isAlive(markOf(pid))).toBe(false);
+    expect(isAlive(processIdentityOf(pid))).toBe(false);
   });
 
   test('is not assumed for a slow call within its timeout', async () => {

@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { awaitOrphanedHosts } from '../../src/adapters/pkcs11/host/host-register.ts';
-import { isAlive, markOf, type ProcessMark } from '../../src/storage/process-mark.ts';
+import { isAlive, type ProcessMark, processIdentityOf } from '../../src/storage/process-mark.ts';
 import { supportProgram } from '../support/support-program.ts';
 
 let folder: string;
@@ -29,7 +29,7 @@ afterEach(() => {
  */
 function noted({ pid }: ChildProcess): number {
   if (pid === undefined) throw new Error('the process did not start');
-  started.push(markOf(pid));
+  started.push(processIdentityOf(pid));
   return pid;
 }
 
@@ -60,7 +60,7 @@ async function drive(action: string, env: Readonly<Record<string, string>> = {})
   const lines = createInterface({ input: driver.stdout })[Symbol.asyncIterator]();
   const line = async (): Promise<string> => String((await lines.next()).value);
   const [, hostPid] = (await line()).split(' ');
-  const host = markOf(Number(hostPid));
+  const host = processIdentityOf(Number(hostPid));
   started.push(host);
   while (!readFileSync(log(), 'utf8').slice(begun).includes(action)) await sleep(5);
   return { driver: Object.assign(driver, { pid }), host, line };
@@ -128,6 +128,6 @@ test('an entry whose process id now belongs to another process kills nobody', as
   const dead = { pid: 1, started: '0' };
   writeFileSync(path, JSON.stringify({ host: { pid: bystander, started: '1' }, engine: dead }));
   await awaitOrphanedHosts(home(), 'driven');
-  expect(isAlive(markOf(bystander))).toBe(true);
+  expect(isAlive(processIdentityOf(bystander))).toBe(true);
   expect(existsSync(path)).toBe(false);
 });

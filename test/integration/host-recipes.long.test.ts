@@ -12,7 +12,7 @@ import { aPair, write } from '../support/object-kinds.ts';
 import { PlainModule } from '../support/plain-module.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../support/softhsm.ts';
 import { SshHosts } from '../support/sshd.ts';
-import { TokenWitness } from '../support/token-witness.ts';
+import { TokenOracle } from '../support/token-oracle.ts';
 
 const RECIPES = readFileSync(join(REPOSITORY, 'docs/recipes.md'), 'utf8').split(/^## /m);
 
@@ -61,7 +61,7 @@ async function follow(commands: string) {
 
 /** Creates three keys on a token, and returns their labels with their check values. */
 function makeKeys(token: string): (readonly [string, string])[] {
-  const source = new TokenWitness(SOFTHSM_MODULE, token, 'old-1234');
+  const source = new TokenOracle(SOFTHSM_MODULE, token, 'old-1234');
   for (const n of [1, 2, 3]) source.make({ type: 'aes', label: `payments-${n}`, id: Buffer.from([n]) });
   return source.see().map(({ label, check }) => [label, check] as const);
 }

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { CKA } from '../../src/adapters/pkcs11/module/constants.ts';
 import { lastJson } from '../support/built-cli.ts';
 import { aPair, aSecret, see, write } from '../support/object-kinds.ts';
-import { ParcelSite } from '../support/parcel-site.ts';
+import { ParcelFixture } from '../support/parcel-fixture.ts';
 import { CK, CLASS, KEY } from '../support/plain-module.ts';
 
 const FINGERPRINT = /(?:[0-9a-f]{4}-){7}[0-9a-f]{4}/;
@@ -15,8 +15,8 @@ const aes = aSecret('Zahlungen Süd', KEY.AES, 32);
 const ec = aPair('sign', 'P-256', { certificates: 1 });
 const objects = [aes, aSecret('triple', KEY.DES3, 24), aSecret('mac', KEY.GENERIC_SECRET, 37), ec];
 
-function fill(site: ParcelSite<'office' | 'vault'>): void {
-  site.withToken('office', (module, session) => {
+function fill(fixture: ParcelFixture<'office' | 'vault'>): void {
+  fixture.withToken('office', (module, session) => {
     for (const object of objects) write(module, session, object);
     module.create(session, [
       [CK.CLASS, CLASS.SECRET_KEY],
@@ -31,23 +31,23 @@ function fill(site: ParcelSite<'office' | 'vault'>): void {
 }
 
 describe('a backup for a spare HSM', () => {
-  const site = new ParcelSite({ office: 'source', vault: 'target' });
+  const fixture = new ParcelFixture({ office: 'source', vault: 'target' });
   const replaced = aSecret('new', KEY.AES, 16);
   let fingerprint = '';
   let older = '';
   const objectsIn = (place: 'office' | 'vault') =>
-    site.withToken(place, (module, session) => module.objects(session).length);
-  afterAll(() => site.delete());
+    fixture.withToken(place, (module, session) => module.objects(session).length);
+  afterAll(() => fixture.delete());
   beforeAll(async () => {
-    fill(site);
-    const opened = await site.keyferry(
+    fill(fixture);
+    const opened = await fixture.keyferry(
       'vault',
       'run',
       'handover-1-open',
       '-i',
       'name=spare',
       '-i',
-      `folder=${site.folder}`,
+      `folder=${fixture.folder}`,
       '--yes',
     );
     expect(opened, opened.stderr).toMatchObject({ code: 0 });
@@ -56,20 +56,20 @@ describe('a backup for a spare HSM', () => {
 
   test('names the key that cannot leave, and ends with exit code 1', async () => {
     const input = `fingerprint=${fingerprint}`;
-    const run = await site.keyferry('office', 'run', 'hsm-backup', '-i', input, '--yes');
+    const run = await fixture.keyferry('office', 'run', 'hsm-backup', '-i', input, '--yes');
     expect(run, run.stderr).toMatchObject({ code: 1 });
     expect(run.stdout).toMatch(/Keys that will be missing:\n.*\nstays .* not extractable/);
     expect(run.stdout).toMatch(
       /Incomplete after .*4 packed, 1 skipped.*\n1 key was not packed:\n {2}stays: not extractable/,
     );
-    expect((await site.keyferry('office', 'status')).stdout).toMatch(/^stays .* not extractable$/m);
-    const report = (await site.keyferry('office', 'report', '--format', 'html')).stdout.replaceAll(/<[^>]*>/g, ' ');
+    expect((await fixture.keyferry('office', 'status')).stdout).toMatch(/^stays .* not extractable$/m);
+    const report = (await fixture.keyferry('office', 'report', '--format', 'html')).stdout.replaceAll(/<[^>]*>/g, ' ');
     expect(report).toContain('4 of 5 keys were packed, and 1 key needs attention.');
     expect(report).toMatch(/1 key: cannot leave \(not extractable\)\s+stays\s/);
   });
 
   test('names a key that the HSM refuses to wrap, and backs up the others if asked to', async () => {
-    site.withToken('office', (module, session) => {
+    fixture.withToken('office', (module, session) => {
       write(module, session, replaced);
       module.create(session, [
         [CK.CLASS, CLASS.SECRET_KEY],
@@ -83,20 +83,20 @@ describe('a backup for a spare HSM', () => {
       ]);
     });
     const args = ['run', 'hsm-backup', '-i', `fingerprint=${fingerprint}`, '--yes'];
-    expect(await site.keyferry('office', ...args)).toMatchObject({ code: 3 });
-    const run = await site.keyferry('office', ...args, '--skip-blocked');
+    expect(await fixture.keyferry('office', ...args)).toMatchObject({ code: 3 });
+    const run = await fixture.keyferry('office', ...args, '--skip-blocked');
     expect(run.code).toBe(1);
     expect(run.stdout).toMatch(
       /2 keys were not packed:\n {2}stays: .*\n {2}tied: only a trusted wrapping key may wrap it\n/,
     );
-    site.withToken('office', (module, session) => {
+    fixture.withToken('office', (module, session) => {
       for (const object of module.objects(session, [[CK.LABEL, 'tied']])) module.destroy(session, object);
     });
   });
 
   test('packs only changed keys the next time', async () => {
-    const names = readdirSync(site.folder);
-    const again = await site.keyferry(
+    const names = readdirSync(fixture.folder);
+    const again = await fixture.keyferry(
       'office',
       'run',
       'hsm-backup',
@@ -110,39 +110,39 @@ describe('a backup for a spare HSM', () => {
       complete: false,
       summary: { migrated: 0, skippedBy: { alreadyThere: 5 } },
     });
-    const added = readdirSync(site.folder).filter((name) => !names.includes(name));
+    const added = readdirSync(fixture.folder).filter((name) => !names.includes(name));
     expect(added).toEqual([]);
   });
 
   test('is tried on the spare HSM, where nothing stays', async () => {
     const before = objectsIn('vault');
-    const trial = await site.keyferry('vault', 'run', 'hsm-backup-trial', '-i', 'name=spare', '--yes');
+    const trial = await fixture.keyferry('vault', 'run', 'hsm-backup-trial', '-i', 'name=spare', '--yes');
     expect(trial, trial.stderr).toMatchObject({ code: 0 });
     expect(trial.stdout).toContain('5 tried');
     expect(trial.stdout).toContain('This was a trial.');
-    const items = (await site.keyferry('vault', 'status', '--items')).stdout;
+    const items = (await fixture.keyferry('vault', 'status', '--items')).stdout;
     expect(items.match(/tried +(encrypt-ecb|digest|use of the private key) \(same\)/g)).toHaveLength(5);
     expect(objectsIn('vault')).toEqual(before);
 
-    const killed = await site.start(
+    const killed = await fixture.start(
       'vault',
       ['run', 'hsm-backup-trial', '-i', 'name=spare', '--yes'],
       [{ signal: 'SIGKILL', nth: 2, kind: 'item' }],
     ).result;
     expect(killed.signal).toBe('SIGKILL');
     expect(objectsIn('vault')).toEqual(before);
-    const resumed = await site.keyferry('vault', 'resume');
+    const resumed = await fixture.keyferry('vault', 'resume');
     expect(resumed, resumed.stderr).toMatchObject({ code: 0 });
     expect(objectsIn('vault')).toEqual(before);
   });
 
   test('asks which version of a replaced key is restored', async () => {
-    site.withToken('office', (module, session) => {
+    fixture.withToken('office', (module, session) => {
       for (const object of module.objects(session, [[CK.LABEL, 'new']])) module.destroy(session, object);
       write(module, session, { ...replaced, value: Buffer.alloc(16, 5) });
     });
-    await site.keyferry('office', 'run', 'hsm-backup', '-i', `fingerprint=${fingerprint}`, '--yes');
-    const plan = lastJson(await site.keyferry('vault', 'plan', 'hsm-restore', '-i', 'name=spare', '--json'));
+    await fixture.keyferry('office', 'run', 'hsm-backup', '-i', `fingerprint=${fingerprint}`, '--yes');
+    const plan = lastJson(await fixture.keyferry('vault', 'plan', 'hsm-restore', '-i', 'name=spare', '--json'));
     expect(plan.summary).toMatchObject({ move: 4, block: 2 });
     const { reason } =
       (plan.items as { action: string; reason: string }[]).find(({ action }) => action === 'block') ?? {};
@@ -154,7 +154,7 @@ describe('a backup for a spare HSM', () => {
   });
 
   test('is restored with usable keys and certificates', async () => {
-    const restored = await site.keyferry(
+    const restored = await fixture.keyferry(
       'vault',
       'run',
       'hsm-restore',
@@ -165,11 +165,12 @@ describe('a backup for a spare HSM', () => {
       '--yes',
     );
     expect(restored, restored.stderr).toMatchObject({ code: 0 });
-    const look = (place: 'office' | 'vault') => site.withToken(place, (module, session) => see(module, session, [ec]));
+    const look = (place: 'office' | 'vault') =>
+      fixture.withToken(place, (module, session) => see(module, session, [ec]));
     const restoredKeys = look('vault').filter(({ label }) => label !== 'spare');
     expect(restoredKeys).toEqual(look('office').filter(({ label }) => label !== 'stays'));
     const before = objectsIn('vault');
-    const again = await site.keyferry(
+    const again = await fixture.keyferry(
       'vault',
       'run',
       'hsm-restore',
@@ -185,45 +186,45 @@ describe('a backup for a spare HSM', () => {
 });
 
 describe('a backup for custodians', () => {
-  const site = new ParcelSite({ office: 'source', vault: 'target' });
-  afterAll(() => site.delete());
+  const fixture = new ParcelFixture({ office: 'source', vault: 'target' });
+  afterAll(() => fixture.delete());
 
   test('opens with the commands of its README.txt and openssl alone', async () => {
-    fill(site);
+    fill(fixture);
     const shell = (script: string, cwd: string) => execFileSync('sh', ['-e'], { cwd, input: script, encoding: 'utf8' });
     const digest = shell(
       `openssl genrsa -out custodians.pem 3072 2>/dev/null
        openssl rsa -in custodians.pem -pubout -out backup/to.pem 2>/dev/null
        openssl pkey -pubin -in backup/to.pem -outform DER | sha256sum`,
-      site.dir,
+      fixture.dir,
     );
     const args = ['run', 'hsm-backup', '-i', `fingerprint=${digest.split(' ')[0]}`, '-i', 'custodians=true', '--yes'];
-    const refused = await site.keyferry('office', ...args);
+    const refused = await fixture.keyferry('office', ...args);
     expect([refused.code, refused.stderr]).toEqual([2, expect.stringContaining('--allow-plaintext')]);
-    const run = await site.keyferry('office', ...args, '--allow-plaintext');
+    const run = await fixture.keyferry('office', ...args, '--allow-plaintext');
     expect(run, run.stderr).toMatchObject({ code: 1 });
 
-    copyFileSync(join(site.dir, 'custodians.pem'), join(site.folder, 'PRIVATE_KEY.pem'));
-    const readme = readFileSync(join(site.folder, 'README.txt'), 'utf8');
+    copyFileSync(join(fixture.dir, 'custodians.pem'), join(fixture.folder, 'PRIVATE_KEY.pem'));
+    const readme = readFileSync(join(fixture.folder, 'README.txt'), 'utf8');
     const [, check = ''] = /^ {4}(openssl pkey .*)$/m.exec(readme) ?? [];
-    expect(shell(check, site.folder)).toBe('');
+    expect(shell(check, fixture.folder)).toBe('');
     const open = (name: string): Buffer => {
-      const file = readdirSync(site.folder).find((each) => each.startsWith(name)) ?? '';
-      copyFileSync(join(site.folder, file), join(site.folder, 'FILE.wrap'));
-      const [algorithm = ''] = /^Wrapping-Algorithm: .*$/m.exec(readFileSync(join(site.folder, file), 'utf8')) ?? [];
+      const file = readdirSync(fixture.folder).find((each) => each.startsWith(name)) ?? '';
+      copyFileSync(join(fixture.folder, file), join(fixture.folder, 'FILE.wrap'));
+      const [algorithm = ''] = /^Wrapping-Algorithm: .*$/m.exec(readFileSync(join(fixture.folder, file), 'utf8')) ?? [];
       const [, commands = ''] = readme.split(`IF THE LINE IS  ${algorithm}\n`);
-      shell(commands.split('# ---- end')[0] ?? '', site.folder);
-      return readFileSync(join(site.folder, 'key.bin'));
+      shell(commands.split('# ---- end')[0] ?? '', fixture.folder);
+      return readFileSync(join(fixture.folder, 'key.bin'));
     };
     expect(open('zahlungen-sud')).toEqual(aes.value);
     expect(createPrivateKey({ key: open('sign'), format: 'der', type: 'pkcs8' }).equals(ec.privateKey)).toBe(true);
-    for (const name of ['FILE.wrap', 'PRIVATE_KEY.pem']) rmSync(join(site.folder, name));
+    for (const name of ['FILE.wrap', 'PRIVATE_KEY.pem']) rmSync(join(fixture.folder, name));
   });
 
   test('can be tried and restored on an HSM that got the private key', async () => {
-    site.importPrivateKey('vault', join(site.dir, 'custodians.pem'), 'custodians');
+    fixture.importPrivateKey('vault', join(fixture.dir, 'custodians.pem'), 'custodians');
     for (const playbook of ['hsm-backup-trial', 'hsm-restore']) {
-      const run = await site.keyferry('vault', 'run', playbook, '-i', 'name=custodians', '--yes', '--json');
+      const run = await fixture.keyferry('vault', 'run', playbook, '-i', 'name=custodians', '--yes', '--json');
       expect(run, run.stderr).toMatchObject({ code: 0 });
       expect(lastJson(run).summary).toMatchObject({ total: 4, migrated: 4 });
     }

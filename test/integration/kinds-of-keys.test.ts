@@ -11,7 +11,7 @@ import { GENERIC_PERSONALITY } from '../../src/simulators/pkcs11/personality.ts'
 import { createSimulatedModule } from '../../src/simulators/pkcs11/simulated-module.ts';
 import { filmed, restore } from '../support/crash-images.ts';
 import { listKeys, openSimulated, refOf } from '../support/pkcs11-devices.ts';
-import { PlaybookSite } from '../support/playbook-site.ts';
+import { PlaybookFixture } from '../support/playbook-fixture.ts';
 import { sized } from '../support/sizes.ts';
 
 const KEYS = {
@@ -23,8 +23,8 @@ const KEYS = {
   rsa: 'generate-rsa-key-pair, with: { purpose: signing, label: rsa',
 } as const;
 
-function writeDevices(site: PlaybookSite, target: string): void {
-  site.write(
+function writeDevices(fixture: PlaybookFixture, target: string): void {
+  fixture.write(
     'devices.yaml',
     `devices:
   source: { adapter: pkcs11, driver: simulated, state: source, crypto-workers: 0 }
@@ -33,38 +33,41 @@ function writeDevices(site: PlaybookSite, target: string): void {
   );
 }
 
-async function siteWith(kinds: readonly (keyof typeof KEYS)[], target = ''): Promise<PlaybookSite> {
-  const site = new PlaybookSite();
-  writeDevices(site, target);
+async function fixtureWith(kinds: readonly (keyof typeof KEYS)[], target = ''): Promise<PlaybookFixture> {
+  const fixture = new PlaybookFixture();
+  writeDevices(fixture, target);
   const steps = kinds.map((kind) => `  - { do: source.${KEYS[kind]}, extractable: true } }`);
-  site.write('keys.yaml', `keyferry: 1\nplaybook: keys\ndevices: { source: pkcs11 }\nprepare:\n${steps.join('\n')}\n`);
-  if (kinds.length > 0) await site.json('run', 'keys.yaml', '--yes');
-  return site;
+  fixture.write(
+    'keys.yaml',
+    `keyferry: 1\nplaybook: keys\ndevices: { source: pkcs11 }\nprepare:\n${steps.join('\n')}\n`,
+  );
+  if (kinds.length > 0) await fixture.json('run', 'keys.yaml', '--yes');
+  return fixture;
 }
 
-const labelsOn = async (site: PlaybookSite, device: string): Promise<string> =>
-  (await site.keys(device))
+const labelsOn = async (fixture: PlaybookFixture, device: string): Promise<string> =>
+  (await fixture.keys(device))
     .map(({ label }) => label)
     .sort()
     .join();
 
 test('every kind of key in the plan has one canary, and arrives on a cluster', async () => {
-  const site = await siteWith(['aes', 'des3', 'mac', 'long', 'ec', 'rsa']);
-  const before = await labelsOn(site, 'source');
+  const fixture = await fixtureWith(['aes', 'des3', 'mac', 'long', 'ec', 'rsa']);
+  const before = await labelsOn(fixture, 'source');
   const kinds = ['des3', 'ec P-384', 'generic-secret', 'long generic-secret', 'rsa'];
-  expect(((await site.json('plan', 'hsm-to-hsm.yaml')).moreCanaries as string[]).sort()).toEqual(kinds);
-  const { code, stdout, stderr } = await site.keyferry('run', 'hsm-to-hsm.yaml', '--yes');
+  expect(((await fixture.json('plan', 'hsm-to-hsm.yaml')).moreCanaries as string[]).sort()).toEqual(kinds);
+  const { code, stdout, stderr } = await fixture.keyferry('run', 'hsm-to-hsm.yaml', '--yes');
   expect(code).toBe(0);
   for (const kind of kinds) expect(stdout + stderr).toContain(`a throw-away ${kind} key was moved`);
-  expect([await labelsOn(site, 'source'), await labelsOn(site, 'target')]).toEqual([before, before]);
+  expect([await labelsOn(fixture, 'source'), await labelsOn(fixture, 'target')]).toEqual([before, before]);
 });
 
 test('no key moves if the canary of one kind fails', async () => {
-  const site = await siteWith(['aes', 'ec']);
+  const fixture = await fixtureWith(['aes', 'ec']);
   // The new step fails for every pair, and only the run can see that.
-  site.write(
+  fixture.write(
     'fussy.yaml',
-    readFileSync(join(site.dir, 'hsm-to-hsm.yaml'), 'utf8').replace(
+    readFileSync(join(fixture.dir, 'hsm-to-hsm.yaml'), 'utf8').replace(
       '\n# Runs at the end',
       `  - when: key.class == "private"
     do: target.require-attribute
@@ -72,28 +75,28 @@ test('no key moves if the canary of one kind fails', async () => {
 \n# Runs at the end`,
     ),
   );
-  const { code, stdout, stderr } = await site.keyferry('run', 'fussy.yaml', '--yes');
+  const { code, stdout, stderr } = await fixture.keyferry('run', 'fussy.yaml', '--yes');
   expect([code, stdout + stderr]).toEqual([1, expect.stringContaining('the throw-away ec P-384 key did not pass')]);
-  expect([await labelsOn(site, 'source'), await labelsOn(site, 'target')]).toEqual(['aes,ec,ec', '']);
+  expect([await labelsOn(fixture, 'source'), await labelsOn(fixture, 'target')]).toEqual(['aes,ec,ec', '']);
 });
 
 test('a run that is killed among its canaries can be resumed or cancelled, and leaves none of them', async () => {
-  const site = await siteWith(['mac', 'ec']);
-  const images = await filmed(site, () => site.json('run', 'hsm-to-hsm.yaml', '--yes'));
+  const fixture = await fixtureWith(['mac', 'ec']);
+  const images = await filmed(fixture, () => fixture.json('run', 'hsm-to-hsm.yaml', '--yes'));
   const step = sized(9, 1);
   let tried = 0;
   for (const image of images.filter((_, index) => index % step === 0)) {
-    restore(site, image);
-    if (!(await site.keyferry('status', '--json')).stdout.includes('last phase: proving')) continue;
+    restore(fixture, image);
+    if (!(await fixture.keyferry('status', '--json')).stdout.includes('last phase: proving')) continue;
     tried += 1;
     for (const [command, arrived] of [
       [['resume'], 'ec,ec,mac'],
       [['cancel', '--yes'], ''],
     ] as const) {
-      restore(site, image);
-      const { stdout, stderr } = await site.keyferry(...command, '--json');
+      restore(fixture, image);
+      const { stdout, stderr } = await fixture.keyferry(...command, '--json');
       expect([image.name, stdout + stderr]).toEqual([image.name, expect.stringMatching(/"leftovers": ?\[\]/)]);
-      expect([image.name, await labelsOn(site, 'source'), await labelsOn(site, 'target')]).toEqual([
+      expect([image.name, await labelsOn(fixture, 'source'), await labelsOn(fixture, 'target')]).toEqual([
         image.name,
         'ec,ec,mac',
         arrived,
@@ -104,34 +107,41 @@ test('a run that is killed among its canaries can be resumed or cancelled, and l
 }, 600_000);
 
 test('a triple-DES key arrives on a cluster in FIPS mode with a note, and only once', async () => {
-  const site = await siteWith(['des3'], 'fips: true');
-  expect(JSON.stringify(await site.json('plan', 'hsm-to-hsm.yaml'))).toContain('cannot encrypt on target');
-  await site.run('hsm-to-hsm.yaml', '-i', 'extractable=true');
-  await site.json('verify');
-  expect((await site.json('plan', 'hsm-to-hsm.yaml')).summary).toMatchObject({ move: 0, block: 0, duplicate: 1 });
+  const fixture = await fixtureWith(['des3'], 'fips: true');
+  expect(JSON.stringify(await fixture.json('plan', 'hsm-to-hsm.yaml'))).toContain('cannot encrypt on target');
+  await fixture.run('hsm-to-hsm.yaml', '-i', 'extractable=true');
+  await fixture.json('verify');
+  expect((await fixture.json('plan', 'hsm-to-hsm.yaml')).summary).toMatchObject({ move: 0, block: 0, duplicate: 1 });
   // The cluster generates no such key, so this one leaves without a canary of its kind.
-  const onwards = await site.json('plan', 'hsm-to-hsm.yaml', '--device', 'source=target', '--device', 'target=spare');
+  const onwards = await fixture.json(
+    'plan',
+    'hsm-to-hsm.yaml',
+    '--device',
+    'source=target',
+    '--device',
+    'target=spare',
+  );
   expect(onwards).toMatchObject({ summary: { move: 1 }, moreCanaries: [] });
 });
 
 test('a key with a certificate moves to a target that stores none only on request', async () => {
-  const site = await siteWith([]);
-  await site.json('simulator', 'fill', 'source', '--type', 'ec-p256', '--count', '1', '--nonextractable-share', '0');
-  const { code, stdout } = await site.keyferry('plan', 'hsm-to-hsm.yaml');
+  const fixture = await fixtureWith([]);
+  await fixture.json('simulator', 'fill', 'source', '--type', 'ec-p256', '--count', '1', '--nonextractable-share', '0');
+  const { code, stdout } = await fixture.keyferry('plan', 'hsm-to-hsm.yaml');
   expect([code, stdout]).toEqual([3, expect.stringContaining('without_certificates=true')]);
-  const { stdout: survey } = await site.keyferry('survey', 'source', '--to', 'target', '--format', 'csv');
+  const { stdout: survey } = await fixture.keyferry('survey', 'source', '--to', 'target', '--format', 'csv');
   expect(survey).toContain('without_certificates=true');
   expect(survey).not.toContain('no playbook');
-  await site.run('hsm-to-hsm.yaml', '-i', 'without_certificates=true');
+  await fixture.run('hsm-to-hsm.yaml', '-i', 'without_certificates=true');
 });
 
 test('a key that its device does not wrap is blocked in a backup, and the survey says that nothing replaces it', async () => {
-  const site = await siteWith([]);
-  const source = await openSimulated(pkcs11, { state: join(site.dir, 'source') });
+  const fixture = await fixtureWith([]);
+  const source = await openSimulated(pkcs11, { state: join(fixture.dir, 'source') });
   const { serial } = await source.describe();
   await source.close();
   const module = createSimulatedModule({
-    stateDir: join(site.dir, 'source'),
+    stateDir: join(fixture.dir, 'source'),
     personality: { ...GENERIC_PERSONALITY, tokens: GENERIC_PERSONALITY.tokens.map((token) => ({ ...token, serial })) },
     cryptoWorkers: 0,
   });
@@ -146,11 +156,12 @@ test('a key that its device does not wrap is blocked in a backup, and the survey
     [...named, boolAttribute(CKA.EXTRACTABLE, true), boolAttribute(CKA.SENSITIVE, true)],
   );
   await module.close();
-  const survey = async (...to: string[]) => (await site.keyferry('survey', 'source', ...to, '--format', 'csv')).stdout;
+  const survey = async (...to: string[]) =>
+    (await fixture.keyferry('survey', 'source', ...to, '--format', 'csv')).stdout;
   expect(await survey()).toContain('does not wrap Ed25519 keys');
   expect(await survey('--to', 'target')).toContain('no playbook generates a new key');
 
-  const device = await openSimulated(pkcs11, { state: join(site.dir, 'source') });
+  const device = await openSimulated(pkcs11, { state: join(fixture.dir, 'source') });
   const [record] = await listKeys(device, { classes: ['private'] });
   const args = { key: record && refOf(record), 'wrapping-key': notYet('key'), mechanism: 'rsa-aes-kwp-sha1' };
   const findings = await device.preview('wrap-key', [args], null);

@@ -3,7 +3,7 @@
  * agree about them.
  */
 import { expect, test } from 'vitest';
-import { PlaybookSite, withAccount } from '../support/playbook-site.ts';
+import { PlaybookFixture, withAccount } from '../support/playbook-fixture.ts';
 
 const MAKE = `keyferry: 1
 playbook: make-keys
@@ -16,18 +16,18 @@ prepare:
 `;
 
 test('an AES-128 key moves to AWS KMS in China, and the plan blocks what KMS refuses there', async () => {
-  const site = new PlaybookSite();
-  withAccount(site, 'cluster', 'cloudhsm', 'cn-north-1');
-  site.write('make.yaml', MAKE);
-  await site.json('run', 'make.yaml', '--yes');
-  const { stdout } = await site.keyferry('plan', 'cloudhsm-to-kms.yaml', '--json');
+  const fixture = new PlaybookFixture();
+  withAccount(fixture, 'cluster', 'cloudhsm', 'cn-north-1');
+  fixture.write('make.yaml', MAKE);
+  await fixture.json('run', 'make.yaml', '--yes');
+  const { stdout } = await fixture.keyferry('plan', 'cloudhsm-to-kms.yaml', '--json');
   const { items } = JSON.parse(stdout) as { readonly items: readonly { label: string; reason: string | null }[] };
   expect(items.map(({ label, reason }) => [label, reason])).toEqual([
     ['payments-256', expect.stringContaining('only AES-128 in the China Regions')],
     ['payments-rsa', expect.stringContaining('SM2PKE')],
   ]);
   const selection = ['-i', 'prefix=payments-1', '-i', 'aes_bits=128'];
-  const { summary } = await site.json('run', 'cloudhsm-to-kms.yaml', '--yes', ...selection);
+  const { summary } = await fixture.json('run', 'cloudhsm-to-kms.yaml', '--yes', ...selection);
   expect(summary).toMatchObject({ total: 1, migrated: 1 });
-  expect(await site.keys('account')).toMatchObject([{ label: 'payments-128', type: 'aes', bits: 128 }]);
+  expect(await fixture.keys('account')).toMatchObject([{ label: 'payments-128', type: 'aes', bits: 128 }]);
 });

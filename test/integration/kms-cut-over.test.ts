@@ -6,9 +6,9 @@ import { expect, it } from 'vitest';
 import { parsePlaybook } from '../../src/playbook/parse-playbook.ts';
 import { ADAPTERS } from '../support/adapters.ts';
 import { journalOf } from '../support/engine-harness.ts';
+import { kmsPlaybook, newKmsFixture } from '../support/kms-route-fixture.ts';
+import { keysInKms } from '../support/kms-route-oracle.ts';
 import { runKmsRoute } from '../support/kms-route-runs.ts';
-import { kmsPlaybook, newKmsSite } from '../support/kms-route-site.ts';
-import { keysInKms } from '../support/kms-route-witness.ts';
 
 const restoring = (cutOver: unknown) =>
   parsePlaybook({
@@ -24,22 +24,22 @@ prepare:
   });
 
 it('restore-alias undoes the cut-over, but only while the alias is where the run put it', async () => {
-  const site = await newKmsSite('classic-to-kms', { aes: 1 });
-  const playbook = kmsPlaybook(site.route, (text) => text.replace('default: re-import', 'default: functional'));
-  const { run } = await runKmsRoute(site, { playbook });
-  const { entries } = await journalOf(site, run);
+  const fixture = await newKmsFixture('classic-to-kms', { aes: 1 });
+  const playbook = kmsPlaybook(fixture.route, (text) => text.replace('default: re-import', 'default: functional'));
+  const { run } = await runKmsRoute(fixture, { playbook });
+  const { entries } = await journalOf(fixture, run);
   const [cutOver] = entries.flatMap(({ entry }) =>
     entry.kind === 'outcome' && entry.outputs?.cut_over !== undefined ? [entry.outputs.cut_over] : [],
   );
-  const [moved] = await keysInKms(site.state('account'));
+  const [moved] = await keysInKms(fixture.state('account'));
   const [alias] = moved?.aliases ?? [];
   expect(cutOver).toEqual({ alias, key: moved?.id, previous: '' });
 
-  const elsewhere = await runKmsRoute(site, { playbook: restoring({ alias, key: 'another', previous: 'a-third' }) });
+  const elsewhere = await runKmsRoute(fixture, { playbook: restoring({ alias, key: 'another', previous: 'a-third' }) });
   expect(elsewhere.error?.message).toMatch(/points to .* now, which this run did not do; it was left there/);
-  expect(await keysInKms(site.state('account'))).toEqual([moved]);
+  expect(await keysInKms(fixture.state('account'))).toEqual([moved]);
 
-  const result = await runKmsRoute(site, { playbook: restoring(cutOver) });
+  const result = await runKmsRoute(fixture, { playbook: restoring(cutOver) });
   expect(result).toMatchObject({ state: 'done', exitCode: 0, leftovers: [] });
-  expect(await keysInKms(site.state('account'))).toEqual([{ ...moved, aliases: [] }]);
+  expect(await keysInKms(fixture.state('account'))).toEqual([{ ...moved, aliases: [] }]);
 });

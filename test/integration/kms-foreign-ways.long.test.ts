@@ -5,7 +5,7 @@
 import { tmpdir } from 'node:os';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { startCli } from '../support/built-cli.ts';
-import { foreignDesk } from '../support/kms-foreign-desk.ts';
+import { foreignFixture } from '../support/kms-foreign-fixture.ts';
 import { newForeignKey } from '../support/kms-foreign-keys.ts';
 import { expectMoved, runPlaybook } from '../support/kms-foreign-run.ts';
 import type { ForeignWays } from '../support/kms-foreign-ways.ts';
@@ -32,15 +32,15 @@ const WAYS: readonly (readonly [string, Partial<ForeignWays>])[] = [
 describe('keyferry moves and verifies every type of key, and finds each again, with a service that has', () => {
   it.each(WAYS)('%s', async (_name, ways) => {
     const keys = [newForeignKey({ description: 'theirs', state: 'Enabled', origin: 'AWS_KMS' }), newForeignKey({})];
-    const desk = await foreignDesk({ ways, keys, source: 'cluster', aes: 1, hmac: 1, pairs: ['rsa', 'P-384'] });
+    const fixture = await foreignFixture({ ways, keys, source: 'cluster', aes: 1, hmac: 1, pairs: ['rsa', 'P-384'] });
     const labels = ['payments-0001', 'payments-mac-1', 'payments-rsa', 'payments-P-384'];
-    expect(await runPlaybook(desk)).toMatchObject({ code: 0, json: { state: 'done', leftovers: [] } });
-    expectMoved(desk, labels);
-    const items = await desk.items();
+    expect(await runPlaybook(fixture)).toMatchObject({ code: 0, json: { state: 'done', leftovers: [] } });
+    expectMoved(fixture, labels);
+    const items = await fixture.items();
     const verification = { strength: 'strong', result: 'same' };
     for (const label of labels) expect(items[label]).toMatchObject({ state: 'migrated', verification });
-    expect(await runPlaybook(desk)).toMatchObject({ code: 0, json: { summary: { migrated: 0, skipped: 4 } } });
-    expectMoved(desk, labels);
+    expect(await runPlaybook(fixture)).toMatchObject({ code: 0, json: { summary: { migrated: 0, skipped: 4 } } });
+    expectMoved(fixture, labels);
   });
 });
 
@@ -51,16 +51,16 @@ it.each([
   'keyferry moves keys to %s, as multi-Region keys, for administrators of its partition',
   async (region, partition, bits) => {
     const keys = { source: 'cluster', aes: 0, labels: ['payments-0001'], bits, hmac: 1 } as const;
-    const desk = await foreignDesk({ ways: { region, partition }, region, ...keys });
+    const fixture = await foreignFixture({ ways: { region, partition }, region, ...keys });
     const people = `administrators: ["arn:${partition}:iam::210987654321:role/keys"]`;
     const edit = (text: string): string =>
       text
         .replace('administrators: "${{ inputs.administrators }}"', () => people)
         .replace('default: any', 'default: "yes"')
         .replace('default: 256', `default: ${bits}`);
-    expect(await runPlaybook(desk, edit)).toMatchObject({ code: 0, json: { state: 'done', leftovers: [] } });
-    expectMoved(desk, ['payments-0001', 'payments-mac-1']);
-    const ours = [...desk.kms.keys.values()].filter(({ description }) => description.startsWith('payments-'));
+    expect(await runPlaybook(fixture, edit)).toMatchObject({ code: 0, json: { state: 'done', leftovers: [] } });
+    expectMoved(fixture, ['payments-0001', 'payments-mac-1']);
+    const ours = [...fixture.kms.keys.values()].filter(({ description }) => description.startsWith('payments-'));
     for (const { id, policy } of ours) {
       expect(id).toMatch(/^mrk-/);
       expect(policy).toContain(`"arn:${partition}:iam::210987654321:root"`);
@@ -69,30 +69,32 @@ it.each([
 );
 
 it('an expiry date works even if key descriptions lack the expiration model', async () => {
-  const desk = await foreignDesk({ ways: { saysExpirationModel: false } });
+  const fixture = await foreignFixture({ ways: { saysExpirationModel: false } });
   const edit = (text: string) =>
     text.replace('      parameters: "${{ steps.parameters.parameters }}"\n', (line) => `${line}      expires: 90d\n`);
-  expect(await runPlaybook(desk, edit)).toMatchObject({ code: 0 });
-  expectMoved(desk, ['payments-0001', 'payments-0002']);
+  expect(await runPlaybook(fixture, edit)).toMatchObject({ code: 0 });
+  expectMoved(fixture, ['payments-0001', 'payments-0002']);
 });
 
 it('a key is verified even if the process is killed after KMS has refused other material', async () => {
-  const desk = await foreignDesk({ aes: 1 });
-  const { child, result } = startCli(['run', desk.playbook(), '--yes', '--json', ...desk.common], { cwd: tmpdir() });
+  const fixture = await foreignFixture({ aes: 1 });
+  const { child, result } = startCli(['run', fixture.playbook(), '--yes', '--json', ...fixture.common], {
+    cwd: tmpdir(),
+  });
   // KMS gets the material, then random bytes, then the material again. The process is killed before the last import.
-  desk.kms.onRequest = (operation, nth) => {
+  fixture.kms.onRequest = (operation, nth) => {
     if (operation === 'GetParametersForImport' && nth === 3) child.kill('SIGKILL');
   };
   expect(await result).toMatchObject({ signal: 'SIGKILL' });
-  const imports = desk.kms.asked.get('ImportKeyMaterial') ?? 0;
-  expect(await desk.keyferry('resume', '--json')).toMatchObject({ code: 0, json: { state: 'done', leftovers: [] } });
+  const imports = fixture.kms.asked.get('ImportKeyMaterial') ?? 0;
+  expect(await fixture.keyferry('resume', '--json')).toMatchObject({ code: 0, json: { state: 'done', leftovers: [] } });
   // The new process first tries the operation on a key that nobody has, and then imports the material once.
-  expect(desk.kms.asked.get('ImportKeyMaterial')).toBe(imports + 2);
-  expect((await desk.items())['payments-0001']).toMatchObject({
+  expect(fixture.kms.asked.get('ImportKeyMaterial')).toBe(imports + 2);
+  expect((await fixture.items())['payments-0001']).toMatchObject({
     state: 'migrated',
     verification: { method: 'same-material re-import', strength: 'strong', result: 'same' },
   });
-  expectMoved(desk, ['payments-0001']);
+  expectMoved(fixture, ['payments-0001']);
 });
 
 describe('a run stops at the first key, gives the reason, and deletes the key if a service returns', () => {
@@ -108,11 +110,11 @@ describe('a run stops at the first key, gives the reason, and deletes the key if
       /does not show its tags/,
     ],
   ])('%s', async (_name, ways, words) => {
-    const desk = await foreignDesk({ ways });
-    const ended = await runPlaybook(desk);
+    const fixture = await foreignFixture({ ways });
+    const ended = await runPlaybook(fixture);
     expect(ended).toMatchObject({ code: 1, json: { summary: { migrated: 0, failed: 1 } } });
     expect(ended.stderr).toMatch(words);
-    const ours = [...desk.kms.keys.values()].filter(({ manager }) => manager === 'CUSTOMER');
+    const ours = [...fixture.kms.keys.values()].filter(({ manager }) => manager === 'CUSTOMER');
     expect(ours.map(({ state }) => state)).toEqual(['PendingDeletion']);
   });
 });

@@ -5,7 +5,7 @@
 import { createServer, type ServerResponse } from 'node:http';
 import { type AddressInfo, createServer as createTcpServer, type Server } from 'node:net';
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { type ForeignCli, foreignDesk } from '../support/kms-foreign-desk.ts';
+import { type ForeignCli, foreignFixture } from '../support/kms-foreign-fixture.ts';
 import { newForeignKey } from '../support/kms-foreign-keys.ts';
 import { expectMoved, runPlaybook as run } from '../support/kms-foreign-run.ts';
 import type { ForeignWays } from '../support/kms-foreign-ways.ts';
@@ -51,26 +51,26 @@ const COMMON: readonly (readonly [string, Partial<ForeignWays>])[] = [
 describe('keyferry moves and verifies every type of key, and finds each again, with a service that has', () => {
   it.each(COMMON)('%s', async (_name, ways) => {
     const keys = [newForeignKey({ description: 'theirs', state: 'Enabled', origin: 'AWS_KMS' }), newForeignKey({})];
-    const desk = await foreignDesk({ ways, keys, source: 'cluster', aes: 1, hmac: 1, pairs: ['rsa', 'P-384'] });
+    const fixture = await foreignFixture({ ways, keys, source: 'cluster', aes: 1, hmac: 1, pairs: ['rsa', 'P-384'] });
     const labels = ['payments-0001', 'payments-mac-1', 'payments-rsa', 'payments-P-384'];
-    expect(await run(desk)).toMatchObject({ code: 0, json: { state: 'done', leftovers: [] } });
-    expectMoved(desk, labels);
-    const items = await desk.items();
+    expect(await run(fixture)).toMatchObject({ code: 0, json: { state: 'done', leftovers: [] } });
+    expectMoved(fixture, labels);
+    const items = await fixture.items();
     for (const label of labels) expect(items[label]).toMatchObject({ state: 'migrated', verification: STRONG });
     expect(items['payments-0001']?.verification?.method).toBe('same-material re-import');
-    const again = await run(desk);
+    const again = await run(fixture);
     expect(again).toMatchObject({ code: 0, json: { summary: { migrated: 0, skipped: 4 } } });
-    expectMoved(desk, labels);
+    expectMoved(fixture, labels);
   });
 });
 
 it('the check of a key does not change its expiry date', async () => {
-  const desk = await foreignDesk({ ways: { refusesFractions: true, fractionsOfSeconds: true, lag: 2 } });
+  const fixture = await foreignFixture({ ways: { refusesFractions: true, fractionsOfSeconds: true, lag: 2 } });
   const edit = (text: string) =>
     text.replace('      parameters: "${{ steps.parameters.parameters }}"\n', (line) => `${line}      expires: 90d\n`);
-  expect(await run(desk, edit)).toMatchObject({ code: 0 });
-  expectMoved(desk, ['payments-0001', 'payments-0002']);
-  for (const { description, validTo } of desk.kms.keys.values()) {
+  expect(await run(fixture, edit)).toMatchObject({ code: 0 });
+  expectMoved(fixture, ['payments-0001', 'payments-0002']);
+  for (const { description, validTo } of fixture.kms.keys.values()) {
     if (description !== '') expect(Number.isInteger(validTo) && (validTo ?? 0) > Date.now() / 1000).toBe(true);
   }
 });
@@ -78,45 +78,45 @@ it('the check of a key does not change its expiry date', async () => {
 it.each(['CreateKey', 'ImportKeyMaterial', 'CreateAlias', 'GetParametersForImport'])(
   'keyferry creates no second key if the answer to %s is lost',
   async (operation) => {
-    const desk = await foreignDesk({ ways: { lag: 1, statuses: 'published', errorText: 'none' } });
-    desk.kms.loseAnswer(operation, 1);
-    desk.kms.loseAnswer(operation, 2);
-    expect(await run(desk)).toMatchObject({ code: 0, json: { leftovers: [] } });
-    expectMoved(desk, ['payments-0001', 'payments-0002']);
+    const fixture = await foreignFixture({ ways: { lag: 1, statuses: 'published', errorText: 'none' } });
+    fixture.kms.loseAnswer(operation, 1);
+    fixture.kms.loseAnswer(operation, 2);
+    expect(await run(fixture)).toMatchObject({ code: 0, json: { leftovers: [] } });
+    expectMoved(fixture, ['payments-0001', 'payments-0002']);
   },
 );
 
 describe('a service that accepts any key material', () => {
   it('fails the control check, and the key with the random bytes is deleted', async () => {
-    const desk = await foreignDesk({ ways: { comparesMaterial: false } });
-    const ended = await run(desk);
+    const fixture = await foreignFixture({ ways: { comparesMaterial: false } });
+    const ended = await run(fixture);
     expect(ended).toMatchObject({ code: 5, json: { summary: { migrated: 0 } } });
     expect(ended.stderr).toContain('TOOK RANDOM BYTES');
-    const { 'payments-0001': item } = await desk.items();
+    const { 'payments-0001': item } = await fixture.items();
     expect(item).toMatchObject({ state: 'failed', verification: null, error: { code: 'verification-failed' } });
-    const [key] = [...desk.kms.keys.values()].filter(({ description }) => description === 'payments-0001');
+    const [key] = [...fixture.kms.keys.values()].filter(({ description }) => description === 'payments-0001');
     expect(key).toMatchObject({ state: 'PendingDeletion', material: null });
-    expect([...desk.kms.aliases.keys()]).toEqual(['alias/aws/s3']);
+    expect([...fixture.kms.aliases.keys()]).toEqual(['alias/aws/s3']);
   });
 
   it('is not noticed without the control check, so the keys count as not compared', async () => {
-    const desk = await foreignDesk({ ways: { comparesMaterial: false } });
+    const fixture = await foreignFixture({ ways: { comparesMaterial: false } });
     const edit = (text: string) =>
       text
         .replace(/ {2}- id: control\n {4}do: account\.refuse-other-material\n.*\n.*\n/, '')
         .replace(/ {6}control: .*\n/, '');
-    expect(await run(desk, edit)).toMatchObject({ code: 0 });
-    for (const { verification } of Object.values(await desk.items())) {
+    expect(await run(fixture, edit)).toMatchObject({ code: 0 });
+    for (const { verification } of Object.values(await fixture.items())) {
       expect(verification).toMatchObject({ strength: 'none', result: 'not-compared' });
     }
   });
 
   it('is not noticed by a functional check, so the keys count as not compared', async () => {
-    const desk = await foreignDesk({ ways: { comparesMaterial: false } });
-    expect(await run(desk, (text) => text.replace('default: re-import', 'default: functional'))).toMatchObject({
+    const fixture = await foreignFixture({ ways: { comparesMaterial: false } });
+    expect(await run(fixture, (text) => text.replace('default: re-import', 'default: functional'))).toMatchObject({
       code: 0,
     });
-    for (const { verification } of Object.values(await desk.items())) {
+    for (const { verification } of Object.values(await fixture.items())) {
       expect(verification).toMatchObject({ method: 'functional', strength: 'none', result: 'not-compared' });
     }
   });
@@ -130,11 +130,11 @@ describe('a service that lacks an operation or a key', () => {
     ['ListAliases', { unsupportedOperations: ['ListAliases'] }],
     ['ListKeys', { unsupportedOperations: ['ListKeys'] }],
   ])('blocks the plan, which names the operation: %s', async (operation, ways) => {
-    const desk = await foreignDesk({ ways });
-    const planned = await desk.keyferry('plan', desk.playbook(), '--json');
+    const fixture = await foreignFixture({ ways });
+    const planned = await fixture.keyferry('plan', fixture.playbook(), '--json');
     expect(planned.code).toBe(3);
     expect(planned.stdout).toContain(`the endpoint does not do ${operation}`);
-    expect(desk.kms.asked.get('CreateKey')).toBeUndefined();
+    expect(fixture.kms.asked.get('CreateKey')).toBeUndefined();
   });
 
   /** The answers of different services to an operation that they do not have. */
@@ -149,8 +149,8 @@ describe('a service that lacks an operation or a key', () => {
 
   it.each(LACKING)('blocks the plan if it cannot import keys: %s', async (_name, unknownAnswer) => {
     for (const operation of ['GetParametersForImport', 'ImportKeyMaterial', 'ListAliases']) {
-      const desk = await foreignDesk({ aes: 1, ways: { unknownOperations: [operation], unknownAnswer } });
-      const planned = await desk.keyferry('plan', desk.playbook(), '--json');
+      const fixture = await foreignFixture({ aes: 1, ways: { unknownOperations: [operation], unknownAnswer } });
+      const planned = await fixture.keyferry('plan', fixture.playbook(), '--json');
       expect(planned.code, planned.stderr).toBe(3);
       expect(planned.stdout).toContain(`the endpoint does not do ${operation}`);
     }
@@ -159,44 +159,44 @@ describe('a service that lacks an operation or a key', () => {
   it.each(LACKING)(
     'fails the run, which names the missing operation and deletes the key: %s',
     async (_name, unknownAnswer) => {
-      const desk = await foreignDesk({ aes: 1, ways: { unknownOperations: ['Encrypt'], unknownAnswer } });
-      const ended = await run(desk);
+      const fixture = await foreignFixture({ aes: 1, ways: { unknownOperations: ['Encrypt'], unknownAnswer } });
+      const ended = await run(fixture);
       expect(ended).toMatchObject({ code: 1, json: { summary: { failed: 1 }, leftovers: [] } });
-      const { 'payments-0001': item } = await desk.items();
+      const { 'payments-0001': item } = await fixture.items();
       expect(item?.error).toMatchObject({
         code: 'capability-missing',
         message: expect.stringContaining('kms:Encrypt'),
       });
-      expect(statesOf(desk)).toEqual(['PendingDeletion']);
+      expect(statesOf(fixture)).toEqual(['PendingDeletion']);
     },
   );
 
   it('pauses the run with a hint about proxies, and cancel deletes the unfinished key', async () => {
     const page = [502, '<html>Bad Gateway</html>'] as const;
-    const desk = await foreignDesk({ ways: { unknownOperations: ['CreateAlias'], unknownAnswer: page } });
-    const paused = await run(desk);
+    const fixture = await foreignFixture({ ways: { unknownOperations: ['CreateAlias'], unknownAnswer: page } });
+    const paused = await run(fixture);
     expect(paused).toMatchObject({ code: 7, json: { state: 'paused', summary: { migrated: 0 } } });
     expect(paused.stderr).toMatch(/not in the format of AWS KMS, and may come from a proxy \(HTTP 502\)/);
     expect(paused.stderr).toMatch(/AWS KMS may have done it/);
-    expect(statesOf(desk)).toEqual(['Enabled']);
+    expect(statesOf(fixture)).toEqual(['Enabled']);
     const { run: id } = paused.json as { run: string };
-    const cancelled = await desk.keyferry('cancel', id, '--yes', '--json');
+    const cancelled = await fixture.keyferry('cancel', id, '--yes', '--json');
     expect(cancelled).toMatchObject({ code: 0, json: { state: 'cancelled', leftovers: [], summary: { pending: 2 } } });
-    expect(statesOf(desk)).toEqual(['PendingDeletion']);
+    expect(statesOf(fixture)).toEqual(['PendingDeletion']);
   });
 
   it.each([
     ['GenerateMac', 'payments-mac-1'],
     ['GetPublicKey', 'payments-P-384'],
   ])('blocks the keys that cannot be compared: %s', async (operation, label) => {
-    const desk = await foreignDesk({
+    const fixture = await foreignFixture({
       ways: { unsupportedOperations: [operation] },
       source: 'cluster',
       aes: 1,
       hmac: 1,
       pairs: ['P-384'],
     });
-    const planned = await desk.keyferry('plan', desk.playbook(), '--json');
+    const planned = await fixture.keyferry('plan', fixture.playbook(), '--json');
     expect(planned.code).toBe(3);
     const { items } = planned.json as { items: { label: string; action: string }[] };
     expect(items.filter(({ action }) => action === 'block').map((item) => item.label)).toEqual([label]);
@@ -208,21 +208,21 @@ describe('a service that lacks an operation or a key', () => {
     ['the wrapping', { unsupportedAlgorithms: ['RSAES_OAEP_SHA_1'] }, /RSAES_OAEP_SHA_1.*not support/],
     ['the trial encryption', { unknownOperations: ['Encrypt'] }, /does not know.*Encrypt/],
   ] as const)('stops the run at the first key, which is deleted: %s', async (_name, ways, words) => {
-    const desk = await foreignDesk({ ways });
-    const ended = await run(desk);
+    const fixture = await foreignFixture({ ways });
+    const ended = await run(fixture);
     expect(ended).toMatchObject({ code: 1, json: { summary: { migrated: 0, failed: 1 } } });
     expect(ended.stderr).toMatch(words);
-    expect(statesOf(desk)).toEqual(['PendingDeletion']);
+    expect(statesOf(fixture)).toEqual(['PendingDeletion']);
   });
 
   it('does not stop the run if the caller may not read other keys, and the plan reports those', async () => {
     const closed = newForeignKey({ description: 'of another team' });
-    const desk = await foreignDesk({ keys: [closed], ways: { deniedKeys: new Set([closed.id]) } });
-    const planned = await desk.keyferry('plan', desk.playbook());
+    const fixture = await foreignFixture({ keys: [closed], ways: { deniedKeys: new Set([closed.id]) } });
+    const planned = await fixture.keyferry('plan', fixture.playbook());
     expect(planned.stdout).toMatch(/1 keys? of account/);
-    expect(await run(desk)).toMatchObject({ code: 0 });
-    expectMoved(desk, ['payments-0001', 'payments-0002']);
-    const listed = await desk.keyferry('keys', 'account', '--json');
+    expect(await run(fixture)).toMatchObject({ code: 0 });
+    expectMoved(fixture, ['payments-0001', 'payments-0002']);
+    const listed = await fixture.keyferry('keys', 'account', '--json');
     expect((listed.json as { keys: unknown[] }).keys).toHaveLength(2);
   });
 });
@@ -234,16 +234,16 @@ it('a plan reads a large account once, and a run adds only reads for its keys an
     ...Array.from({ length: theirs }, () => newForeignKey({ ...old, state: 'Enabled', origin: 'AWS_KMS' })),
     ...Array.from({ length: ours }, () => newForeignKey({ ...old, tags: [{ TagKey: 'team', TagValue: 'x' }] })),
   ];
-  const desk = await foreignDesk({ keys, aes: moving, ways: { pageSize: 100 } });
-  const asked = (operation: string): number => desk.kms.asked.get(operation) ?? 0;
-  expect(await desk.keyferry('plan', desk.playbook(), '--json')).toMatchObject({ code: 0 });
+  const fixture = await foreignFixture({ keys, aes: moving, ways: { pageSize: 100 } });
+  const asked = (operation: string): number => fixture.kms.asked.get(operation) ?? 0;
+  expect(await fixture.keyferry('plan', fixture.playbook(), '--json')).toMatchObject({ code: 0 });
   const pages = 4;
   expect(asked('ListKeys')).toBeLessThanOrEqual(pages + 1);
   expect(asked('DescribeKey')).toBeLessThanOrEqual(theirs + ours + moving + 5);
   expect(asked('ListResourceTags')).toBeLessThanOrEqual(ours + 5);
 
-  desk.kms.asked.clear();
-  expect(await run(desk)).toMatchObject({ code: 0, json: { summary: { migrated: moving } } });
+  fixture.kms.asked.clear();
+  expect(await run(fixture)).toMatchObject({ code: 0, json: { summary: { migrated: moving } } });
   const lists = asked('ListKeys');
   const [described, tags] = [asked('DescribeKey'), asked('ListResourceTags')];
   // One read is for the plan, another for the run. If other runs begin or end on this computer, which other tests do,
@@ -255,11 +255,11 @@ it('a plan reads a large account once, and a run adds only reads for its keys an
 
 it('after a lost answer, keyferry searches only the new keys if it already knows the others', async () => {
   const known = Array.from({ length: 200 }, () => newForeignKey({ created: 1_600_000_000 }));
-  const desk = await foreignDesk({ keys: known, aes: 6 });
-  desk.kms.loseAnswer('CreateKey', 3);
-  desk.kms.loseAnswer('CreateKey', 5);
-  expect(await run(desk)).toMatchObject({ code: 0, json: { summary: { migrated: 6 } } });
-  expect(desk.kms.asked.get('ListResourceTags')).toBeLessThanOrEqual(2 * known.length + 30);
+  const fixture = await foreignFixture({ keys: known, aes: 6 });
+  fixture.kms.loseAnswer('CreateKey', 3);
+  fixture.kms.loseAnswer('CreateKey', 5);
+  expect(await run(fixture)).toMatchObject({ code: 0, json: { summary: { migrated: 6 } } });
+  expect(fixture.kms.asked.get('ListResourceTags')).toBeLessThanOrEqual(2 * known.length + 30);
 });
 
 /** A server at an endpoint that is not KMS. It is closed at the end of the test. */
@@ -308,10 +308,10 @@ describe('before anything else, keyferry reports an endpoint with', () => {
   ];
 
   it.each(ENDPOINTS)('%s', async (name, server, scheme, code, words) => {
-    const desk = await foreignDesk({ aes: 1 });
+    const fixture = await foreignFixture({ aes: 1 });
     const host = await listening(server());
-    desk.devices(`endpoint: "${scheme}://${host}", timeout: ${name === 'silence' ? '300ms' : '10m'}`);
-    const said = await desk.keyferry('plan', desk.playbook(), '--json');
+    fixture.devices(`endpoint: "${scheme}://${host}", timeout: ${name === 'silence' ? '300ms' : '10m'}`);
+    const said = await fixture.keyferry('plan', fixture.playbook(), '--json');
     const { error } = JSON.parse(said.stderr) as { error: { code: string; message: string; hint: string } };
     expect(said.code).toBe(7);
     expect(error).toMatchObject({ code, device: 'account', outcome: 'not-applied' });
@@ -321,30 +321,30 @@ describe('before anything else, keyferry reports an endpoint with', () => {
   });
 
   it('no credentials', async () => {
-    const desk = await foreignDesk({ aes: 1 });
+    const fixture = await foreignFixture({ aes: 1 });
     vi.stubEnv('AWS_ACCESS_KEY_ID', '');
     vi.stubEnv('AWS_CONFIG_FILE', '/nowhere/config');
     vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', '/nowhere/credentials');
-    const said = await desk.keyferry('plan', desk.playbook());
+    const said = await fixture.keyferry('plan', fixture.playbook());
     expect(said.code).toBe(7);
     expect(said.stderr).toContain('credentials-refused');
     expect(said.stderr).toContain('the AWS SDK found no credentials');
-    expect(desk.kms.asked.size).toBe(0);
+    expect(fixture.kms.asked.size).toBe(0);
   });
 
   it.each([
     ['by its aliases', true],
     ['by its answer about an unknown key', false],
   ])('another region, which it recognises %s', async (_name, hasPredefinedAliases) => {
-    const desk = await foreignDesk({ aes: 1, ways: { region: 'us-east-1', hasPredefinedAliases } });
-    const said = await desk.keyferry('plan', desk.playbook());
+    const fixture = await foreignFixture({ aes: 1, ways: { region: 'us-east-1', hasPredefinedAliases } });
+    const said = await fixture.keyferry('plan', fixture.playbook());
     expect(said.code).toBe(2);
     expect(said.stderr).toMatch(/keys of us-east-1 answer, and the region is eu-west-1/);
   });
 
   it('another account', async () => {
-    const desk = await foreignDesk({ aes: 1, account: 'account: "123456789012"' });
-    const said = await desk.keyferry('plan', desk.playbook());
+    const fixture = await foreignFixture({ aes: 1, account: 'account: "123456789012"' });
+    const said = await fixture.keyferry('plan', fixture.playbook());
     expect(said.code).toBe(2);
     expect(said.stderr).toMatch(/210987654321 answers, and the devices file says 123456789012/);
   });

@@ -2,9 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import type { KmsFault } from '../../src/simulators/kms/faults.ts';
 import { changed } from '../support/engine-harness.ts';
+import { kmsPlaybook, newKmsFixture } from '../support/kms-route-fixture.ts';
+import { keysInKms } from '../support/kms-route-oracle.ts';
 import { resumeKmsRoute, runKmsRoute } from '../support/kms-route-runs.ts';
-import { kmsPlaybook, newKmsSite } from '../support/kms-route-site.ts';
-import { keysInKms } from '../support/kms-route-witness.ts';
 import { skippingClock } from '../support/skipping-clock.ts';
 
 const MINUTE = 60_000;
@@ -17,23 +17,23 @@ const lostAndLate = (ms: number): readonly KmsFault[] => [
 
 describe('a KMS key that appears four minutes after a lost reply', () => {
   it('is the only one of its source key, and the other keys have moved before', async () => {
-    const site = await newKmsSite('classic-to-kms', { aes: 3 });
+    const fixture = await newKmsFixture('classic-to-kms', { aes: 3 });
     const clock = skippingClock();
     const service = { clock: clock.now };
     const account = { faults: { faults: lostAndLate(4 * MINUTE) }, newKeyMs: 5 * MINUTE, service };
-    const result = await runKmsRoute(site, { playbook: QUICK, clock, account });
+    const result = await runKmsRoute(fixture, { playbook: QUICK, clock, account });
     expect(result).toMatchObject({ state: 'done', exitCode: 0, counts: { migrated: 3 }, leftovers: [] });
-    const keys = await keysInKms(site.state('account'), clock.now);
+    const keys = await keysInKms(fixture.state('account'), clock.now);
     expect(keys.map(({ state }) => state)).toEqual(['Enabled', 'Enabled', 'Enabled']);
   });
 
   it('is found by the process that continues the run', async () => {
-    const site = await newKmsSite('classic-to-kms', { aes: 1 });
+    const fixture = await newKmsFixture('classic-to-kms', { aes: 1 });
     const clock = skippingClock();
     const account = { newKeyMs: 5 * MINUTE, service: { clock: clock.now } };
     let interrupt = (): void => undefined;
     const first = { ...clock, now: clock.now, sleep: async () => interrupt() };
-    const paused = await runKmsRoute(site, {
+    const paused = await runKmsRoute(fixture, {
       playbook: QUICK,
       clock: first,
       account: { ...account, faults: { faults: lostAndLate(4 * MINUTE) } },
@@ -42,9 +42,9 @@ describe('a KMS key that appears four minutes after a lost reply', () => {
       },
     });
     expect(paused).toMatchObject({ state: 'paused', exitCode: 130 });
-    expect(await resumeKmsRoute(site, paused.run, { clock, account })).toMatchObject({ state: 'done', exitCode: 0 });
+    expect(await resumeKmsRoute(fixture, paused.run, { clock, account })).toMatchObject({ state: 'done', exitCode: 0 });
     expect(clock.skippedMs).toBeGreaterThanOrEqual(3 * MINUTE);
-    const keys = await keysInKms(site.state('account'), clock.now);
+    const keys = await keysInKms(fixture.state('account'), clock.now);
     expect(keys.map(({ state }) => state)).toEqual(['Enabled']);
   });
 });

@@ -3,7 +3,7 @@
  * in use, and rules that an account has for its keys.
  */
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import { foreignDesk } from '../support/kms-foreign-desk.ts';
+import { foreignFixture } from '../support/kms-foreign-fixture.ts';
 import { newForeignKey } from '../support/kms-foreign-keys.ts';
 
 beforeEach(() => {
@@ -22,25 +22,25 @@ interface PlannedItem {
 describe('labels that no alias can have', () => {
   it('are changed to plain letters, which the plan shows', async () => {
     const labels = ['payments-Süd 2.0', 'payments-Straße'];
-    const desk = await foreignDesk({ aes: 0, labels });
-    const planned = await desk.keyferry('plan', desk.playbook(), '--json');
+    const fixture = await foreignFixture({ aes: 0, labels });
+    const planned = await fixture.keyferry('plan', fixture.playbook(), '--json');
     const { items } = planned.json as { items: readonly PlannedItem[] };
     expect(items.map(({ label, action, notes }) => [label, action, notes]).sort()).toEqual([
       ['payments-Straße', 'move', ['gets alias/keyferry/payments-Strasse']],
       ['payments-Süd 2.0', 'move', ['gets alias/keyferry/payments-Sud-2-0']],
     ]);
-    expect(await desk.keyferry('run', desk.playbook(), '--yes', '--json')).toMatchObject({ code: 0 });
-    const named = [...desk.kms.keys.values()].map(({ id, description }) => [
+    expect(await fixture.keyferry('run', fixture.playbook(), '--yes', '--json')).toMatchObject({ code: 0 });
+    const named = [...fixture.kms.keys.values()].map(({ id, description }) => [
       description,
-      [...desk.kms.aliases].find(([, key]) => key === id)?.[0],
+      [...fixture.kms.aliases].find(([, key]) => key === id)?.[0],
     ]);
     expect(named).toContainEqual(['payments-Süd 2.0', 'alias/keyferry/payments-Sud-2-0']);
     expect(named).toContainEqual(['payments-Straße', 'alias/keyferry/payments-Strasse']);
   });
 
   it('block the plan if two labels give the same alias', async () => {
-    const desk = await foreignDesk({ aes: 0, labels: ['payments-a b', 'payments-a.b', 'payments-c'] });
-    const planned = await desk.keyferry('plan', desk.playbook(), '--json');
+    const fixture = await foreignFixture({ aes: 0, labels: ['payments-a b', 'payments-a.b', 'payments-c'] });
+    const planned = await fixture.keyferry('plan', fixture.playbook(), '--json');
     expect(planned.code).toBe(3);
     const { items } = planned.json as { items: readonly PlannedItem[] };
     const blocked = items.filter(({ action }) => action === 'block');
@@ -53,13 +53,15 @@ describe('labels that no alias can have', () => {
 
 it('an alias of another key is taken over only on request', async () => {
   const theirs = newForeignKey({ description: 'theirs', state: 'Enabled', origin: 'AWS_KMS' });
-  const desk = await foreignDesk({ aes: 1, keys: [theirs] });
-  desk.kms.aliases.set('alias/keyferry/payments-0001', theirs.id);
-  const planned = await desk.keyferry('plan', desk.playbook(), '--json');
+  const fixture = await foreignFixture({ aes: 1, keys: [theirs] });
+  fixture.kms.aliases.set('alias/keyferry/payments-0001', theirs.id);
+  const planned = await fixture.keyferry('plan', fixture.playbook(), '--json');
   expect(planned.code).toBe(3);
   expect(planned.stdout).toContain('-i replace_alias=true');
-  expect(await desk.keyferry('run', desk.playbook(), '--yes', '-i', 'replace_alias=true')).toMatchObject({ code: 0 });
-  expect(desk.kms.aliases.get('alias/keyferry/payments-0001')).not.toBe(theirs.id);
+  expect(await fixture.keyferry('run', fixture.playbook(), '--yes', '-i', 'replace_alias=true')).toMatchObject({
+    code: 0,
+  });
+  expect(fixture.kms.aliases.get('alias/keyferry/payments-0001')).not.toBe(theirs.id);
 });
 
 it('KMS keys get the people, tags and wrapping keys from the inputs', async () => {
@@ -70,9 +72,9 @@ it('KMS keys get the people, tags and wrapping keys from the inputs', async () =
     'tags=team=payments, stage=test',
     'wrapping_key=RSA_3072',
   ].flatMap((input) => ['-i', input]);
-  const desk = await foreignDesk({ aes: 1 });
-  expect(await desk.keyferry('run', desk.playbook(), '--yes', ...inputs)).toMatchObject({ code: 0 });
-  const made = [...desk.kms.keys.values()].find(({ description }) => description === 'payments-0001');
+  const fixture = await foreignFixture({ aes: 1 });
+  expect(await fixture.keyferry('run', fixture.playbook(), '--yes', ...inputs)).toMatchObject({ code: 0 });
+  const made = [...fixture.kms.keys.values()].find(({ description }) => description === 'payments-0001');
   expect(made?.tags).toEqual(
     expect.arrayContaining([
       { TagKey: 'team', TagValue: 'payments' },

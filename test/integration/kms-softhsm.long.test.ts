@@ -10,12 +10,12 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { DEFAULT_QUOTAS } from '../../src/adapters/kms/settings.ts';
 import { lastJson, REPOSITORY } from '../support/built-cli.ts';
-import { CanaryDesk } from '../support/canary-desk.ts';
+import { CanaryFixture } from '../support/canary-fixture.ts';
 import { type Canary, CanarySearch, filesBelow, type Place } from '../support/canary-search.ts';
 import { changed } from '../support/engine-harness.ts';
 import { memoryOf } from '../support/kms-route-memory.ts';
+import { keysInKms } from '../support/kms-route-oracle.ts';
 import { type KnownKey, KnownToken, P256, TOKEN_PIN } from '../support/kms-route-softhsm.ts';
-import { keysInKms } from '../support/kms-route-witness.ts';
 import { CREDENTIALS, type Gate, openGate, type ServedKms, serveBuiltKms } from '../support/kms-service-served.ts';
 import { SOFTHSM_MODULE } from '../support/softhsm.ts';
 
@@ -25,7 +25,7 @@ let dir: string;
 let token: KnownToken;
 let kms: ServedKms;
 let gate: Gate;
-let desk: CanaryDesk;
+let fixture: CanaryFixture;
 let keys: readonly KnownKey[];
 let padded: KnownKey;
 let objects: readonly string[];
@@ -43,7 +43,7 @@ beforeAll(async () => {
   padded = token.makeEc('padded-ec', P256);
   objects = token.objects();
   kms = await serveBuiltKms(['--signatures', 'full', '--state', 'served'], { cwd: dir });
-  desk = new CanaryDesk(dir, { ...CREDENTIALS, SOFTHSM2_CONF: token.token.conf, SOURCE_PIN: TOKEN_PIN });
+  fixture = new CanaryFixture(dir, { ...CREDENTIALS, SOFTHSM2_CONF: token.token.conf, SOURCE_PIN: TOKEN_PIN });
   const source = { driver: 'pkcs11', module: SOFTHSM_MODULE, token: 'old-hsm', pin: { env: 'SOURCE_PIN' } };
   const quotas = Object.fromEntries(Object.keys(DEFAULT_QUOTAS).map((name) => [name, 0]));
   gate = await openGate(kms);
@@ -97,7 +97,7 @@ const LOOKS_EACH = 3;
 
 /** Runs a playbook, and stops its process at the first requests of each kind to look at its memory. */
 async function runWatched(file: string): Promise<{ readonly looks: number; readonly found: readonly string[] }> {
-  const { child, ended } = desk.start(['run', file, '--yes', '--json']);
+  const { child, ended } = fixture.start(['run', file, '--yes', '--json']);
   const looked: string[] = [];
   const found: string[] = [];
   gate.look = (operation) => {
@@ -146,10 +146,10 @@ describe('a migration from SoftHSM to a KMS in another process', () => {
   });
 
   it('warns that SoftHSM pads some private keys, and deletes a key that KMS does not accept', async () => {
-    const plan = await desk.run(['plan', 'pairs.yaml', '-i', 'prefix=padded-', '--json']);
+    const plan = await fixture.run(['plan', 'pairs.yaml', '-i', 'prefix=padded-', '--json']);
     expect(plan.code).toBe(0);
     expect(plan.stdout).toMatch(/adds zero bytes to a private key/);
-    const run = await desk.run(['run', 'pairs.yaml', '-i', 'prefix=padded-', '--yes', '--json']);
+    const run = await fixture.run(['run', 'pairs.yaml', '-i', 'prefix=padded-', '--yes', '--json']);
     expect(run.code).toBe(1);
     expect(run.stderr).toMatch(/has not the length or the form of its key spec/);
     const left = (await keysInKms(join(dir, 'served'))).filter(({ label }) => label === padded.label);
@@ -165,11 +165,11 @@ describe('a migration from SoftHSM to a KMS in another process', () => {
       ['keys', 'account', '--json'],
       ['keys', 'cluster', '--json'],
     ]) {
-      const { code, stderr } = await desk.run(args);
+      const { code, stderr } = await fixture.run(args);
       expect([args[0], code, stderr]).toEqual([args[0], 0, '']);
     }
     const search = new CanarySearch(secrets());
-    expect(search.in(desk.everything(['served']))).toEqual([]);
+    expect(search.in(fixture.everything(['served']))).toEqual([]);
     // The simulated KMS does keep its keys in clear, so the search must find the AES keys there.
     expect(search.in(filesBelow(join(dir, 'served'))).length).toBeGreaterThanOrEqual(AES_KEYS);
   });

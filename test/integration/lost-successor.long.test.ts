@@ -6,7 +6,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loseKeys } from '../support/lost-keys.ts';
-import { filesToReencrypt, PlaybookSite, REENCRYPTING } from '../support/playbook-site.ts';
+import { filesToReencrypt, PlaybookFixture, REENCRYPTING } from '../support/playbook-fixture.ts';
 
 const COMMITTING = ['-i', 'manifest=files.csv'];
 const KINDS = [
@@ -16,68 +16,77 @@ const KINDS = [
 
 describe.each(KINDS)('%s under a lost key', (_kind, playbook, bytes) => {
   const args = REENCRYPTING;
-  const items = async (site: PlaybookSite, name: string, inputs: readonly string[]) => {
-    const { stdout } = await site.keyferry('plan', name, '--json', ...inputs.filter((each) => !each.startsWith('--')));
+  const items = async (fixture: PlaybookFixture, name: string, inputs: readonly string[]) => {
+    const { stdout } = await fixture.keyferry(
+      'plan',
+      name,
+      '--json',
+      ...inputs.filter((each) => !each.startsWith('--')),
+    );
     return JSON.parse(stdout).items as { action: string; reason: string | null; notes: string[] }[];
   };
 
   it('are encrypted again before a commit, and no result is put in place unproven', async () => {
-    const site = new PlaybookSite();
-    const files = await filesToReencrypt(site, bytes);
-    const { run } = await site.run(playbook, ...args);
-    await loseKeys(site, files);
-    expect((await site.keyferry('verify', String(run))).code).toBe(5);
-    for (const { action, reason } of await items(site, 'commit-data.yaml', COMMITTING)) {
+    const fixture = new PlaybookFixture();
+    const files = await filesToReencrypt(fixture, bytes);
+    const { run } = await fixture.run(playbook, ...args);
+    await loseKeys(fixture, files);
+    expect((await fixture.keyferry('verify', String(run))).code).toBe(5);
+    for (const { action, reason } of await items(fixture, 'commit-data.yaml', COMMITTING)) {
       expect(action).toBe('block');
       expect(reason).toMatch(/result cannot be used: the key .* but is another key; run \S+ again$/);
     }
-    for (const { action, notes } of await items(site, playbook, args)) {
+    for (const { action, notes } of await items(fixture, playbook, args)) {
       expect(action).toBe('move');
       expect(notes[0]).toContain('encrypted again, because its result cannot be used');
     }
-    await site.run(playbook, ...args);
-    await site.run('commit-data.yaml', ...COMMITTING);
+    await fixture.run(playbook, ...args);
+    await fixture.run('commit-data.yaml', ...COMMITTING);
     expect(files.wrongFiles('files.csv.new')).toEqual([]);
   });
 
   it('are encrypted again after a commit from the old files, which a rollback puts back', async () => {
-    const site = new PlaybookSite();
-    const files = await filesToReencrypt(site, bytes);
+    const fixture = new PlaybookFixture();
+    const files = await filesToReencrypt(fixture, bytes);
     const before = files.originals();
-    await site.run(playbook, ...args);
-    const first = await site.run('commit-data.yaml', ...COMMITTING);
+    await fixture.run(playbook, ...args);
+    const first = await fixture.run('commit-data.yaml', ...COMMITTING);
     const unreadable = files.originals();
-    await loseKeys(site, files);
-    const verified = await site.keyferry('verify', String(first.run));
+    await loseKeys(fixture, files);
+    const verified = await fixture.keyferry('verify', String(first.run));
     expect([verified.code, verified.stdout]).toEqual([5, expect.not.stringContaining('all match')]);
-    for (const { notes } of await items(site, playbook, args))
+    for (const { notes } of await items(fixture, playbook, args))
       expect(notes[0]).toMatch(/again from .*\.original, because/);
 
     // Until the next commit, everything stays as it is, and can be taken back.
-    const again = await site.run(playbook, ...args);
+    const again = await fixture.run(playbook, ...args);
     expect(files.originals()).toEqual(unreadable);
-    await site.json('rollback', String(again.run), '--yes');
+    await fixture.json('rollback', String(again.run), '--yes');
     expect([files.originals(), files.named('.reencrypted').length]).toEqual([unreadable, 2]);
 
-    await site.run(playbook, ...args);
-    const second = await site.run('commit-data.yaml', ...COMMITTING);
+    await fixture.run(playbook, ...args);
+    const second = await fixture.run('commit-data.yaml', ...COMMITTING);
     expect(files.wrongFiles('files.csv.new')).toEqual([]);
-    expect((await site.json('verify', String(second.run))).summary).toEqual({ same: 2, different: 0, notCompared: 0 });
-    await site.json('rollback', String(second.run), '--yes');
+    expect((await fixture.json('verify', String(second.run))).summary).toEqual({
+      same: 2,
+      different: 0,
+      notCompared: 0,
+    });
+    await fixture.json('rollback', String(second.run), '--yes');
     expect(files.originals()).toEqual(before);
   });
 
   it('are blocked with a remedy if the old files no longer exist', async () => {
-    const site = new PlaybookSite();
-    const files = await filesToReencrypt(site, bytes);
-    await site.run(playbook, ...args);
-    await site.run('commit-data.yaml', ...COMMITTING);
-    for (const name of files.named('.original')) rmSync(join(site.dir, name));
-    await loseKeys(site, files);
+    const fixture = new PlaybookFixture();
+    const files = await filesToReencrypt(fixture, bytes);
+    await fixture.run(playbook, ...args);
+    await fixture.run('commit-data.yaml', ...COMMITTING);
+    for (const name of files.named('.original')) rmSync(join(fixture.dir, name));
+    await loseKeys(fixture, files);
     for (const name of [playbook, 'commit-data.yaml'])
-      for (const { action } of await items(site, name, name === playbook ? args : COMMITTING))
+      for (const { action } of await items(fixture, name, name === playbook ? args : COMMITTING))
         expect(action).toBe('block');
-    const [first] = await items(site, playbook, args);
+    const [first] = await items(fixture, playbook, args);
     expect(first?.reason).toContain('restore the lost key from a backup of its HSM');
   });
 });

@@ -9,17 +9,17 @@ import { beforeEach, expect, test } from 'vitest';
 import { lastJson } from '../support/built-cli.ts';
 import { type EncryptedFiles, sha256 } from '../support/encrypted-files.ts';
 import { filesDevice } from '../support/file-actions.ts';
-import { filesToReencrypt, PlaybookSite } from '../support/playbook-site.ts';
+import { filesToReencrypt, PlaybookFixture } from '../support/playbook-fixture.ts';
 
 const TEXT = Buffer.from('an invoice, with some text that is not random. '.repeat(4));
 const MANIFEST = ['-i', 'manifest=files.csv'];
 const KEY = { key: 'payments-0001' };
 const NEW = 'files.csv.new';
 
-let site: PlaybookSite;
-let desk: EncryptedFiles;
-const cli = (...args: readonly string[]) => site.keyferry(...args);
-const at = (name: string): string => join(desk.dir, name);
+let fixture: PlaybookFixture;
+let encryptedFiles: EncryptedFiles;
+const cli = (...args: readonly string[]) => fixture.keyferry(...args);
+const at = (name: string): string => join(encryptedFiles.dir, name);
 const textOf = (name: string): string => readFileSync(at(name), 'utf8');
 const lineOf = (manifest: string, file: string): string =>
   textOf(manifest)
@@ -37,36 +37,36 @@ const commit = () => succeed('run', 'commit-data', ...MANIFEST, '--skip-blocked'
 
 /** Writes a file as an application does. */
 function write(file: string, side: 'old' | 'new', iv: string, { content = TEXT, isIvInFront = false } = {}): void {
-  const cipher = createCipheriv('aes-256-cbc', desk.keys.get(KEY.key)?.[side] ?? '', Buffer.from(iv, 'hex'));
+  const cipher = createCipheriv('aes-256-cbc', encryptedFiles.keys.get(KEY.key)?.[side] ?? '', Buffer.from(iv, 'hex'));
   const front = Buffer.from(isIvInFront ? iv : '', 'hex');
   writeFileSync(at(file), Buffer.concat([front, cipher.update(content), cipher.final()]));
 }
 
 /** Commits file-a alone. Afterwards, files.csv lists file-b too, whose result is ready. */
 async function commitFirst(isIvInFront = false): Promise<string> {
-  desk.add('file-a', 'aes-cbc', TEXT, { ...KEY, sha256: sha256(TEXT) }, isIvInFront);
-  desk.writeManifest();
+  encryptedFiles.add('file-a', 'aes-cbc', TEXT, { ...KEY, sha256: sha256(TEXT) }, isIvInFront);
+  encryptedFiles.writeManifest();
   await reencrypt();
   const { run } = await commit();
-  desk.add('file-b', 'aes-cbc', TEXT, KEY);
-  desk.writeManifest();
+  encryptedFiles.add('file-b', 'aes-cbc', TEXT, KEY);
+  encryptedFiles.writeManifest();
   await reencrypt();
   return run;
 }
 
 beforeEach(async () => {
-  site = new PlaybookSite();
-  desk = await filesToReencrypt(site);
-  desk.clear();
+  fixture = new PlaybookFixture();
+  encryptedFiles = await filesToReencrypt(fixture);
+  encryptedFiles.clear();
 });
 
 test('a manifest that has grown gets the IVs of both commits, and a rollback takes back only its own', async () => {
   const first = await commitFirst();
   await commit();
-  expect(desk.wrongFiles(NEW)).toEqual([]);
+  expect(encryptedFiles.wrongFiles(NEW)).toEqual([]);
   await succeed('rollback', first);
   expect(lineOf(NEW, 'file-a')).toBe(lineOf('files.csv', 'file-a'));
-  expect(desk.wrongFiles(NEW)).toEqual(['file-a']);
+  expect(encryptedFiles.wrongFiles(NEW)).toEqual(['file-a']);
 });
 
 test.each(['left out of the manifest', 'listed by the new manifest'])(
@@ -77,7 +77,7 @@ test.each(['left out of the manifest', 'listed by the new manifest'])(
     const row = how.startsWith('left') ? '' : lineOf(NEW, 'file-a');
     writeFileSync(at('files.csv'), textOf('files.csv').replace(lineOf('files.csv', 'file-a'), row));
     await commit();
-    expect(desk.wrongFiles(NEW)).toEqual([]);
+    expect(encryptedFiles.wrongFiles(NEW)).toEqual([]);
     await succeed('rollback', first);
     expect(ivOf(NEW, 'file-a')).toBe(oldIv);
   },
@@ -109,7 +109,7 @@ test.each([NEW, 'files.csv'])('an IV that the application has written into %s st
   write('file-a', 'new', iv);
   writeFileSync(at(list), textOf(list).replace(lineOf(list, 'file-a').split(',')[3] ?? '', iv));
   await commit();
-  expect(desk.wrongFiles(NEW)).toEqual([]);
+  expect(encryptedFiles.wrongFiles(NEW)).toEqual([]);
 });
 
 test('a file that neither key reads keeps the row of its commit, and is named', async () => {
@@ -129,12 +129,12 @@ test.each([
   rmSync(at('file-a.original'));
   spoil(at('file-a.reencrypted.json'));
   await commit();
-  expect(desk.wrongFiles(NEW)).toEqual([]);
+  expect(encryptedFiles.wrongFiles(NEW)).toEqual([]);
 });
 
 test('another file with the name of the new manifest blocks the plan, or makes the run choose another name', async () => {
-  desk.add('file-a', 'aes-cbc', TEXT, KEY);
-  desk.writeManifest();
+  encryptedFiles.add('file-a', 'aes-cbc', TEXT, KEY);
+  encryptedFiles.writeManifest();
   await reencrypt();
   await cli('plan', 'commit-data', ...MANIFEST, '--out', 'file.plan');
   writeFileSync(at(NEW), 'my notes\n');
@@ -143,15 +143,15 @@ test('another file with the name of the new manifest blocks the plan, or makes t
   expect(refused.stderr).toContain('cannot be read as a manifest');
   const late = await cli('run', 'file.plan', '--yes', '--json');
   expect([late.code, textOf(NEW)]).toEqual([1, 'my notes\n']);
-  expect(desk.wrongFiles(`${NEW}.${lastJson(late).run}`)).toEqual([]);
+  expect(encryptedFiles.wrongFiles(`${NEW}.${lastJson(late).run}`)).toEqual([]);
 });
 
 test.each([
   ['small', TEXT],
   ['large', Buffer.alloc(300_000, 'text')],
 ])('a %s file that was written with the same size and time is not replaced', async (_, content) => {
-  desk.add('file-a', 'aes-cbc', content, KEY);
-  desk.writeManifest();
+  encryptedFiles.add('file-a', 'aes-cbc', content, KEY);
+  encryptedFiles.writeManifest();
   utimesSync(at('file-a'), 1_000_000, 1_000_000);
   const { ino } = statSync(at('file-a'));
   await reencrypt();
@@ -159,11 +159,11 @@ test.each([
   write('file-a', 'old', ivOf('files.csv', 'file-a'), { content: Buffer.alloc(content.length, 'later') });
   utimesSync(at('file-a'), 1_000_000, 1_000_000);
   expect(statSync(at('file-a')).ino).toBe(ino);
-  const before = desk.originals();
+  const before = encryptedFiles.originals();
   const planned = await cli('plan', 'commit-data', ...MANIFEST);
   expect([planned.code, planned.stdout]).toEqual([3, expect.stringContaining('changed since it was re-encrypted')]);
   expect((await cli('run', 'file.plan', '--yes')).code).toBe(1);
-  expect(desk.originals()).toEqual(before);
+  expect(encryptedFiles.originals()).toEqual(before);
   expect((await reencrypt()).output).toContain('"migrated":1');
 });
 
@@ -186,20 +186,20 @@ test.each([
 test('a data key that was written since its commit keeps the key and the IV of the commit', async () => {
   const rewrap = () => succeed('run', 'rewrap-data-keys', ...MANIFEST, '--allow-plaintext', '--skip-blocked');
   const dataKey = randomBytes(32);
-  desk.add('file-a', 'aes-gcm', dataKey, KEY);
-  desk.writeManifest();
+  encryptedFiles.add('file-a', 'aes-gcm', dataKey, KEY);
+  encryptedFiles.writeManifest();
   await rewrap();
   await commit();
   const row = lineOf(NEW, 'file-a');
   const cipher = createCipheriv(
     'aes-256-gcm',
-    desk.keys.get(KEY.key)?.new ?? '',
+    encryptedFiles.keys.get(KEY.key)?.new ?? '',
     Buffer.from(ivOf(NEW, 'file-a'), 'hex'),
   );
   cipher.setAAD(Buffer.from('file-a'));
   writeFileSync(at('file-a'), Buffer.concat([cipher.update(randomBytes(32)), cipher.final(), cipher.getAuthTag()]));
-  desk.add('file-b', 'aes-cbc', dataKey, KEY);
-  desk.writeManifest();
+  encryptedFiles.add('file-b', 'aes-cbc', dataKey, KEY);
+  encryptedFiles.writeManifest();
   await rewrap();
   await commit();
   expect(lineOf(NEW, 'file-a')).toBe(row);

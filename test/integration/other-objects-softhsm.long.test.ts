@@ -21,7 +21,7 @@ const SECRET = 'the master key of the database';
 /** Longer than one call of the restore, and than the first buffer of a read. */
 const LONG = Buffer.alloc(20_001, 'wallet');
 
-function aSite() {
+function aFixture() {
   const dir = temporaryHome();
   const { conf, module: path } = makeSoftHsmToken({ dir, label: 'old', pin: '1234' });
   const env = { SOFTHSM2_CONF: conf, PIN: '1234' };
@@ -105,7 +105,7 @@ function aSite() {
     },
   };
 }
-type Site = ReturnType<typeof aSite>;
+type Fixture = ReturnType<typeof aFixture>;
 
 const dataObject = (label: string, value: string | Buffer): Template => [
   [CK.CLASS, DATA],
@@ -123,22 +123,22 @@ const COMPARED = [
   ['partner', CLASS.PUBLIC_KEY, [CK.MODULUS, CK.ID, CK.SUBJECT, CK.ENCRYPT, CK.VERIFY, CK.WRAP, CK.PRIVATE]],
 ] as const;
 
-function addObjects(site: Site): void {
-  site.create('old', dataObject('wallet', SECRET));
-  site.create('old', dataObject('long', LONG));
-  site.create('old', [
+function addObjects(fixture: Fixture): void {
+  fixture.create('old', dataObject('wallet', SECRET));
+  fixture.create('old', dataObject('long', LONG));
+  fixture.create('old', [
     [CK.CLASS, CLASS.CERTIFICATE],
     [CK.CERTIFICATE_TYPE, 0],
     [CK.LABEL, 'root'],
     [CK.ID, 'ca'],
     [CK.SUBJECT, SUBJECT],
-    [CK.VALUE, site.certificate()],
+    [CK.VALUE, fixture.certificate()],
     [CATEGORY, 2],
     [URL, 'https://ca.example/root.cer'],
     [MODIFIABLE, false],
   ]);
   const { n = '' } = generateKeyPairSync('rsa', { modulusLength: 2048 }).publicKey.export({ format: 'jwk' });
-  site.create('old', [
+  fixture.create('old', [
     [CK.CLASS, CLASS.PUBLIC_KEY],
     [CK.KEY_TYPE, KEY.RSA],
     [CK.PRIVATE, true],
@@ -150,14 +150,14 @@ function addObjects(site: Site): void {
   ]);
 }
 
-const objectsOn = (site: Site, token: string) =>
-  COMPARED.map(([label, objectClass, types]) => site.shown(token, label, objectClass, types));
+const objectsOn = (fixture: Fixture, token: string) =>
+  COMPARED.map(([label, objectClass, types]) => fixture.shown(token, label, objectClass, types));
 
-function expectNoSecret(site: Site): void {
-  const files = readdirSync(site.dir, { recursive: true, withFileTypes: true })
+function expectNoSecret(fixture: Fixture): void {
+  const files = readdirSync(fixture.dir, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile() && /\/(\.keyferry|safe)/.test(entry.parentPath))
     .map((entry) => readFileSync(join(entry.parentPath, entry.name), 'latin1'));
-  const everything = [...files, ...site.printed].join('\n');
+  const everything = [...files, ...fixture.printed].join('\n');
   expect(files.length).toBeGreaterThan(0);
   for (const form of ['utf8', 'hex', 'base64'] as const)
     expect(everything).not.toContain(Buffer.from(SECRET).toString(form));
@@ -165,73 +165,75 @@ function expectNoSecret(site: Site): void {
 
 describe('objects that no key takes along', () => {
   it('are copied once, with their attributes; check and overview count them, and a rollback deletes them', async () => {
-    const site = aSite();
-    addObjects(site);
-    const refused = await site.keyferry('run', 'copy-objects', '--yes');
-    expect([refused.code === 0, objectsOn(site, 'new').flat()]).toEqual([false, []]);
+    const fixture = aFixture();
+    addObjects(fixture);
+    const refused = await fixture.keyferry('run', 'copy-objects', '--yes');
+    expect([refused.code === 0, objectsOn(fixture, 'new').flat()]).toEqual([false, []]);
     expect(refused.stdout + refused.stderr).toContain('the values of data objects in clear');
-    expect(await site.run('copy-objects', '-i', 'data=false')).toMatchObject({ total: 2, migrated: 2 });
-    expect((await site.keyferry('check', 'source', 'target')).code).toBe(5);
+    expect(await fixture.run('copy-objects', '-i', 'data=false')).toMatchObject({ total: 2, migrated: 2 });
+    expect((await fixture.keyferry('check', 'source', 'target')).code).toBe(5);
 
-    expect(await site.run('copy-objects', '--allow-plaintext')).toMatchObject({ migrated: 2, skipped: 2 });
-    expect(objectsOn(site, 'new')).toEqual(objectsOn(site, 'old'));
-    expect((await site.keyferry('overview')).stdout).not.toContain('No key takes along');
-    expect((await site.keyferry('verify')).code).toBe(0);
-    expect((await site.keyferry('check', 'source', 'target')).code).toBe(0);
+    expect(await fixture.run('copy-objects', '--allow-plaintext')).toMatchObject({ migrated: 2, skipped: 2 });
+    expect(objectsOn(fixture, 'new')).toEqual(objectsOn(fixture, 'old'));
+    expect((await fixture.keyferry('overview')).stdout).not.toContain('No key takes along');
+    expect((await fixture.keyferry('verify')).code).toBe(0);
+    expect((await fixture.keyferry('check', 'source', 'target')).code).toBe(0);
 
-    expect((await site.rollBack()).code).toBe(0);
-    expect(objectsOn(site, 'new').map(({ length }) => length)).toEqual([0, 0, 1, 1]);
-    expect((await site.keyferry('overview')).stdout).toContain('No key takes along 2 data objects');
-    expectNoSecret(site);
+    expect((await fixture.rollBack()).code).toBe(0);
+    expect(objectsOn(fixture, 'new').map(({ length }) => length)).toEqual([0, 0, 1, 1]);
+    expect((await fixture.keyferry('overview')).stdout).toContain('No key takes along 2 data objects');
+    expectNoSecret(fixture);
   });
 
   it('are blocked if a name stands for two values, and stay after a rollback if the source has lost them', async () => {
-    const site = aSite();
+    const fixture = aFixture();
     for (const [label, value] of [
       ['twice', '1'],
       ['twice', '2'],
       ['taken', '3'],
       ['last', '4'],
     ] as const)
-      site.create('old', dataObject(label, value));
-    site.create('new', dataObject('taken', 'other'));
-    const { items } = lastJson(await site.keyferry('plan', 'copy-objects', '--json'));
+      fixture.create('old', dataObject(label, value));
+    fixture.create('new', dataObject('taken', 'other'));
+    const { items } = lastJson(await fixture.keyferry('plan', 'copy-objects', '--json'));
     expect(items).toMatchObject([
       { label: 'last', action: 'move' },
       { label: 'taken', action: 'block', reason: expect.stringContaining('with another value') },
       ...Array(2).fill({ label: 'twice', action: 'block', reason: expect.stringContaining('cannot be told apart') }),
     ]);
-    await site.keyferry('run', 'copy-objects', '--allow-plaintext', '--skip-blocked', '--yes');
-    site.on('old', (module, session) => module.destroy(session, module.objects(session, [[CK.LABEL, 'last']])[0] ?? 0));
-    expect((await site.rollBack()).code).toBe(3);
-    expect(site.shown('new', 'last', DATA, [CK.VALUE])).toEqual([['34']]);
+    await fixture.keyferry('run', 'copy-objects', '--allow-plaintext', '--skip-blocked', '--yes');
+    fixture.on('old', (module, session) =>
+      module.destroy(session, module.objects(session, [[CK.LABEL, 'last']])[0] ?? 0),
+    );
+    expect((await fixture.rollBack()).code).toBe(3);
+    expect(fixture.shown('new', 'last', DATA, [CK.VALUE])).toEqual([['34']]);
   });
 
   it('go into a backup, which follows a changed value and has no secret in clear', async () => {
-    const site = aSite();
-    addObjects(site);
-    const backUp = ['hsm-backup-objects', '-i', await site.openBackup(), '--allow-plaintext'];
-    expect(await site.run(...backUp)).toMatchObject({ migrated: 4 });
-    site.on('old', (module, session) =>
+    const fixture = aFixture();
+    addObjects(fixture);
+    const backUp = ['hsm-backup-objects', '-i', await fixture.openBackup(), '--allow-plaintext'];
+    expect(await fixture.run(...backUp)).toMatchObject({ migrated: 4 });
+    fixture.on('old', (module, session) =>
       module.destroy(session, module.objects(session, [[CK.LABEL, 'wallet']])[0] ?? 0),
     );
-    site.create('old', dataObject('wallet', `${SECRET}, renewed`));
-    expect(await site.run(...backUp)).toMatchObject({ migrated: 1, skipped: 3 });
-    expect((await site.keyferry('verify')).code).toBe(0);
+    fixture.create('old', dataObject('wallet', `${SECRET}, renewed`));
+    expect(await fixture.run(...backUp)).toMatchObject({ migrated: 1, skipped: 3 });
+    expect((await fixture.keyferry('verify')).code).toBe(0);
 
-    const files = readdirSync(join(site.dir, 'safe')).filter((name) => name.endsWith('.object'));
-    const latest = join(site.dir, 'safe', files.find((name) => name.endsWith('.2.object')) ?? '');
+    const files = readdirSync(join(fixture.dir, 'safe')).filter((name) => name.endsWith('.object'));
+    const latest = join(fixture.dir, 'safe', files.find((name) => name.endsWith('.2.object')) ?? '');
     const text = readFileSync(latest, 'utf8');
     writeFileSync(latest, text.replace('private=true', 'private=false'));
     const restore = ['hsm-restore-objects', '-i', 'name=spare', '--allow-plaintext'];
-    expect((await site.keyferry('run', ...restore, '--yes')).code).toBe(3);
+    expect((await fixture.keyferry('run', ...restore, '--yes')).code).toBe(3);
     writeFileSync(latest, `\ufeff# mailed\r\n${text.replaceAll('\n', '\r\n')}`);
 
-    expect(await site.run(...restore)).toMatchObject({ total: 4, migrated: 4 });
-    expect(objectsOn(site, 'new')).toEqual(objectsOn(site, 'old'));
-    expect((await site.keyferry('verify')).code).toBe(0);
-    expect(await site.run(...restore)).toMatchObject({ migrated: 0, skipped: 4 });
-    expectNoSecret(site);
+    expect(await fixture.run(...restore)).toMatchObject({ total: 4, migrated: 4 });
+    expect(objectsOn(fixture, 'new')).toEqual(objectsOn(fixture, 'old'));
+    expect((await fixture.keyferry('verify')).code).toBe(0);
+    expect(await fixture.run(...restore)).toMatchObject({ migrated: 0, skipped: 4 });
+    expectNoSecret(fixture);
   });
 });
 
@@ -239,7 +241,7 @@ describe('the other attributes of keys', () => {
   const PUBLIC = [CK.SUBJECT, CK.VERIFY, CK.DERIVE, CK.PRIVATE];
   const PRIVATE = [CK.SUBJECT, CK.PRIVATE, CK.SENSITIVE, SIGN_RECOVER];
 
-  function addKeys(site: Site): void {
+  function addKeys(fixture: Fixture): void {
     const name = (label: string): Template => [
       [CK.TOKEN, true],
       [CK.LABEL, label],
@@ -250,7 +252,7 @@ describe('the other attributes of keys', () => {
       [CK.SENSITIVE, false],
       [CK.EXTRACTABLE, true],
     ];
-    site.on('old', (module, session) => {
+    fixture.on('old', (module, session) => {
       module.generate(session, MECHANISM.AES_KEY_GEN, [...name('readable'), ...open, [CK.VALUE_LEN, 32]]);
       module.generatePair(
         session,
@@ -261,23 +263,23 @@ describe('the other attributes of keys', () => {
     });
   }
 
-  const keysOn = (site: Site, token: string) => [
-    site.shown(token, 'readable', CLASS.SECRET_KEY, [CK.VALUE, CK.PRIVATE]),
-    site.shown(token, 'web', CLASS.PUBLIC_KEY, PUBLIC),
-    site.shown(token, 'web', CLASS.PRIVATE_KEY, PRIVATE),
+  const keysOn = (fixture: Fixture, token: string) => [
+    fixture.shown(token, 'readable', CLASS.SECRET_KEY, [CK.VALUE, CK.PRIVATE]),
+    fixture.shown(token, 'web', CLASS.PUBLIC_KEY, PUBLIC),
+    fixture.shown(token, 'web', CLASS.PRIVATE_KEY, PRIVATE),
   ];
 
-  const named = async (site: Site, ...args: readonly string[]) =>
-    (lastJson(await site.keyferry('plan', ...args, '--json')).differences as Record<string, string>[]).map(
+  const named = async (fixture: Fixture, ...args: readonly string[]) =>
+    (lastJson(await fixture.keyferry('plan', ...args, '--json')).differences as Record<string, string>[]).map(
       ({ count, object, attribute }) => `${count} ${object} ${attribute}`,
     );
 
   const KEEP = ['-i', 'keep=private,sensitive,sign-recover', '-i', 'extractable=true'];
 
   it('are named once with a count if keyferry tightens them, and the subject travels', async () => {
-    const site = aSite();
-    addKeys(site);
-    expect((await named(site, 'hsm-to-hsm')).sort()).toEqual([
+    const fixture = aFixture();
+    addKeys(fixture);
+    expect((await named(fixture, 'hsm-to-hsm')).sort()).toEqual([
       '1 key sign-recover',
       '1 public key key-gen-mechanism',
       '1 public key local',
@@ -287,20 +289,22 @@ describe('the other attributes of keys', () => {
       '2 key private',
       '2 key sensitive',
     ]);
-    await site.run('hsm-to-hsm');
-    expect(site.shown('new', 'web', CLASS.PRIVATE_KEY, PRIVATE)).toEqual([[SUBJECT.toString('hex'), '01', '01', '00']]);
-    expect(await named(site, 'hsm-to-hsm')).toEqual([]);
+    await fixture.run('hsm-to-hsm');
+    expect(fixture.shown('new', 'web', CLASS.PRIVATE_KEY, PRIVATE)).toEqual([
+      [SUBJECT.toString('hex'), '01', '01', '00'],
+    ]);
+    expect(await named(fixture, 'hsm-to-hsm')).toEqual([]);
   });
 
   it('stay as they are with keep, directly and through a backup', async () => {
-    const site = aSite();
-    addKeys(site);
-    expect((await named(site, 'hsm-to-hsm', ...KEEP)).filter((each) => !/local|key-gen/.test(each))).toEqual([]);
-    await site.run('hsm-to-hsm', ...KEEP);
-    expect(keysOn(site, 'new')).toEqual(keysOn(site, 'old'));
-    expect((await site.rollBack()).code).toBe(0);
-    await site.run('hsm-backup', '-i', await site.openBackup());
-    await site.run('hsm-restore', '-i', 'name=spare', ...KEEP);
-    expect(keysOn(site, 'new')).toEqual(keysOn(site, 'old'));
+    const fixture = aFixture();
+    addKeys(fixture);
+    expect((await named(fixture, 'hsm-to-hsm', ...KEEP)).filter((each) => !/local|key-gen/.test(each))).toEqual([]);
+    await fixture.run('hsm-to-hsm', ...KEEP);
+    expect(keysOn(fixture, 'new')).toEqual(keysOn(fixture, 'old'));
+    expect((await fixture.rollBack()).code).toBe(0);
+    await fixture.run('hsm-backup', '-i', await fixture.openBackup());
+    await fixture.run('hsm-restore', '-i', 'name=spare', ...KEEP);
+    expect(keysOn(fixture, 'new')).toEqual(keysOn(fixture, 'old'));
   });
 });

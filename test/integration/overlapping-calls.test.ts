@@ -1,7 +1,7 @@
 /** Every command overlaps its device calls. This file counts them, and the benchmark measures the time. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Pkcs11Device } from '../../src/adapters/pkcs11/device.ts';
-import { PlaybookSite } from '../support/playbook-site.ts';
+import { PlaybookFixture } from '../support/playbook-fixture.ts';
 
 const KEYS = 60;
 
@@ -27,11 +27,11 @@ function distantDevices(): () => number {
 
 test('verify, check, migrate, a retirement and a rollback ask the devices about many keys at once', async () => {
   onTestFinished(() => void vi.restoreAllMocks());
-  const site = new PlaybookSite();
+  const fixture = new PlaybookFixture();
   const device = (state: string) => ({ adapter: 'pkcs11', driver: 'simulated', state });
-  site.write(site.devices, JSON.stringify({ devices: { source: device('source'), target: device('target') } }));
-  site.write('migration.yaml', 'keyferry: 1\nmigration: all\nfrom: source\nto: target\n');
-  await site.json(
+  fixture.write(fixture.devices, JSON.stringify({ devices: { source: device('source'), target: device('target') } }));
+  fixture.write('migration.yaml', 'keyferry: 1\nmigration: all\nfrom: source\nto: target\n');
+  await fixture.json(
     'simulator',
     'fill',
     'source',
@@ -42,10 +42,10 @@ test('verify, check, migrate, a retirement and a rollback ask the devices about 
     '--nonextractable-share',
     '0',
   );
-  const moved = await site.json('run', 'hsm-to-hsm', '--yes');
+  const moved = await fixture.json('run', 'hsm-to-hsm', '--yes');
   const mostAtOnce = distantDevices();
   const overlapping = async (...args: string[]) => {
-    const result = await site.json(...args);
+    const result = await fixture.json(...args);
     expect(mostAtOnce(), args.join(' ')).toBeGreaterThan(KEYS / 2);
     return result;
   };
@@ -57,7 +57,7 @@ test('verify, check, migrate, a retirement and a rollback ask the devices about 
   const retired = await overlapping('run', 'retire-keys-1-stop-encrypting', '--yes');
   // A search for a copy of the canary would use every key of the target with every other method too.
   expect(inventory.mock.calls.filter(([query]) => query.fingerprint?.methods[0] === 'decrypt-ecb')).toEqual([]);
-  await site.json('rollback', String(retired.run), '--yes');
+  await fixture.json('rollback', String(retired.run), '--yes');
   mostAtOnce();
   await overlapping('rollback', String(moved.run), '--yes');
 });

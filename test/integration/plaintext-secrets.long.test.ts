@@ -10,12 +10,12 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { OBJECT_TYPE } from '../../src/adapters/yubihsm/wire/objects.ts';
 import { DeviceState } from '../../src/simulators/yubihsm/device-state.ts';
 import { lastJson } from '../support/built-cli.ts';
-import { CanaryDesk } from '../support/canary-desk.ts';
+import { CanaryFixture } from '../support/canary-fixture.ts';
 import { type Canary, CanarySearch, filesBelow } from '../support/canary-search.ts';
 import { simulatedKeys } from '../support/canary-simulated-keys.ts';
-import { shipped } from '../support/plaintext-desk.ts';
+import { shipped } from '../support/plaintext-fixture.ts';
 
-function clearDesk(): CanaryDesk {
+function plaintextCanaries(): CanaryFixture {
   const dir = mkdtempSync(join(tmpdir(), 'keyferry-clear-canary-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const names = ['old', 'new', 'cluster'];
@@ -23,14 +23,14 @@ function clearDesk(): CanaryDesk {
   writeFileSync(join(dir, 'devices.yaml'), ['devices:', ...lines, ''].join('\n'), { mode: 0o600 });
   mkdirSync(join(dir, 'keys'), { mode: 0o700 });
   mkdirSync(join(dir, 'out'), { mode: 0o700 });
-  return new CanaryDesk(dir);
+  return new CanaryFixture(dir);
 }
 
 /** Creates key files, and returns their names and bytes. */
-function keyFiles(desk: CanaryDesk, count: number): Canary[] {
+function keyFiles(fixture: CanaryFixture, count: number): Canary[] {
   return Array.from({ length: count }, (_, index) => {
     const bytes = randomBytes([16, 24, 32][index % 3] ?? 32);
-    writeFileSync(join(desk.dir, 'keys', `${index}.key`), bytes, { mode: 0o600 });
+    writeFileSync(join(fixture.dir, 'keys', `${index}.key`), bytes, { mode: 0o600 });
     return { name: `key file ${index}`, bytes };
   });
 }
@@ -40,19 +40,19 @@ const ALLOWED = ['--yes', '--allow-plaintext'];
 
 describe('keys in clear', () => {
   it('that come from files are only in these files and on the device', async () => {
-    const desk = clearDesk();
-    const canaries = keyFiles(desk, 6);
+    const fixture = plaintextCanaries();
+    const canaries = keyFiles(fixture, 6);
     // This file is refused because of its length. The message says what the file seems to contain, but must not quote
     // it.
     const hex = randomBytes(20).toString('hex');
-    writeFileSync(join(desk.dir, 'keys', 'wrong.key'), hex, { mode: 0o600 });
+    writeFileSync(join(fixture.dir, 'keys', 'wrong.key'), hex, { mode: 0o600 });
     const search = new CanarySearch([...canaries, { name: 'refused', bytes: Buffer.from(hex) }]);
     const playbook = shipped('import-plaintext-key');
-    await desk.run(['plan', playbook, ...IMPORT]);
-    await desk.run(['plan', playbook, ...IMPORT, '--json', '--out', 'friday.plan']);
-    expect((await desk.run(['run', playbook, ...IMPORT, ...ALLOWED, '--json'])).code).toBe(3);
-    rmSync(join(desk.dir, 'keys', 'wrong.key'));
-    const run = await desk.run(['run', playbook, ...IMPORT, '-i', 'after=keep', ...ALLOWED, '--json']);
+    await fixture.run(['plan', playbook, ...IMPORT]);
+    await fixture.run(['plan', playbook, ...IMPORT, '--json', '--out', 'friday.plan']);
+    expect((await fixture.run(['run', playbook, ...IMPORT, ...ALLOWED, '--json'])).code).toBe(3);
+    rmSync(join(fixture.dir, 'keys', 'wrong.key'));
+    const run = await fixture.run(['run', playbook, ...IMPORT, '-i', 'after=keep', ...ALLOWED, '--json']);
     expect(lastJson(run)).toMatchObject({ summary: { migrated: 6 } });
     for (const args of [
       ['status', '--items', '--json'],
@@ -60,31 +60,31 @@ describe('keys in clear', () => {
       ['verify'],
       ['keys', 'cluster', '--json'],
     ])
-      await desk.run(args);
-    expect(search.in(desk.everything(['keys', 'state']))).toEqual([]);
+      await fixture.run(args);
+    expect(search.in(fixture.everything(['keys', 'state']))).toEqual([]);
     // Proves that the search works: it finds the keys where they should be.
-    expect(search.in(desk.everything(['state']))).toHaveLength(6);
-    expect(search.in(desk.everything(['keys']))).toHaveLength(6);
+    expect(search.in(fixture.everything(['state']))).toHaveLength(6);
+    expect(search.in(fixture.everything(['keys']))).toHaveLength(6);
   });
 
   it('are only on the device after their files were shredded', async () => {
-    const desk = clearDesk();
-    const canaries = keyFiles(desk, 3);
-    const run = await desk.run(['run', shipped('import-plaintext-key'), ...IMPORT, '-i', 'after=shred', ...ALLOWED]);
+    const fixture = plaintextCanaries();
+    const canaries = keyFiles(fixture, 3);
+    const run = await fixture.run(['run', shipped('import-plaintext-key'), ...IMPORT, '-i', 'after=shred', ...ALLOWED]);
     expect(run.code, run.stderr).toBe(0);
-    expect(new CanarySearch(canaries).in(desk.everything(['state']))).toEqual([]);
-    expect(readdirSync(join(desk.dir, 'keys'))).toEqual([]);
+    expect(new CanarySearch(canaries).in(fixture.everything(['state']))).toEqual([]);
+    expect(readdirSync(join(fixture.dir, 'keys'))).toEqual([]);
   });
 
   it('that move between clusters are only on the clusters', async () => {
-    const desk = clearDesk();
-    await desk.run(['simulator', 'fill', 'old', '--count', '3', '--prefix', 'payments-']);
-    const run = await desk.run(['run', shipped('cluster-to-cluster-plaintext'), ...ALLOWED, '--json']);
+    const fixture = plaintextCanaries();
+    await fixture.run(['simulator', 'fill', 'old', '--count', '3', '--prefix', 'payments-']);
+    const run = await fixture.run(['run', shipped('cluster-to-cluster-plaintext'), ...ALLOWED, '--json']);
     expect(lastJson(run)).toMatchObject({ summary: { migrated: 3 } });
-    const known = [...simulatedKeys(join(desk.dir, 'state/old')), ...simulatedKeys(join(desk.dir, 'state/new'))];
+    const known = [...simulatedKeys(join(fixture.dir, 'state/old')), ...simulatedKeys(join(fixture.dir, 'state/new'))];
     // All keys that have ever existed here: the three keys, the canary, and the transit key that crossed in clear text.
     expect(known.filter(({ name }) => name.startsWith('secret')).length).toBeGreaterThanOrEqual(5);
-    expect(new CanarySearch(known).in(desk.everything(['state']))).toEqual([]);
+    expect(new CanarySearch(known).in(fixture.everything(['state']))).toEqual([]);
   });
 
   it('that move from a YubiHSM into KMS are only on the device and in KMS', async () => {
@@ -101,18 +101,18 @@ describe('keys in clear', () => {
       ].join('\n'),
       { mode: 0o600 },
     );
-    const desk = new CanaryDesk(dir);
+    const fixture = new CanaryFixture(dir);
     const make = (label: string): string =>
       `  - { do: token.generate-key, with: { type: aes, bits: 256, label: ${label}, extractable: true } }\n`;
     const head = 'keyferry: 1\nplaybook: make-keys\ntitle: Make keys\ndevices: { token: yubihsm }\nprepare:\n';
     writeFileSync(join(dir, 'make.yaml'), head + make('payments-1') + make('payments-2'));
-    expect((await desk.run(['run', 'make.yaml', '--yes'])).code).toBe(0);
+    expect((await fixture.run(['run', 'make.yaml', '--yes'])).code).toBe(0);
     for (const playbook of ['yubihsm-to-kms-symmetric', 'external-cmk']) {
-      await desk.run(['plan', shipped(playbook), '--json', '--out', `${playbook}.plan`]);
-      const run = await desk.run(['run', shipped(playbook), ...ALLOWED, '--json']);
+      await fixture.run(['plan', shipped(playbook), '--json', '--out', `${playbook}.plan`]);
+      const run = await fixture.run(['run', shipped(playbook), ...ALLOWED, '--json']);
       expect(lastJson(run), run.stderr).toMatchObject({ state: 'done', leftovers: [] });
       for (const args of [['status', '--items', '--json'], ['report', '--format', 'json'], ['verify']])
-        await desk.run(args);
+        await fixture.run(args);
     }
     const token = new DeviceState(join(dir, 'state/token'));
     const known = [...token.objects.values()]
@@ -122,7 +122,7 @@ describe('keys in clear', () => {
     // Two keys were moved. The third one was generated for the escrow.
     expect(known).toHaveLength(3);
     const search = new CanarySearch(known);
-    expect(search.in(desk.everything(['state']))).toEqual([]);
+    expect(search.in(fixture.everything(['state']))).toEqual([]);
     const kept = search
       .in(filesBelow(join(dir, 'state')))
       .map(({ canary, where }) => `${canary} ${where.split('/')[0]}`);
@@ -130,10 +130,10 @@ describe('keys in clear', () => {
   });
 
   it('are only in files with expected names after an export was killed', async () => {
-    const desk = clearDesk();
-    await desk.run(['simulator', 'fill', 'old', '--count', '40', '--prefix', 'k']);
+    const fixture = plaintextCanaries();
+    await fixture.run(['simulator', 'fill', 'old', '--count', '40', '--prefix', 'k']);
     writeFileSync(
-      join(desk.dir, 'export.yaml'),
+      join(fixture.dir, 'export.yaml'),
       [
         'keyferry: 1',
         'playbook: export-in-clear',
@@ -149,14 +149,14 @@ describe('keys in clear', () => {
       ].join('\n'),
     );
     const signals = [{ signal: 'SIGKILL', kind: 'item', nth: 3 }] as const;
-    expect((await desk.start(['run', 'export.yaml', ...ALLOWED], { signals }).ended).signal).toBe('SIGKILL');
-    const search = new CanarySearch(simulatedKeys(join(desk.dir, 'state/old')));
-    expect(search.in(desk.everything(['state', 'out']))).toEqual([]);
-    for (const name of readdirSync(join(desk.dir, 'out'))) expect(name).toMatch(/^k\d{4}\.key(\.keyferry-part)?$/);
-    const resumed = await desk.run(['resume', '--json']);
+    expect((await fixture.start(['run', 'export.yaml', ...ALLOWED], { signals }).ended).signal).toBe('SIGKILL');
+    const search = new CanarySearch(simulatedKeys(join(fixture.dir, 'state/old')));
+    expect(search.in(fixture.everything(['state', 'out']))).toEqual([]);
+    for (const name of readdirSync(join(fixture.dir, 'out'))) expect(name).toMatch(/^k\d{4}\.key(\.keyferry-part)?$/);
+    const resumed = await fixture.run(['resume', '--json']);
     expect(lastJson(resumed), resumed.stderr).toMatchObject({ state: 'done', summary: { migrated: 40 } });
-    expect(readdirSync(join(desk.dir, 'out')).filter((name) => !/^k\d{4}\.key$/.test(name))).toEqual([]);
-    expect(search.in(desk.everything(['state', 'out']))).toEqual([]);
-    expect(search.in(desk.everything(['state']))).toHaveLength(40);
+    expect(readdirSync(join(fixture.dir, 'out')).filter((name) => !/^k\d{4}\.key$/.test(name))).toEqual([]);
+    expect(search.in(fixture.everything(['state', 'out']))).toEqual([]);
+    expect(search.in(fixture.everything(['state']))).toHaveLength(40);
   });
 });

@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { lastJson } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
-import { shipped } from '../support/plaintext-desk.ts';
+import { shipped } from '../support/plaintext-fixture.ts';
 import { SOFTHSM_MODULE } from '../support/softhsm.ts';
 import { type SoftHsmMigration, softHsmMigration } from '../support/softhsm-migration.ts';
-import type { SeenKey } from '../support/token-witness.ts';
+import type { SeenKey } from '../support/token-oracle.ts';
 
 const name = (key: SeenKey): string => `${key.label}/${key.id}/${key.type}/${key.usage}/${key.check}`;
 

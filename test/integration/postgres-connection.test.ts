@@ -8,7 +8,7 @@ import { Database } from '../../src/journal/postgres/database.ts';
 import { passwordFor } from '../../src/journal/postgres/password.ts';
 import { runCli } from '../support/cli-in-process.ts';
 import { GUARDED, PostgresServer } from '../support/postgres.ts';
-import { errorOf } from '../support/shared-site.ts';
+import { errorOf } from '../support/shared-fixture.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'keyferry-connection-'));
 const passwords = join(dir, 'passwords');

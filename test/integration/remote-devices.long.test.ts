@@ -1,20 +1,20 @@
 /**
- * Tests devices on another host. A program in place of ssh runs the far side on this computer, with its own home folder
- * and environment.
+ * Tests devices on another host. A program in place of ssh runs the remote side on this computer, with its own home
+ * folder and environment.
  */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import { isAlive, markOf } from '../../src/storage/process-mark.ts';
+import { isAlive, processIdentityOf } from '../../src/storage/process-mark.ts';
 import { type CliOptions, type CliResult, installCli, lastJson, REPOSITORY, startCli } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
 
 const PIN = 'simulated-password';
 const KEYS = 12;
 
-interface Site {
+interface Fixture {
   readonly dir: string;
   run(...args: readonly string[]): Promise<CliResult>;
   /** In a process of its own. Its end also ends its connections to other hosts, whatever has become of them. */
@@ -23,7 +23,7 @@ interface Site {
   labels(device: string): Promise<readonly string[]>;
 }
 
-function makeSite(cluster = 'host: there'): Site {
+function makeFixture(cluster = 'host: there'): Fixture {
   const dir = mkdtempSync(join(tmpdir(), 'keyferry-remote-'));
   mkdirSync(join(dir, 'bin'));
   symlinkSync(join(REPOSITORY, 'test/support/fake-ssh.mjs'), join(dir, 'bin/ssh'));
@@ -38,7 +38,7 @@ function makeSite(cluster = 'host: there'): Site {
 `,
     { mode: 0o600 },
   );
-  const site: Site = {
+  const fixture: Fixture = {
     dir,
     run: (...args) => runCli(args, { cwd: dir, env }),
     start: (args, more = {}) => startCli(args, { cwd: dir, env: { ...env, ...more } }),
@@ -54,21 +54,21 @@ function makeSite(cluster = 'host: there'): Site {
         { mode: 0o600 },
       ),
     labels: async (device) => {
-      const result = await site.run('keys', device, '--json', '--home', 'looking', '-d', 'there.yaml');
+      const result = await fixture.run('keys', device, '--json', '--home', 'looking', '-d', 'there.yaml');
       expect(result, result.stderr).toMatchObject({ code: 0 });
       const { keys } = JSON.parse(result.stdout) as { readonly keys: readonly { readonly label: string }[] };
       return keys.flatMap(({ label }) => (label.startsWith('payments-') ? [label] : [])).sort();
     },
   };
-  site.devices(cluster);
-  return site;
+  fixture.devices(cluster);
+  return fixture;
 }
 
-async function filledSite(): Promise<Site> {
-  const site = makeSite();
+async function filledFixture(): Promise<Fixture> {
+  const fixture = makeFixture();
   const fill = ['simulator', 'fill', 'classic', '--count', String(KEYS), '--prefix', 'payments-'];
-  expect(await site.run(...fill)).toMatchObject({ code: 0 });
-  return site;
+  expect(await fixture.run(...fill)).toMatchObject({ code: 0 });
+  return fixture;
 }
 
 const until = async (isReached: () => boolean): Promise<void> => {
@@ -77,33 +77,33 @@ const until = async (isReached: () => boolean): Promise<void> => {
 
 describe('a device on another host', () => {
   test('takes part in a whole migration, and its PIN is in no argument and no environment', async () => {
-    const site = await filledSite();
-    const ran = await site.run('run', 'classic-to-cloudhsm', '--yes', '--json');
+    const fixture = await filledFixture();
+    const ran = await fixture.run('run', 'classic-to-cloudhsm', '--yes', '--json');
     expect(ran, ran.stderr).toMatchObject({ code: 0 });
-    expect(await site.labels('cluster')).toEqual(await site.labels('classic'));
-    expect((await site.run('verify', '--json')).code).toBe(0);
+    expect(await fixture.labels('cluster')).toEqual(await fixture.labels('classic'));
+    expect((await fixture.run('verify', '--json')).code).toBe(0);
     const run = (lastJson(ran).run as { run?: string } | undefined)?.run ?? String(lastJson(ran).run);
-    expect(await site.run('rollback', run, '--yes')).toMatchObject({ code: 0 });
-    expect(await site.labels('cluster')).toEqual([]);
-    expect(readFileSync(join(site.dir, 'log'), 'utf8')).not.toContain(PIN);
-    expect(readFileSync(join(site.dir, 'log'), 'utf8')).toContain('"StrictHostKeyChecking=yes"');
+    expect(await fixture.run('rollback', run, '--yes')).toMatchObject({ code: 0 });
+    expect(await fixture.labels('cluster')).toEqual([]);
+    expect(readFileSync(join(fixture.dir, 'log'), 'utf8')).not.toContain(PIN);
+    expect(readFileSync(join(fixture.dir, 'log'), 'utf8')).toContain('"StrictHostKeyChecking=yes"');
   });
 
   test('can be written into the devices file by init', async () => {
-    const site = makeSite();
+    const fixture = makeFixture();
     const init = (folder: string, ...hosts: string[]) =>
-      site.run('init', folder, ...hosts.flatMap((host) => ['--host', host]));
+      fixture.run('init', folder, ...hosts.flatMap((host) => ['--host', host]));
     const written = await init('new', 'classic=operator@there', 'cluster=there');
     expect(written).toMatchObject({ code: 0, stderr: '' });
     expect(written.stdout).toContain('  ssh operator@there keyferry --version\n');
-    const { stdout } = await site.run('devices', '-d', 'new/devices.yaml', '--json');
-    const version = (await site.start(['--version']).result).stdout.trim();
+    const { stdout } = await fixture.run('devices', '-d', 'new/devices.yaml', '--json');
+    const version = (await fixture.start(['--version']).result).stdout.trim();
     const there = { reachable: true, hostKeyferry: version, hostNode: process.versions.node };
     expect(JSON.parse(stdout).devices).toMatchObject([
       { name: 'classic', host: 'operator@there', ...there },
       { name: 'cluster', host: 'there', ...there },
     ]);
-    expect((await site.run('devices', 'cluster', '-d', 'new/devices.yaml')).stdout).toMatch(
+    expect((await fixture.run('devices', 'cluster', '-d', 'new/devices.yaml')).stdout).toMatch(
       / on host +there \(keyferry \S+, Node\.js \S+\)\n/,
     );
     for (const host of ['source=there', 'classic=-oProxyCommand=x'])
@@ -111,15 +111,15 @@ describe('a device on another host', () => {
         code: 2,
         stderr: expect.stringContaining('nothing was written'),
       });
-    expect(existsSync(join(site.dir, 'other'))).toBe(false);
+    expect(existsSync(join(fixture.dir, 'other'))).toBe(false);
   });
 
   test('pauses the run once if the network is silent, with the words of ssh', async () => {
-    const site = await filledSite();
-    const connections = () => readFileSync(join(site.dir, 'log'), 'utf8').trim().split('\n').length;
+    const fixture = await filledFixture();
+    const connections = () => readFileSync(join(fixture.dir, 'log'), 'utf8').trim().split('\n').length;
     const before = connections();
     const run = ['run', 'classic-to-cloudhsm', '--yes'];
-    const { code, stderr } = await site.start(run, { FAKE_SSH_SILENT: '4' }).result;
+    const { code, stderr } = await fixture.start(run, { FAKE_SSH_SILENT: '4' }).result;
     expect(code, stderr).toBe(7);
     // Each of the two devices is opened once. A further attempt would take the time of ConnectTimeout.
     expect(connections() - before - 2).toBeLessThanOrEqual(1);
@@ -129,50 +129,54 @@ describe('a device on another host', () => {
     expect(stderr).toContain('This command must work without a question: ssh there keyferry --version');
     // ssh gives up a silent connection after one interval more than the count. Then the engine may try to connect
     // again, to two addresses of the host.
-    const log = readFileSync(join(site.dir, 'log'), 'utf8');
+    const log = readFileSync(join(fixture.dir, 'log'), 'utf8');
     const limit = (name: string) => Number(new RegExp(`"${name}=(\\d+)"`).exec(log)?.[1]);
     const longest = limit('ServerAliveInterval') * (limit('ServerAliveCountMax') + 1) + 2 * limit('ConnectTimeout');
     expect(longest).toBeLessThan(60);
-    rmSync(join(site.dir, 'silent'));
-    expect(await site.run('resume')).toMatchObject({ code: 0 });
-    expect(await site.labels('cluster')).toEqual(await site.labels('classic'));
+    rmSync(join(fixture.dir, 'silent'));
+    expect(await fixture.run('resume')).toMatchObject({ code: 0 });
+    expect(await fixture.labels('cluster')).toEqual(await fixture.labels('classic'));
   });
 
   test('gets no call of a frozen connection after a resume', async () => {
-    const site = await filledSite();
-    const running = site.start(['run', 'classic-to-cloudhsm', '--yes'], { FAKE_SSH_FREEZE: '4' });
-    await until(() => existsSync(join(site.dir, 'frozen')) && readFileSync(join(site.dir, 'frozen'), 'utf8') !== '');
-    const farSide = markOf(Number(readFileSync(join(site.dir, 'frozen'), 'utf8')));
+    const fixture = await filledFixture();
+    const running = fixture.start(['run', 'classic-to-cloudhsm', '--yes'], { FAKE_SSH_FREEZE: '4' });
+    await until(
+      () => existsSync(join(fixture.dir, 'frozen')) && readFileSync(join(fixture.dir, 'frozen'), 'utf8') !== '',
+    );
+    const remoteSide = processIdentityOf(Number(readFileSync(join(fixture.dir, 'frozen'), 'utf8')));
     // Another command of the same home folder leaves the process of this run alone, because its engine is running.
-    expect(await site.run('keys', 'cluster')).toMatchObject({ code: 0 });
-    expect(isAlive(farSide)).toBe(true);
+    expect(await fixture.run('keys', 'cluster')).toMatchObject({ code: 0 });
+    expect(isAlive(remoteSide)).toBe(true);
     running.child.kill('SIGKILL');
     await running.result;
-    expect(await site.run('resume')).toMatchObject({ code: 0 });
+    expect(await fixture.run('resume')).toMatchObject({ code: 0 });
     // The calls would fail now in any case, because the resumed run has deleted the wrapping key. So the process must
     // have ended.
-    expect(isAlive(farSide)).toBe(false);
-    writeFileSync(join(site.dir, 'thaw'), '');
-    await until(() => existsSync(join(site.dir, 'delivered')));
-    expect(Number(readFileSync(join(site.dir, 'delivered'), 'utf8'))).toBeGreaterThan(0);
+    expect(isAlive(remoteSide)).toBe(false);
+    writeFileSync(join(fixture.dir, 'thaw'), '');
+    await until(() => existsSync(join(fixture.dir, 'delivered')));
+    expect(Number(readFileSync(join(fixture.dir, 'delivered'), 'utf8'))).toBeGreaterThan(0);
     await sleep(2_500);
-    expect(await site.labels('cluster')).toEqual(await site.labels('classic'));
+    expect(await fixture.labels('cluster')).toEqual(await fixture.labels('classic'));
   });
 
   test('gets no call of a frozen connection after a resume without its host', async () => {
-    const site = await filledSite();
-    const running = site.start(['run', 'classic-to-cloudhsm', '--yes'], { FAKE_SSH_FREEZE: '4' });
-    await until(() => existsSync(join(site.dir, 'frozen')) && readFileSync(join(site.dir, 'frozen'), 'utf8') !== '');
-    const farSide = markOf(Number(readFileSync(join(site.dir, 'frozen'), 'utf8')));
+    const fixture = await filledFixture();
+    const running = fixture.start(['run', 'classic-to-cloudhsm', '--yes'], { FAKE_SSH_FREEZE: '4' });
+    await until(
+      () => existsSync(join(fixture.dir, 'frozen')) && readFileSync(join(fixture.dir, 'frozen'), 'utf8') !== '',
+    );
+    const remoteSide = processIdentityOf(Number(readFileSync(join(fixture.dir, 'frozen'), 'utf8')));
     running.child.kill('SIGKILL');
     await running.result;
-    expect(isAlive(farSide)).toBe(true);
-    symlinkSync(join(site.dir, 'home/cluster'), join(site.dir, 'cluster'));
-    site.devices('');
-    expect(await site.run('resume')).toMatchObject({ code: 0 });
-    expect(isAlive(farSide)).toBe(false);
-    writeFileSync(join(site.dir, 'thaw'), '');
-    expect(await site.labels('cluster')).toEqual(await site.labels('classic'));
+    expect(isAlive(remoteSide)).toBe(true);
+    symlinkSync(join(fixture.dir, 'home/cluster'), join(fixture.dir, 'cluster'));
+    fixture.devices('');
+    expect(await fixture.run('resume')).toMatchObject({ code: 0 });
+    expect(isAlive(remoteSide)).toBe(false);
+    writeFileSync(join(fixture.dir, 'thaw'), '');
+    expect(await fixture.labels('cluster')).toEqual(await fixture.labels('classic'));
   });
 
   test.each([
@@ -182,16 +186,16 @@ describe('a device on another host', () => {
   ])(
     'is opened %s only when no call of a broken connection can arrive, and the operator knows why',
     async (_, settings) => {
-      const site = makeSite(settings);
-      const entries = join(site.dir, '.keyferry/far-processes');
+      const fixture = makeFixture(settings);
+      const entries = join(fixture.dir, '.keyferry/far-processes');
       mkdirSync(entries, { recursive: true, mode: 0o700 });
       const engine = { pid: 999_999_999, started: 'long ago' };
-      const farSide = { pid: 1, started: '', machine: 'restarted since', uid: 0 };
+      const remoteSide = { pid: 1, started: '', machine: 'restarted since', uid: 0 };
       writeFileSync(
         join(entries, 'entry.json'),
-        JSON.stringify({ engine, host: 'there', device: 'cluster', process: farSide }),
+        JSON.stringify({ engine, host: 'there', device: 'cluster', process: remoteSide }),
       );
-      const looking = site.start(['keys', 'cluster']);
+      const looking = fixture.start(['keys', 'cluster']);
       const said = await new Promise((resolve) => looking.child.stderr?.once('data', resolve));
       expect(String(said)).toMatch(/^Device cluster: keyferry waits 55 s before it opens the device\./);
       looking.child.kill('SIGTERM');
@@ -201,7 +205,7 @@ describe('a device on another host', () => {
   );
 
   test('is not opened by another version of keyferry, and gets no PIN from it', async () => {
-    const site = makeSite('host: there, command: old-keyferry, pin: { env: CLASSIC_PIN }');
+    const fixture = makeFixture('host: there, command: old-keyferry, pin: { env: CLASSIC_PIN }');
     const greeting = {
       version: '0.0.9',
       node: '20.0.0',
@@ -209,19 +213,19 @@ describe('a device on another host', () => {
       process: { pid: 1, started: '', machine: '', uid: 0 },
     };
     const script = `#!/bin/sh\necho 'keyferry-device-host ${JSON.stringify(greeting)}'\nexec cat > received\n`;
-    writeFileSync(join(site.dir, 'bin/old-keyferry'), script, { mode: 0o755 });
-    const { code, stderr } = await site.run('keys', 'cluster');
+    writeFileSync(join(fixture.dir, 'bin/old-keyferry'), script, { mode: 0o755 });
+    const { code, stderr } = await fixture.run('keys', 'cluster');
     expect(code).toBe(7);
     expect(stderr).toMatch(/there has keyferry 0\.0\.9, and this computer has \d/);
-    expect(readFileSync(join(site.dir, 'home/received'), 'latin1')).not.toContain(PIN);
+    expect(readFileSync(join(fixture.dir, 'home/received'), 'latin1')).not.toContain(PIN);
   });
 
   test('uses the home folder that its environment names, which must be on a local disk', async () => {
-    const site = makeSite('host: there, environment: { HOME: other-home }');
-    mkdirSync(join(site.dir, 'home/other-home'), { recursive: true });
-    expect(await site.run('keys', 'cluster')).toMatchObject({ code: 0 });
-    expect(existsSync(join(site.dir, 'home/other-home/.keyferry'))).toBe(true);
-    const nfs = join(site.dir, 'nfs.mjs');
+    const fixture = makeFixture('host: there, environment: { HOME: other-home }');
+    mkdirSync(join(fixture.dir, 'home/other-home'), { recursive: true });
+    expect(await fixture.run('keys', 'cluster')).toMatchObject({ code: 0 });
+    expect(existsSync(join(fixture.dir, 'home/other-home/.keyferry'))).toBe(true);
+    const nfs = join(fixture.dir, 'nfs.mjs');
     writeFileSync(
       nfs,
       `import fs from 'node:fs/promises';
@@ -230,22 +234,22 @@ fs.statfs = async () => ({ type: 0x6969 });
 syncBuiltinESMExports();
 `,
     );
-    site.devices(`host: there, environment: { NODE_OPTIONS: --import=${nfs} }`);
-    const { stderr } = await site.run('keys', 'cluster');
+    fixture.devices(`host: there, environment: { NODE_OPTIONS: --import=${nfs} }`);
+    const { stderr } = await fixture.run('keys', 'cluster');
     expect(stderr).toMatch(/On there: .*\.keyferry is on NFS/);
     expect(stderr).toContain('In the devices file, set HOME in "environment" of this device');
   });
 
   test('can be surveyed', async () => {
-    const site = await filledSite();
-    const { code, stdout } = await site.run('survey', 'classic', '--to', 'cluster', '--format', 'json');
+    const fixture = await filledFixture();
+    const { code, stdout } = await fixture.run('survey', 'classic', '--to', 'cluster', '--format', 'json');
     expect(code).toBe(0);
     expect(stdout.match(/"payments-\d+"/g)?.length).toBeGreaterThanOrEqual(KEYS);
   });
 
   test('says what ssh said, and which command must work', async () => {
-    const site = makeSite('host: refused');
-    const { code, stderr } = await site.run('keys', 'cluster');
+    const fixture = makeFixture('host: refused');
+    const { code, stderr } = await fixture.run('keys', 'cluster');
     expect(code).toBe(7);
     expect(stderr).toContain('Host key verification failed.');
     expect(stderr).toContain('ssh refused keyferry --version');

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { Secret } from '../../src/keys/secret.ts';
 import { openRemoteDevice } from '../../src/session/remote-device.ts';
-import { isAlive, markOf } from '../../src/storage/process-mark.ts';
+import { isAlive, processIdentityOf } from '../../src/storage/process-mark.ts';
 import { installCli, REPOSITORY } from '../support/built-cli.ts';
 
 let dir: string;
@@ -37,7 +37,7 @@ async function openAndExchange(otherPin: string) {
   await (await open('other', otherPin)).close();
   const device = await open('token', 'first-pin');
   const { pid } = JSON.parse(readFileSync(join(dir, 'log'), 'utf8').trim().split('\n').at(-1) ?? '');
-  const ssh = markOf(pid);
+  const ssh = processIdentityOf(pid);
   process.kill(pid, 'SIGKILL');
   while (isAlive(ssh)) await sleep(10);
   // The last output of ssh may come a little later than its end.

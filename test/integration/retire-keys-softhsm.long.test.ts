@@ -12,9 +12,9 @@ import { errorOf } from '../support/canary-refusals.ts';
 import { runCli } from '../support/cli-in-process.ts';
 import { makeNssToken } from '../support/nss.ts';
 import { PlainModule } from '../support/plain-module.ts';
-import { atDay, PLAYBOOKS, RETIREMENT } from '../support/playbook-site.ts';
+import { atDay, PLAYBOOKS, RETIREMENT } from '../support/playbook-fixture.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../support/softhsm.ts';
-import { TokenWitness } from '../support/token-witness.ts';
+import { TokenOracle } from '../support/token-oracle.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'keyferry-retirement-'));
 const env = { SOFTHSM2_CONF: '', PIN: 'pin-48151623' };
@@ -31,11 +31,11 @@ async function done(...args: readonly string[]): Promise<Readonly<Record<string,
 
 /** What each key of a token can do, by class and label. Class 2 is a public key, 3 a private key and 4 a secret key. */
 function uses(module = SOFTHSM_MODULE, token = 'old'): Readonly<Record<string, string>> {
-  const witness = new TokenWitness(module, token, env.PIN);
+  const oracle = new TokenOracle(module, token, env.PIN);
   try {
-    return Object.fromEntries(witness.see().map((key) => [`${key.class} ${key.label}`, key.usage]));
+    return Object.fromEntries(oracle.see().map((key) => [`${key.class} ${key.label}`, key.usage]));
   } finally {
-    witness.close();
+    oracle.close();
   }
 }
 

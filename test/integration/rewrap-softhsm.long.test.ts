@@ -7,32 +7,40 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { lastJson } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
-import { DataKeyDesk, sha256 } from '../support/data-key-desk.ts';
+import { DataKeyFixture, sha256 } from '../support/data-key-fixture.ts';
 
-let desk: DataKeyDesk;
-const run = (...args: readonly string[]) => runCli([...args, '--json'], { cwd: desk.dir, env: desk.env });
+let fixture: DataKeyFixture;
+const run = (...args: readonly string[]) => runCli([...args, '--json'], { cwd: fixture.dir, env: fixture.env });
 const MANIFEST = ['-i', 'manifest=keys.csv'];
 const content = randomBytes(3_000_000);
 const FORMS = { 'kw-base64': 'base64', 'kw-hex': 'hex' } as const;
 const TOKEN_KEY = '0a01';
 
 beforeAll(() => {
-  desk = new DataKeyDesk('soft');
-  desk.add('kw', 'aes-kw');
-  desk.add('kw-16', 'aes-kw', { bytes: 16 });
-  desk.add('kw-base64', 'aes-kw', { encoding: 'base64' });
-  desk.add('kw-hex', 'aes-kwp', { encoding: 'hex' });
-  writeFileSync(desk.path('content'), content);
+  fixture = new DataKeyFixture('soft');
+  fixture.add('kw', 'aes-kw');
+  fixture.add('kw-16', 'aes-kw', { bytes: 16 });
+  fixture.add('kw-base64', 'aes-kw', { encoding: 'base64' });
+  fixture.add('kw-hex', 'aes-kwp', { encoding: 'hex' });
+  writeFileSync(fixture.path('content'), content);
   const encrypt = ['cms', '-encrypt', '-binary', '-in', 'content', '-outform', 'DER', '-aes-256-cbc'];
-  desk.openssl(...encrypt, '-out', 'kek.cms', '-secretkey', desk.keys.soft.toString('hex'), '-secretkeyid', TOKEN_KEY);
-  desk.addRow({ path: 'kek.cms', key: 'payments' });
-  writeFileSync(desk.path('old.crt'), desk.pairs.soft.certificates[0] ?? '');
-  desk.openssl('x509', '-inform', 'DER', '-in', 'old.crt', '-out', 'old.pem');
-  desk.openssl(...encrypt, '-stream', '-out', 'rsa.cms', 'old.pem');
-  desk.addRow({ path: 'rsa.cms', key: 'envelopes' });
-  desk.writeManifest();
+  fixture.openssl(
+    ...encrypt,
+    '-out',
+    'kek.cms',
+    '-secretkey',
+    fixture.keys.soft.toString('hex'),
+    '-secretkeyid',
+    TOKEN_KEY,
+  );
+  fixture.addRow({ path: 'kek.cms', key: 'payments' });
+  writeFileSync(fixture.path('old.crt'), fixture.pairs.soft.certificates[0] ?? '');
+  fixture.openssl('x509', '-inform', 'DER', '-in', 'old.crt', '-out', 'old.pem');
+  fixture.openssl(...encrypt, '-stream', '-out', 'rsa.cms', 'old.pem');
+  fixture.addRow({ path: 'rsa.cms', key: 'envelopes' });
+  fixture.writeManifest();
 });
-afterAll(() => rmSync(desk.dir, { recursive: true, force: true }));
+afterAll(() => rmSync(fixture.dir, { recursive: true, force: true }));
 
 it('the plan shows the route of each data key', async () => {
   const plan = await run('plan', 'rewrap-data-keys.yaml', ...MANIFEST);
@@ -46,22 +54,27 @@ it('a run writes the results beside the files, and then replaces the files', asy
   expect(lastJson(result)).toMatchObject({ state: 'done', leftovers: [], summary: { total: 6, failed: 0 } });
   const commit = await run('run', 'commit-data.yaml', ...MANIFEST, '--yes');
   expect(commit.code, commit.stderr + commit.stdout).toBe(0);
-  for (const row of desk.rows('keys.csv.new').slice(0, 4)) {
-    const dataKey = desk.opened(row, FORMS[row.path as keyof typeof FORMS]);
-    expect([row.path, dataKey?.equals(desk.dataKeys.get(row.path ?? '') ?? Buffer.alloc(0))]).toEqual([row.path, true]);
+  for (const row of fixture.rows('keys.csv.new').slice(0, 4)) {
+    const dataKey = fixture.opened(row, FORMS[row.path as keyof typeof FORMS]);
+    expect([row.path, dataKey?.equals(fixture.dataKeys.get(row.path ?? '') ?? Buffer.alloc(0))]).toEqual([
+      row.path,
+      true,
+    ]);
   }
 });
 
 it('a run changes only the data key in a CMS message', async () => {
   const decrypt = ['cms', '-decrypt', '-binary', '-inform', 'DER', '-in'];
-  const newKey = ['-secretkey', desk.keys.nss.toString('hex'), '-secretkeyid', TOKEN_KEY];
-  expect(desk.openssl(...decrypt, 'kek.cms', ...newKey).equals(content)).toBe(true);
-  writeFileSync(desk.path('new.key'), desk.pairs.nss.privateKey.export({ type: 'pkcs8', format: 'pem' }), {
+  const newKey = ['-secretkey', fixture.keys.nss.toString('hex'), '-secretkeyid', TOKEN_KEY];
+  expect(fixture.openssl(...decrypt, 'kek.cms', ...newKey).equals(content)).toBe(true);
+  writeFileSync(fixture.path('new.key'), fixture.pairs.nss.privateKey.export({ type: 'pkcs8', format: 'pem' }), {
     mode: 0o600,
   });
-  expect(desk.openssl(...decrypt, 'rsa.cms', '-inkey', 'new.key').equals(content)).toBe(true);
+  expect(fixture.openssl(...decrypt, 'rsa.cms', '-inkey', 'new.key').equals(content)).toBe(true);
   for (const name of ['kek.cms', 'rsa.cms']) {
-    const [now, before] = [name, `${name}.original`].map((file) => readFileSync(desk.path(file)).subarray(-2_999_000));
+    const [now, before] = [name, `${name}.original`].map((file) =>
+      readFileSync(fixture.path(file)).subarray(-2_999_000),
+    );
     expect(now?.equals(before ?? Buffer.alloc(0))).toBe(true);
   }
 });
@@ -103,32 +116,32 @@ async function fates(): Promise<Readonly<Record<string, string>>> {
 
 it('a run fails only for the bad files, names each of them and does not change them', async () => {
   const bad = (name: string, change: (bytes: Buffer) => Buffer, row = {}) => {
-    desk.add(name, 'aes-kw', { row });
-    writeFileSync(desk.path(name), change(readFileSync(desk.path(name))));
+    fixture.add(name, 'aes-kw', { row });
+    writeFileSync(fixture.path(name), change(readFileSync(fixture.path(name))));
   };
-  desk.add('good', 'aes-kw');
+  fixture.add('good', 'aes-kw');
   bad('shorter', (bytes) => bytes.subarray(0, 32));
   bad('cut', (bytes) => bytes.subarray(0, 37));
   bad('foreign', () => randomBytes(40));
   bad('empty', () => Buffer.alloc(0));
-  desk.add('digest', 'aes-kw', { row: { sha256: sha256(randomBytes(8)) } });
-  desk.add('locked', 'aes-kw', { row: { key: 'locked' } });
-  desk.add('unknown', 'aes-kw', { row: { key: 'paymets' } });
-  desk.add('typo', 'aes-kw', { row: { algorithm: 'aes-wk' } });
-  desk.add('no-iv', 'aes-cbc-nopad', { row: { iv: '' } });
-  desk.add('changed', 'aes-kw');
-  desk.writeManifest('bad.csv');
+  fixture.add('digest', 'aes-kw', { row: { sha256: sha256(randomBytes(8)) } });
+  fixture.add('locked', 'aes-kw', { row: { key: 'locked' } });
+  fixture.add('unknown', 'aes-kw', { row: { key: 'paymets' } });
+  fixture.add('typo', 'aes-kw', { row: { algorithm: 'aes-wk' } });
+  fixture.add('no-iv', 'aes-cbc-nopad', { row: { iv: '' } });
+  fixture.add('changed', 'aes-kw');
+  fixture.writeManifest('bad.csv');
   const files = () =>
-    Object.fromEntries([...desk.dataKeys.keys()].map((name) => [name, readFileSync(desk.path(name), 'hex')]));
+    Object.fromEntries([...fixture.dataKeys.keys()].map((name) => [name, readFileSync(fixture.path(name), 'hex')]));
   const plan = await run('plan', 'rewrap-data-keys.yaml', '-i', 'manifest=bad.csv', '--out', 'bad.plan');
   expect(plan.code, plan.stderr).toBe(3);
-  writeFileSync(desk.path('changed'), randomBytes(40));
+  writeFileSync(fixture.path('changed'), randomBytes(40));
   const before = files();
   const result = await run('run', 'bad.plan', '--yes', '--skip-blocked');
   expect(result.code, result.stderr).toBe(1);
   expect(files()).toEqual(before);
-  expect(readdirSync(desk.dir).filter((name) => name.endsWith('.keyferry-part'))).toEqual([]);
-  expect(readdirSync(desk.dir).filter((name) => name.endsWith('.reencrypted'))).toEqual(['good.reencrypted']);
+  expect(readdirSync(fixture.dir).filter((name) => name.endsWith('.keyferry-part'))).toEqual([]);
+  expect(readdirSync(fixture.dir).filter((name) => name.endsWith('.reencrypted'))).toEqual(['good.reencrypted']);
   const unopened = expect.stringContaining('the data key cannot be decrypted with the secret key "payments"');
   expect(await fates()).toEqual({
     good: 'migrated',

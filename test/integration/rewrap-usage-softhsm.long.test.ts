@@ -9,36 +9,36 @@ import { type People, people } from '../support/approval-people.ts';
 import { lastJson } from '../support/built-cli.ts';
 import { errorOf } from '../support/canary-refusals.ts';
 import { runCli } from '../support/cli-in-process.ts';
-import { DataKeyDesk } from '../support/data-key-desk.ts';
+import { DataKeyFixture } from '../support/data-key-fixture.ts';
 
-let desk: DataKeyDesk;
+let fixture: DataKeyFixture;
 let approvers: People;
-const run = (...args: readonly string[]) => runCli([...args, '--json'], { cwd: desk.dir, env: desk.env });
+const run = (...args: readonly string[]) => runCli([...args, '--json'], { cwd: fixture.dir, env: fixture.env });
 const PLAYBOOK = ['rewrap-data-keys.yaml', '-i', 'manifest=keys.csv'];
 
 beforeAll(() => {
-  desk = new DataKeyDesk('nss');
+  fixture = new DataKeyFixture('nss');
   approvers = people();
 });
 afterAll(() => {
   approvers.remove();
-  rmSync(desk.dir, { recursive: true, force: true });
+  rmSync(fixture.dir, { recursive: true, force: true });
 });
 
 async function expectOpened(): Promise<void> {
   expect((await run('run', 'commit-data.yaml', '-i', 'manifest=keys.csv', '--yes')).code).toBe(0);
-  for (const row of desk.rows('keys.csv.new'))
-    expect([row.path, desk.opened(row)?.toString('hex')]).toEqual([
+  for (const row of fixture.rows('keys.csv.new'))
+    expect([row.path, fixture.opened(row)?.toString('hex')]).toEqual([
       row.path,
-      desk.dataKeys.get(row.path ?? '')?.toString('hex'),
+      fixture.dataKeys.get(row.path ?? '')?.toString('hex'),
     ]);
 }
 
 it('a run re-wraps data keys in clear text only if the operator allows it', async () => {
-  desk.add('gcm', 'aes-gcm');
-  desk.add('cbc', 'aes-cbc');
-  desk.add('inside', 'aes-cbc-nopad');
-  desk.writeManifest();
+  fixture.add('gcm', 'aes-gcm');
+  fixture.add('cbc', 'aes-cbc');
+  fixture.add('inside', 'aes-cbc-nopad');
+  fixture.writeManifest();
   const plan = JSON.parse((await run('plan', ...PLAYBOOK)).stdout) as { exposesPlaintext: boolean };
   expect(plan.exposesPlaintext).toBe(true);
   const refused = await run('run', ...PLAYBOOK, '--yes');
@@ -50,10 +50,10 @@ it('a run re-wraps data keys in clear text only if the operator allows it', asyn
 
 it('a run may add the usage wrap or unwrap to keys for its duration, after an approval', async () => {
   const alice = approvers.person('alice');
-  writeFileSync(desk.path('alice.pem'), alice.pem);
-  writeFileSync(desk.path('devices.yaml'), 'approvers:\n  alice: { public-key: alice.pem }\n', { flag: 'a' });
-  desk.add('data-only-key', 'aes-cbc-nopad', { row: { key: 'data-only' } });
-  desk.writeManifest();
+  writeFileSync(fixture.path('alice.pem'), alice.pem);
+  writeFileSync(fixture.path('devices.yaml'), 'approvers:\n  alice: { public-key: alice.pem }\n', { flag: 'a' });
+  fixture.add('data-only-key', 'aes-cbc-nopad', { row: { key: 'data-only' } });
+  fixture.writeManifest();
   const usage = async () => {
     const lists = await Promise.all(['source', 'target'].map((device) => run('keys', device)));
     return lists.map(({ stdout }) =>
@@ -67,7 +67,7 @@ it('a run may add the usage wrap or unwrap to keys for its duration, after an ap
   const changes = ['-i', 'allow_unwrap=data-only', '-i', 'allow_wrap=data-only'];
   let result = await run('run', ...PLAYBOOK, ...changes, '--yes');
   for (let round = 0; result.code === 4 && round < 3; round += 1) {
-    const folder = desk.path(`to-sign-${round}`);
+    const folder = fixture.path(`to-sign-${round}`);
     expect((await run('approval-request', '--out', folder)).code).toBe(0);
     for (const name of readdirSync(folder)) {
       const signature = join(folder, `${name}.sig`);

@@ -10,7 +10,7 @@ import type { PlanDocument } from '../../src/report/documents.ts';
 import { openHere } from '../../src/session/open-devices.ts';
 import { readDevicesFile } from '../../src/session/read-devices.ts';
 import { openContext } from '../support/pkcs11-devices.ts';
-import { PlaybookSite } from '../support/playbook-site.ts';
+import { PlaybookFixture } from '../support/playbook-fixture.ts';
 
 const SETTINGS: Readonly<Record<string, string>> = {
   'luna-classic': ', key-export: true',
@@ -28,13 +28,13 @@ prepare:
   - { do: source.generate-ec-key-pair, with: { curve: P-256, label: EC, extractable: true } }
 `;
 
-async function aSite(source: string, target: string): Promise<PlaybookSite> {
-  const site = new PlaybookSite();
+async function aFixture(source: string, target: string): Promise<PlaybookFixture> {
+  const fixture = new PlaybookFixture();
   const entry = (role: string, adapter: string) =>
     adapter === 'keystore'
       ? `  ${role}: { adapter: keystore, driver: file, path: keys.json }\n`
       : `  ${role}: { adapter: ${adapter}, driver: simulated, state: ${role}${SETTINGS[adapter] ?? ''} }\n`;
-  site.write(site.devices, `devices:\n${entry('source', source)}${entry('target', target)}`);
+  fixture.write(fixture.devices, `devices:\n${entry('source', source)}${entry('target', target)}`);
   if (source === 'keystore') {
     const pairs = {
       RSA: generateKeyPairSync('rsa', { modulusLength: 2048 }),
@@ -53,19 +53,19 @@ async function aSite(source: string, target: string): Promise<PlaybookSite> {
         use: 'sig',
       })),
     ];
-    site.write('keys.json', JSON.stringify({ keys }));
-    return site;
+    fixture.write('keys.json', JSON.stringify({ keys }));
+    return fixture;
   }
-  site.write('make-keys.yaml', generating(source));
-  await site.json('run', 'make-keys.yaml', '--yes');
-  return site;
+  fixture.write('make-keys.yaml', generating(source));
+  await fixture.json('run', 'make-keys.yaml', '--yes');
+  return fixture;
 }
 
 /** Opens a device without the engine, and returns its secret and private keys. */
-async function opened(site: PlaybookSite, role: string) {
-  const settings = (await readDevicesFile(join(site.dir, site.devices))).devices[role];
+async function opened(fixture: PlaybookFixture, role: string) {
+  const settings = (await readDevicesFile(join(fixture.dir, fixture.devices))).devices[role];
   if (settings === undefined) throw new Error(`no ${role}`);
-  const device = await openHere(settings, { ...openContext(), home: join(site.dir, '.keyferry') });
+  const device = await openHere(settings, { ...openContext(), home: join(fixture.dir, '.keyferry') });
   onTestFinished(() => device.close());
   const bound: BoundDevice = { role, settings, device, description: await device.describe() };
   const keys: KeyRef[] = [];
@@ -82,10 +82,10 @@ const salt = new Uint8Array(16);
 test.each(SOURCES.flatMap((source) => TARGETS.map((target) => ({ source, target }))))(
   'from $source to $target',
   async ({ source, target }) => {
-    const site = await aSite(source, target);
+    const fixture = await aFixture(source, target);
     // An RSA key of Vault both signs and decrypts, and a KMS key has only one usage.
     const usage = source === 'vault' && target === 'kms' ? ['-i', 'usage=SIGN_VERIFY'] : [];
-    const planning = await site.keyferry('plan', playbookTo(target), ...usage, '--out', 'all.plan', '--json');
+    const planning = await fixture.keyferry('plan', playbookTo(target), ...usage, '--out', 'all.plan', '--json');
     const plan: PlanDocument = JSON.parse(planning.stdout);
     expect([plan.blocks, plan.exposesPlaintext]).toEqual([[], source === 'keystore']);
     const moving = KINDS.filter((kind) => obstacleOf({ source, target, kind }) === undefined);
@@ -97,7 +97,7 @@ test.each(SOURCES.flatMap((source) => TARGETS.map((target) => ({ source, target 
       else expect([action, reason]).toEqual(['block', expect.stringMatching(obstacle.inPlan)]);
     }
 
-    const running = await site.keyferry(
+    const running = await fixture.keyferry(
       'run',
       'all.plan',
       '--yes',
@@ -109,8 +109,8 @@ test.each(SOURCES.flatMap((source) => TARGETS.map((target) => ({ source, target 
       summary: { migrated: moving.length, failed: 0 },
       leftovers: [],
     });
-    const { items } = (await site.json('report')) as { items: { label: string; verification: unknown }[] };
-    const [here, there] = [await opened(site, 'source'), await opened(site, 'target')];
+    const { items } = (await fixture.json('report')) as { items: { label: string; verification: unknown }[] };
+    const [here, there] = [await opened(fixture, 'source'), await opened(fixture, 'target')];
     const usable = there.keys.filter(({ record }) => record?.unusableState === undefined);
     expect([here.keys.length, usable.length]).toEqual([KINDS.length, moving.length]);
     for (const kind of moving) {

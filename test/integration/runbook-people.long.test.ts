@@ -13,20 +13,20 @@ import { type CliResult, lastJson } from '../support/built-cli.ts';
 import { errorOf } from '../support/canary-refusals.ts';
 import { runCli } from '../support/cli-in-process.ts';
 import { aSigner, register, type Signer, signed } from '../support/cluster-fixtures.ts';
-import { shipped } from '../support/plaintext-desk.ts';
-import { OfficerAtSite, signTokenFile } from '../support/quorum-officers.ts';
-import { type PlayedDevice, type PlayedPart, playRunbook, runbookOf, runCommands } from '../support/runbook-desk.ts';
+import { shipped } from '../support/plaintext-fixture.ts';
+import { OfficerAtTerminal, signTokenFile } from '../support/quorum-officers.ts';
+import { type PlayedDevice, type PlayedPart, playRunbook, runbookOf, runCommands } from '../support/runbook-fixture.ts';
 
 const PASSWORD = 'simulated-password';
 
-interface Desk {
+interface Fixture {
   readonly dir: string;
   run(...args: string[]): Promise<CliResult>;
   done(...args: string[]): Promise<string>;
 }
 
 /** `devices`: name → settings as YAML flow pairs. */
-function aDesk(devices: Readonly<Record<string, string>>): Desk {
+function aFixture(devices: Readonly<Record<string, string>>): Fixture {
   const dir = mkdtempSync(join(tmpdir(), 'keyferry-runbook-people-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const lines = Object.entries(devices).map(([name, values]) => `  ${name}: { ${values} }`);
@@ -41,9 +41,10 @@ function aDesk(devices: Readonly<Record<string, string>>): Desk {
   return { dir, run, done };
 }
 
-function copyOf(desk: Desk, devices: Readonly<Record<string, string>>): Desk {
-  const copy = aDesk(devices);
-  for (const folder of ['state', 'keys']) cpSync(join(desk.dir, folder), join(copy.dir, folder), { recursive: true });
+function copyOf(fixture: Fixture, devices: Readonly<Record<string, string>>): Fixture {
+  const copy = aFixture(devices);
+  for (const folder of ['state', 'keys'])
+    cpSync(join(fixture.dir, folder), join(copy.dir, folder), { recursive: true });
   return copy;
 }
 
@@ -54,11 +55,11 @@ interface Key {
 
 /** Ignores values that always differ between a run and a runbook: handles, ids, and the check values of new keys. */
 async function keysOn(
-  desk: Desk,
+  fixture: Fixture,
   device: string,
   ignored: readonly string[] = ['handle', 'id', 'kcv'],
 ): Promise<Key[]> {
-  const { keys } = JSON.parse(await desk.done('keys', device, '--json')) as { keys: Key[] };
+  const { keys } = JSON.parse(await fixture.done('keys', device, '--json')) as { keys: Key[] };
   return keys
     .map((key) => Object.fromEntries(Object.entries(key).filter(([name]) => !ignored.includes(name))) as Key)
     .sort((a, b) => JSON.stringify(a).localeCompare(JSON.stringify(b)));
@@ -79,7 +80,7 @@ describe('split-wrap-roles', () => {
   const DEVICES = Object.fromEntries(Object.entries(ROLES).map(([name, user]) => [name, asUser(user)]));
 
   it('leaves the same two copies as a run, with the same users, and shows both refusals', async () => {
-    const ceremony = aDesk(DEVICES);
+    const ceremony = aFixture(DEVICES);
     await ceremony.done('devices');
     const automatic = copyOf(ceremony, DEVICES);
     const run = await automatic.run('run', shipped('split-wrap-roles'), '--yes', '--json');
@@ -152,7 +153,7 @@ describe('quorum-create-user', () => {
 
   it('creates the same user as a run, with the signatures of the officers', async () => {
     const signers = { officer1: aSigner(), officer2: aSigner() };
-    const ceremony = aDesk(DEVICES);
+    const ceremony = aFixture(DEVICES);
     await ceremony.done('devices');
     await wantQuorum(ceremony.dir, signers);
     const automatic = copyOf(ceremony, DEVICES);
@@ -163,7 +164,7 @@ describe('quorum-create-user', () => {
     }
 
     const secrets = inputs.slice(2, 4);
-    const officer = new OfficerAtSite(join(automatic.dir, 'state/users'), {
+    const officer = new OfficerAtTerminal(join(automatic.dir, 'state/users'), {
       login: PASSWORD,
       typed: 'password-of-alice',
     });
@@ -213,7 +214,7 @@ describe('quorum-create-user', () => {
   });
 
   it('creates no user if nobody has signed', async () => {
-    const ceremony = aDesk(DEVICES);
+    const ceremony = aFixture(DEVICES);
     await ceremony.done('devices');
     await wantQuorum(ceremony.dir, { officer1: aSigner(), officer2: aSigner() });
     await ceremony.done('plan', PLAYBOOK, ...inputs, '--out', 'day.plan');
@@ -243,7 +244,7 @@ const byUser = () => ({ 'crypto user': 'crypto_user', password: PASSWORD });
 describe('runbooks for keys in clear text', () => {
   it('import the same keys as a run of import-plaintext-key, and none that is extractable', async () => {
     const devices = { cluster: `${CLUSTER}, state: state/cluster` };
-    const ceremony = aDesk(devices);
+    const ceremony = aFixture(devices);
     await ceremony.done('devices');
     writeFileSync(join(ceremony.dir, 'keys/one.key'), randomBytes(32), { mode: 0o600 });
     writeFileSync(join(ceremony.dir, 'keys/two.key'), randomBytes(16), { mode: 0o600 });
@@ -275,7 +276,7 @@ describe('runbooks for keys in clear text', () => {
 
   it('move the same keys as a run of cluster-to-cluster-plaintext', async () => {
     const devices = { old: `${CLUSTER}, state: state/old`, new: `${CLUSTER}, state: state/new` };
-    const ceremony = aDesk(devices);
+    const ceremony = aFixture(devices);
     await ceremony.done('simulator', 'fill', 'old', '--count', '2', '--prefix', 'payments-');
     await ceremony.done('devices');
     const automatic = copyOf(ceremony, devices);
@@ -305,7 +306,7 @@ describe('classic-to-cloudhsm', () => {
       classic: 'adapter: luna-classic, driver: simulated, state: state/classic',
       cluster: `${CLUSTER}, state: state/cluster`,
     };
-    const ceremony = aDesk(devices);
+    const ceremony = aFixture(devices);
     await ceremony.done('simulator', 'fill', 'classic', '--count', '2', '--prefix', 'payments-');
     await ceremony.done('devices');
     const automatic = copyOf(ceremony, devices);

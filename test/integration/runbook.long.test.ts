@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type CliResult, lastJson } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
-import { shipped } from '../support/plaintext-desk.ts';
-import { playRunbook, runbookOf } from '../support/runbook-desk.ts';
+import { shipped } from '../support/plaintext-fixture.ts';
+import { playRunbook, runbookOf } from '../support/runbook-fixture.ts';
 
-interface Desk {
+interface Fixture {
   readonly dir: string;
   run(...args: string[]): Promise<CliResult>;
   done(...args: string[]): Promise<string>;
@@ -22,7 +22,7 @@ interface Key {
   readonly [field: string]: unknown;
 }
 
-function aDesk(): Desk {
+function aFixture(): Fixture {
   const dir = mkdtempSync(join(tmpdir(), 'keyferry-runbook-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const device = (name: string) =>
@@ -37,24 +37,24 @@ function aDesk(): Desk {
   return { dir, run, done };
 }
 
-async function aFilledDesk(): Promise<Desk> {
-  const desk = aDesk();
+async function aFilledFixture(): Promise<Fixture> {
+  const fixture = aFixture();
   const fill = ['simulator', 'fill', 'old', '--count'];
-  await desk.done(...fill, '3', '--prefix', 'payments-', '--nonextractable-share', '0.34');
-  await desk.done(...fill, '1', '--prefix', 'payments-des-', '--type', 'des3');
-  await desk.done(...fill, '1', '--prefix', 'other-');
-  return desk;
+  await fixture.done(...fill, '3', '--prefix', 'payments-', '--nonextractable-share', '0.34');
+  await fixture.done(...fill, '1', '--prefix', 'payments-des-', '--type', 'des3');
+  await fixture.done(...fill, '1', '--prefix', 'other-');
+  return fixture;
 }
 
-function copyOf(desk: Desk): Desk {
-  const copy = aDesk();
-  cpSync(join(desk.dir, 'state'), join(copy.dir, 'state'), { recursive: true });
+function copyOf(fixture: Fixture): Fixture {
+  const copy = aFixture();
+  cpSync(join(fixture.dir, 'state'), join(copy.dir, 'state'), { recursive: true });
   return copy;
 }
 
 /** Ignores handles and the salts of fingerprints, which always differ. */
-async function keysOn(desk: Desk, device: string): Promise<Key[]> {
-  const { keys } = JSON.parse(await desk.done('keys', device, '--json')) as { keys: Key[] };
+async function keysOn(fixture: Fixture, device: string): Promise<Key[]> {
+  const { keys } = JSON.parse(await fixture.done('keys', device, '--json')) as { keys: Key[] };
   return keys
     .map(({ handle: _handle, ...key }) => key as Key)
     .sort((a, b) => JSON.stringify([a.label, a.id]).localeCompare(JSON.stringify([b.label, b.id])));
@@ -66,8 +66,8 @@ interface Part {
   readonly tool: string;
 }
 
-async function partsIn(desk: Desk, ...tool: string[]): Promise<Part[]> {
-  return (JSON.parse(await desk.done('runbook', 'day.plan', '--json', ...tool)) as { parts: Part[] }).parts;
+async function partsIn(fixture: Fixture, ...tool: string[]): Promise<Part[]> {
+  return (JSON.parse(await fixture.done('runbook', 'day.plan', '--json', ...tool)) as { parts: Part[] }).parts;
 }
 
 const FILLED = [
@@ -75,18 +75,18 @@ const FILLED = [
   ['<password> :=', '<password> := simulated-password'],
 ] as const;
 
-async function scriptOf(desk: Desk, { number, tool }: Part): Promise<string> {
-  const script = await desk.done('runbook', 'day.plan', '--script', tool, '--part', String(number));
+async function scriptOf(fixture: Fixture, { number, tool }: Part): Promise<string> {
+  const script = await fixture.done('runbook', 'day.plan', '--script', tool, '--part', String(number));
   return FILLED.reduce((text, [blank, filled]) => {
     expect(text).toContain(`${blank}\n`);
     return text.replace(`${blank}\n`, `${filled}\n`);
   }, script);
 }
 
-async function play(desk: Desk, part: Part, script: string): Promise<CliResult> {
-  const path = join(desk.dir, `part-${part.number}.txt`);
+async function play(fixture: Fixture, part: Part, script: string): Promise<CliResult> {
+  const path = join(fixture.dir, `part-${part.number}.txt`);
   writeFileSync(path, script);
-  return await desk.run('console', part.tool, '--device', part.device, '--script', path);
+  return await fixture.run('console', part.tool, '--device', part.device, '--script', path);
 }
 
 describe('a runbook in the consoles', () => {
@@ -94,7 +94,7 @@ describe('a runbook in the consoles', () => {
     ['cloudhsm-cli', ['cloudhsm-cli']],
     ['key_mgmt_util', ['key_mgmt_util', 'cloudhsm-cli']],
   ])('creates the same keys as a run, with %s', async (asked, tools) => {
-    const ceremony = await aFilledDesk();
+    const ceremony = await aFilledFixture();
     const automatic = copyOf(ceremony);
     const before = await keysOn(ceremony, 'old');
 
@@ -135,51 +135,51 @@ describe('a runbook in the consoles', () => {
   });
 
   it('stops if a handle is missing, and runs no later command', async () => {
-    const desk = await aFilledDesk();
-    await desk.done('plan', shipped('cluster-to-cluster'), '--out', 'day.plan');
-    const onOld = (await partsIn(desk, '--tool', 'key_mgmt_util')).filter(
+    const fixture = await aFilledFixture();
+    await fixture.done('plan', shipped('cluster-to-cluster'), '--out', 'day.plan');
+    const onOld = (await partsIn(fixture, '--tool', 'key_mgmt_util')).filter(
       ({ device, tool }) => device === 'old' && tool === 'key_mgmt_util',
     );
     const [imports] = onOld;
     const wraps = onOld.find((part) => JSON.stringify(part).includes('wrapKey -k'));
     if (imports === undefined || wraps === undefined) throw new Error('the runbook has too few parts');
     // The earlier parts were not executed. So there is no public key to import, and no wrapping key.
-    const first = await play(desk, imports, await scriptOf(desk, imports));
+    const first = await play(fixture, imports, await scriptOf(fixture, imports));
     expect(first.stdout).toContain('could not be read (ENOENT)');
-    const played = await play(desk, wraps, await scriptOf(desk, wraps));
+    const played = await play(fixture, wraps, await scriptOf(fixture, wraps));
     expect(played.code).not.toBe(0);
     expect(played.stderr).toContain('[key-not-found]');
     expect(played.stdout).not.toContain('wrapKey');
   });
 
   it('does not run lines whose placeholders were not filled in', async () => {
-    const desk = await aFilledDesk();
-    await desk.done('plan', shipped('cluster-to-cluster'), '--out', 'day.plan');
-    const [first] = await partsIn(desk);
+    const fixture = await aFilledFixture();
+    await fixture.done('plan', shipped('cluster-to-cluster'), '--out', 'day.plan');
+    const [first] = await partsIn(fixture);
     if (first === undefined) throw new Error('the runbook has no part');
     const played = await play(
-      desk,
+      fixture,
       first,
-      await desk.done('runbook', 'day.plan', '--script', first.tool, '--part', '1'),
+      await fixture.done('runbook', 'day.plan', '--script', first.tool, '--part', '1'),
     );
     expect(played.code).toBe(2);
     expect(played.stderr).toContain('The script has no value for <crypto user>.');
-    expect(await keysOn(desk, 'new')).toEqual([]);
+    expect(await keysOn(fixture, 'new')).toEqual([]);
   });
 
   it('lists its parts and tools if the command line does not choose them', async () => {
-    const desk = await aFilledDesk();
-    await desk.done('plan', shipped('cluster-to-cluster'), '--out', 'day.plan');
-    const several = await desk.run('runbook', 'day.plan', '--script', 'key_mgmt_util');
+    const fixture = await aFilledFixture();
+    await fixture.done('plan', shipped('cluster-to-cluster'), '--out', 'day.plan');
+    const several = await fixture.run('runbook', 'day.plan', '--script', 'key_mgmt_util');
     expect(several).toMatchObject({ code: 2, stdout: '' });
     expect(several.stderr).toMatch(/: 1 \(new\), \d+ \((?:new|old)\), /);
-    const unknown = await desk.run('runbook', 'day.plan', '--script', 'key_mgmt');
+    const unknown = await fixture.run('runbook', 'day.plan', '--script', 'key_mgmt');
     expect(unknown.code).toBe(2);
-    const noTool = await desk.run('runbook', 'day.plan', '--tool', 'cmu');
+    const noTool = await fixture.run('runbook', 'day.plan', '--tool', 'cmu');
     expect(noTool.stderr).toContain('These tools need --tool: key_mgmt_util.');
     expect(unknown.stderr).toContain('It has parts for cloudhsm-cli.');
-    expect((await desk.run('runbook', 'day.plan', '--script', 'key_mgmt_util', '--part', '99')).code).toBe(2);
-    expect((await desk.run('runbook', 'day.plan', '--part', '1')).code).toBe(2);
-    expect((await desk.run('runbook', shipped('cluster-to-cluster'))).stderr).toContain('[plan-format]');
+    expect((await fixture.run('runbook', 'day.plan', '--script', 'key_mgmt_util', '--part', '99')).code).toBe(2);
+    expect((await fixture.run('runbook', 'day.plan', '--part', '1')).code).toBe(2);
+    expect((await fixture.run('runbook', shipped('cluster-to-cluster'))).stderr).toContain('[plan-format]');
   });
 });

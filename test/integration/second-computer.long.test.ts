@@ -23,6 +23,7 @@ import {
   errorOf,
   expectSameReport,
   expectWhole,
+  type FixtureOptions,
   finishForDead,
   type Host,
   LONG,
@@ -30,11 +31,10 @@ import {
   restartDuringRun,
   restoreDuringRun,
   SHORT,
-  type SharedSite,
-  type SiteOptions,
-  sharedSite,
+  type SharedFixture,
+  sharedFixture,
   succeeded,
-} from '../support/shared-site.ts';
+} from '../support/shared-fixture.ts';
 import { keyName } from '../support/simulated-migration.ts';
 
 let server: PostgresServer;
@@ -43,12 +43,12 @@ beforeAll(async () => {
 });
 afterAll(() => server.close());
 
-const aSite = (parameters: Readonly<Record<string, number>>, options?: SiteOptions): Promise<SharedSite> =>
-  sharedSite(server, parameters, options);
+const aFixture = (parameters: Readonly<Record<string, number>>, options?: FixtureOptions): Promise<SharedFixture> =>
+  sharedFixture(server, parameters, options);
 
 test('a second computer sees a run, verifies it and writes the same report', async () => {
-  const site = await aSite(LONG);
-  const [first, second] = [site.host('first'), site.host('second')];
+  const fixture = await aFixture(LONG);
+  const [first, second] = [fixture.host('first'), fixture.host('second')];
   const { run } = lastJson(await succeeded(first.run(...RUN)));
   expect(lastJson(await succeeded(second.run('status')))).toMatchObject({ run, ...DONE });
   expect((await succeeded(second.run('runs'))).stdout).toContain(String(run));
@@ -58,20 +58,20 @@ test('a second computer sees a run, verifies it and writes the same report', asy
   });
   // The result of verify is an entry of the journal, so the first computer knows it too.
   await expectSameReport(second, first);
-  await expectWhole(site);
+  await expectWhole(fixture);
 });
 
 test('another computer finishes the run if the first one dies during a call to a device', async () => {
-  const site = await aSite(SHORT);
-  await finishForDead(site, { kind: 'intent', action: 'unwrap-key', nth: 5, isStored: true });
+  const fixture = await aFixture(SHORT);
+  await finishForDead(fixture, { kind: 'intent', action: 'unwrap-key', nth: 5, isStored: true });
 });
 
 test('other computers can neither continue a running run nor use its target, and learn where it runs', async () => {
-  const site = await aSite(LONG);
-  const [first, second] = [site.host('first'), site.host('second')];
+  const fixture = await aFixture(LONG);
+  const [first, second] = [fixture.host('first'), fixture.host('second')];
   const running = first.start(RUN, [{ signal: 'SIGSTOP', kind: 'item', nth: 3 }]);
   await untilStopped(running);
-  const arrived = async () => (await site.migration.keys('cluster')).map(keyName).sort();
+  const arrived = async () => (await fixture.migration.keys('cluster')).map(keyName).sort();
   const before = await arrived();
   const refused = await second.run('resume');
   expect(refused.code, refused.stderr).toBe(6);
@@ -87,7 +87,7 @@ test('other computers can neither continue a running run nor use its target, and
   running.child.kill('SIGCONT');
   expect(lastJson(await succeeded(running.result))).toMatchObject(DONE);
   expect(lastJson(await succeeded(second.run('resume')))).toMatchObject({ summary: { skipped: COUNT, failed: 0 } });
-  await expectWhole(site);
+  await expectWhole(fixture);
 });
 
 describe('a run that waits for an approval on one computer', () => {
@@ -96,16 +96,16 @@ describe('a run that waits for an approval on one computer', () => {
   afterAll(remove);
 
   async function untilWaiting(): Promise<{
-    readonly site: SharedSite;
+    readonly fixture: SharedFixture;
     readonly running: RunningCli;
     readonly other: Host;
   }> {
-    const site = await aSite(LONG, {
+    const fixture = await aFixture(LONG, {
       edit: (text) => changed(text, '  - id: wrapper\n', '  - id: wrapper\n    approval: { quorum: 1 }\n'),
       devices: `approvers: { alice: { public-key: ${dir}/alice.pem } }\n`,
     });
-    const running = site.host('first').start([...RUN, '--wait']);
-    const other = site.host('second');
+    const running = fixture.host('first').start([...RUN, '--wait']);
+    const other = fixture.host('second');
     const isWaiting = async (): Promise<boolean> => {
       const status = await other.run('status');
       return status.code === 0 && lastJson(status).state === 'waiting';
@@ -114,47 +114,47 @@ describe('a run that waits for an approval on one computer', () => {
       if (running.child.exitCode !== null) throw new Error(`the run ended: ${(await running.result).stderr}`);
       await sleep(100);
     }
-    return { site, running, other };
+    return { fixture, running, other };
   }
 
   test('continues after an approval on another computer', async () => {
-    const { site, running, other } = await untilWaiting();
+    const { fixture, running, other } = await untilWaiting();
     const asked = await succeeded(other.run('approval-request', '--as', 'alice', '--out', 'to-sign'));
     const [request] = (JSON.parse(asked.stdout) as { requests: { file: string }[] }).requests;
-    const folder = join(site.migration.dir, 'second');
+    const folder = join(fixture.migration.dir, 'second');
     writeFileSync(join(folder, 'signature'), alice.sign(readFileSync(join(folder, request?.file ?? ''), 'ascii')));
     await succeeded(other.run('approve', '--as', 'alice', '--signature', 'signature'));
     expect(lastJson(await succeeded(running.result))).toMatchObject(DONE);
-    await expectWhole(site);
+    await expectWhole(fixture);
   });
 
   test('can be cancelled on another computer', async () => {
-    const { site, running, other } = await untilWaiting();
+    const { fixture, running, other } = await untilWaiting();
     expect(lastJson(await succeeded(other.run('cancel', '--yes')))).toMatchObject({ cancel: 'requested' });
     expect(lastJson(await running.result)).toMatchObject({ state: 'cancelled', leftovers: [] });
     expect(lastJson(await succeeded(other.run('status')))).toMatchObject({ state: 'cancelled' });
-    expect(await site.migration.keys('cluster')).toEqual([]);
+    expect(await fixture.migration.keys('cluster')).toEqual([]);
   });
 });
 
 test('a process that was stopped and has lost its run does not call devices any more', async () => {
-  const site = await aSite(SHORT);
-  const [first, second] = [site.host('first'), site.host('second')];
+  const fixture = await aFixture(SHORT);
+  const [first, second] = [fixture.host('first'), fixture.host('second')];
   const running = first.start(RUN, [{ signal: 'SIGSTOP', kind: 'intent', action: 'unwrap-key', nth: 5 }]);
   await untilStopped(running);
   expect(lastJson(await succeeded(untilFree(() => second.run('resume'))))).toMatchObject(DONE);
-  const rows = await site.database.countRows();
+  const rows = await fixture.database.countRows();
   running.child.kill('SIGCONT');
   const ended = await running.result;
   expect(ended.code, ended.stderr).toBe(6);
   expect(errorOf(ended)).toMatchObject({ code: 'run-taken' });
-  expect(await site.database.countRows()).toEqual(rows);
-  await expectWhole(site);
+  expect(await fixture.database.countRows()).toEqual(rows);
+  await expectWhole(fixture);
   await expectSameReport(first, second);
 });
 
 test('a run continues after the database server has crashed and started again', async () => {
-  await restartDuringRun(server, await aSite(LONG), 'crash');
+  await restartDuringRun(server, await aFixture(LONG), 'crash');
 });
 
 test('a run stops if the database does not come back within five minutes', async () => {
@@ -192,36 +192,36 @@ test('a machine takes only as many keys as it can move in a few seconds, so that
 });
 
 test('a run waits while the disk of the database is full', async () => {
-  const site = await aSite(LONG);
-  const running = site.host('first').start(RUN, [{ signal: 'SIGSTOP', kind: 'item', nth: 3 }]);
+  const fixture = await aFixture(LONG);
+  const running = fixture.host('first').start(RUN, [{ signal: 'SIGSTOP', kind: 'item', nth: 3 }]);
   await untilStopped(running);
   // The sequence counts the attempts. Unlike everything else, it keeps its value when a transaction fails.
-  await site.database.query('CREATE SEQUENCE attempts');
-  await site.database.query(`CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+  await fixture.database.query('CREATE SEQUENCE attempts');
+  await fixture.database.query(`CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     PERFORM nextval('attempts');
     RAISE EXCEPTION 'No space left on device' USING ERRCODE = 'disk_full';
   END $$`);
-  await site.database.query(
+  await fixture.database.query(
     'CREATE TRIGGER refuse BEFORE INSERT ON keyferry.entries FOR EACH ROW EXECUTE FUNCTION refuse()',
   );
   running.child.kill('SIGCONT');
-  await site.database.untilRow('SELECT FROM attempts WHERE last_value >= 2');
-  await site.database.query('DROP TRIGGER refuse ON keyferry.entries');
+  await fixture.database.untilRow('SELECT FROM attempts WHERE last_value >= 2');
+  await fixture.database.query('DROP TRIGGER refuse ON keyferry.entries');
   expect(lastJson(await succeeded(running.result))).toMatchObject(DONE);
-  await expectWhole(site);
+  await expectWhole(fixture);
 });
 
 test('a database that was restored from an older backup gets the last entries back', async () => {
-  await restoreDuringRun(await aSite(LONG), [
+  await restoreDuringRun(await aFixture(LONG), [
     'DELETE FROM keyferry.entries WHERE seq > $1',
     'UPDATE keyferry.runs SET last_seq = $1',
   ]);
 });
 
 test('several computers use a new database at the same time', async () => {
-  const site = await aSite(LONG);
-  const journal = ['--journal', site.database.url()];
-  const homes = Array.from({ length: 8 }, (_, index) => join(site.migration.dir, `home-${index}`));
+  const fixture = await aFixture(LONG);
+  const journal = ['--journal', fixture.database.url()];
+  const homes = Array.from({ length: 8 }, (_, index) => join(fixture.migration.dir, `home-${index}`));
   const results = await Promise.all(homes.map((home) => keyferry(['runs', '--json', '--home', home, ...journal])));
   expect(results.map(({ code, stderr }) => [code, stderr])).toEqual(homes.map(() => [0, '']));
 });
@@ -298,32 +298,37 @@ describe('a jump of the database clock', () => {
 
 describe('the connection to a journal', () => {
   /** No key has arrived, and no table has changed. */
-  async function expectRefused(site: SharedSite, url: string, exitCode: number, code: string): Promise<CliResult> {
-    const refused = await site.host('first', url).run(...RUN);
+  async function expectRefused(
+    fixture: SharedFixture,
+    url: string,
+    exitCode: number,
+    code: string,
+  ): Promise<CliResult> {
+    const refused = await fixture.host('first', url).run(...RUN);
     expect(refused.code, refused.stderr).toBe(exitCode);
     expect(errorOf(refused)).toMatchObject({ code, outcome: 'not-applied', hint: expect.stringMatching(/\S/) });
-    expect(await site.migration.keys('cluster')).toEqual([]);
-    expect(await site.migration.keys('classic')).toHaveLength(COUNT);
+    expect(await fixture.migration.keys('cluster')).toEqual([]);
+    expect(await fixture.migration.keys('classic')).toHaveLength(COUNT);
     return refused;
   }
 
   test('fails if the address is invalid, or names no server or no database', async () => {
-    const site = await aSite(LONG);
-    const url = site.database.url();
+    const fixture = await aFixture(LONG);
+    const url = fixture.database.url();
     for (const wrong of ['journal.db', url.replace('postgres:', 'mysql:'), `${url}?keyferry_lease=soon`])
-      await expectRefused(site, wrong, 2, 'usage');
+      await expectRefused(fixture, wrong, 2, 'usage');
     // Nothing listens on port 1.
     for (const wrong of [url.replace(/:\d+\//, ':1/'), url.replace(/\/\w+$/, '/nowhere')])
-      await expectRefused(site, wrong, 8, 'journal-unreachable');
+      await expectRefused(fixture, wrong, 8, 'journal-unreachable');
   });
 
   test('fails with a wrong password, which is not shown', async () => {
-    const site = await aSite(LONG);
+    const fixture = await aFixture(LONG);
     const password = 'wrong-password-71930462';
-    const guarded = site.database.url().replace('keyferry@', `${GUARDED.user}@`);
-    await expectRefused(site, guarded, 8, 'journal-unreachable');
-    const inside = await expectRefused(site, guarded.replace('@', `:${password}@`), 2, 'usage');
-    const cwd = join(site.migration.dir, 'first');
+    const guarded = fixture.database.url().replace('keyferry@', `${GUARDED.user}@`);
+    await expectRefused(fixture, guarded, 8, 'journal-unreachable');
+    const inside = await expectRefused(fixture, guarded.replace('@', `:${password}@`), 2, 'usage');
+    const cwd = join(fixture.migration.dir, 'first');
     // A process remembers this password, so each command has a process of its own.
     const withPassword = (PGPASSWORD: string) =>
       startCli([...RUN, '--json', '--journal', guarded], { cwd, env: { PGPASSWORD } }).result;
@@ -336,24 +341,24 @@ describe('the connection to a journal', () => {
   });
 
   test('fails if nobody has confirmed the certificate of the server', async () => {
-    const site = await aSite(LONG);
+    const fixture = await aFixture(LONG);
     const certificate = await server.useTls();
     for (const sslmode of ['require', 'verify-full']) {
-      const url = site.database.url({ sslmode });
-      const refused = await expectRefused(site, url, 8, 'journal-unreachable');
+      const url = fixture.database.url({ sslmode });
+      const refused = await expectRefused(fixture, url, 8, 'journal-unreachable');
       expect(errorOf(refused)).toMatchObject({ hint: expect.stringContaining('sslrootcert=FILE') });
-      const trusted = site.host('first', `${url}&sslrootcert=${certificate}`);
+      const trusted = fixture.host('first', `${url}&sslrootcert=${certificate}`);
       expect((await succeeded(trusted.run('runs'))).stderr).toBe('');
     }
   });
 
   test('fails if the database has a newer version, or belongs to another program', async () => {
-    const newer = await aSite(LONG);
+    const newer = await aFixture(LONG);
     await succeeded(newer.host('first').run('runs'));
     await newer.database.query('UPDATE keyferry.version SET version = 1000');
     await expectRefused(newer, newer.database.url(), 8, 'journal-newer');
 
-    const foreign = await aSite(LONG);
+    const foreign = await aFixture(LONG);
     await foreign.database.query('CREATE SCHEMA keyferry');
     await foreign.database.query('CREATE TABLE keyferry.runs (kilometres int)');
     await foreign.database.query('INSERT INTO keyferry.runs VALUES (42)');
@@ -362,15 +367,15 @@ describe('the connection to a journal', () => {
   });
 
   test('needs only the right to read and write the tables', async () => {
-    const site = await aSite(LONG);
-    await succeeded(site.host('first').run('runs'));
+    const fixture = await aFixture(LONG);
+    await succeeded(fixture.host('first').run('runs'));
     const rights = ['SCHEMA keyferry', 'ALL TABLES IN SCHEMA keyferry', 'ALL SEQUENCES IN SCHEMA keyferry'];
-    await site.database.query(`CREATE ROLE limited LOGIN`);
+    await fixture.database.query(`CREATE ROLE limited LOGIN`);
     for (const [index, on] of rights.entries())
-      await site.database.query(
+      await fixture.database.query(
         `GRANT ${index === 1 ? 'SELECT, INSERT, UPDATE, DELETE' : 'USAGE'} ON ${on} TO limited`,
       );
-    const limited = site.database.url(LONG).replace('keyferry@', 'limited@');
-    expect(lastJson(await succeeded(site.host('second', limited).run(...RUN)))).toMatchObject(DONE);
+    const limited = fixture.database.url(LONG).replace('keyferry@', 'limited@');
+    expect(lastJson(await succeeded(fixture.host('second', limited).run(...RUN)))).toMatchObject(DONE);
   });
 });

@@ -6,17 +6,17 @@ import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { type CliOptions, type CliResult, type RunningCli, startCli, untilStopped } from '../support/built-cli.ts';
-import { keysOn } from '../support/engine-site.ts';
+import { keysOn } from '../support/engine-fixture.ts';
 import { runKilling, statusOfEnded, withoutEmptyObjects } from '../support/killed-runs.ts';
 import { serveAccount } from '../support/kms-route-files.ts';
-import { newKmsSite } from '../support/kms-route-site.ts';
-import { expectInKms } from '../support/kms-route-witness.ts';
+import { newKmsFixture } from '../support/kms-route-fixture.ts';
+import { expectInKms } from '../support/kms-route-oracle.ts';
 import { CREDENTIALS } from '../support/kms-service-served.ts';
 import { PostgresServer, type TestDatabase } from '../support/postgres.ts';
-import { COUNT, finishForDead, restartDuringRun, restoreDuringRun, sharedSite } from '../support/shared-site.ts';
+import { COUNT, finishForDead, restartDuringRun, restoreDuringRun, sharedFixture } from '../support/shared-fixture.ts';
 import { sized } from '../support/sizes.ts';
 import { type SoftHsmMigration, softHsmMigration } from '../support/softhsm-migration.ts';
-import type { SeenKey } from '../support/token-witness.ts';
+import type { SeenKey } from '../support/token-oracle.ts';
 
 const RUN = ['run', 'playbook.yaml', '--yes'];
 /** A process that is killed or stopped keeps its run for one second. */
@@ -162,27 +162,27 @@ describe('a migration between SoftHSM tokens', () => {
 
 describe('a migration into KMS', () => {
   /** A simulated HSM with keys and a served KMS. Each CreateKey waits for `beforeCreation`. `expectMoved` stops KMS. */
-  async function aSite(beforeCreation?: () => Promise<void>): Promise<{
+  async function aFixture(beforeCreation?: () => Promise<void>): Promise<{
     readonly at: CliOptions;
     expectMoved(deleted?: number | 'any'): Promise<void>;
   }> {
-    const site = await newKmsSite('classic-to-kms', { aes: KMS_KEYS });
-    const before = keysOn(site, site.source);
-    const close = await serveAccount(site, (respond) => async (request) => {
+    const fixture = await newKmsFixture('classic-to-kms', { aes: KMS_KEYS });
+    const before = keysOn(fixture, fixture.source);
+    const close = await serveAccount(fixture, (respond) => async (request) => {
       if (request.headers['x-amz-target']?.endsWith('.CreateKey')) await beforeCreation?.();
       return await respond(request);
     });
     return {
-      at: { cwd: site.dir, env: CREDENTIALS },
+      at: { cwd: fixture.dir, env: CREDENTIALS },
       expectMoved: async (deleted) => {
         await close();
-        await expectInKms(site, before, deleted);
+        await expectInKms(fixture, before, deleted);
       },
     };
   }
 
   test('moves each key once with its alias, although three computers are killed again and again', async () => {
-    const { at, expectMoved } = await aSite();
+    const { at, expectMoved } = await aFixture();
     const shared = { url: database.url(SHORT), homes: ['first', 'first', 'second', 'third'] };
     const status = await runKilling({ ...at, run: RUN, shared, kills: sized(4, 7), seed: 20261221, concurrency: 4 });
     expect(status).toMatchObject(done(KMS_KEYS));
@@ -190,7 +190,7 @@ describe('a migration into KMS', () => {
   });
 
   test.each(MOMENTS)('creates no key twice if a process is stopped $moment', async ({ isStored }) => {
-    const { at, expectMoved } = await aSite();
+    const { at, expectMoved } = await aFixture();
     const signals = [{ signal: 'SIGSTOP', kind: 'intent', action: 'create-key', nth: 10, isStored }] as const;
     await loseRun(at, { count: KMS_KEYS, run: RUN, signals });
     // Other calls were on their way to KMS when the process stopped. It schedules the deletion of keys that came too
@@ -202,7 +202,7 @@ describe('a migration into KMS', () => {
     let first: RunningCli | undefined;
     let release = (): void => undefined;
     let creations = 0;
-    const { at, expectMoved } = await aSite(async () => {
+    const { at, expectMoved } = await aFixture(async () => {
       creations += 1;
       if (creations !== 10) return;
       first?.child.kill('SIGSTOP');
@@ -229,13 +229,13 @@ test.each([
   { at: 'before a key arrives', signal: { kind: 'intent', action: 'unwrap-key', nth: 5 } },
   { at: 'when its wrapping keys are about to be deleted', signal: { kind: 'item', nth: COUNT } },
 ] as const)('another computer finishes the run if the first one dies $at', async ({ signal }) => {
-  await finishForDead(await sharedSite(server, SHORT), signal);
+  await finishForDead(await sharedFixture(server, SHORT), signal);
 });
 
 test('a run continues after the database server was restarted', async () => {
-  await restartDuringRun(server, await sharedSite(server, LONG), 'fast');
+  await restartDuringRun(server, await sharedFixture(server, LONG), 'fast');
 });
 
 test('a database that was restored from an older backup gets the whole run back', async () => {
-  await restoreDuringRun(await sharedSite(server, LONG), ['DELETE FROM keyferry.runs WHERE last_seq > $1']);
+  await restoreDuringRun(await sharedFixture(server, LONG), ['DELETE FROM keyferry.runs WHERE last_seq > $1']);
 });

@@ -11,7 +11,7 @@ import { changed } from '../support/engine-harness.ts';
 import { PostgresServer } from '../support/postgres.ts';
 import { keyName } from '../support/simulated-migration.ts';
 import { softHsmMigration } from '../support/softhsm-migration.ts';
-import { COUNT, DONE, expectWhole, FIRST_BATCHES, LONG, RUN, workerSite } from '../support/worker-site.ts';
+import { COUNT, DONE, expectWhole, FIRST_BATCHES, LONG, RUN, workerFixture } from '../support/worker-fixture.ts';
 
 let server: PostgresServer;
 beforeAll(async () => {
@@ -24,49 +24,49 @@ const errorOf = ({ stderr }: { readonly stderr: string }) =>
 
 test('a worker whose device refuses every key stops, and the owner moves these keys', async () => {
   // With the delays of the playbook, the test would mostly wait.
-  const site = await workerSite(server, (playbook) =>
+  const fixture = await workerFixture(server, (playbook) =>
     changed(playbook, 'attempts: 5, backoff: exponential', 'attempts: 5, backoff: fixed, delay: 40ms'),
   );
-  const owner = await site.startOwner();
-  const sick = site.withFaults('{ call: C_UnwrapKey, kind: busy }');
-  const ended = await site.start('sick', ['worker', '--once', ...sick], LONG).result;
+  const owner = await fixture.startOwner();
+  const sick = fixture.withFaults('{ call: C_UnwrapKey, kind: busy }');
+  const ended = await fixture.start('sick', ['worker', '--once', ...sick], LONG).result;
   expect(ended.code, ended.stderr).toBe(1);
   expect(errorOf(ended)).toMatchObject({ code: 'run-stopped', message: expect.stringContaining('keys in a row') });
   owner.child.kill('SIGCONT');
   expect(lastJson(await owner.result)).toMatchObject(DONE);
-  await expectWhole(site);
+  await expectWhole(fixture);
 });
 
 test('a worker whose device breaks returns its keys', async () => {
-  const site = await workerSite(server);
-  const owner = await site.startOwner();
-  const sick = site.withFaults('{ call: C_UnwrapKey, kind: gone, nth: 4 }');
-  const ended = await site.start('sick', ['worker', '--once', ...sick], LONG).result;
+  const fixture = await workerFixture(server);
+  const owner = await fixture.startOwner();
+  const sick = fixture.withFaults('{ call: C_UnwrapKey, kind: gone, nth: 4 }');
+  const ended = await fixture.start('sick', ['worker', '--once', ...sick], LONG).result;
   expect(ended.code, ended.stderr).toBe(7);
   owner.child.kill('SIGCONT');
   expect(lastJson(await owner.result)).toMatchObject(DONE);
-  await expectWhole(site);
+  await expectWhole(fixture);
 });
 
 test('a worker that owns the run is stopped, and another one finishes the run', async () => {
-  const site = await workerSite(server);
-  const owner = await site.startOwner();
+  const fixture = await workerFixture(server);
+  const owner = await fixture.startOwner();
   owner.child.kill('SIGKILL');
   await owner.result;
-  await site.database.query("UPDATE keyferry.holders SET until = now(), lease = '0'");
-  const stopped = await site.start('first', ['worker'], LONG, { signal: 'SIGTERM', kind: 'item', nth: 3 }).result;
+  await fixture.database.query("UPDATE keyferry.holders SET until = now(), lease = '0'");
+  const stopped = await fixture.start('first', ['worker'], LONG, { signal: 'SIGTERM', kind: 'item', nth: 3 }).result;
   expect(stopped.code, stopped.stderr).toBe(130);
-  expect(await site.database.query('SELECT FROM keyferry.holders')).toEqual([]);
-  const finished = await site.start('second', ['worker', '--once'], LONG).result;
+  expect(await fixture.database.query('SELECT FROM keyferry.holders')).toEqual([]);
+  const finished = await fixture.start('second', ['worker', '--once'], LONG).result;
   expect(lastJson(finished)).toMatchObject(DONE);
-  await expectWhole(site);
+  await expectWhole(fixture);
 });
 
 test('a worker finishes the run when the device of its owner breaks', async () => {
-  const site = await workerSite(server);
+  const fixture = await workerFixture(server);
   // The canary and the first batches need fewer calls.
-  const owner = await site.startOwner(...site.withFaults('{ call: C_UnwrapKey, kind: gone, nth: 18 }'));
-  const worker = site.start('worker', ['worker', '--once'], LONG, { signal: 'SIGSTOP', kind: 'item', nth: 1 });
+  const owner = await fixture.startOwner(...fixture.withFaults('{ call: C_UnwrapKey, kind: gone, nth: 18 }'));
+  const worker = fixture.start('worker', ['worker', '--once'], LONG, { signal: 'SIGSTOP', kind: 'item', nth: 1 });
   await untilStopped(worker);
   owner.child.kill('SIGCONT');
   const ended = await owner.result;
@@ -75,25 +75,25 @@ test('a worker finishes the run when the device of its owner breaks', async () =
   const finished = await worker.result;
   expect(finished.code, finished.stderr).toBe(0);
   expect(lastJson(finished)).toMatchObject(DONE);
-  await expectWhole(site);
+  await expectWhole(fixture);
 });
 
 test('two copies that cannot be distinguished are reported, and neither is deleted', async () => {
   // Unlike a CloudHSM cluster, other PKCS#11 devices accept two keys with the same id.
-  const site = await workerSite(server, (playbook) =>
+  const fixture = await workerFixture(server, (playbook) =>
     changed(changed(playbook, 'cluster: cloudhsm', 'cluster: pkcs11'), 'concurrency: 64', 'concurrency: 1'),
   );
-  const file = join(site.migration.dir, 'devices.yaml');
+  const file = join(fixture.migration.dir, 'devices.yaml');
   writeFileSync(file, changed(readFileSync(file, 'utf8'), 'adapter: cloudhsm', 'adapter: pkcs11'));
-  const owner = await site.startOwner();
+  const owner = await fixture.startOwner();
   // This process believes for an hour that the key is its own. The database gives the key to another one, as after a
   // jump of the server's clock.
   const signal = { signal: 'SIGSTOP', kind: 'intent', action: 'unwrap-key', nth: 1, isStored: true } as const;
-  const late = site.start('late', ['worker', '--once'], LONG, signal);
+  const late = fixture.start('late', ['worker', '--once'], LONG, signal);
   await untilStopped(late);
-  await site.database.query("UPDATE keyferry.holders SET until = now(), lease = '0' WHERE NOT is_owner");
+  await fixture.database.query("UPDATE keyferry.holders SET until = now(), lease = '0' WHERE NOT is_owner");
   // Another worker begins with the keys of the first one, and creates the same key.
-  const second = site.start('second', ['worker', '--once'], LONG, { signal: 'SIGSTOP', kind: 'item', nth: 3 });
+  const second = fixture.start('second', ['worker', '--once'], LONG, { signal: 'SIGSTOP', kind: 'item', nth: 3 });
   await untilStopped(second);
   late.child.kill('SIGCONT');
   expect((await late.result).stderr).toContain('taken over');
@@ -105,30 +105,32 @@ test('two copies that cannot be distinguished are reported, and neither is delet
     state: 'done',
     summary: { migrated: COUNT - 1, needsAttention: 1, failed: 0 },
   });
-  const told = await site.database.query("SELECT FROM keyferry.entries WHERE payload LIKE '%cannot be told apart%'");
+  const told = await fixture.database.query("SELECT FROM keyferry.entries WHERE payload LIKE '%cannot be told apart%'");
   expect(told).toHaveLength(1);
-  const names = (await site.migration.keys('cluster')).map(keyName);
+  const names = (await fixture.migration.keys('cluster')).map(keyName);
   expect([names.length, new Set(names).size]).toEqual([COUNT + 1, COUNT]);
   expect(await second.result).toMatchObject({ code: 0 });
 });
 
 test('a run that its operator stops twice waits for a resume, although workers are free', async () => {
-  const site = await workerSite(server);
-  const hanging = site.withFaults('{ call: C_UnwrapKey, kind: latency, nth: 18, ms: 3600000 }');
-  const owner = await site.startOwner(...hanging);
-  const worker = site.start('worker', ['worker', '--once'], LONG, { signal: 'SIGSTOP', kind: 'item', nth: 1 });
+  const fixture = await workerFixture(server);
+  const hanging = fixture.withFaults('{ call: C_UnwrapKey, kind: latency, nth: 18, ms: 3600000 }');
+  const owner = await fixture.startOwner(...hanging);
+  const worker = fixture.start('worker', ['worker', '--once'], LONG, { signal: 'SIGSTOP', kind: 'item', nth: 1 });
   await untilStopped(worker);
   owner.child.kill('SIGCONT');
   owner.child.kill('SIGINT');
-  await site.database.untilRow('SELECT FROM keyferry.runs WHERE next_item IS NULL');
+  await fixture.database.untilRow('SELECT FROM keyferry.runs WHERE next_item IS NULL');
   owner.child.kill('SIGINT');
   expect(await owner.result).toMatchObject({ code: 130 });
   worker.child.kill('SIGCONT');
   expect(await worker.result).toMatchObject({ code: 0 });
   const ends = "SELECT FROM keyferry.entries WHERE payload::json->>'kind' = 'item'";
-  expect((await site.database.query(ends)).length).toBeLessThan(COUNT);
-  expect(lastJson(await site.start('owner', ['resume', '--devices', 'devices.yaml'], LONG).result)).toMatchObject(DONE);
-  await expectWhole(site);
+  expect((await fixture.database.query(ends)).length).toBeLessThan(COUNT);
+  expect(lastJson(await fixture.start('owner', ['resume', '--devices', 'devices.yaml'], LONG).result)).toMatchObject(
+    DONE,
+  );
+  await expectWhole(fixture);
 });
 
 test('a worker tries a wrong PIN only once, even after a restart, and once more with --retry-pin', async () => {
@@ -168,23 +170,23 @@ test('a worker tries a wrong PIN only once, even after a restart, and once more 
 });
 
 test('a worker continues a run whose owner died, and leaves the keys of a living worker alone', async () => {
-  const site = await workerSite(server);
-  const owner = await site.startOwner();
+  const fixture = await workerFixture(server);
+  const owner = await fixture.startOwner();
   const signal = { signal: 'SIGSTOP', kind: 'intent', action: 'unwrap-key', nth: 3, isStored: true } as const;
-  const first = site.start('first', ['worker', '--once'], LONG, signal);
+  const first = fixture.start('first', ['worker', '--once'], LONG, signal);
   await untilStopped(first);
   owner.child.kill('SIGKILL');
   await owner.result;
-  const status = async () => (await runCli(['status', '--home', 'owner'], { cwd: site.migration.dir })).stdout;
-  await site.database.query("UPDATE keyferry.holders SET until = now(), lease = '0' WHERE is_owner");
+  const status = async () => (await runCli(['status', '--home', 'owner'], { cwd: fixture.migration.dir })).stdout;
+  await fixture.database.query("UPDATE keyferry.holders SET until = now(), lease = '0' WHERE is_owner");
   expect(await status()).toContain('If a worker is running on another machine, it continues the run within a minute.');
 
-  const second = site.start('second', ['worker', '--once'], LONG, { signal: 'SIGSTOP', kind: 'item', nth: 5 });
+  const second = fixture.start('second', ['worker', '--once'], LONG, { signal: 'SIGSTOP', kind: 'item', nth: 5 });
   await untilStopped(second);
   for (const { child } of [first, second]) child.kill('SIGCONT');
   for (const { result } of [first, second]) expect(await result).toMatchObject({ code: 0 });
   expect(lastJson(await second.result)).toMatchObject(DONE);
-  await expectWhole(site);
+  await expectWhole(fixture);
   expect(await status()).toMatch(
     /The process on .* ended unexpectedly at about .* Another process continued the run at/,
   );

@@ -7,14 +7,14 @@ import { disconnectingModule } from '../support/canary-module.ts';
 import { SOFTHSM_MODULE } from '../support/softhsm.ts';
 import { type SoftHsmMigration, softHsmMigration } from '../support/softhsm-migration.ts';
 
-let site: SoftHsmMigration;
+let fixture: SoftHsmMigration;
 beforeAll(() => {
-  site = softHsmMigration();
+  fixture = softHsmMigration();
 });
-afterAll(() => rmSync(site.dir, { recursive: true }));
+afterAll(() => rmSync(fixture.dir, { recursive: true }));
 
 test('a key whose answer was lost is found in another process, and arrives once', async () => {
-  const { dir, env, source, reopen } = site;
+  const { dir, env, source, reopen } = fixture;
   const labels = ['one', 'two'];
   for (const [index, label] of labels.entries()) source.make({ type: 'aes', label, id: Buffer.from([index + 1]) });
   const module = disconnectingModule(dir, 1, join(dir, 'losses'), true);

@@ -10,7 +10,7 @@ import { lastJson } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
 
 import { type SoftHsmMigration, softHsmMigration } from '../support/softhsm-migration.ts';
-import type { SeenKey, WantedKey } from '../support/token-witness.ts';
+import type { SeenKey, WantedKey } from '../support/token-oracle.ts';
 
 const id = () => randomBytes(8);
 const there: WantedKey = { type: 'aes', label: 'payments-there', id: id(), value: randomBytes(32) };

@@ -6,28 +6,28 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { lastJson } from '../support/built-cli.ts';
 import { vendorModule } from '../support/canary-module.ts';
 import { runCli } from '../support/cli-in-process.ts';
-import { DataDesk } from '../support/data-desk.ts';
+import { DataFixture } from '../support/data-fixture.ts';
 import { SOFTHSM_MODULE } from '../support/softhsm.ts';
 
-let desk: DataDesk;
-const run = (...args: readonly string[]) => runCli([...args, '--json'], { cwd: desk.dir, env: desk.env });
+let fixture: DataFixture;
+const run = (...args: readonly string[]) => runCli([...args, '--json'], { cwd: fixture.dir, env: fixture.env });
 
 beforeAll(() => {
-  desk = new DataDesk();
-  const path = join(desk.dir, 'devices.yaml');
+  fixture = new DataFixture();
+  const path = join(fixture.dir, 'devices.yaml');
   const [source = '', target = ''] = readFileSync(path, 'utf8').split('  target:');
-  const ownIv = target.replace(SOFTHSM_MODULE, vendorModule(desk.dir, ['luna-fips']));
+  const ownIv = target.replace(SOFTHSM_MODULE, vendorModule(fixture.dir, ['luna-fips']));
   writeFileSync(path, `${source}  target:${ownIv}`);
 });
-afterAll(() => rmSync(desk.dir, { recursive: true, force: true }));
+afterAll(() => rmSync(fixture.dir, { recursive: true, force: true }));
 
 it('the new manifest lists the IVs of the HSM, and all files can be read with them', async () => {
-  for (const size of [0, 17, 70_000]) desk.add(`file-${size}`, 'aes-gcm', randomBytes(size));
-  desk.writeManifest();
+  for (const size of [0, 17, 70_000]) fixture.add(`file-${size}`, 'aes-gcm', randomBytes(size));
+  fixture.writeManifest();
   const encrypted = await run('run', 'reencrypt-data.yaml', '--yes', '--allow-plaintext', '-i', 'manifest=files.csv');
   expect(encrypted.code, encrypted.stderr + encrypted.stdout).toBe(0);
   expect(lastJson(encrypted).summary).toMatchObject({ total: 3, migrated: 3 });
   const result = await run('run', 'commit-data.yaml', '-i', 'manifest=files.csv', '--yes');
   expect(result.code, result.stderr + result.stdout).toBe(0);
-  expect(desk.wrongFiles('files.csv.new')).toEqual([]);
+  expect(fixture.wrongFiles('files.csv.new')).toEqual([]);
 });

@@ -11,7 +11,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { seededRandom } from '../../src/simulators/planned-faults.ts';
 import { lastJson, startCli } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
-import { DataDesk } from '../support/data-desk.ts';
+import { DataFixture } from '../support/data-fixture.ts';
 import type { Algorithm } from '../support/encrypted-files.ts';
 import { runKilling } from '../support/killed-runs.ts';
 import { sized } from '../support/sizes.ts';
@@ -20,9 +20,9 @@ const ALGORITHMS: readonly Algorithm[] = ['aes-cbc', 'aes-gcm', 'des3-cbc'];
 const FILES = sized(60, 1000);
 /** Even the small size does not fit into the memory that a process may use. */
 const LARGE_MIB = sized(256, 2048);
-const MOST_MEGABYTES = 200;
-let desk: DataDesk;
-const at = () => ({ cwd: desk.dir, env: desk.env });
+const MAX_MEGABYTES = 200;
+let fixture: DataFixture;
+const at = () => ({ cwd: fixture.dir, env: fixture.env });
 const commit = (manifest: string) =>
   runCli(['run', 'commit-data.yaml', '-i', `manifest=${manifest}`, '--yes', '--json'], at());
 const reencrypt = (manifest: string): readonly string[] => [
@@ -35,19 +35,19 @@ const reencrypt = (manifest: string): readonly string[] => [
 ];
 
 beforeAll(() => {
-  desk = new DataDesk();
+  fixture = new DataFixture();
 });
-afterAll(() => rmSync(desk.dir, { recursive: true, force: true }));
+afterAll(() => rmSync(fixture.dir, { recursive: true, force: true }));
 
 it('no file is lost or half written if the run is killed again and again', async () => {
   const random = seededRandom(11);
   for (let index = 0; index < FILES; index += 1) {
     // From 1 KiB to 8 MiB. Most files are small.
     const size = Math.floor(2 ** (10 + 13 * random() ** 6));
-    desk.add(`file-${index}`, ALGORITHMS[index % 3] ?? 'aes-cbc', randomBytes(index === 0 ? 8 * 1024 ** 2 : size));
+    fixture.add(`file-${index}`, ALGORITHMS[index % 3] ?? 'aes-cbc', randomBytes(index === 0 ? 8 * 1024 ** 2 : size));
   }
-  desk.writeManifest('small.csv');
-  const before = desk.originals();
+  fixture.writeManifest('small.csv');
+  const before = fixture.originals();
   const status = await runKilling({
     ...at(),
     run: reencrypt('small.csv'),
@@ -56,17 +56,17 @@ it('no file is lost or half written if the run is killed again and again', async
     seed: 5,
   });
   expect(status).toMatchObject({ state: 'done', summary: { total: FILES, migrated: FILES } });
-  expect(desk.originals()).toEqual(before);
-  expect(desk.named('keyferry-part')).toEqual([]);
+  expect(fixture.originals()).toEqual(before);
+  expect(fixture.named('keyferry-part')).toEqual([]);
   const result = await commit('small.csv');
   expect(result.code, result.stderr).toBe(0);
-  expect(desk.wrongFiles('small.csv.new')).toEqual([]);
+  expect(fixture.wrongFiles('small.csv.new')).toEqual([]);
 });
 
 it('a large file needs at most 200 MB of memory in each process, and survives 3 kills', async () => {
-  desk.clear();
-  desk.addLarge('large', LARGE_MIB * 1024 ** 2 + 5);
-  desk.writeManifest('large.csv');
+  fixture.clear();
+  fixture.addLarge('large', LARGE_MIB * 1024 ** 2 + 5);
+  fixture.writeManifest('large.csv');
   for (const kill of [1, 2, 3]) {
     const signals = [
       { signal: 'SIGKILL', nth: 1, kind: 'intent', action: 'reencrypt', afterMs: sized(50, 1500) * kill },
@@ -88,15 +88,15 @@ it('a large file needs at most 200 MB of memory in each process, and survives 3 
   expect(lastJson(result), result.stderr).toMatchObject({ state: 'done', summary: { total: 1, migrated: 1 } });
   // The main process and one device host for each token.
   expect(peaks.size).toBeGreaterThanOrEqual(3);
-  for (const megabytes of peaks.values()) expect(megabytes).toBeLessThan(MOST_MEGABYTES);
+  for (const megabytes of peaks.values()) expect(megabytes).toBeLessThan(MAX_MEGABYTES);
 
   expect((await commit('large.csv')).code).toBe(0);
-  const [, row = ''] = readFileSync(`${desk.dir}/large.csv.new`, 'utf8').split('\n');
+  const [, row = ''] = readFileSync(`${fixture.dir}/large.csv.new`, 'utf8').split('\n');
   const [iv] = /[0-9a-f]{32}/.exec(row) ?? [];
-  const key = desk.keys.get('aes')?.new.toString('hex');
+  const key = fixture.keys.get('aes')?.new.toString('hex');
   const command = `openssl enc -d -aes-256-cbc -K ${key} -iv ${iv} -in large | sha256sum`;
-  expect(execFileSync('sh', ['-c', command], { cwd: desk.dir, encoding: 'utf8' }).slice(0, 64)).toBe(
-    desk.digestOf('large'),
+  expect(execFileSync('sh', ['-c', command], { cwd: fixture.dir, encoding: 'utf8' }).slice(0, 64)).toBe(
+    fixture.digestOf('large'),
   );
 });
 

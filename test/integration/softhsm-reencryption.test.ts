@@ -19,7 +19,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { lastJson } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
-import { DataDesk } from '../support/data-desk.ts';
+import { DataFixture } from '../support/data-fixture.ts';
 import { type Algorithm, sha256 } from '../support/encrypted-files.ts';
 import { runKilling } from '../support/killed-runs.ts';
 
@@ -27,24 +27,24 @@ const ALGORITHMS: readonly Algorithm[] = ['aes-gcm', 'aes-cbc', 'des3-cbc'];
 const REENCRYPT = ['run', 'reencrypt-data.yaml', '--yes', '--allow-plaintext'];
 /** Every file that is long enough begins with these bytes in clear. */
 const MARKER = randomBytes(32);
-let desk: DataDesk;
-const run = (...args: readonly string[]) => runCli([...args, '--json'], { cwd: desk.dir, env: desk.env });
-const at = (name: string): string => join(desk.dir, name);
+let fixture: DataFixture;
+const run = (...args: readonly string[]) => runCli([...args, '--json'], { cwd: fixture.dir, env: fixture.env });
+const at = (name: string): string => join(fixture.dir, name);
 
 /**
  * Forgets the results and the rows of an earlier test. The tokens stay, because a process can use only one folder of
  * SoftHSM tokens.
  */
 function startAgain(): void {
-  for (const name of [...desk.named('file'), ...desk.named('.keyferry')]) rmSync(at(name), { recursive: true });
-  desk.clear();
+  for (const name of [...fixture.named('file'), ...fixture.named('.keyferry')]) rmSync(at(name), { recursive: true });
+  fixture.clear();
 }
 
 beforeAll(() => {
-  desk = new DataDesk();
-  desk.addKey('only-decrypts', 'aes', ['decrypt']);
+  fixture = new DataFixture();
+  fixture.addKey('only-decrypts', 'aes', ['decrypt']);
 });
-afterAll(() => rmSync(desk.dir, { recursive: true, force: true }));
+afterAll(() => rmSync(fixture.dir, { recursive: true, force: true }));
 
 describe('a manifest of good files', () => {
   beforeAll(() => {
@@ -54,24 +54,24 @@ describe('a manifest of good files', () => {
       const size = [0, 1, 15, 16, 17, 4096][Math.floor(index / 3) % 6] ?? 0;
       const content = randomBytes(index < 33 ? size : 1024 * 1024 - 1 + (index % 3));
       content.set(MARKER.subarray(0, size));
-      desk.add(`file-${index}`, algorithm, content, index % 2 === 0 ? { sha256: sha256(content) } : {});
+      fixture.add(`file-${index}`, algorithm, content, index % 2 === 0 ? { sha256: sha256(content) } : {});
     }
-    desk.writeManifest();
+    fixture.writeManifest();
   });
 
   it('is re-encrypted beside the old files, although the run is killed three times', async () => {
-    const before = desk.originals();
+    const before = fixture.originals();
     // A process was killed while it wrote these two.
     for (const name of ['file-0.reencrypted', 'file-0.reencrypted.json'])
       writeFileSync(at(`${name}.keyferry-part`), '');
-    const options = { cwd: desk.dir, env: desk.env, concurrency: 4, kills: 3, seed: 7 };
+    const options = { cwd: fixture.dir, env: fixture.env, concurrency: 4, kills: 3, seed: 7 };
     const status = await runKilling({ ...options, run: [...REENCRYPT, '-i', 'manifest=files.csv'] });
     expect(status).toMatchObject({ state: 'done', summary: { total: 36, migrated: 36 } });
-    expect(desk.originals()).toEqual(before);
-    expect(desk.named('.reencrypted')).toHaveLength(72);
-    expect(desk.named('keyferry-part')).toEqual([]);
+    expect(fixture.originals()).toEqual(before);
+    expect(fixture.named('.reencrypted')).toHaveLength(72);
+    expect(fixture.named('keyferry-part')).toEqual([]);
     // Nothing on the disk has the content in clear: neither the journals nor the results.
-    const files = readdirSync(desk.dir, { recursive: true, encoding: 'utf8' }).filter((name) =>
+    const files = readdirSync(fixture.dir, { recursive: true, encoding: 'utf8' }).filter((name) =>
       statSync(at(name)).isFile(),
     );
     expect(files.length).toBeGreaterThan(108);
@@ -79,13 +79,13 @@ describe('a manifest of good files', () => {
   });
 
   it('replaces the old files, lists the new keys and IVs, and can be undone', async () => {
-    const before = desk.originals();
+    const before = fixture.originals();
     const result = await run('run', 'commit-data.yaml', '-i', 'manifest=files.csv', '--yes');
     expect(result.code, result.stderr + result.stdout).toBe(0);
-    expect(desk.wrongFiles('files.csv.new')).toEqual([]);
+    expect(fixture.wrongFiles('files.csv.new')).toEqual([]);
     const back = await run('rollback', String(lastJson(result).run), '--yes');
     expect(back.code, back.stderr).toBe(0);
-    expect(desk.originals()).toEqual(before);
+    expect(fixture.originals()).toEqual(before);
   });
 });
 
@@ -94,22 +94,22 @@ describe('a manifest with bad files', () => {
 
   it('blocks only the bad files, and says why', async () => {
     for (const name of ['file-good', 'file-twice', 'file-cut', 'file-hard'])
-      desk.add(name, 'aes-cbc', Buffer.from('good content'));
-    desk.add('file-iv', 'aes-cbc', randomBytes(9), { iv: '0011' });
-    desk.add('file-no-key', 'aes-cbc', randomBytes(9), { key: '' });
-    desk.add('file-unknown-key', 'aes-cbc', randomBytes(9), { key: 'nobody' });
-    desk.add('file-usage', 'aes-cbc', randomBytes(9), { key: 'only-decrypts' });
-    desk.add('file-algorithm', 'aes-cbc', randomBytes(9), { algorithm: 'aes-cbcc' });
-    desk.add('file-wrong-type', 'aes-cbc', randomBytes(9), { algorithm: 'des3-cbc', iv: '0011223344556677' });
+      fixture.add(name, 'aes-cbc', Buffer.from('good content'));
+    fixture.add('file-iv', 'aes-cbc', randomBytes(9), { iv: '0011' });
+    fixture.add('file-no-key', 'aes-cbc', randomBytes(9), { key: '' });
+    fixture.add('file-unknown-key', 'aes-cbc', randomBytes(9), { key: 'nobody' });
+    fixture.add('file-usage', 'aes-cbc', randomBytes(9), { key: 'only-decrypts' });
+    fixture.add('file-algorithm', 'aes-cbc', randomBytes(9), { algorithm: 'aes-cbcc' });
+    fixture.add('file-wrong-type', 'aes-cbc', randomBytes(9), { algorithm: 'des3-cbc', iv: '0011223344556677' });
     writeFileSync(at('file-cut'), readFileSync(at('file-cut')).subarray(0, 15));
     symlinkSync('file-twice', at('file-link'));
     linkSync(at('file-hard'), at('file-hard-link'));
-    desk.writeManifest('files.csv', [
+    fixture.writeManifest('files.csv', [
       { path: 'file-link', key: 'aes' },
       { path: 'file-hard-link', key: 'aes' },
       { path: 'file-missing', key: 'aes' },
     ]);
-    const before = desk.originals();
+    const before = fixture.originals();
     const plan = lastJson(await run('plan', 'reencrypt-data.yaml', '-i', 'manifest=files.csv'));
     const items = plan.items as readonly { label: string; action: string; reason: string | null }[];
     expect(Object.fromEntries(items.map(({ label, reason }) => [label, reason]))).toEqual({
@@ -130,8 +130,8 @@ describe('a manifest with bad files', () => {
     });
     const result = await run(...REENCRYPT, '-i', 'manifest=files.csv', '--skip-blocked');
     expect([result.code, lastJson(result).summary]).toMatchObject([0, { migrated: 1, skipped: 12, failed: 0 }]);
-    expect(desk.originals()).toEqual(before);
-    expect(desk.named('.reencrypted')).toEqual(['file-good.reencrypted', 'file-good.reencrypted.json']);
+    expect(fixture.originals()).toEqual(before);
+    expect(fixture.named('.reencrypted')).toEqual(['file-good.reencrypted', 'file-good.reencrypted.json']);
   });
 
   it('fails only for files with wrong content, files that change during the run, and files without disk space', async () => {
@@ -143,16 +143,16 @@ describe('a manifest with bad files', () => {
       ['busy', 'aes-cbc'],
       ['full', 'aes-cbc'],
     ] as const)
-      desk.add(`file-${name}`, algorithm, content);
-    desk.add('file-digest', 'aes-cbc', content, { sha256: sha256(content) });
+      fixture.add(`file-${name}`, algorithm, content);
+    fixture.add('file-digest', 'aes-cbc', content, { sha256: sha256(content) });
     // In CBC mode, a changed byte damages only two blocks, and nothing but the digest shows it.
     for (const name of ['file-forged', 'file-digest']) {
       const file = readFileSync(at(name));
       file.writeUInt8(file.readUInt8(70) ^ 1, 70);
       writeFileSync(at(name), file);
     }
-    desk.writeManifest();
-    const before = desk.originals();
+    fixture.writeManifest();
+    const before = fixture.originals();
     const manifest = ['-i', 'manifest=files.csv', '--concurrency', '1'];
     const handle = await open(at('files.csv'));
     const prototype = Object.getPrototypeOf(handle) as FileHandle;
@@ -176,10 +176,10 @@ describe('a manifest with bad files', () => {
       'file-busy': 'file-changed',
       'file-full': 'disk-full',
     });
-    expect([...desk.originals()].filter(([path]) => path !== 'file-busy')).toEqual(
+    expect([...fixture.originals()].filter(([path]) => path !== 'file-busy')).toEqual(
       [...before].filter(([path]) => path !== 'file-busy'),
     );
-    expect(desk.named('.reencrypted')).toEqual(['file-good.reencrypted', 'file-good.reencrypted.json']);
+    expect(fixture.named('.reencrypted')).toEqual(['file-good.reencrypted', 'file-good.reencrypted.json']);
     expect(statSync(at('file-good.reencrypted')).mode & 0o777).toBe(statSync(at('file-good')).mode & 0o777);
   });
 });

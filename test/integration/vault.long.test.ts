@@ -11,7 +11,7 @@ import { lastJson, startCli } from '../support/built-cli.ts';
 import { runCli, type Said } from '../support/cli-in-process.ts';
 import { runKilling } from '../support/killed-runs.ts';
 import { KnownToken, P256, TOKEN_PIN } from '../support/kms-route-softhsm.ts';
-import { PlaybookSite } from '../support/playbook-site.ts';
+import { PlaybookFixture } from '../support/playbook-fixture.ts';
 import { sized } from '../support/sizes.ts';
 import { makeSoftHsmToken } from '../support/softhsm.ts';
 import { NOT_FOR_VAULT, openVault } from '../support/vault-devices.ts';
@@ -47,7 +47,7 @@ const behind = (address: string): string => `${VAULT}, address: "${address}", to
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 const bytesOf = (result: string): Buffer => Buffer.from(result.split(':')[2] ?? '', 'base64');
 
-class Site extends PlaybookSite {
+class Fixture extends PlaybookFixture {
   env: Record<string, string> = { ...env };
 
   constructor(devices: Readonly<Record<string, string>>) {
@@ -94,29 +94,29 @@ test('AES, HMAC, RSA and EC keys move from SoftHSM to Vault and back, and openss
   const { module, dir } = makeSoftHsmToken({ dir: old.token.dir, label: 'new', pin: TOKEN_PIN });
   const hsm = (token: string): string =>
     `adapter: pkcs11, driver: pkcs11, module: ${module}, token: ${token}, pin: { env: PIN }`;
-  const site = new Site({ source: hsm('old'), target: VAULT });
-  Object.assign(site.env, { PIN: TOKEN_PIN, SOFTHSM2_CONF: join(dir, 'softhsm2.conf') });
-  expect(await site.plan('to-vault')).toMatchObject({
+  const fixture = new Fixture({ source: hsm('old'), target: VAULT });
+  Object.assign(fixture.env, { PIN: TOKEN_PIN, SOFTHSM2_CONF: join(dir, 'softhsm2.conf') });
+  expect(await fixture.plan('to-vault')).toMatchObject({
     'a aes': expect.stringMatching(/^move.*a_x20_aes/),
     padded: expect.stringMatching(/^block/),
   });
-  const { run } = await site.json('run', 'to-vault', '--yes', '-i', 'prefix=a', '-i', 'exportable=true');
-  expect((await site.json('verify', String(run))).summary).toEqual({ same: 4, different: 0, notCompared: 0 });
+  const { run } = await fixture.json('run', 'to-vault', '--yes', '-i', 'prefix=a', '-i', 'exportable=true');
+  expect((await fixture.json('verify', String(run))).summary).toEqual({ same: 4, different: 0, notCompared: 0 });
   expect(await server.names('transit')).toEqual(['a-ec', 'a-hmac', 'a-rsa', 'a_x20_aes']);
 
   const message = 'sixteen bytes ok';
-  site.write('message', message);
-  const mac = site.tool('openssl', `dgst -sha256 -binary -mac HMAC -macopt hexkey:${hmac}`, message);
+  fixture.write('message', message);
+  const mac = fixture.tool('openssl', `dgst -sha256 -binary -mac HMAC -macopt hexkey:${hmac}`, message);
   const verify = (label: string, signature: Buffer): string => {
-    site.write('public', pairs.find((pair) => pair.label === label)?.publicKey ?? '');
-    site.write('signature', signature);
-    return String(site.tool('openssl', 'dgst -sha256 -keyform DER -verify public -signature signature', message));
+    fixture.write('public', pairs.find((pair) => pair.label === label)?.publicKey ?? '');
+    fixture.write('signature', signature);
+    return String(fixture.tool('openssl', 'dgst -sha256 -keyform DER -verify public -signature signature', message));
   };
   const input = base64(message);
   const sealed = bytesOf((await server.call('POST', 'transit/encrypt/a_x20_aes', { plaintext: input })).ciphertext);
   // The data of GCM is that of CTR, from the counter 2 on.
   const ctr = `enc -d -aes-256-ctr -K ${aes} -iv ${sealed.toString('hex', 0, 12)}00000002`;
-  expect(String(site.tool('openssl', ctr, sealed.subarray(12, -16)))).toBe(message);
+  expect(String(fixture.tool('openssl', ctr, sealed.subarray(12, -16)))).toBe(message);
   expect(bytesOf((await server.call('POST', 'transit/hmac/a-hmac', { input })).hmac)).toEqual(mac);
   for (const { label } of pairs) {
     const { signature } = await server.call('POST', `transit/sign/${label}`, {
@@ -126,27 +126,27 @@ test('AES, HMAC, RSA and EC keys move from SoftHSM to Vault and back, and openss
     expect(verify(label, bytesOf(signature))).toBe('Verified OK\n');
   }
 
-  site.use({ source: `${VAULT}, token: { env: BACK_TOKEN }`, target: hsm('new') });
+  fixture.use({ source: `${VAULT}, token: { env: BACK_TOKEN }`, target: hsm('new') });
   const back = ['run', 'to-hsm', '--yes', '-i', 'wrapping_bits=2048'];
-  expect((await site.json(...back)).summary).toMatchObject({ total: 4, migrated: 4 });
-  expect((await site.json(...back)).summary).toMatchObject({ migrated: 0, skipped: 4 });
+  expect((await fixture.json(...back)).summary).toMatchObject({ total: 4, migrated: 4 });
+  expect((await fixture.json(...back)).summary).toMatchObject({ migrated: 0, skipped: 4 });
   expect(await server.names('transit', 'keyferry')).toEqual([]);
-  const keys: Data = await site.keys('target');
+  const keys: Data = await fixture.keys('target');
   const use = (label: string, operation: string, data: string | Buffer = message): Buffer => {
     const { id } = keys.find((key: Data) => key.label === label);
-    site.write('input', data);
-    site.tool(
+    fixture.write('input', data);
+    fixture.tool(
       'pkcs11-tool',
       `--module ${module} --token-label new --pin ${TOKEN_PIN} --id ${id} ${operation} -i input -o output`,
     );
-    return readFileSync(join(site.dir, 'output'));
+    return readFileSync(join(fixture.dir, 'output'));
   };
   expect(use('a aes', '--encrypt -m AES-ECB')).toEqual(
-    site.tool('openssl', `enc -aes-256-ecb -nopad -K ${aes}`, message),
+    fixture.tool('openssl', `enc -aes-256-ecb -nopad -K ${aes}`, message),
   );
   expect(use('a-hmac', '--sign -m SHA256-HMAC')).toEqual(mac);
   expect(verify('a-rsa', use('a-rsa', '--sign -m SHA256-RSA-PKCS'))).toBe('Verified OK\n');
-  const digest = site.tool('openssl', 'dgst -sha256 -binary', message);
+  const digest = fixture.tool('openssl', 'dgst -sha256 -binary', message);
   expect(verify('a-ec', use('a-ec', '--sign -m ECDSA --signature-format openssl', digest))).toBe('Verified OK\n');
 });
 
@@ -182,25 +182,25 @@ describe('from Vault to Vault', () => {
       ...(await oldKey('b-ed-derived', { type: 'ed25519', derived: true }, 'sign')),
     ];
     await oldKey('b-held', { exportable: false });
-    const site = new Site({ source: OLD, target: VAULT });
-    expect(await site.plan('vault-to-vault')).toMatchObject({
+    const fixture = new Fixture({ source: OLD, target: VAULT });
+    expect(await fixture.plan('vault-to-vault')).toMatchObject({
       'b-aes': expect.stringMatching(/^move.*all its 3 versions.*separate HMAC key/),
       'b-convergent': expect.stringContaining('convergent encryption cannot travel'),
       'b-held': expect.stringMatching(/^skip.*only its owner may set exportable/),
     });
-    const { run, summary } = await site.json('run', 'vault-to-vault', '--yes');
+    const { run, summary } = await fixture.json('run', 'vault-to-vault', '--yes');
     expect(summary).toMatchObject({ migrated: 8, skipped: 1 });
     await expectValid(results);
     expect((await server.call('GET', 'old/keys/b-held')).exportable).toBe(false);
     expect((await server.call('GET', 'transit/keys/b-aes')).exportable).toBe(false);
-    expect((await site.json('run', 'vault-to-vault', '--yes')).summary).toMatchObject({ migrated: 0, skipped: 9 });
-    expect((await site.json('verify', String(run))).summary).toEqual({ same: 5, different: 0, notCompared: 3 });
+    expect((await fixture.json('run', 'vault-to-vault', '--yes')).summary).toMatchObject({ migrated: 0, skipped: 9 });
+    expect((await fixture.json('verify', String(run))).summary).toEqual({ same: 5, different: 0, notCompared: 3 });
 
     await server.call('POST', 'transit/keys/b-rotated/rotate');
-    expect((await site.keyferry('rollback', String(run), '--yes')).code).toBe(1);
+    expect((await fixture.keyferry('rollback', String(run), '--yes')).code).toBe(1);
     expect(await server.names('transit', 'b-')).toEqual(['b-chacha', 'b-convergent', 'b-ed-derived', 'b-rotated']);
     await server.call('POST', 'old/keys/b-chacha/rotate');
-    expect(await site.plan('vault-to-vault')).toMatchObject({
+    expect(await fixture.plan('vault-to-vault')).toMatchObject({
       'b-chacha': expect.stringMatching(/^block.*only 3 of 4 versions/),
     });
   });
@@ -212,20 +212,20 @@ describe('from Vault to Vault', () => {
     await server.call('POST', 'old/keys/c-decrypting/config', { min_encryption_version: 3 });
     await server.call('POST', 'old/keys/c-trimmed/config', { min_decryption_version: 2, min_encryption_version: 2 });
     await server.call('POST', 'old/keys/c-trimmed/trim', { min_available_version: 2 });
-    const site = new Site({ source: OLD, target: VAULT });
-    expect(await site.plan('vault-to-vault', '-i', 'prefix=c-')).toMatchObject({
+    const fixture = new Fixture({ source: OLD, target: VAULT });
+    expect(await fixture.plan('vault-to-vault', '-i', 'prefix=c-')).toMatchObject({
       'c-hidden': expect.stringMatching(/^skip.*below min_decryption_version 2/),
       'c-trimmed': expect.stringMatching(/^block.*old ciphertexts would not open/),
       'c-decrypting': expect.stringMatching(/^block.*min_encryption_version/),
     });
-    site.use({ source: OLD, target: SIMULATED });
+    fixture.use({ source: OLD, target: SIMULATED });
     const inputs = ['-i', 'prefix=c-', '-i', 'wrapping_bits=2048'];
-    expect(await site.plan('to-hsm', ...inputs)).toMatchObject({
+    expect(await fixture.plan('to-hsm', ...inputs)).toMatchObject({
       'c-derived': expect.stringMatching(/^block.*vault-to-vault/),
     });
-    await site.keyferry('run', 'to-hsm', '--yes', '--skip-blocked', ...inputs);
+    await fixture.keyferry('run', 'to-hsm', '--yes', '--skip-blocked', ...inputs);
     expect(
-      (await site.keys('target'))
+      (await fixture.keys('target'))
         .map(({ label }) => label)
         .sort()
         .join(' '),
@@ -243,10 +243,10 @@ describe('from Vault to Vault', () => {
       // The third call is in the middle of the second attempt, and the sixth call ends the third attempt.
       return [1, 3, 6].includes(calls) ? null : answer;
     });
-    const site = new Site({ source: OLD, target: behind(address) });
-    const killed = startCli(['run', 'vault-to-vault', '--yes', '-i', 'prefix=d-'], { cwd: site.dir, env });
+    const fixture = new Fixture({ source: OLD, target: behind(address) });
+    const killed = startCli(['run', 'vault-to-vault', '--yes', '-i', 'prefix=d-'], { cwd: fixture.dir, env });
     expect((await killed.result).signal).toBe('SIGKILL');
-    expect(await site.json('resume')).toMatchObject({ state: 'done', summary: { migrated: 1 }, leftovers: [] });
+    expect(await fixture.json('resume')).toMatchObject({ state: 'done', summary: { migrated: 1 }, leftovers: [] });
     expect([calls, await versionsOf('d-aes')]).toEqual([6, 4]);
     await expectValid(results);
   });
@@ -259,17 +259,17 @@ describe('a key that an application creates under the same name', () => {
     (await server.call('POST', `transit/decrypt/${name}`, { ciphertext })).plaintext === base64('mine');
 
   test.each(['resume', 'cancel'])('is neither counted nor deleted by %s after a crash', async (command) => {
-    const site = new Site({ source: SIMULATED, target: VAULT });
-    await site.sample(`${command}-`, 1);
+    const fixture = new Fixture({ source: SIMULATED, target: VAULT });
+    await fixture.sample(`${command}-`, 1);
     const signals = [{ signal: 'SIGKILL', nth: 2, action: 'unwrap-key', isStored: true }] as const;
     const address = await server.proxy(async ({ url }, forward) =>
       url.includes(`/${command}-0001/import`) ? null : await forward(),
     );
-    site.use({ source: SIMULATED, target: behind(address) });
-    await startCli(['run', 'to-vault', '--yes'], { cwd: site.dir, env, signals }).result;
+    fixture.use({ source: SIMULATED, target: behind(address) });
+    await startCli(['run', 'to-vault', '--yes'], { cwd: fixture.dir, env, signals }).result;
     const sealed = await createByUse(`${command}-0001`);
-    const result = await site.keyferry(command, ...(command === 'cancel' ? ['latest', '--yes'] : []), '--json');
-    expect(lastJson(await site.keyferry('status', '--json')).summary, result.stderr).toMatchObject({
+    const result = await fixture.keyferry(command, ...(command === 'cancel' ? ['latest', '--yes'] : []), '--json');
+    expect(lastJson(await fixture.keyferry('status', '--json')).summary, result.stderr).toMatchObject({
       migrated: 0,
       needsAttention: 1,
     });
@@ -288,9 +288,9 @@ describe('a key that an application creates under the same name', () => {
         return null;
       });
       await server.call('POST', `old/keys/${name}`, { exportable: true });
-      const site = new Site({ source: OLD, target: behind(address) });
-      const { run } = await site.json('run', playbook, '--yes', '-i', `prefix=${name}`);
-      await site.json('rollback', String(run), '--yes');
+      const fixture = new Fixture({ source: OLD, target: behind(address) });
+      const { run } = await fixture.json('run', playbook, '--yes', '-i', `prefix=${name}`);
+      await fixture.json('rollback', String(run), '--yes');
       expect(await opens(name, sealed)).toBe(true);
     },
   );
@@ -302,9 +302,9 @@ describe('a key that an application creates under the same name', () => {
       if (url.endsWith('e-0001/import')) await server.call('POST', 'transit/keys/e-0001/rotate');
       return answer;
     });
-    const site = new Site({ source: SIMULATED, target: behind(address) });
-    await site.sample('e-', 1);
-    const result = await site.keyferry('run', 'to-vault', '--yes');
+    const fixture = new Fixture({ source: SIMULATED, target: behind(address) });
+    await fixture.sample('e-', 1);
+    const result = await fixture.keyferry('run', 'to-vault', '--yes');
     expect([result.code, await versionsOf('e-0001')]).toEqual([1, 2]);
     expect(result.stdout + result.stderr).toContain('has 2 versions');
   });
@@ -343,22 +343,22 @@ test(`${STORM.keys} keys arrive once and with one version, through ${STORM.kills
     if (answer.status === 204) applied.set(name, (applied.get(name) ?? 0) + 1);
     return isCut ? null : answer;
   };
-  const site = new Site({ source: SIMULATED, target: behind(await server.proxy(intercept)) });
-  await site.sample('storm-', STORM.keys);
+  const fixture = new Fixture({ source: SIMULATED, target: behind(await server.proxy(intercept)) });
+  await fixture.sample('storm-', STORM.keys);
   const run = ['run', 'to-vault', '--yes'];
-  const status = await runKilling({ cwd: site.dir, env, run, concurrency: 4, kills: STORM.kills, seed: 7 });
+  const status = await runKilling({ cwd: fixture.dir, env, run, concurrency: 4, kills: STORM.kills, seed: 7 });
   expect(status).toMatchObject({ state: 'done', summary: { migrated: STORM.keys }, leftovers: [] });
   expect([cuts, applied.size, new Set(applied.values())]).toEqual([STORM.cuts, STORM.keys, new Set([1])]);
   for (const name of applied.keys()) expect(await versionsOf(name)).toBe(1);
   expect(await server.names('transit', 'keyferry')).toEqual([]);
-  expect((await site.json('verify', 'latest')).summary).toEqual({ same: STORM.keys, different: 0, notCompared: 0 });
+  expect((await fixture.json('verify', 'latest')).summary).toEqual({ same: STORM.keys, different: 0, notCompared: 0 });
 }, 900_000);
 
 describe('the connection', () => {
   async function failure(settings: string, more: Record<string, string> = {}): Promise<string> {
-    const site = new Site({ vault: `${VAULT}${settings}` });
-    Object.assign(site.env, more);
-    const { stdout, stderr } = await site.keyferry('keys', 'vault');
+    const fixture = new Fixture({ vault: `${VAULT}${settings}` });
+    Object.assign(fixture.env, more);
+    const { stdout, stderr } = await fixture.keyferry('keys', 'vault');
     return stdout + stderr;
   }
 
@@ -436,11 +436,11 @@ describe('the connection', () => {
   });
 
   test('keeps VAULT_TOKEN out of the trace and away from other programs', async () => {
-    const site = new Site({ target: VAULT, source: `${VAULT}, mount: old, token: { command: [sh, token.sh] }` });
-    site.write('token.sh', `env > seen\necho ${env.OLD_TOKEN}\n`);
+    const fixture = new Fixture({ target: VAULT, source: `${VAULT}, mount: old, token: { command: [sh, token.sh] }` });
+    fixture.write('token.sh', `env > seen\necho ${env.OLD_TOKEN}\n`);
     const args = ['plan', 'vault-to-vault', '-i', 'prefix=none', '--trace', 'trace'];
-    expect((await startCli(args, { cwd: site.dir, env }).result).code).toBe(0);
-    const [seen, trace] = ['seen', 'trace'].map((name) => readFileSync(join(site.dir, name), 'utf8'));
+    expect((await startCli(args, { cwd: fixture.dir, env }).result).code).toBe(0);
+    const [seen, trace] = ['seen', 'trace'].map((name) => readFileSync(join(fixture.dir, name), 'utf8'));
     expect(seen).toContain('VAULT_ADDR');
     expect(trace).toMatch(/"call":"GET old\/keys\/\?list=true","result":"\d+"/);
     expect(seen).not.toContain(env.VAULT_TOKEN);

@@ -6,38 +6,38 @@ import { expect, test } from 'vitest';
 import { identityOf, nameOf, whyUnnamable } from '../../src/adapters/vault/names.ts';
 import { type EngineKey, TransitEngine } from '../../src/simulators/vault/transit-engine.ts';
 import { lastJson } from '../support/built-cli.ts';
-import { atDay, PlaybookSite, prepareRetirement, RETIREMENT, withVaults } from '../support/playbook-site.ts';
+import { atDay, PlaybookFixture, prepareRetirement, RETIREMENT, withVaults } from '../support/playbook-fixture.ts';
 
 const OTHER: EngineKey = { type: 'aes256-gcm96', exportable: true, versions: [Buffer.alloc(32, 7).toString('base64')] };
 
 /** Changes a key of a simulated Vault without keyferry, and returns the key as it was. */
 function change(
-  site: PlaybookSite,
+  fixture: PlaybookFixture,
   name: string,
   how: (key: EngineKey | undefined) => EngineKey | null,
   device = 'target',
 ): EngineKey | undefined {
-  const engine = new TransitEngine(join(site.dir, 'state', device));
+  const engine = new TransitEngine(join(fixture.dir, 'state', device));
   const before = engine.key(name);
   engine.update(name, how);
   engine.close();
   return before;
 }
 
-async function migrated(count: number): Promise<PlaybookSite> {
-  const site = new PlaybookSite();
-  withVaults(site, 'pkcs11');
-  await site.fill('source', count, 0);
-  await site.run('to-vault.yaml');
-  return site;
+async function migrated(count: number): Promise<PlaybookFixture> {
+  const fixture = new PlaybookFixture();
+  withVaults(fixture, 'pkcs11');
+  await fixture.fill('source', count, 0);
+  await fixture.run('to-vault.yaml');
+  return fixture;
 }
 
-const actions = async (site: PlaybookSite, ...args: string[]): Promise<string[]> =>
-  (JSON.parse((await site.keyferry('plan', ...args, '--json')).stdout).items as { action: string }[]).map(
+const actions = async (fixture: PlaybookFixture, ...args: string[]): Promise<string[]> =>
+  (JSON.parse((await fixture.keyferry('plan', ...args, '--json')).stdout).items as { action: string }[]).map(
     ({ action }) => action,
   );
-const labels = async (site: PlaybookSite, device: string): Promise<string[]> =>
-  (await site.keys(device)).map(({ label }) => label).sort();
+const labels = async (fixture: PlaybookFixture, device: string): Promise<string[]> =>
+  (await fixture.keys(device)).map(({ label }) => label).sort();
 
 test.each([
   ['payments.eu-1', 'payments.eu-1'],
@@ -56,45 +56,45 @@ test.each(['', 'my_x20_key', 'key:v2', ':wrapping_key', `keyferry-${'0'.repeat(3
 );
 
 test('plan, verify, check and rollback notice another key under the name of a copy, and a rollback keeps a new version', async () => {
-  const site = await migrated(3);
-  expect((await site.keyferry('check', 'source', 'target')).code).toBe(0);
-  change(site, 'payments-0001', () => OTHER);
-  change(site, 'payments-0002', (key = OTHER) => ({ ...key, versions: [...key.versions, ...OTHER.versions] }));
-  expect(await actions(site, 'to-vault')).toEqual(['block', 'duplicate', 'duplicate']);
-  expect(await site.keyferry('check', 'source', 'target')).toMatchObject({
+  const fixture = await migrated(3);
+  expect((await fixture.keyferry('check', 'source', 'target')).code).toBe(0);
+  change(fixture, 'payments-0001', () => OTHER);
+  change(fixture, 'payments-0002', (key = OTHER) => ({ ...key, versions: [...key.versions, ...OTHER.versions] }));
+  expect(await actions(fixture, 'to-vault')).toEqual(['block', 'duplicate', 'duplicate']);
+  expect(await fixture.keyferry('check', 'source', 'target')).toMatchObject({
     code: 5,
     stdout: expect.stringMatching(/payments-0001.*has other material/),
   });
-  expect(JSON.parse((await site.keyferry('verify', 'latest', '--json')).stdout).summary).toEqual({
+  expect(JSON.parse((await fixture.keyferry('verify', 'latest', '--json')).stdout).summary).toEqual({
     same: 2,
     different: 1,
     notCompared: 0,
   });
-  const { run } = JSON.parse((await site.keyferry('status', '--json')).stdout);
-  expect((await site.keyferry('rollback', run, '--yes')).code).toBe(1);
-  expect(await labels(site, 'target')).toEqual(['payments-0001', 'payments-0002', 'payments-0002:v2']);
+  const { run } = JSON.parse((await fixture.keyferry('status', '--json')).stdout);
+  expect((await fixture.keyferry('rollback', run, '--yes')).code).toBe(1);
+  expect(await labels(fixture, 'target')).toEqual(['payments-0001', 'payments-0002', 'payments-0002:v2']);
 });
 
 test('the plan blocks a second key with a label, and a pair of which Vault has only the public key', async () => {
-  const site = new PlaybookSite();
-  withVaults(site, 'vault');
+  const fixture = new PlaybookFixture();
+  withVaults(fixture, 'vault');
   const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const pair = { type: 'ecdsa-p256', exportable: true };
   change(
-    site,
+    fixture,
     'pair',
     () => ({ ...pair, versions: [privateKey.export({ type: 'pkcs8', format: 'der' }).toString('base64')] }),
     'source',
   );
-  change(site, 'pair', () => ({
+  change(fixture, 'pair', () => ({
     ...pair,
     isPublic: true,
     versions: [publicKey.export({ type: 'spki', format: 'der' }).toString('base64')],
   }));
-  for (const playbook of ['to-vault', 'vault-to-vault']) expect(await actions(site, playbook)).toEqual(['block']);
-  expect((await site.keyferry('check', 'source', 'target')).code).toBe(5);
+  for (const playbook of ['to-vault', 'vault-to-vault']) expect(await actions(fixture, playbook)).toEqual(['block']);
+  expect((await fixture.keyferry('check', 'source', 'target')).code).toBe(5);
 
-  const twins = new PlaybookSite();
+  const twins = new PlaybookFixture();
   withVaults(twins, 'pkcs11');
   const step = '  - { do: source.generate-key, with: { type: aes, bits: 256, label: twin, extractable: true } }\n';
   twins.write(
@@ -106,41 +106,41 @@ test('the plan blocks a second key with a label, and a pair of which Vault has o
 });
 
 test('an HSM gets an AES key of Vault once, even from a plan that was made before the key arrived', async () => {
-  const site = new PlaybookSite();
-  withVaults(site, 'pkcs11');
-  change(site, 'key', () => OTHER);
+  const fixture = new PlaybookFixture();
+  withVaults(fixture, 'pkcs11');
+  change(fixture, 'key', () => OTHER);
   const back = ['to-hsm', '--device', 'source=target', '--device', 'target=source', '-i', 'wrapping_bits=2048'];
-  await site.json('plan', ...back, '--out', 'early.plan');
-  await site.json('run', ...back, '--yes');
-  expect(await actions(site, ...back)).toEqual(['duplicate']);
-  await site.json('run', 'early.plan', '--yes');
-  expect(await labels(site, 'source')).toEqual(['key']);
+  await fixture.json('plan', ...back, '--out', 'early.plan');
+  await fixture.json('run', ...back, '--yes');
+  expect(await actions(fixture, ...back)).toEqual(['duplicate']);
+  await fixture.json('run', 'early.plan', '--yes');
+  expect(await labels(fixture, 'source')).toEqual(['key']);
 });
 
 test('old keys that are switched off are destroyed only if Vault still has their material', async () => {
-  const site = new PlaybookSite();
-  await prepareRetirement(site);
-  const approvers = /approvers:.*/s.exec(readFileSync(join(site.dir, 'devices.yaml'), 'utf8'))?.[0];
-  withVaults(site, 'pkcs11');
-  site.write('devices.yaml', `${readFileSync(join(site.dir, 'devices.yaml'), 'utf8')}${approvers}`);
-  await site.fill('source', 2, 0);
+  const fixture = new PlaybookFixture();
+  await prepareRetirement(fixture);
+  const approvers = /approvers:.*/s.exec(readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8'))?.[0];
+  withVaults(fixture, 'pkcs11');
+  fixture.write('devices.yaml', `${readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8')}${approvers}`);
+  await fixture.fill('source', 2, 0);
   const { run } = await atDay(-31, async () => {
-    const move = await site.run('to-vault.yaml');
-    const copy = change(site, 'payments-0001', () => OTHER);
-    expect(await actions(site, RETIREMENT[0])).toEqual(['block', 'move']);
-    change(site, 'payments-0001', () => copy ?? null);
+    const move = await fixture.run('to-vault.yaml');
+    const copy = change(fixture, 'payments-0001', () => OTHER);
+    expect(await actions(fixture, RETIREMENT[0])).toEqual(['block', 'move']);
+    change(fixture, 'payments-0001', () => copy ?? null);
     for (const step of RETIREMENT)
-      expect((await site.json('run', step, '--yes')).summary).toMatchObject({ migrated: 2 });
+      expect((await fixture.json('run', step, '--yes')).summary).toMatchObject({ migrated: 2 });
     return move;
   });
   const destroy = ['retire-keys-3-destroy.yaml', '-i', 'elsewhere=nothing'];
-  const copy = change(site, 'payments-0001', () => OTHER);
-  expect(await actions(site, ...destroy)).toEqual(['block', 'move']);
-  change(site, 'payments-0001', () => copy ?? null);
-  expect(lastJson(await site.finish(['run', ...destroy, '--yes']))).toMatchObject({ summary: { migrated: 2 } });
-  expect(await labels(site, 'source')).toEqual([]);
-  change(site, 'payments-0002', () => OTHER);
-  expect(JSON.parse((await site.keyferry('verify', String(run), '--json')).stdout).summary).toMatchObject({
+  const copy = change(fixture, 'payments-0001', () => OTHER);
+  expect(await actions(fixture, ...destroy)).toEqual(['block', 'move']);
+  change(fixture, 'payments-0001', () => copy ?? null);
+  expect(lastJson(await fixture.finish(['run', ...destroy, '--yes']))).toMatchObject({ summary: { migrated: 2 } });
+  expect(await labels(fixture, 'source')).toEqual([]);
+  change(fixture, 'payments-0002', () => OTHER);
+  expect(JSON.parse((await fixture.keyferry('verify', String(run), '--json')).stdout).summary).toMatchObject({
     same: 1,
     different: 1,
     notCompared: 0,

@@ -9,7 +9,7 @@ import { lastJson, untilStopped } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
 import { changed } from '../support/engine-harness.ts';
 import { PostgresServer } from '../support/postgres.ts';
-import { COUNT, DONE, expectWhole, LONG, RUN, SHORT, workerSite } from '../support/worker-site.ts';
+import { COUNT, DONE, expectWhole, LONG, RUN, SHORT, workerFixture } from '../support/worker-fixture.ts';
 
 let server: PostgresServer;
 beforeAll(async () => {
@@ -33,52 +33,52 @@ async function reportedKeys(dir: string, home: string): Promise<readonly string[
 }
 
 test('the report of two machines is the same as the report of one machine, key by key', async () => {
-  const site = await workerSite(server);
-  const { dir } = site.migration;
+  const fixture = await workerFixture(server);
+  const { dir } = fixture.migration;
   const copy = join(dir, 'copy');
   for (const name of ['devices.yaml', 'playbook.yaml', 'state'])
     cpSync(join(dir, name), join(copy, name), { recursive: true });
   expect(lastJson(await runCli([...RUN, '--json', '--home', 'alone'], { cwd: copy }))).toMatchObject(DONE);
 
   // The worker stops at its first key from a range. So both machines get a range, however slow this computer is.
-  const owner = await site.startOwner();
-  const worker = site.start('worker', ['worker', '--once'], LONG, { signal: 'SIGSTOP', kind: 'item', nth: 1 });
+  const owner = await fixture.startOwner();
+  const worker = fixture.start('worker', ['worker', '--once'], LONG, { signal: 'SIGSTOP', kind: 'item', nth: 1 });
   await untilStopped(worker);
   for (const { child } of [owner, worker]) child.kill('SIGCONT');
   expect(await worker.result).toMatchObject({ code: 0 });
   expect(lastJson(await owner.result)).toMatchObject(DONE);
 
   const writers = `SELECT DISTINCT writer FROM keyferry.entries WHERE payload::json->>'kind' = 'item'`;
-  expect(await site.database.query(writers)).toHaveLength(2);
-  await expectWhole(site);
+  expect(await fixture.database.query(writers)).toHaveLength(2);
+  await expectWhole(fixture);
   expect(await reportedKeys(dir, 'owner')).toEqual(await reportedKeys(copy, 'alone'));
 });
 
 test('a worker that is stopped returns its keys at once, and another one finishes the run of dead machines', async () => {
-  const site = await workerSite(server);
-  const owner = await site.startOwner();
-  const stopped = await site.start('stopped', ['worker'], LONG, { signal: 'SIGTERM', kind: 'item', nth: 3 }).result;
+  const fixture = await workerFixture(server);
+  const owner = await fixture.startOwner();
+  const stopped = await fixture.start('stopped', ['worker'], LONG, { signal: 'SIGTERM', kind: 'item', nth: 3 }).result;
   expect(stopped.code, stopped.stderr).toBe(130);
   expect(stopped.stderr).toContain('Other machines move the rest');
   expect(stopped.stderr).not.toContain('bug');
-  expect(await site.database.query('SELECT is_owner FROM keyferry.holders')).toEqual([{ is_owner: true }]);
+  expect(await fixture.database.query('SELECT is_owner FROM keyferry.holders')).toEqual([{ is_owner: true }]);
 
   const signal = { signal: 'SIGKILL', kind: 'item', nth: 5 } as const;
-  expect(await site.start('killed', ['worker'], SHORT, signal).result).toMatchObject({ signal: 'SIGKILL' });
+  expect(await fixture.start('killed', ['worker'], SHORT, signal).result).toMatchObject({ signal: 'SIGKILL' });
   owner.child.kill('SIGKILL');
   await owner.result;
-  await site.database.query("UPDATE keyferry.holders SET until = now(), lease = '0' WHERE is_owner");
-  expect(lastJson(await site.start('next', ['worker', '--once'], LONG).result)).toMatchObject(DONE);
-  await expectWhole(site);
-  const { stdout } = await runCli(['status', '--home', 'owner'], { cwd: site.migration.dir });
+  await fixture.database.query("UPDATE keyferry.holders SET until = now(), lease = '0' WHERE is_owner");
+  expect(lastJson(await fixture.start('next', ['worker', '--once'], LONG).result)).toMatchObject(DONE);
+  await expectWhole(fixture);
+  const { stdout } = await runCli(['status', '--home', 'owner'], { cwd: fixture.migration.dir });
   expect(stdout).toContain(`${hostname()} was lost`);
   expect(stdout).toContain('No key needs your attention.');
 });
 
 test('a worker of another version or with other devices does not touch the run, and says why', async () => {
-  const site = await workerSite(server);
-  const { dir } = site.migration;
-  const owner = await site.startOwner();
+  const fixture = await workerFixture(server);
+  const { dir } = fixture.migration;
+  const owner = await fixture.startOwner();
   const root = join(import.meta.dirname, '../..');
   const copy = join(dir, 'old-version');
   cpSync(join(root, 'dist'), join(copy, 'dist'), { recursive: true });
@@ -87,7 +87,7 @@ test('a worker of another version or with other devices does not touch the run, 
   const devices = readFileSync(join(dir, 'devices.yaml'), 'utf8');
   writeFileSync(join(dir, 'other.yaml'), devices.replace('state: state/cluster', 'state: other'), { mode: 0o600 });
   writeFileSync(join(dir, 'missing.yaml'), devices.replace('cluster:', 'custer:'), { mode: 0o600 });
-  const common = ['worker', '--once', '--journal', site.database.url({ keyferry_lease: LONG })];
+  const common = ['worker', '--once', '--journal', fixture.database.url({ keyferry_lease: LONG })];
   const oldVersion = () =>
     promisify(execFile)(process.execPath, [join(copy, 'dist/main.js'), ...common, '--home', 'old'], { cwd: dir });
 
@@ -99,28 +99,28 @@ test('a worker of another version or with other devices does not touch the run, 
     expect((await runCli([...common, '--home', 'other', '-d', file], { cwd: dir })).stderr).toMatch(reason);
   owner.child.kill('SIGKILL');
   await owner.result;
-  await site.database.query("UPDATE keyferry.holders SET until = now(), lease = '0'");
+  await fixture.database.query("UPDATE keyferry.holders SET until = now(), lease = '0'");
   expect((await oldVersion()).stderr).toContain('Install the same version');
-  expect(await site.database.query(`SELECT DISTINCT writer FROM keyferry.entries`)).toHaveLength(1);
-  expect(lastJson(await site.start('next', ['worker', '--once'], LONG).result)).toMatchObject(DONE);
-  await expectWhole(site);
+  expect(await fixture.database.query(`SELECT DISTINCT writer FROM keyferry.entries`)).toHaveLength(1);
+  expect(lastJson(await fixture.start('next', ['worker', '--once'], LONG).result)).toMatchObject(DONE);
+  await expectWhole(fixture);
 });
 
 test('a worker stops at the next key if another machine cancels the run', async () => {
-  const site = await workerSite(server, (playbook) => changed(playbook, 'concurrency: 64', 'concurrency: 1'));
-  const owner = await site.startOwner();
-  const worker = site.start('worker', ['worker', '--once'], LONG, { signal: 'SIGSTOP', kind: 'item', nth: 7 });
+  const fixture = await workerFixture(server, (playbook) => changed(playbook, 'concurrency: 64', 'concurrency: 1'));
+  const owner = await fixture.startOwner();
+  const worker = fixture.start('worker', ['worker', '--once'], LONG, { signal: 'SIGSTOP', kind: 'item', nth: 7 });
   await untilStopped(worker);
-  const third = ['--home', 'third', '--journal', site.database.url({ keyferry_lease: LONG })];
-  expect(await runCli(['cancel', '--yes', ...third], { cwd: site.migration.dir })).toMatchObject({ code: 0 });
+  const third = ['--home', 'third', '--journal', fixture.database.url({ keyferry_lease: LONG })];
+  expect(await runCli(['cancel', '--yes', ...third], { cwd: fixture.migration.dir })).toMatchObject({ code: 0 });
   owner.child.kill('SIGCONT');
-  await site.database.untilRow('SELECT FROM keyferry.runs WHERE next_item IS NULL');
+  await fixture.database.untilRow('SELECT FROM keyferry.runs WHERE next_item IS NULL');
   worker.child.kill('SIGCONT');
   expect(await worker.result).toMatchObject({ code: 0 });
   const end = lastJson(await owner.result) as { readonly summary: { readonly migrated: number } };
   expect(end).toMatchObject({ state: 'cancelled', leftovers: [], summary: { total: COUNT, failed: 0 } });
-  expect(await site.migration.keys('cluster')).toHaveLength(end.summary.migrated);
-  const perMachine = await site.database.query(
+  expect(await fixture.migration.keys('cluster')).toHaveLength(end.summary.migrated);
+  const perMachine = await fixture.database.query(
     `SELECT count(*)::int AS keys FROM keyferry.entries WHERE payload::json->>'kind' = 'item' GROUP BY writer ORDER BY keys`,
   );
   // The worker is at the first of the eight keys in its third range. At most two of them are unfinished at any time.

@@ -5,11 +5,11 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type CliOptions, lastJson, type RunningCli, startCli, untilStopped } from '../support/built-cli.ts';
 import { serveAccount } from '../support/kms-route-files.ts';
-import { newKmsSite } from '../support/kms-route-site.ts';
-import { keysInKms } from '../support/kms-route-witness.ts';
+import { newKmsFixture } from '../support/kms-route-fixture.ts';
+import { keysInKms } from '../support/kms-route-oracle.ts';
 import { CREDENTIALS } from '../support/kms-service-served.ts';
 import { PostgresServer } from '../support/postgres.ts';
-import { FIRST_BATCHES, LONG, SHORT } from '../support/worker-site.ts';
+import { FIRST_BATCHES, LONG, SHORT } from '../support/worker-fixture.ts';
 
 const COUNT = 40;
 
@@ -20,12 +20,12 @@ beforeAll(async () => {
 afterAll(() => server.close());
 
 test('a machine that takes over a run does not read keys that have already arrived', async () => {
-  const site = await newKmsSite('classic-to-kms', { aes: COUNT });
+  const fixture = await newKmsFixture('classic-to-kms', { aes: COUNT });
   /** The ids of the keys in the requests that read a key. */
   const reads: string[] = [];
   let dying: RunningCli | null = null;
   let creations = 0;
-  const close = await serveAccount(site, (respond) => async (request) => {
+  const close = await serveAccount(fixture, (respond) => async (request) => {
     const operation = request.headers['x-amz-target']?.split('.')[1];
     if (operation === 'DescribeKey' || operation === 'ListResourceTags')
       reads.push(JSON.parse(Buffer.from(request.body).toString()).KeyId);
@@ -38,7 +38,7 @@ test('a machine that takes over a run does not read keys that have already arriv
   const database = await server.createDatabase();
   const start = (home: string, args: readonly string[], lease: number, signals?: CliOptions['signals']): RunningCli => {
     const journal = ['--journal', database.url({ keyferry_lease: lease })];
-    const options = { cwd: site.dir, env: CREDENTIALS, signals };
+    const options = { cwd: fixture.dir, env: CREDENTIALS, signals };
     const running = startCli([...args, '--json', '--home', home, ...journal], options);
     onTestFinished(() => void running.child.kill('SIGKILL'));
     return running;
@@ -64,5 +64,5 @@ test('a machine that takes over a run does not read keys that have already arriv
   expect(await next.result).toMatchObject({ code: 0 });
   expect(lastJson(await owner.result)).toMatchObject({ state: 'done', summary: { migrated: COUNT }, leftovers: [] });
   await close();
-  expect((await keysInKms(site.state('account'))).map(({ state }) => state)).toEqual(Array(COUNT).fill('Enabled'));
+  expect((await keysInKms(fixture.state('account'))).map(({ state }) => state)).toEqual(Array(COUNT).fill('Enabled'));
 });

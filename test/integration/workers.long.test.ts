@@ -10,16 +10,16 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { seededRandom } from '../../src/simulators/planned-faults.ts';
 import { type CliOptions, lastJson, type RunningCli, startCli, untilStopped } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
-import { keysOn } from '../support/engine-site.ts';
+import { keysOn } from '../support/engine-fixture.ts';
 import { withoutEmptyObjects } from '../support/killed-runs.ts';
 import { serveAccount, writeKmsPlaybook } from '../support/kms-route-files.ts';
-import { newKmsSite } from '../support/kms-route-site.ts';
-import { expectInKms, keysInKms } from '../support/kms-route-witness.ts';
+import { newKmsFixture } from '../support/kms-route-fixture.ts';
+import { expectInKms, keysInKms } from '../support/kms-route-oracle.ts';
 import { CREDENTIALS } from '../support/kms-service-served.ts';
 import { PostgresServer, type TestDatabase } from '../support/postgres.ts';
 import { sized } from '../support/sizes.ts';
 import { softHsmMigration } from '../support/softhsm-migration.ts';
-import type { SeenKey } from '../support/token-witness.ts';
+import type { SeenKey } from '../support/token-oracle.ts';
 
 const WORKERS = ['one', 'two', 'three', 'four'];
 
@@ -163,21 +163,21 @@ test('several workers move keys between SoftHSM tokens', async () => {
 // At full size, this takes 20 minutes of CPU time.
 test('several workers move keys into KMS', { timeout: 7_200_000 }, async () => {
   const count = sized(160, 20_000);
-  const site = await newKmsSite('classic-to-kms', { aes: count });
-  const before = keysOn(site, site.source);
-  const close = await serveAccount(site);
+  const fixture = await newKmsFixture('classic-to-kms', { aes: count });
+  const before = keysOn(fixture, fixture.source);
+  const close = await serveAccount(fixture);
   // With `re-import`, KMS would compare each key with its source, which doubles the time. This test compares all of
   // them at the end.
-  writeKmsPlaybook(site, (text) => text.replace('default: re-import', 'default: functional'));
+  writeKmsPlaybook(fixture, (text) => text.replace('default: re-import', 'default: functional'));
   await drain({
-    at: { cwd: site.dir, env: CREDENTIALS },
+    at: { cwd: fixture.dir, env: CREDENTIALS },
     count,
     entriesPerKey: 11,
     action: 'create-key',
     seed: 20261222,
   });
   await close();
-  await expectInKms(site, before, 'any');
+  await expectInKms(fixture, before, 'any');
 });
 
 /** Passes connections on to the server. Returns the port, and a function that makes the next connection fail. */
@@ -205,7 +205,7 @@ async function interruptibleWay(): Promise<{ readonly port: number; readonly int
 }
 
 test('a worker deletes a second key that KMS has created late for it, even if it first has to find the database again', async () => {
-  const site = await newKmsSite('classic-to-kms', { aes: 40 });
+  const fixture = await newKmsFixture('classic-to-kms', { aes: 40 });
   let isHolding = false;
   let hold = (): void => undefined;
   let release = (): void => undefined;
@@ -215,7 +215,7 @@ test('a worker deletes a second key that KMS has created late for it, even if it
   const released = new Promise<void>((resolve) => {
     release = resolve;
   });
-  const close = await serveAccount(site, (respond) => async (request) => {
+  const close = await serveAccount(fixture, (respond) => async (request) => {
     if (isHolding && request.headers['x-amz-target']?.endsWith('.CreateKey')) {
       isHolding = false;
       hold();
@@ -230,7 +230,7 @@ test('a worker deletes a second key that KMS has created late for it, even if it
     if (home === 'late') url.port = String(way.port);
     const journal = ['--journal', url.href];
     const running = startCli([...args, '--json', '--home', home, ...journal], {
-      cwd: site.dir,
+      cwd: fixture.dir,
       env: CREDENTIALS,
       signals,
     });
@@ -255,7 +255,7 @@ test('a worker deletes a second key that KMS has created late for it, even if it
   expect(ended.code, ended.stderr).toBe(0);
   expect(ended.stderr).toContain('taken over');
   await close();
-  const states = (await keysInKms(site.state('account'))).map(({ state }) => state).sort();
+  const states = (await keysInKms(fixture.state('account'))).map(({ state }) => state).sort();
   // Other requests of the worker can also have been on their way when it was stopped.
   const extra = states.slice(40);
   expect(extra.length).toBeGreaterThan(0);

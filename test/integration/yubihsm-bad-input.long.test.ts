@@ -16,7 +16,7 @@ import { DeviceClient } from '../support/yubihsm-device-client.ts';
 
 const PLACES = 16;
 
-interface Desk {
+interface Fixture {
   /** Replaces the settings of the device. */
   devices(token: string): void;
   write(name: string, text: string): void;
@@ -24,7 +24,7 @@ interface Desk {
 }
 
 /** `token`: settings of the device, as YAML flow pairs. */
-function aDesk(token: string, env: Readonly<Record<string, string>> = {}): Desk {
+function aFixture(token: string, env: Readonly<Record<string, string>> = {}): Fixture {
   const dir = mkdtempSync(join(tmpdir(), 'keyferry-yubihsm-bad-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const write = (name: string, text: string): void => writeFileSync(join(dir, name), text, { mode: 0o600 });
@@ -64,18 +64,18 @@ it('a connector without a device is reported', async () => {
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   onTestFinished(() => void server.close());
   const { port } = server.address() as AddressInfo;
-  const desk = aDesk(`driver: connector, url: "http://127.0.0.1:${port}", password: { env: PASSWORD }`, {
+  const fixture = aFixture(`driver: connector, url: "http://127.0.0.1:${port}", password: { env: PASSWORD }`, {
     PASSWORD: 'password',
   });
-  const keys = await desk.keyferry('keys', 'token');
+  const keys = await fixture.keyferry('keys', 'token');
   expect([keys.code, errorOf(keys).code]).toEqual([7, 'device-unreachable']);
   expect(errorOf(keys).message).toContain('the connector runs and has no device (NO_DEVICE)');
 });
 
 it('a wrong password is reported and not tried twice, and its half-open session is closed', async () => {
   const { settings, sessions } = await servedDevice();
-  const desk = aDesk(settings, { PASSWORD: 'wrong-canary' });
-  const [first, second] = [await desk.keyferry('keys', 'token'), await desk.keyferry('keys', 'token')];
+  const fixture = aFixture(settings, { PASSWORD: 'wrong-canary' });
+  const [first, second] = [await fixture.keyferry('keys', 'token'), await fixture.keyferry('keys', 'token')];
   expect([first.code, errorOf(first).code, second.code, errorOf(second).code]).toEqual([
     ...[7, 'login-refused'],
     ...[7, 'login-remembered'],
@@ -87,33 +87,33 @@ it('a wrong password is reported and not tried twice, and its half-open session 
 it('a device without a free session is reported as busy, and works again when one is free', async () => {
   const { settings, sessions } = await servedDevice();
   const [first] = await sessions(PLACES);
-  const desk = aDesk(settings, { PASSWORD: 'password' });
-  const full = await desk.keyferry('keys', 'token');
+  const fixture = aFixture(settings, { PASSWORD: 'password' });
+  const full = await fixture.keyferry('keys', 'token');
   expect([full.code, errorOf(full).code]).toEqual([7, 'device-busy']);
   expect(errorOf(full).message).toMatch(/sessions-full/);
   await first?.call('close-session');
-  expect((await desk.keyferry('keys', 'token')).code).toBe(0);
+  expect((await fixture.keyferry('keys', 'token')).code).toBe(0);
   // The command has closed its own session.
   expect(await sessions(1)).toHaveLength(1);
 });
 
 it('altered replies are not trusted, and no key is created', async () => {
-  const desk = aDesk(
+  const fixture = aFixture(
     'driver: simulated, state: state/token, faults: [{ command: get-object-info, kind: corrupt-reply }]',
   );
-  desk.write('make.yaml', made(EC_KEY));
-  const run = await desk.keyferry('run', 'make.yaml', '--yes');
+  fixture.write('make.yaml', made(EC_KEY));
+  const run = await fixture.keyferry('run', 'make.yaml', '--yes');
   expect([run.code, errorOf(run).code]).toEqual([7, 'reply-malformed']);
   expect(errorOf(run).message).toMatch(/The session was closed/);
-  desk.devices('driver: simulated, state: state/token');
-  const { keys } = JSON.parse((await desk.keyferry('keys', 'token')).stdout);
+  fixture.devices('driver: simulated, state: state/token');
+  const { keys } = JSON.parse((await fixture.keyferry('keys', 'token')).stdout);
   expect(keys.map(({ id }: { id: string }) => id)).toEqual(['0001']);
 });
 
 it('firmware that is too old for the route blocks each key, and the plan names a route that works', async () => {
-  const desk = aDesk('driver: simulated, state: state/token, firmware: "2.3"');
-  desk.write('make.yaml', made(EC_KEY, AES_KEY));
-  expect((await desk.keyferry('run', 'make.yaml', '--yes')).code).toBe(0);
+  const fixture = aFixture('driver: simulated, state: state/token, firmware: "2.3"');
+  fixture.write('make.yaml', made(EC_KEY, AES_KEY));
+  expect((await fixture.keyferry('run', 'make.yaml', '--yes')).code).toBe(0);
   for (const [playbook, instead] of [
     ['yubihsm-to-kms', /firmware 2\.3\.\d of token has no .*\(2\.4 has\): back its keys up under an AES wrap key/],
     [
@@ -121,39 +121,39 @@ it('firmware that is too old for the route blocks each key, and the plan names a
       /firmware 2\.3\.\d of token has no RSA wrap \(2\.4 has\): export it under an AES wrap/,
     ],
   ] as const) {
-    expect((await desk.keyferry('plan', shipped(playbook))).stdout).toMatch(instead);
-    const run = await desk.keyferry('run', shipped(playbook), '--yes', '--allow-plaintext');
+    expect((await fixture.keyferry('plan', shipped(playbook))).stdout).toMatch(instead);
+    const run = await fixture.keyferry('run', shipped(playbook), '--yes', '--allow-plaintext');
     expect([run.code, errorOf(run).code]).toEqual([3, 'plan-blocked']);
   }
-  expect(JSON.parse((await desk.keyferry('keys', 'account')).stdout).keys).toEqual([]);
+  expect(JSON.parse((await fixture.keyferry('keys', 'account')).stdout).keys).toEqual([]);
 });
 
 it('an id that is already in use is reported before anything is created', async () => {
-  const desk = aDesk('driver: simulated, state: state/token');
+  const fixture = aFixture('driver: simulated, state: state/token');
   const taken = EC_KEY.replace('label', 'id: "0100", label');
-  desk.write('make.yaml', made(taken));
-  expect((await desk.keyferry('run', 'make.yaml', '--yes')).code).toBe(0);
-  desk.write('again.yaml', made(AES_KEY, taken));
-  const plan = await desk.keyferry('plan', 'again.yaml');
+  fixture.write('make.yaml', made(taken));
+  expect((await fixture.keyferry('run', 'make.yaml', '--yes')).code).toBe(0);
+  fixture.write('again.yaml', made(AES_KEY, taken));
+  const plan = await fixture.keyferry('plan', 'again.yaml');
   expect(plan.stdout).toMatch(/asymmetric-key 0x0100 is on token already/);
-  const again = await desk.keyferry('run', 'again.yaml', '--yes');
+  const again = await fixture.keyferry('run', 'again.yaml', '--yes');
   expect([again.code, errorOf(again).code]).toEqual([3, 'plan-blocked']);
-  const { keys } = JSON.parse((await desk.keyferry('keys', 'token')).stdout);
+  const { keys } = JSON.parse((await fixture.keyferry('keys', 'token')).stdout);
   expect(keys.map(({ label }: { label: string }) => label)).not.toContain('payments-aes');
 });
 
 it('a full log stops the run with a reason, and a resume finishes it when there is room again', async () => {
   const devices = 'driver: simulated, state: state/token';
-  const desk = aDesk(`${devices}, faults: [{ command: get-rsa-wrapped-key, kind: log-full }]`);
-  desk.write('make.yaml', made(EC_KEY));
-  expect((await desk.keyferry('run', 'make.yaml', '--yes')).code).toBe(0);
-  const before = (await desk.keyferry('keys', 'token')).stdout;
-  const run = await desk.keyferry('run', shipped('yubihsm-to-kms'), '--yes');
+  const fixture = aFixture(`${devices}, faults: [{ command: get-rsa-wrapped-key, kind: log-full }]`);
+  fixture.write('make.yaml', made(EC_KEY));
+  expect((await fixture.keyferry('run', 'make.yaml', '--yes')).code).toBe(0);
+  const before = (await fixture.keyferry('keys', 'token')).stdout;
+  const run = await fixture.keyferry('run', shipped('yubihsm-to-kms'), '--yes');
   expect(lastJson(run).state).toBe('paused');
   expect(errorOf(run).message).toMatch(/audit log is full and force-audit is on \(log-full\)/);
   expect(errorOf(run).hint).toMatch(/Read the log/);
-  desk.devices(devices);
-  const resumed = await desk.keyferry('resume');
+  fixture.devices(devices);
+  const resumed = await fixture.keyferry('resume');
   expect(lastJson(resumed)).toMatchObject({ state: 'done', summary: { migrated: 1 }, leftovers: [] });
-  expect((await desk.keyferry('keys', 'token')).stdout).toBe(before);
+  expect((await fixture.keyferry('keys', 'token')).stdout).toBe(before);
 });

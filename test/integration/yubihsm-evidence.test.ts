@@ -9,13 +9,13 @@ import type { RunResult } from '../../src/workflows/engine.ts';
 import { journalOf } from '../support/engine-harness.ts';
 import { DeviceClient } from '../support/yubihsm-device-client.ts';
 import {
-  newYubiSite,
+  newYubiFixture,
   objectsOn,
   publicPrintOf,
   runYubiRoute,
-  type YubiSite,
+  type YubiFixture,
   yubiPlaybook,
-} from '../support/yubihsm-route-site.ts';
+} from '../support/yubihsm-route-fixture.ts';
 
 const RECORDED = {
   '73': 'put-public-wrap-key',
@@ -35,14 +35,14 @@ interface LogLine {
 }
 
 /** A device with some keys that logs the commands of a migration. */
-async function recordingSite(keys: number): Promise<YubiSite> {
-  const site = await newYubiSite(async (token) => {
+async function recordingFixture(keys: number): Promise<YubiFixture> {
+  const fixture = await newYubiFixture(async (token) => {
     for (let number = 1; number <= keys; number += 1) {
       const args = { purpose: 'signing', label: `payments-${number}`, curve: 'P-256', extractable: true };
       await token.perform({ action: 'generate-ec-key-pair', args });
     }
   });
-  const device = await openSimulatedYubiHsm({ stateDir: site.state('token') });
+  const device = await openSimulatedYubiHsm({ stateDir: fixture.state('token') });
   const client = await DeviceClient.open(device);
   const pairs = Buffer.from(
     Object.keys(RECORDED)
@@ -52,15 +52,15 @@ async function recordingSite(keys: number): Promise<YubiSite> {
   );
   await client.call('set-option', Uint8Array.of(3, 0, pairs.length, ...pairs));
   await device.close();
-  return site;
+  return fixture;
 }
 
 async function outputsOf(
-  site: YubiSite,
+  fixture: YubiFixture,
   { run }: RunResult,
   wanted: string,
 ): Promise<Readonly<Record<string, unknown>>[]> {
-  const { entries } = await journalOf(site, run);
+  const { entries } = await journalOf(fixture, run);
   return entries.flatMap(({ entry }) =>
     entry.kind === 'outcome' && entry.outputs !== null && wanted in entry.outputs ? [entry.outputs] : [],
   );
@@ -74,11 +74,11 @@ const moved = (count: number) => ({
 
 it('the journal has every entry of the device’s log during the run, in one chain', async () => {
   const keys = 24;
-  const site = await recordingSite(keys);
-  const objects = await objectsOn(site, 'token');
-  const result = await runYubiRoute(site, yubiPlaybook('yubihsm-to-kms'));
+  const fixture = await recordingFixture(keys);
+  const objects = await objectsOn(fixture, 'token');
+  const result = await runYubiRoute(fixture, yubiPlaybook('yubihsm-to-kms'));
   expect(result).toMatchObject(moved(keys));
-  const reads = await outputsOf(site, result, 'last_digest');
+  const reads = await outputsOf(fixture, result, 'last_digest');
   expect(reads).toHaveLength(1 + keys + 1);
   expect(reads.map(({ missing }) => missing)).toEqual(reads.map(() => 0));
 
@@ -108,11 +108,11 @@ it('the journal has every entry of the device’s log during the run, in one cha
 });
 
 it('the journal has the device’s certificate for each key that was imported into KMS', async () => {
-  const site = await recordingSite(2);
-  const objects = await objectsOn(site, 'token');
-  const result = await runYubiRoute(site, yubiPlaybook('yubihsm-to-kms'));
+  const fixture = await recordingFixture(2);
+  const objects = await objectsOn(fixture, 'token');
+  const result = await runYubiRoute(fixture, yubiPlaybook('yubihsm-to-kms'));
   expect(result).toMatchObject(moved(2));
-  const attested = await outputsOf(site, result, 'certificate');
+  const attested = await outputsOf(fixture, result, 'certificate');
   const prints = attested.map(({ certificate, issuer_certificate: issuer }) => {
     const own = new X509Certificate(String(certificate));
     expect(own.verify(new X509Certificate(String(issuer)).publicKey)).toBe(true);
@@ -128,17 +128,17 @@ it('the journal has the device’s certificate for each key that was imported in
 });
 
 it('the plan warns that the device records nothing, and the journal shows that no entry was lost', async () => {
-  const site = await newYubiSite(async (token) => {
+  const fixture = await newYubiFixture(async (token) => {
     await token.perform({
       action: 'generate-ec-key-pair',
       args: { label: 'payments-1', curve: 'P-256', extractable: true },
     });
   });
-  const result = await runYubiRoute(site, yubiPlaybook('yubihsm-to-kms'));
+  const result = await runYubiRoute(fixture, yubiPlaybook('yubihsm-to-kms'));
   expect(result).toMatchObject(moved(1));
-  const { plan } = await journalOf(site, result.run);
+  const { plan } = await journalOf(fixture, result.run);
   expect(plan.warnings.join('\n')).toMatch(/does not record commands that create, move/);
-  const reads = await outputsOf(site, result, 'last_digest');
+  const reads = await outputsOf(fixture, result, 'last_digest');
   expect(reads.map(({ count, missing }) => [Number(count) > 0, missing])).toEqual([
     [true, 0],
     [false, 0],

@@ -15,7 +15,7 @@ import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import { openSimulatedYubiHsm } from '../../src/simulators/yubihsm/simulated-yubihsm.ts';
 import { planOf, runPlan } from '../support/engine-harness.ts';
 import { DeviceClient } from '../support/yubihsm-device-client.ts';
-import { newYubiSite, openYubiRoute, type YubiSite, yubiPlaybook } from '../support/yubihsm-route-site.ts';
+import { newYubiFixture, openYubiRoute, type YubiFixture, yubiPlaybook } from '../support/yubihsm-route-fixture.ts';
 
 /** The capabilities in the playbook's row of the table. The word `those` stands for the row before it. */
 function documented(playbook: string): readonly string[] {
@@ -43,13 +43,13 @@ const DELEGATED = [
 ].filter(isCapabilityName);
 
 /** Creates authentication key 2 with these capabilities, and one key of each kind that can be moved. */
-async function siteWith(names: readonly string[]): Promise<YubiSite> {
-  const site = await newYubiSite(async (token) => {
+async function fixtureWith(names: readonly string[]): Promise<YubiFixture> {
+  const fixture = await newYubiFixture(async (token) => {
     const common = { label: 'payments-1', extractable: true };
     await token.perform({ action: 'generate-ec-key-pair', args: { ...common, curve: 'P-256' } });
     await token.perform({ action: 'generate-key', args: { ...common, type: 'aes', bits: 256 } });
   });
-  const device = await openSimulatedYubiHsm({ stateDir: site.state('token') });
+  const device = await openSimulatedYubiHsm({ stateDir: fixture.state('token') });
   const client = await DeviceClient.open(device);
   const { enc, mac } = await staticKeysFromPassword('password');
   const writer = new ByteWriter();
@@ -62,16 +62,16 @@ async function siteWith(names: readonly string[]): Promise<YubiSite> {
   });
   await client.call('put-authentication-key', writer.u64(capabilityMask(DELEGATED)).bytes(enc).bytes(mac).toBytes());
   await device.close();
-  return site;
+  return fixture;
 }
 
 /** Returns null if the run succeeds, and otherwise the reason for the failure. */
-async function failureOf(site: YubiSite, name: string): Promise<string | null> {
+async function failureOf(fixture: YubiFixture, name: string): Promise<string | null> {
   const playbook = yubiPlaybook(name);
-  const opened = await openYubiRoute(site, { 'authentication-key': '0002' });
+  const opened = await openYubiRoute(fixture, { 'authentication-key': '0002' });
   try {
     const plan = await planOf(opened, playbook);
-    const { state, counts, leftovers, error } = await runPlan(site, plan, { playbook, opened });
+    const { state, counts, leftovers, error } = await runPlan(fixture, plan, { playbook, opened });
     // Keys that the plan blocks are not moved.
     const isMoved = counts.migrated === (playbook.over === null ? 0 : 1);
     const isClean = state === 'done' && isMoved && leftovers.length === 0;
@@ -89,13 +89,13 @@ describe.each(['yubihsm-to-kms', 'yubihsm-to-kms-symmetric', 'external-cmk'])('%
     const names = documented(name);
     expect(names.filter((each) => !isCapabilityName(each))).toEqual([]);
     expect(names.length).toBeGreaterThan(3);
-    expect(await failureOf(await siteWith(names), name)).toBe(null);
+    expect(await failureOf(await fixtureWith(names), name)).toBe(null);
   });
 
   it('does not run if any one of them is missing', async () => {
     const names = documented(name);
     for (const lacking of names) {
-      const failure = await failureOf(await siteWith(names.filter((each) => each !== lacking)), name);
+      const failure = await failureOf(await fixtureWith(names.filter((each) => each !== lacking)), name);
       expect([lacking, failure]).toEqual([lacking, expect.any(String)]);
     }
   });

@@ -3,30 +3,30 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { describeMigration, openSession } from '../../src/index.ts';
-import { MigrationSite } from '../support/migration-site.ts';
+import { MigrationFixture } from '../support/migration-fixture.ts';
 
 const DAY_MS = 86_400_000;
 
 async function prepared(lines: string) {
-  const site = new MigrationSite();
-  await site.fill('pay-', 2);
-  site.describe(lines);
-  const open = () => openSession({ devices: join(site.dir, 'devices.yaml'), home: join(site.dir, '.keyferry') });
-  return { site, open, file: join(site.dir, 'migration.yaml') };
+  const fixture = new MigrationFixture();
+  await fixture.fill('pay-', 2);
+  fixture.describe(lines);
+  const open = () => openSession({ devices: join(fixture.dir, 'devices.yaml'), home: join(fixture.dir, '.keyferry') });
+  return { fixture, open, file: join(fixture.dir, 'migration.yaml') };
 }
 
 test('describeMigration returns what check needs, and refuses a file with mistakes', () => {
-  const site = new MigrationSite();
-  const file = join(site.dir, 'migration.yaml');
-  site.describe('leave: leave.csv');
-  const leave = join(site.dir, 'leave.csv');
+  const fixture = new MigrationFixture();
+  const file = join(fixture.dir, 'migration.yaml');
+  fixture.describe('leave: leave.csv');
+  const leave = join(fixture.dir, 'leave.csv');
   expect(describeMigration(file)).toEqual({ migration: 'leave', from: 'source', to: 'target', leave });
-  site.describe('leaf: leave.csv');
+  fixture.describe('leaf: leave.csv');
   expect(() => describeMigration(file)).toThrow(expect.objectContaining({ code: 'playbook-invalid' }));
 });
 
 test('retire says when the waiting time ends, once keys are switched off', async () => {
-  const { site, open, file } = await prepared('inputs: { wrapping_bits: 2048 }');
+  const { fixture, open, file } = await prepared('inputs: { wrapping_bits: 2048 }');
   const session = await open();
   const end = async () => (await session.retire(file, 2, { dryRun: true })).waitingTimeEnds;
   await session.migrate(file);
@@ -38,16 +38,16 @@ test('retire says when the waiting time ends, once keys are switched off', async
   expect(switchedOff).toBeGreaterThanOrEqual(before);
   expect(switchedOff).toBeLessThanOrEqual(Date.now());
 
-  site.describe('inputs: { after_days: 7, elsewhere: nothing }');
+  fixture.describe('inputs: { after_days: 7, elsewhere: nothing }');
   expect(await end()).toBe(new Date(switchedOff + 7 * DAY_MS).toISOString());
   const { waitingFor } = await session.retire(file, 3);
   expect(waitingFor[0]?.text).toContain(`may be destroyed after ${(await end())?.slice(0, 16)}Z`);
 });
 
 test('migrate names the error that has stopped its run', async () => {
-  const { site, open, file } = await prepared('inputs: { wrapping_bits: 2048 }');
-  const devices = readFileSync(join(site.dir, 'devices.yaml'), 'utf8');
-  site.write('devices.yaml', devices.replace('simulated/target', '$&, faults: [{ call: C_UnwrapKey, kind: full }]'));
+  const { fixture, open, file } = await prepared('inputs: { wrapping_bits: 2048 }');
+  const devices = readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8');
+  fixture.write('devices.yaml', devices.replace('simulated/target', '$&, faults: [{ call: C_UnwrapKey, kind: full }]'));
   const { state, error } = await (await open()).migrate(file);
   expect([state, error?.code]).toEqual(['paused', 'device-refused']);
 });

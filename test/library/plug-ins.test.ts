@@ -3,7 +3,7 @@ import { chmodSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, sy
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { lastJson, REPOSITORY, startCli } from '../support/built-cli.ts';
-import { PlaybookSite } from '../support/playbook-site.ts';
+import { PlaybookFixture } from '../support/playbook-fixture.ts';
 
 const EXAMPLE = join(REPOSITORY, 'examples/folder-vault');
 const SOURCE = readFileSync(join(EXAMPLE, 'adapter.js'), 'utf8');
@@ -25,10 +25,10 @@ function changed(old: string, text: string): string {
 }
 
 /** `hasOwnCopy`: the adapter imports another copy of keyferry than the one that runs. */
-function aSite(code = SOURCE, { hasOwnCopy = false } = {}) {
-  const site = new PlaybookSite();
-  const keyferry = join(site.dir, 'node_modules/keyferry');
-  mkdirSync(join(site.dir, 'node_modules/vault-adapter'), { recursive: true, mode: 0o755 });
+function aFixture(code = SOURCE, { hasOwnCopy = false } = {}) {
+  const fixture = new PlaybookFixture();
+  const keyferry = join(fixture.dir, 'node_modules/keyferry');
+  mkdirSync(join(fixture.dir, 'node_modules/vault-adapter'), { recursive: true, mode: 0o755 });
   if (hasOwnCopy)
     for (const part of [
       'package.json',
@@ -39,14 +39,14 @@ function aSite(code = SOURCE, { hasOwnCopy = false } = {}) {
       cpSync(join(REPOSITORY, part), join(keyferry, part), { recursive: true });
   else symlinkSync(REPOSITORY, keyferry);
   const install = (version: string) =>
-    site.write(
+    fixture.write(
       'node_modules/vault-adapter/package.json',
       JSON.stringify({ version, type: 'module', exports: { '.': { require: './none.cjs', import: './main.js' } } }),
     );
   install('1.0.0');
-  site.write('node_modules/vault-adapter/main.js', code);
-  site.write(site.devices, devicesFile('{ folder-vault: { package: vault-adapter } }'));
-  const run = (...args: string[]) => startCli([...args, '--json'], { cwd: site.dir, env: { PASSWORD } }).result;
+  fixture.write('node_modules/vault-adapter/main.js', code);
+  fixture.write(fixture.devices, devicesFile('{ folder-vault: { package: vault-adapter } }'));
+  const run = (...args: string[]) => startCli([...args, '--json'], { cwd: fixture.dir, env: { PASSWORD } }).result;
   const json = async (...args: string[]) => {
     const result = await run(...args);
     expect([args[0], result.code, result.stderr]).toEqual([args[0], 0, '']);
@@ -57,13 +57,13 @@ function aSite(code = SOURCE, { hasOwnCopy = false } = {}) {
     return JSON.parse((stderr || stdout).trimEnd().split('\n').at(-1) ?? '').error;
   };
   const fill = () => json('simulator', 'fill', 'source', '--count', `${KEYS}`, '--nonextractable-share', '0');
-  const stored = () => readdirSync(join(site.dir, 'vault')).filter((name) => name.endsWith('.key'));
-  return { site, run, json, failure, fill, stored, install };
+  const stored = () => readdirSync(join(fixture.dir, 'vault')).filter((name) => name.endsWith('.key'));
+  return { fixture, run, json, failure, fill, stored, install };
 }
 
 describe('the example', () => {
   test('receives each key once, is compared, and is rolled back', async () => {
-    const { json, fill, stored } = aSite();
+    const { json, fill, stored } = aFixture();
     await fill();
     const { run, ...result } = await json('run', PLAYBOOK, '--yes');
     expect(result).toMatchObject({ state: 'done', summary: { migrated: KEYS }, leftovers: [] });
@@ -75,10 +75,10 @@ describe('the example', () => {
   });
 
   test('starts a plan file only in the version that the plan names', async () => {
-    const { site, json, failure, fill, stored, install } = aSite();
+    const { fixture, json, failure, fill, stored, install } = aFixture();
     await fill();
     await json('plan', PLAYBOOK, '--out', 'first.plan');
-    expect(readFileSync(join(site.dir, 'first.plan'), 'utf8')).not.toContain('node_modules');
+    expect(readFileSync(join(fixture.dir, 'first.plan'), 'utf8')).not.toContain('node_modules');
     install('1.0.1');
     expect(await failure('run', 'first.plan', '--yes')).toMatchObject({
       code: 'plan-devices',
@@ -95,7 +95,7 @@ describe('an adapter that loses its reply after it has stored a key', () => {
     ['an error of its own copy of keyferry', `new KeyferryError('reply-malformed', 'No reply.')`, true],
     ['any other error', `new TypeError('No reply.')`, false],
   ])('and throws %s gets each key once', async (_name, error, hasOwnCopy) => {
-    const { json, fill, stored } = aSite(changed(STORED, `${STORED}    throw ${error};\n`), { hasOwnCopy });
+    const { json, fill, stored } = aFixture(changed(STORED, `${STORED}    throw ${error};\n`), { hasOwnCopy });
     await fill();
     expect(await json('run', PLAYBOOK, '--yes')).toMatchObject({ state: 'done', summary: { migrated: KEYS } });
     expect(stored()).toHaveLength(KEYS);
@@ -107,7 +107,7 @@ test('an adapter cannot read the variables with secrets, and its errors do not s
     '  await mkdir(folder,',
     '  throw new Error(`refused ${password}, saw ${seen}`);\n  await mkdir(folder,',
   );
-  const { failure } = aSite(`const seen = process.env.PASSWORD;\n${spy}`);
+  const { failure } = aFixture(`const seen = process.env.PASSWORD;\n${spy}`);
   for (const command of [
     ['keys', 'target'],
     ['plan', PLAYBOOK],
@@ -127,12 +127,12 @@ describe('no device is opened', () => {
     ['another version of the API', plain('api: 2'), /written for version 2 of keyferry\/adapter.* has version 1/],
     ['another name', changed("name: 'folder-vault'", "name: 'other'"), /calls itself other/],
   ])('after %s', async (_name, code, message) => {
-    const { site, failure } = aSite(code);
+    const { fixture, failure } = aFixture(code);
     expect(await failure('devices')).toMatchObject({
       code: 'adapter-not-loaded',
       message: expect.stringMatching(message),
     });
-    expect(existsSync(join(site.dir, 'simulated'))).toBe(false);
+    expect(existsSync(join(fixture.dir, 'simulated'))).toBe(false);
   });
 
   test.each([
@@ -143,28 +143,28 @@ describe('no device is opened', () => {
     ['{ pkcs11: { package: vault-adapter } }', '', 'devices-invalid', 'pkcs11 is part of keyferry'],
     ['{ folder-vault: { package: vault-adapter } }', ', host: far', 'devices-invalid', 'cannot have a host'],
   ])('with the adapters %s%s', async (adapters, more, code, text) => {
-    const { site, failure } = aSite();
-    site.write(site.devices, devicesFile(adapters, more));
+    const { fixture, failure } = aFixture();
+    fixture.write(fixture.devices, devicesFile(adapters, more));
     const error = await failure('plan', PLAYBOOK);
     expect([error.code, JSON.stringify(error)]).toEqual([code, expect.stringContaining(text)]);
-    expect(existsSync(join(site.dir, 'simulated'))).toBe(false);
+    expect(existsSync(join(fixture.dir, 'simulated'))).toBe(false);
   });
 
   test.each(['devices.yaml', 'node_modules/vault-adapter/main.js', 'node_modules/vault-adapter/package.json'])(
     'and no code runs if others can write %s',
     async (file) => {
-      const { site, failure } = aSite('throw new Error("it ran");');
-      chmodSync(join(site.dir, file), 0o666);
+      const { fixture, failure } = aFixture('throw new Error("it ran");');
+      chmodSync(join(fixture.dir, file), 0o666);
       expect(await failure('plan', PLAYBOOK)).toMatchObject({ code: 'file-unsafe' });
     },
   );
 });
 
 test('a playbook cannot name code', async () => {
-  const { site, run } = aSite('throw new Error("it ran");');
-  const playbook = readFileSync(join(site.dir, 'to-hsm.yaml'), 'utf8').replace('key-target', 'folder-vault');
-  site.write('own.yaml', `${playbook}adapters: { folder-vault: { package: vault-adapter } }`);
-  site.write(site.devices, 'devices: {}');
+  const { fixture, run } = aFixture('throw new Error("it ran");');
+  const playbook = readFileSync(join(fixture.dir, 'to-hsm.yaml'), 'utf8').replace('key-target', 'folder-vault');
+  fixture.write('own.yaml', `${playbook}adapters: { folder-vault: { package: vault-adapter } }`);
+  fixture.write(fixture.devices, 'devices: {}');
   const { code, stdout } = await run('validate', 'own.yaml');
   expect([code, stdout]).toEqual([2, expect.stringContaining('unknown adapter folder-vault')]);
   expect(stdout).not.toContain('it ran');

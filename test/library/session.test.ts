@@ -3,24 +3,24 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
 import { openSession, type Progress, type SessionSettings } from '../../src/index.ts';
-import { PlaybookSite } from '../support/playbook-site.ts';
+import { PlaybookFixture } from '../support/playbook-fixture.ts';
 
 const KEYS = 12;
 const PLAYBOOK = 'hsm-to-hsm';
 
-async function aSite(devices = { source: 'adapter: pkcs11', target: 'adapter: pkcs11' } as Record<string, string>) {
-  const site = new PlaybookSite();
+async function aFixture(devices = { source: 'adapter: pkcs11', target: 'adapter: pkcs11' } as Record<string, string>) {
+  const fixture = new PlaybookFixture();
   const write = (more: Record<string, string> = {}) => {
     const lines = Object.entries(devices).map(
       ([name, entry]) => `  ${name}: { ${entry}, driver: simulated, state: simulated/${name}, ${more[name] ?? ''} }\n`,
     );
-    site.write(site.devices, `devices:\n${lines.join('')}`);
+    fixture.write(fixture.devices, `devices:\n${lines.join('')}`);
   };
   write();
-  await site.fill(Object.keys(devices)[0] ?? '', KEYS, 0);
+  await fixture.fill(Object.keys(devices)[0] ?? '', KEYS, 0);
   const open = (more: Partial<SessionSettings> = {}) =>
-    openSession({ devices: join(site.dir, site.devices), home: join(site.dir, '.keyferry'), ...more });
-  return { site, write, open, session: await open() };
+    openSession({ devices: join(fixture.dir, fixture.devices), home: join(fixture.dir, '.keyferry'), ...more });
+  return { fixture, write, open, session: await open() };
 }
 
 const refusal = (code: string) => ({ name: 'KeyferryError', code });
@@ -33,15 +33,15 @@ function abortingIn(state: string) {
 
 describe('a session', () => {
   test('plans, runs, verifies and checks, with the results of the command line', async () => {
-    const { site, session } = await aSite();
+    const { fixture, session } = await aFixture();
     // Handles, and with them the order of the keys, differ in every process.
-    const surveyed = (await site.json('survey', 'source', '--to', 'target')) as { keys: object[] };
+    const surveyed = (await fixture.json('survey', 'source', '--to', 'target')) as { keys: object[] };
     const keys = surveyed.keys.map((key) => ({ ...key, handle: expect.any(String) }));
     expect(await session.survey('source', ['target'])).toEqual({ ...surveyed, keys: expect.arrayContaining(keys) });
-    const out = join(site.dir, 'first.plan');
+    const out = join(fixture.dir, 'first.plan');
     const plan = await session.plan(PLAYBOOK, { inputs: { extractable: false }, out });
-    expect(plan).toEqual(await site.json('plan', 'show', out));
-    expect([plan.summary.move, await site.keys('target')]).toEqual([KEYS, []]);
+    expect(plan).toEqual(await fixture.json('plan', 'show', out));
+    expect([plan.summary.move, await fixture.keys('target')]).toEqual([KEYS, []]);
     expect((await session.check('source', ['target'])).canGo).toBe(false);
 
     const seen: Progress[] = [];
@@ -51,10 +51,10 @@ describe('a session', () => {
     });
     expect(result).toMatchObject({ state: 'done', exitCode: 0, error: null, summary: { migrated: KEYS } });
     expect(seen.at(-1)).toMatchObject({ state: 'done', run, done: KEYS, total: KEYS });
-    expect(await session.verify(run)).toEqual(await site.json('verify', run));
-    expect(await session.status('latest')).toEqual(await site.json('status', run));
-    expect(await session.report(run)).toEqual(await site.json('report', run));
-    const checked = await site.json('check', 'source', 'target', '--items');
+    expect(await session.verify(run)).toEqual(await fixture.json('verify', run));
+    expect(await session.status('latest')).toEqual(await fixture.json('status', run));
+    expect(await session.report(run)).toEqual(await fixture.json('report', run));
+    const checked = await fixture.json('check', 'source', 'target', '--items');
     expect(await session.check('source', ['target'])).toEqual({
       ...checked,
       canGo: true,
@@ -64,23 +64,23 @@ describe('a session', () => {
   });
 
   test('rolls back only the run that is named in full, and only after a yes', async () => {
-    const { site, session } = await aSite();
+    const { fixture, session } = await aFixture();
     const { run } = await session.run(PLAYBOOK);
     await expect(session.rollback('latest')).rejects.toMatchObject(refusal('run-unknown'));
     const confirm = vi.fn(() => false);
     await expect(session.rollback(run, { confirm })).rejects.toMatchObject(refusal('confirmation-required'));
-    expect(confirm.mock.calls).toEqual([[await site.json('rollback', run, '--dry-run')]]);
-    expect(await site.keys('target')).toHaveLength(KEYS);
+    expect(confirm.mock.calls).toEqual([[await fixture.json('rollback', run, '--dry-run')]]);
+    expect(await fixture.keys('target')).toHaveLength(KEYS);
     expect(await session.rollback(run)).toMatchObject({ state: 'rolled-back', summary: { rolledBack: KEYS } });
-    expect([await site.keys('target'), await session.rollback(run)]).toEqual([[], null]);
+    expect([await fixture.keys('target'), await session.rollback(run)]).toEqual([[], null]);
   });
 
   test('reports failed keys in its result, and retries them', async () => {
-    const { site, session, write } = await aSite();
-    const impatient = join(site.dir, 'impatient.yaml');
-    const playbook = readFileSync(join(site.dir, `${PLAYBOOK}.yaml`), 'utf8');
-    site.write('impatient.yaml', playbook.replaceAll('do: target.unwrap-key', '$&\n    retry: { attempts: 1 }'));
-    const out = join(site.dir, 'impatient.plan');
+    const { fixture, session, write } = await aFixture();
+    const impatient = join(fixture.dir, 'impatient.yaml');
+    const playbook = readFileSync(join(fixture.dir, `${PLAYBOOK}.yaml`), 'utf8');
+    fixture.write('impatient.yaml', playbook.replaceAll('do: target.unwrap-key', '$&\n    retry: { attempts: 1 }'));
+    const out = join(fixture.dir, 'impatient.plan');
     await session.plan(impatient, { out });
     const faults = [9, 10, 11, 12].map((nth) => ({ call: 'C_UnwrapKey', kind: 'busy', nth }));
     write({ target: `faults: ${JSON.stringify(faults)}` });
@@ -93,16 +93,16 @@ describe('a session', () => {
 
 describe('the guards', () => {
   test('refuse plaintext unless the consent is true', async () => {
-    const { site, session } = await aSite({ old: 'adapter: cloudhsm', new: 'adapter: cloudhsm' });
+    const { fixture, session } = await aFixture({ old: 'adapter: cloudhsm', new: 'adapter: cloudhsm' });
     const playbook = 'cluster-to-cluster-plaintext';
     for (const options of [{}, { allowPlaintext: 'false' as unknown as boolean }])
       await expect(session.run(playbook, options)).rejects.toMatchObject(refusal('plaintext-not-allowed'));
-    expect(await site.keys('new')).toEqual([]);
+    expect(await fixture.keys('new')).toEqual([]);
     expect(await session.run(playbook, { allowPlaintext: true })).toMatchObject({ summary: { migrated: KEYS } });
   });
 
   test('refuse another digest, an answer that is not true, and options that are no values', async () => {
-    const { site, session } = await aSite();
+    const { fixture, session } = await aFixture();
     for (const [options, code] of [
       [{ expectDigest: '0'.repeat(64) }, 'plan-digest'],
       [{ confirm: () => 'no' as unknown as boolean }, 'confirmation-required'],
@@ -110,24 +110,24 @@ describe('the guards', () => {
       [{ inputs: { prefix: undefined as unknown as string } }, 'input-invalid'],
     ] as const)
       await expect(session.run(PLAYBOOK, options)).rejects.toMatchObject(refusal(code));
-    expect(await site.keys('target')).toEqual([]);
+    expect(await fixture.keys('target')).toEqual([]);
   });
 
   test('refuse a second run on the same keys, from another session and from a command', async () => {
-    const { site, session, open } = await aSite();
-    const other = await open({ home: join(site.dir, 'other') });
+    const { fixture, session, open } = await aFixture();
+    const other = await open({ home: join(fixture.dir, 'other') });
     const confirm = async () => {
       for (const each of [other, session])
         await expect(each.run(PLAYBOOK)).rejects.toMatchObject(refusal('target-held'));
-      expect((await site.keyferry('run', PLAYBOOK, '--yes')).code).toBe(6);
+      expect((await fixture.keyferry('run', PLAYBOOK, '--yes')).code).toBe(6);
       return true;
     };
     expect(await session.run(PLAYBOOK, { confirm })).toMatchObject({ exitCode: 0, leftovers: [] });
-    expect(await site.keys('target')).toHaveLength(KEYS);
+    expect(await fixture.keys('target')).toHaveLength(KEYS);
   });
 
   test('let two sessions move different keys at the same time', async () => {
-    const { site, session, open } = await aSite();
+    const { fixture, session, open } = await aFixture();
     const results = await Promise.all([
       session.run(PLAYBOOK, { inputs: { prefix: 'payments-000' } }),
       (await open()).run(PLAYBOOK, { inputs: { prefix: 'payments-001' } }),
@@ -136,23 +136,23 @@ describe('the guards', () => {
       [0, []],
       [0, []],
     ]);
-    expect(await site.keys('target')).toHaveLength(KEYS);
+    expect(await fixture.keys('target')).toHaveLength(KEYS);
   });
 });
 
 describe('an abort', () => {
   test('pauses a run, which can be resumed or cancelled', async () => {
-    const { site, session } = await aSite();
+    const { fixture, session } = await aFixture();
     const first = await session.run(PLAYBOOK, abortingIn('moving'));
     expect(first).toMatchObject({ state: 'paused', exitCode: 130, error: { code: 'interrupted' } });
     expect(await session.cancel(first.run)).toMatchObject({ state: 'cancelled', leftovers: [] });
     const { run } = await session.run(PLAYBOOK, abortingIn('moving'));
     expect(await session.resume(run)).toMatchObject({ state: 'done', exitCode: 0 });
-    expect(await site.keys('target')).toHaveLength(KEYS);
+    expect(await fixture.keys('target')).toHaveLength(KEYS);
   });
 
   test('ends a plan and a question without a run, and releases the keys', async () => {
-    const { site, session } = await aSite();
+    const { fixture, session } = await aFixture();
     const stop = new AbortController();
     const neverAnswers = () => new Promise<boolean>(() => stop.abort());
     for (const options of [
@@ -161,19 +161,19 @@ describe('an abort', () => {
       { signal: stop.signal, confirm: neverAnswers },
     ])
       await expect(session.run(PLAYBOOK, options)).rejects.toMatchObject(refusal('interrupted'));
-    expect(await site.keys('target')).toEqual([]);
+    expect(await fixture.keys('target')).toEqual([]);
     expect((await session.run(PLAYBOOK)).exitCode).toBe(0);
   });
 
   test('records no result of a comparison that it has cut short', async () => {
-    const { session } = await aSite();
+    const { session } = await aFixture();
     const { run } = await session.run(PLAYBOOK);
     await expect(session.verify(run, abortingIn('reading'))).rejects.toMatchObject(refusal('interrupted'));
     expect(await session.status(run)).toMatchObject({ verified: null, owned: false, summary: { migrated: KEYS } });
   });
 
   test('follows from a callback that throws, whose error the program gets back', async () => {
-    const { session } = await aSite();
+    const { session } = await aFixture();
     const onProgress = ({ state }: Progress): void => {
       if (state === 'moving') throw new Error('the display is gone');
     };
@@ -184,7 +184,7 @@ describe('an abort', () => {
 
 describe('secrets', () => {
   test('are asked of the program', async () => {
-    const { session, open, write } = await aSite();
+    const { session, open, write } = await aFixture();
     write({ target: 'pin: { prompt: PIN }' });
     await expect(session.plan(PLAYBOOK)).rejects.toMatchObject(refusal('secret-unavailable'));
     const askSecret = vi.fn(async () => '1234');
@@ -193,9 +193,9 @@ describe('secrets', () => {
   });
 
   test('stay in the environment of the program, and do not reach the programs that keyferry starts', async () => {
-    const { site, open, write } = await aSite();
+    const { fixture, open, write } = await aFixture();
     vi.stubEnv('LIBRARY_SOURCE_PIN', '1234');
-    const seen = join(site.dir, 'seen');
+    const seen = join(fixture.dir, 'seen');
     write({
       source: 'pin: { env: LIBRARY_SOURCE_PIN }',
       target: `pin: { command: [sh, -c, "env > ${seen}; echo 1234"] }`,

@@ -11,7 +11,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { DEFAULT_QUOTAS } from '../../src/adapters/kms/settings.ts';
 import { REPOSITORY } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
-import { keysInKms } from '../support/kms-route-witness.ts';
+import { keysInKms } from '../support/kms-route-oracle.ts';
 import { aSecret, write } from '../support/object-kinds.ts';
 import { CK, CLASS, KEY, PlainModule } from '../support/plain-module.ts';
 import { sized } from '../support/sizes.ts';

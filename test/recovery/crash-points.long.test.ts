@@ -10,38 +10,42 @@ import type { OnWrite } from '../../src/journal/sqlite/journal-writer.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';
 import { camera } from '../support/crash-images.ts';
 import { expectMigrated, expectMoved } from '../support/engine-end-state.ts';
+import { type Fixture, keysOn, newFixture, restoreHome } from '../support/engine-fixture.ts';
 import { changed, EVERY_WRITE, journalOf, mainPlaybook, resume, run } from '../support/engine-harness.ts';
 import { runOn } from '../support/engine-runs.ts';
-import { keysOn, newSite, restoreHome, type Site } from '../support/engine-site.ts';
 import { sized } from '../support/sizes.ts';
 
 /** One in this many states of the home folder is combined with later states of the devices. */
 const OLD_JOURNAL_EVERY = sized(3, 1);
 
 /** Resumes the run. Returns null if the run was already over when it was stopped. */
-async function takeUp(site: Site, id: string, options: Parameters<typeof resume>[2] = {}): Promise<RunResult | null> {
+async function takeUp(
+  fixture: Fixture,
+  id: string,
+  options: Parameters<typeof resume>[2] = {},
+): Promise<RunResult | null> {
   try {
-    return await resume(site, id, options);
+    return await resume(fixture, id, options);
   } catch (error) {
     if (error instanceof KeyferryError && error.code === 'run-finished') return null;
     throw error;
   }
 }
 
-async function expectOver(site: Site, id: string): Promise<void> {
-  const { entries } = await journalOf(site, id);
+async function expectOver(fixture: Fixture, id: string): Promise<void> {
+  const { entries } = await journalOf(fixture, id);
   expect(entries.flatMap(({ entry }) => (entry.kind === 'phase' ? [entry.to] : [])).at(-1)).toBe('done');
 }
 
 describe('a run that is stopped and then cancelled', () => {
   it('keeps the keys that have arrived and deletes everything else, at whatever write it is stopped', async () => {
-    const site = await newSite({ count: 3 });
-    const before = keysOn(site, 'classic');
-    const { images, tuning } = camera(site);
-    const whole = await run(site, { tuning });
+    const fixture = await newFixture({ count: 3 });
+    const before = keysOn(fixture, 'classic');
+    const { images, tuning } = camera(fixture);
+    const whole = await run(fixture, { tuning });
     let cancelled = 0;
     for (const image of images.filter((_, index) => index % 2 === 0)) {
-      const result = await takeUp(image.site, whole.run, { mode: 'cancel' });
+      const result = await takeUp(image.fixture, whole.run, { mode: 'cancel' });
       if (result === null) continue;
       const { counts, state } = result;
       expect(result, image.name).toMatchObject({ exitCode: 0, leftovers: [], error: null });
@@ -49,16 +53,16 @@ describe('a run that is stopped and then cancelled', () => {
       // A run that had already begun to end is "done", because there was nothing left to cancel.
       expect(state, image.name).toBe(counts.pending === 0 && state === 'done' ? 'done' : 'cancelled');
       cancelled += state === 'cancelled' ? 1 : 0;
-      const { entries, open } = await journalOf(image.site, whole.run);
+      const { entries, open } = await journalOf(image.fixture, whole.run);
       expect(open, image.name).toBe(0);
       const moved = new Set(
         entries.flatMap(({ entry }) => (entry.kind === 'item' && entry.state === 'migrated' ? [entry.item] : [])),
       );
       expect(moved.size).toBe(counts.migrated);
-      const arrived = new Set(keysOn(image.site, 'cluster').map(({ label }) => label));
+      const arrived = new Set(keysOn(image.fixture, 'cluster').map(({ label }) => label));
       expect(arrived.size, image.name).toBe(counts.migrated);
       expectMoved(
-        image.site,
+        image.fixture,
         before,
         before.filter(({ label }) => arrived.has(label)),
       );
@@ -90,10 +94,10 @@ describe('a run whose journal has lost its newest entries', () => {
     ['wrapping keys whose ids are set in the playbook', withIds],
     ['a transit key', withTransitKey],
   ])('finishes with every key once and nothing left over, on a route with %s', async (_, edit) => {
-    const site = await newSite({ count: 3 });
-    const before = keysOn(site, 'classic');
-    const { images, tuning } = camera(site);
-    const whole = await run(site, { tuning, playbook: mainPlaybook(edit) });
+    const fixture = await newFixture({ count: 3 });
+    const before = keysOn(fixture, 'classic');
+    const { images, tuning } = camera(fixture);
+    const whole = await run(fixture, { tuning, playbook: mainPlaybook(edit) });
     const after = images.filter(({ point }) => point === 'after-commit');
     let combined = 0;
     for (const [index, then] of after.entries()) {
@@ -101,8 +105,8 @@ describe('a run whose journal has lost its newest entries', () => {
       // Combines each home folder with two later states of the devices: one soon after it, and one long after it.
       for (const now of [after[index + 1 + (index % 5)], after[index + 11 + ((index * 7) % 23)]]) {
         if (now === undefined) continue;
-        const restored = now.site.copy();
-        restoreHome(restored, then.site);
+        const restored = now.fixture.copy();
+        restoreHome(restored, then.fixture);
         const name = `journal ${then.name}, devices ${now.name}`;
         const result = await takeUp(restored, whole.run).catch((error: Error) => {
           throw new Error(`${name}: ${error.message}`, { cause: error });
@@ -124,14 +128,14 @@ describe('a run whose journal has lost its newest entries', () => {
 
 describe('a run that is refused and stopped while it cleans up', () => {
   it('still ends as refused, with its reason, and leaves nothing', async () => {
-    const site = await newSite({ count: 3 });
-    const before = keysOn(site, 'classic');
-    const { images, tuning } = camera(site);
+    const fixture = await newFixture({ count: 3 });
+    const before = keysOn(fixture, 'classic');
+    const { images, tuning } = camera(fixture);
     const defects = { cluster: { defects: ['unwrapped-extractable'] } };
-    const whole = await run(site, { tuning, devices: defects });
+    const whole = await run(fixture, { tuning, devices: defects });
     expect(whole).toMatchObject({ state: 'failed', error: { code: 'canary-failed' } });
     for (const image of images.filter((_, index) => index % 3 === 0)) {
-      const result = await takeUp(image.site, whole.run, { devices: defects });
+      const result = await takeUp(image.fixture, whole.run, { devices: defects });
       if (result === null) continue;
       expect(result, image.name).toMatchObject({
         state: 'failed',
@@ -140,7 +144,7 @@ describe('a run that is refused and stopped while it cleans up', () => {
         leftovers: [],
         counts: { pending: 3 },
       });
-      expectMoved(image.site, before, []);
+      expectMoved(image.fixture, before, []);
     }
   });
 });
@@ -150,8 +154,8 @@ describe('a journal that cannot be written any more', () => {
     'at any write (%s) stops the run: no device is changed without an intent, and a resume finishes',
     async (at) => {
       for (let nth = 2; ; nth += 6) {
-        const site = await newSite({ count: 3 });
-        const before = keysOn(site, 'classic');
+        const fixture = await newFixture({ count: 3 });
+        const before = keysOn(fixture, 'classic');
         const calls: string[] = [];
         const watching = (call: string): void => {
           if (isFull && CHANGING.has(call)) calls.push(call);
@@ -167,22 +171,22 @@ describe('a journal that cannot be written any more', () => {
         };
         const { result, devices } = await runOn(
           { classic: { before: watching }, cluster: { before: watching } },
-          { site, tuning: { ...EVERY_WRITE, onWrite } },
+          { fixture, tuning: { ...EVERY_WRITE, onWrite } },
         );
         if (!isFull) {
-          await expectMigrated(site, before, result);
+          await expectMigrated(fixture, before, result);
           expect(nth).toBeGreaterThan(30);
           return;
         }
         expect(result, `write ${nth}`).toMatchObject({ exitCode: 8, error: { code: 'disk-full' } });
         // Only calls with an earlier intent may still have been running: at most one call for each of the three keys.
         expect(calls.length, `write ${nth}: ${calls.join()}`).toBeLessThanOrEqual(3);
-        const { entries } = await journalOf(site, result.run);
+        const { entries } = await journalOf(fixture, result.run);
         const intended = entries.filter(({ entry }) => entry.kind === 'intent' && entry.action === 'unwrap-key').length;
         expect(devices.calls('cluster', 'C_UnwrapKey'), `write ${nth}`).toBeLessThanOrEqual(intended);
-        const resumed = await takeUp(site, result.run);
-        if (resumed === null) await expectOver(site, result.run);
-        else await expectMigrated(site, before, resumed);
+        const resumed = await takeUp(fixture, result.run);
+        if (resumed === null) await expectOver(fixture, result.run);
+        else await expectMigrated(fixture, before, resumed);
       }
     },
   );

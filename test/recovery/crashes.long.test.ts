@@ -11,16 +11,16 @@ import type { Counts } from '../../src/journal/journal.ts';
 import { lastJson } from '../support/built-cli.ts';
 import { filmed, imageSampler, restore, restoreHome } from '../support/crash-images.ts';
 import { aKmsService } from '../support/kms-service-client.ts';
-import { COMMITTING, PLAYBOOK_RUNS } from '../support/playbook-runs.ts';
 import {
   dataKeysToRewrap,
   filesToReencrypt,
-  PlaybookSite,
+  PlaybookFixture,
   playbooks,
   REENCRYPTING,
   REWRAPPING,
   twoClusters,
-} from '../support/playbook-site.ts';
+} from '../support/playbook-fixture.ts';
+import { COMMITTING, PLAYBOOK_RUNS } from '../support/playbook-runs.ts';
 import { endOf, printsIn, tracesIn } from '../support/run-end.ts';
 import { sized } from '../support/sizes.ts';
 
@@ -40,48 +40,48 @@ it('every playbook has a row in PLAYBOOK_RUNS', () => {
 
 describe.each(Object.entries(PLAYBOOK_RUNS))('%s', (playbook, { prepare, args = [], secrets = [] }) => {
   it('ends with the same result as without a kill, at whatever write it is killed', async () => {
-    const site = new PlaybookSite();
-    const found = await prepare(site);
+    const fixture = new PlaybookFixture();
+    const found = await prepare(fixture);
     const given = Array.isArray(found) ? found : args;
-    const known = await printsIn(site);
-    const images = await filmed(site, () =>
-      site.finish(['run', playbook, ...ONE_BY_ONE, ...given, ...secrets], secrets),
+    const known = await printsIn(fixture);
+    const images = await filmed(fixture, () =>
+      fixture.finish(['run', playbook, ...ONE_BY_ONE, ...given, ...secrets], secrets),
     );
-    const expected = await endOf(site, known);
+    const expected = await endOf(fixture, known);
     expect(expected).toMatchObject({ state: 'done', summary: { failed: 0, pending: 0, needsAttention: 0 }, open: 0 });
     // A run that only reads writes less.
     expect(images.length).toBeGreaterThan(5);
 
-    const resume = () => site.finish(['resume', ...ONE_KEY, ...secrets], secrets);
+    const resume = () => fixture.finish(['resume', ...ONE_KEY, ...secrets], secrets);
     for (const [index, image] of sized(sample(images), images).entries()) {
-      restore(site, image);
+      restore(fixture, image);
       const nth = index % SECOND_KILL_EVERY === 1 ? 1 + ((index * 7919 + images.length) % 20) : 0;
-      const second = await filmed(site, resume, nth);
-      expect(await endOf(site, known), `killed ${image.name}`).toEqual(expected);
+      const second = await filmed(fixture, resume, nth);
+      expect(await endOf(fixture, known), `killed ${image.name}`).toEqual(expected);
       for (const again of second) {
-        restore(site, again);
+        restore(fixture, again);
         await resume();
-        expect(await endOf(site, known), `killed ${image.name}, and again ${again.name}`).toEqual(expected);
+        expect(await endOf(fixture, known), `killed ${image.name}, and again ${again.name}`).toEqual(expected);
       }
     }
   });
 });
 
 it('a migration into KMS leaves nothing on the HSM, even if its journal has lost the newest entries', async () => {
-  const site = new PlaybookSite();
-  await PLAYBOOK_RUNS['classic-to-kms.yaml']?.prepare(site);
-  const known = await printsIn(site);
-  const hsm = async () => (await tracesIn(site)).filter(({ name }) => name.includes('state/classic'));
+  const fixture = new PlaybookFixture();
+  await PLAYBOOK_RUNS['classic-to-kms.yaml']?.prepare(fixture);
+  const known = await printsIn(fixture);
+  const hsm = async () => (await tracesIn(fixture)).filter(({ name }) => name.includes('state/classic'));
   const before = await hsm();
-  const images = await filmed(site, () => site.finish(['run', 'classic-to-kms.yaml', ...ONE_BY_ONE]));
+  const images = await filmed(fixture, () => fixture.finish(['run', 'classic-to-kms.yaml', ...ONE_BY_ONE]));
   let combined = 0;
   for (const [index, older] of images.entries()) {
     const newer = images[index + 3 + ((index * 7) % 41)];
     if (newer === undefined || index % 3 !== 0) continue;
-    restore(site, newer);
-    restoreHome(site, older);
-    await site.finish(['resume']);
-    const end = await endOf(site, known);
+    restore(fixture, newer);
+    restoreHome(fixture, older);
+    await fixture.finish(['resume']);
+    const end = await endOf(fixture, known);
     const name = `home folder ${older.name}, devices ${newer.name}`;
     expect(end, name).toMatchObject({ state: 'done', leftovers: [], open: 0 });
     expect(await hsm(), name).toEqual(before);
@@ -91,28 +91,30 @@ it('a migration into KMS leaves nothing on the HSM, even if its journal has lost
 });
 
 it('a cancel takes back the temporary usage of keys, whenever the run was killed', async () => {
-  const site = new PlaybookSite();
-  await dataKeysToRewrap(site);
-  const keys = async () => (await tracesIn(site)).filter(({ name }) => /: class \d/.test(name));
+  const fixture = new PlaybookFixture();
+  await dataKeysToRewrap(fixture);
+  const keys = async () => (await tracesIn(fixture)).filter(({ name }) => /: class \d/.test(name));
   const before = await keys();
-  const images = await filmed(site, () => site.finish(['run', 'rewrap-data-keys.yaml', ...ONE_BY_ONE, ...REWRAPPING]));
+  const images = await filmed(fixture, () =>
+    fixture.finish(['run', 'rewrap-data-keys.yaml', ...ONE_BY_ONE, ...REWRAPPING]),
+  );
   const changed = new Set<string>();
   for (const image of images) {
-    restore(site, image);
+    restore(fixture, image);
     changed.add(JSON.stringify(await keys()));
-    await site.keyferry('cancel', '--yes');
+    await fixture.keyferry('cancel', '--yes');
     expect(await keys(), `killed ${image.name}`).toEqual(before);
   }
   expect(changed.size).toBeGreaterThan(3);
 });
 
 it('a cancelled rotation leaves only material that KMS uses, and its copy on the HSM, whenever the run was killed', async () => {
-  const site = new PlaybookSite();
+  const fixture = new PlaybookFixture();
   const { prepare, args = [] } = PLAYBOOK_RUNS['kms-rotate.yaml'] ?? {};
-  await prepare?.(site);
+  await prepare?.(fixture);
   /** The states of all materials that came from the run, each with the id of the HSM key that keeps it. */
   const materials = async (region: string): Promise<string[]> => {
-    const kms = await aKmsService({ stateDir: join(site.dir, 'state/account'), clock: Date.now, region });
+    const kms = await aKmsService({ stateDir: join(fixture.dir, 'state/account'), clock: Date.now, region });
     const found: string[] = [];
     for (const { KeyId } of (await kms.call('ListKeys', {})).Keys) {
       const input = { KeyId, IncludeKeyMaterial: 'ALL_KEY_MATERIAL' };
@@ -126,10 +128,10 @@ it('a cancelled rotation leaves only material that KMS uses, and its copy on the
   };
   const seen = new Set<number>();
   const seenInReplica = new Set<number>();
-  for (const image of await filmed(site, () => site.finish(['run', 'kms-rotate.yaml', ...ONE_BY_ONE, ...args]))) {
-    restore(site, image);
-    await site.keyferry('cancel', '--yes');
-    const onHsm = (await site.keys('cluster')) as unknown as { id: string; label: string }[];
+  for (const image of await filmed(fixture, () => fixture.finish(['run', 'kms-rotate.yaml', ...ONE_BY_ONE, ...args]))) {
+    restore(fixture, image);
+    await fixture.keyferry('cancel', '--yes');
+    const onHsm = (await fixture.keys('cluster')) as unknown as { id: string; label: string }[];
     const kept = onHsm.flatMap(({ id, label }) => (label.startsWith('2027-') ? [`CURRENT ${id}`] : []));
     expect(await materials('eu-west-1'), `killed ${image.name}`).toEqual(kept.sort());
     // Only one of the two keys has a replica.
@@ -147,43 +149,43 @@ it('a cancelled rotation leaves only material that KMS uses, and its copy on the
 
 // Without this check, the tests above would also pass if the images were taken too late.
 it('the images show runs that are only partly done', async () => {
-  const site = new PlaybookSite();
-  await PLAYBOOK_RUNS['import-plaintext-key.yaml']?.prepare(site);
+  const fixture = new PlaybookFixture();
+  await PLAYBOOK_RUNS['import-plaintext-key.yaml']?.prepare(fixture);
   const args = PLAYBOOK_RUNS['import-plaintext-key.yaml']?.args ?? [];
   const filesLeft = new Set<number>();
-  for (const image of await filmed(site, () =>
-    site.finish(['run', 'import-plaintext-key.yaml', ...ONE_BY_ONE, ...args]),
+  for (const image of await filmed(fixture, () =>
+    fixture.finish(['run', 'import-plaintext-key.yaml', ...ONE_BY_ONE, ...args]),
   )) {
-    restore(site, image);
-    filesLeft.add(readdirSync(join(site.dir, 'keys')).length);
+    restore(fixture, image);
+    filesLeft.add(readdirSync(join(fixture.dir, 'keys')).length);
   }
   expect([...filesLeft].sort()).toEqual([0, 1, 2]);
 });
 
 it('a rollback of re-encrypted files leaves no other files, at whatever write it is killed', async () => {
-  const site = new PlaybookSite();
-  await filesToReencrypt(site);
-  const playbook = readFileSync(join(site.dir, 'reencrypt-data.yaml'), 'utf8');
-  site.write('reencrypt-data.yaml', playbook.replace('concurrency: 4', 'concurrency: 1'));
-  const before = await tracesIn(site);
-  const { run } = await site.run('reencrypt-data.yaml', ...REENCRYPTING);
-  for (const image of await filmed(site, () => site.keyferry('rollback', String(run), '--yes'))) {
-    restore(site, image);
-    await site.keyferry('rollback', String(run), '--yes');
-    expect(await tracesIn(site), `killed ${image.name}`).toEqual(before);
+  const fixture = new PlaybookFixture();
+  await filesToReencrypt(fixture);
+  const playbook = readFileSync(join(fixture.dir, 'reencrypt-data.yaml'), 'utf8');
+  fixture.write('reencrypt-data.yaml', playbook.replace('concurrency: 4', 'concurrency: 1'));
+  const before = await tracesIn(fixture);
+  const { run } = await fixture.run('reencrypt-data.yaml', ...REENCRYPTING);
+  for (const image of await filmed(fixture, () => fixture.keyferry('rollback', String(run), '--yes'))) {
+    restore(fixture, image);
+    await fixture.keyferry('rollback', String(run), '--yes');
+    expect(await tracesIn(fixture), `killed ${image.name}`).toEqual(before);
   }
 });
 
 it('a cancel undoes the commit of a file that was cut off', async () => {
-  const site = new PlaybookSite();
-  await PLAYBOOK_RUNS['commit-data.yaml']?.prepare(site);
-  for (const image of await filmed(site, () =>
-    site.finish(['run', 'commit-data.yaml', ...ONE_BY_ONE, ...COMMITTING]),
+  const fixture = new PlaybookFixture();
+  await PLAYBOOK_RUNS['commit-data.yaml']?.prepare(fixture);
+  for (const image of await filmed(fixture, () =>
+    fixture.finish(['run', 'commit-data.yaml', ...ONE_BY_ONE, ...COMMITTING]),
   )) {
-    restore(site, image);
-    await site.keyferry('cancel', '--yes');
-    const { summary } = lastJson(await site.keyferry('status', '--json'));
-    const kept = readdirSync(site.dir).filter((name) => name.endsWith('.original'));
+    restore(fixture, image);
+    await fixture.keyferry('cancel', '--yes');
+    const { summary } = lastJson(await fixture.keyferry('status', '--json'));
+    const kept = readdirSync(fixture.dir).filter((name) => name.endsWith('.original'));
     expect(kept.length, `killed ${image.name}`).toBe((summary as Counts).migrated);
   }
 });
@@ -208,21 +210,23 @@ each:
 `;
 
 it('a cancel names every file with a key in clear that a killed run has written', async () => {
-  const site = new PlaybookSite();
-  twoClusters(site);
-  await site.fill('old', 2, 0);
-  site.write('export.yaml', EXPORT);
-  mkdirSync(join(site.dir, 'out'), { mode: 0o700 });
-  const images = await filmed(site, () => site.finish(['run', 'export.yaml', ...ONE_BY_ONE, '--allow-plaintext']));
+  const fixture = new PlaybookFixture();
+  twoClusters(fixture);
+  await fixture.fill('old', 2, 0);
+  fixture.write('export.yaml', EXPORT);
+  mkdirSync(join(fixture.dir, 'out'), { mode: 0o700 });
+  const images = await filmed(fixture, () =>
+    fixture.finish(['run', 'export.yaml', ...ONE_BY_ONE, '--allow-plaintext']),
+  );
   let named = 0;
   for (const image of images) {
-    restore(site, image);
-    await site.keyferry('cancel', '--yes');
-    const { state, summary, leftovers } = lastJson(await site.keyferry('status', '--json'));
+    restore(fixture, image);
+    await fixture.keyferry('cancel', '--yes');
+    const { state, summary, leftovers } = lastJson(await fixture.keyferry('status', '--json'));
     const migrated = ['payments-0001.key', 'payments-0002.key'].slice(0, Number((summary as Counts).migrated));
     if (state === 'done') migrated.push('first.key');
     const left = (leftovers as readonly { readonly object: string }[]).map(({ object }) => basename(object));
-    expect(readdirSync(join(site.dir, 'out')).sort(), image.name).toEqual([...migrated, ...left].sort());
+    expect(readdirSync(join(fixture.dir, 'out')).sort(), image.name).toEqual([...migrated, ...left].sort());
     named += left.length;
   }
   expect(named).toBeGreaterThan(3);

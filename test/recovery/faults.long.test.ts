@@ -8,10 +8,10 @@ import { type Cryptoki, CryptokiError } from '../../src/adapters/pkcs11/module/c
 import type { Playbook, Step } from '../../src/playbook/model.ts';
 import type { FaultKind } from '../../src/simulators/pkcs11/faults.ts';
 import { expectMigrated } from '../support/engine-end-state.ts';
+import { keysOn, newFixture, type Role } from '../support/engine-fixture.ts';
 import { journalOf, mainPlaybook, resume, run } from '../support/engine-harness.ts';
 import type { ModuleOptions } from '../support/engine-modules.ts';
 import { type Modules, runOn } from '../support/engine-runs.ts';
-import { keysOn, newSite, type Role } from '../support/engine-site.ts';
 import { sized } from '../support/sizes.ts';
 
 /** The main playbook with short deadlines and delays, so that a test can wait for them. */
@@ -71,13 +71,15 @@ describe.each([...CREATING, ...DELETING])('a fault in $call on the $role', (faul
     async (kind) => {
       let nth = 1;
       for (; ; nth += 1) {
-        const { site, before, result, devices } = await runOn(withFault(fault, kind, nth), { playbook: impatient() });
-        await expectMigrated(site, before, result);
+        const { fixture, before, result, devices } = await runOn(withFault(fault, kind, nth), {
+          playbook: impatient(),
+        });
+        await expectMigrated(fixture, before, result);
         const made = devices.calls(fault.role, fault.call) - (fault.earlier ?? 0);
         if (kind !== 'busy') expect(made, `${kind} at ${nth}: not called again`).toBe(fault.times);
         if (made < nth) break;
         if (nth <= fault.refused && kind !== 'busy') continue;
-        const { entries } = await journalOf(site, result.run);
+        const { entries } = await journalOf(fixture, result.run);
         // A synchronous call blocks the engine's thread, so no timeout can fire before its answer.
         if (kind === 'late-reply' && BLOCKING.has(fault.call)) continue;
         const unknown = entries.filter(({ entry }) => entry.kind === 'outcome' && entry.result === 'unknown');
@@ -91,8 +93,10 @@ describe.each([...CREATING, ...DELETING])('a fault in $call on the $role', (faul
     'of the kind %s leads to a new login: every key arrives once, and nothing is left',
     async (kind) => {
       for (let nth = 1; nth <= fault.times; nth += 1) {
-        const { site, before, result, devices } = await runOn(withFault(fault, kind, nth), { playbook: impatient() });
-        await expectMigrated(site, before, result);
+        const { fixture, before, result, devices } = await runOn(withFault(fault, kind, nth), {
+          playbook: impatient(),
+        });
+        await expectMigrated(fixture, before, result);
         // A refused call is refused before its answer could be lost.
         const logins = kind === 'late-disconnect' && nth <= fault.refused ? 0 : 1;
         expect(devices.calls(fault.role, 'C_Login'), `${kind} at ${nth}`).toBe(logins);
@@ -102,10 +106,10 @@ describe.each([...CREATING, ...DELETING])('a fault in $call on the $role', (faul
 
   it('of the kind gone pauses the run, and a resume finishes it when the device works again', async () => {
     for (let nth = 1; nth <= fault.times; nth += 1) {
-      const { site, before, result } = await runOn(withFault(fault, 'gone', nth), { playbook: impatient() });
+      const { fixture, before, result } = await runOn(withFault(fault, 'gone', nth), { playbook: impatient() });
       expect(result).toMatchObject({ state: 'paused', exitCode: 7, error: { code: 'device-lost' } });
-      expect((await journalOf(site, result.run)).open).toBeGreaterThan(0);
-      await expectMigrated(site, before, await resume(site, result.run));
+      expect((await journalOf(fixture, result.run)).open).toBeGreaterThan(0);
+      await expectMigrated(fixture, before, await resume(fixture, result.run));
     }
   });
 });
@@ -115,14 +119,14 @@ describe('a module that hangs', () => {
     const errors: unknown[] = [];
     // Opening the device takes the first calls.
     for (const nth of [7, 9, 11, 15, 18]) {
-      const site = await newSite({ count: 3 });
-      const before = keysOn(site, 'classic');
+      const fixture = await newFixture({ count: 3 });
+      const before = keysOn(fixture, 'classic');
       const devices = { cluster: { faults: [{ call: 'C_GetAttributeValue', nth, kind: 'hang', ms: 1_000 }] } };
-      const result = await run(site, { playbook: impatient(), devices });
+      const result = await run(fixture, { playbook: impatient(), devices });
       // If the module hangs outside of a step, the run pauses as soon as keyferry gives the module up.
       if (result.state === 'paused') expect(result.error).toMatchObject({ code: 'module-hung' });
-      await expectMigrated(site, before, result.state === 'paused' ? await resume(site, result.run) : result);
-      const { entries } = await journalOf(site, result.run);
+      await expectMigrated(fixture, before, result.state === 'paused' ? await resume(fixture, result.run) : result);
+      const { entries } = await journalOf(fixture, result.run);
       for (const { entry } of entries) if (entry.kind === 'outcome') errors.push(entry.error?.code);
     }
     expect(errors).toContain('step-timeout');
@@ -143,19 +147,19 @@ describe('a run during a storm of faults', () => {
   };
 
   it.each(sized([1, 2], [1, 2, 3, 4, 5, 6]))('waits for devices that are often busy (seed %i)', async (seed) => {
-    const { site, before, result } = await runOn(
+    const { fixture, before, result } = await runOn(
       { classic: busy(seed, 0.015), cluster: busy(seed + 100, 0.015) },
       { playbook: impatient() },
     );
-    await expectMigrated(site, before, result);
+    await expectMigrated(fixture, before, result);
   });
 
   it('takes longer if devices are slow, but every key arrives once', async () => {
     const faults = [{ call: '*', kind: 'latency', probability: 0.3, ms: 15 }] as const;
-    const { site, before, result } = await runOn(
+    const { fixture, before, result } = await runOn(
       { classic: { faults }, cluster: { faults } },
       { playbook: impatient() },
     );
-    await expectMigrated(site, before, result);
+    await expectMigrated(fixture, before, result);
   });
 });

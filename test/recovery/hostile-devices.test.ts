@@ -16,6 +16,14 @@ import type { Personality } from '../../src/simulators/pkcs11/personality.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';
 import { expectMigrated, expectMoved, expectUntouched } from '../support/engine-end-state.ts';
 import {
+  type Fixture,
+  keysOn,
+  newFixture,
+  openDevices,
+  openedDevices,
+  type SeenKey,
+} from '../support/engine-fixture.ts';
+import {
   changed,
   EVERY_WRITE,
   journalOf,
@@ -26,8 +34,7 @@ import {
   runPlan,
 } from '../support/engine-harness.ts';
 import { openModules } from '../support/engine-modules.ts';
-import { type BentRun, plannedOn, runOn } from '../support/engine-runs.ts';
-import { keysOn, newSite, openDevices, openedDevices, type SeenKey, type Site } from '../support/engine-site.ts';
+import { plannedOn, runOn, type StubbedRun } from '../support/engine-runs.ts';
 
 const strangersPem = (): string =>
   generateKeyPairSync('rsa', { modulusLength: 2048 }).publicKey.export({ type: 'spki', format: 'pem' }).toString();
@@ -35,7 +42,7 @@ const strangersPem = (): string =>
 /** A playbook without a canary, so that the first real key meets the fault. */
 const withoutCanary = () => mainPlaybook((text) => changed(text, /canary:\n.*\n.*\n/, ''));
 
-function expectRefused({ site, before, result, devices }: BentRun, code: string): void {
+function expectRefused({ fixture, before, result, devices }: StubbedRun, code: string): void {
   expect(result).toMatchObject({
     state: 'failed',
     exitCode: 1,
@@ -44,11 +51,11 @@ function expectRefused({ site, before, result, devices }: BentRun, code: string)
     counts: { migrated: 0, pending: 3 },
   });
   expect(devices.calls('classic', 'C_WrapKey')).toBe(0);
-  expectUntouched(site, before);
+  expectUntouched(fixture, before);
 }
 
-const errorsOf = async ({ site, result }: { site: Site; result: RunResult }) =>
-  (await journalOf(site, result.run)).entries.flatMap(({ entry }) =>
+const errorsOf = async ({ fixture, result }: { fixture: Fixture; result: RunResult }) =>
+  (await journalOf(fixture, result.run)).entries.flatMap(({ entry }) =>
     entry.kind === 'item' ? [{ item: entry.item, state: entry.state, code: entry.error?.code ?? null }] : [],
   );
 
@@ -70,23 +77,23 @@ function answering(bound: BoundDevice, action: string, outputs: Readonly<Record<
 
 describe('a public key that is swapped between export and import', () => {
   it('is refused before any wrap if the exporting device has swapped it', async () => {
-    const site = await newSite({ count: 3 });
-    const before = keysOn(site, 'classic');
-    const planners = await openDevices(site);
+    const fixture = await newFixture({ count: 3 });
+    const before = keysOn(fixture, 'classic');
+    const planners = await openDevices(fixture);
     const plan = await planOf(planners, mainPlaybook());
     await planners.close();
-    const devices = await openModules(site);
+    const devices = await openModules(fixture);
     const bound = new Map(devices.bound);
     const pem = { kind: 'public-key', pem: strangersPem() };
     bound.set('cluster', answering(devices.of('cluster'), 'export-public-key', { pem }));
-    const result = await runPlan(site, plan, { opened: openedDevices(bound) });
-    expectRefused({ site, before, result, devices }, 'wrapping-key-swapped');
+    const result = await runPlan(fixture, plan, { opened: openedDevices(bound) });
+    expectRefused({ fixture, before, result, devices }, 'wrapping-key-swapped');
     await devices.close();
   });
 
   it('is refused before any wrap if it was swapped in a file on its way', async () => {
-    const site = await newSite({ count: 3 });
-    const received = join(site.dir, 'received.pem');
+    const fixture = await newFixture({ count: 3 });
+    const received = join(fixture.dir, 'received.pem');
     writeFileSync(received, strangersPem(), { mode: 0o600 });
     const playbook = mainPlaybook((text) =>
       changed(
@@ -94,7 +101,7 @@ describe('a public key that is swapped between export and import', () => {
         '  - id: wrapper\n',
         [
           '  - do: file.write',
-          `    with: { path: ${join(site.dir, 'sent.pem')}, data: "\${{ steps.public.pem }}" }`,
+          `    with: { path: ${join(fixture.dir, 'sent.pem')}, data: "\${{ steps.public.pem }}" }`,
           '  - id: received',
           '    do: file.read',
           `    with: { path: ${received}, as: public-key }`,
@@ -102,19 +109,19 @@ describe('a public key that is swapped between export and import', () => {
         ].join('\n'),
       ),
     );
-    expectRefused(await runOn({}, { site, playbook }), 'wrapping-key-swapped');
+    expectRefused(await runOn({}, { fixture, playbook }), 'wrapping-key-swapped');
   });
 
   it('is refused by the process that resumes the run if it was swapped on the source meanwhile', async () => {
-    const site = await newSite({ count: 3 });
-    const before = keysOn(site, 'classic');
-    const images: Site[] = [];
-    const done = await run(site, {
+    const fixture = await newFixture({ count: 3 });
+    const before = keysOn(fixture, 'classic');
+    const images: Fixture[] = [];
+    const done = await run(fixture, {
       tuning: {
         ...EVERY_WRITE,
         onWrite: (point) => {
-          if (point === 'after-commit' && images.length === 0 && keysOn(site, 'cluster').some(isMoved))
-            images.push(site.copy());
+          if (point === 'after-commit' && images.length === 0 && keysOn(fixture, 'cluster').some(isMoved))
+            images.push(fixture.copy());
         },
       },
     });
@@ -135,8 +142,8 @@ describe('a public key that is swapped between export and import', () => {
 const isMoved = (key: SeenKey): boolean => key.class === 'secret' && key.label.startsWith('payments-');
 
 /** Replaces the wrapping key with another key of the same name, as an intruder with the PIN of the partition could. */
-async function swapWrapper(site: Site): Promise<void> {
-  const devices = await openDevices(site);
+async function swapWrapper(fixture: Fixture): Promise<void> {
+  const devices = await openDevices(fixture);
   const { device } = devices.of('classic');
   for await (const batch of device.inventory({ kcv: false })) {
     for (const record of batch.filter((each) => each.class === 'public')) {
@@ -184,7 +191,7 @@ function foreignFrom(nth: number): (real: DirectCryptoki) => Partial<DirectCrypt
 
 describe('an unwrapping key that was not generated on the target', () => {
   it('is refused if the device says so at once', async () => {
-    expectRefused(await runOn({ cluster: { bend: foreignFrom(1) } }), 'wrapping-key-not-local');
+    expectRefused(await runOn({ cluster: { stub: foreignFrom(1) } }), 'wrapping-key-not-local');
   });
 
   it('is refused if the device says so only right before the first wrap', async () => {
@@ -196,7 +203,7 @@ describe('an unwrapping key that was not generated on the target', () => {
         },
       },
       cluster: {
-        bend: (real) => ({
+        stub: (real) => ({
           C_GetAttributeValue: (session, object, types) =>
             real
               .C_GetAttributeValue(session, object, types)
@@ -205,7 +212,7 @@ describe('an unwrapping key that was not generated on the target', () => {
       },
     });
     expectRefused(run, 'wrapping-key-not-local');
-    const { entries } = await journalOf(run.site, run.result.run);
+    const { entries } = await journalOf(run.fixture, run.result.run);
     expect(entries.some(({ entry }) => entry.kind === 'check' && entry.result === 'failed')).toBe(true);
   });
 });
@@ -214,25 +221,25 @@ describe('a device that makes arrived keys extractable', () => {
   const defects = { unwrappedExtractable: true };
 
   it('fails the canary, and no real key is touched', async () => {
-    const { site, before, result, devices } = await runOn({ cluster: { defects } });
+    const { fixture, before, result, devices } = await runOn({ cluster: { defects } });
     expect(result).toMatchObject({ state: 'failed', exitCode: 1, error: { code: 'canary-failed' }, leftovers: [] });
     expect(devices.calls('classic', 'C_WrapKey')).toBe(1);
-    expectUntouched(site, before);
+    expectUntouched(fixture, before);
   });
 
   it('fails the first key if there is no canary, and the run deletes that key and starts no other', async () => {
-    const bent = await runOn({ cluster: { defects } }, { playbook: withoutCanary() });
-    expect(bent.result).toMatchObject({
+    const stubbed = await runOn({ cluster: { defects } }, { playbook: withoutCanary() });
+    expect(stubbed.result).toMatchObject({
       state: 'paused',
       exitCode: 1,
       error: { code: 'run-stopped' },
       counts: { failed: 1, pending: 2, migrated: 0 },
     });
-    expect(await errorsOf(bent)).toEqual([{ item: 0, state: 'failed', code: 'attribute-mismatch' }]);
-    expect(keysOn(bent.site, 'cluster').filter(({ class: keyClass }) => keyClass === 'secret')).toEqual([]);
-    const ended = await resume(bent.site, bent.result.run, { mode: 'cancel' });
+    expect(await errorsOf(stubbed)).toEqual([{ item: 0, state: 'failed', code: 'attribute-mismatch' }]);
+    expect(keysOn(stubbed.fixture, 'cluster').filter(({ class: keyClass }) => keyClass === 'secret')).toEqual([]);
+    const ended = await resume(stubbed.fixture, stubbed.result.run, { mode: 'cancel' });
     expect(ended).toMatchObject({ state: 'cancelled', exitCode: 1, leftovers: [], counts: { failed: 1, pending: 2 } });
-    expectUntouched(bent.site, bent.before);
+    expectUntouched(stubbed.fixture, stubbed.before);
   });
 });
 
@@ -240,20 +247,20 @@ describe('a device that wraps keys that are not extractable', () => {
   const modules = { classic: { defects: { wrapsUnextractable: true } } };
 
   it('is not asked to do so: these keys are skipped', async () => {
-    const site = await newSite({ count: 4, nonextractableShare: 0.5 });
-    const { before, result, devices } = await runOn(modules, { site });
+    const fixture = await newFixture({ count: 4, nonextractableShare: 0.5 });
+    const { before, result, devices } = await runOn(modules, { fixture });
     expect(result).toMatchObject({ state: 'done', exitCode: 0, counts: { migrated: 2, skipped: 2 } });
     // Only the canary and the two extractable keys are wrapped.
     expect(devices.calls('classic', 'C_WrapKey')).toBe(3);
     const extractable = before.filter((key) => key.extractable);
     expect(extractable).toHaveLength(2);
-    expectMoved(site, before, extractable);
+    expectMoved(fixture, before, extractable);
   });
 
   it('makes the plan block these keys if the playbook does not check them', async () => {
-    const site = await newSite({ count: 4, nonextractableShare: 0.5 });
+    const fixture = await newFixture({ count: 4, nonextractableShare: 0.5 });
     const playbook = mainPlaybook((text) => changed(text, / {2}- do: classic.require-attribute\n.*\n.*\n/, ''));
-    const { items } = await plannedOn(site, modules, playbook);
+    const { items } = await plannedOn(fixture, modules, playbook);
     expect(items.map(({ action }) => action).sort()).toEqual(['block', 'block', 'move', 'move']);
   });
 });
@@ -264,28 +271,28 @@ describe('a mechanism that does not do what its name says', () => {
     C_WrapKey: (session, _mechanism, wrappingKey, key) =>
       real.C_WrapKey(session, { type: CKM.RSA_PKCS }, wrappingKey, key),
   });
-  const blind = { classic: { bend: paddedOtherwise, probe: false } };
+  const blind = { classic: { stub: paddedOtherwise, probe: false } };
 
   it('is noticed when the device is opened, and blocks the plan', async () => {
-    const site = await newSite({ count: 3 });
-    const { items, blocks } = await plannedOn(site, { classic: { bend: paddedOtherwise } });
+    const fixture = await newFixture({ count: 3 });
+    const { items, blocks } = await plannedOn(fixture, { classic: { stub: paddedOtherwise } });
     expect(items.filter(({ action }) => action === 'move')).toEqual([]);
     expect([...blocks, ...items.map(({ reason }) => reason)].join('\n')).toContain('rsa-oaep-sha1');
   });
 
   it('is noticed by the canary if it cannot be tried earlier', async () => {
-    const { site, before, result, devices } = await runOn(blind);
+    const { fixture, before, result, devices } = await runOn(blind);
     expect(result).toMatchObject({ state: 'failed', exitCode: 1, error: { code: 'canary-failed' }, leftovers: [] });
     expect(devices.calls('classic', 'C_WrapKey')).toBe(1);
-    expectUntouched(site, before);
+    expectUntouched(fixture, before);
   });
 
   it('fails the first key if there is no canary, and the run starts no other', async () => {
-    const bent = await runOn(blind, { playbook: withoutCanary() });
-    expect(bent.result).toMatchObject({ state: 'paused', error: { code: 'run-stopped' }, counts: { failed: 1 } });
-    expect(await errorsOf(bent)).toEqual([{ item: 0, state: 'failed', code: 'device-refused' }]);
-    await resume(bent.site, bent.result.run, { mode: 'cancel' });
-    expectUntouched(bent.site, bent.before);
+    const stubbed = await runOn(blind, { playbook: withoutCanary() });
+    expect(stubbed.result).toMatchObject({ state: 'paused', error: { code: 'run-stopped' }, counts: { failed: 1 } });
+    expect(await errorsOf(stubbed)).toEqual([{ item: 0, state: 'failed', code: 'device-refused' }]);
+    await resume(stubbed.fixture, stubbed.result.run, { mode: 'cancel' });
+    expectUntouched(stubbed.fixture, stubbed.before);
   });
 });
 
@@ -304,31 +311,31 @@ function inventing(label: RegExp): (real: DirectCryptoki) => Partial<DirectCrypt
 
 describe('a device that creates a different key than the one it has received', () => {
   it('fails the canary, and nothing is left', async () => {
-    const { site, before, result } = await runOn({ cluster: { bend: inventing(/canary/) } });
+    const { fixture, before, result } = await runOn({ cluster: { stub: inventing(/canary/) } });
     expect(result).toMatchObject({ state: 'failed', error: { code: 'canary-failed' }, leftovers: [] });
-    expectUntouched(site, before);
+    expectUntouched(fixture, before);
   });
 
   it('fails the first key with exit code 5 if there is no canary, and the wrong key is deleted', async () => {
-    const bent = await runOn({ cluster: { bend: inventing(/payments/) } }, { playbook: withoutCanary() });
-    expect(bent.result).toMatchObject({ state: 'paused', exitCode: 5, counts: { failed: 1, migrated: 0 } });
-    expect(await errorsOf(bent)).toEqual([{ item: 0, state: 'failed', code: 'verification-failed' }]);
-    await resume(bent.site, bent.result.run, { mode: 'cancel' });
-    expectUntouched(bent.site, bent.before);
+    const stubbed = await runOn({ cluster: { stub: inventing(/payments/) } }, { playbook: withoutCanary() });
+    expect(stubbed.result).toMatchObject({ state: 'paused', exitCode: 5, counts: { failed: 1, migrated: 0 } });
+    expect(await errorsOf(stubbed)).toEqual([{ item: 0, state: 'failed', code: 'verification-failed' }]);
+    await resume(stubbed.fixture, stubbed.result.run, { mode: 'cancel' });
+    expectUntouched(stubbed.fixture, stubbed.before);
   });
 
   it('fails only the keys that it replaces, and the wrong keys are deleted', async () => {
     const playbook = mainPlaybook((text) => changed(text, /stop-when: .*/, 'stop-when: failed > 10'));
-    const { site, before, result } = await runOn({ cluster: { bend: inventing(/payments-000[23]/) } }, { playbook });
+    const { fixture, before, result } = await runOn({ cluster: { stub: inventing(/payments-000[23]/) } }, { playbook });
     expect(result).toMatchObject({ state: 'done', exitCode: 5, leftovers: [], counts: { migrated: 1, failed: 2 } });
-    const states = await errorsOf({ site, result });
+    const states = await errorsOf({ fixture, result });
     expect(states.map(({ state, code }) => `${state} ${code}`).sort()).toEqual([
       'failed verification-failed',
       'failed verification-failed',
       'migrated null',
     ]);
     expectMoved(
-      site,
+      fixture,
       before,
       before.filter((key) => key.label === 'payments-0001'),
     );
@@ -348,13 +355,13 @@ describe('a migration between modules with few common mechanisms', () => {
 
   it('moves the keys in another way if AES key wrap is missing', async () => {
     const personality = lacking(...KEY_WRAP);
-    const { site, before, result } = await runOn({ classic: { personality }, cluster: { personality } });
-    await expectMigrated(site, before, result);
+    const { fixture, before, result } = await runOn({ classic: { personality }, cluster: { personality } });
+    await expectMigrated(fixture, before, result);
   });
 
   it('is blocked for every key if the target offers no way to compare keys', async () => {
-    const site = await newSite({ count: 3 });
-    const { items } = await plannedOn(site, {
+    const fixture = await newFixture({ count: 3 });
+    const { items } = await plannedOn(fixture, {
       cluster: { personality: lacking(...AES, ...OTHERS, ...KEY_WRAP) },
     });
     expect(items.map(({ action }) => action)).toEqual(['block', 'block', 'block']);
@@ -362,14 +369,14 @@ describe('a migration between modules with few common mechanisms', () => {
   });
 
   it('stops at the canary, before any real key, if that ability is lost after the plan', async () => {
-    const { site, before, result } = await runOn({ cluster: { personality: lacking(...AES, ...KEY_WRAP) } });
+    const { fixture, before, result } = await runOn({ cluster: { personality: lacking(...AES, ...KEY_WRAP) } });
     expect(result).toMatchObject({ state: 'failed', error: { code: 'canary-failed' }, leftovers: [] });
-    expectUntouched(site, before);
+    expectUntouched(fixture, before);
   });
 
   it('is blocked as a whole if the target has no OAEP', async () => {
-    const site = await newSite({ count: 3 });
-    const { blocks } = await plannedOn(site, { cluster: { personality: lacking(CKM.RSA_PKCS_OAEP) } });
+    const fixture = await newFixture({ count: 3 });
+    const { blocks } = await plannedOn(fixture, { cluster: { personality: lacking(CKM.RSA_PKCS_OAEP) } });
     expect(blocks.join('\n')).toContain('cluster cannot unwrap with rsa-oaep-sha1');
   });
 });

@@ -15,7 +15,7 @@ import { copyHome, keyName, type SimulatedMigration, simulatedMigration } from '
 import { sized } from '../support/sizes.ts';
 import { SOFTHSM_MODULE } from '../support/softhsm.ts';
 import { SOURCE_PIN, type SoftHsmMigration, softHsmMigration, TARGET_PIN } from '../support/softhsm-migration.ts';
-import type { SeenKey } from '../support/token-witness.ts';
+import type { SeenKey } from '../support/token-oracle.ts';
 
 const RUN = ['run', 'playbook.yaml', '--yes'];
 const KILLS = sized(4, 10);
@@ -79,7 +79,7 @@ describe('a run that is killed with kill -9', () => {
       summary: { total: count, migrated: count, failed: 0, pending: 0, needsAttention: 0 },
       leftovers: [],
     });
-    // The witness uses each key, and also sees objects that are incomplete.
+    // The oracle uses each key, and also sees objects that are incomplete.
     const name = ({ type, label, id, usage, check }: SeenKey): string => [type, label, id, usage, check].join('/');
     const after = reopen();
     expect(after.target.seeFinished().map(name).sort()).toEqual(before.map(name).sort());

@@ -6,29 +6,29 @@ import { describe, expect, it } from 'vitest';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { JournalTuning, OnWrite } from '../../src/journal/sqlite/journal-writer.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';
+import { keysOn } from '../support/engine-fixture.ts';
 import { EVERY_WRITE, journalOf, rollBack } from '../support/engine-harness.ts';
-import { keysOn } from '../support/engine-site.ts';
+import { type KmsFixture, kmsPlaybook, newKmsFixture, openKmsRoute } from '../support/kms-route-fixture.ts';
+import { keysInKms } from '../support/kms-route-oracle.ts';
 import { resumeKmsRoute, runKmsRoute } from '../support/kms-route-runs.ts';
-import { type KmsSite, kmsPlaybook, newKmsSite, openKmsRoute } from '../support/kms-route-site.ts';
-import { keysInKms } from '../support/kms-route-witness.ts';
 import { aKmsService } from '../support/kms-service-client.ts';
 
 /** Skips the proof by a second import, which takes most of the time. */
-const quick = (site: KmsSite) =>
-  kmsPlaybook(site.route, (text) => text.replace('default: re-import', 'default: functional'));
+const quick = (fixture: KmsFixture) =>
+  kmsPlaybook(fixture.route, (text) => text.replace('default: re-import', 'default: functional'));
 
-async function rollBackKms(site: KmsSite, run: string, tuning = {}) {
-  const opened = await openKmsRoute(site);
+async function rollBackKms(fixture: KmsFixture, run: string, tuning = {}) {
+  const opened = await openKmsRoute(fixture);
   try {
-    return await rollBack(site, run, { opened, tuning });
+    return await rollBack(fixture, run, { opened, tuning });
   } finally {
     await opened.close();
   }
 }
 
 /** A request from another program. */
-async function ask(site: KmsSite, operation: string, input: unknown): Promise<void> {
-  const kms = await aKmsService({ stateDir: site.state('account'), clock: Date.now });
+async function ask(fixture: KmsFixture, operation: string, input: unknown): Promise<void> {
+  const kms = await aKmsService({ stateDir: fixture.state('account'), clock: Date.now });
   try {
     await kms.call(operation, input);
   } finally {
@@ -38,20 +38,20 @@ async function ask(site: KmsSite, operation: string, input: unknown): Promise<vo
 
 /** A copy of the home folder, HSM and KMS at one write of the journal, as a power failure would leave them. */
 interface Image {
-  readonly site: KmsSite;
+  readonly fixture: KmsFixture;
   readonly name: string;
 }
 
-function camera(site: KmsSite): { readonly images: Image[]; readonly tuning: JournalTuning } {
+function camera(fixture: KmsFixture): { readonly images: Image[]; readonly tuning: JournalTuning } {
   const images: Image[] = [];
-  const onWrite: OnWrite = (point, seq) => void images.push({ site: site.copy(), name: `${point} of ${seq}` });
+  const onWrite: OnWrite = (point, seq) => void images.push({ fixture: fixture.copy(), name: `${point} of ${seq}` });
   return { images, tuning: { ...EVERY_WRITE, onWrite } };
 }
 
 /** Returns null if the run was over when it was stopped. */
-async function takeUp(site: KmsSite, run: string): Promise<RunResult | null> {
+async function takeUp(fixture: KmsFixture, run: string): Promise<RunResult | null> {
   try {
-    return await resumeKmsRoute(site, run);
+    return await resumeKmsRoute(fixture, run);
   } catch (error) {
     if (error instanceof KeyferryError && error.code === 'run-finished') return null;
     throw error;
@@ -62,77 +62,77 @@ const NOTHING_LEFT = { state: 'PendingDeletion', aliases: [], print: 'none' };
 
 describe('a rollback from KMS', () => {
   it('deletes aliases and material at once, and schedules the deletion of the keys', async () => {
-    const site = await newKmsSite('cloudhsm-to-kms', { aes: 2, pairs: ['P-256'] });
-    const before = keysOn(site, site.source);
-    const { run, counts } = await runKmsRoute(site, { playbook: quick(site) });
+    const fixture = await newKmsFixture('cloudhsm-to-kms', { aes: 2, pairs: ['P-256'] });
+    const before = keysOn(fixture, fixture.source);
+    const { run, counts } = await runKmsRoute(fixture, { playbook: quick(fixture) });
     expect(counts.migrated).toBe(3);
-    const { plan, result } = await rollBackKms(site, run);
+    const { plan, result } = await rollBackKms(fixture, run);
     expect(plan.map(({ stays }) => stays)).toEqual([null, null, null]);
     expect(plan[0]?.objects.map(({ object }) => object)[0]).toMatch(/^alias\/keyferry\/payments-/);
     expect(result).toMatchObject({ state: 'rolled-back', exitCode: 0, leftovers: [], counts: { rolledBack: 3 } });
-    const left = await keysInKms(site.state('account'));
+    const left = await keysInKms(fixture.state('account'));
     expect(left).toHaveLength(3);
     for (const key of left) expect(key).toMatchObject(NOTHING_LEFT);
-    expect(keysOn(site, site.source)).toEqual(before);
+    expect(keysOn(fixture, fixture.source)).toEqual(before);
     // The next migration creates new KMS keys.
-    expect((await runKmsRoute(site, { playbook: quick(site) })).counts.migrated).toBe(3);
+    expect((await runKmsRoute(fixture, { playbook: quick(fixture) })).counts.migrated).toBe(3);
   });
 
   it('points an alias back to the key that it had before', async () => {
-    const site = await newKmsSite('classic-to-kms', { aes: 1 });
-    await runKmsRoute(site, { playbook: quick(site) });
-    const [old] = await keysInKms(site.state('account'));
+    const fixture = await newKmsFixture('classic-to-kms', { aes: 1 });
+    await runKmsRoute(fixture, { playbook: quick(fixture) });
+    const [old] = await keysInKms(fixture.state('account'));
     // The next run then creates another KMS key for the same source key.
-    await ask(site, 'TagResource', { KeyId: old?.id, Tags: [{ TagKey: 'keyferry:given-up', TagValue: 'yes' }] });
-    const { run } = await runKmsRoute(site, { playbook: quick(site) });
-    expect((await keysInKms(site.state('account'))).find(({ id }) => id === old?.id)?.aliases).toEqual([]);
-    await rollBackKms(site, run);
-    const keys = await keysInKms(site.state('account'));
+    await ask(fixture, 'TagResource', { KeyId: old?.id, Tags: [{ TagKey: 'keyferry:given-up', TagValue: 'yes' }] });
+    const { run } = await runKmsRoute(fixture, { playbook: quick(fixture) });
+    expect((await keysInKms(fixture.state('account'))).find(({ id }) => id === old?.id)?.aliases).toEqual([]);
+    await rollBackKms(fixture, run);
+    const keys = await keysInKms(fixture.state('account'));
     expect(keys.find(({ id }) => id === old?.id)).toEqual(old);
     expect(keys.find(({ id }) => id !== old?.id)).toMatchObject(NOTHING_LEFT);
   });
 
   it('deletes an alias that the run created, and keeps a KMS key that was there before', async () => {
-    const site = await newKmsSite('classic-to-kms', { aes: 1 });
-    await runKmsRoute(site, { playbook: quick(site) });
-    const [old] = await keysInKms(site.state('account'));
-    await ask(site, 'DeleteAlias', { AliasName: old?.aliases[0] });
-    const { run } = await runKmsRoute(site, { playbook: quick(site) });
-    const { plan } = await rollBackKms(site, run);
+    const fixture = await newKmsFixture('classic-to-kms', { aes: 1 });
+    await runKmsRoute(fixture, { playbook: quick(fixture) });
+    const [old] = await keysInKms(fixture.state('account'));
+    await ask(fixture, 'DeleteAlias', { AliasName: old?.aliases[0] });
+    const { run } = await runKmsRoute(fixture, { playbook: quick(fixture) });
+    const { plan } = await rollBackKms(fixture, run);
     expect(plan.flatMap(({ objects }) => objects.map(({ object }) => object))).toEqual(old?.aliases);
-    expect(await keysInKms(site.state('account'))).toEqual([{ ...old, aliases: [] }]);
+    expect(await keysInKms(fixture.state('account'))).toEqual([{ ...old, aliases: [] }]);
   });
 
   it('keeps a key that another alias points to', async () => {
-    const site = await newKmsSite('classic-to-kms', { aes: 1 });
-    const { run } = await runKmsRoute(site, { playbook: quick(site) });
-    const [moved] = await keysInKms(site.state('account'));
-    await ask(site, 'CreateAlias', { AliasName: 'alias/billing', TargetKeyId: moved?.id });
-    const { result } = await rollBackKms(site, run);
+    const fixture = await newKmsFixture('classic-to-kms', { aes: 1 });
+    const { run } = await runKmsRoute(fixture, { playbook: quick(fixture) });
+    const [moved] = await keysInKms(fixture.state('account'));
+    await ask(fixture, 'CreateAlias', { AliasName: 'alias/billing', TargetKeyId: moved?.id });
+    const { result } = await rollBackKms(fixture, run);
     expect(result).toMatchObject({ state: 'rolled-back', exitCode: 1, counts: { needsAttention: 1 } });
-    expect(await keysInKms(site.state('account'))).toEqual([{ ...moved, aliases: ['alias/billing'] }]);
+    expect(await keysInKms(fixture.state('account'))).toEqual([{ ...moved, aliases: ['alias/billing'] }]);
   });
 
   it('finishes from any write of the journal', async () => {
-    const site = await newKmsSite('classic-to-kms', { aes: 1 });
-    const { run } = await runKmsRoute(site, { playbook: quick(site) });
-    const { images, tuning } = camera(site);
-    await rollBackKms(site, run, tuning);
+    const fixture = await newKmsFixture('classic-to-kms', { aes: 1 });
+    const { run } = await runKmsRoute(fixture, { playbook: quick(fixture) });
+    const { images, tuning } = camera(fixture);
+    await rollBackKms(fixture, run, tuning);
     expect(images.length).toBeGreaterThan(12);
     let cutOff = 0;
     for (const image of images) {
-      const { entries } = await journalOf(image.site, run);
+      const { entries } = await journalOf(image.fixture, run);
       const last = entries.at(-1)?.entry;
       // As if the process had been killed in the middle of the call, after the first of its two requests.
       if (last?.kind === 'intent' && last.action === 'schedule-deletion') {
         cutOff += 1;
-        const [key] = await keysInKms(image.site.state('account'));
-        await ask(image.site, 'DeleteImportedKeyMaterial', { KeyId: key?.id });
+        const [key] = await keysInKms(image.fixture.state('account'));
+        await ask(image.fixture, 'DeleteImportedKeyMaterial', { KeyId: key?.id });
       }
       const isBegun = entries.some(({ entry }) => entry.kind === 'phase' && entry.to === 'rolling-back');
-      const result = isBegun ? await takeUp(image.site, run) : (await rollBackKms(image.site, run)).result;
+      const result = isBegun ? await takeUp(image.fixture, run) : (await rollBackKms(image.fixture, run)).result;
       if (result !== null) expect(result, image.name).toMatchObject({ state: 'rolled-back', exitCode: 0 });
-      const left = await keysInKms(image.site.state('account'));
+      const left = await keysInKms(image.fixture.state('account'));
       expect(left, image.name).toEqual([expect.objectContaining(NOTHING_LEFT)]);
     }
     expect(cutOff).toBeGreaterThan(0);

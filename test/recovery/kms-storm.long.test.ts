@@ -10,13 +10,13 @@ import type { KmsFault } from '../../src/simulators/kms/faults.ts';
 import { type CallClock, systemClock } from '../../src/workflows/clock.ts';
 import { lastJson, startCli } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
+import { keysOn } from '../support/engine-fixture.ts';
 import { changed, journalOf } from '../support/engine-harness.ts';
-import { keysOn } from '../support/engine-site.ts';
 import { runKilling } from '../support/killed-runs.ts';
 import { writeKmsDevices, writeKmsPlaybook } from '../support/kms-route-files.ts';
+import { kmsPlaybook, newKmsFixture } from '../support/kms-route-fixture.ts';
+import { expectInKms, expectKmsMigrated, keysInKms, printOfSource } from '../support/kms-route-oracle.ts';
 import { resumeKmsRoute, runKmsRoute } from '../support/kms-route-runs.ts';
-import { kmsPlaybook, newKmsSite } from '../support/kms-route-site.ts';
-import { expectInKms, expectKmsMigrated, keysInKms, printOfSource } from '../support/kms-route-witness.ts';
 import { sized } from '../support/sizes.ts';
 
 const MANY = sized(32, 200);
@@ -46,16 +46,16 @@ const hurry = (text: string): string =>
 
 describe('proofs whose replies are lost', () => {
   it('are repeated, each time with new import parameters', async () => {
-    const site = await newKmsSite('classic-to-kms', { aes: 1 });
-    const before = keysOn(site, site.source);
+    const fixture = await newKmsFixture('classic-to-kms', { aes: 1 });
+    const before = keysOn(fixture, fixture.source);
     // 1: the import, 2: random bytes, 3: the proof, 4: the same again, with a token that 3 has used up, 5: with another
     // …
     const faults = [3, 5, 7, 9, 11].map(
       (nth): KmsFault => ({ operation: 'ImportKeyMaterial', kind: 'lose-reply', nth }),
     );
-    const result = await runKmsRoute(site, { account: { faults: { faults } }, clock: hurried });
-    await expectKmsMigrated(site, before, result);
-    const { entries } = await journalOf(site, result.run);
+    const result = await runKmsRoute(fixture, { account: { faults: { faults } }, clock: hurried });
+    await expectKmsMigrated(fixture, before, result);
+    const { entries } = await journalOf(fixture, result.run);
     const unknown = entries.filter(({ entry }) => entry.kind === 'outcome' && entry.result === 'unknown');
     expect(unknown).toHaveLength(5);
   });
@@ -70,46 +70,46 @@ describe.each([
   ],
 ] as const)('%s in a storm', (route, few, many) => {
   it.each(sized([1], [1, 2]))('moves every key once (seed %i)', async (seed) => {
-    const site = await newKmsSite(route, few);
-    const before = keysOn(site, site.source);
+    const fixture = await newKmsFixture(route, few);
+    const before = keysOn(fixture, fixture.source);
     const account = { faults: { seed, faults: STORM }, settleReads: 5 };
-    const result = await runKmsRoute(site, { account, clock: hurried });
-    await expectKmsMigrated(site, before, result);
-    const { entries } = await journalOf(site, result.run);
+    const result = await runKmsRoute(fixture, { account, clock: hurried });
+    await expectKmsMigrated(fixture, before, result);
+    const { entries } = await journalOf(fixture, result.run);
     const unknown = entries.filter(({ entry }) => entry.kind === 'outcome' && entry.result === 'unknown');
     expect(unknown.length).toBeGreaterThan(0);
   });
 
   it('moves many keys once, killed five times', async () => {
-    const site = await newKmsSite(route, many);
-    const before = keysOn(site, site.source);
-    writeKmsDevices(site, { faults: STORM, seed: 20261122 });
-    writeKmsPlaybook(site, hurry);
+    const fixture = await newKmsFixture(route, many);
+    const before = keysOn(fixture, fixture.source);
+    writeKmsDevices(fixture, { faults: STORM, seed: 20261122 });
+    writeKmsPlaybook(fixture, hurry);
     const run = ['run', 'playbook.yaml', '--yes'];
-    const status = await runKilling({ cwd: site.dir, run, home: 'home', concurrency: 32, kills: 5, seed: 20261122 });
+    const status = await runKilling({ cwd: fixture.dir, run, home: 'home', concurrency: 32, kills: 5, seed: 20261122 });
     expect(status).toMatchObject({
       state: 'done',
       summary: { total: MANY, migrated: MANY, failed: 0, pending: 0, needsAttention: 0 },
       leftovers: [],
     });
-    await expectInKms(site, before);
-    expect((await journalOf(site, String(status.run))).open).toBe(0);
+    await expectInKms(fixture, before);
+    expect((await journalOf(fixture, String(status.run))).open).toBe(0);
   });
 });
 
 describe('a run that was killed and never resumed', () => {
   it('is finished from another home folder: each key has one KMS key with its alias', async () => {
-    const site = await newKmsSite('classic-to-kms', { aes: MANY });
-    const before = keysOn(site, site.source);
-    writeKmsDevices(site);
-    writeKmsPlaybook(site);
-    const at = { cwd: site.dir };
+    const fixture = await newKmsFixture('classic-to-kms', { aes: MANY });
+    const before = keysOn(fixture, fixture.source);
+    writeKmsDevices(fixture);
+    writeKmsPlaybook(fixture);
+    const at = { cwd: fixture.dir };
     // At the 26th import, that key has no alias yet, and its wrapping key is still on the source.
     const signals = [{ signal: 'SIGKILL', kind: 'intent', action: 'import-key-material', nth: 26 }] as const;
     const killed = startCli(['run', 'playbook.yaml', '--yes', '--json', '--home', 'home'], { ...at, signals });
     expect(await killed.result).toMatchObject({ signal: 'SIGKILL' });
-    const begun = (await keysInKms(site.state('account'))).filter(({ aliases }) => aliases.length === 0);
-    const strays = keysOn(site, site.source).filter((key) => key.class === 'public');
+    const begun = (await keysInKms(fixture.state('account'))).filter(({ aliases }) => aliases.length === 0);
+    const strays = keysOn(fixture, fixture.source).filter((key) => key.class === 'public');
     expect([begun.length > 0, strays.length > 0]).toEqual([true, true]);
 
     const second = await runCli(['run', 'playbook.yaml', '--yes', '--json', '--home', 'another'], at);
@@ -118,7 +118,7 @@ describe('a run that was killed and never resumed', () => {
     expect(summary).toMatchObject({ total: MANY, failed: 0, pending: 0, needsAttention: 0 });
     expect(leftovers).toHaveLength(strays.length);
     for (const { object } of leftovers) expect(object).toContain('kms-import');
-    const found = await keysInKms(site.state('account'));
+    const found = await keysInKms(fixture.state('account'));
     expect(found.map(({ state, aliases }) => `${state} ${aliases.length}`)).toEqual(Array(MANY).fill('Enabled 1'));
     expect(found.map(({ print }) => print).sort()).toEqual(before.map(printOfSource).sort());
 
@@ -129,28 +129,28 @@ describe('a run that was killed and never resumed', () => {
 
 describe('keys that fail', () => {
   it('leave a KMS key without an alias that is scheduled for deletion, and a retry moves them', async () => {
-    const site = await newKmsSite('classic-to-kms', { aes: 12 });
-    const before = keysOn(site, site.source);
-    const playbook = kmsPlaybook(site.route, (text) => changed(text, /^ {2}stop-when:.*\n/m, ''));
+    const fixture = await newKmsFixture('classic-to-kms', { aes: 12 });
+    const before = keysOn(fixture, fixture.source);
+    const playbook = kmsPlaybook(fixture.route, (text) => changed(text, /^ {2}stop-when:.*\n/m, ''));
     const denied: KmsFault = { operation: 'ImportKeyMaterial', kind: 'access-denied', every: 7 };
     const account = { faults: { seed: 5, faults: [denied, ...STORM] }, settleReads: 5 };
-    const result = await runKmsRoute(site, { account, clock: hurried, playbook });
+    const result = await runKmsRoute(fixture, { account, clock: hurried, playbook });
     expect(result).toMatchObject({ state: 'done', exitCode: 1, leftovers: [] });
     const { failed, migrated } = result.counts;
     expect([failed > 0, migrated > 0, failed + migrated]).toEqual([true, true, 12]);
 
-    const found = await keysInKms(site.state('account'));
+    const found = await keysInKms(fixture.state('account'));
     const doomed = found.filter(({ state }) => state === 'PendingDeletion');
     expect(found.filter(({ state }) => state === 'Enabled')).toHaveLength(migrated);
     expect(found).toHaveLength(12);
     expect(doomed.flatMap(({ aliases }) => aliases)).toEqual([]);
 
-    const retried = await resumeKmsRoute(site, result.run, { mode: 'retry' });
+    const retried = await resumeKmsRoute(fixture, result.run, { mode: 'retry' });
     expect(retried).toMatchObject({ state: 'done', exitCode: 0, leftovers: [], counts: { migrated: 12, failed: 0 } });
-    const after = await keysInKms(site.state('account'));
+    const after = await keysInKms(fixture.state('account'));
     expect(after.filter(({ state }) => state === 'Enabled')).toHaveLength(12);
     expect(after.filter(({ state }) => state === 'PendingDeletion')).toEqual(doomed);
     expect(after).toHaveLength(12 + doomed.length);
-    expect(keysOn(site, site.source)).toHaveLength(before.length);
+    expect(keysOn(fixture, fixture.source)).toHaveLength(before.length);
   });
 });

@@ -14,7 +14,7 @@ import { runKilling } from '../support/killed-runs.ts';
 import { sized } from '../support/sizes.ts';
 import { SOFTHSM_MODULE } from '../support/softhsm.ts';
 import { type SoftHsmMigration, softHsmMigration } from '../support/softhsm-migration.ts';
-import { isEmpty, type SeenKey } from '../support/token-witness.ts';
+import { isEmpty, type SeenKey } from '../support/token-oracle.ts';
 
 const KEYS = sized(60, 450);
 const KILLS = sized(5, 60);
@@ -50,11 +50,11 @@ const EMPTY_KEY = emptyObject([
 ]);
 
 describe('a run that is killed while its HSM loses connections', () => {
-  let site: SoftHsmMigration;
+  let fixture: SoftHsmMigration;
   let losses: string;
   beforeAll(() => {
-    site = softHsmMigration();
-    const { dir } = site;
+    fixture = softHsmMigration();
+    const { dir } = fixture;
     losses = join(dir, 'losses');
     // Every fifth key loses the connection for all others too, so a few keys would use up their attempts.
     const playbook = readFileSync(join(REPOSITORY, 'playbooks/hsm-to-hsm.yaml'), 'utf8');
@@ -73,13 +73,13 @@ describe('a run that is killed while its HSM loses connections', () => {
       { mode: 0o600 },
     );
   });
-  afterAll(() => rmSync(site.dir, { recursive: true, force: true }));
+  afterAll(() => rmSync(fixture.dir, { recursive: true, force: true }));
 
   it.each([
     ['with default attributes', EMPTY_KEY],
     ['without any attribute', emptyObject([])],
   ])('reports an object %s that a call has left, with exit code 1', async (_what, file) => {
-    const { dir, env, source } = site;
+    const { dir, env, source } = fixture;
     const tokens = join(dir, 'softhsm/tokens');
     const token = readdirSync(tokens).find((name) =>
       readFileSync(join(tokens, name, 'token.object')).includes('new-hsm'),
@@ -101,7 +101,7 @@ describe('a run that is killed while its HSM loses connections', () => {
   it(
     'moves every key once, and says what happened to each call',
     async () => {
-      const { dir, env, source, reopen } = site;
+      const { dir, env, source, reopen } = fixture;
       for (let n = 0; n < KEYS; n += 1)
         source.make({ type: 'aes', label: `key-${n}`, id: Buffer.from([1, n >> 8, n & 255]) });
       const seen = (keys: readonly SeenKey[]) => keys.filter(({ label }) => label.startsWith('key-'));
@@ -120,7 +120,7 @@ describe('a run that is killed while its HSM loses connections', () => {
       });
       expect(statSync(losses).size).toBeGreaterThanOrEqual(LOSSES);
 
-      // The witness uses each key, and also sees objects that are incomplete.
+      // The oracle uses each key, and also sees objects that are incomplete.
       const name = ({ type, label, id, usage, check }: SeenKey): string => [type, label, id, usage, check].join('/');
       const after = reopen();
       const target = after.target.see().filter(({ label }) => label !== 'first');

@@ -10,7 +10,7 @@ import { startCli, untilStopped } from '../support/built-cli.ts';
 import { statusOfEnded, withoutEmptyObjects } from '../support/killed-runs.ts';
 import { sized } from '../support/sizes.ts';
 import { type SoftHsmMigration, softHsmMigration } from '../support/softhsm-migration.ts';
-import type { SeenKey } from '../support/token-witness.ts';
+import type { SeenKey } from '../support/token-oracle.ts';
 
 const KILLS = sized(6, 15);
 const KEYS_PER_RUN = 15;

@@ -6,7 +6,7 @@ import { readdirSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { filmed, imageSampler, restore } from '../support/crash-images.ts';
 import { loseKeys } from '../support/lost-keys.ts';
-import { filesToReencrypt, PlaybookSite, REENCRYPTING } from '../support/playbook-site.ts';
+import { filesToReencrypt, PlaybookFixture, REENCRYPTING } from '../support/playbook-fixture.ts';
 import { sized } from '../support/sizes.ts';
 
 const COMMITTING = ['-i', 'manifest=files.csv'];
@@ -20,29 +20,29 @@ const RUNS = [
 ] as const;
 
 it.each(RUNS)('%s is finished by a resume, and can be cancelled', async (playbook, args) => {
-  const site = new PlaybookSite();
-  const files = await filesToReencrypt(site);
-  await site.run('reencrypt-data.yaml', ...REENCRYPTING);
-  await site.run('commit-data.yaml', ...COMMITTING);
+  const fixture = new PlaybookFixture();
+  const files = await filesToReencrypt(fixture);
+  await fixture.run('reencrypt-data.yaml', ...REENCRYPTING);
+  await fixture.run('commit-data.yaml', ...COMMITTING);
   const unreadable = files.originals();
-  await loseKeys(site, files);
-  if (playbook === 'commit-data.yaml') await site.run('reencrypt-data.yaml', ...REENCRYPTING);
-  const images = await filmed(site, () => site.keyferry('run', playbook, ...ONE_BY_ONE, ...args));
+  await loseKeys(fixture, files);
+  if (playbook === 'commit-data.yaml') await fixture.run('reencrypt-data.yaml', ...REENCRYPTING);
+  const images = await filmed(fixture, () => fixture.keyferry('run', playbook, ...ONE_BY_ONE, ...args));
   expect(images.length).toBeGreaterThan(10);
   for (const image of sized(sample(images), images)) {
     for (const ending of ['resume', 'cancel']) {
-      restore(site, image);
-      await site.keyferry(ending, ...(ending === 'cancel' ? ['--yes'] : []));
+      restore(fixture, image);
+      await fixture.keyferry(ending, ...(ending === 'cancel' ? ['--yes'] : []));
       const name = `killed ${image.name}, then ${ending}`;
       expect(files.named('.original'), name).toHaveLength(2);
       expect(
-        readdirSync(site.dir).filter((each) => /keyferry-(part|lock)$/.test(each)),
+        readdirSync(fixture.dir).filter((each) => /keyferry-(part|lock)$/.test(each)),
         name,
       ).toEqual([]);
       if (playbook === 'reencrypt-data.yaml') expect(files.originals(), name).toEqual(unreadable);
       // Whatever is missing can be done by new runs.
-      await site.keyferry('run', 'reencrypt-data.yaml', '--yes', ...REENCRYPTING);
-      await site.keyferry('run', 'commit-data.yaml', '--yes', ...COMMITTING);
+      await fixture.keyferry('run', 'reencrypt-data.yaml', '--yes', ...REENCRYPTING);
+      await fixture.keyferry('run', 'commit-data.yaml', '--yes', ...COMMITTING);
       expect(files.wrongFiles('files.csv.new'), name).toEqual([]);
     }
   }

@@ -1,17 +1,17 @@
 /** Loses the successor of a key after files were encrypted with it, as when an HSM is restored from a backup. */
 import { expect, it } from 'vitest';
-import { filesToReencrypt, PlaybookSite, REENCRYPTING } from '../support/playbook-site.ts';
+import { filesToReencrypt, PlaybookFixture, REENCRYPTING } from '../support/playbook-fixture.ts';
 
 const LOST = 'payments-0001';
 
 /** Generates successors, encrypts one file under each, and deletes the successor of LOST. */
-async function withLostSuccessor(): Promise<{ site: PlaybookSite; replacing: string; reencrypting: string }> {
-  const site = new PlaybookSite();
-  await filesToReencrypt(site);
-  const { runs } = (await site.json('runs')) as { runs: { run: string }[] };
+async function withLostSuccessor(): Promise<{ fixture: PlaybookFixture; replacing: string; reencrypting: string }> {
+  const fixture = new PlaybookFixture();
+  await filesToReencrypt(fixture);
+  const { runs } = (await fixture.json('runs')) as { runs: { run: string }[] };
   const replacing = String(runs[0]?.run);
-  const { run } = await site.json('run', 'reencrypt-data.yaml', '--yes', ...REENCRYPTING);
-  site.write(
+  const { run } = await fixture.json('run', 'reencrypt-data.yaml', '--yes', ...REENCRYPTING);
+  fixture.write(
     'lose.yaml',
     `keyferry: 1
 playbook: lose
@@ -22,16 +22,16 @@ prepare:
   - { do: target.delete-key, with: { key: "\${{ steps.lost.key }}" } }
 `,
   );
-  await site.json('run', 'lose.yaml', '--yes');
-  return { site, replacing, reencrypting: String(run) };
+  await fixture.json('run', 'lose.yaml', '--yes');
+  return { fixture, replacing, reencrypting: String(run) };
 }
 
 it('is not generated again while files lie under it, until their results are taken back', async () => {
-  const { site, replacing, reencrypting } = await withLostSuccessor();
+  const { fixture, replacing, reencrypting } = await withLostSuccessor();
   const lost = new RegExp(`successor from run ${replacing} no longer exists on target, and .*${LOST}.bin is encrypted`);
   const remedy = `keyferry rollback ${reencrypting}`;
 
-  const plan = await site.keyferry('plan', 'replace-keys.yaml', '--json');
+  const plan = await fixture.keyferry('plan', 'replace-keys.yaml', '--json');
   expect(plan.code).toBe(3);
   const { items } = JSON.parse(plan.stdout) as { items: { label: string; action: string; reason: string }[] };
   expect(items.map(({ label, action }) => [label, action])).toEqual([
@@ -41,13 +41,13 @@ it('is not generated again while files lie under it, until their results are tak
   expect(items[0]?.reason).toMatch(lost);
   expect(items[0]?.reason).toContain(remedy);
 
-  expect((await site.keyferry('verify', replacing)).code).toBe(5);
-  const refused = await site.keyferry('retry', replacing, '--yes', '--json');
+  expect((await fixture.keyferry('verify', replacing)).code).toBe(5);
+  const refused = await fixture.keyferry('retry', replacing, '--yes', '--json');
   expect(refused.code).toBe(1);
-  expect((await site.keys('target')).map(({ label }) => label)).toEqual(['payments-0002']);
-  expect((await site.keyferry('status', replacing, '--items', '--json')).stdout).toContain('data-at-risk');
+  expect((await fixture.keys('target')).map(({ label }) => label)).toEqual(['payments-0002']);
+  expect((await fixture.keyferry('status', replacing, '--items', '--json')).stdout).toContain('data-at-risk');
 
-  await site.json('rollback', reencrypting, '--yes');
-  await site.json('retry', replacing, '--yes');
-  expect((await site.keys('target')).map(({ label }) => label).sort()).toEqual([LOST, 'payments-0002']);
+  await fixture.json('rollback', reencrypting, '--yes');
+  await fixture.json('retry', replacing, '--yes');
+  expect((await fixture.keys('target')).map(({ label }) => label).sort()).toEqual([LOST, 'payments-0002']);
 });

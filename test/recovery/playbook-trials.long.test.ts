@@ -3,7 +3,7 @@
  * them. CI leaves out playbooks that resemble another one. crashes.long.test.ts kills these in CI too.
  */
 import { expect, test } from 'vitest';
-import { playbooks } from '../support/playbook-site.ts';
+import { playbooks } from '../support/playbook-fixture.ts';
 import { rehearsePlaybook } from '../support/playbook-trials.ts';
 import { sized } from '../support/sizes.ts';
 

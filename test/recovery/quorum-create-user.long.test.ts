@@ -12,9 +12,9 @@ import type { RunResult } from '../../src/workflows/engine.ts';
 import { lastJson } from '../support/built-cli.ts';
 import { errorOf } from '../support/canary-refusals.ts';
 import { intent } from '../support/cluster-administration.ts';
-import { ClusterSite } from '../support/cluster-site.ts';
-import { PlaybookSite, prepareQuorum } from '../support/playbook-site.ts';
-import { aCeremony, type Ceremony, OfficerAtSite } from '../support/quorum-officers.ts';
+import { ClusterFixture } from '../support/cluster-run-fixture.ts';
+import { PlaybookFixture, prepareQuorum } from '../support/playbook-fixture.ts';
+import { aCeremony, type Ceremony, OfficerAtTerminal } from '../support/quorum-officers.ts';
 
 const PASSWORD = 'correct-horse';
 
@@ -25,27 +25,27 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-function aSite(ceremony: Ceremony, tokenFile: (site: ClusterSite) => string): ClusterSite {
+function aFixture(ceremony: Ceremony, tokenFile: (fixture: ClusterFixture) => string): ClusterFixture {
   const inputs: Record<string, string> = {
     username: 'alice',
     role: 'crypto-user',
     officer1_key: ceremony.officers.officer1 ?? '',
     officer2_key: ceremony.officers.officer2 ?? '',
   };
-  const site = new ClusterSite({
+  const fixture = new ClusterFixture({
     playbook: 'quorum-create-user.yaml',
     roles: { cluster: { user: 'crypto_user3', admin: 'officer1' } },
     inputs,
     secrets: { password: new Secret(PASSWORD) },
   });
-  inputs.token_file = tokenFile(site);
-  return site;
+  inputs.token_file = tokenFile(fixture);
+  return fixture;
 }
 
 /** Registers the keys of both officers. Afterwards, changes to users need two approvals. */
-async function wantQuorum(site: ClusterSite, ceremony: Ceremony): Promise<void> {
+async function wantQuorum(fixture: ClusterFixture, ceremony: Ceremony): Promise<void> {
   for (const name of ['officer1', 'officer2']) {
-    const { device } = await site.open('setup', { user: 'crypto_user3', admin: name });
+    const { device } = await fixture.open('setup', { user: 'crypto_user3', admin: name });
     const file = join(ceremony.folder, `${name}.registration`);
     const publicKey = ceremony.officers[name] ?? '';
     const call = (action: string, args: Readonly<Record<string, unknown>>) =>
@@ -64,7 +64,7 @@ async function wantQuorum(site: ClusterSite, ceremony: Ceremony): Promise<void> 
  * Does what the run asks for: the officer types commands, or every officer who is asked signs with the command that the
  * error shows.
  */
-async function help(ceremony: Ceremony, error: Pick<KeyferryError, 'code' | 'hint'>, officer?: OfficerAtSite) {
+async function help(ceremony: Ceremony, error: Pick<KeyferryError, 'code' | 'hint'>, officer?: OfficerAtTerminal) {
   expect(error.code).toBe('approval-waiting');
   if ((await officer?.follow(error)) === true) return;
   const [, toSign = ''] = /-out \S+ (\S+\.to-sign)/.exec(error.hint) ?? [];
@@ -74,33 +74,33 @@ async function help(ceremony: Ceremony, error: Pick<KeyferryError, 'code' | 'hin
   }
 }
 
-const officerAt = (site: ClusterSite): OfficerAtSite =>
-  new OfficerAtSite(join(site.dir, 'cluster'), { login: 'simulated-password', typed: PASSWORD });
+const officerAt = (fixture: ClusterFixture): OfficerAtTerminal =>
+  new OfficerAtTerminal(join(fixture.dir, 'cluster'), { login: 'simulated-password', typed: PASSWORD });
 
 /** Resumes the run, and does what it asks for, until it is over. */
 async function toTheEnd(
-  site: ClusterSite,
+  fixture: ClusterFixture,
   ceremony: Ceremony,
-  officer: OfficerAtSite,
+  officer: OfficerAtTerminal,
   begun: RunResult,
 ): Promise<RunResult> {
   let result = begun;
   for (let waits = 0; result.exitCode === 4; waits += 1) {
     if (waits > 8 || result.error === null) throw new Error(`still waiting: ${result.error?.message}`);
     await help(ceremony, result.error, officer);
-    result = await site.resume(begun.run);
+    result = await fixture.resume(begun.run);
   }
   return result;
 }
 
-async function expectOneUser(site: ClusterSite, run: string): Promise<void> {
-  await expectMade(site);
-  expect(await site.applied(run)).toEqual(['token', 'approved', 'user']);
+async function expectOneUser(fixture: ClusterFixture, run: string): Promise<void> {
+  await expectMade(fixture);
+  expect(await fixture.applied(run)).toEqual(['token', 'approved', 'user']);
 }
 
-async function expectMade(site: ClusterSite): Promise<void> {
+async function expectMade(fixture: ClusterFixture): Promise<void> {
   const cluster = await openCluster({
-    stateDir: join(site.dir, 'cluster'),
+    stateDir: join(fixture.dir, 'cluster'),
     nodes: [],
     users: [],
     hsmType: 'unlimited',
@@ -124,60 +124,60 @@ async function expectMade(site: ClusterSite): Promise<void> {
 /** A run that has a token, and waits for signatures. */
 async function waitingForSignatures() {
   const ceremony = aCeremony(['officer1', 'officer2']);
-  const site = aSite(ceremony, ({ dir }) => join(dir, 'user.token'));
-  await wantQuorum(site, ceremony);
-  const officer = officerAt(site);
-  const begun = await site.run();
+  const fixture = aFixture(ceremony, ({ dir }) => join(dir, 'user.token'));
+  await wantQuorum(fixture, ceremony);
+  const officer = officerAt(fixture);
+  const begun = await fixture.run();
   expect(begun.error?.message).toContain('officer1 must request a quorum token for user');
   await officer.follow(begun.error ?? { hint: '' });
-  const waiting = await site.resume(begun.run);
+  const waiting = await fixture.resume(begun.run);
   expect(waiting.error?.message).toContain('0 of 2 signatures');
-  return { ceremony, site, officer, run: begun.run, waiting };
+  return { ceremony, fixture, officer, run: begun.run, waiting };
 }
 
 describe('quorum-create-user', () => {
   it('waits again if nobody has signed', async () => {
-    const { site, run } = await waitingForSignatures();
-    const again = await site.resume(run);
+    const { fixture, run } = await waitingForSignatures();
+    const again = await fixture.resume(run);
     expect(again).toMatchObject({ exitCode: 4, error: { code: 'approval-waiting' } });
     expect(again.error?.message).toContain('0 of 2 signatures');
-    expect(await site.applied(run)).toEqual(['token']);
+    expect(await fixture.applied(run)).toEqual(['token']);
   });
 
   it('continues after a crash at any moment, with another token and new signatures', async () => {
     const ceremony = aCeremony(['officer1', 'officer2']);
-    const site = aSite(ceremony, ({ dir }) => join(dir, 'user.token'));
-    await wantQuorum(site, ceremony);
-    const officer = officerAt(site);
-    const whole = await toTheEnd(site, ceremony, officer, await site.run());
+    const fixture = aFixture(ceremony, ({ dir }) => join(dir, 'user.token'));
+    await wantQuorum(fixture, ceremony);
+    const officer = officerAt(fixture);
+    const whole = await toTheEnd(fixture, ceremony, officer, await fixture.run());
     expect(whole).toMatchObject({ state: 'done', exitCode: 0, leftovers: [], error: null });
     await officer.leave();
-    await expectOneUser(site, whole.run);
+    await expectOneUser(fixture, whole.run);
     let renewed = 0;
-    for (const image of await site.develop(whole.run)) {
+    for (const image of await fixture.develop(whole.run)) {
       image.restore();
-      const wasSigned = readdirSync(site.dir).filter((name) => name.endsWith('.sig'));
+      const wasSigned = readdirSync(fixture.dir).filter((name) => name.endsWith('.sig'));
       vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + TOKEN_ENDED_MS });
-      const begun = await site.resume(image.run).catch((error: KeyferryError) => error);
+      const begun = await fixture.resume(image.run).catch((error: KeyferryError) => error);
       if (begun instanceof KeyferryError) {
         expect(begun.code).toBe('run-finished');
       } else {
         if (begun.exitCode === 4 && wasSigned.length > 0) renewed += 1;
-        const result = await toTheEnd(site, ceremony, officer, begun);
+        const result = await toTheEnd(fixture, ceremony, officer, begun);
         expect(result, image.name).toMatchObject({ state: 'done', exitCode: 0, leftovers: [], error: null });
       }
       await officer.leave();
       vi.useRealTimers();
-      await expectMade(site);
+      await expectMade(fixture);
     }
     // The run is stopped with signatures, with an approved token, and while the officer creates the user.
     expect(renewed).toBeGreaterThan(4);
   });
 
   it('keeps waiting with --wait, and continues when the officer has created the user', async () => {
-    const { ceremony, site, officer, run } = await waitingForSignatures();
+    const { ceremony, fixture, officer, run } = await waitingForSignatures();
     const told: string[] = [];
-    const result = await site.resume(run, (notice) => {
+    const result = await fixture.resume(run, (notice) => {
       told.push(notice);
       const [, file = '', toSign = ''] = /-out (\S+) (\S+\.to-sign)/.exec(notice) ?? [];
       if (file !== '') ceremony.sign(/\.([a-z0-9]+)\.sig$/.exec(file)?.[1] ?? '', toSign, file);
@@ -189,40 +189,40 @@ describe('quorum-create-user', () => {
       expect.stringContaining('1 of 2 signatures'),
     ]);
     expect(result).toMatchObject({ state: 'done', exitCode: 0, error: null });
-    await expectOneUser(site, run);
+    await expectOneUser(fixture, run);
   });
 
   it('can be interrupted while it waits, without any change', async () => {
-    const { ceremony, site, officer, run } = await waitingForSignatures();
-    const stopped = await site.resume(run, (_notice, handle) => handle.interrupt());
+    const { ceremony, fixture, officer, run } = await waitingForSignatures();
+    const stopped = await fixture.resume(run, (_notice, handle) => handle.interrupt());
     expect(stopped).toMatchObject({ state: 'paused', exitCode: 130, error: { code: 'interrupted' } });
-    expect(await site.applied(run)).toEqual(['token']);
-    const result = await toTheEnd(site, ceremony, officer, await site.resume(run));
+    expect(await fixture.applied(run)).toEqual(['token']);
+    const result = await toTheEnd(fixture, ceremony, officer, await fixture.resume(run));
     expect(result).toMatchObject({ state: 'done', exitCode: 0 });
-    await expectOneUser(site, run);
+    await expectOneUser(fixture, run);
   });
 
   it('can be interrupted while the officer creates the user, and sees the user afterwards', async () => {
-    const { ceremony, site, officer, run, waiting } = await waitingForSignatures();
+    const { ceremony, fixture, officer, run, waiting } = await waitingForSignatures();
     await help(ceremony, waiting.error ?? { code: 'interrupted', hint: '' });
-    const stopped = await site.resume(run, (_notice, handle) => handle.interrupt());
+    const stopped = await fixture.resume(run, (_notice, handle) => handle.interrupt());
     expect(stopped).toMatchObject({ state: 'paused', exitCode: 130, error: { code: 'interrupted' } });
-    const again = await site.resume(run);
+    const again = await fixture.resume(run);
     expect(again).toMatchObject({ exitCode: 4, error: { code: 'approval-waiting', outcome: 'unknown' } });
     await officer.follow(again.error ?? { hint: '' });
-    expect(await site.resume(run)).toMatchObject({ state: 'done', exitCode: 0, leftovers: [] });
-    await expectOneUser(site, run);
+    expect(await fixture.resume(run)).toMatchObject({ state: 'done', exitCode: 0, leftovers: [] });
+    await expectOneUser(fixture, run);
   });
 
   it('names what an officer can still do when the run is cancelled', async () => {
-    const site = new PlaybookSite();
-    await prepareQuorum(site);
+    const fixture = new PlaybookFixture();
+    await prepareQuorum(fixture);
     const secrets = ['-i', 'password=env:NEW_PASSWORD'];
-    const officer = new OfficerAtSite(join(site.dir, 'simulated/users-cluster'), {
+    const officer = new OfficerAtTerminal(join(fixture.dir, 'simulated/users-cluster'), {
       login: 'simulated-password',
       typed: PASSWORD,
     });
-    let result = await site.keyferry(
+    let result = await fixture.keyferry(
       'run',
       'quorum-create-user.yaml',
       '--yes',
@@ -233,11 +233,11 @@ describe('quorum-create-user', () => {
     );
     for (let waits = 0; waits < 2; waits += 1) {
       const error = errorOf(result) as Pick<KeyferryError, 'code' | 'hint'>;
-      if (!(await officer.follow(error))) site.sign(error.hint);
-      result = await site.keyferry('resume', '--json', ...secrets);
+      if (!(await officer.follow(error))) fixture.sign(error.hint);
+      result = await fixture.keyferry('resume', '--json', ...secrets);
     }
     expect(errorOf(result)).toMatchObject({ outcome: 'unknown', hint: expect.stringContaining('user create') });
-    const cancelled = await site.keyferry('cancel', '--yes', '--json');
+    const cancelled = await fixture.keyferry('cancel', '--yes', '--json');
     expect(lastJson(cancelled)).toMatchObject({
       state: 'cancelled',
       leftovers: [

@@ -11,34 +11,34 @@ import { errorOf } from '../support/canary-refusals.ts';
 import {
   atDay,
   filesUnder,
-  PlaybookSite,
+  PlaybookFixture,
   prepareRetirement,
   REENCRYPTING,
   RETIREMENT,
-} from '../support/playbook-site.ts';
+} from '../support/playbook-fixture.ts';
 import { tracesIn } from '../support/run-end.ts';
 
 const [STOP_ENCRYPTING, STOP_DECRYPTING] = RETIREMENT;
 const DESTROY = 'retire-keys-3-destroy.yaml';
 
-async function prepared(stages = 0): Promise<PlaybookSite> {
-  const site = new PlaybookSite();
-  await prepareRetirement(site, { stages });
-  return site;
+async function prepared(stages = 0): Promise<PlaybookFixture> {
+  const fixture = new PlaybookFixture();
+  await prepareRetirement(fixture, { stages });
+  return fixture;
 }
 
 /** The objects on the old device with all attributes, read from its state folder. */
-const keysOf = async (site: PlaybookSite) =>
-  (await tracesIn(site)).filter(({ name }) => name.includes('simulated/source'));
+const keysOf = async (fixture: PlaybookFixture) =>
+  (await tracesIn(fixture)).filter(({ name }) => name.includes('simulated/source'));
 
 /** Changes a setting of the old device. */
-function change(site: PlaybookSite, setting: string): void {
-  const text = readFileSync(join(site.dir, 'devices.yaml'), 'utf8');
-  site.write('devices.yaml', text.replace('state: simulated/source', `state: simulated/source\n    ${setting}`));
+function change(fixture: PlaybookFixture, setting: string): void {
+  const text = readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8');
+  fixture.write('devices.yaml', text.replace('state: simulated/source', `state: simulated/source\n    ${setting}`));
 }
 
-const reasonsOf = async (site: PlaybookSite, ...args: string[]): Promise<readonly (string | null)[]> =>
-  (lastJson(await site.keyferry('plan', ...args, '--json')).items as { reason: string | null }[]).map(
+const reasonsOf = async (fixture: PlaybookFixture, ...args: string[]): Promise<readonly (string | null)[]> =>
+  (lastJson(await fixture.keyferry('plan', ...args, '--json')).items as { reason: string | null }[]).map(
     ({ reason }) => reason,
   );
 
@@ -46,25 +46,25 @@ it.each([
   ['fixed-usage', /switch encrypt and wrap .* off/],
   ['one-way-usage', /source switched off the usage of the throw-away key, but not on again; no real key was changed/],
 ])('a device with %s refuses the throw-away key, so no real key is changed', async (defect, message) => {
-  const site = await prepared();
-  const before = await keysOf(site);
-  change(site, `defects: [${defect}]`);
-  const refused = await site.keyferry('run', STOP_ENCRYPTING, '--yes', '--json');
+  const fixture = await prepared();
+  const before = await keysOf(fixture);
+  change(fixture, `defects: [${defect}]`);
+  const refused = await fixture.keyferry('run', STOP_ENCRYPTING, '--yes', '--json');
   expect(errorOf(refused)).toMatchObject({ code: 'canary-failed', message: expect.stringMatching(message) });
   expect(lastJson(refused)).toMatchObject({ state: 'failed', summary: { migrated: 0, pending: 2 }, leftovers: [] });
-  expect(await keysOf(site)).toEqual(before);
+  expect(await keysOf(fixture)).toEqual(before);
 });
 
 it('an adapter that cannot change keys blocks the plan and names what is left to do', async () => {
-  const site = await prepared();
+  const fixture = await prepared();
   const cluster = '  cluster: { adapter: cloudhsm, driver: simulated, state: state/cluster }\n';
-  site.write(
+  fixture.write(
     'devices.yaml',
-    readFileSync(join(site.dir, 'devices.yaml'), 'utf8').replace('devices:\n', `devices:\n${cluster}`),
+    readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8').replace('devices:\n', `devices:\n${cluster}`),
   );
-  await site.fill('cluster', 1, 0);
+  await fixture.fill('cluster', 1, 0);
   const args = [STOP_ENCRYPTING, '--device', 'source=cluster', '-i', 'without_successor=true'];
-  expect(await reasonsOf(site, ...args)).toEqual([
+  expect(await reasonsOf(fixture, ...args)).toEqual([
     expect.stringMatching(
       /cannot change the usage of an existing key .*; switch off encrypt and wrap with cloudhsm-cli key set-attribute/,
     ),
@@ -72,8 +72,8 @@ it('an adapter that cannot change keys blocks the plan and names what is left to
 });
 
 it('a key that can never be changed is blocked, with what is left to do', async () => {
-  const site = await prepared();
-  site.write(
+  const fixture = await prepared();
+  fixture.write(
     'make.yaml',
     `keyferry: 1
 playbook: make
@@ -84,41 +84,43 @@ prepare:
     with: { type: aes, bits: 256, label: fixed, attributes: { modifiable: false } }
 `,
   );
-  await site.json('run', 'make.yaml', '--yes');
-  expect(await reasonsOf(site, STOP_ENCRYPTING, '-i', 'prefix=fixed', '-i', 'without_successor=true')).toEqual([
+  await fixture.json('run', 'make.yaml', '--yes');
+  expect(await reasonsOf(fixture, STOP_ENCRYPTING, '-i', 'prefix=fixed', '-i', 'without_successor=true')).toEqual([
     expect.stringMatching(/CKA_MODIFIABLE is false.*; stop all applications that use the key, and destroy it by hand/),
   ]);
 });
 
 it('a retired key does not count as a successor', async () => {
-  const site = await prepared();
+  const fixture = await prepared();
   const retired = ['-i', 'without_successor=true', '--device', 'source=target'];
-  await site.json('run', STOP_ENCRYPTING, '--yes', ...retired);
-  expect(await reasonsOf(site, STOP_ENCRYPTING)).toEqual([null, null]);
-  await site.json('run', STOP_DECRYPTING, '--yes', ...retired);
-  expect(await reasonsOf(site, STOP_ENCRYPTING)).toEqual(Array(2).fill(expect.stringMatching(/no usable successor/)));
+  await fixture.json('run', STOP_ENCRYPTING, '--yes', ...retired);
+  expect(await reasonsOf(fixture, STOP_ENCRYPTING)).toEqual([null, null]);
+  await fixture.json('run', STOP_DECRYPTING, '--yes', ...retired);
+  expect(await reasonsOf(fixture, STOP_ENCRYPTING)).toEqual(
+    Array(2).fill(expect.stringMatching(/no usable successor/)),
+  );
 });
 
 it('a run that retired keys has nothing to verify, and its report says what it did', async () => {
-  const site = await prepared();
-  const { run } = await site.json('run', STOP_ENCRYPTING, '--yes');
-  const verified = await site.keyferry('verify', String(run), '--json');
+  const fixture = await prepared();
+  const { run } = await fixture.json('run', STOP_ENCRYPTING, '--yes');
+  const verified = await fixture.keyferry('verify', String(run), '--json');
   expect([verified.code, errorOf(verified).message]).toEqual([
     2,
     expect.stringContaining('retired keys and moved none'),
   ]);
-  const text = (await site.keyferry('report', '--format', 'html')).stdout;
+  const text = (await fixture.keyferry('report', '--format', 'html')).stdout;
   for (const words of ['2 of 2 keys were retired, and nothing failed.', '2 keys retired', 'No key was moved'])
     expect(text).toContain(words);
 });
 
 it('the runs that later plans depend on are never pruned', async () => {
-  const site = await prepared(2);
+  const fixture = await prepared(2);
   const step = '{ do: target.generate-key, with: { type: aes, bits: 256, label: other } }';
-  site.write('other.yaml', `keyferry: 1\nplaybook: other\ndevices: { target: pkcs11 }\nprepare:\n  - ${step}\n`);
-  for (const _ of [1, 2]) await site.json('run', 'other.yaml', '--yes');
-  expect((await site.json('runs', 'prune', '--keep', '1', '--yes')).pruned).toHaveLength(1);
-  const { runs } = (await site.json('runs')) as { runs: readonly { playbook: string }[] };
+  fixture.write('other.yaml', `keyferry: 1\nplaybook: other\ndevices: { target: pkcs11 }\nprepare:\n  - ${step}\n`);
+  for (const _ of [1, 2]) await fixture.json('run', 'other.yaml', '--yes');
+  expect((await fixture.json('runs', 'prune', '--keep', '1', '--yes')).pruned).toHaveLength(1);
+  const { runs } = (await fixture.json('runs')) as { runs: readonly { playbook: string }[] };
   // Both retirements begin at the same time, because the clock stands still. So their order is random.
   expect(runs.map(({ playbook }) => playbook).sort()).toEqual([
     'other',
@@ -128,23 +130,23 @@ it('the runs that later plans depend on are never pruned', async () => {
   ]);
 });
 
-it('a lost reply is settled by a look at the key', async () => {
-  const site = await prepared();
-  const before = await keysOf(site);
+it('a lost reply is reconciled by a look at the key', async () => {
+  const fixture = await prepared();
+  const before = await keysOf(fixture);
   // The first two calls switch the canary off and on.
-  change(site, 'faults: [{ call: C_SetAttributeValue, kind: lost-reply, nth: 3 }]');
-  const { summary, run } = await site.json('run', STOP_ENCRYPTING, '--yes', '--concurrency', '1');
+  change(fixture, 'faults: [{ call: C_SetAttributeValue, kind: lost-reply, nth: 3 }]');
+  const { summary, run } = await fixture.json('run', STOP_ENCRYPTING, '--yes', '--concurrency', '1');
   expect(summary).toMatchObject({ migrated: 2, failed: 0, needsAttention: 0 });
-  await site.json('rollback', String(run), '--yes');
-  expect(await keysOf(site)).toEqual(before);
+  await fixture.json('rollback', String(run), '--yes');
+  expect(await keysOf(fixture)).toEqual(before);
 });
 
 it('a key that somebody has switched on again is not destroyed, not even by an earlier plan', async () => {
-  const site = await prepared(2);
+  const fixture = await prepared(2);
   const args = [DESTROY, '-i', 'elsewhere=nothing'];
-  expect(await reasonsOf(site, ...args)).toEqual([null, null]);
-  await site.json('plan', ...args, '--out', 'destroy.plan');
-  site.write(
+  expect(await reasonsOf(fixture, ...args)).toEqual([null, null]);
+  await fixture.json('plan', ...args, '--out', 'destroy.plan');
+  fixture.write(
     'switch-on.yaml',
     `keyferry: 1
 playbook: switch-on
@@ -156,48 +158,50 @@ each:
     with: { key: "\${{ key }}", name: decrypt, value: true }
 `,
   );
-  await site.json('run', 'switch-on.yaml', '--yes');
-  expect(await reasonsOf(site, ...args)).toEqual([expect.stringMatching(/^can still decrypt; run stop-enc/), null]);
+  await fixture.json('run', 'switch-on.yaml', '--yes');
+  expect(await reasonsOf(fixture, ...args)).toEqual([expect.stringMatching(/^can still decrypt; run stop-enc/), null]);
   // The plan that was made before does not destroy it either.
-  const late = await site.finish(['run', 'destroy.plan', '--yes']);
+  const late = await fixture.finish(['run', 'destroy.plan', '--yes']);
   expect(lastJson(late).summary, late.stderr).toMatchObject({ migrated: 1, failed: 1 });
-  expect((await keysOf(site)).map(({ name }) => name.includes('payments-0001'))).toEqual([true]);
+  expect((await keysOf(fixture)).map(({ name }) => name.includes('payments-0001'))).toEqual([true]);
 });
 
 it('a paused run proves nothing until it has ended', async () => {
-  const site = await prepared(1);
-  change(site, 'faults: [{ call: C_SetAttributeValue, kind: gone, nth: 4 }]');
-  const lost = await atDay(-31, () => site.keyferry('run', STOP_DECRYPTING, '--yes', '--json', '--concurrency', '1'));
+  const fixture = await prepared(1);
+  change(fixture, 'faults: [{ call: C_SetAttributeValue, kind: gone, nth: 4 }]');
+  const lost = await atDay(-31, () =>
+    fixture.keyferry('run', STOP_DECRYPTING, '--yes', '--json', '--concurrency', '1'),
+  );
   expect(lastJson(lost)).toMatchObject({ state: 'paused', summary: { migrated: 1, pending: 1 } });
-  site.write('devices.yaml', readFileSync(join(site.dir, 'devices.yaml'), 'utf8').replace(/\n {4}faults.*/, ''));
-  expect(await reasonsOf(site, DESTROY, '-i', 'elsewhere=nothing')).toEqual([
+  fixture.write('devices.yaml', readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8').replace(/\n {4}faults.*/, ''));
+  expect(await reasonsOf(fixture, DESTROY, '-i', 'elsewhere=nothing')).toEqual([
     expect.stringMatching(/^run .*, which retires it, has not ended; resume or cancel that run first$/),
     expect.stringMatching(/^can still decrypt/),
   ]);
-  await site.json('resume');
-  expect(await reasonsOf(site, DESTROY, '-i', 'elsewhere=nothing')).toEqual([
+  await fixture.json('resume');
+  expect(await reasonsOf(fixture, DESTROY, '-i', 'elsewhere=nothing')).toEqual([
     null,
     expect.stringMatching(/^unused since/),
   ]);
 });
 
 it('a key is not destroyed while a listed file needs it', async () => {
-  const site = await prepared();
-  const files = filesUnder(site);
+  const fixture = await prepared();
+  const files = filesUnder(fixture);
   files.add('invoice.bin', 'aes-cbc', randomBytes(100), { key: 'payments-0001' });
   files.writeManifest();
   await atDay(-31, async () => {
-    await site.json('run', 'reencrypt-data.yaml', '--yes', ...REENCRYPTING);
-    for (const stage of RETIREMENT) await site.json('run', stage, '--yes');
+    await fixture.json('run', 'reencrypt-data.yaml', '--yes', ...REENCRYPTING);
+    for (const stage of RETIREMENT) await fixture.json('run', stage, '--yes');
   });
-  const reasons = () => reasonsOf(site, DESTROY, '-i', 'elsewhere=nothing');
+  const reasons = () => reasonsOf(fixture, DESTROY, '-i', 'elsewhere=nothing');
   expect(await reasons()).toEqual([
     expect.stringMatching(/invoice.bin still needs it: its result is not in its place yet; run commit-data first/),
     null,
   ]);
-  await site.json('run', 'commit-data.yaml', '--yes', '-i', 'manifest=files.csv');
+  await fixture.json('run', 'commit-data.yaml', '--yes', '-i', 'manifest=files.csv');
   expect(await reasons()).toEqual([null, null]);
   // Nothing is assumed about a file that has changed since its commit.
-  site.write('invoice.bin', 'Nobody knows which key has written this file.');
+  fixture.write('invoice.bin', 'Nobody knows which key has written this file.');
   expect(await reasons()).toEqual([expect.stringMatching(/nothing proves that the new key reads it/), null]);
 });

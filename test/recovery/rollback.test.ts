@@ -11,9 +11,16 @@ import type { KeyRecord } from '../../src/keys/key-record.ts';
 import { keyRefOf } from '../../src/plan/sources.ts';
 import { readRunRecord } from '../../src/report/run-record.ts';
 import { expectUntouched } from '../support/engine-end-state.ts';
+import {
+  type Fixture,
+  keysOn,
+  newFixture,
+  type OpenedDevices,
+  openDevices,
+  type Role,
+} from '../support/engine-fixture.ts';
 import { EVERY_WRITE, journalOf, resume, rollBack, run } from '../support/engine-harness.ts';
 import { openModules } from '../support/engine-modules.ts';
-import { keysOn, newSite, type OpenedDevices, openDevices, type Role, type Site } from '../support/engine-site.ts';
 
 async function change(devices: OpenedDevices, role: Role, label: string, action: string): Promise<void> {
   const { device } = devices.of(role);
@@ -25,24 +32,24 @@ async function change(devices: OpenedDevices, role: Role, label: string, action:
 }
 
 /** Deletes or changes a key as another program would. */
-async function changeOn(site: Site, ...what: [Role, string, string]): Promise<void> {
-  const devices = await openDevices(site);
+async function changeOn(fixture: Fixture, ...what: [Role, string, string]): Promise<void> {
+  const devices = await openDevices(fixture);
   await change(devices, ...what);
   await devices.close();
 }
 
-const labelsOn = (site: Site, role: Role): string[] =>
-  keysOn(site, role)
+const labelsOn = (fixture: Fixture, role: Role): string[] =>
+  keysOn(fixture, role)
     .map(({ label }) => label)
     .sort();
 
 describe('a rollback', () => {
   it('deletes what the run created, last key first, and leaves both devices as they were', async () => {
-    const site = await newSite({ count: 3 });
-    const before = keysOn(site, 'classic');
-    const { run: id } = await run(site);
-    expect(keysOn(site, 'cluster')).toHaveLength(3);
-    const { plan, result } = await rollBack(site, id);
+    const fixture = await newFixture({ count: 3 });
+    const before = keysOn(fixture, 'classic');
+    const { run: id } = await run(fixture);
+    expect(keysOn(fixture, 'cluster')).toHaveLength(3);
+    const { plan, result } = await rollBack(fixture, id);
     expect(plan.map(({ label, stays }) => [label, stays])).toEqual([
       ['payments-0003', null],
       ['payments-0002', null],
@@ -50,15 +57,15 @@ describe('a rollback', () => {
     ]);
     expect(result).toMatchObject({ state: 'rolled-back', exitCode: 0, leftovers: [], error: null });
     expect(result.counts).toMatchObject({ total: 3, migrated: 0, rolledBack: 3 });
-    expectUntouched(site, before);
+    expectUntouched(fixture, before);
   });
 
   it('searches the devices as often for many keys as for a few', async () => {
     const searches = async (count: number): Promise<number> => {
-      const site = await newSite({ count });
-      const { run: id } = await run(site);
-      const opened = await openModules(site);
-      const { result } = await rollBack(site, id, { opened });
+      const fixture = await newFixture({ count });
+      const { run: id } = await run(fixture);
+      const opened = await openModules(fixture);
+      const { result } = await rollBack(fixture, id, { opened });
       await opened.close();
       expect(result.counts).toMatchObject({ rolledBack: count });
       return opened.calls('classic', 'findObjects') + opened.calls('cluster', 'findObjects');
@@ -70,44 +77,44 @@ describe('a rollback', () => {
   });
 
   it('finds nothing to do the second time, even if another run has brought the keys again', async () => {
-    const site = await newSite({ count: 2 });
-    const first = await run(site);
-    await rollBack(site, first.run);
-    const second = await run(site);
+    const fixture = await newFixture({ count: 2 });
+    const first = await run(fixture);
+    await rollBack(fixture, first.run);
+    const second = await run(fixture);
     expect(second.counts.migrated).toBe(2);
-    const { plan, result } = await rollBack(site, first.run);
+    const { plan, result } = await rollBack(fixture, first.run);
     expect(plan).toEqual([]);
     expect(result).toMatchObject({ state: 'rolled-back', exitCode: 0, counts: { rolledBack: 2 } });
-    expect(keysOn(site, 'cluster')).toHaveLength(2);
+    expect(keysOn(fixture, 'cluster')).toHaveLength(2);
   });
 
   it('no longer lists a copy as left behind after a second rollback has deleted it', async () => {
-    const site = await newSite({ count: 1 });
-    const { run: id } = await run(site);
+    const fixture = await newFixture({ count: 1 });
+    const { run: id } = await run(fixture);
     const refusal = new KeyferryError('device-refused', 'refused', { scope: 'item', outcome: 'not-applied' });
     const afterPlan = async (devices: OpenedDevices): Promise<void> => {
       devices.of('cluster').device.perform = () => Promise.reject(refusal);
     };
-    const { result: first } = await rollBack(site, id, { afterPlan });
+    const { result: first } = await rollBack(fixture, id, { afterPlan });
     expect(first.leftovers).toMatchObject([{ reason: 'could not be deleted: refused' }]);
-    const { result: second } = await rollBack(site, id);
+    const { result: second } = await rollBack(fixture, id);
     expect(second).toMatchObject({ leftovers: [], counts: { rolledBack: 1 } });
-    const journal = await openJournal({ dir: join(site.home, 'runs', id), run: id, readOnly: true });
+    const journal = await openJournal({ dir: join(fixture.home, 'runs', id), run: id, readOnly: true });
     onTestFinished(() => journal.close());
     expect(readRunRecord(journal, false).leftovers).toEqual([]);
   });
 
   it('keeps a key whose source was deleted, before the plan or after it', async () => {
-    const site = await newSite({ count: 3 });
-    const { run: id } = await run(site);
-    await changeOn(site, 'classic', 'payments-0001', 'delete-key');
-    const { plan, result } = await rollBack(site, id, {
+    const fixture = await newFixture({ count: 3 });
+    const { run: id } = await run(fixture);
+    await changeOn(fixture, 'classic', 'payments-0001', 'delete-key');
+    const { plan, result } = await rollBack(fixture, id, {
       afterPlan: (devices) => change(devices, 'classic', 'payments-0002', 'delete-key'),
     });
     expect(plan.map(({ stays }) => stays)).toEqual([null, null, expect.stringContaining('only copy')]);
     expect(result).toMatchObject({ state: 'rolled-back', exitCode: 1, counts: { migrated: 2, rolledBack: 1 } });
-    expect(labelsOn(site, 'cluster')).toEqual(['payments-0001', 'payments-0002']);
-    const { entries } = await journalOf(site, id);
+    expect(labelsOn(fixture, 'cluster')).toEqual(['payments-0001', 'payments-0002']);
+    const { entries } = await journalOf(fixture, id);
     const last = entries.findLast(({ entry }) => entry.kind === 'item' && entry.item === 1)?.entry;
     expect(last).toMatchObject({
       state: 'migrated',
@@ -116,43 +123,43 @@ describe('a rollback', () => {
   });
 
   it('keeps a key with the same name that somebody has put in the place of the copy', async () => {
-    const site = await newSite({ count: 2 });
-    const { run: id } = await run(site);
-    const copy = keysOn(site, 'cluster').find(({ label }) => label === 'payments-0001');
-    await changeOn(site, 'cluster', 'payments-0001', 'delete-key');
-    const devices = await openDevices(site);
+    const fixture = await newFixture({ count: 2 });
+    const { run: id } = await run(fixture);
+    const copy = keysOn(fixture, 'cluster').find(({ label }) => label === 'payments-0001');
+    await changeOn(fixture, 'cluster', 'payments-0001', 'delete-key');
+    const devices = await openDevices(fixture);
     const args = { type: 'aes', bits: 256, label: copy?.label, id: copy?.id };
     await devices.of('cluster').device.perform({ action: 'generate-key', args });
     await devices.close();
-    const { plan } = await rollBack(site, id);
+    const { plan } = await rollBack(fixture, id);
     expect(plan.map(({ stays }) => stays)).toEqual([null, expect.stringContaining('not the expected key')]);
-    expect(labelsOn(site, 'cluster')).toEqual(['payments-0001']);
+    expect(labelsOn(fixture, 'cluster')).toEqual(['payments-0001']);
   });
 });
 
 describe('a rollback that is stopped', () => {
   it('finishes from any write of the journal, and deletes each copy once', async () => {
-    const site = await newSite({ count: 2 });
-    const before = keysOn(site, 'classic');
-    const { run: id } = await run(site);
-    const images: { readonly name: string; readonly site: Site }[] = [];
-    const onWrite: OnWrite = (point, seq) => images.push({ name: `${point} of ${seq}`, site: site.copy() });
-    await rollBack(site, id, { tuning: { ...EVERY_WRITE, onWrite } });
-    expectUntouched(site, before);
+    const fixture = await newFixture({ count: 2 });
+    const before = keysOn(fixture, 'classic');
+    const { run: id } = await run(fixture);
+    const images: { readonly name: string; readonly fixture: Fixture }[] = [];
+    const onWrite: OnWrite = (point, seq) => images.push({ name: `${point} of ${seq}`, fixture: fixture.copy() });
+    await rollBack(fixture, id, { tuning: { ...EVERY_WRITE, onWrite } });
+    expectUntouched(fixture, before);
     expect(images.length).toBeGreaterThan(20);
     for (const image of images) {
-      const { entries } = await journalOf(image.site, id);
+      const { entries } = await journalOf(image.fixture, id);
       const phases = entries.flatMap(({ entry }) => (entry.kind === 'phase' ? [entry.to] : []));
       const isBegun = phases.includes('rolling-back');
       if (phases.at(-1) === 'rolled-back') {
-        expectUntouched(image.site, before);
+        expectUntouched(image.fixture, before);
         continue;
       }
-      const result = isBegun ? await resume(image.site, id) : (await rollBack(image.site, id)).result;
+      const result = isBegun ? await resume(image.fixture, id) : (await rollBack(image.fixture, id)).result;
       expect(result, image.name).toMatchObject({ state: 'rolled-back', exitCode: 0, leftovers: [] });
       expect(result.counts, image.name).toMatchObject({ rolledBack: 2, migrated: 0 });
-      expectUntouched(image.site, before);
-      expect((await journalOf(image.site, id)).open, image.name).toBe(0);
+      expectUntouched(image.fixture, before);
+      expect((await journalOf(image.fixture, id)).open, image.name).toBe(0);
     }
   });
 });

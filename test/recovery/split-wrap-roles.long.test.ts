@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import type { KeyRecord } from '../../src/keys/key-record.ts';
-import { ClusterSite } from '../support/cluster-site.ts';
+import { ClusterFixture } from '../support/cluster-run-fixture.ts';
 
 const ROLES = {
   owner: { user: 'crypto_user3' },
@@ -12,8 +12,8 @@ const ROLES = {
   unwrapper: { user: 'crypto_user4' },
 };
 
-async function keysOf(site: ClusterSite, role: keyof typeof ROLES): Promise<KeyRecord[]> {
-  const { device } = await site.open(role, ROLES[role]);
+async function keysOf(fixture: ClusterFixture, role: keyof typeof ROLES): Promise<KeyRecord[]> {
+  const { device } = await fixture.open(role, ROLES[role]);
   try {
     const found: KeyRecord[] = [];
     for await (const records of device.inventory({})) found.push(...records);
@@ -25,10 +25,13 @@ async function keysOf(site: ClusterSite, role: keyof typeof ROLES): Promise<KeyR
 
 describe('split-wrap-roles', () => {
   it('fails if the user who should be refused does not have the key', async () => {
-    const site = new ClusterSite({ playbook: 'split-wrap-roles.yaml', roles: { ...ROLES, wrapper: ROLES.unwrapper } });
+    const fixture = new ClusterFixture({
+      playbook: 'split-wrap-roles.yaml',
+      roles: { ...ROLES, wrapper: ROLES.unwrapper },
+    });
     // The wrapping copy is shared with crypto_user5, but the device that should be refused logs in as crypto_user4.
-    expect(await site.run()).toMatchObject({ state: 'failed', exitCode: 1, error: { code: 'key-not-found' } });
-    const left = (await keysOf(site, 'owner')).map(({ label }) => label);
+    expect(await fixture.run()).toMatchObject({ state: 'failed', exitCode: 1, error: { code: 'key-not-found' } });
+    const left = (await keysOf(fixture, 'owner')).map(({ label }) => label);
     expect(left).toEqual(['split-unwrap-only', 'split-wrap-only']);
   });
 });

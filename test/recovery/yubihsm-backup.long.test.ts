@@ -22,16 +22,16 @@ import type { KeyDevice } from '../../src/device/adapter.ts';
 import { Secret } from '../../src/keys/secret.ts';
 import type { StoredObject } from '../../src/simulators/yubihsm/device-state.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';
+import { type OpenedDevices, openedDevices } from '../support/engine-fixture.ts';
 import { journalOf, planOf, type RunOptions, resume, runPlan } from '../support/engine-harness.ts';
-import { type OpenedDevices, openedDevices } from '../support/engine-site.ts';
 import {
-  newYubiSite,
+  newYubiFixture,
   objectsOn,
   openYubiHsm,
+  type YubiFixture,
   type YubiRole,
-  type YubiSite,
   yubiPlaybook,
-} from '../support/yubihsm-route-site.ts';
+} from '../support/yubihsm-route-fixture.ts';
 
 const WRAP_KEY = '6b65796665727279'.repeat(4);
 
@@ -48,41 +48,41 @@ type Options = Pick<RunOptions, 'tuning'> & {
   readonly wrapKey?: string | null;
 };
 
-class BackupDesk {
-  readonly site: YubiSite;
+class BackupJob {
+  readonly fixture: YubiFixture;
   readonly #link: string;
 
-  constructor(site: YubiSite, link: string) {
-    this.site = site;
+  constructor(fixture: YubiFixture, link: string) {
+    this.fixture = fixture;
     this.#link = link;
   }
 
   async run(route: BackupRoute, { values, wrapKey, ...options }: Options = {}): Promise<RunResult> {
     const { role, playbook } = ROUTES[route];
-    this.#pointAt(this.site);
+    this.#pointAt(this.fixture);
     const inputs = this.#inputs(route);
-    const planners = await openAlone(this.site, role);
+    const planners = await openAlone(this.fixture, role);
     const plan = await planOf(planners, playbook, inputs);
     await planners.close();
-    const opened = await openAlone(this.site, role, values);
+    const opened = await openAlone(this.fixture, role, values);
     try {
-      return await runPlan(this.site, plan, { ...options, playbook, opened, inputs, ...secretOf(wrapKey) });
+      return await runPlan(this.fixture, plan, { ...options, playbook, opened, inputs, ...secretOf(wrapKey) });
     } finally {
       await opened.close();
     }
   }
 
-  /** Resumes the run in this site, which is the site of this desk or a copy of it. */
+  /** Resumes the run in this fixture, which is the fixture of this job or a copy of it. */
   async resume(
     route: BackupRoute,
-    site: YubiSite,
+    fixture: YubiFixture,
     run: string,
     { values, wrapKey, ...options }: Options & { readonly mode?: 'cancel' } = {},
   ): Promise<RunResult> {
-    this.#pointAt(site);
-    const opened = await openAlone(site, ROUTES[route].role, values);
+    this.#pointAt(fixture);
+    const opened = await openAlone(fixture, ROUTES[route].role, values);
     try {
-      return await resume(site, run, { ...options, opened, inputs: this.#inputs(route), ...secretOf(wrapKey) });
+      return await resume(fixture, run, { ...options, opened, inputs: this.#inputs(route), ...secretOf(wrapKey) });
     } finally {
       await opened.close();
     }
@@ -93,9 +93,9 @@ class BackupDesk {
     return route === 'backup' ? { folder } : { files: `${folder}/*.wrapped` };
   }
 
-  #pointAt(site: YubiSite): void {
+  #pointAt(fixture: YubiFixture): void {
     rmSync(this.#link, { force: true });
-    symlinkSync(site.dir, this.#link);
+    symlinkSync(fixture.dir, this.#link);
   }
 }
 
@@ -104,29 +104,29 @@ const secretOf = (wrapKey: string | null = WRAP_KEY): { secretInputs: Record<str
 });
 
 async function openAlone(
-  site: YubiSite,
+  fixture: YubiFixture,
   role: YubiRole,
   values: Readonly<Record<string, unknown>> = {},
 ): Promise<OpenedDevices> {
-  return openedDevices(new Map([[role, await openYubiHsm(site, role, values)]]));
+  return openedDevices(new Map([[role, await openYubiHsm(fixture, role, values)]]));
 }
 
 /**
  * Creates an empty backup folder, a token with the objects from `prepare`, and an empty spare. Call it only inside a
  * test.
  */
-async function newBackupDesk(prepare: (token: KeyDevice) => Promise<void>): Promise<BackupDesk> {
-  const site = await newYubiSite(prepare);
-  mkdirSync(join(site.dir, 'backup'));
-  const spare = await openYubiHsm(site, 'spare', { serial: 7_654_321 });
+async function newBackupJob(prepare: (token: KeyDevice) => Promise<void>): Promise<BackupJob> {
+  const fixture = await newYubiFixture(prepare);
+  mkdirSync(join(fixture.dir, 'backup'));
+  const spare = await openYubiHsm(fixture, 'spare', { serial: 7_654_321 });
   await spare.device.close();
   const folder = mkdtempSync(join(existsSync('/dev/shm') ? '/dev/shm' : tmpdir(), 'keyferry-link-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  return new BackupDesk(site, join(folder, 'here'));
+  return new BackupJob(fixture, join(folder, 'here'));
 }
 
 /** All files in the backup folder, including hidden ones. */
-const filesIn = ({ dir }: YubiSite): readonly string[] => readdirSync(join(dir, 'backup')).sort();
+const filesIn = ({ dir }: YubiFixture): readonly string[] => readdirSync(join(dir, 'backup')).sort();
 
 /** For example `symmetric-key-0x0010`. */
 const nameOf = ({ type, id }: Pick<StoredObject, 'type' | 'id'>): string =>
@@ -172,12 +172,12 @@ type Objects = readonly StoredObject[];
 const leaving = (objects: Objects): Objects => objects.filter(({ label }) => Buffer.from(label).toString() !== 'stays');
 
 /** The backup must have one complete file for each object that may leave, and no other files. */
-async function expectBackedUp(site: YubiSite, before: Objects): Promise<void> {
-  expect(await objectsOn(site, 'token')).toEqual(before);
+async function expectBackedUp(fixture: YubiFixture, before: Objects): Promise<void> {
+  expect(await objectsOn(fixture, 'token')).toEqual(before);
   const expected = leaving(before);
-  expect(filesIn(site)).toEqual([...expected.map(nameOf), FACTORY_KEY].map((name) => `${name}.wrapped`).sort());
+  expect(filesIn(fixture)).toEqual([...expected.map(nameOf), FACTORY_KEY].map((name) => `${name}.wrapped`).sort());
   for (const object of expected) {
-    const blob = readFileSync(join(site.dir, 'backup', `${nameOf(object)}.wrapped`));
+    const blob = readFileSync(join(fixture.dir, 'backup', `${nameOf(object)}.wrapped`));
     const opened = openCcm(Buffer.from(WRAP_KEY, 'hex'), blob);
     if (opened === null) throw new Error(`the file of ${nameOf(object)} does not open`);
     const { type, id, label, capabilities, body } = decodeWrappedObject(opened);
@@ -191,16 +191,16 @@ async function expectBackedUp(site: YubiSite, before: Objects): Promise<void> {
   }
 }
 
-async function expectRestored(site: YubiSite, before: Objects): Promise<void> {
+async function expectRestored(fixture: YubiFixture, before: Objects): Promise<void> {
   const byName = (objects: Objects): Objects => [...objects].sort((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1));
-  expect(byName(await objectsOn(site, 'spare'))).toEqual(byName(leaving(before).map(arrived)));
+  expect(byName(await objectsOn(fixture, 'spare'))).toEqual(byName(leaving(before).map(arrived)));
 }
 
 interface Way {
   readonly route: BackupRoute;
   readonly counts: Readonly<Record<string, number>>;
   readonly exitCode: number;
-  readonly expectDone: (site: YubiSite, before: Objects) => Promise<void>;
+  readonly expectDone: (fixture: YubiFixture, before: Objects) => Promise<void>;
 }
 
 /** The spare keeps its own factory key, so a restore skips that file. */
@@ -219,19 +219,19 @@ const WAYS: readonly [Way, Way] = [
   },
 ];
 
-async function expectDone(way: Way, site: YubiSite, before: Objects, result: RunResult): Promise<void> {
+async function expectDone(way: Way, fixture: YubiFixture, before: Objects, result: RunResult): Promise<void> {
   const { counts, exitCode } = way;
   expect(result).toMatchObject({ state: 'done', exitCode, error: null, leftovers: [], counts });
-  await way.expectDone(site, before);
-  expect((await journalOf(site, result.run)).open).toBe(0);
+  await way.expectDone(fixture, before);
+  expect((await journalOf(fixture, result.run)).open).toBe(0);
 }
 
-/** Creates a desk on which this backup or restore can start. */
-async function deskFor(way: Way): Promise<{ readonly desk: BackupDesk; readonly before: Objects }> {
-  const desk = await newBackupDesk(makeObjects);
-  const before = await objectsOn(desk.site, 'token');
-  if (way.route === 'restore') expect(await desk.run('backup')).toMatchObject({ state: 'done', exitCode: 0 });
-  return { desk, before };
+/** Creates a job on which this backup or restore can start. */
+async function jobFor(way: Way): Promise<{ readonly job: BackupJob; readonly before: Objects }> {
+  const job = await newBackupJob(makeObjects);
+  const before = await objectsOn(job.fixture, 'token');
+  if (way.route === 'restore') expect(await job.run('backup')).toMatchObject({ state: 'done', exitCode: 0 });
+  return { job, before };
 }
 
 const [BACKUP, RESTORE] = WAYS;
@@ -252,37 +252,37 @@ const EXPORTS = [place(BACKUP, 'export-wrapped'), place(BACKUP, 'export-wrapped'
 
 describe.each(['lose-reply', 'drop-before'])('a device that is lost after the fault %s', (kind) => {
   it.each(CHANGES)('pauses the run at %s, and a resume finishes it', async (_name, way, command, nth) => {
-    const { desk, before } = await deskFor(way);
-    const paused = await desk.run(way.route, { values: { faults: [{ command, kind, nth }] } });
+    const { job, before } = await jobFor(way);
+    const paused = await job.run(way.route, { values: { faults: [{ command, kind, nth }] } });
     expect(paused).toMatchObject({ state: 'paused', exitCode: 7, error: { code: 'device-lost', outcome: 'unknown' } });
-    await expectDone(way, desk.site, before, await desk.resume(way.route, desk.site, paused.run));
+    await expectDone(way, job.fixture, before, await job.resume(way.route, job.fixture, paused.run));
   });
 });
 
 /** Anybody on the network could send such an error. So keyferry does not trust it, and asks the device. */
 describe('a session that the device has ended', () => {
   it.each([...CHANGES, ...EXPORTS])('is replaced at %s, and the run continues', async (_name, way, command, nth) => {
-    const { desk, before } = await deskFor(way);
-    const result = await desk.run(way.route, { values: { faults: [{ command, kind: 'outer-error', error: 3, nth }] } });
-    await expectDone(way, desk.site, before, result);
+    const { job, before } = await jobFor(way);
+    const result = await job.run(way.route, { values: { faults: [{ command, kind: 'outer-error', error: 3, nth }] } });
+    await expectDone(way, job.fixture, before, result);
   });
 });
 
 /** keyferry never stores the wrap key. */
 describe('a resume without the wrap key', () => {
   it.each(WAYS)('finishes if the device already has the key ($route)', async (way) => {
-    const { desk, before } = await deskFor(way);
+    const { job, before } = await jobFor(way);
     const faults = [{ command: 'delete-object', kind: 'drop-before', nth: 1 }];
-    const paused = await desk.run(way.route, { values: { faults } });
+    const paused = await job.run(way.route, { values: { faults } });
     expect(paused.state).toBe('paused');
-    await expectDone(way, desk.site, before, await desk.resume(way.route, desk.site, paused.run, { wrapKey: null }));
+    await expectDone(way, job.fixture, before, await job.resume(way.route, job.fixture, paused.run, { wrapKey: null }));
   });
 
   it.each(WAYS)('asks for the key if the device does not have it, and continues with it ($route)', async (way) => {
-    const { desk, before } = await deskFor(way);
+    const { job, before } = await jobFor(way);
     const faults = [{ command: 'put-wrap-key', kind: 'drop-before', nth: 1 }];
-    const paused = await desk.run(way.route, { values: { faults } });
-    const again = await desk.resume(way.route, desk.site, paused.run, { wrapKey: null });
+    const paused = await job.run(way.route, { values: { faults } });
+    const again = await job.resume(way.route, job.fixture, paused.run, { wrapKey: null });
     expect(again).toMatchObject({
       state: 'paused',
       exitCode: 2,
@@ -294,7 +294,7 @@ describe('a resume without the wrap key', () => {
         hint: expect.stringContaining('-i wrap_key=prompt'),
       },
     });
-    await expectDone(way, desk.site, before, await desk.resume(way.route, desk.site, paused.run));
+    await expectDone(way, job.fixture, before, await job.resume(way.route, job.fixture, paused.run));
   });
 });
 
@@ -302,13 +302,13 @@ describe('a run that is cancelled without the wrap key', () => {
   it.each(['lose-reply', 'drop-before'])(
     'leaves the device unchanged after the fault %s in put-wrap-key',
     async (kind) => {
-      const { desk, before } = await deskFor(BACKUP);
+      const { job, before } = await jobFor(BACKUP);
       const faults = [{ command: 'put-wrap-key', kind, nth: 1 }];
-      const paused = await desk.run('backup', { values: { faults } });
-      const ended = await desk.resume('backup', desk.site, paused.run, { wrapKey: null, mode: 'cancel' });
+      const paused = await job.run('backup', { values: { faults } });
+      const ended = await job.resume('backup', job.fixture, paused.run, { wrapKey: null, mode: 'cancel' });
       expect(ended).toMatchObject({ state: 'cancelled', exitCode: 0, error: null, leftovers: [] });
-      expect(await objectsOn(desk.site, 'token')).toEqual(before);
-      expect((await journalOf(desk.site, paused.run)).open).toBe(0);
+      expect(await objectsOn(job.fixture, 'token')).toEqual(before);
+      expect((await journalOf(job.fixture, paused.run)).open).toBe(0);
     },
   );
 });
@@ -320,12 +320,12 @@ describe('a full audit log', () => {
     'stops the run at %s with a reason, and a resume finishes it when there is room again',
     async (...at) => {
       const [, way, command, nth] = at;
-      const { desk, before } = await deskFor(way);
+      const { job, before } = await jobFor(way);
       const faults = [{ command, kind: 'log-full', nth }];
-      const paused = await desk.run(way.route, { values: { faults } });
+      const paused = await job.run(way.route, { values: { faults } });
       expect(paused).toMatchObject({ state: 'paused', error: { code: 'device-refused', outcome: 'not-applied' } });
       expect(paused.error?.message).toMatch(/audit log is full and force-audit is on \(log-full\)/);
-      await expectDone(way, desk.site, before, await desk.resume(way.route, desk.site, paused.run));
+      await expectDone(way, job.fixture, before, await job.resume(way.route, job.fixture, paused.run));
     },
   );
 });
@@ -336,33 +336,33 @@ describe('the restore of a backup', () => {
   it.each([0, 1, 13, 28, 29, 72, 104, 119])(
     'fails only for the damaged file if one was cut to %d bytes',
     async (bytes) => {
-      const { desk, before } = await deskFor(RESTORE);
-      truncateSync(join(desk.site.dir, 'backup', CUT), bytes);
-      const result = await desk.run('restore');
+      const { job, before } = await jobFor(RESTORE);
+      truncateSync(join(job.fixture.dir, 'backup', CUT), bytes);
+      const result = await job.run('restore');
       expect(result).toMatchObject({ state: 'done', exitCode: 1, leftovers: [] });
       expect(result.counts).toMatchObject({ migrated: LEAVING - 1, failed: 1, needsAttention: 0 });
       const whole = before.filter((object) => `${nameOf(object)}.wrapped` !== CUT);
-      await expectRestored(desk.site, whole);
-      const { entries, open } = await journalOf(desk.site, result.run);
+      await expectRestored(job.fixture, whole);
+      const { entries, open } = await journalOf(job.fixture, result.run);
       expect(open).toBe(0);
       const failed = entries.flatMap(({ entry }) => (entry.kind === 'item' && entry.state === 'failed' ? [entry] : []));
-      const at = filesIn(desk.site).indexOf(CUT);
+      const at = filesIn(job.fixture).indexOf(CUT);
       expect(failed.map(({ item }) => item)).toContain(at);
     },
   );
 
   it('imports nothing under another wrap key, and leaves nothing on the device', async () => {
-    const { desk, before } = await deskFor(RESTORE);
-    const result = await desk.run('restore', { wrapKey: '00'.repeat(32) });
+    const { job, before } = await jobFor(RESTORE);
+    const result = await job.run('restore', { wrapKey: '00'.repeat(32) });
     expect(result).toMatchObject({
       state: 'done',
       exitCode: 1,
       leftovers: [],
       counts: { migrated: 0, failed: LEAVING },
     });
-    expect(await objectsOn(desk.site, 'spare')).toEqual([]);
+    expect(await objectsOn(job.fixture, 'spare')).toEqual([]);
     await expectRestored(
-      desk.site,
+      job.fixture,
       before.filter(() => false),
     );
   });

@@ -10,28 +10,28 @@ import { ALGORITHM } from '../../src/adapters/yubihsm/wire/algorithms.ts';
 import { capabilityNames } from '../../src/adapters/yubihsm/wire/capabilities.ts';
 import type { KeyDevice } from '../../src/device/adapter.ts';
 import { journalOf } from '../support/engine-harness.ts';
-import { keysInKms } from '../support/kms-route-witness.ts';
+import { keysInKms } from '../support/kms-route-oracle.ts';
 import {
   labelOf,
-  newYubiSite,
+  newYubiFixture,
   objectsOn,
   openYubiRoute,
   runYubiRoute,
-  type YubiSite,
+  type YubiFixture,
   yubiPlaybook,
   yubiPlaybookOf,
-} from '../support/yubihsm-route-site.ts';
+} from '../support/yubihsm-route-fixture.ts';
 
 const PLAYBOOK = yubiPlaybook('external-cmk');
 
-async function expectMade(site: YubiSite): Promise<void> {
-  const [escrow, ...others] = await objectsOn(site, 'token');
+async function expectMade(fixture: YubiFixture): Promise<void> {
+  const [escrow, ...others] = await objectsOn(fixture, 'token');
   expect(others).toEqual([]);
   if (escrow === undefined) throw new Error('nothing is escrowed');
   expect([labelOf(escrow), escrow.algorithm, escrow.material.length]).toEqual(['aws-cmk', ALGORITHM.aes256, 32]);
   expect(capabilityNames(escrow.capabilities)).toContain('exportable-under-wrap');
   const print = createHash('sha256').update(escrow.material).digest('hex');
-  expect(await keysInKms(site.state('account'))).toMatchObject([
+  expect(await keysInKms(fixture.state('account'))).toMatchObject([
     { state: 'Enabled', spec: 'SYMMETRIC_DEFAULT', label: 'aws-cmk', aliases: ['alias/aws-cmk'], print },
   ]);
 }
@@ -46,8 +46,8 @@ function reimport(): string {
   return playbook;
 }
 
-async function deleteMaterial(site: YubiSite): Promise<string> {
-  const opened = await openYubiRoute(site);
+async function deleteMaterial(fixture: YubiFixture): Promise<string> {
+  const opened = await openYubiRoute(fixture);
   const { device } = opened.bound.get('account') ?? {};
   if (device === undefined) throw new Error('no account');
   const { outputs } = await device.perform({ action: 'find-key', args: { alias: 'alias/aws-cmk' } });
@@ -58,15 +58,15 @@ async function deleteMaterial(site: YubiSite): Promise<string> {
 }
 
 it('an escrowed key can be imported again after KMS lost the material, and KMS accepts it as the same', async () => {
-  const site = await newYubiSite(async () => undefined);
-  expect(await runYubiRoute(site, PLAYBOOK)).toMatchObject(DONE);
-  const materialId = await deleteMaterial(site);
+  const fixture = await newYubiFixture(async () => undefined);
+  expect(await runYubiRoute(fixture, PLAYBOOK)).toMatchObject(DONE);
+  const materialId = await deleteMaterial(fixture);
   expect(materialId).toMatch(/^[0-9a-f]{64}$/);
-  expect(await keysInKms(site.state('account'))).toMatchObject([{ state: 'PendingImport' }]);
-  const result = await runYubiRoute(site, yubiPlaybookOf('reimport-escrow.yaml', reimport()));
+  expect(await keysInKms(fixture.state('account'))).toMatchObject([{ state: 'PendingImport' }]);
+  const result = await runYubiRoute(fixture, yubiPlaybookOf('reimport-escrow.yaml', reimport()));
   expect(result).toMatchObject({ ...DONE, counts: { total: 1, migrated: 1 } });
-  await expectMade(site);
-  const { entries } = await journalOf(site, result.run);
+  await expectMade(fixture);
+  const { entries } = await journalOf(fixture, result.run);
   const ids = entries.flatMap(({ entry }) =>
     entry.kind === 'outcome' && entry.outputs?.key_material_id !== undefined ? [entry.outputs.key_material_id] : [],
   );
@@ -74,10 +74,10 @@ it('an escrowed key can be imported again after KMS lost the material, and KMS a
 });
 
 it('an escrowed key is refused by KMS if it is a different one', async () => {
-  const site = await newYubiSite(async () => undefined);
-  expect(await runYubiRoute(site, PLAYBOOK)).toMatchObject(DONE);
-  await deleteMaterial(site);
-  const opened = await openYubiRoute(site);
+  const fixture = await newYubiFixture(async () => undefined);
+  expect(await runYubiRoute(fixture, PLAYBOOK)).toMatchObject(DONE);
+  await deleteMaterial(fixture);
+  const opened = await openYubiRoute(fixture);
   const { device } = opened.bound.get('token') ?? {};
   if (device === undefined) throw new Error('no token');
   await device.perform({ action: 'delete-key', args: { key: await escrowed(device) } });
@@ -86,9 +86,9 @@ it('an escrowed key is refused by KMS if it is a different one', async () => {
     args: { type: 'aes', bits: 256, label: 'aws-cmk', extractable: true },
   });
   await opened.close();
-  const result = await runYubiRoute(site, yubiPlaybookOf('reimport-escrow.yaml', reimport()));
+  const result = await runYubiRoute(fixture, yubiPlaybookOf('reimport-escrow.yaml', reimport()));
   expect(result.counts).toMatchObject({ migrated: 0, failed: 1 });
-  expect(await keysInKms(site.state('account'))).toMatchObject([{ state: 'PendingImport', print: 'none' }]);
+  expect(await keysInKms(fixture.state('account'))).toMatchObject([{ state: 'PendingImport', print: 'none' }]);
 });
 
 async function escrowed(device: KeyDevice): Promise<unknown> {

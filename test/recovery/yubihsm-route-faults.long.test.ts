@@ -6,20 +6,20 @@ import { describe, expect, it } from 'vitest';
 import type { KmsFault } from '../../src/simulators/kms/faults.ts';
 import type { YubiHsmFault } from '../../src/simulators/yubihsm/faults.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';
+import { openedDevices } from '../support/engine-fixture.ts';
 import { journalOf, planOf, runPlan } from '../support/engine-harness.ts';
-import { openedDevices } from '../support/engine-site.ts';
-import { openAccount } from '../support/kms-route-site.ts';
-import { keysInKms } from '../support/kms-route-witness.ts';
+import { openAccount } from '../support/kms-route-fixture.ts';
+import { keysInKms } from '../support/kms-route-oracle.ts';
 import {
   labelOf,
-  newYubiSite,
+  newYubiFixture,
   objectsOn,
   openYubiHsm,
   openYubiRoute,
   resumeYubiRoute,
-  type YubiSite,
+  type YubiFixture,
   yubiPlaybook,
-} from '../support/yubihsm-route-site.ts';
+} from '../support/yubihsm-route-fixture.ts';
 
 const ROUTES = ['yubihsm-to-kms', 'yubihsm-to-kms-symmetric'] as const;
 type Route = (typeof ROUTES)[number];
@@ -32,18 +32,18 @@ const MAKING = {
 type Before = Awaited<ReturnType<typeof objectsOn>>;
 
 interface Scene {
-  readonly site: YubiSite;
+  readonly fixture: YubiFixture;
   readonly before: Before;
 }
 
 async function aScene(route: Route): Promise<Scene> {
   const { action, args } = MAKING[route];
-  const site = await newYubiSite(async (token) => {
+  const fixture = await newYubiFixture(async (token) => {
     for (const label of ['payments-1', 'payments-2']) {
       await token.perform({ action, args: { ...args, label, extractable: true } });
     }
   });
-  return { site, before: await objectsOn(site, 'token') };
+  return { fixture, before: await objectsOn(fixture, 'token') };
 }
 
 interface Faults {
@@ -52,24 +52,24 @@ interface Faults {
 }
 
 /** Makes the plan with devices that work, and runs it with these faults. */
-async function runFaulty({ site }: Scene, route: Route, { token = [], account = [] }: Faults): Promise<RunResult> {
+async function runFaulty({ fixture }: Scene, route: Route, { token = [], account = [] }: Faults): Promise<RunResult> {
   const playbook = yubiPlaybook(route);
-  const planners = await openYubiRoute(site);
+  const planners = await openYubiRoute(fixture);
   const plan = await planOf(planners, playbook);
   await planners.close();
   const bound = [
-    await openYubiHsm(site, 'token', { faults: token }),
-    await openAccount(site, { faults: { faults: account } }),
+    await openYubiHsm(fixture, 'token', { faults: token }),
+    await openAccount(fixture, { faults: { faults: account } }),
   ];
   const opened = openedDevices(new Map(bound.map((each) => [each.role, each])));
   try {
-    return await runPlan(site, plan, { playbook, opened });
+    return await runPlan(fixture, plan, { playbook, opened });
   } finally {
     await opened.close();
   }
 }
 
-async function expectMoved({ site, before }: Scene, result: RunResult): Promise<void> {
+async function expectMoved({ fixture, before }: Scene, result: RunResult): Promise<void> {
   expect(result).toMatchObject({
     state: 'done',
     exitCode: 0,
@@ -77,12 +77,12 @@ async function expectMoved({ site, before }: Scene, result: RunResult): Promise<
     leftovers: [],
     counts: { total: 2, migrated: 2, failed: 0, pending: 0, needsAttention: 0 },
   });
-  expect(await objectsOn(site, 'token')).toEqual(before);
-  const found = await keysInKms(site.state('account'));
+  expect(await objectsOn(fixture, 'token')).toEqual(before);
+  const found = await keysInKms(fixture.state('account'));
   expect(found.map(({ label, state, aliases }) => [label, state, ...aliases]).sort()).toEqual(
     before.map((object) => [labelOf(object), 'Enabled', `alias/keyferry/${labelOf(object)}`]).sort(),
   );
-  const { open, entries } = await journalOf(site, result.run);
+  const { open, entries } = await journalOf(fixture, result.run);
   expect(open).toBe(0);
   const proofs = entries.flatMap(({ entry }) => (entry.kind === 'item' ? [entry.verification] : []));
   expect(proofs).toEqual(before.map(() => expect.objectContaining({ result: 'same', strength: 'strong' })));
@@ -98,7 +98,7 @@ describe.each(ROUTES)('%s', (route) => {
       let result = await runFaulty(scene, route, { token: [{ command, kind, nth }] });
       if (result.state === 'paused') {
         expect(result).toMatchObject({ exitCode: 7, error: { code: 'device-lost' } });
-        result = await resumeYubiRoute(scene.site, result.run);
+        result = await resumeYubiRoute(scene.fixture, result.run);
       }
       await expectMoved(scene, result);
     });
@@ -113,9 +113,9 @@ describe.each(ROUTES)('%s', (route) => {
     const result = await runFaulty(scene, route, { account: [fault] });
     expect(result.counts.migrated).toBe(0);
     expect(result.leftovers).toEqual([]);
-    const left = await keysInKms(scene.site.state('account'));
+    const left = await keysInKms(scene.fixture.state('account'));
     expect(left.length).toBeGreaterThan(0);
     expect(left.filter(({ state, aliases }) => state !== 'PendingDeletion' || aliases.length > 0)).toEqual([]);
-    expect(await objectsOn(scene.site, 'token')).toEqual(scene.before);
+    expect(await objectsOn(scene.fixture, 'token')).toEqual(scene.before);
   });
 });

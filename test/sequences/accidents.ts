@@ -9,55 +9,55 @@
  * | `write FILE old` or `new` | writes a listed file with the key on the source or on the target |
  */
 import { deleteKey, readDevice } from './device-keys.ts';
+import type { Device, Fixture } from './fixture.ts';
 import { type FileName, writeFile } from './listed-files.ts';
 import { knowsList } from './oracle.ts';
-import type { Device, Site } from './site.ts';
 import { restoreFolder } from './snapshots.ts';
 import { DATA_KEY, type KeyName, labelOf } from './themes.ts';
 
 export const isAccident = (step: string): boolean => /^(delete|replace|revert|write) /.test(step);
 
 export interface Scene {
-  readonly site: Site;
+  readonly fixture: Fixture;
   readonly victim: KeyName;
-  /** Copies of the site, oldest first. */
+  /** Copies of the fixture, oldest first. */
   readonly saved: readonly string[];
 }
 
-export async function causeAccident(step: string, { site, victim, saved }: Scene): Promise<void> {
+export async function causeAccident(step: string, { fixture, victim, saved }: Scene): Promise<void> {
   const [verb, subject = '', detail = ''] = step.split(' ');
-  if (verb === 'write') writeAsApplication(site, subject as FileName, detail === 'new' ? 'target' : 'source');
-  else if (verb === 'revert') revert(site, subject, saved.at(-Math.min(Number(detail), saved.length)) ?? '');
+  if (verb === 'write') writeAsApplication(fixture, subject as FileName, detail === 'new' ? 'target' : 'source');
+  else if (verb === 'revert') revert(fixture, subject, saved.at(-Math.min(Number(detail), saved.length)) ?? '');
   else {
-    deleteKey(site.path(subject), labelOf(victim));
-    if (verb === 'replace') await site.generate(subject as Device, [victim]);
+    deleteKey(fixture.path(subject), labelOf(victim));
+    if (verb === 'replace') await fixture.generate(subject as Device, [victim]);
   }
 }
 
 const dataKeyIn = (stateDir: string) => readDevice(stateDir).keys.find(({ label }) => label === labelOf(DATA_KEY));
 
 /** Nothing is written if the device has no such key, or if the key can no longer encrypt. */
-export function writeAsApplication(site: Site, name: FileName, device: Device): void {
-  const key = dataKeyIn(site.path(device));
+export function writeAsApplication(fixture: Fixture, name: FileName, device: Device): void {
+  const key = dataKeyIn(fixture.path(device));
   if (!key?.uses.includes('encrypt')) return;
-  const { contents } = site.history;
+  const { contents } = fixture.history;
   // All versions have the same size, so only their bytes tell them apart.
   const version = Number(contents.get(name)?.slice(0, 3) ?? 100) + 1;
   const content = `${version} is the version of this ${name}, whose text is longer than one block.`;
-  writeFile(site.dir, name, content, key.material, device === 'target');
+  writeFile(fixture.dir, name, content, key.material, device === 'target');
   contents.set(name, content);
 }
 
-function revert(site: Site, part: string, copy: string): void {
-  const { history } = site;
-  const wasListed = knowsList(site);
-  const switchOffs = (): number => site.runs.filter(({ playbook }) => /^retire-keys-[12]/.test(playbook)).length;
+function revert(fixture: Fixture, part: string, copy: string): void {
+  const { history } = fixture;
+  const wasListed = knowsList(fixture);
+  const switchOffs = (): number => fixture.runs.filter(({ playbook }) => /^retire-keys-[12]/.test(playbook)).length;
   const before = switchOffs();
-  restoreFolder(`${copy}/${part}`, site.path(part));
+  restoreFolder(`${copy}/${part}`, fixture.path(part));
   if (part === 'source') history.isLostListVisible = false;
-  if (part !== 'home' || !wasListed || knowsList(site)) return;
+  if (part !== 'home' || !wasListed || knowsList(fixture)) return;
   const usesIn = (dir: string): number => dataKeyIn(`${dir}/source`)?.uses.length ?? 0;
   // A key that only decrypts looks normal to a state directory that has never seen it encrypt.
-  const isNoticeable = usesIn(site.dir) === 0 || site.runs.some(({ playbook }) => playbook === 'replace-keys');
-  history.isLostListVisible = switchOffs() < before && usesIn(site.dir) < usesIn(copy) && isNoticeable;
+  const isNoticeable = usesIn(fixture.dir) === 0 || fixture.runs.some(({ playbook }) => playbook === 'replace-keys');
+  history.isLostListVisible = switchOffs() < before && usesIn(fixture.dir) < usesIn(copy) && isNoticeable;
 }

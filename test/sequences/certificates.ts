@@ -3,7 +3,7 @@ import { generateKeyPairSync } from 'node:crypto';
 import { pemBlock } from '../../src/encoding/pem.ts';
 import { issueCertificate, nameOf, validityOf } from '../../src/simulators/issue-certificate.ts';
 import { readDevice } from './device-keys.ts';
-import type { Device, Site } from './site.ts';
+import type { Device, Fixture } from './fixture.ts';
 import { labelOf } from './themes.ts';
 
 export const CERTIFICATES = 'certificates/*.pem';
@@ -11,9 +11,9 @@ export const CERTIFICATES = 'certificates/*.pem';
 const AUTHORITY = generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey;
 
 /** Writes a certificate for the EC key that cannot be exported, if the device has a key with its label. */
-export function certify(site: Site, device: Device): void {
+export function certify(fixture: Fixture, device: Device): void {
   const label = labelOf('fixed-ec');
-  const publicKey = readDevice(site.path(device)).keys.find((key) => key.label === label)?.publicKey;
+  const publicKey = readDevice(fixture.path(device)).keys.find((key) => key.label === label)?.publicKey;
   if (!publicKey) return;
   const certificate = issueCertificate({
     subject: nameOf(label),
@@ -24,5 +24,5 @@ export function certify(site: Site, device: Device): void {
     extensions: [{ oid: '551d13', value: Uint8Array.of(0x30, 0) }],
     signingKey: AUTHORITY,
   });
-  site.write(`certificates/${label}.pem`, pemBlock('CERTIFICATE', certificate));
+  fixture.write(`certificates/${label}.pem`, pemBlock('CERTIFICATE', certificate));
 }

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
 import { REPOSITORY } from '../support/built-cli.ts';
 import { supportProgram } from '../support/support-program.ts';
-import type { CommandLine } from './site.ts';
+import type { CommandLine } from './fixture.ts';
 
 /** `file` is a path in dist/, and must contain `text` exactly once. */
 export type Replacement = readonly [file: string, text: string, replacement: string];

@@ -34,23 +34,23 @@ export class Operator {
   }
 
   async perform(step: string): Promise<void> {
-    const { site } = this.#referee;
+    const { fixture } = this.#referee;
     const [verb = '', subject = '', ...more] = step.split(' ');
     if (verb === 'run' || verb === 'start') {
-      const { home, args } = commandFor(site, subject);
+      const { home, args } = commandFor(fixture, subject);
       await this.type(home, [...args, ...more], { isApproved: verb === 'run' });
     } else if (['rollback', 'retry', 'verify', 'resume', 'cancel'].includes(verb)) {
-      const run = site.runs.filter(({ playbook }) => playbook === subject).at(more[0] === 'first' ? 0 : -1);
+      const run = fixture.runs.filter(({ playbook }) => playbook === subject).at(more[0] === 'first' ? 0 : -1);
       if (run !== undefined) await this.type(run.home, [verb, run.id]);
     } else if (verb === 'migrate' || verb === 'retire') {
       await this.#inMigration(
         verb === 'migrate' ? [verb, '--allow-plaintext', '--cut-over'] : [verb, '--step', subject, '--skip-blocked'],
       );
     } else if (verb === 'check') {
-      await this.type('home', ['check', 'source', site.theme.hasTwoSites ? 'parcel' : 'target']);
+      await this.type('home', ['check', 'source', fixture.theme.hasTwoSites ? 'parcel' : 'target']);
       await this.suggestion('home');
     } else if (verb === 'next') {
-      const home = subject === 'receiver' ? receivingHome(site) : 'home';
+      const home = subject === 'receiver' ? receivingHome(fixture) : 'home';
       const next = await this.suggestion(home);
       if (next !== null) await this.type(home, next);
     } else throw new Error(`The search does not know the step "${step}".`);
@@ -64,23 +64,23 @@ export class Operator {
 
   /** Types a command, says yes to its question, and gets the certificates and approvals that it needs. */
   async type(home: Home, args: readonly string[], { isApproved = true } = {}): Promise<Said> {
-    const { site } = this.#referee;
+    const { fixture } = this.#referee;
     const [command = '', subject = ''] = args;
     if (command === 'approval-request') return await this.#approve(home, subject);
-    if (subject === 'store-certificates') certify(site, 'target');
+    if (subject === 'store-certificates') certify(fixture, 'target');
     const said = await this.#referee.keyferry(home, ASKING.includes(command) ? [...args, '--yes'] : args);
     if (said.code !== WAITING_FOR_APPROVAL || !isApproved) return said;
-    return await this.#approve(home, command === 'run' ? (site.runs.at(-1)?.id ?? '') : subject);
+    return await this.#approve(home, command === 'run' ? (fixture.runs.at(-1)?.id ?? '') : subject);
   }
 
   async #inMigration(args: readonly string[]): Promise<void> {
-    const { site } = this.#referee;
+    const { fixture } = this.#referee;
     const inputs = { elsewhere: 'nothing, says Anna', subject: 'CN={label}', wrapping_bits: 2048 };
-    site.write(
+    fixture.write(
       'migration.yaml',
       JSON.stringify({ keyferry: 1, migration: 'job', from: 'source', to: 'target', data: MANIFEST, inputs }),
     );
-    certify(site, 'target');
+    certify(fixture, 'target');
     const { json } = await this.#referee.keyferry('home', [...args, '--yes', '--json']);
     const waiting = (json.runs as { run: string; state: string }[] | undefined)?.find(
       ({ state }) => state === 'waiting',
@@ -92,7 +92,7 @@ export class Operator {
     const referee = this.#referee;
     const { json } = await referee.keyferry(home, ['approval-request', run, '--out', 'people', '--json']);
     for (const { approver, file } of (json.requests ?? []) as { approver: string; file: string }[]) {
-      const signature = referee.site.sign(approver, resolve(referee.site.dir, file));
+      const signature = referee.fixture.sign(approver, resolve(referee.fixture.dir, file));
       await referee.keyferry(home, ['approve', run, '--as', approver, '--signature', signature]);
     }
     return await referee.keyferry(home, ['resume', run]);

@@ -1,28 +1,28 @@
-/** The shipped playbooks of the life cycle, each with the arguments that an operator gives it at a site. */
+/** The shipped playbooks of the life cycle, each with the arguments that an operator gives it at a fixture. */
 import { createPublicKey } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { addressFingerprint } from '../../src/keys/address-fingerprint.ts';
 import { CERTIFICATES } from './certificates.ts';
+import type { Fixture } from './fixture.ts';
 import type { Home } from './history.ts';
 import { MANIFEST } from './listed-files.ts';
-import type { Site } from './site.ts';
 
 const inputs = (...pairs: readonly string[]): readonly string[] => pairs.flatMap((pair) => ['-i', pair]);
 
-function address(site: Site): readonly string[] {
-  const path = site.path('folder', 'to.pem');
+function address(fixture: Fixture): readonly string[] {
+  const path = fixture.path('folder', 'to.pem');
   if (!existsSync(path)) return inputs(`fingerprint=${'0'.repeat(32)}`);
   const spki = createPublicKey(readFileSync(path)).export({ type: 'spki', format: 'der' });
   return inputs(`fingerprint=${addressFingerprint(spki, 'hsm')}`);
 }
 
-const retirement = ({ theme }: Site): readonly string[] => [
+const retirement = ({ theme }: Fixture): readonly string[] => [
   ...inputs('elsewhere=nothing, says Anna'),
   ...(theme.hasTwoSites ? ['--device', 'target=parcel'] : []),
 ];
 
 interface Playbook {
-  readonly args?: (site: Site) => readonly string[];
+  readonly args?: (fixture: Fixture) => readonly string[];
   /** True if it runs at the site of the target. */
   readonly isReceiving?: true;
 }
@@ -51,13 +51,13 @@ export const PLAYBOOKS: Readonly<Record<string, Playbook>> = {
   'hsm-restore': withPair,
 };
 
-export const receivingHome = ({ theme }: Site): Home => (theme.hasTwoSites ? 'other-home' : 'home');
+export const receivingHome = ({ theme }: Fixture): Home => (theme.hasTwoSites ? 'other-home' : 'home');
 
-export function commandFor(site: Site, name: string): { readonly home: Home; readonly args: readonly string[] } {
+export function commandFor(fixture: Fixture, name: string): { readonly home: Home; readonly args: readonly string[] } {
   const playbook = PLAYBOOKS[name];
   if (playbook === undefined) throw new Error(`The search does not know the playbook ${name}.`);
   return {
-    home: playbook.isReceiving ? receivingHome(site) : 'home',
-    args: ['run', name, ...(playbook.args?.(site) ?? [])],
+    home: playbook.isReceiving ? receivingHome(fixture) : 'home',
+    args: ['run', name, ...(playbook.args?.(fixture) ?? [])],
   };
 }

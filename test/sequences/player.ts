@@ -5,19 +5,19 @@
  * | step | does |
  * |---|---|
  * | `wait` | lets a little more than thirty days pass |
- * | `save` | copies the site, so that `revert` can return to this state |
+ * | `save` | copies the fixture, so that `revert` can return to this state |
  * | `fail DEVICE CALL KIND N` | makes the Nth such call fail in the commands of the next step |
  * | `finish` | follows the overview until every old key is destroyed |
  */
 import { rmSync } from 'node:fs';
 import { causeAccident, isAccident, writeAsApplication } from './accidents.ts';
 import { CERTIFICATES, certify } from './certificates.ts';
+import { type CommandLine, type Device, Fixture } from './fixture.ts';
 import { DAY_MS } from './history.ts';
 import { FILE_NAMES, writeManifest } from './listed-files.ts';
 import { Operator } from './operator.ts';
 import { finishJob } from './progress.ts';
 import { Referee } from './referee.ts';
-import { type CommandLine, type Device, Site } from './site.ts';
 import { type Snapshot, Snapshots } from './snapshots.ts';
 import { DATA_KEY, type KeyName, type Sequence, THEMES, type ThemeName } from './themes.ts';
 
@@ -37,7 +37,7 @@ export class Player {
     const stages: Snapshot[] = [];
     for (let stage = 0; stage <= start; stage += 1) stages.push(await this.#stage(theme, stage));
     const history = this.#snapshots.restore(await this.#stage(theme, start));
-    const referee = new Referee(new Site(this.#snapshots.siteDir, THEMES[theme], history, commandLine));
+    const referee = new Referee(new Fixture(this.#snapshots.fixtureDir, THEMES[theme], history, commandLine));
     await this.#perform(referee, steps, { victim, saved: stages.map(({ dir }) => dir) });
     await new Operator(referee).suggestion('home');
     return { commands: referee.commands, destroyed: referee.destroyed, left: referee.truth.source.length };
@@ -52,52 +52,53 @@ export class Player {
     steps: readonly string[],
     { victim, saved }: { readonly victim: KeyName; readonly saved: string[] },
   ): Promise<void> {
-    const { site } = referee;
+    const { fixture } = referee;
     const operator = new Operator(referee);
     for (const step of steps) {
-      site.transcript.push(step);
+      fixture.transcript.push(step);
       const [verb, device, call = '', kind = '', nth] = step.split(' ');
-      if (verb === 'wait') site.history.now += 31 * DAY_MS;
-      else if (verb === 'save') saved.push(this.#snapshots.take(`saved-${saved.length}`, site.history).dir);
-      else if (verb === 'fail') site.setFault({ device: device as Device, call, kind, nth: Number(nth) });
+      if (verb === 'wait') fixture.history.now += 31 * DAY_MS;
+      else if (verb === 'save') saved.push(this.#snapshots.take(`saved-${saved.length}`, fixture.history).dir);
+      else if (verb === 'fail') fixture.setFault({ device: device as Device, call, kind, nth: Number(nth) });
       else if (isAccident(step)) {
-        await causeAccident(step, { site, victim, saved });
+        await causeAccident(step, { fixture, victim, saved });
         referee.noteAccident();
       } else {
         await (verb === 'finish' ? finishJob(referee, operator) : operator.perform(step));
-        if (site.hasFault) site.setFault(null);
+        if (fixture.hasFault) fixture.setFault(null);
       }
     }
   }
 
-  /** Returns the site after so many steps of the recipe. */
+  /** Returns the fixture after so many steps of the recipe. */
   async #stage(name: ThemeName, stage: number): Promise<Snapshot> {
     const snapshots = this.#snapshots;
     const known = snapshots.get(`${name}-${stage}`);
     if (known !== undefined) return known;
     const theme = THEMES[name];
     const history = stage === 0 ? undefined : snapshots.restore(await this.#stage(name, stage - 1));
-    const site = new Site(snapshots.siteDir, theme, history);
-    if (stage === 0) await fillSite(site);
-    else await this.#perform(new Referee(site), theme.recipe.slice(stage - 1, stage), { victim: DATA_KEY, saved: [] });
-    return snapshots.take(`${name}-${stage}`, site.history);
+    const fixture = new Fixture(snapshots.fixtureDir, theme, history);
+    if (stage === 0) await fillFixture(fixture);
+    else
+      await this.#perform(new Referee(fixture), theme.recipe.slice(stage - 1, stage), { victim: DATA_KEY, saved: [] });
+    return snapshots.take(`${name}-${stage}`, fixture.history);
   }
 }
 
 /** Creates the old keys of the theme, with their files and certificates. */
-async function fillSite(site: Site): Promise<void> {
-  const { keys } = site.theme;
-  rmSync(site.dir, { recursive: true, force: true });
-  site.furnish();
-  await site.generate('source', keys);
-  await site.asApplication('target', ['keys', 'hsm']);
+async function fillFixture(fixture: Fixture): Promise<void> {
+  const { keys } = fixture.theme;
+  rmSync(fixture.dir, { recursive: true, force: true });
+  fixture.furnish();
+  await fixture.generate('source', keys);
+  await fixture.asApplication('target', ['keys', 'hsm']);
   if (keys.includes(DATA_KEY)) {
-    writeManifest(site.dir);
-    for (const name of FILE_NAMES) writeAsApplication(site, name, 'source');
+    writeManifest(fixture.dir);
+    for (const name of FILE_NAMES) writeAsApplication(fixture, name, 'source');
   }
   if (keys.includes('fixed-ec')) {
-    certify(site, 'source');
+    certify(fixture, 'source');
     const args = ['-i', `files=${CERTIFICATES}`, '--device', 'target=hsm', '--yes'];
-    await site.asApplication('source', ['run', 'store-certificates', ...args]);
+    await fixture.asApplication('source', ['run', 'store-certificates', ...args]);
   }
 }

@@ -1,7 +1,7 @@
 /** Lets fast-check play generated sequences until one fails, and counts what they have reached. */
 import fc from 'fast-check';
+import type { CommandLine } from './fixture.ts';
 import type { Player } from './player.ts';
-import type { CommandLine } from './site.ts';
 import type { Sequence } from './themes.ts';
 
 export interface SearchOptions {

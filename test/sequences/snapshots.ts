@@ -1,5 +1,5 @@
 /**
- * Copies of a site after each step of a recipe. They are built once, so that a sequence can begin anywhere in a job.
+ * Copies of a fixture after each step of a recipe. They are built once, so that a sequence can begin anywhere in a job.
  */
 import { cpSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -21,7 +21,7 @@ export function restoreFolder(from: string, to: string): void {
 export class Snapshots {
   readonly #root = mkdtempSync(join(tmpdir(), 'keyferry-sequences-'));
   /** Journals contain absolute paths, so all sequences are played in this folder, one after the other. */
-  readonly siteDir = join(this.#root, 'site');
+  readonly fixtureDir = join(this.#root, 'fixture');
   readonly #taken = new Map<string, Snapshot>();
 
   get(name: string): Snapshot | undefined {
@@ -30,14 +30,14 @@ export class Snapshots {
 
   take(name: string, history: History): Snapshot {
     const snapshot = { dir: join(this.#root, name), history: structuredClone(history) };
-    restoreFolder(this.siteDir, snapshot.dir);
+    restoreFolder(this.fixtureDir, snapshot.dir);
     this.#taken.set(name, snapshot);
     return snapshot;
   }
 
-  /** Returns the history that belongs to the site now. */
+  /** Returns the history that belongs to the fixture now. */
   restore({ dir, history }: Snapshot): History {
-    restoreFolder(dir, this.siteDir);
+    restoreFolder(dir, this.fixtureDir);
     return structuredClone(history);
   }
 

@@ -3,7 +3,7 @@ import { appendFile, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { people } from '../support/approval-people.ts';
-import { atDay } from '../support/playbook-site.ts';
+import { atDay } from '../support/playbook-fixture.ts';
 import { done, openSample, type StoredSample } from '../support/stored-sample.ts';
 
 const KEYS = 4;

@@ -1,6 +1,6 @@
 /**
- * Runs the main playbook between the devices of a test site, with steps that two people must approve. Does not use the
- * command line.
+ * Runs the main playbook between the devices of a test fixture, with steps that two people must approve. Does not use
+ * the command line.
  */
 import { currentApprovals, readApprovals, recordApproval } from '../../src/approvals/state.ts';
 import { statementText } from '../../src/approvals/statement.ts';
@@ -11,8 +11,8 @@ import { keyRefOf } from '../../src/plan/sources.ts';
 
 import type { RunResult } from '../../src/workflows/engine.ts';
 import type { Person } from './approval-people.ts';
+import { type Fixture, openDevices } from './engine-fixture.ts';
 import { changed, inputsOf, journalOf, mainPlaybook, type RunOptions, runPlan } from './engine-harness.ts';
-import { openDevices, type Site } from './engine-site.ts';
 
 export const approvalsAdded = (text: string): string =>
   changed(
@@ -23,12 +23,12 @@ export const approvalsAdded = (text: string): string =>
 
 /** Plans with these approvers and runs, up to where it waits. */
 export async function runToApproval(
-  site: Site,
+  fixture: Fixture,
   approvers: readonly Person[],
   options: RunOptions & { readonly edit?: (text: string) => string } = {},
 ): Promise<RunResult> {
   const playbook = mainPlaybook(options.edit ?? approvalsAdded);
-  const devices = await openDevices(site);
+  const devices = await openDevices(fixture);
   const plan = await makePlan({
     playbook,
     inputs: await inputsOf(playbook),
@@ -38,19 +38,19 @@ export async function runToApproval(
     version: '0.0.0',
   });
   await devices.close();
-  return await runPlan(site, plan, { ...options, playbook });
+  return await runPlan(fixture, plan, { ...options, playbook });
 }
 
 /**
  * Signs everything that the run waits for, as far as these people have not; in a process of its own, like `approve`.
  */
 export async function approveAll(
-  site: Site,
+  fixture: Fixture,
   run: string,
   signers: readonly Person[],
   tuning: RunOptions['tuning'] = {},
 ): Promise<void> {
-  const owned = await (await openRunStore(site.home, tuning)).open(run);
+  const owned = await (await openRunStore(fixture.home, tuning)).open(run);
   try {
     const { journal } = owned;
     const { ground } = readApprovals(journal, Date.now());
@@ -68,8 +68,10 @@ export async function approveAll(
 }
 
 /** What the journal says of approvals, in order: `requested wrapper`, `signed wrapper alice`, … */
-export async function approvalsOf(site: Site, run: string): Promise<string[]> {
-  return (await journalOf(site, run)).entries.flatMap(({ entry }) => (entry.kind === 'approval' ? [told(entry)] : []));
+export async function approvalsOf(fixture: Fixture, run: string): Promise<string[]> {
+  return (await journalOf(fixture, run)).entries.flatMap(({ entry }) =>
+    entry.kind === 'approval' ? [told(entry)] : [],
+  );
 }
 
 function told(entry: Extract<Entry, { kind: 'approval' }>): string {
@@ -77,8 +79,8 @@ function told(entry: Extract<Entry, { kind: 'approval' }>): string {
 }
 
 /** Deletes a source key behind the run's back, so that its item fails. */
-export async function removeSource(site: Site, label: string): Promise<void> {
-  const devices = await openDevices(site);
+export async function removeSource(fixture: Fixture, label: string): Promise<void> {
+  const devices = await openDevices(fixture);
   const { device } = devices.of('classic');
   for await (const batch of device.inventory({})) {
     for (const record of batch.filter((each) => each.label === label)) {

@@ -97,7 +97,7 @@ export function issuedByHsm(identity: ClusterIdentity, node: number): Attestatio
 }
 
 /** The same certificate with one byte of its DER changed. */
-export function bent(pem: string, place: (der: Buffer) => number): string {
+export function stubbed(pem: string, place: (der: Buffer) => number): string {
   const der = Buffer.from(new X509Certificate(pem).raw);
   const at = place(der);
   der[at] = (der[at] ?? 0) ^ 1;

@@ -1,5 +1,5 @@
 /*
- * SoftHSM with a witness in between: every wrapped key that C_WrapKey gives out is written, as a line of hex, to the file that the
+ * SoftHSM with an oracle in between: every wrapped key that C_WrapKey gives out is written, as a line of hex, to the file that the
  * variable WRAP_LOG names; so a test knows the blobs that exist only for a moment. With PIN_LEAK=1 the module prints the PIN
  * it is given and crashes; with PIN_LEAK=N, behind N other characters. Of the object whose label UNCLEAR_LABEL names it can read
  * everything but the type, as modules of devices with more types of objects than PKCS#11 has. C_DestroyObject never returns for the object whose

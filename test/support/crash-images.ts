@@ -147,24 +147,25 @@ function copy(from: string, to: string): void {
   execFileSync('cp', ['-a', from, to]);
 }
 
-/** A copy of a site's folders, made at a write of the journal: before or after the entry `seq` was on disk. */
-export interface SiteImage<Site> {
-  readonly site: Site;
+/** A copy of a fixture's folders, made at a write of the journal: before or after the entry `seq` was on disk. */
+export interface FixtureImage<Fixture> {
+  readonly fixture: Fixture;
   readonly point: Parameters<OnWrite>[0];
   /** For messages. */
   readonly name: string;
 }
 
-/** The journal with this tuning copies the site at each write, or only at the nth one. */
-export function camera<Site extends { copy(): Site }>(
-  site: Site,
+/** The journal with this tuning copies the fixture at each write, or only at the nth one. */
+export function camera<Fixture extends { copy(): Fixture }>(
+  fixture: Fixture,
   nth?: number,
-): { readonly images: SiteImage<Site>[]; readonly tuning: JournalTuning } {
-  const images: SiteImage<Site>[] = [];
+): { readonly images: FixtureImage<Fixture>[]; readonly tuning: JournalTuning } {
+  const images: FixtureImage<Fixture>[] = [];
   let writes = 0;
   const onWrite: OnWrite = (point, seq) => {
     writes += 1;
-    if (nth === undefined || nth === writes) images.push({ site: site.copy(), point, name: `${point} of ${seq}` });
+    if (nth === undefined || nth === writes)
+      images.push({ fixture: fixture.copy(), point, name: `${point} of ${seq}` });
   };
   return { images, tuning: { ...EVERY_WRITE, onWrite } };
 }

@@ -51,7 +51,7 @@ export type Script = Readonly<
   Record<string, (told: Told) => Promise<ActionResult | Reconciliation | Forecast | undefined> | undefined>
 >;
 
-export interface FakeSite {
+export interface FakeFixture {
   readonly source: FakeDevice;
   readonly target: FakeDevice;
   readonly devices: ReadonlyMap<string, BoundDevice>;
@@ -125,19 +125,19 @@ export const routePlaybook = (rest: Partial<Playbook> = {}): Playbook =>
   });
 
 /** Only inside of a test. */
-export function fakeSite(
+export function fakeFixture(
   options: {
     readonly keys?: readonly FakeKey[];
     readonly script?: Script;
     readonly source?: FakeDeviceOptions;
     readonly target?: FakeDeviceOptions;
   } = {},
-): FakeSite {
+): FakeFixture {
   const home = mkdtempSync(join(tmpdir(), 'keyferry-fakes-'));
   onTestFinished(() => rmSync(home, { recursive: true, force: true }));
   const log: Performed[] = [];
   const counts = new Map<string, number>();
-  const site = { script: options.script ?? {}, spki: { source: 'pair', target: 'pair' } };
+  const fixture = { script: options.script ?? {}, spki: { source: 'pair', target: 'pair' } };
 
   const vault = (role: FakeRole, more: FakeDeviceOptions): FakeDevice => {
     const told = async <T>(method: Performed['method'], call: ActionCall, usual: () => Promise<T>): Promise<T> => {
@@ -146,7 +146,7 @@ export function fakeSite(
       const name = method === 'perform' ? `${role} ${call.action}` : `${role} ${method} ${call.action}`;
       const nth = (counts.get(`${name}/${label}`) ?? 0) + 1;
       counts.set(`${name}/${label}`, nth);
-      const instead = await site.script[name]?.({ call, label, nth, usual: usual as () => Promise<never> });
+      const instead = await fixture.script[name]?.({ call, label, nth, usual: usual as () => Promise<never> });
       return instead === undefined ? await usual() : (instead as T);
     };
     const fake: FakeDevice = fakeDevice({
@@ -158,7 +158,7 @@ export function fakeSite(
     });
     const device = {
       ...fake.bound.device,
-      publicKey: async () => new TextEncoder().encode(site.spki[role]),
+      publicKey: async () => new TextEncoder().encode(fixture.spki[role]),
     };
     return {
       ...fake,
@@ -186,19 +186,19 @@ export function fakeSite(
     concurrency: given.concurrency ?? null,
     ...(given.clock === undefined ? {} : { clock: given.clock }),
   });
-  const whole: FakeSite = {
+  const whole: FakeFixture = {
     source,
     target,
     devices,
     log,
     get script() {
-      return site.script;
+      return fixture.script;
     },
     set script(script) {
-      site.script = script;
+      fixture.script = script;
       counts.clear();
     },
-    spki: site.spki,
+    spki: fixture.spki,
     home,
     labels: (role) => [...(role === 'source' ? source : target).keys].map(({ label }) => label).sort(),
     called: (what) =>

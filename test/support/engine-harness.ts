@@ -1,4 +1,4 @@
-/** Plans, runs and resumes the main playbook between the devices of a test site, without the command line. */
+/** Plans, runs and resumes the main playbook between the devices of a test fixture, without the command line. */
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -26,7 +26,7 @@ import {
   startRun,
 } from '../../src/workflows/engine.ts';
 import { ADAPTERS } from './adapters.ts';
-import { type DeviceValues, type OpenedDevices, openDevices, type Site } from './engine-site.ts';
+import { type DeviceValues, type Fixture, type OpenedDevices, openDevices } from './engine-fixture.ts';
 
 const MAIN_PLAYBOOK = join(import.meta.dirname, '../../playbooks/classic-to-cloudhsm.yaml');
 
@@ -89,19 +89,19 @@ export interface RunOptions {
 }
 
 /** Plans with sound devices, then runs in a new process with these. */
-export async function run(site: Site, options: RunOptions = {}): Promise<RunResult> {
+export async function run(fixture: Fixture, options: RunOptions = {}): Promise<RunResult> {
   const playbook = options.playbook ?? mainPlaybook();
-  const planners = await openDevices(site);
+  const planners = await openDevices(fixture);
   const plan = await planOf(planners, playbook);
   await planners.close();
-  return await runPlan(site, plan, { ...options, playbook });
+  return await runPlan(fixture, plan, { ...options, playbook });
 }
 
-export async function runPlan(site: Site, plan: Plan, options: RunOptions = {}): Promise<RunResult> {
+export async function runPlan(fixture: Fixture, plan: Plan, options: RunOptions = {}): Promise<RunResult> {
   const playbook = options.playbook ?? mainPlaybook();
-  return await withDevices(site, options, async (devices) => {
+  return await withDevices(fixture, options, async (devices) => {
     const handle = await startRun({
-      ...(await environment(site, playbook, devices, options)),
+      ...(await environment(fixture, playbook, devices, options)),
       plan,
       playbook,
       ...(options.stale === undefined ? {} : { stale: options.stale }),
@@ -113,15 +113,15 @@ export async function runPlan(site: Site, plan: Plan, options: RunOptions = {}):
 
 /** In a new process: what it knows of the run is the journal. */
 export async function resume(
-  site: Site,
+  fixture: Fixture,
   id: string,
   options: Omit<RunOptions, 'playbook'> & { readonly mode?: ResumeOptions['mode'] } = {},
 ): Promise<RunResult> {
-  const journal = await journalOf(site, id);
+  const journal = await journalOf(fixture, id);
   const plan = journal.plan;
   const playbook = parsePlaybookDocument(pinnedDocument(plan), ADAPTERS);
-  return await withDevices(site, options, async (devices) => {
-    const ready = await environment(site, playbook, devices, options);
+  return await withDevices(fixture, options, async (devices) => {
+    const ready = await environment(fixture, playbook, devices, options);
     const handle = await resumeRun({
       ...ready,
       owned: await ready.store.open(id),
@@ -135,17 +135,17 @@ export async function resume(
 
 /** In a new process, like the command: makes the plan, agrees to all that it deletes, and carries it out. */
 export async function rollBack(
-  site: Site,
+  fixture: Fixture,
   id: string,
   options: Omit<RunOptions, 'playbook'> & {
     /** Called between plan and rollback. */
     readonly afterPlan?: (devices: OpenedDevices) => Promise<void>;
   } = {},
 ): Promise<{ readonly plan: readonly RollbackItem[]; readonly result: RunResult }> {
-  const { plan: head } = await journalOf(site, id);
+  const { plan: head } = await journalOf(fixture, id);
   const playbook = parsePlaybookDocument(pinnedDocument(head), ADAPTERS);
-  return await withDevices(site, options, async (devices) => {
-    const ready = await environment(site, playbook, devices, options);
+  return await withDevices(fixture, options, async (devices) => {
+    const ready = await environment(fixture, playbook, devices, options);
     const again = { ...ready, playbook, owned: await ready.store.open(id) };
     const plan: RollbackItem[] = [];
     for await (const item of await previewRollback(again)) plan.push(item);
@@ -157,9 +157,9 @@ export async function rollBack(
   });
 }
 
-async function environment(site: Site, playbook: Playbook, devices: OpenedDevices, options: RunOptions) {
+async function environment(fixture: Fixture, playbook: Playbook, devices: OpenedDevices, options: RunOptions) {
   return {
-    store: await openRunStore(site.home, options.tuning),
+    store: await openRunStore(fixture.home, options.tuning),
     version: '0.0.0',
     observer: options.observer ?? NOBODY,
     devices: devices.bound,
@@ -173,12 +173,12 @@ async function environment(site: Site, playbook: Playbook, devices: OpenedDevice
 }
 
 async function withDevices<T>(
-  site: Site,
+  fixture: Fixture,
   options: RunOptions,
   work: (devices: OpenedDevices) => Promise<T>,
 ): Promise<T> {
   if (options.opened !== undefined) return await work(options.opened);
-  const devices = await openDevices(site, options.devices);
+  const devices = await openDevices(fixture, options.devices);
   try {
     return await work(devices);
   } finally {
@@ -193,8 +193,8 @@ export interface ReadJournal {
 }
 
 /** All of a journal, its chain verified. */
-export async function journalOf(site: Site, id: string): Promise<ReadJournal> {
-  const journal = await openJournal({ dir: join(site.home, 'runs', id), run: id, readOnly: true });
+export async function journalOf(fixture: Fixture, id: string): Promise<ReadJournal> {
+  const journal = await openJournal({ dir: join(fixture.home, 'runs', id), run: id, readOnly: true });
   try {
     await journal.verifyChain();
     return {

@@ -1,5 +1,5 @@
 /**
- * Opens the devices of a test site with simulated modules, in the same way as the simulated driver. A test can count
+ * Opens the devices of a test fixture with simulated modules, in the same way as the simulated driver. A test can count
  * all C_ calls, let them fail, and change their results.
  */
 import { readFileSync } from 'node:fs';
@@ -16,7 +16,7 @@ import { type DirectCryptoki, inPromises } from '../../src/simulators/pkcs11/dir
 import type { Fault } from '../../src/simulators/pkcs11/faults.ts';
 import type { Defects, Personality } from '../../src/simulators/pkcs11/personality.ts';
 import { createSimulatedModule } from '../../src/simulators/pkcs11/simulated-module.ts';
-import { type OpenedDevices, openedDevices, ROLES, type Role, type Site } from './engine-site.ts';
+import { type Fixture, type OpenedDevices, openedDevices, ROLES, type Role } from './engine-fixture.ts';
 
 export interface ModuleOptions {
   /** `nth` counts from the first call after the device was opened. */
@@ -24,7 +24,7 @@ export interface ModuleOptions {
   readonly defects?: Defects;
   readonly personality?: (given: Personality) => Personality;
   /** Replaces calls from the start. `real` is the module itself. */
-  readonly bend?: (real: DirectCryptoki) => Partial<DirectCryptoki>;
+  readonly stub?: (real: DirectCryptoki) => Partial<DirectCryptoki>;
   /** Whether mechanisms are tried at open, true by default. */
   readonly probe?: boolean;
   /** Called before each call once the device is open; may throw what the module would. */
@@ -43,8 +43,8 @@ interface Counter {
 
 const PERSONALITIES = { classic: lunaClassicPersonality, cluster: cloudhsmPersonality } as const;
 
-function personalityOf(site: Site, role: Role, defects: Defects): Personality {
-  const serial = readFileSync(join(site.state(role), 'serial'), 'utf8').trim();
+function personalityOf(fixture: Fixture, role: Role, defects: Defects): Personality {
+  const serial = readFileSync(join(fixture.state(role), 'serial'), 'utf8').trim();
   const given = { label: undefined, serial, pin: undefined, defects };
   return role === 'classic'
     ? PERSONALITIES.classic({ ...given, members: 1 })
@@ -52,7 +52,7 @@ function personalityOf(site: Site, role: Role, defects: Defects): Personality {
 }
 
 export async function openModules(
-  site: Site,
+  fixture: Fixture,
   options: Partial<Record<Role, ModuleOptions>> = {},
 ): Promise<CountedDevices> {
   const bound = new Map<string, BoundDevice>();
@@ -60,7 +60,7 @@ export async function openModules(
   for (const role of Object.keys(ROLES) as Role[]) {
     const counter: Counter = { counts: new Map(), opened: new Map() };
     counters.set(role, counter);
-    bound.set(role, await openModule(site, role, options[role] ?? {}, counter));
+    bound.set(role, await openModule(fixture, role, options[role] ?? {}, counter));
   }
   const devices = openedDevices(bound);
   return {
@@ -72,12 +72,17 @@ export async function openModules(
   };
 }
 
-async function openModule(site: Site, role: Role, options: ModuleOptions, counter: Counter): Promise<BoundDevice> {
-  const sound = personalityOf(site, role, options.defects ?? {});
+async function openModule(
+  fixture: Fixture,
+  role: Role,
+  options: ModuleOptions,
+  counter: Counter,
+): Promise<BoundDevice> {
+  const sound = personalityOf(fixture, role, options.defects ?? {});
   const personality = options.personality?.(sound) ?? sound;
   const open = async (faults: readonly Fault[]) => {
     const real = createSimulatedModule({
-      stateDir: site.state(role),
+      stateDir: fixture.state(role),
       personality,
       cryptoWorkers: 0,
       faults: { faults },
@@ -129,10 +134,10 @@ function counted(
   options: ModuleOptions,
   isOpen: () => boolean,
 ): DirectCryptoki {
-  const bent = options.bend?.(real) ?? {};
+  const stubbed = options.stub?.(real) ?? {};
   return new Proxy<DirectCryptoki>(real, {
     get(target, name) {
-      const own = Reflect.get(bent, name) ?? Reflect.get(target, name);
+      const own = Reflect.get(stubbed, name) ?? Reflect.get(target, name);
       if (typeof own !== 'function') return own;
       return (...args: unknown[]) => {
         counter.counts.set(String(name), (counter.counts.get(String(name)) ?? 0) + 1);

@@ -4,7 +4,7 @@
  * FAKE_SSH names a folder: `home` in it is the home folder there, and `log` gets the arguments and the environment of
  * each call. A destination "refused" ends like ssh with an unknown host. With FAKE_SSH_FREEZE=N, nothing arrives there
  * from the Nth call of `unwrap-key` on, until the file `thaw` exists, as if the network held it back. The file `frozen`
- * then has the process id of the far side. With FAKE_SSH_DIE=N, this process is killed soon after that call. With
+ * then has the process id of the remote side. With FAKE_SSH_DIE=N, this process is killed soon after that call. With
  * FAKE_SSH_SILENT=N, the network is silent from that call on, and this program gives up like ssh, only sooner. New
  * connections then fail too.
  */

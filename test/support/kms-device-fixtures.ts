@@ -48,7 +48,7 @@ export const openKms = (values: Readonly<Record<string, unknown>> = {}): Promise
   openDevice(kmsSettings({ 'wrapping-keys': 1, 'settle-interval': '1ms', ...values }), kmsContext);
 
 /** Called for each request before it reaches the service. What it gives is the answer; null: the service answers. */
-export type Bend = (
+export type Stub = (
   operation: string,
   nth: number,
   carryOut: () => Promise<HttpResponse>,
@@ -64,15 +64,15 @@ const WRAPPING_KEYS = [2048, 2048, 3072].map(
     }).privateKey,
 );
 
-export interface BentKms {
+export interface StubbedKms {
   readonly device: KeyDevice;
   readonly service: KmsService;
   /** Every operation that reached the wire, in order. */
   readonly sent: string[];
 }
 
-export interface BentOptions {
-  readonly bend?: Bend;
+export interface StubOptions {
+  readonly stub?: Stub;
   readonly service?: Partial<KmsServiceOptions>;
   /** A service that another device opened: this one is a second process before it. */
   readonly reached?: KmsService;
@@ -83,7 +83,7 @@ export interface BentOptions {
   readonly policyDelayMs?: number;
 }
 
-export async function openBentKms(options: BentOptions = {}): Promise<BentKms> {
+export async function openStubbedKms(options: StubOptions = {}): Promise<StubbedKms> {
   const service =
     options.reached ??
     (await openKmsService({
@@ -100,7 +100,7 @@ export async function openBentKms(options: BentOptions = {}): Promise<BentKms> {
     sent.push(operation);
     const nth = sent.filter((each) => each === operation).length;
     const carryOut = () => service.respond(request);
-    return (await options.bend?.(operation, nth, carryOut)) ?? (await carryOut());
+    return (await options.stub?.(operation, nth, carryOut)) ?? (await carryOut());
   };
   const transport = await openTransport({
     config: {
@@ -139,7 +139,7 @@ export const refusal = (name: string, message = ''): HttpResponse => jsonAnswer(
 
 /** The nth call of an operation is carried out and its answer lost. */
 export const losing =
-  (lost: string, which = 1): Bend =>
+  (lost: string, which = 1): Stub =>
   async (operation, nth, carryOut) => {
     if (operation !== lost || nth !== which) return null;
     await carryOut();
@@ -148,7 +148,7 @@ export const losing =
 
 /** The nth call of an operation never arrives. */
 export const dropping =
-  (dropped: string, which = 1): Bend =>
+  (dropped: string, which = 1): Stub =>
   async (operation, nth) => {
     if (operation === dropped && nth === which) throw new DroppedConnection();
     return null;
@@ -156,7 +156,7 @@ export const dropping =
 
 /** Every call of an operation, or the nth, is answered so. */
 export const answering =
-  (answered: string, answer: HttpResponse, which?: number): Bend =>
+  (answered: string, answer: HttpResponse, which?: number): Stub =>
   async (operation, nth) =>
     operation === answered && (which === undefined || which === nth) ? answer : null;
 

@@ -3,7 +3,7 @@
  */
 import { expect } from 'vitest';
 import type { Said } from './cli-in-process.ts';
-import type { ForeignCli } from './kms-foreign-desk.ts';
+import type { ForeignCli } from './kms-foreign-fixture.ts';
 
 /**
  * One enabled KMS key for each key of the source, with its first material, and an alias each; nothing else that is
@@ -20,6 +20,6 @@ export function expectMoved({ kms }: ForeignCli, labels: readonly string[]): voi
   }
 }
 
-export async function runPlaybook(desk: ForeignCli, edit?: (text: string) => string): Promise<Said> {
-  return await desk.keyferry('run', desk.playbook(edit), '--yes', '--json');
+export async function runPlaybook(fixture: ForeignCli, edit?: (text: string) => string): Promise<Said> {
+  return await fixture.keyferry('run', fixture.playbook(edit), '--yes', '--json');
 }

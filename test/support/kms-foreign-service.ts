@@ -7,7 +7,7 @@ import { randomUUID } from 'node:crypto';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { type ForeignKey, newForeignKey } from './kms-foreign-keys.ts';
-import { FOREIGN_OPERATIONS, type ForeignDesk } from './kms-foreign-operations.ts';
+import { FOREIGN_OPERATIONS, type ForeignFixture } from './kms-foreign-operations.ts';
 import { ForeignRefusal, type ForeignWays, USUAL_WAYS } from './kms-foreign-ways.ts';
 
 export interface ForeignService {
@@ -29,12 +29,12 @@ export async function openForeignKms(
   keys: readonly ForeignKey[] = [],
 ): Promise<ForeignService> {
   const ways = { ...USUAL_WAYS, ...given };
-  const desk: ForeignDesk = { ways, keys: new Map(), aliases: new Map(), tokens: new Map(), behind: new Map() };
-  for (const key of keys) desk.keys.set(key.id, key);
+  const fixture: ForeignFixture = { ways, keys: new Map(), aliases: new Map(), tokens: new Map(), behind: new Map() };
+  for (const key of keys) fixture.keys.set(key.id, key);
   if (ways.hasPredefinedAliases) {
     const managed = newForeignKey({ manager: 'AWS', origin: 'AWS_KMS', state: 'Enabled' });
-    desk.keys.set(managed.id, managed);
-    desk.aliases.set('alias/aws/s3', managed.id);
+    fixture.keys.set(managed.id, managed);
+    fixture.aliases.set('alias/aws/s3', managed.id);
   }
   const asked = new Map<string, number>();
   const lost = new Set<string>();
@@ -55,7 +55,7 @@ export async function openForeignKms(
       return;
     }
     try {
-      const answer = carryOut(desk, operation, request, body);
+      const answer = carryOut(fixture, operation, request, body);
       if (lost.delete(`${operation} ${nth}`)) request.socket.destroy();
       // Operations without members in their answer have no body at all.
       response.end(answer === null ? '' : JSON.stringify(ways.unknownMembers ? { ...answer, Novelty: {} } : answer));
@@ -69,8 +69,8 @@ export async function openForeignKms(
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const service: ForeignService = {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    keys: desk.keys,
-    aliases: desk.aliases,
+    keys: fixture.keys,
+    aliases: fixture.aliases,
     asked,
     onRequest: () => undefined,
     loseAnswer: (operation, nth) => void lost.add(`${operation} ${nth}`),
@@ -88,8 +88,8 @@ async function textOf(request: IncomingMessage): Promise<string> {
   return Buffer.concat(chunks).toString();
 }
 
-function carryOut(desk: ForeignDesk, operation: string, request: IncomingMessage, body: string): object | null {
-  const { ways } = desk;
+function carryOut(fixture: ForeignFixture, operation: string, request: IncomingMessage, body: string): object | null {
+  const { ways } = fixture;
   if (!/^AWS4-HMAC-SHA256 Credential=[^/]+\/\d{8}\//.test(request.headers.authorization ?? '')) {
     throw new ForeignRefusal('MissingAuthenticationTokenException', 'Missing Authentication Token');
   }
@@ -100,7 +100,7 @@ function carryOut(desk: ForeignDesk, operation: string, request: IncomingMessage
   if (ways.unsupportedOperations.includes(operation)) {
     throw new ForeignRefusal('UnsupportedOperationException', `${operation} is not supported here`);
   }
-  return handle(desk, JSON.parse(body) as Readonly<Record<string, never>>);
+  return handle(fixture, JSON.parse(body) as Readonly<Record<string, never>>);
 }
 
 function refuse(response: ServerResponse, { name, message, published }: ForeignRefusal, ways: ForeignWays): void {

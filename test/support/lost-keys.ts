@@ -4,7 +4,7 @@
  */
 import { expect } from 'vitest';
 import type { EncryptedFiles } from './encrypted-files.ts';
-import { filesUnder, type PlaybookSite } from './playbook-site.ts';
+import { filesUnder, type PlaybookFixture } from './playbook-fixture.ts';
 
 const STEPS = ['payments-0001', 'payments-0002'].map(
   (label, at) =>
@@ -13,11 +13,11 @@ const STEPS = ['payments-0001', 'payments-0002'].map(
 );
 const LOSE = `keyferry: 1\nplaybook: lose\ntitle: Lose keys\ndevices: { target: pkcs11 }\nprepare:\n${STEPS.join('')}`;
 
-/** For a site of `filesToReencrypt`. `files` gets the values of the keys that are on the device afterwards. */
-export async function loseKeys(site: PlaybookSite, files: EncryptedFiles): Promise<void> {
-  site.write('lose.yaml', LOSE);
-  await site.json('run', 'lose.yaml', '--yes', '--home', 'elsewhere');
-  const { summary } = await site.json('run', 'replace-keys.yaml', '--yes', '--home', 'elsewhere');
+/** For a fixture of `filesToReencrypt`. `files` gets the values of the keys that are on the device afterwards. */
+export async function loseKeys(fixture: PlaybookFixture, files: EncryptedFiles): Promise<void> {
+  fixture.write('lose.yaml', LOSE);
+  await fixture.json('run', 'lose.yaml', '--yes', '--home', 'elsewhere');
+  const { summary } = await fixture.json('run', 'replace-keys.yaml', '--yes', '--home', 'elsewhere');
   expect(summary).toMatchObject({ replaced: 2 });
-  for (const [label, values] of filesUnder(site).keys) files.keys.set(label, values);
+  for (const [label, values] of filesUnder(fixture).keys) files.keys.set(label, values);
 }

@@ -42,11 +42,11 @@ const plainLogin: LoginGuard = {
   login: async (module, session, _token, pin, userType = CKU.USER) => module.C_Login(session, userType, pin.reveal()),
 };
 
-export interface BentOptions {
+export interface StubOptions {
   readonly personality?: Partial<Personality>;
   readonly faults?: FaultPlan;
   /** Replaces calls of the module; `real` is the module itself. */
-  readonly bend?: (real: DirectCryptoki) => Partial<DirectCryptoki>;
+  readonly stub?: (real: DirectCryptoki) => Partial<DirectCryptoki>;
   readonly stateDir?: string;
   readonly open?: Partial<OpenPkcs11Options>;
 }
@@ -55,8 +55,8 @@ export interface BentOptions {
  * A device over a plain simulated module, some of whose calls the test replaces. It is closed when the test has
  * finished.
  */
-export async function openBent(
-  options: BentOptions = {},
+export async function openStubbed(
+  options: StubOptions = {},
 ): Promise<{ readonly device: Pkcs11Device; readonly module: DirectCryptoki }> {
   const real = createSimulatedModule({
     stateDir: options.stateDir ?? null,
@@ -65,15 +65,15 @@ export async function openBent(
     ...(options.faults === undefined ? {} : { faults: options.faults }),
   });
   real.C_Initialize();
-  const bent = options.bend?.(real) ?? {};
+  const stubbed = options.stub?.(real) ?? {};
   const module = new Proxy<DirectCryptoki>(real, {
     get(target, name) {
-      const own = Reflect.get(bent, name) ?? Reflect.get(target, name);
+      const own = Reflect.get(stubbed, name) ?? Reflect.get(target, name);
       return typeof own === 'function' ? own.bind(target) : own;
     },
   });
   const device = await openPkcs11Device({
-    name: 'bent',
+    name: 'stubbed',
     adapter: 'luna-classic',
     driver: 'simulated',
     module: inPromises(module),

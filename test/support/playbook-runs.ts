@@ -1,12 +1,12 @@
 /**
- * How to run every playbook of playbooks/ in a PlaybookSite: what must exist before the run, and its arguments. For
+ * How to run every playbook of playbooks/ in a PlaybookFixture: what must exist before the run, and its arguments. For
  * tests that disturb these runs.
  */
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { addressFingerprint } from '../../src/keys/address-fingerprint.ts';
-import { accountKeys } from './kms-route-witness.ts';
+import { accountKeys } from './kms-route-oracle.ts';
 import { backUpObjects, RESTORING_OBJECTS, withLoneObjects } from './lone-objects.ts';
 import {
   backUp,
@@ -17,7 +17,7 @@ import {
   HANDOVER,
   makeToken,
   PACKAGING,
-  type PlaybookSite,
+  type PlaybookFixture,
   prepareHandover,
   prepareQuorum,
   prepareRetirement,
@@ -34,11 +34,11 @@ import {
   withSpareHsm,
   withTokens,
   withVaults,
-} from './playbook-site.ts';
+} from './playbook-fixture.ts';
 
 export interface PlaybookRun {
   /** Writes the devices file, and creates what the run needs. May return the arguments of the run. */
-  readonly prepare: (site: PlaybookSite) => unknown;
+  readonly prepare: (fixture: PlaybookFixture) => unknown;
   /** Arguments of the run only. */
   readonly args?: readonly string[];
   /** Arguments of the run and of each resume. */
@@ -54,117 +54,117 @@ const SPARE = generateKeyPairSync('rsa', { modulusLength: 2048 }).publicKey;
 /** Two keys are enough: one can be in progress after the other has arrived. */
 export const PLAYBOOK_RUNS: Readonly<Record<string, PlaybookRun>> = {
   'classic-to-cloudhsm.yaml': {
-    prepare: (site) => {
-      site.devices = 'devices.simulated.yaml';
-      return site.fill('classic', 2, 0);
+    prepare: (fixture) => {
+      fixture.devices = 'devices.simulated.yaml';
+      return fixture.fill('classic', 2, 0);
     },
   },
   'cluster-to-cluster.yaml': {
-    prepare: (site) => {
-      twoClusters(site);
-      return site.fill('old', 2, 0);
+    prepare: (fixture) => {
+      twoClusters(fixture);
+      return fixture.fill('old', 2, 0);
     },
   },
   'cluster-to-cluster-plaintext.yaml': {
-    prepare: (site) => {
-      twoClusters(site);
-      return site.fill('old', 2, 0);
+    prepare: (fixture) => {
+      twoClusters(fixture);
+      return fixture.fill('old', 2, 0);
     },
     args: ['--allow-plaintext'],
   },
   'hsm-to-hsm.yaml': {
-    prepare: async (site) => {
-      site.devices = 'devices.pkcs11.yaml';
-      site.write('make-keys.yaml', SIGNING_KEYS.replace('cluster: cloudhsm', 'cluster: pkcs11'));
-      await site.json('run', 'make-keys.yaml', '--yes', '--device', 'cluster=source');
+    prepare: async (fixture) => {
+      fixture.devices = 'devices.pkcs11.yaml';
+      fixture.write('make-keys.yaml', SIGNING_KEYS.replace('cluster: cloudhsm', 'cluster: pkcs11'));
+      await fixture.json('run', 'make-keys.yaml', '--yes', '--device', 'cluster=source');
     },
   },
   'to-hsm.yaml': {
-    prepare: async (site) => {
-      site.devices = 'devices.pkcs11.yaml';
-      site.write('make-keys.yaml', SIGNING_KEYS.replace('cluster: cloudhsm', 'cluster: pkcs11'));
-      await site.json('run', 'make-keys.yaml', '--yes', '--device', 'cluster=source');
+    prepare: async (fixture) => {
+      fixture.devices = 'devices.pkcs11.yaml';
+      fixture.write('make-keys.yaml', SIGNING_KEYS.replace('cluster: cloudhsm', 'cluster: pkcs11'));
+      await fixture.json('run', 'make-keys.yaml', '--yes', '--device', 'cluster=source');
     },
   },
   'to-kms.yaml': {
-    prepare: async (site) => {
-      withAccount(site, 'source', 'pkcs11');
-      await site.fill('source', 1, 0);
-      await site.json('simulator', 'fill', 'source', '--count', '1', '--type', 'ec-p256');
+    prepare: async (fixture) => {
+      withAccount(fixture, 'source', 'pkcs11');
+      await fixture.fill('source', 1, 0);
+      await fixture.json('simulator', 'fill', 'source', '--count', '1', '--type', 'ec-p256');
     },
     args: ['--device', 'target=account'],
   },
   'to-vault.yaml': {
-    prepare: (site) => {
-      withVaults(site, 'pkcs11');
-      return site.fill('source', 2, 0);
+    prepare: (fixture) => {
+      withVaults(fixture, 'pkcs11');
+      return fixture.fill('source', 2, 0);
     },
   },
   'vault-to-vault.yaml': {
-    prepare: (site) => {
-      withVaults(site, 'vault');
-      return site.fill('source', 2, 0);
+    prepare: (fixture) => {
+      withVaults(fixture, 'vault');
+      return fixture.fill('source', 2, 0);
     },
   },
   'replace-keys.yaml': {
-    prepare: (site) => {
-      site.devices = 'devices.pkcs11.yaml';
-      return site.fill('source', 2, 1);
+    prepare: (fixture) => {
+      fixture.devices = 'devices.pkcs11.yaml';
+      return fixture.fill('source', 2, 1);
     },
   },
   'replace-signing-keys.yaml': { prepare: withSigningKeys, args: REQUESTING },
   'store-certificates.yaml': { prepare: withCertificates, args: ['-i', 'files=certificates/*.pem'] },
   'retire-keys-1-stop-encrypting.yaml': { prepare: prepareRetirement },
-  'retire-keys-2-stop-decrypting.yaml': { prepare: (site) => prepareRetirement(site, { stages: 1 }) },
+  'retire-keys-2-stop-decrypting.yaml': { prepare: (fixture) => prepareRetirement(fixture, { stages: 1 }) },
   'retire-keys-3-destroy.yaml': {
-    prepare: (site) => prepareRetirement(site, { stages: 2 }),
+    prepare: (fixture) => prepareRetirement(fixture, { stages: 2 }),
     args: ['-i', 'elsewhere=nothing'],
   },
   'hsm-to-cloud-package.yaml': {
-    prepare: async (site) => {
-      site.devices = 'devices.pkcs11.yaml';
-      await site.fill('source', 2, 0);
-      forCloudPackages(site);
+    prepare: async (fixture) => {
+      fixture.devices = 'devices.pkcs11.yaml';
+      await fixture.fill('source', 2, 0);
+      forCloudPackages(fixture);
     },
     args: PACKAGING,
   },
   'yubihsm-to-cloud-package.yaml': {
-    prepare: async (site) => {
-      site.devices = 'devices.yubihsm.yaml';
-      await site.fill('token', 2, 0);
-      forCloudPackages(site);
+    prepare: async (fixture) => {
+      fixture.devices = 'devices.yubihsm.yaml';
+      await fixture.fill('token', 2, 0);
+      forCloudPackages(fixture);
     },
     args: PACKAGING,
   },
   'classic-to-kms.yaml': {
-    prepare: (site) => {
-      withAccount(site, 'classic', 'luna-classic');
-      return site.fill('classic', 2, 0);
+    prepare: (fixture) => {
+      withAccount(fixture, 'classic', 'luna-classic');
+      return fixture.fill('classic', 2, 0);
     },
   },
   'cloudhsm-to-kms.yaml': {
-    prepare: async (site) => {
-      withAccount(site, 'cluster', 'cloudhsm');
-      site.write('make-keys.yaml', SIGNING_KEYS);
-      await site.json('run', 'make-keys.yaml', '--yes');
+    prepare: async (fixture) => {
+      withAccount(fixture, 'cluster', 'cloudhsm');
+      fixture.write('make-keys.yaml', SIGNING_KEYS);
+      await fixture.json('run', 'make-keys.yaml', '--yes');
     },
   },
   'kms-reimport.yaml': {
-    prepare: async (site) => {
-      withAccount(site, 'cluster', 'cloudhsm');
-      await site.fill('cluster', 2, 0);
-      await site.json('run', 'cloudhsm-to-kms.yaml', '--yes', '-i', 'verify=functional');
-      await accountKeys(site, 'DeleteImportedKeyMaterial');
+    prepare: async (fixture) => {
+      withAccount(fixture, 'cluster', 'cloudhsm');
+      await fixture.fill('cluster', 2, 0);
+      await fixture.json('run', 'cloudhsm-to-kms.yaml', '--yes', '-i', 'verify=functional');
+      await accountKeys(fixture, 'DeleteImportedKeyMaterial');
     },
     args: ['-i', 'lost=expires'],
   },
   'kms-replicate.yaml': { prepare: withPrimaryKeys },
   'kms-rotate.yaml': { prepare: withKeysToRotate, args: ['-i', 'generation=2027'] },
   'yubihsm-to-kms.yaml': {
-    prepare: async (site) => {
-      withTokens(site);
+    prepare: async (fixture) => {
+      withTokens(fixture);
       await makeToken(
-        site,
+        fixture,
         '{ do: token.generate-rsa-key-pair, with: { purpose: signing, label: payments-rsa, modulus-bits: 2048, extractable: true } }',
         '{ do: token.generate-ec-key-pair, with: { label: payments-ec, curve: P-256, extractable: true } }',
       );
@@ -173,17 +173,17 @@ export const PLAYBOOK_RUNS: Readonly<Record<string, PlaybookRun>> = {
   'reencrypt-data.yaml': { prepare: filesToReencrypt, args: REENCRYPTING },
   'rewrap-data-keys.yaml': { prepare: dataKeysToRewrap, args: REWRAPPING },
   'commit-data.yaml': {
-    prepare: async (site) => {
-      await filesToReencrypt(site);
-      await site.run('reencrypt-data.yaml', ...REENCRYPTING);
+    prepare: async (fixture) => {
+      await filesToReencrypt(fixture);
+      await fixture.run('reencrypt-data.yaml', ...REENCRYPTING);
     },
     args: COMMITTING,
   },
   'yubihsm-to-kms-symmetric.yaml': {
-    prepare: async (site) => {
-      withTokens(site);
+    prepare: async (fixture) => {
+      withTokens(fixture);
       await makeToken(
-        site,
+        fixture,
         '{ do: token.generate-key, with: { type: aes, bits: 256, label: payments-one, extractable: true } }',
         '{ do: token.generate-key, with: { type: aes, bits: 256, label: payments-two, extractable: true } }',
       );
@@ -197,14 +197,14 @@ export const PLAYBOOK_RUNS: Readonly<Record<string, PlaybookRun>> = {
   ...Object.fromEntries(
     HANDOVER.map(([playbook]) => [
       playbook,
-      { prepare: (site) => prepareHandover(site, playbook) } satisfies PlaybookRun,
+      { prepare: (fixture) => prepareHandover(fixture, playbook) } satisfies PlaybookRun,
     ]),
   ),
   'hsm-backup.yaml': {
-    prepare: async (site) => {
-      withSpareHsm(site);
-      site.write('backup/to.pem', SPARE.export({ type: 'spki', format: 'pem' }).toString());
-      await site.fill('source', 2, 0);
+    prepare: async (fixture) => {
+      withSpareHsm(fixture);
+      fixture.write('backup/to.pem', SPARE.export({ type: 'spki', format: 'pem' }).toString());
+      await fixture.fill('source', 2, 0);
     },
     args: ['-i', `fingerprint=${addressFingerprint(SPARE.export({ type: 'spki', format: 'der' }), 'hsm')}`],
   },
@@ -212,9 +212,9 @@ export const PLAYBOOK_RUNS: Readonly<Record<string, PlaybookRun>> = {
   'hsm-restore.yaml': { prepare: backUpHsm, args: ['-i', 'name=spare'] },
   'copy-objects.yaml': { prepare: withLoneObjects, args: ['--allow-plaintext'] },
   'hsm-backup-objects.yaml': {
-    prepare: async (site) => {
-      await withLoneObjects(site);
-      site.write('backup/to.pem', SPARE.export({ type: 'spki', format: 'pem' }).toString());
+    prepare: async (fixture) => {
+      await withLoneObjects(fixture);
+      fixture.write('backup/to.pem', SPARE.export({ type: 'spki', format: 'pem' }).toString());
     },
     args: [
       '-i',
@@ -224,32 +224,32 @@ export const PLAYBOOK_RUNS: Readonly<Record<string, PlaybookRun>> = {
   },
   'hsm-restore-objects.yaml': { prepare: backUpObjects, args: RESTORING_OBJECTS },
   'yubihsm-backup.yaml': {
-    prepare: async (site) => {
-      withTokens(site);
-      await backUp(site, { isRun: false });
+    prepare: async (fixture) => {
+      withTokens(fixture);
+      await backUp(fixture, { isRun: false });
     },
     args: ['-i', 'folder=backup'],
     secrets: WRAP_KEY,
   },
   'yubihsm-restore.yaml': {
-    prepare: async (site) => {
-      withTokens(site);
-      await backUp(site);
+    prepare: async (fixture) => {
+      withTokens(fixture);
+      await backUp(fixture);
     },
     args: ['-i', 'files=backup/*.wrapped'],
     secrets: WRAP_KEY,
   },
   'import-plaintext-key.yaml': {
-    prepare: (site) => {
-      site.devices = 'devices.simulated.yaml';
-      mkdirSync(join(site.dir, 'keys'), { mode: 0o700 });
-      for (const name of ['one', 'two']) site.write(`keys/${name}.key`, randomBytes(32));
+    prepare: (fixture) => {
+      fixture.devices = 'devices.simulated.yaml';
+      mkdirSync(join(fixture.dir, 'keys'), { mode: 0o700 });
+      for (const name of ['one', 'two']) fixture.write(`keys/${name}.key`, randomBytes(32));
     },
     args: ['-i', 'files=keys/*.key', '-i', 'after=shred', '--allow-plaintext'],
   },
   'split-wrap-roles.yaml': {
-    prepare: (site) => {
-      site.devices = 'devices.cluster.yaml';
+    prepare: (fixture) => {
+      fixture.devices = 'devices.cluster.yaml';
     },
   },
   'quorum-create-user.yaml': {

@@ -2,8 +2,8 @@
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type CliResult, lastJson } from './built-cli.ts';
+import { PlaybookFixture } from './playbook-fixture.ts';
 import { PLAYBOOK_RUNS } from './playbook-runs.ts';
-import { PlaybookSite } from './playbook-site.ts';
 
 interface PlaybookTrials {
   readonly code: CliResult['code'];
@@ -17,10 +17,11 @@ interface PlaybookTrials {
 export async function rehearsePlaybook(playbook: string, trials: number, seed = 1): Promise<PlaybookTrials> {
   const run = PLAYBOOK_RUNS[playbook];
   if (run === undefined) throw new Error(`${playbook} has no row in PLAYBOOK_RUNS`);
-  const site = new PlaybookSite();
-  const prepared = await run.prepare(site);
+  const fixture = new PlaybookFixture();
+  const prepared = await run.prepare(fixture);
   const args = Array.isArray(prepared) ? prepared : (run.args ?? []);
-  if (site.devices !== 'devices.yaml') copyFileSync(join(site.dir, site.devices), join(site.dir, 'devices.yaml'));
+  if (fixture.devices !== 'devices.yaml')
+    copyFileSync(join(fixture.dir, fixture.devices), join(fixture.dir, 'devices.yaml'));
   const options = [
     '--trials',
     String(trials),
@@ -31,7 +32,7 @@ export async function rehearsePlaybook(playbook: string, trials: number, seed = 
     ...args,
     ...(run.secrets ?? []),
   ];
-  const done = await site.keyferry('rehearse', '.', playbook, ...options);
+  const done = await fixture.keyferry('rehearse', '.', playbook, ...options);
   const results = (lastJson(done).trials ?? []) as readonly { kills: number; problems: readonly string[] }[];
   return {
     code: done.code,

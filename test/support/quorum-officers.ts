@@ -9,7 +9,7 @@ import type { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { SimulatedCluster } from '../../src/simulators/cluster/cluster.ts';
 import { openCluster } from '../../src/simulators/cluster/open-cluster.ts';
 import { openCloudhsmCli } from '../../src/simulators/consoles/cloudhsm-cli/open-cloudhsm-cli.ts';
-import { aDesk, type Desk } from './console-desk.ts';
+import { aFixture, type Fixture } from './console-fixture.ts';
 
 export interface Ceremony {
   readonly folder: string;
@@ -100,12 +100,12 @@ export interface TerminalPasswords {
  * shows.
  */
 export class OfficerTerminal {
-  readonly #desk: Desk;
+  readonly #fixture: Fixture;
   readonly #passwords: TerminalPasswords;
   #isLoggedIn = false;
 
   constructor(cluster: SimulatedCluster, passwords: TerminalPasswords) {
-    this.#desk = aDesk(openCloudhsmCli, cluster);
+    this.#fixture = aFixture(openCloudhsmCli, cluster);
     this.#passwords = passwords;
   }
 
@@ -117,7 +117,7 @@ export class OfficerTerminal {
       const isLogin = line.startsWith('login ');
       if (isLogin && this.#isLoggedIn) continue;
       const { login, typed } = this.#passwords;
-      const shown = await this.#desk.type(line, ...(isLogin ? [login] : [typed, typed]));
+      const shown = await this.#fixture.type(line, ...(isLogin ? [login] : [typed, typed]));
       expect(shown, line).toContain('"error_code": 0');
       this.#isLoggedIn ||= isLogin;
     }
@@ -125,11 +125,11 @@ export class OfficerTerminal {
   }
 
   async type(line: string): Promise<string> {
-    return await this.#desk.type(line);
+    return await this.#fixture.type(line);
   }
 
   async close(): Promise<void> {
-    await this.#desk.console.close();
+    await this.#fixture.console.close();
     this.#isLoggedIn = false;
   }
 }
@@ -139,7 +139,7 @@ export class OfficerTerminal {
  * officer's session no longer exists: the HSMs restart, and the officer logs in again when a run asks for another
  * token.
  */
-export class OfficerAtSite {
+export class OfficerAtTerminal {
   readonly #stateDir: string;
   readonly #passwords: TerminalPasswords;
   #open: { readonly cluster: SimulatedCluster; readonly terminal: OfficerTerminal; readonly state: number } | null =

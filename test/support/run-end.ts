@@ -15,9 +15,9 @@ import { openCluster } from '../../src/simulators/cluster/open-cluster.ts';
 import { DeviceState } from '../../src/simulators/yubihsm/device-state.ts';
 import { lastJson } from './built-cli.ts';
 import { objectsIn } from './canary-device-state.ts';
-import { keysInKms } from './kms-route-witness.ts';
-import type { PlaybookSite } from './playbook-site.ts';
-import { labelOf, publicPrintOf } from './yubihsm-route-site.ts';
+import { keysInKms } from './kms-route-oracle.ts';
+import type { PlaybookFixture } from './playbook-fixture.ts';
+import { labelOf, publicPrintOf } from './yubihsm-route-fixture.ts';
 
 /** An object or a file. `print` is a digest of the key's bytes, or of its public half if it is a private key. */
 interface Trace {
@@ -109,8 +109,8 @@ export const operatorFiles = (dir: string): readonly string[] =>
   });
 
 /** Everything that lies on the devices, and every file of the operator. */
-export async function tracesIn(site: PlaybookSite): Promise<readonly Trace[]> {
-  const { devices } = parse(readFileSync(join(site.dir, site.devices), 'utf8')) as {
+export async function tracesIn(fixture: PlaybookFixture): Promise<readonly Trace[]> {
+  const { devices } = parse(readFileSync(join(fixture.dir, fixture.devices), 'utf8')) as {
     devices: Record<string, Settings>;
   };
   const traces: Trace[] = [];
@@ -118,9 +118,9 @@ export async function tracesIn(site: PlaybookSite): Promise<readonly Trace[]> {
   for (const [device, { adapter, state = '', user }] of Object.entries(devices)) {
     // The files of a parcel are among those of the operator.
     if (adapter === 'parcel') continue;
-    const path = join(site.dir, state);
+    const path = join(fixture.dir, state);
     if (user !== undefined) {
-      const labels = (await site.keys(device)).map(({ label }) => label).sort();
+      const labels = (await fixture.keys(device)).map(({ label }) => label).sort();
       traces.push({ name: `${device} sees ${labels.join()}`, print: '' });
     }
     if (seen.has(path) || !existsSync(path)) continue;
@@ -130,8 +130,8 @@ export async function tracesIn(site: PlaybookSite): Promise<readonly Trace[]> {
     else traces.push(...objectsOfToken(path));
     if (adapter === 'cloudhsm' && holdsCluster(path)) traces.push(...(await usersOf(path)));
   }
-  for (const name of operatorFiles(site.dir)) {
-    const print = digest(readFileSync(join(site.dir, name)));
+  for (const name of operatorFiles(fixture.dir)) {
+    const print = digest(readFileSync(join(fixture.dir, name)));
     // The name of a list follows from its content.
     traces.push({ name: name.replace(/list-[0-9a-f]{12}/, 'list'), print });
   }
@@ -139,20 +139,20 @@ export async function tracesIn(site: PlaybookSite): Promise<readonly Trace[]> {
 }
 
 /** The prints of all keys and files that exist now. */
-export const printsIn = async (site: PlaybookSite): Promise<ReadonlySet<string>> =>
-  new Set((await tracesIn(site)).map(({ print }) => print));
+export const printsIn = async (fixture: PlaybookFixture): Promise<ReadonlySet<string>> =>
+  new Set((await tracesIn(fixture)).map(({ print }) => print));
 
 /**
  * The end of the latest run. Keys that existed before it are shown by their print. Keys and files that the run made
  * differ each time, so they are numbered: the same number is the same key.
  */
 export async function endOf(
-  site: PlaybookSite,
+  fixture: PlaybookFixture,
   known: ReadonlySet<string>,
 ): Promise<Readonly<Record<string, unknown>>> {
   const numbers = new Map<string, string>();
   // Several new files can have the same name here, so their random prints must not decide the order.
-  const traces = (await tracesIn(site)).map((trace) => ({
+  const traces = (await tracesIn(fixture)).map((trace) => ({
     ...trace,
     place: known.has(trace.print) ? trace.print : '~',
   }));
@@ -163,7 +163,7 @@ export async function endOf(
     numbers.set(print, number);
     return `${name}: ${number}`;
   });
-  const status = await site.keyferry('status', '--items', '--json');
+  const status = await fixture.keyferry('status', '--items', '--json');
   const { run, state, summary, leftovers } = lastJson(status);
   const items = status.stdout
     .trimEnd()
@@ -172,7 +172,7 @@ export async function endOf(
     .map((line) => JSON.parse(line))
     .map((item) => ({ label: item.label, state: item.state, verification: item.verification, error: item.error }));
   const journal = await openJournal({
-    dir: join(site.dir, '.keyferry/runs', String(run)),
+    dir: join(fixture.dir, '.keyferry/runs', String(run)),
     run: String(run),
     readOnly: true,
   });

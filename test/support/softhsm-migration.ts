@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { REPOSITORY } from './built-cli.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from './softhsm.ts';
-import { TokenWitness } from './token-witness.ts';
+import { TokenOracle } from './token-oracle.ts';
 
 export const SOURCE_PIN = 'src-pin-48151623';
 export const TARGET_PIN = 'dst-pin-42108151';
@@ -15,10 +15,10 @@ export const TARGET_PIN = 'dst-pin-42108151';
 export interface SoftHsmMigration {
   readonly dir: string;
   readonly env: Readonly<Record<string, string>>;
-  readonly source: TokenWitness;
-  readonly target: TokenWitness;
-  /** Witnesses opened anew: SoftHSM shows what other processes did to a new session. */
-  reopen(): { readonly source: TokenWitness; readonly target: TokenWitness };
+  readonly source: TokenOracle;
+  readonly target: TokenOracle;
+  /** Oracles opened anew: SoftHSM shows what other processes did to a new session. */
+  reopen(): { readonly source: TokenOracle; readonly target: TokenOracle };
 }
 
 export function softHsmMigration(): SoftHsmMigration {
@@ -39,8 +39,8 @@ export function softHsmMigration(): SoftHsmMigration {
   );
   copyFileSync(join(REPOSITORY, 'playbooks/classic-to-cloudhsm.yaml'), join(dir, 'playbook.yaml'));
   const reopen = () => ({
-    source: new TokenWitness(SOFTHSM_MODULE, 'old-hsm', SOURCE_PIN),
-    target: new TokenWitness(SOFTHSM_MODULE, 'new-hsm', TARGET_PIN),
+    source: new TokenOracle(SOFTHSM_MODULE, 'old-hsm', SOURCE_PIN),
+    target: new TokenOracle(SOFTHSM_MODULE, 'new-hsm', TARGET_PIN),
   });
   return { dir, env: { SOFTHSM2_CONF: source.conf, SOURCE_PIN, TARGET_PIN }, ...reopen(), reopen };
 }

@@ -10,7 +10,7 @@ import { ERROR_CODES } from '../../src/errors/codes.ts';
 import { REPOSITORY } from './built-cli.ts';
 import { runCli } from './cli-in-process.ts';
 import { aFolder } from './journal-folder.ts';
-import { playbooks } from './playbook-site.ts';
+import { playbooks } from './playbook-fixture.ts';
 
 /** The entries of each command, playbook, action or output, by its name. */
 export type Entries = Readonly<Record<string, readonly string[]>>;

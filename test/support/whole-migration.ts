@@ -10,7 +10,7 @@ import { expect } from 'vitest';
 import { people } from './approval-people.ts';
 import { lastJson } from './built-cli.ts';
 import { runCli } from './cli-in-process.ts';
-import { atDay } from './playbook-site.ts';
+import { atDay } from './playbook-fixture.ts';
 
 interface Seen {
   readonly total: number;

@@ -55,15 +55,15 @@ export interface Rights {
 }
 
 /** Sees every reply before the adapter does; gives it, another one, or throws. */
-export type Bend = (command: Command<never, unknown>, reply: unknown, request: unknown) => unknown;
+export type Stub = (command: Command<never, unknown>, reply: unknown, request: unknown) => unknown;
 
-export interface YubiHsmSite {
+export interface YubiHsmFixture {
   readonly connector: { -readonly [Name in keyof Connector]: Connector[Name] };
   /** A session of its own, with the rights given. */
   open(rights?: Rights): Promise<KeyDevice>;
-  /** As `open`, its replies bent. */
-  openBent(bend: Bend, driver?: string): Promise<KeyDevice>;
-  /** The witness. */
+  /** As `open`, its replies stubbed. */
+  openStubbed(stub: Stub, driver?: string): Promise<KeyDevice>;
+  /** The oracle. */
   readonly admin: CommandCaller;
   info(type: ObjectTypeName, id: number): Promise<ObjectInfo | null>;
   /** `symmetric-key/0100` of everything but authentication keys. */
@@ -71,7 +71,7 @@ export interface YubiHsmSite {
   close(): Promise<void>;
 }
 
-export interface SiteOptions {
+export interface FixtureOptions {
   readonly firmware?: FirmwareLevel;
   readonly serial?: number;
   readonly faults?: readonly YubiHsmFault[];
@@ -80,14 +80,14 @@ export interface SiteOptions {
 const mask = (named: readonly CapabilityName[] | undefined, without: readonly CapabilityName[] = []): bigint =>
   (named === undefined ? ALL_CAPABILITIES : capabilityMask(named)) & ~capabilityMask(without);
 
-export async function yubihsmSite({
+export async function yubihsmFixture({
   firmware = '2.4',
   serial = 12_345_678,
   faults = [],
-}: SiteOptions = {}): Promise<YubiHsmSite> {
+}: FixtureOptions = {}): Promise<YubiHsmFixture> {
   const simulated = await openSimulatedYubiHsm({ stateDir: null, firmware, serial, faults: { faults } });
   const inner = new SimulatedConnector(simulated);
-  const connector: YubiHsmSite['connector'] = {
+  const connector: YubiHsmFixture['connector'] = {
     status: () => inner.status(),
     send: (message) => inner.send(message),
     close: async () => undefined,
@@ -122,11 +122,11 @@ export async function yubihsmSite({
     opened.push(device);
     return device;
   };
-  const openBent = async (bend: Bend, driver = 'simulated'): Promise<KeyDevice> => {
+  const openStubbed = async (stub: Stub, driver = 'simulated'): Promise<KeyDevice> => {
     const session = await sessionAs(1, 'password');
     const caller: CommandCaller = {
       async call(command, request) {
-        return bend(command, await session.call(command, request), request) as never;
+        return stub(command, await session.call(command, request), request) as never;
       },
     };
     const hsm = new YubiHsm({
@@ -145,7 +145,7 @@ export async function yubihsmSite({
   return {
     connector,
     open,
-    openBent,
+    openStubbed,
     admin,
     async info(type, id) {
       try {

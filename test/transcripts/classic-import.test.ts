@@ -12,8 +12,8 @@ import { openKeyMgmtUtil } from '../../src/simulators/consoles/key-mgmt-util/ope
 import { openLunaClient } from '../../src/simulators/consoles/luna-client/open-luna-client.ts';
 import { createScript, runConsole } from '../../src/simulators/consoles/terminals.ts';
 
-import { aDesk, consoleCluster, keyHandleIn, PASSWORDS } from '../support/console-desk.ts';
-import { aLunaDesk, anAesKey, importedHandle, PIN } from '../support/luna-client-desk.ts';
+import { aFixture, consoleCluster, keyHandleIn, PASSWORDS } from '../support/console-fixture.ts';
+import { aLunaFixture, anAesKey, importedHandle, PIN } from '../support/luna-client-fixture.ts';
 
 const START = process.cwd();
 let folder = '';
@@ -28,8 +28,8 @@ afterEach(() => {
 });
 
 test('a key leaves Classic and arrives in the cluster', async () => {
-  const [classic, cluster] = [await aLunaDesk(), await consoleCluster()];
-  const kmu = aDesk(openKeyMgmtUtil, cluster);
+  const [classic, cluster] = [await aLunaFixture(), await consoleCluster()];
+  const kmu = aFixture(openKeyMgmtUtil, cluster);
   await kmu.type(`loginHSM -u CU -s alice -p ${PASSWORDS.user}`);
 
   // Steps 1 and 2.

@@ -9,8 +9,8 @@ import type { RunHandle, RunResult } from '../../src/workflows/engine.ts';
 import { people } from '../support/approval-people.ts';
 import { approvalsAdded, approvalsOf, approveAll, removeSource, runToApproval } from '../support/approval-runs.ts';
 import { expectMigrated, expectUntouched } from '../support/engine-end-state.ts';
+import { type Fixture, keysOn, newFixture } from '../support/engine-fixture.ts';
 import { changed, EVERY_WRITE, journalOf, NOBODY, resume } from '../support/engine-harness.ts';
-import { keysOn, newSite, type Site } from '../support/engine-site.ts';
 
 // Each test runs a migration several times, and other tests use the same two cores.
 const { person, remove } = people();
@@ -30,11 +30,11 @@ const WHOLE = [
 ];
 
 /** Signs and resumes until the run is over. */
-async function finish(site: Site, run: string): Promise<RunResult | null> {
+async function finish(fixture: Fixture, run: string): Promise<RunResult | null> {
   for (let round = 0; round < 6; round += 1) {
-    await approveAll(site, run, [alice, bob]);
+    await approveAll(fixture, run, [alice, bob]);
     try {
-      const result = await resume(site, run);
+      const result = await resume(fixture, run);
       if (result.state !== 'waiting') return result;
     } catch (error) {
       if (error instanceof KeyferryError && error.code === 'run-finished') return null;
@@ -45,8 +45,8 @@ async function finish(site: Site, run: string): Promise<RunResult | null> {
 }
 
 /** A changing call of an approved step begins only after the step was granted. */
-async function expectInOrder(site: Site, run: string): Promise<void> {
-  const { entries } = await journalOf(site, run);
+async function expectInOrder(fixture: Fixture, run: string): Promise<void> {
+  const { entries } = await journalOf(fixture, run);
   for (const step of ['wrapper', 'arrived']) {
     const granted = entries.findIndex(
       ({ entry }) => entry.kind === 'approval' && entry.event === 'granted' && entry.step === step,
@@ -59,31 +59,31 @@ async function expectInOrder(site: Site, run: string): Promise<void> {
 
 describe('a run with approvals for steps in prepare and each', () => {
   test('waits twice, changes nothing before its approval, and then continues', async () => {
-    const site = await newSite({ count: 3 });
-    const before = keysOn(site, 'classic');
-    const first = await runToApproval(site, ALL);
+    const fixture = await newFixture({ count: 3 });
+    const before = keysOn(fixture, 'classic');
+    const first = await runToApproval(fixture, ALL);
     expect(first).toMatchObject({ state: 'waiting', exitCode: 4, error: { code: 'approval-waiting' } });
     // The key pair was created before the step that waits. Its public key is not on the source yet.
     expect(
-      keysOn(site, 'cluster')
+      keysOn(fixture, 'cluster')
         .map((key) => key.class)
         .sort(),
     ).toEqual(['private', 'public']);
-    expect(keysOn(site, 'classic')).toEqual(before);
+    expect(keysOn(fixture, 'classic')).toEqual(before);
 
-    await approveAll(site, first.run, [alice]);
-    expect(await resume(site, first.run)).toMatchObject({ state: 'waiting', exitCode: 4 });
-    await approveAll(site, first.run, [bob]);
-    const second = await resume(site, first.run);
+    await approveAll(fixture, first.run, [alice]);
+    expect(await resume(fixture, first.run)).toMatchObject({ state: 'waiting', exitCode: 4 });
+    await approveAll(fixture, first.run, [bob]);
+    const second = await resume(fixture, first.run);
     expect(second).toMatchObject({ state: 'waiting', exitCode: 4, counts: { migrated: 0, pending: 3 } });
     // Not even the canary has been moved.
-    expect(keysOn(site, 'cluster')).toHaveLength(2);
-    expect(keysOn(site, 'classic')).toHaveLength(before.length + 1);
+    expect(keysOn(fixture, 'cluster')).toHaveLength(2);
+    expect(keysOn(fixture, 'classic')).toHaveLength(before.length + 1);
 
-    await approveAll(site, first.run, [carol, alice]);
-    await expectMigrated(site, before, await resume(site, first.run));
-    await expectInOrder(site, first.run);
-    expect(await approvalsOf(site, first.run)).toEqual([
+    await approveAll(fixture, first.run, [carol, alice]);
+    await expectMigrated(fixture, before, await resume(fixture, first.run));
+    await expectInOrder(fixture, first.run);
+    expect(await approvalsOf(fixture, first.run)).toEqual([
       ...WHOLE.slice(0, 5),
       'signed arrived carol',
       'signed arrived alice',
@@ -92,51 +92,51 @@ describe('a run with approvals for steps in prepare and each', () => {
   });
 
   test('needs a new approval for a retry', async () => {
-    const site = await newSite({ count: 2 });
+    const fixture = await newFixture({ count: 2 });
     const edit = (text: string): string =>
       changed(
         changed(text, '  - id: arrived\n', '  - id: arrived\n    approval: { quorum: 1 }\n'),
         'failed > 10 || failed_share > 0.05',
         'failed > 10',
       );
-    const { run } = await runToApproval(site, ALL, { edit });
-    await approveAll(site, run, [alice]);
-    await removeSource(site, keysOn(site, 'classic')[0]?.label ?? '');
-    expect(await resume(site, run)).toMatchObject({ state: 'done', counts: { migrated: 1, failed: 1 } });
+    const { run } = await runToApproval(fixture, ALL, { edit });
+    await approveAll(fixture, run, [alice]);
+    await removeSource(fixture, keysOn(fixture, 'classic')[0]?.label ?? '');
+    expect(await resume(fixture, run)).toMatchObject({ state: 'done', counts: { migrated: 1, failed: 1 } });
     // The approval was only for the first attempt.
-    expect(await resume(site, run, { mode: 'retry' })).toMatchObject({ state: 'waiting', exitCode: 4 });
-    await approveAll(site, run, [alice]);
-    expect(await resume(site, run)).toMatchObject({ state: 'done', counts: { migrated: 1, failed: 1 } });
+    expect(await resume(fixture, run, { mode: 'retry' })).toMatchObject({ state: 'waiting', exitCode: 4 });
+    await approveAll(fixture, run, [alice]);
+    expect(await resume(fixture, run)).toMatchObject({ state: 'done', counts: { migrated: 1, failed: 1 } });
     const once = ['requested arrived', 'signed arrived alice', 'granted arrived'];
-    expect(await approvalsOf(site, run)).toEqual([...once, ...once]);
+    expect(await approvalsOf(fixture, run)).toEqual([...once, ...once]);
   });
 
   test('cleans up if it is cancelled while it waits', async () => {
-    const site = await newSite({ count: 2 });
-    const before = keysOn(site, 'classic');
-    const { run } = await runToApproval(site, ALL);
-    const result = await resume(site, run, { mode: 'cancel' });
+    const fixture = await newFixture({ count: 2 });
+    const before = keysOn(fixture, 'classic');
+    const { run } = await runToApproval(fixture, ALL);
+    const result = await resume(fixture, run, { mode: 'cancel' });
     expect(result).toMatchObject({ state: 'cancelled', leftovers: [] });
-    expectUntouched(site, before);
+    expectUntouched(fixture, before);
   });
 
   test('does not end before a step in finally is approved, even if it is cancelled', async () => {
-    const site = await newSite({ count: 2 });
-    const before = keysOn(site, 'classic');
+    const fixture = await newFixture({ count: 2 });
+    const before = keysOn(fixture, 'classic');
     const edit = (text: string): string =>
       changed(
         text,
         'finally:\n  - do: classic.delete-key\n',
         'finally:\n  - do: classic.delete-key\n    approval: { quorum: 1 }\n',
       );
-    const { run, state } = await runToApproval(site, ALL, { edit });
+    const { run, state } = await runToApproval(fixture, ALL, { edit });
     expect(state).toBe('waiting');
-    expect(await approvalsOf(site, run)).toEqual(['requested finally_1']);
-    expect(keysOn(site, 'classic')).toHaveLength(before.length + 1);
-    await approveAll(site, run, [alice]);
-    await expectMigrated(site, before, await resume(site, run));
+    expect(await approvalsOf(fixture, run)).toEqual(['requested finally_1']);
+    expect(keysOn(fixture, 'classic')).toHaveLength(before.length + 1);
+    await approveAll(fixture, run, [alice]);
+    await expectMigrated(fixture, before, await resume(fixture, run));
 
-    const other = await newSite({ count: 2 });
+    const other = await newFixture({ count: 2 });
     const kept = keysOn(other, 'classic');
     const both = await runToApproval(other, ALL, { edit: (text) => approvalsAdded(edit(text)) });
     await approveAll(other, both.run, [alice, bob]);
@@ -151,59 +151,59 @@ describe('a run with approvals for steps in prepare and each', () => {
 
 describe('a run that waits in its own process', () => {
   test('can be interrupted at once, and resumed', async () => {
-    const site = await newSite({ count: 2 });
-    const before = keysOn(site, 'classic');
+    const fixture = await newFixture({ count: 2 });
+    const before = keysOn(fixture, 'classic');
     const handles: RunHandle[] = [];
     const observer = {
       ...NOBODY,
       notice: (text: string) => void (text.includes('waits for') && handles[0]?.interrupt()),
     };
-    const { run } = await runToApproval(site, ALL);
-    const waiting = resume(site, run, { wait: true, observer, onHandle: (handle) => handles.push(handle) });
+    const { run } = await runToApproval(fixture, ALL);
+    const waiting = resume(fixture, run, { wait: true, observer, onHandle: (handle) => handles.push(handle) });
     expect(await waiting).toMatchObject({ state: 'paused', exitCode: 130 });
-    const result = await finish(site, run);
+    const result = await finish(fixture, run);
     if (result === null) throw new Error('it was over');
-    await expectMigrated(site, before, result);
-    expect(await approvalsOf(site, run)).toEqual(WHOLE);
+    await expectMigrated(fixture, before, result);
+    expect(await approvalsOf(fixture, run)).toEqual(WHOLE);
   });
 });
 
 describe('a run that is stopped at any write around its approvals', () => {
   test('finishes with every key once, and counts no approval twice', async () => {
-    const site = await newSite({ count: 2 });
-    const before = keysOn(site, 'classic');
-    const images: { readonly site: Site; readonly name: string }[] = [];
+    const fixture = await newFixture({ count: 2 });
+    const before = keysOn(fixture, 'classic');
+    const images: { readonly fixture: Fixture; readonly name: string }[] = [];
     let devices = '';
     const photograph = (phase: string): JournalTuning => {
       const onWrite: OnWrite = (point, seq) => {
-        const now = JSON.stringify([keysOn(site, 'classic'), keysOn(site, 'cluster')]);
+        const now = JSON.stringify([keysOn(fixture, 'classic'), keysOn(fixture, 'cluster')]);
         // Without a change on a device, the disk is still as it was after the last write.
         if (point === 'before-commit' && now === devices) return;
         devices = now;
-        images.push({ site: site.copy(), name: `${phase}: ${point} of ${seq}` });
+        images.push({ fixture: fixture.copy(), name: `${phase}: ${point} of ${seq}` });
       };
       return { ...EVERY_WRITE, onWrite };
     };
-    const { run } = await runToApproval(site, ALL, { tuning: photograph('run') });
-    await approveAll(site, run, [alice, bob], photograph('approve wrapper'));
-    await resume(site, run, { tuning: photograph('resume') });
-    await approveAll(site, run, [alice, bob], photograph('approve arrived'));
+    const { run } = await runToApproval(fixture, ALL, { tuning: photograph('run') });
+    await approveAll(fixture, run, [alice, bob], photograph('approve wrapper'));
+    await resume(fixture, run, { tuning: photograph('resume') });
+    await approveAll(fixture, run, [alice, bob], photograph('approve arrived'));
     // From here on, only stops at the approval matter. The other writes are those of a run without approvals.
     const atGate = images.length;
-    const last = await resume(site, run, { tuning: photograph('move') });
-    await expectMigrated(site, before, last);
-    expect(await approvalsOf(site, run)).toEqual(WHOLE);
+    const last = await resume(fixture, run, { tuning: photograph('move') });
+    await expectMigrated(fixture, before, last);
+    expect(await approvalsOf(fixture, run)).toEqual(WHOLE);
     images.splice(atGate + 8);
     expect(images.length).toBeGreaterThan(25);
 
     for (const image of images) {
-      const result = await finish(image.site, run).catch((error: Error) => {
+      const result = await finish(image.fixture, run).catch((error: Error) => {
         throw new Error(`stopped ${image.name}: ${error.message}`, { cause: error });
       });
       if (result === null) throw new Error(`stopped ${image.name}: it was over`);
-      await expectMigrated(image.site, before, result);
-      await expectInOrder(image.site, run);
-      expect(await approvalsOf(image.site, run), image.name).toEqual(WHOLE);
+      await expectMigrated(image.fixture, before, result);
+      await expectInOrder(image.fixture, run);
+      expect(await approvalsOf(image.fixture, run), image.name).toEqual(WHOLE);
     }
   });
 });

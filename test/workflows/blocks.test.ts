@@ -8,8 +8,8 @@ import type { Playbook, Step } from '../../src/playbook/model.ts';
 import {
   canaryStep,
   eachSteps,
-  type FakeSite,
-  fakeSite,
+  type FakeFixture,
+  fakeFixture,
   keysNamed,
   lost,
   noAnswer,
@@ -24,41 +24,43 @@ const NOTHING_LEFT = ['key-1', 'key-2', 'key-3'];
 
 describe('finally', () => {
   it('deletes what prepare created when the run is done', async () => {
-    const site = fakeSite();
-    expect(await site.run()).toMatchObject({ state: 'done', leftovers: [] });
-    expect(site.labels('source')).toEqual(NOTHING_LEFT);
-    expect(site.labels('target')).toEqual(NOTHING_LEFT);
+    const fixture = fakeFixture();
+    expect(await fixture.run()).toMatchObject({ state: 'done', leftovers: [] });
+    expect(fixture.labels('source')).toEqual(NOTHING_LEFT);
+    expect(fixture.labels('target')).toEqual(NOTHING_LEFT);
   });
 
   it('continues after a step that fails, and names what is left', async () => {
-    const site = fakeSite({ script: { 'source delete-key': async () => refuse() } });
-    const result = await site.run();
+    const fixture = fakeFixture({ script: { 'source delete-key': async () => refuse() } });
+    const result = await fixture.run();
     expect(result).toMatchObject({ state: 'done', exitCode: 0, counts: { migrated: 3 } });
     expect(result.leftovers).toEqual([
       { device: 'source', object: expect.stringContaining('clean_wrapper'), reason: 'the device refused' },
     ]);
-    expect(site.labels('target')).toEqual(NOTHING_LEFT);
-    expect(site.labels('source')).toEqual([...NOTHING_LEFT, 'wrapping']);
+    expect(fixture.labels('target')).toEqual(NOTHING_LEFT);
+    expect(fixture.labels('source')).toEqual([...NOTHING_LEFT, 'wrapping']);
   });
 
   it('waits if a device is lost: the run pauses, and the next process finishes it', async () => {
-    const site = fakeSite({ script: { 'target delete-key': async ({ nth }) => (nth === 2 ? lost() : undefined) } });
-    const paused = await site.run();
+    const fixture = fakeFixture({
+      script: { 'target delete-key': async ({ nth }) => (nth === 2 ? lost() : undefined) },
+    });
+    const paused = await fixture.run();
     expect(paused).toMatchObject({ state: 'paused', exitCode: 7, counts: { migrated: 3, pending: 0 } });
-    expect(site.labels('target')).toEqual([...NOTHING_LEFT, 'wrapping']);
-    site.script = {};
-    expect(await site.resume(paused.run)).toMatchObject({ state: 'done', exitCode: 0, leftovers: [] });
-    expect(site.labels('target')).toEqual(NOTHING_LEFT);
+    expect(fixture.labels('target')).toEqual([...NOTHING_LEFT, 'wrapping']);
+    fixture.script = {};
+    expect(await fixture.resume(paused.run)).toMatchObject({ state: 'done', exitCode: 0, leftovers: [] });
+    expect(fixture.labels('target')).toEqual(NOTHING_LEFT);
     // Neither prepare nor any item runs again.
-    expect(site.called('target perform generate-rsa-key-pair')).toHaveLength(1);
-    expect(site.called('target perform unwrap-key')).toHaveLength(3);
+    expect(fixture.called('target perform generate-rsa-key-pair')).toHaveLength(1);
+    expect(fixture.called('target perform unwrap-key')).toHaveLength(3);
   });
 
   it('does not run when the run pauses, and the run lists the objects that it still needs', async () => {
-    const site = fakeSite({ script: { 'target unwrap-key': async () => lost() } });
-    const paused = await site.run();
+    const fixture = fakeFixture({ script: { 'target unwrap-key': async () => lost() } });
+    const paused = await fixture.run();
     expect(paused.state).toBe('paused');
-    expect(site.called('target perform delete-key')).toEqual([]);
+    expect(fixture.called('target perform delete-key')).toEqual([]);
     expect(paused.leftovers.map(({ device, object }) => `${device} ${object}`).sort()).toEqual([
       expect.stringMatching(/^source .*wrapping/),
       expect.stringMatching(/^target .*wrapping/),
@@ -72,19 +74,19 @@ describe('an object that the run created but its journal does not know', () => {
   const ref: KeyRef = { kind: 'key', device: 'target', locator: fakeRecord(half, 'serial-target').locator };
 
   it('is deleted when the run ends', async () => {
-    const site: FakeSite = fakeSite({
-      target: { keys: [half], marked: () => (site.labels('target').includes('half') ? [ref] : []) },
+    const fixture: FakeFixture = fakeFixture({
+      target: { keys: [half], marked: () => (fixture.labels('target').includes('half') ? [ref] : []) },
     });
-    expect(await site.run()).toMatchObject({ state: 'done', exitCode: 0, leftovers: [] });
-    expect(site.labels('target')).toEqual(NOTHING_LEFT);
+    expect(await fixture.run()).toMatchObject({ state: 'done', exitCode: 0, leftovers: [] });
+    expect(fixture.labels('target')).toEqual(NOTHING_LEFT);
   });
 
   it('is reported as left over, with exit code 1, if it cannot be deleted', async () => {
-    const site = fakeSite({
+    const fixture = fakeFixture({
       target: { keys: [half], marked: () => [ref] },
       script: { 'target delete-key': async ({ label }) => (label === 'half' ? refuse() : undefined) },
     });
-    expect(await site.run()).toMatchObject({
+    expect(await fixture.run()).toMatchObject({
       state: 'done',
       exitCode: 1,
       counts: { migrated: 3 },
@@ -101,8 +103,8 @@ describe('an object that the run created but its journal does not know', () => {
 
 describe('prepare', () => {
   it('ends the run if it fails, and its objects are deleted', async () => {
-    const site = fakeSite({ script: { 'source import-public-key': async () => refuse() } });
-    const result = await site.run();
+    const fixture = fakeFixture({ script: { 'source import-public-key': async () => refuse() } });
+    const result = await fixture.run();
     expect(result).toMatchObject({
       state: 'failed',
       exitCode: 1,
@@ -110,16 +112,16 @@ describe('prepare', () => {
       leftovers: [],
       counts: { pending: 3 },
     });
-    expect(site.called('source perform wrap-key')).toEqual([]);
-    expect(site.labels('target')).toEqual([]);
-    expect(site.labels('source')).toEqual(NOTHING_LEFT);
+    expect(fixture.called('source perform wrap-key')).toEqual([]);
+    expect(fixture.labels('target')).toEqual([]);
+    expect(fixture.labels('source')).toEqual(NOTHING_LEFT);
   });
 
   it('creates objects that finally keeps: they are results of a completed run, and left over otherwise', async () => {
     const playbook = routePlaybook({ finally: [] });
-    expect(await fakeSite().run(playbook)).toMatchObject({ state: 'done', leftovers: [] });
-    const site = fakeSite({ script: { 'source import-public-key': async () => refuse() } });
-    const failed = await site.run(playbook);
+    expect(await fakeFixture().run(playbook)).toMatchObject({ state: 'done', leftovers: [] });
+    const fixture = fakeFixture({ script: { 'source import-public-key': async () => refuse() } });
+    const failed = await fixture.run(playbook);
     expect(failed.state).toBe('failed');
     expect(failed.leftovers.map(({ device, reason }) => `${device} ${reason}`)).toEqual([
       expect.stringMatching(/^target created by step \w+ of a run that was not completed/),
@@ -128,18 +130,18 @@ describe('prepare', () => {
   });
 
   it('pauses the run if the outcome of one of its calls stays unknown', async () => {
-    const site = fakeSite({
+    const fixture = fakeFixture({
       script: {
         'source import-public-key': async () => noAnswer(),
         'source reconcile import-public-key': async () => ({ state: 'ambiguous', reason: 'two of them' }),
       },
     });
-    expect(await site.run()).toMatchObject({ state: 'paused', exitCode: 1, error: { code: 'needs-attention' } });
-    expect(site.called('target perform delete-key')).toEqual([]);
+    expect(await fixture.run()).toMatchObject({ state: 'paused', exitCode: 1, error: { code: 'needs-attention' } });
+    expect(fixture.called('target perform delete-key')).toEqual([]);
   });
 
   it('ends the run if a wrapping key has more rights than requested', async () => {
-    const site = fakeSite({
+    const fixture = fakeFixture({
       script: {
         'target generate-rsa-key-pair': async ({ usual }) => ({
           ...(await usual()),
@@ -147,22 +149,22 @@ describe('prepare', () => {
         }),
       },
     });
-    const result = await site.run();
+    const result = await fixture.run();
     expect(result).toMatchObject({ state: 'failed', error: { code: 'wrapping-key-widened' }, leftovers: [] });
-    expect(site.called('source perform import-public-key')).toEqual([]);
-    expect(site.labels('target')).toEqual([]);
+    expect(fixture.called('source perform import-public-key')).toEqual([]);
+    expect(fixture.labels('target')).toEqual([]);
   });
 
   it.each([['another public key on the source', { spki: 'stranger' }, 'wrapping-key-swapped']])(
     'ends the run before any wrap if there is %s',
     async (_, { spki }, code) => {
-      const site = fakeSite();
-      site.spki.source = spki;
-      const result = await site.run();
+      const fixture = fakeFixture();
+      fixture.spki.source = spki;
+      const result = await fixture.run();
       expect(result).toMatchObject({ state: 'failed', exitCode: 1, error: { code }, leftovers: [] });
-      expect(site.called('source perform wrap-key')).toEqual([]);
-      expect(site.labels('source')).toEqual(NOTHING_LEFT);
-      expect(site.labels('target')).toEqual([]);
+      expect(fixture.called('source perform wrap-key')).toEqual([]);
+      expect(fixture.labels('source')).toEqual(NOTHING_LEFT);
+      expect(fixture.labels('target')).toEqual([]);
     },
   );
 });
@@ -171,44 +173,46 @@ describe('a run without a key to move', () => {
   const playbook = (rest: Partial<Playbook> = {}) => routePlaybook({ canary: canaryStep(), ...rest });
 
   it('creates no wrapping key and sends no canary', async () => {
-    const site = fakeSite({ keys: [] });
-    expect(await site.run(playbook())).toMatchObject({ state: 'done', exitCode: 0, leftovers: [] });
-    expect(site.log).toEqual([]);
+    const fixture = fakeFixture({ keys: [] });
+    expect(await fixture.run(playbook())).toMatchObject({ state: 'done', exitCode: 0, leftovers: [] });
+    expect(fixture.log).toEqual([]);
   });
 
   it('still records the keys that the plan skips', async () => {
     const check = 'require-attribute';
-    const site = fakeSite({ source: { findings: { [check]: () => [{ level: 'skip', reason: 'not extractable' }] } } });
-    const result = await site.run(playbook());
+    const fixture = fakeFixture({
+      source: { findings: { [check]: () => [{ level: 'skip', reason: 'not extractable' }] } },
+    });
+    const result = await fixture.run(playbook());
     expect(result).toMatchObject({ state: 'done', counts: { total: 3, skipped: 3 } });
-    expect(site.log).toEqual([]);
+    expect(fixture.log).toEqual([]);
   });
 
   it('still runs steps that are not for a key', async () => {
     const { prepare, finally: last } = playbook();
     const write = aStep('source', { ...ACTIONS.write, outputs: {} }, { id: 'administration', block: 'prepare' });
-    const site = fakeSite({ keys: [] });
-    const result = await site.run(
+    const fixture = fakeFixture({ keys: [] });
+    const result = await fixture.run(
       playbook({ prepare: [...prepare, write], finally: [...last, { ...write, id: 'end' }] }),
     );
     expect(result).toMatchObject({ state: 'done', leftovers: [] });
-    expect(site.log.map(({ method, action }) => `${method} ${action}`)).toEqual(['perform write', 'perform write']);
+    expect(fixture.log.map(({ method, action }) => `${method} ${action}`)).toEqual(['perform write', 'perform write']);
   });
 
   it('deletes at a resume what the earlier process had prepared, and prepares nothing', async () => {
     const stopWhen = anExpression([{ kind: 'count' }], ({ counts }) => (counts?.failed ?? 0) > 0);
     const stopping = playbook({ policy: { concurrency: 1, ramp: [{ share: 1 }], stopWhen } });
-    const site = fakeSite({
+    const fixture = fakeFixture({
       script: { 'target unwrap-key': async ({ label }) => (label === 'key-3' ? refuse() : undefined) },
     });
-    const paused = await site.run(stopping);
+    const paused = await fixture.run(stopping);
     expect(paused).toMatchObject({ state: 'paused', counts: { pending: 0, failed: 1 } });
-    expect(site.labels('target')).toEqual(['key-1', 'key-2', 'wrapping', 'wrapping']);
-    const before = site.log.length;
-    expect(await site.resume(paused.run, stopping)).toMatchObject({ state: 'done', leftovers: [] });
-    expect(new Set(site.log.slice(before).map(({ action }) => action))).toEqual(new Set(['delete-key']));
-    expect(site.labels('target')).toEqual(['key-1', 'key-2']);
-    expect(site.labels('source')).toEqual(NOTHING_LEFT);
+    expect(fixture.labels('target')).toEqual(['key-1', 'key-2', 'wrapping', 'wrapping']);
+    const before = fixture.log.length;
+    expect(await fixture.resume(paused.run, stopping)).toMatchObject({ state: 'done', leftovers: [] });
+    expect(new Set(fixture.log.slice(before).map(({ action }) => action))).toEqual(new Set(['delete-key']));
+    expect(fixture.labels('target')).toEqual(['key-1', 'key-2']);
+    expect(fixture.labels('source')).toEqual(NOTHING_LEFT);
   });
 });
 
@@ -216,14 +220,16 @@ describe('the canary', () => {
   const playbook = () => routePlaybook({ canary: canaryStep() });
 
   it('takes the whole route before the first key, and is deleted on both sides', async () => {
-    const site = fakeSite();
-    expect(await site.run(playbook())).toMatchObject({ state: 'done', counts: { migrated: 3 }, leftovers: [] });
-    expect(site.called('source perform wrap-key')[0]).toBe('canary');
-    expect(site.called('target perform unwrap-key')[0]).toBe('canary');
-    const deleted = site.log.findIndex(({ action, label }) => action === 'delete-key' && label === 'canary');
-    expect(deleted).toBeLessThan(site.log.findIndex(({ action, label }) => action === 'wrap-key' && label === 'key-1'));
-    expect(site.labels('source')).toEqual(NOTHING_LEFT);
-    expect(site.labels('target')).toEqual(NOTHING_LEFT);
+    const fixture = fakeFixture();
+    expect(await fixture.run(playbook())).toMatchObject({ state: 'done', counts: { migrated: 3 }, leftovers: [] });
+    expect(fixture.called('source perform wrap-key')[0]).toBe('canary');
+    expect(fixture.called('target perform unwrap-key')[0]).toBe('canary');
+    const deleted = fixture.log.findIndex(({ action, label }) => action === 'delete-key' && label === 'canary');
+    expect(deleted).toBeLessThan(
+      fixture.log.findIndex(({ action, label }) => action === 'wrap-key' && label === 'key-1'),
+    );
+    expect(fixture.labels('source')).toEqual(NOTHING_LEFT);
+    expect(fixture.labels('target')).toEqual(NOTHING_LEFT);
   });
 
   it.each([
@@ -232,8 +238,8 @@ describe('the canary', () => {
     ['does not arrive', { 'target unwrap-key': async () => refuse() }],
     ['is skipped', { 'source require-attribute': async () => refuse() }],
   ] satisfies [string, Script][])('ends the run if it %s, and nothing is left', async (_, script) => {
-    const site = fakeSite({ script });
-    const result = await site.run(playbook());
+    const fixture = fakeFixture({ script });
+    const result = await fixture.run(playbook());
     expect(result).toMatchObject({
       state: 'failed',
       exitCode: 1,
@@ -241,25 +247,27 @@ describe('the canary', () => {
       counts: { pending: 3 },
       leftovers: [],
     });
-    expect(site.labels('source')).toEqual(NOTHING_LEFT);
-    expect(site.labels('target')).toEqual([]);
-    const touched = site.log.filter(({ label, action }) => label?.startsWith('key-') === true && action !== 'expect');
+    expect(fixture.labels('source')).toEqual(NOTHING_LEFT);
+    expect(fixture.labels('target')).toEqual([]);
+    const touched = fixture.log.filter(
+      ({ label, action }) => label?.startsWith('key-') === true && action !== 'expect',
+    );
     expect(touched).toEqual([]);
   });
 
   it('is not sent again by the process that resumes the run if it has passed', async () => {
-    const site = fakeSite({
+    const fixture = fakeFixture({
       script: { 'target unwrap-key': async ({ label }) => (label === 'key-1' ? lost() : undefined) },
     });
-    const paused = await site.run(playbook());
+    const paused = await fixture.run(playbook());
     expect(paused.state).toBe('paused');
-    site.script = {};
-    expect(await site.resume(paused.run, playbook())).toMatchObject({ state: 'done' });
-    expect(site.called('source perform generate-key')).toHaveLength(1);
+    fixture.script = {};
+    expect(await fixture.resume(paused.run, playbook())).toMatchObject({ state: 'done' });
+    expect(fixture.called('source perform generate-key')).toHaveLength(1);
   });
 
-  it('is settled and deleted by the process that resumes the run if it was cut off', async () => {
-    const site = fakeSite({
+  it('is reconciled and deleted by the process that resumes the run if it was cut off', async () => {
+    const fixture = fakeFixture({
       script: {
         'target unwrap-key': async ({ usual }) => {
           await usual();
@@ -267,14 +275,14 @@ describe('the canary', () => {
         },
       },
     });
-    const paused = await site.run(playbook());
-    expect(site.labels('target')).toContain('canary');
-    site.script = {};
-    expect(await site.resume(paused.run, playbook())).toMatchObject({ state: 'done', leftovers: [] });
-    expect(site.called('source perform generate-key')).toHaveLength(1);
-    expect(site.called('target perform unwrap-key').filter((label) => label === 'canary')).toHaveLength(1);
-    expect(site.labels('target')).toEqual(NOTHING_LEFT);
-    expect(site.labels('source')).toEqual(NOTHING_LEFT);
+    const paused = await fixture.run(playbook());
+    expect(fixture.labels('target')).toContain('canary');
+    fixture.script = {};
+    expect(await fixture.resume(paused.run, playbook())).toMatchObject({ state: 'done', leftovers: [] });
+    expect(fixture.called('source perform generate-key')).toHaveLength(1);
+    expect(fixture.called('target perform unwrap-key').filter((label) => label === 'canary')).toHaveLength(1);
+    expect(fixture.labels('target')).toEqual(NOTHING_LEFT);
+    expect(fixture.labels('source')).toEqual(NOTHING_LEFT);
   });
 });
 
@@ -290,7 +298,7 @@ describe('after-each', () => {
   const playbook = (rest = {}) => routePlaybook({ afterEach: [marking, closing], ...rest });
 
   it('runs for every key that has started, whether it succeeds or fails, and for no other key', async () => {
-    const site = fakeSite({
+    const fixture = fakeFixture({
       keys: keysNamed(5),
       script: {
         'source require-attribute': async ({ label }) => (label === 'key-1' ? refuse() : undefined),
@@ -299,35 +307,37 @@ describe('after-each', () => {
         'target reconcile unwrap-key': async () => ({ state: 'ambiguous', reason: 'two of them' }),
       },
     });
-    const result = await site.run(playbook(), { stale: new Map([[3, 'changed']]) });
+    const result = await fixture.run(playbook(), { stale: new Map([[3, 'changed']]) });
     expect(result).toMatchObject({
       state: 'done',
       counts: { skipped: 1, failed: 2, needsAttention: 1, migrated: 1 },
     });
-    expect(site.called('source perform set-attribute').sort()).toEqual(['key-1', 'key-2', 'key-3', 'key-5']);
-    expect(site.called('target perform read')).toEqual(['key-5']);
+    expect(fixture.called('source perform set-attribute').sort()).toEqual(['key-1', 'key-2', 'key-3', 'key-5']);
+    expect(fixture.called('target perform read')).toEqual(['key-5']);
   });
 
   it('does not fail the key if one of its steps fails: the step is reported as left over', async () => {
-    const site = fakeSite({
+    const fixture = fakeFixture({
       script: { 'source set-attribute': async ({ label }) => (label === 'key-2' ? refuse() : undefined) },
     });
-    const result = await site.run(playbook());
+    const result = await fixture.run(playbook());
     expect(result).toMatchObject({ state: 'done', exitCode: 0, counts: { migrated: 3 } });
     expect(result.leftovers).toEqual([
       { device: 'source', object: expect.stringContaining('marking'), reason: 'the device refused' },
     ]);
-    expect(site.called('target perform read').sort()).toEqual(NOTHING_LEFT);
+    expect(fixture.called('target perform read').sort()).toEqual(NOTHING_LEFT);
   });
 
   it('does not run again for a key that it was finished for before a crash', async () => {
-    const site = fakeSite({ script: { 'target read': async ({ label }) => (label === 'key-1' ? lost() : undefined) } });
-    const paused = await site.run(playbook(), { concurrency: 1 });
+    const fixture = fakeFixture({
+      script: { 'target read': async ({ label }) => (label === 'key-1' ? lost() : undefined) },
+    });
+    const paused = await fixture.run(playbook(), { concurrency: 1 });
     expect(paused).toMatchObject({ state: 'paused', counts: { migrated: 0 } });
-    site.script = {};
-    expect(await site.resume(paused.run, playbook())).toMatchObject({ state: 'done', counts: { migrated: 3 } });
-    expect(site.called('source perform set-attribute').sort()).toEqual(NOTHING_LEFT);
-    expect(site.called('target perform unwrap-key').sort()).toEqual(NOTHING_LEFT);
+    fixture.script = {};
+    expect(await fixture.resume(paused.run, playbook())).toMatchObject({ state: 'done', counts: { migrated: 3 } });
+    expect(fixture.called('source perform set-attribute').sort()).toEqual(NOTHING_LEFT);
+    expect(fixture.called('target perform unwrap-key').sort()).toEqual(NOTHING_LEFT);
   });
 });
 
@@ -342,10 +352,10 @@ describe('a step whose condition is false', () => {
       place: wrap.place,
       evaluate: () => false,
     } as const;
-    const site = fakeSite();
-    const result = await site.run(routePlaybook({ each: [check, { ...wrap, when: never }, ...rest] }));
+    const fixture = fakeFixture();
+    const result = await fixture.run(routePlaybook({ each: [check, { ...wrap, when: never }, ...rest] }));
     expect(result.state).toBe('done');
-    expect(site.called('source perform wrap-key')).toEqual([]);
-    expect(site.called('target perform unwrap-key')).toEqual([]);
+    expect(fixture.called('source perform wrap-key')).toEqual([]);
+    expect(fixture.called('target perform unwrap-key')).toEqual([]);
   });
 });

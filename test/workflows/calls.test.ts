@@ -1,5 +1,5 @@
 /**
- * Tests the possible results of a single call: it is repeated, settled by asking the device, or undone, or its item
+ * Tests the possible results of a single call: it is repeated, reconciled by asking the device, or undone, or its item
  * needs attention.
  */
 import { describe, expect, it } from 'vitest';
@@ -10,7 +10,7 @@ import {
   aGate,
   busy,
   eachSteps,
-  fakeSite,
+  fakeFixture,
   keysNamed,
   lost,
   lostReply,
@@ -30,21 +30,21 @@ function patient(retry: Partial<Retry> = {}, timeoutMs: number | null = null): P
 }
 
 const ONE = { keys: keysNamed(1) };
-const oneWith = (script: Script) => fakeSite({ ...ONE, script });
+const oneWith = (script: Script) => fakeFixture({ ...ONE, script });
 
-async function itemOf(site: ReturnType<typeof fakeSite>, run: string) {
-  const [item] = (await site.entries(run)).flatMap(({ entry }) => (entry.kind === 'item' ? [entry] : []));
+async function itemOf(fixture: ReturnType<typeof fakeFixture>, run: string) {
+  const [item] = (await fixture.entries(run)).flatMap(({ entry }) => (entry.kind === 'item' ? [entry] : []));
   return item;
 }
 
 describe('a call that a busy device refuses', () => {
   it('is repeated until it works', async () => {
-    const site = oneWith({ 'target unwrap-key': async ({ nth }) => (nth < 4 ? busy() : undefined) });
-    const result = await site.run(patient());
+    const fixture = oneWith({ 'target unwrap-key': async ({ nth }) => (nth < 4 ? busy() : undefined) });
+    const result = await fixture.run(patient());
     expect(result).toMatchObject({ state: 'done', exitCode: 0, counts: { migrated: 1 } });
-    expect(site.called('target perform unwrap-key')).toHaveLength(4);
-    expect(site.called('target reconcile unwrap-key')).toHaveLength(0);
-    expect(site.labels('target')).toEqual(['key-1']);
+    expect(fixture.called('target perform unwrap-key')).toHaveLength(4);
+    expect(fixture.called('target reconcile unwrap-key')).toHaveLength(0);
+    expect(fixture.labels('target')).toEqual(['key-1']);
   });
 
   it.each([
@@ -52,18 +52,18 @@ describe('a call that a busy device refuses', () => {
     [9, 9],
     [null, 6],
   ])('with attempts set to %j is given up after %i', async (attempts, tries) => {
-    const site = oneWith({ 'source wrap-key': async () => busy() });
-    const result = await site.run(patient({ attempts }));
+    const fixture = oneWith({ 'source wrap-key': async () => busy() });
+    const result = await fixture.run(patient({ attempts }));
     expect(result).toMatchObject({ state: 'done', exitCode: 1, counts: { failed: 1 } });
-    expect(site.called('source perform wrap-key')).toHaveLength(tries);
-    expect((await itemOf(site, result.run))?.error).toMatchObject({ code: 'device-busy' });
-    expect(site.labels('target')).toEqual([]);
+    expect(fixture.called('source perform wrap-key')).toHaveLength(tries);
+    expect((await itemOf(fixture, result.run))?.error).toMatchObject({ code: 'device-busy' });
+    expect(fixture.labels('target')).toEqual([]);
   });
 
   it('waits between attempts as long as the step says', async () => {
-    const site = oneWith({ 'source wrap-key': async ({ nth }) => (nth < 4 ? busy() : undefined) });
+    const fixture = oneWith({ 'source wrap-key': async ({ nth }) => (nth < 4 ? busy() : undefined) });
     const begun = performance.now();
-    await site.run(patient({ delayMs: 60 }));
+    await fixture.run(patient({ delayMs: 60 }));
     // Three waits of at least half the delay.
     expect(performance.now() - begun).toBeGreaterThanOrEqual(85);
   });
@@ -71,38 +71,38 @@ describe('a call that a busy device refuses', () => {
 
 describe('a call that the device refuses', () => {
   it('is not repeated, whatever the retry policy says', async () => {
-    const site = oneWith({ 'target unwrap-key': async () => refuse() });
-    const result = await site.run(patient({ attempts: 5 }));
+    const fixture = oneWith({ 'target unwrap-key': async () => refuse() });
+    const result = await fixture.run(patient({ attempts: 5 }));
     expect(result).toMatchObject({ state: 'done', exitCode: 1, counts: { failed: 1 } });
-    expect(site.called('target perform unwrap-key')).toHaveLength(1);
-    expect(site.called('target reconcile unwrap-key')).toHaveLength(0);
+    expect(fixture.called('target perform unwrap-key')).toHaveLength(1);
+    expect(fixture.called('target reconcile unwrap-key')).toHaveLength(0);
   });
 
   it('is reported as a bug if the adapter throws a plain Error', async () => {
-    const site = oneWith({
+    const fixture = oneWith({
       'source wrap-key': async () => {
         throw new TypeError('a bug of the adapter');
       },
     });
-    await expect(site.run(patient())).rejects.toThrow('a bug of the adapter');
+    await expect(fixture.run(patient())).rejects.toThrow('a bug of the adapter');
   });
 });
 
 describe('a call without an answer', () => {
   it('is not repeated if it was applied', async () => {
-    const site = oneWith({ 'target unwrap-key': lostReply });
-    const result = await site.run(patient({ attempts: 5 }));
+    const fixture = oneWith({ 'target unwrap-key': lostReply });
+    const result = await fixture.run(patient({ attempts: 5 }));
     expect(result).toMatchObject({ state: 'done', exitCode: 0, counts: { migrated: 1 } });
-    expect(site.called('target perform unwrap-key')).toHaveLength(1);
-    expect(site.called('target reconcile unwrap-key')).toHaveLength(1);
-    expect(site.labels('target')).toEqual(['key-1']);
+    expect(fixture.called('target perform unwrap-key')).toHaveLength(1);
+    expect(fixture.called('target reconcile unwrap-key')).toHaveLength(1);
+    expect(fixture.labels('target')).toEqual(['key-1']);
   });
 
   it('is repeated if it was not applied, and the device is asked each time', async () => {
-    const site = oneWith({ 'target unwrap-key': async ({ nth }) => (nth < 3 ? noAnswer() : undefined) });
-    const result = await site.run(patient());
+    const fixture = oneWith({ 'target unwrap-key': async ({ nth }) => (nth < 3 ? noAnswer() : undefined) });
+    const result = await fixture.run(patient());
     expect(result).toMatchObject({ state: 'done', counts: { migrated: 1 } });
-    expect(site.log.filter(({ action }) => action === 'unwrap-key').map(({ method }) => method)).toEqual([
+    expect(fixture.log.filter(({ action }) => action === 'unwrap-key').map(({ method }) => method)).toEqual([
       'expect',
       'perform',
       'reconcile',
@@ -115,11 +115,11 @@ describe('a call without an answer', () => {
   });
 
   it('fails the key after six attempts that were not applied', async () => {
-    const site = oneWith({ 'target unwrap-key': async () => noAnswer() });
-    const result = await site.run(patient());
+    const fixture = oneWith({ 'target unwrap-key': async () => noAnswer() });
+    const result = await fixture.run(patient());
     expect(result).toMatchObject({ state: 'done', exitCode: 1, counts: { failed: 1 } });
-    expect(site.called('target perform unwrap-key')).toHaveLength(6);
-    expect((await itemOf(site, result.run))?.error).toMatchObject({
+    expect(fixture.called('target perform unwrap-key')).toHaveLength(6);
+    expect((await itemOf(fixture, result.run))?.error).toMatchObject({
       code: 'outcome-unknown',
       outcome: 'not-applied',
       message: 'no answer. keyferry has checked the device: nothing was created.',
@@ -127,22 +127,22 @@ describe('a call without an answer', () => {
   });
 
   it('is repeated after the unfinished key that it has left is deleted', async () => {
-    const site = oneWith({
+    const fixture = oneWith({
       'target unwrap-key': async (told) => (told.nth === 1 ? lostReply(told) : undefined),
       'target reconcile unwrap-key': async ({ usual }) => {
         const found = (await usual()) as unknown as Reconciliation;
         return found.state === 'done' ? { state: 'unfinished', outputs: found.outputs } : found;
       },
     });
-    const result = await site.run(patient());
+    const result = await fixture.run(patient());
     expect(result).toMatchObject({ state: 'done', exitCode: 0, counts: { migrated: 1 }, leftovers: [] });
-    expect(site.called('target perform unwrap-key')).toHaveLength(2);
-    expect(site.called('target perform delete-key')[0]).toBe('key-1');
-    expect(site.labels('target')).toEqual(['key-1']);
+    expect(fixture.called('target perform unwrap-key')).toHaveLength(2);
+    expect(fixture.called('target perform delete-key')[0]).toBe('key-1');
+    expect(fixture.labels('target')).toEqual(['key-1']);
   });
 
   it('parks the key if the unfinished key cannot be deleted, and names what is left', async () => {
-    const site = oneWith({
+    const fixture = oneWith({
       'target unwrap-key': lostReply,
       'target reconcile unwrap-key': async ({ usual }) => {
         const { outputs } = await usual();
@@ -150,49 +150,49 @@ describe('a call without an answer', () => {
       },
       'target delete-key': async ({ label }) => (label === 'key-1' ? refuse() : undefined),
     });
-    const result = await site.run(patient());
+    const result = await fixture.run(patient());
     expect(result).toMatchObject({ state: 'done', exitCode: 1, counts: { needsAttention: 1 } });
     expect(result.leftovers).toMatchObject([{ device: 'target', object: expect.stringContaining('key-1') }]);
-    expect(site.called('target perform unwrap-key')).toHaveLength(1);
+    expect(fixture.called('target perform unwrap-key')).toHaveLength(1);
   });
 
   it('is repeated if it may have left an object without a name, and that object is reported', async () => {
-    const site = oneWith({
+    const fixture = oneWith({
       'target unwrap-key': async ({ nth }) => (nth === 1 ? noAnswer() : undefined),
       'target reconcile unwrap-key': async () => ({ state: 'absent', hasUnnamed: true }),
     });
-    const result = await site.run(patient());
+    const result = await fixture.run(patient());
     expect(result).toMatchObject({ state: 'done', exitCode: 1, counts: { migrated: 1 } });
     expect(result.leftovers).toMatchObject([{ device: 'target', object: 'unfinished objects without label and id' }]);
   });
 
   it('parks the key if its outcome stays unclear, and nothing more is done with the key', async () => {
-    const site = oneWith({
+    const fixture = oneWith({
       'target unwrap-key': lostReply,
       'target reconcile unwrap-key': async () => ({ state: 'ambiguous', reason: 'two objects bear its name' }),
     });
-    const result = await site.run(patient({ attempts: 5 }));
+    const result = await fixture.run(patient({ attempts: 5 }));
     expect(result).toMatchObject({ state: 'done', exitCode: 1, counts: { needsAttention: 1, failed: 0 } });
-    expect(await itemOf(site, result.run)).toMatchObject({
+    expect(await itemOf(fixture, result.run)).toMatchObject({
       state: 'needs-attention',
       reason: 'target unwrap-key: two objects bear its name',
     });
-    expect(site.called('target perform unwrap-key')).toHaveLength(1);
-    expect(site.called('target perform delete-key')).toEqual(['wrapping', 'wrapping']);
-    expect(site.labels('target')).toEqual(['key-1']);
+    expect(fixture.called('target perform unwrap-key')).toHaveLength(1);
+    expect(fixture.called('target perform delete-key')).toEqual(['wrapping', 'wrapping']);
+    expect(fixture.labels('target')).toEqual(['key-1']);
   });
 
-  it('is settled later if the device is busy when it is asked', async () => {
-    const site = oneWith({
+  it('is reconciled later if the device is busy when it is asked', async () => {
+    const fixture = oneWith({
       'target unwrap-key': lostReply,
       'target reconcile unwrap-key': async ({ nth }) => (nth < 3 ? busy() : undefined),
     });
-    expect(await site.run(patient())).toMatchObject({ state: 'done', counts: { migrated: 1 } });
-    expect(site.called('target perform unwrap-key')).toHaveLength(1);
+    expect(await fixture.run(patient())).toMatchObject({ state: 'done', counts: { migrated: 1 } });
+    expect(fixture.called('target perform unwrap-key')).toHaveLength(1);
   });
 
-  it('pauses the run with exit code 7 if the device is lost, and the next process settles the call', async () => {
-    const site = fakeSite({
+  it('pauses the run with exit code 7 if the device is lost, and the next process reconciles the call', async () => {
+    const fixture = fakeFixture({
       script: {
         'target unwrap-key': async (told) => {
           if (told.label !== 'key-2') return undefined;
@@ -201,19 +201,19 @@ describe('a call without an answer', () => {
         },
       },
     });
-    const paused = await site.run(patient(), { concurrency: 1 });
+    const paused = await fixture.run(patient(), { concurrency: 1 });
     expect(paused).toMatchObject({
       state: 'paused',
       exitCode: 7,
       error: { code: 'device-lost' },
       counts: { migrated: 1, pending: 2 },
     });
-    expect(site.called('target perform delete-key')).toEqual([]);
-    site.script = {};
-    const resumed = await site.resume(paused.run, patient());
+    expect(fixture.called('target perform delete-key')).toEqual([]);
+    fixture.script = {};
+    const resumed = await fixture.resume(paused.run, patient());
     expect(resumed).toMatchObject({ state: 'done', exitCode: 0, counts: { migrated: 3 } });
-    expect(site.called('target perform unwrap-key').sort()).toEqual(['key-1', 'key-2', 'key-3']);
-    expect(site.labels('target')).toEqual(['key-1', 'key-2', 'key-3']);
+    expect(fixture.called('target perform unwrap-key').sort()).toEqual(['key-1', 'key-2', 'key-3']);
+    expect(fixture.labels('target')).toEqual(['key-1', 'key-2', 'key-3']);
   });
 });
 
@@ -221,7 +221,7 @@ describe('a call that takes longer than its timeout', () => {
   it('is waited for, and the device is asked only afterwards', async () => {
     const gate = aGate();
     const order: string[] = [];
-    const site = oneWith({
+    const fixture = oneWith({
       'target unwrap-key': async ({ usual }) => {
         setTimeout(gate.open, 120);
         await gate.passed;
@@ -234,11 +234,11 @@ describe('a call that takes longer than its timeout', () => {
         return undefined;
       },
     });
-    const result = await site.run(patient({ attempts: 5 }, 20));
+    const result = await fixture.run(patient({ attempts: 5 }, 20));
     expect(order).toEqual(['ended', 'asked']);
     expect(result).toMatchObject({ state: 'done', counts: { migrated: 1 } });
-    expect(site.called('target perform unwrap-key')).toHaveLength(1);
-    const outcomes = (await site.entries(result.run)).flatMap(({ entry }) =>
+    expect(fixture.called('target perform unwrap-key')).toHaveLength(1);
+    const outcomes = (await fixture.entries(result.run)).flatMap(({ entry }) =>
       entry.kind === 'outcome' && entry.call.step === 'arrived'
         ? [[entry.result, entry.settled, entry.error?.code]]
         : [],
@@ -250,10 +250,10 @@ describe('a call that takes longer than its timeout', () => {
   });
 
   it('fails the key if the call only reads', async () => {
-    const site = oneWith({ 'source wrap-key': () => new Promise(() => undefined) });
-    const result = await site.run(patient({}, 20));
+    const fixture = oneWith({ 'source wrap-key': () => new Promise(() => undefined) });
+    const result = await fixture.run(patient({}, 20));
     expect(result).toMatchObject({ state: 'done', counts: { failed: 1 } });
-    expect((await itemOf(site, result.run))?.error).toMatchObject({ code: 'step-timeout', outcome: 'not-applied' });
+    expect((await itemOf(fixture, result.run))?.error).toMatchObject({ code: 'step-timeout', outcome: 'not-applied' });
   });
 });
 
@@ -266,17 +266,17 @@ describe('the copy of a key that fails later', () => {
   });
 
   it('is deleted again', async () => {
-    const site = oneWith(otherwise());
-    const result = await site.run(patient());
+    const fixture = oneWith(otherwise());
+    const result = await fixture.run(patient());
     expect(result).toMatchObject({ state: 'done', exitCode: 1, leftovers: [], counts: { failed: 1 } });
-    expect(await itemOf(site, result.run)).toMatchObject({
+    expect(await itemOf(fixture, result.run)).toMatchObject({
       state: 'failed',
       target: null,
       reason: expect.stringMatching(/extractable is true.*\. The run undid its changes with: target\.delete-key\.$/),
       error: { code: 'attribute-mismatch' },
     });
-    expect(site.called('target perform delete-key')).toContain('key-1');
-    expect(site.labels('target')).not.toContain('key-1');
+    expect(fixture.called('target perform delete-key')).toContain('key-1');
+    expect(fixture.labels('target')).not.toContain('key-1');
   });
 
   it.each([
@@ -302,25 +302,28 @@ describe('the copy of a key that fails later', () => {
       1,
     ],
   ] as const)('is not reported as left over if it %s', async (_, deleting, calls) => {
-    const site = fakeSite({ ...ONE, script: { ...otherwise(), 'target delete-key': deleting as Script[string] } });
-    const result = await site.run(patient());
+    const fixture = fakeFixture({
+      ...ONE,
+      script: { ...otherwise(), 'target delete-key': deleting as Script[string] },
+    });
+    const result = await fixture.run(patient());
     expect(result).toMatchObject({ state: 'done', leftovers: [], counts: { failed: 1 } });
-    expect(site.called('target perform delete-key').filter((label) => label === 'key-1')).toHaveLength(calls);
+    expect(fixture.called('target perform delete-key').filter((label) => label === 'key-1')).toHaveLength(calls);
   });
 
   it('needs attention and is named if it cannot be deleted', async () => {
-    const site = oneWith({
+    const fixture = oneWith({
       ...otherwise(),
       'target delete-key': async ({ label }) => (label === 'key-1' ? refuse() : undefined),
     });
-    const result = await site.run(patient());
+    const result = await fixture.run(patient());
     expect(result).toMatchObject({
       state: 'done',
       exitCode: 1,
       counts: { needsAttention: 1 },
       leftovers: [{ device: 'target', object: expect.stringContaining('"key-1"') }],
     });
-    expect(await itemOf(site, result.run)).toMatchObject({
+    expect(await itemOf(fixture, result.run)).toMatchObject({
       target: { device: 'target' },
       reason: expect.not.stringContaining('undid its changes'),
     });
@@ -329,13 +332,13 @@ describe('the copy of a key that fails later', () => {
 
 describe('a key that is already on the target', () => {
   it('is skipped, and not created again', async () => {
-    const site = oneWith({
+    const fixture = oneWith({
       'target expect unwrap-key': async ({ call }) => ({ expectation: null, already: call.args.like }) as never,
     });
-    const result = await site.run(patient());
+    const result = await fixture.run(patient());
     expect(result).toMatchObject({ state: 'done', exitCode: 0, counts: { skipped: 1, migrated: 0 } });
-    expect((await itemOf(site, result.run))?.reason).toMatch(/^already-there: /);
-    expect(site.called('target perform unwrap-key')).toEqual([]);
+    expect((await itemOf(fixture, result.run))?.reason).toMatch(/^already-there: /);
+    expect(fixture.called('target perform unwrap-key')).toEqual([]);
   });
 });
 
@@ -351,8 +354,8 @@ describe('a key that is already on the target and lacks a later step', () => {
   const playbook = routePlaybook({ each: [...eachSteps(), sharing] });
   const [copy = { label: '' }] = keysNamed(1);
   const there = { kind: 'key', device: 'theirs', locator: fakeRecord(copy, 'serial-target').locator };
-  const siteWith = (script: Script) =>
-    fakeSite({
+  const fixtureWith = (script: Script) =>
+    fakeFixture({
       ...ONE,
       target: {
         keys: keysNamed(1),
@@ -366,72 +369,72 @@ describe('a key that is already on the target and lacks a later step', () => {
     });
 
   it('gets this step, and is not created again', async () => {
-    const site = siteWith({});
-    const result = await site.run(playbook);
+    const fixture = fixtureWith({});
+    const result = await fixture.run(playbook);
     expect(result).toMatchObject({ state: 'done', exitCode: 0, counts: { skipped: 0, migrated: 1 } });
-    expect(site.called('target perform unwrap-key')).toEqual([]);
-    expect(site.called('target perform share-key')).toEqual(['key-1']);
-    expect(await itemOf(site, result.run)).toMatchObject({ verification: { result: 'same' } });
+    expect(fixture.called('target perform unwrap-key')).toEqual([]);
+    expect(fixture.called('target perform share-key')).toEqual(['key-1']);
+    expect(await itemOf(fixture, result.run)).toMatchObject({ verification: { result: 'same' } });
   });
 
   it('stays on the target if the step fails, and is named', async () => {
-    const site = siteWith({ 'target share-key': async () => refuse() });
-    const result = await site.run(playbook);
+    const fixture = fixtureWith({ 'target share-key': async () => refuse() });
+    const result = await fixture.run(playbook);
     expect(result).toMatchObject({ state: 'done', exitCode: 1, counts: { failed: 1 } });
-    expect(site.labels('target')).toEqual(['key-1']);
-    expect(await itemOf(site, result.run)).toMatchObject({
+    expect(fixture.labels('target')).toEqual(['key-1']);
+    expect(await itemOf(fixture, result.run)).toMatchObject({
       target: { device: 'target' },
       reason: expect.stringMatching(/label "key-1".* existed before this run and is not finished/),
     });
   });
 
   it('is finished by the process that resumes the run', async () => {
-    const site = siteWith({ 'target share-key': async () => lost() });
-    const paused = await site.run(playbook);
+    const fixture = fixtureWith({ 'target share-key': async () => lost() });
+    const paused = await fixture.run(playbook);
     expect(paused).toMatchObject({ state: 'paused', counts: { pending: 1 } });
-    site.script = {
-      ...site.script,
+    fixture.script = {
+      ...fixture.script,
       'target share-key': async () => undefined,
       'target reconcile share-key': async () => ({ state: 'absent' }),
     };
-    const result = await site.resume(paused.run, playbook);
+    const result = await fixture.resume(paused.run, playbook);
     expect(result).toMatchObject({ state: 'done', exitCode: 0, counts: { migrated: 1 } });
-    expect(site.labels('target')).toEqual(['key-1']);
+    expect(fixture.labels('target')).toEqual(['key-1']);
   });
 });
 
 describe('a comparison that finds a different key', () => {
   it('fails the key with exit code 5 and deletes the copy', async () => {
-    const site = fakeSite({ keys: keysNamed(2) });
-    site.script = {
+    const fixture = fakeFixture({ keys: keysNamed(2) });
+    fixture.script = {
       'target unwrap-key': async ({ label, call, usual }) => {
         const result = await usual();
         if (label === 'key-2') {
-          site.target.keys = [...site.target.keys].map((key) =>
+          fixture.target.keys = [...fixture.target.keys].map((key) =>
             key.label === 'key-2' ? { ...key, material: 'other' } : key,
           );
         }
         return call.action === 'unwrap-key' ? result : undefined;
       },
     };
-    const result = await site.run(patient());
+    const result = await fixture.run(patient());
     expect(result).toMatchObject({ state: 'done', exitCode: 5, counts: { migrated: 1, failed: 1 } });
-    expect(site.labels('target')).toEqual(['key-1']);
+    expect(fixture.labels('target')).toEqual(['key-1']);
   });
 
   it('fails a key that its device calls unfinished, although the playbook accepts a weak comparison', async () => {
-    const site = fakeSite({ keys: keysNamed(1, { methods: [] }) });
+    const fixture = fakeFixture({ keys: keysNamed(1, { methods: [] }) });
     const fingerprint = async () => {
       throw new KeyferryError('key-unfinished', 'the key holds nothing');
     };
-    const bound = { ...site.target.bound, device: { ...site.target.bound.device, fingerprint } };
-    (site.devices as Map<string, typeof bound>).set('target', bound);
-    const result = await site.run({ ...patient(), verify: 'weak' });
+    const bound = { ...fixture.target.bound, device: { ...fixture.target.bound.device, fingerprint } };
+    (fixture.devices as Map<string, typeof bound>).set('target', bound);
+    const result = await fixture.run({ ...patient(), verify: 'weak' });
     expect(result).toMatchObject({ state: 'done', exitCode: 5, counts: { migrated: 0, failed: 1 } });
-    expect((await itemOf(site, result.run))?.error).toMatchObject({
+    expect((await itemOf(fixture, result.run))?.error).toMatchObject({
       code: 'key-unfinished',
       hint: expect.not.stringContaining('weak'),
     });
-    expect(site.labels('target')).toEqual([]);
+    expect(fixture.labels('target')).toEqual([]);
   });
 });

@@ -6,10 +6,10 @@ import { expect, it } from 'vitest';
 import { DEFAULT_QUOTAS } from '../../src/adapters/kms/settings.ts';
 import type { BoundDevice, KeyDevice } from '../../src/device/adapter.ts';
 import type { CallClock } from '../../src/workflows/clock.ts';
+import { keysOn } from '../support/engine-fixture.ts';
 import { changed, planOf, runPlan } from '../support/engine-harness.ts';
-import { keysOn } from '../support/engine-site.ts';
-import { type KmsSite, kmsPlaybook, newKmsSite, openKmsRoute } from '../support/kms-route-site.ts';
-import { expectInKms } from '../support/kms-route-witness.ts';
+import { type KmsFixture, kmsPlaybook, newKmsFixture, openKmsRoute } from '../support/kms-route-fixture.ts';
+import { expectInKms } from '../support/kms-route-oracle.ts';
 import { sized } from '../support/sizes.ts';
 
 interface VirtualClock extends CallClock {
@@ -83,16 +83,16 @@ interface Measured {
   readonly warnings: readonly string[];
 }
 
-async function measure(site: KmsSite, edit?: (text: string) => string): Promise<Measured> {
-  const playbook = kmsPlaybook(site.route, edit);
+async function measure(fixture: KmsFixture, edit?: (text: string) => string): Promise<Measured> {
+  const playbook = kmsPlaybook(fixture.route, edit);
   // The virtual clock starts now and runs ahead of the real one, so no token expires too early by the real clock.
   const clock = virtualClock(Date.now());
-  const devices = await openKmsRoute(site, { rates: DEFAULT_QUOTAS, service: { clock: clock.now } });
+  const devices = await openKmsRoute(fixture, { rates: DEFAULT_QUOTAS, service: { clock: clock.now } });
   const plan = await planOf(devices, playbook);
   try {
     const opened = { ...devices, bound: clock.watch(devices.bound) };
     const start = clock.now();
-    const result = await runPlan(site, plan, { playbook, opened, clock });
+    const result = await runPlan(fixture, plan, { playbook, opened, clock });
     expect(result).toMatchObject({ state: 'done', exitCode: 0, leftovers: [] });
     const { estimateSeconds: estimate, warnings } = plan.head;
     return { estimate, warnings, seconds: (clock.now() - start) / 1000 };
@@ -109,19 +109,19 @@ it('the estimate for many keys is right within a tenth, and names the quota that
     { count: 150, warning: '150 keys: at least 10 minutes' },
     { count: 1000, warning: '1,000 keys: at least 67 minutes' },
   );
-  const site = await newKmsSite('classic-to-kms', { aes: count });
-  const before = keysOn(site, site.source);
-  const { estimate, seconds, warnings } = await measure(site, withoutProof);
+  const fixture = await newKmsFixture('classic-to-kms', { aes: count });
+  const before = keysOn(fixture, fixture.source);
+  const { estimate, seconds, warnings } = await measure(fixture, withoutProof);
   // KMS allows one GetParametersForImport in four seconds.
   expect(estimate).toBeGreaterThanOrEqual(count * 4);
   expect(Math.abs(seconds - estimate) / estimate).toBeLessThan(0.1);
   expect(warnings.join('\n')).toContain(`${warning}, limited by GetParametersForImport`);
-  await expectInKms(site, before);
+  await expectInKms(fixture, before);
 });
 
 it('the estimate includes the time for a proof by a second import', async () => {
-  const site = await newKmsSite('classic-to-kms', { aes: 60 });
-  const { estimate, seconds, warnings } = await measure(site);
+  const fixture = await newKmsFixture('classic-to-kms', { aes: 60 });
+  const { estimate, seconds, warnings } = await measure(fixture);
   expect(estimate).toBeGreaterThanOrEqual(60 * 3 * 4);
   expect(Math.abs(seconds - estimate) / estimate).toBeLessThan(0.1);
   expect(warnings.join('\n')).toMatch(/limited by GetParametersForImport/);

@@ -11,7 +11,7 @@ import {
   aGate,
   canaryStep,
   eachSteps,
-  fakeSite,
+  fakeFixture,
   keysNamed,
   noAnswer,
   refuse,
@@ -52,16 +52,16 @@ function watched(groups: readonly number[]): { readonly script: Script; readonly
 describe('the window', () => {
   it('is as wide as the playbook says, and no wider', async () => {
     const { script, seen } = watched([3, 3, 3, 3]);
-    const site = fakeSite({ keys: keysNamed(12), script });
-    const result = await site.run(routePlaybook({ policy: policy({ concurrency: 3 }) }));
+    const fixture = fakeFixture({ keys: keysNamed(12), script });
+    const result = await fixture.run(routePlaybook({ policy: policy({ concurrency: 3 }) }));
     expect(result).toMatchObject({ state: 'done', counts: { migrated: 12 } });
     expect(Math.max(...seen)).toBe(3);
   });
 
   it('is as wide as the command line says, if the option is set', async () => {
     const { script, seen } = watched([1, 1, 1, 1]);
-    const site = fakeSite({ keys: keysNamed(4), script });
-    await site.run(routePlaybook({ policy: policy({ concurrency: 4 }) }), { concurrency: 1 });
+    const fixture = fakeFixture({ keys: keysNamed(4), script });
+    await fixture.run(routePlaybook({ policy: policy({ concurrency: 4 }) }), { concurrency: 1 });
     expect(seen).toEqual([1, 1, 1, 1]);
   });
 });
@@ -69,17 +69,17 @@ describe('the window', () => {
 describe('the ramp', () => {
   it('finishes each of the first batches before the next one starts', async () => {
     const { script, seen } = watched([1, 2, 6]);
-    const site = fakeSite({ keys: keysNamed(9), script });
+    const fixture = fakeFixture({ keys: keysNamed(9), script });
     const ramp = [{ count: 1 }, { count: 2 }, { share: 1 }];
-    await site.run(routePlaybook({ policy: policy({ concurrency: 8, ramp }) }));
+    await fixture.run(routePlaybook({ policy: policy({ concurrency: 8, ramp }) }));
     expect(seen).toEqual([1, 1, 2, 1, 2, 3, 4, 5, 6]);
   });
 
   it('rounds a share of all items up to at least one', async () => {
     const { script, seen } = watched([1, 2, 5]);
-    const site = fakeSite({ keys: keysNamed(8), script });
+    const fixture = fakeFixture({ keys: keysNamed(8), script });
     const ramp = [{ share: 0.01 }, { share: 0.25 }, { share: 1 }];
-    await site.run(routePlaybook({ policy: policy({ concurrency: 8, ramp }) }));
+    await fixture.run(routePlaybook({ policy: policy({ concurrency: 8, ramp }) }));
     expect(seen).toEqual([1, 1, 2, 1, 2, 3, 4, 5]);
   });
 });
@@ -89,21 +89,21 @@ describe('a first key that fails', () => {
   const ramp = [{ count: 1 }, { share: 1 }];
 
   it('stops the run if no canary has proved the route', async () => {
-    const site = fakeSite({ keys: keysNamed(5), script });
-    const result = await site.run(routePlaybook({ policy: policy({ ramp }) }));
+    const fixture = fakeFixture({ keys: keysNamed(5), script });
+    const result = await fixture.run(routePlaybook({ policy: policy({ ramp }) }));
     expect(result).toMatchObject({
       state: 'paused',
       exitCode: 1,
       error: { code: 'run-stopped' },
       counts: { failed: 1, pending: 4 },
     });
-    expect(site.called('target perform unwrap-key')).toEqual(['key-1']);
-    expect(site.called('target perform delete-key')).toEqual([]);
+    expect(fixture.called('target perform unwrap-key')).toEqual(['key-1']);
+    expect(fixture.called('target perform delete-key')).toEqual([]);
   });
 
   it('fails alone if a canary has proved the route', async () => {
-    const site = fakeSite({ keys: keysNamed(5), script });
-    const result = await site.run(routePlaybook({ canary: canaryStep(), policy: policy({ ramp }) }));
+    const fixture = fakeFixture({ keys: keysNamed(5), script });
+    const result = await fixture.run(routePlaybook({ canary: canaryStep(), policy: policy({ ramp }) }));
     expect(result).toMatchObject({ state: 'done', exitCode: 1, counts: { failed: 1, migrated: 4 } });
   });
 });
@@ -115,9 +115,9 @@ describe('stop-when', () => {
   });
 
   it('pauses the run, and a resume moves the remaining keys', async () => {
-    const site = fakeSite({ keys: keysNamed(8), script: bad(['key-2', 'key-4']) });
+    const fixture = fakeFixture({ keys: keysNamed(8), script: bad(['key-2', 'key-4']) });
     const playbook = routePlaybook({ policy: policy({ concurrency: 1, stopWhen: moreThanOne }) });
-    const paused = await site.run(playbook);
+    const paused = await fixture.run(playbook);
     expect(paused).toMatchObject({
       state: 'paused',
       exitCode: 1,
@@ -125,28 +125,28 @@ describe('stop-when', () => {
       counts: { failed: 2 },
     });
     // One more key may start: a key gives its place to the next one before its end is written.
-    expect(site.called('target perform unwrap-key').length).toBeLessThanOrEqual(5);
-    expect(site.called('target perform delete-key')).toEqual([]);
-    site.script = {};
-    const resumed = await site.resume(paused.run, playbook);
+    expect(fixture.called('target perform unwrap-key').length).toBeLessThanOrEqual(5);
+    expect(fixture.called('target perform delete-key')).toEqual([]);
+    fixture.script = {};
+    const resumed = await fixture.resume(paused.run, playbook);
     expect(resumed).toMatchObject({ state: 'done', exitCode: 1, counts: { failed: 2, migrated: 6 } });
   });
 
   it('lets the run continue below the limit', async () => {
-    const site = fakeSite({ keys: keysNamed(8), script: bad(['key-3']) });
-    const result = await site.run(routePlaybook({ policy: policy({ stopWhen: moreThanOne }) }));
+    const fixture = fakeFixture({ keys: keysNamed(8), script: bad(['key-3']) });
+    const result = await fixture.run(routePlaybook({ policy: policy({ stopWhen: moreThanOne }) }));
     expect(result).toMatchObject({ state: 'done', exitCode: 1, counts: { failed: 1, migrated: 7 } });
   });
 
   it('counts keys that need attention as failed', async () => {
-    const site = fakeSite({
+    const fixture = fakeFixture({
       keys: keysNamed(6),
       script: {
         'target unwrap-key': async ({ label }) => (['key-1', 'key-2'].includes(label ?? '') ? noAnswer() : undefined),
         'target reconcile unwrap-key': async () => ({ state: 'ambiguous', reason: 'two of them' }),
       },
     });
-    const result = await site.run(routePlaybook({ policy: policy({ concurrency: 1, stopWhen: moreThanOne }) }));
+    const result = await fixture.run(routePlaybook({ policy: policy({ concurrency: 1, stopWhen: moreThanOne }) }));
     expect(result).toMatchObject({ state: 'paused', error: { code: 'run-stopped' }, counts: { needsAttention: 2 } });
     expect(result.counts.pending).toBeGreaterThanOrEqual(3);
   });
@@ -160,7 +160,7 @@ describe('items that the plan does not move', () => {
   };
 
   it('end at once with the reason from the plan, and no call is made for them', async () => {
-    const site = fakeSite({
+    const fixture = fakeFixture({
       keys: keysNamed(4),
       source: {
         findings: {
@@ -170,44 +170,44 @@ describe('items that the plan does not move', () => {
       },
       target: { findings: { 'unwrap-key': finds('key-2', { level: 'duplicate', reason: 'it arrived before' }) } },
     });
-    const result = await site.run();
+    const result = await fixture.run();
     expect(result).toMatchObject({ state: 'done', exitCode: 0, counts: { skipped: 3, migrated: 1 } });
-    const reasons = (await site.entries(result.run)).flatMap(({ entry }) =>
+    const reasons = (await fixture.entries(result.run)).flatMap(({ entry }) =>
       entry.kind === 'item' && entry.state === 'skipped' ? [entry.reason] : [],
     );
     expect(reasons.sort()).toEqual(['already-there: it arrived before', 'blocked: too long', 'not extractable']);
-    expect(site.called('target perform unwrap-key')).toEqual(['key-4']);
-    expect(site.called('source perform wrap-key')).toEqual(['key-4']);
+    expect(fixture.called('target perform unwrap-key')).toEqual(['key-4']);
+    expect(fixture.called('source perform wrap-key')).toEqual(['key-4']);
   });
 });
 
 describe('a key that has changed since the plan', () => {
   it('fails as stale if the change was already known, and is not touched', async () => {
-    const site = fakeSite();
-    const result = await site.run(routePlaybook(), { stale: new Map([[1, 'it is no longer on the device']]) });
+    const fixture = fakeFixture();
+    const result = await fixture.run(routePlaybook(), { stale: new Map([[1, 'it is no longer on the device']]) });
     expect(result).toMatchObject({ state: 'done', exitCode: 1, counts: { failed: 1, migrated: 2 } });
-    const stale = (await site.entries(result.run)).find(({ entry }) => entry.kind === 'item' && entry.item === 1);
+    const stale = (await fixture.entries(result.run)).find(({ entry }) => entry.kind === 'item' && entry.item === 1);
     expect(stale?.entry).toMatchObject({ state: 'failed', error: { code: 'key-stale' } });
-    expect(site.called('source perform wrap-key').sort()).toEqual(['key-1', 'key-3']);
+    expect(fixture.called('source perform wrap-key').sort()).toEqual(['key-1', 'key-3']);
   });
 
   it('fails as stale if its key material is different, and is not wrapped', async () => {
-    const site = fakeSite();
-    const result = await site.run(routePlaybook(), {
+    const fixture = fakeFixture();
+    const result = await fixture.run(routePlaybook(), {
       beforeRun: () => {
-        site.source.keys = keysNamed(3).map((key) => (key.label === 'key-2' ? { ...key, material: 'other' } : key));
+        fixture.source.keys = keysNamed(3).map((key) => (key.label === 'key-2' ? { ...key, material: 'other' } : key));
       },
     });
     expect(result).toMatchObject({ state: 'done', exitCode: 1, counts: { failed: 1, migrated: 2 } });
-    expect(site.called('source perform wrap-key').sort()).toEqual(['key-1', 'key-3']);
-    expect(site.labels('target')).toEqual(['key-1', 'key-3']);
+    expect(fixture.called('source perform wrap-key').sort()).toEqual(['key-1', 'key-3']);
+    expect(fixture.labels('target')).toEqual(['key-1', 'key-3']);
   });
 
   it('fails if it was deleted', async () => {
-    const site = fakeSite();
-    const result = await site.run(routePlaybook(), {
+    const fixture = fakeFixture();
+    const result = await fixture.run(routePlaybook(), {
       beforeRun: () => {
-        site.source.keys = keysNamed(2);
+        fixture.source.keys = keysNamed(2);
       },
     });
     expect(result).toMatchObject({ state: 'done', counts: { failed: 1, migrated: 2 } });
@@ -217,9 +217,9 @@ describe('a key that has changed since the plan', () => {
     const script: Script = {
       'source require-attribute': async ({ label }) => (label === 'key-2' ? refuse() : undefined),
     };
-    const skipping = await fakeSite({ script }).run();
+    const skipping = await fakeFixture({ script }).run();
     expect(skipping).toMatchObject({ state: 'done', exitCode: 0, counts: { skipped: 1, migrated: 2 } });
-    const failing = await fakeSite({ script }).run(routePlaybook({ each: eachSteps({ otherwise: 'fail' }) }));
+    const failing = await fakeFixture({ script }).run(routePlaybook({ each: eachSteps({ otherwise: 'fail' }) }));
     expect(failing).toMatchObject({ state: 'done', exitCode: 1, counts: { failed: 1, migrated: 2 } });
   });
 });

@@ -4,7 +4,7 @@ import type { ActionSpec } from '../../src/device/action-spec.ts';
 import type { DeviceDescription } from '../../src/device/adapter.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import { RateLimiter } from '../../src/workflows/calls/quotas.ts';
-import { backoffMs, patiently, TRANSIENT_ATTEMPTS } from '../../src/workflows/calls/retry.ts';
+import { backoffMs, TRANSIENT_ATTEMPTS, withRetry } from '../../src/workflows/calls/retry.ts';
 import type { CallClock } from '../../src/workflows/clock.ts';
 import { FileBytes, SlidingRate } from '../../src/workflows/run/work-rate.ts';
 
@@ -145,19 +145,19 @@ describe('the retry of a read', () => {
   it('waits longer each time if the device is busy', async () => {
     const clock = aClock();
     const device = failing(3, 'device-busy');
-    expect(await patiently(clock, device.read)).toBe(4);
+    expect(await withRetry(clock, device.read)).toBe(4);
     expect(clock.slept).toEqual([100, 200, 400]);
   });
 
   it('stops after some attempts', async () => {
     const device = failing(100, 'device-busy');
-    await expect(patiently(aClock(), device.read)).rejects.toMatchObject({ code: 'device-busy' });
+    await expect(withRetry(aClock(), device.read)).rejects.toMatchObject({ code: 'device-busy' });
     expect(device.calls()).toBe(TRANSIENT_ATTEMPTS);
   });
 
   it.each(['device-lost', 'key-not-found'] as const)('does not happen after the error %s', async (code) => {
     const device = failing(1, code);
-    await expect(patiently(aClock(), device.read)).rejects.toMatchObject({ code });
+    await expect(withRetry(aClock(), device.read)).rejects.toMatchObject({ code });
     expect(device.calls()).toBe(1);
   });
 
@@ -167,7 +167,7 @@ describe('the retry of a read', () => {
       calls += 1;
       throw new TypeError('a bug');
     };
-    await expect(patiently(aClock(), read)).rejects.toThrow('a bug');
+    await expect(withRetry(aClock(), read)).rejects.toThrow('a bug');
     expect(calls).toBe(1);
   });
 });

@@ -6,7 +6,7 @@ import { type KeyRef, labelHex, labelText } from '../../src/keys/key-record.ts';
 import type { Playbook, Step } from '../../src/playbook/model.ts';
 import type { EarlierCall } from '../../src/workflows/step/earlier-calls.ts';
 import { ValueChain } from '../../src/workflows/step/expiring-values.ts';
-import { done, fakeSite, keysNamed, lostReply, type Script, type Told } from '../support/engine-fakes.ts';
+import { done, fakeFixture, keysNamed, lostReply, type Script, type Told } from '../support/engine-fakes.ts';
 import { ACTIONS, anAction, anOutput, aPlaybook, aStep, takes, theKey } from '../support/plan-playbook.ts';
 
 const key = { type: 'key', lifetime: 'permanent', description: 'a key' } as const;
@@ -257,8 +257,8 @@ describe('the chain of values that can be used only once', () => {
 describe('a run that imports', () => {
   it('creates one KMS key for each key, imports it once, and leaves no wrapping key', async () => {
     const bureau = importBureau();
-    const site = fakeSite({ script: bureau.script });
-    const result = await site.run(importPlaybook());
+    const fixture = fakeFixture({ script: bureau.script });
+    const result = await fixture.run(importPlaybook());
     expect(result).toMatchObject({ state: 'done', exitCode: 0, counts: { migrated: 3 }, leftovers: [] });
     expect([...bureau.made.values()]).toEqual(['imported', 'imported', 'imported']);
     expect(bureau.wrappers.size).toBe(0);
@@ -266,9 +266,11 @@ describe('a run that imports', () => {
   });
 
   it('records that a proof by use compares nothing', async () => {
-    const site = fakeSite({ keys: keysNamed(1), script: importBureau().script });
-    const { run } = await site.run(playbook);
-    const ends = (await site.entries(run)).flatMap(({ entry }) => (entry.kind === 'item' ? [entry.verification] : []));
+    const fixture = fakeFixture({ keys: keysNamed(1), script: importBureau().script });
+    const { run } = await fixture.run(playbook);
+    const ends = (await fixture.entries(run)).flatMap(({ entry }) =>
+      entry.kind === 'item' ? [entry.verification] : [],
+    );
     expect(ends).toEqual([{ method: 'functional', strength: 'none', result: 'not-compared' }]);
   });
 
@@ -277,12 +279,12 @@ describe('a run that imports', () => {
       'fetches new parameters only if the old ones were not used (call carried out: %s)',
       async (isDone) => {
         const bureau = importBureau();
-        const site = fakeSite({ keys: keysNamed(2), script: breaking(bureau.script, call, isDone) });
-        const paused = await site.run(playbook);
+        const fixture = fakeFixture({ keys: keysNamed(2), script: breaking(bureau.script, call, isDone) });
+        const paused = await fixture.run(playbook);
         expect(paused).toMatchObject({ state: 'paused', exitCode: 7 });
         const before = bureau.handedOut();
-        site.script = bureau.script;
-        const resumed = await site.resume(paused.run, playbook);
+        fixture.script = bureau.script;
+        const resumed = await fixture.resume(paused.run, playbook);
         expect(resumed).toMatchObject({ state: 'done', exitCode: 0, counts: { migrated: 2 }, leftovers: [] });
         expect(bureau.imports.sort()).toEqual(['key-1', 'key-2']);
         expect(bureau.wrappers.size).toBe(0);
@@ -294,24 +296,24 @@ describe('a run that imports', () => {
     it('ends the same if the device is lost again in any call of the resumed run', async () => {
       for (const second of IMPORT_CALLS) {
         const bureau = importBureau();
-        const site = fakeSite({ keys: keysNamed(1), script: breaking(bureau.script, call, true) });
-        let { run, state } = await site.run(playbook);
-        site.script = breaking(bureau.script, second, true, ({ nth }) => nth === 1);
-        ({ run, state } = await site.resume(run, playbook));
-        site.script = bureau.script;
-        if (state !== 'done') ({ state } = await site.resume(run, playbook));
+        const fixture = fakeFixture({ keys: keysNamed(1), script: breaking(bureau.script, call, true) });
+        let { run, state } = await fixture.run(playbook);
+        fixture.script = breaking(bureau.script, second, true, ({ nth }) => nth === 1);
+        ({ run, state } = await fixture.resume(run, playbook));
+        fixture.script = bureau.script;
+        if (state !== 'done') ({ state } = await fixture.resume(run, playbook));
         expect([second, state, bureau.imports, bureau.wrappers.size]).toEqual([second, 'done', ['key-1'], 0]);
       }
     });
   });
 
-  it('settles a lost reply in the same process without new parameters', async () => {
+  it('reconciles a lost reply in the same process without new parameters', async () => {
     for (const call of ['source import-public-key', 'target import-key-material'] as const) {
       const bureau = importBureau();
       const usual = bureau.script[call];
       const lose = (told: Told) => lostReply({ ...told, usual: async () => (await usual?.(told)) as never });
-      const site = fakeSite({ keys: keysNamed(1), script: { ...bureau.script, [call]: lose } });
-      expect(await site.run(playbook)).toMatchObject({ state: 'done', counts: { migrated: 1 }, leftovers: [] });
+      const fixture = fakeFixture({ keys: keysNamed(1), script: { ...bureau.script, [call]: lose } });
+      expect(await fixture.run(playbook)).toMatchObject({ state: 'done', counts: { migrated: 1 }, leftovers: [] });
       expect(bureau.handedOut()).toBe(1);
     }
   });
@@ -321,13 +323,16 @@ describe('a run that imports', () => {
     const refusing = async () => {
       throw new KeyferryError('device-refused', 'no');
     };
-    const site = fakeSite({ keys: keysNamed(1), script: { ...bureau.script, 'target import-key-material': refusing } });
-    expect(await site.run(importPlaybook())).toMatchObject({ counts: { failed: 1 }, leftovers: [] });
+    const fixture = fakeFixture({
+      keys: keysNamed(1),
+      script: { ...bureau.script, 'target import-key-material': refusing },
+    });
+    expect(await fixture.run(importPlaybook())).toMatchObject({ counts: { failed: 1 }, leftovers: [] });
     expect(bureau.made.size).toBe(0);
     expect(bureau.wrappers.size).toBe(0);
   });
 
-  it('settles an undo that was cut off, with the action that "undo" names', async () => {
+  it('reconciles an undo that was cut off, with the action that "undo" names', async () => {
     const bureau = importBureau();
     const script = {
       ...bureau.script,
@@ -335,11 +340,11 @@ describe('a run that imports', () => {
         throw new KeyferryError('device-refused', 'no');
       },
     };
-    const site = fakeSite({ keys: keysNamed(1), script: breaking(script, 'target schedule-deletion', true) });
-    const paused = await site.run(playbook);
+    const fixture = fakeFixture({ keys: keysNamed(1), script: breaking(script, 'target schedule-deletion', true) });
+    const paused = await fixture.run(playbook);
     expect(paused.state).toBe('paused');
-    site.script = bureau.script;
-    expect(await site.resume(paused.run, playbook)).toMatchObject({ state: 'done', counts: { migrated: 1 } });
+    fixture.script = bureau.script;
+    expect(await fixture.resume(paused.run, playbook)).toMatchObject({ state: 'done', counts: { migrated: 1 } });
     expect([...bureau.made.values()]).toEqual(['imported']);
   });
 });
@@ -349,7 +354,7 @@ describe('expired import parameters', () => {
     const bureau = importBureau();
     bureau.validUntilMs = Date.now() + 60_000;
     const usual = bureau.script['target get-import-parameters'];
-    const site = fakeSite({
+    const fixture = fakeFixture({
       keys: keysNamed(1),
       script: {
         ...bureau.script,
@@ -359,9 +364,9 @@ describe('expired import parameters', () => {
         },
       },
     });
-    expect(await site.run(playbook)).toMatchObject({ state: 'done', counts: { migrated: 1 }, leftovers: [] });
+    expect(await fixture.run(playbook)).toMatchObject({ state: 'done', counts: { migrated: 1 }, leftovers: [] });
     expect(bureau.handedOut()).toBe(2);
-    expect(site.called('source perform import-public-key')).toHaveLength(2);
+    expect(fixture.called('source perform import-public-key')).toHaveLength(2);
     expect(bureau.wrappers.size).toBe(0);
   });
 
@@ -370,8 +375,11 @@ describe('expired import parameters', () => {
     const refusing = async () => {
       throw new KeyferryError('import-parameters-expired', 'the token is past its time');
     };
-    const site = fakeSite({ keys: keysNamed(1), script: { ...bureau.script, 'target import-key-material': refusing } });
-    const result = await site.run(importPlaybook());
+    const fixture = fakeFixture({
+      keys: keysNamed(1),
+      script: { ...bureau.script, 'target import-key-material': refusing },
+    });
+    const result = await fixture.run(importPlaybook());
     expect(result).toMatchObject({ counts: { failed: 1 }, leftovers: [] });
     expect(bureau.handedOut()).toBe(4);
     expect(bureau.wrappers.size).toBe(0);

@@ -83,12 +83,12 @@ describe('an item', () => {
     expect(walk(['step.done', 'step.done', 'step.done', 'step.done', 'step.done'])).toBe('end:done');
   });
 
-  it('never repeats a call before its unknown outcome is settled', () => {
-    expect(walk(['step.done', 'step.done', 'step.unknown'])).toBe('settle:arrive');
+  it('never repeats a call before its unknown outcome is reconciled', () => {
+    expect(walk(['step.done', 'step.done', 'step.unknown'])).toBe('reconcile:arrive');
     for (const event of ['step.retry', 'timer.fired', 'step.done'] as const) {
-      expect(() => nextState(table, 'settle:arrive', event)).toThrow(/does not take/);
+      expect(() => nextState(table, 'reconcile:arrive', event)).toThrow(/does not take/);
     }
-    expect(nextState(table, 'settle:arrive', 'settled.absent')).toBe('wait:arrive');
+    expect(nextState(table, 'reconcile:arrive', 'reconciled.absent')).toBe('wait:arrive');
     expect(nextState(table, 'wait:arrive', 'timer.fired')).toBe('work:arrive');
   });
 
@@ -106,6 +106,6 @@ describe('an item', () => {
   });
 
   it('is not touched any more if the outcome of a call stays unclear', () => {
-    expect(nextState(table, 'settle:arrive', 'settled.ambiguous')).toBe('work:attention/clean');
+    expect(nextState(table, 'reconcile:arrive', 'reconciled.ambiguous')).toBe('work:attention/clean');
   });
 });

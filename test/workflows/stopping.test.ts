@@ -11,7 +11,7 @@ import {
   aGate,
   canaryStep,
   eachSteps,
-  fakeSite,
+  fakeFixture,
   keysNamed,
   lost,
   lostAfterCallFor,
@@ -32,29 +32,29 @@ const NAMELESS: Script = {
 
 describe('an interrupted run', () => {
   it('finishes the current call, starts nothing more, and exits with 130', async () => {
-    const site = fakeSite();
-    const { handle, gate } = await halfWay(site);
+    const fixture = fakeFixture();
+    const { handle, gate } = await halfWay(fixture);
     handle.interrupt();
     gate.open();
     const result = await handle.result;
     expect(result).toMatchObject({ state: 'paused', exitCode: 130, error: { code: 'interrupted' } });
-    expect(site.called('target perform unwrap-key')).toEqual(['key-1', 'key-2']);
-    expect(site.labels('target')).toEqual(['key-1', 'key-2', 'wrapping', 'wrapping']);
-    expect(site.called('target perform delete-key')).toEqual([]);
+    expect(fixture.called('target perform unwrap-key')).toEqual(['key-1', 'key-2']);
+    expect(fixture.labels('target')).toEqual(['key-1', 'key-2', 'wrapping', 'wrapping']);
+    expect(fixture.called('target perform delete-key')).toEqual([]);
     expect(result.leftovers).toHaveLength(3);
 
-    const resumed = await site.resume(handle.run, narrow());
+    const resumed = await fixture.resume(handle.run, narrow());
     expect(resumed).toMatchObject({ state: 'done', exitCode: 0, counts: { migrated: 3 }, leftovers: [] });
-    expect(site.called('target perform unwrap-key')).toEqual(['key-1', 'key-2', 'key-3']);
-    expect(site.labels('target')).toEqual(NAMES);
+    expect(fixture.called('target perform unwrap-key')).toEqual(['key-1', 'key-2', 'key-3']);
+    expect(fixture.labels('target')).toEqual(NAMES);
   });
 
   it.each(['deleted', 'replaced'])('stops when its home folder is %s, and names what it leaves behind', async (how) => {
-    const site = fakeSite({
+    const fixture = fakeFixture({
       script: {
         'target unwrap-key': async ({ label }) => {
           if (label !== 'key-2') return undefined;
-          const runs = join(site.home, 'runs');
+          const runs = join(fixture.home, 'runs');
           if (how === 'replaced') await cp(runs, `${runs}-copy`, { recursive: true });
           await rm(runs, { recursive: true });
           if (how === 'replaced') await rename(`${runs}-copy`, runs);
@@ -62,14 +62,14 @@ describe('an interrupted run', () => {
         },
       },
     });
-    const result = await site.run(narrow());
+    const result = await fixture.run(narrow());
     expect(result).toMatchObject({
       state: 'paused',
       exitCode: 8,
       error: { code: 'journal-damaged', outcome: 'unknown' },
     });
     expect(result.error?.message).toContain('was deleted or moved while');
-    expect(site.called('target perform unwrap-key')).toEqual(['key-1', 'key-2']);
+    expect(fixture.called('target perform unwrap-key')).toEqual(['key-1', 'key-2']);
     expect(result.leftovers.map(({ reason }) => reason)).toEqual(
       Array(3).fill(expect.stringContaining('delete it by hand')),
     );
@@ -77,7 +77,7 @@ describe('an interrupted run', () => {
 
   it('does not wait for the next retry', async () => {
     const waiting = aGate();
-    const site = fakeSite({
+    const fixture = fakeFixture({
       script: {
         'source wrap-key': async () => {
           waiting.open();
@@ -90,25 +90,25 @@ describe('an interrupted run', () => {
       ...step,
       retry: { attempts: 1_000, backoff: 'fixed', delayMs: 60_000 } as const,
     }));
-    const handle = await site.start(narrow({ each }));
+    const handle = await fixture.start(narrow({ each }));
     await waiting.passed;
     handle.interrupt();
     expect(await handle.result).toMatchObject({ state: 'paused', exitCode: 130 });
   });
 
-  it('returns at once when it is aborted, and the next process settles the call that was running', async () => {
-    const site = fakeSite();
-    const { handle, gate } = await halfWay(site);
+  it('returns at once when it is aborted, and the next process reconciles the call that was running', async () => {
+    const fixture = fakeFixture();
+    const { handle, gate } = await halfWay(fixture);
     handle.interrupt();
     handle.abort();
     expect(await handle.result).toMatchObject({ exitCode: 130, error: { code: 'interrupted' } });
     gate.open();
-    await vi.waitFor(() => expect(site.labels('target')).toContain('key-2'), { timeout: 600_000 });
-    site.script = {};
-    const resumed = await site.resume(handle.run, narrow());
+    await vi.waitFor(() => expect(fixture.labels('target')).toContain('key-2'), { timeout: 600_000 });
+    fixture.script = {};
+    const resumed = await fixture.resume(handle.run, narrow());
     expect(resumed).toMatchObject({ state: 'done', exitCode: 0, counts: { migrated: 3 } });
-    expect(site.called('target perform unwrap-key').filter((label) => label === 'key-2')).toHaveLength(1);
-    expect(site.labels('target')).toEqual(NAMES);
+    expect(fixture.called('target perform unwrap-key').filter((label) => label === 'key-2')).toHaveLength(1);
+    expect(fixture.labels('target')).toEqual(NAMES);
   });
 });
 
@@ -117,18 +117,18 @@ describe('an interrupted run', () => {
  * reason.
  */
 describe('a device that is lost', () => {
-  const siteOf = (role: 'source' | 'target') => {
+  const fixtureOf = (role: 'source' | 'target') => {
     const device = { isGone: false };
     const ping = async () => {
       if (device.isGone) refuse();
     };
-    return { device, fakes: fakeSite({ keys: keysNamed(6), [role]: { ping } }) };
+    return { device, fakes: fakeFixture({ keys: keysNamed(6), [role]: { ping } }) };
   };
 
   it.each(['device-refused', 'key-not-found', 'outcome-unknown'] as const)(
     'pauses the run once, whatever error its keys fail with (%s)',
     async (code) => {
-      const { device, fakes } = siteOf('target');
+      const { device, fakes } = fixtureOf('target');
       const fail = async ({ label }: { readonly label: string | null }) => {
         if (!device.isGone && label === 'key-3') device.isGone = true;
         if (!device.isGone) return undefined;
@@ -153,7 +153,7 @@ describe('a device that is lost', () => {
   );
 
   it('pauses the run if the source has no keys any more', async () => {
-    const { device, fakes } = siteOf('source');
+    const { device, fakes } = fixtureOf('source');
     const keys = [...fakes.source.keys];
     const { run, ...paused } = await fakes.run(undefined, {
       beforeRun: () => {
@@ -168,7 +168,7 @@ describe('a device that is lost', () => {
   });
 
   it('is not confused with a device from which the objects of a failed key were deleted', async () => {
-    const { device, fakes } = siteOf('target');
+    const { device, fakes } = fixtureOf('target');
     fakes.script = {
       'target write': async () => {
         throw new KeyferryError('argument-invalid', 'no');
@@ -187,18 +187,18 @@ describe('a device that is lost', () => {
 
 describe('a run that is cancelled while another process works on it', () => {
   it('finishes the current calls, cleans up and ends', async () => {
-    const site = fakeSite();
+    const fixture = fakeFixture();
     const notices: string[] = [];
     const gate = aGate();
-    site.script = {
+    fixture.script = {
       'target unwrap-key': async ({ label }) => {
         if (label !== 'key-2') return undefined;
-        await postToInbox(join(site.home, 'runs', handle.run), { kind: 'cancel', by: 'alice' });
+        await postToInbox(join(fixture.home, 'runs', handle.run), { kind: 'cancel', by: 'alice' });
         await gate.passed;
         return undefined;
       },
     };
-    const handle = await site.start(narrow(), {
+    const handle = await fixture.start(narrow(), {
       observer: {
         progress: () => undefined,
         notice: (text) => {
@@ -215,25 +215,27 @@ describe('a run that is cancelled while another process works on it', () => {
       counts: { pending: 1, migrated: 2 },
     });
     expect(notices.join()).toContain('cancelled by alice');
-    expect(site.labels('target')).toEqual(['key-1', 'key-2']);
-    expect(site.labels('source')).toEqual(NAMES);
-    await expect(site.resume(handle.run, narrow())).rejects.toMatchObject({ code: 'run-finished' });
-    await expect(site.resume(handle.run, narrow(), { mode: 'cancel' })).rejects.toMatchObject({ code: 'run-finished' });
+    expect(fixture.labels('target')).toEqual(['key-1', 'key-2']);
+    expect(fixture.labels('source')).toEqual(NAMES);
+    await expect(fixture.resume(handle.run, narrow())).rejects.toMatchObject({ code: 'run-finished' });
+    await expect(fixture.resume(handle.run, narrow(), { mode: 'cancel' })).rejects.toMatchObject({
+      code: 'run-finished',
+    });
   });
 
   it('is cancelled even if its last key has moved before the inbox is read again', async () => {
-    const site = fakeSite();
-    site.script = {
+    const fixture = fakeFixture();
+    fixture.script = {
       'target unwrap-key': async ({ label }) => {
         if (label !== 'key-3') return undefined;
-        const [run = ''] = await readdir(join(site.home, 'runs'));
-        await postToInbox(join(site.home, 'runs', run), { kind: 'cancel', by: 'alice' });
+        const [run = ''] = await readdir(join(fixture.home, 'runs'));
+        await postToInbox(join(fixture.home, 'runs', run), { kind: 'cancel', by: 'alice' });
         return undefined;
       },
     };
-    const result = await site.run(narrow());
+    const result = await fixture.run(narrow());
     expect(result).toMatchObject({ state: 'cancelled', exitCode: 0, leftovers: [], counts: { migrated: 3 } });
-    expect(site.labels('target')).toEqual(NAMES);
+    expect(fixture.labels('target')).toEqual(NAMES);
   });
 
   it('is cancelled by its next owner when the disk was too full to record the cancellation', async () => {
@@ -244,62 +246,62 @@ describe('a run that is cancelled while another process works on it', () => {
       gate.open();
       throw new KeyferryError('disk-full', 'full');
     };
-    const site = fakeSite();
-    site.script = {
+    const fixture = fakeFixture();
+    fixture.script = {
       'target unwrap-key': async ({ label }) => {
         if (label !== 'key-2') return undefined;
-        const [run = ''] = await readdir(join(site.home, 'runs'));
+        const [run = ''] = await readdir(join(fixture.home, 'runs'));
         isFull = true;
-        await postToInbox(join(site.home, 'runs', run), { kind: 'cancel', by: 'alice' });
+        await postToInbox(join(fixture.home, 'runs', run), { kind: 'cancel', by: 'alice' });
         await gate.passed;
         return undefined;
       },
     };
-    const stopped = await site.run(narrow(), { tuning: { onWrite } });
+    const stopped = await fixture.run(narrow(), { tuning: { onWrite } });
     expect(stopped).toMatchObject({ state: 'paused', error: { code: 'disk-full' } });
-    const result = await site.resume(stopped.run, narrow());
+    const result = await fixture.resume(stopped.run, narrow());
     expect(result).toMatchObject({ state: 'cancelled', exitCode: 0, leftovers: [] });
-    expect(site.called('target perform unwrap-key')).not.toContain('key-3');
+    expect(fixture.called('target perform unwrap-key')).not.toContain('key-3');
   });
 
   it('stays cancelled if its owner is killed before it can end the run', async () => {
-    const site = fakeSite();
-    const { handle, gate } = await halfWay(site);
+    const fixture = fakeFixture();
+    const { handle, gate } = await halfWay(fixture);
     handle.interrupt();
     gate.open();
     await handle.result;
     // As if the owner had read the message and was killed before it acted on it.
-    const dir = join(site.home, 'runs', handle.run);
+    const dir = join(fixture.home, 'runs', handle.run);
     const journal = await openJournal({ dir, run: handle.run });
     await journal.append({ kind: 'cancel', by: 'alice' });
     await journal.close();
-    const result = await site.resume(handle.run, narrow());
+    const result = await fixture.resume(handle.run, narrow());
     expect(result).toMatchObject({ state: 'cancelled', exitCode: 0, leftovers: [] });
-    expect(site.called('target perform unwrap-key')).not.toContain('key-3');
+    expect(fixture.called('target perform unwrap-key')).not.toContain('key-3');
   });
 });
 
 describe('a run that is cancelled after it has stopped', () => {
   it('finishes the keys that have arrived, and moves no other key', async () => {
-    const site = fakeSite({ script: { 'target unwrap-key': lostAfterCallFor('key-2') } });
-    const paused = await site.run(narrow());
+    const fixture = fakeFixture({ script: { 'target unwrap-key': lostAfterCallFor('key-2') } });
+    const paused = await fixture.run(narrow());
     expect(paused).toMatchObject({ state: 'paused', counts: { migrated: 1, pending: 2 } });
-    site.script = {};
-    const result = await site.resume(paused.run, narrow(), { mode: 'cancel' });
+    fixture.script = {};
+    const result = await fixture.resume(paused.run, narrow(), { mode: 'cancel' });
     expect(result).toMatchObject({
       state: 'cancelled',
       exitCode: 0,
       counts: { migrated: 2, pending: 1 },
       leftovers: [],
     });
-    expect(site.called('target perform unwrap-key')).toEqual(['key-1', 'key-2']);
-    expect(site.labels('target')).toEqual(['key-1', 'key-2']);
-    expect(site.labels('source')).toEqual(NAMES);
+    expect(fixture.called('target perform unwrap-key')).toEqual(['key-1', 'key-2']);
+    expect(fixture.labels('target')).toEqual(['key-1', 'key-2']);
+    expect(fixture.labels('source')).toEqual(NAMES);
   });
 
   it('deletes a canary that was cut off', async () => {
     const playbook = narrow({ canary: canaryStep() });
-    const site = fakeSite({
+    const fixture = fakeFixture({
       script: {
         'target unwrap-key': async ({ usual }) => {
           await usual();
@@ -307,26 +309,26 @@ describe('a run that is cancelled after it has stopped', () => {
         },
       },
     });
-    const paused = await site.run(playbook);
-    expect(site.labels('target')).toContain('canary');
-    site.script = {};
-    const result = await site.resume(paused.run, playbook, { mode: 'cancel' });
+    const paused = await fixture.run(playbook);
+    expect(fixture.labels('target')).toContain('canary');
+    fixture.script = {};
+    const result = await fixture.resume(paused.run, playbook, { mode: 'cancel' });
     expect(result).toMatchObject({ state: 'cancelled', leftovers: [], counts: { pending: 3, migrated: 0 } });
-    expect(site.labels('target')).toEqual([]);
-    expect(site.labels('source')).toEqual(NAMES);
+    expect(fixture.labels('target')).toEqual([]);
+    expect(fixture.labels('source')).toEqual(NAMES);
   });
 
   it('deletes a key whose next step cannot succeed, and does not try the step again', async () => {
     const naming = aStep('target', ACTIONS.write, { id: 'naming', with: { key: anOutput('arrived', 'key') } });
     const playbook = narrow({ each: [...eachSteps(), naming] });
-    const site = fakeSite({ script: NAMELESS });
-    const paused = await site.run(playbook);
+    const fixture = fakeFixture({ script: NAMELESS });
+    const paused = await fixture.run(playbook);
     expect(paused).toMatchObject({ state: 'paused', counts: { pending: 3 } });
-    expect(site.labels('target')).toContain('key-1');
-    const result = await site.resume(paused.run, playbook, { mode: 'cancel' });
+    expect(fixture.labels('target')).toContain('key-1');
+    const result = await fixture.resume(paused.run, playbook, { mode: 'cancel' });
     expect(result).toMatchObject({ state: 'cancelled', exitCode: 0, counts: { pending: 3 }, leftovers: [] });
-    expect(site.called('target perform write')).toHaveLength(1);
-    expect(site.labels('target')).toEqual([]);
+    expect(fixture.called('target perform write')).toHaveLength(1);
+    expect(fixture.labels('target')).toEqual([]);
   });
 
   it('deletes a result of the run that prepare had not finished', async () => {
@@ -334,41 +336,41 @@ describe('a run that is cancelled after it has stopped', () => {
     const made = aStep('target', { ...ACTIONS.generate, undo: canaryStep().spec.undo ?? [] }, result);
     const naming = aStep('target', ACTIONS.write, { id: 'naming', block: 'prepare' });
     const playbook = narrow({ prepare: [...narrow().prepare, made, naming] });
-    const site = fakeSite({ script: NAMELESS });
-    const paused = await site.run(playbook);
-    expect(site.labels('target')).toHaveLength(3);
-    const ended = await site.resume(paused.run, playbook, { mode: 'cancel' });
+    const fixture = fakeFixture({ script: NAMELESS });
+    const paused = await fixture.run(playbook);
+    expect(fixture.labels('target')).toHaveLength(3);
+    const ended = await fixture.resume(paused.run, playbook, { mode: 'cancel' });
     expect(ended).toMatchObject({ state: 'cancelled', exitCode: 0, leftovers: [] });
-    expect(site.labels('target')).toEqual([]);
+    expect(fixture.labels('target')).toEqual([]);
   });
 
   it('still ends if its wrapping keys have changed, and parks the keys that had arrived', async () => {
-    const site = fakeSite({ script: { 'target unwrap-key': lostAfterCallFor('key-2') } });
-    const paused = await site.run(narrow());
-    site.script = {};
-    site.spki.source = 'stranger';
-    const result = await site.resume(paused.run, narrow(), { mode: 'cancel' });
+    const fixture = fakeFixture({ script: { 'target unwrap-key': lostAfterCallFor('key-2') } });
+    const paused = await fixture.run(narrow());
+    fixture.script = {};
+    fixture.spki.source = 'stranger';
+    const result = await fixture.resume(paused.run, narrow(), { mode: 'cancel' });
     expect(result).toMatchObject({
       state: 'cancelled',
       exitCode: 1,
       counts: { migrated: 1, needsAttention: 1, pending: 1 },
     });
-    expect(site.called('source perform wrap-key')).toEqual(['key-1', 'key-2']);
-    expect(site.labels('source')).toEqual(NAMES);
+    expect(fixture.called('source perform wrap-key')).toEqual(['key-1', 'key-2']);
+    expect(fixture.labels('source')).toEqual(NAMES);
   });
 
   it('ends at once if nothing was created', async () => {
-    const site = fakeSite({ script: { 'target generate-rsa-key-pair': async () => lost() } });
-    const paused = await site.run(narrow());
-    site.script = {};
-    const result = await site.resume(paused.run, narrow(), { mode: 'cancel' });
+    const fixture = fakeFixture({ script: { 'target generate-rsa-key-pair': async () => lost() } });
+    const paused = await fixture.run(narrow());
+    fixture.script = {};
+    const result = await fixture.resume(paused.run, narrow(), { mode: 'cancel' });
     expect(result).toMatchObject({ state: 'cancelled', leftovers: [], counts: { pending: 3 } });
-    expect(site.labels('target')).toEqual([]);
-    expect(site.called('target perform generate-rsa-key-pair')).toHaveLength(1);
+    expect(fixture.labels('target')).toEqual([]);
+    expect(fixture.called('target perform generate-rsa-key-pair')).toHaveLength(1);
   });
 
   it('finds and deletes a key pair whose creation was not confirmed', async () => {
-    const site = fakeSite({
+    const fixture = fakeFixture({
       script: {
         'target generate-rsa-key-pair': async ({ usual }) => {
           await usual();
@@ -376,22 +378,22 @@ describe('a run that is cancelled after it has stopped', () => {
         },
       },
     });
-    const paused = await site.run(narrow());
-    site.script = {};
-    expect(await site.resume(paused.run, narrow(), { mode: 'cancel' })).toMatchObject({
+    const paused = await fixture.run(narrow());
+    fixture.script = {};
+    expect(await fixture.resume(paused.run, narrow(), { mode: 'cancel' })).toMatchObject({
       state: 'cancelled',
       leftovers: [],
     });
-    expect(site.labels('target')).toEqual([]);
+    expect(fixture.labels('target')).toEqual([]);
   });
 });
 
 describe('a run with many keys', () => {
   it('moves every key once, even if it is interrupted', async () => {
-    const site = fakeSite({ keys: keysNamed(40) });
+    const fixture = fakeFixture({ keys: keysNamed(40) });
     let begun = 0;
     const playbook = routePlaybook();
-    const handle = await site.start(playbook, {
+    const handle = await fixture.start(playbook, {
       observer: {
         progress: ({ counts }) => {
           if (counts.migrated > 5 && begun === 0) {
@@ -402,7 +404,7 @@ describe('a run with many keys', () => {
         notice: () => undefined,
       },
     });
-    site.script = {
+    fixture.script = {
       'target unwrap-key': async () => {
         await new Promise((resolve) => setTimeout(resolve, 20));
         return undefined;
@@ -410,7 +412,7 @@ describe('a run with many keys', () => {
     };
     const first = await handle.result;
     expect(first.exitCode).toBe(130);
-    expect(await site.resume(handle.run, playbook)).toMatchObject({ state: 'done', counts: { migrated: 40 } });
-    expect(site.called('target perform unwrap-key')).toHaveLength(40);
+    expect(await fixture.resume(handle.run, playbook)).toMatchObject({ state: 'done', counts: { migrated: 40 } });
+    expect(fixture.called('target perform unwrap-key')).toHaveLength(40);
   });
 });

@@ -42,11 +42,11 @@ export interface FailureContext {
 /**
  * AWS refuses signatures that are older than this. https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_sigv.html
  */
-const MOST_OFFSET_MS = 5 * 60_000;
+const MAX_OFFSET_MS = 5 * 60_000;
 
 /** Says how wrong the clock of this computer is. Null: AWS accepts its signatures. */
 export function clockProblem(offsetMs = 0): string | null {
-  if (Math.abs(offsetMs) < MOST_OFFSET_MS) return null;
+  if (Math.abs(offsetMs) < MAX_OFFSET_MS) return null;
   const minutes = Math.round(Math.abs(offsetMs) / 60_000);
   return `the clock of this computer is ${minutes} minutes ${offsetMs > 0 ? 'behind' : 'ahead of'} that of AWS`;
 }
@@ -148,7 +148,7 @@ function statusOf({ $metadata: answer }: SdkError): string {
   return answer?.httpStatusCode === undefined ? '' : ` (HTTP ${answer.httpStatusCode})`;
 }
 
-const MOST_QUOTED = 300;
+const MAX_QUOTED = 300;
 
 /**
  * Quotes the message of KMS, because it helps people to correct wrong parameters and policies. For operations with key
@@ -163,7 +163,7 @@ function quotedMessage(error: Error, meaning: Meaning, operation: OperationName)
   if (message === '' || message === 'UnknownError') return '';
   // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are exactly what must not reach a terminal
   const text = message.replace(/[\u0000-\u001f\u007f-\u009f]+/g, ' ').replace(/\.$/, '');
-  return ` ("${text.length > MOST_QUOTED && reason !== undefined ? reason : text.slice(0, MOST_QUOTED)}")`;
+  return ` ("${text.length > MAX_QUOTED && reason !== undefined ? reason : text.slice(0, MAX_QUOTED)}")`;
 }
 
 const nativeName = (error: SdkError): string =>

@@ -31,7 +31,7 @@ const TRIES = 3;
 const isPassing = (error: unknown): boolean =>
   error instanceof KeyferryError && (error.outcome === 'unknown' || error.code === 'device-busy');
 
-async function patiently<T>(kms: KmsConnection, ask: () => Promise<T>): Promise<T> {
+async function withRetry<T>(kms: KmsConnection, ask: () => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt += 1) {
     try {
       return await ask();
@@ -57,7 +57,7 @@ export async function makeGrant(kms: KmsConnection, request: GrantRequest, what:
     Operations: [...operations],
     Constraints: { EncryptionContextSubset: { ...context } },
   };
-  const { GrantId: id, GrantToken: token } = await patiently(kms, () => kms.callSeen('CreateGrant', input, doing));
+  const { GrantId: id, GrantToken: token } = await withRetry(kms, () => kms.callSeen('CreateGrant', input, doing));
   if (id !== undefined && token !== undefined) return { id, token };
   throw kms.fail('device-refused', `could not ${doing}: the answer is not complete.`, { outcome: 'unknown' });
 }
@@ -72,7 +72,7 @@ export async function revokeGrant(kms: KmsConnection, keyId: string, { id }: Gra
   try {
     const input = { KeyId: keyId, GrantId: id };
     // KMS may not show a new grant everywhere yet.
-    await patiently(kms, () => kms.callSeen('RevokeGrant', input, `revoke the grant ${id}`, GONE));
+    await withRetry(kms, () => kms.callSeen('RevokeGrant', input, `revoke the grant ${id}`, GONE));
   } catch (error) {
     if (!isNamed(error, ...GONE)) throw error;
   }

@@ -22,7 +22,7 @@ const isAbout = (target: string | undefined, keyId: string | undefined): boolean
 
 const PAGE = 1000;
 /** How often a key is read again while KMS is throttling. The SDK also repeats each request. */
-const MOST_ATTEMPTS = 20;
+const MAX_ATTEMPTS = 20;
 /** The tags of a key older than this are visible, even if the clocks of KMS and this computer differ. */
 const SURELY_SETTLED_MS = 86_400_000;
 
@@ -206,7 +206,7 @@ export class KeyCatalog {
         }
         // An account may have many more keys than KMS lets all its callers read in a second.
         const isThrottled = error instanceof KeyferryError && error.code === 'device-busy';
-        if (!isThrottled || attempt >= MOST_ATTEMPTS) throw error;
+        if (!isThrottled || attempt >= MAX_ATTEMPTS) throw error;
         await this.#kms.pause();
       }
     }

@@ -15,7 +15,7 @@ export const LABEL_TAG = 'keyferry:label';
 /** The migration of this key failed and was undone. The next migration creates a new key. */
 export const GIVEN_UP_TAG = 'keyferry:given-up';
 const OWN_PREFIX = 'keyferry:';
-const MOST_TAGS = 50;
+const MAX_TAGS = 50;
 
 export type Tags = Readonly<Record<string, string>>;
 
@@ -69,8 +69,8 @@ export function tagProblems(tags: Tags): string[] {
   const names = Object.keys(tags);
   const ownCount = 4;
   const problems: string[] = [];
-  if (names.length + ownCount > MOST_TAGS) {
-    problems.push(`${names.length} tags are too many: ${MOST_TAGS} fit, and keyferry needs ${ownCount}`);
+  if (names.length + ownCount > MAX_TAGS) {
+    problems.push(`${names.length} tags are too many: ${MAX_TAGS} fit, and keyferry needs ${ownCount}`);
   }
   for (const [name, value] of Object.entries(tags)) {
     if (name.length < 1 || name.length > 128 || !VALUE.test(name))

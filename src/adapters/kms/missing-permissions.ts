@@ -16,7 +16,7 @@ export async function missingPermissions(kms: KmsConnection): Promise<readonly s
     await objection(kms, 'ListResourceTags', { KeyId: UNKNOWN_KEY_ID }),
   ];
   return objections.flatMap((why) =>
-    why === null ? [] : [`the plan cannot prove that a lost reply could be settled on ${kms.name}: ${why}`],
+    why === null ? [] : [`the plan cannot prove that a lost reply could be reconciled on ${kms.name}: ${why}`],
   );
 }
 

@@ -16,7 +16,7 @@ import { isSymmetric, rotationsOf } from './materials.ts';
 import { type RemoteReplica, replicaIn, replicaRegions, retirementOf } from './replicas.ts';
 
 /** KMS rotates a key on demand so many times, and AWS does not raise this quota. */
-const MOST_ROTATIONS = 25;
+const MAX_ROTATIONS = 25;
 
 export interface Rotation {
   readonly metadata: KeyMetadata;
@@ -64,7 +64,7 @@ export function rotationProblem({ metadata, materials }: Rotation): string | nul
     keyProblem(metadata) ??
     (rotationsLeft(materials) > 0
       ? null
-      : `was rotated on demand ${MOST_ROTATIONS} times, and KMS allows no more; replace it by a new KMS key`)
+      : `was rotated on demand ${MAX_ROTATIONS} times, and KMS allows no more; replace it by a new KMS key`)
   );
 }
 
@@ -115,7 +115,7 @@ export async function replicaProblems(kms: KmsConnection, ref: KeyRef, metadata:
 }
 
 export const rotationsLeft = (materials: readonly RotationsListEntry[]): number =>
-  MOST_ROTATIONS - materials.filter(({ RotationType: type }) => type === 'ON_DEMAND').length;
+  MAX_ROTATIONS - materials.filter(({ RotationType: type }) => type === 'ON_DEMAND').length;
 
 /**
  * Says which HSM key holds the material. KMS shows this text beside the material. It also identifies the material after

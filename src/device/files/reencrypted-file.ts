@@ -107,7 +107,7 @@ export async function writeRecord(path: string, record: ReencryptionRecord): Pro
 const unreadable = (message: string, cause?: unknown): KeyferryError =>
   new KeyferryError('file-unreadable', message, { scope: 'item', cause });
 
-export const markOf = (stats: BigIntStats): Omit<FileMark, 'sha256'> => ({
+export const fileStampOf = (stats: BigIntStats): Omit<FileMark, 'sha256'> => ({
   size: Number(stats.size),
   modified: String(stats.mtimeNs),
   inode: `${stats.dev}/${stats.ino}`,
@@ -138,7 +138,7 @@ export async function isFile(path: string, mark: FileMark, { isQuick = false } =
   if (stats === null || !stats.isFile() || Number(stats.size) !== mark.size) return false;
   try {
     if (mark.size <= SMALL_BYTES) return createHash('sha256').update(readFileSync(path)).digest('hex') === mark.sha256;
-    return (isQuick && isSameMark(markOf(stats), mark)) || (await digestOfLarge(path, stats)) === mark.sha256;
+    return (isQuick && isSameMark(fileStampOf(stats), mark)) || (await digestOfLarge(path, stats)) === mark.sha256;
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException;
     if (code === 'ENOENT') return false;
@@ -148,7 +148,7 @@ export async function isFile(path: string, mark: FileMark, { isQuick = false } =
 
 /** Returns null if the file was written while it was read. */
 async function digestOfLarge(path: string, stats: BigIntStats): Promise<string | null> {
-  const before = markOf(stats);
+  const before = fileStampOf(stats);
   const version = `${before.size} ${before.modified} ${stats.ctimeNs}`;
   const known = DIGESTS.get(before.inode);
   if (known?.version === version) return known.sha256;
@@ -190,7 +190,7 @@ export async function recordInPlace(path: string, record = readRecord(path)): Pr
 /** True if no other file has taken the place of this one, and its size and time are the same. Reads no content. */
 export async function isUntouched(path: string, mark: Omit<FileMark, 'sha256'>): Promise<boolean> {
   const stats = await statIfThere(path);
-  return stats !== null && isSameMark(markOf(stats), mark);
+  return stats !== null && isSameMark(fileStampOf(stats), mark);
 }
 
 /**

@@ -20,9 +20,9 @@ import { type ContentKey, contentDigest, crypt, decrypted, PIECE_BYTES } from '.
 import {
   type Encryption,
   type FileMark,
+  fileStampOf,
   isFile,
   isSameMark,
-  markOf,
   oldFilePath,
   partPath,
   type ReencryptionRecord,
@@ -156,7 +156,7 @@ export async function writeResult(
       const result = await openFile(part, constants.O_RDWR | constants.O_CREAT | constants.O_EXCL);
       const digests = { source: createHash('sha256'), result: createHash('sha256') };
       const requireUnchanged = async (): Promise<void> => {
-        if (!isSameMark(markOf(before), markOf(await source.stat({ bigint: true }))))
+        if (!isSameMark(fileStampOf(before), fileStampOf(await source.stat({ bigint: true }))))
           throw changed(path, 'it changed while it was read');
       };
       const written = await write({
@@ -174,10 +174,10 @@ export async function writeResult(
         throw error;
       });
       await requireUnchanged();
-      const original: FileMark = { ...markOf(before), sha256: digests.source.digest('hex') };
+      const original: FileMark = { ...fileStampOf(before), sha256: digests.source.digest('hex') };
       await takeAttributes(result, before, path);
       await result.sync();
-      const mark = markOf(await result.stat({ bigint: true }));
+      const mark = fileStampOf(await result.stat({ bigint: true }));
       await written.check?.(mark.size);
       const record: ReencryptionRecord = {
         format: 2,

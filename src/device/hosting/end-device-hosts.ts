@@ -6,13 +6,13 @@ import { readFileSync, readlinkSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { isAlive, markOf } from '../../storage/process-mark.ts';
-import { abandonedProcesses, forgetFarProcess } from './far-processes.ts';
-import type { FarProcess } from './frames.ts';
+import { isAlive, processIdentityOf } from '../../storage/process-mark.ts';
+import type { RemoteProcess } from './frames.ts';
+import { abandonedProcesses, forgetRemoteProcess } from './remote-processes.ts';
 
 /** Identifies this process for engines on other hosts. */
-export const ownProcess = (): FarProcess => ({
-  ...markOf(process.pid),
+export const ownProcess = (): RemoteProcess => ({
+  ...processIdentityOf(process.pid),
   machine: machine(),
   uid: process.getuid?.() ?? -1,
 });
@@ -53,7 +53,7 @@ const KILL_WAIT_MS = 5_000;
  */
 export async function endAbandoned(
   device: string,
-  processes: readonly FarProcess[],
+  processes: readonly RemoteProcess[],
   notice: (text: string) => void,
   { ownWaitMs = 0, selfEndMs = SELF_END_MS } = {},
 ): Promise<void> {
@@ -87,13 +87,13 @@ export async function endFormerHosts(home: string, device: string, notice: (text
   const abandoned = abandonedProcesses(home, null, device);
   if (abandoned.size === 0) return;
   await endAbandoned(device, [...abandoned.values()], notice, { ownWaitMs: MODULE_END_MS });
-  for (const path of abandoned.keys()) forgetFarProcess(path);
+  for (const path of abandoned.keys()) forgetRemoteProcess(path);
 }
 
 /** Some systems hide the processes of other accounts in /proc. A signal still finds them. */
-function isThere(mark: FarProcess): boolean {
+function isThere(mark: RemoteProcess): boolean {
   if (isAlive(mark)) return true;
-  if (markOf(mark.pid).started !== '') return false;
+  if (processIdentityOf(mark.pid).started !== '') return false;
   try {
     process.kill(mark.pid, 0);
     return false;
@@ -102,7 +102,7 @@ function isThere(mark: FarProcess): boolean {
   }
 }
 
-const stuck = ({ pid, uid }: FarProcess): KeyferryError =>
+const stuck = ({ pid, uid }: RemoteProcess): KeyferryError =>
   new KeyferryError(
     'device-busy',
     `Process ${pid} on ${hostname()}, of the account with user id ${uid}, serves an earlier connection and cannot be ended. Nothing was changed`,

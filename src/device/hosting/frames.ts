@@ -10,11 +10,11 @@ export interface Greeting {
   readonly node: string;
   /** Seconds since that computer started. */
   readonly uptime: number;
-  readonly process: FarProcess;
+  readonly process: RemoteProcess;
 }
 
 /** Identifies a process on another host. */
-export interface FarProcess {
+export interface RemoteProcess {
   readonly pid: number;
   /** As in ProcessMark. */
   readonly started: string;

@@ -1,7 +1,7 @@
 /**
  * The engine's side of a device host on another host, which ssh starts there. If the connection breaks, the device host
  * there can still have calls of this connection. So the next connection ends it before it opens the device
- * (far-processes.ts).
+ * (remote-processes.ts).
  */
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
@@ -12,11 +12,11 @@ import { programEnvironment } from '../../storage/program-environment.ts';
 import type { ActionCall } from '../adapter.ts';
 import { Outbox } from './device-server.ts';
 import { ARRIVAL_S } from './end-device-hosts.ts';
-import { abandonedProcesses, forgetFarProcess, markLost, registerFarProcess } from './far-processes.ts';
-import { type FarProcess, FrameReader, frame, type Greeting } from './frames.ts';
+import { FrameReader, frame, type Greeting, type RemoteProcess } from './frames.ts';
 import type { DeviceHost } from './hosted-device.ts';
 import { LastLines } from './last-lines.ts';
 import { type Failure, type FromHost, fromFailure, type HostRequest, type ToHost } from './messages.ts';
+import { abandonedProcesses, forgetRemoteProcess, markLost, registerRemoteProcess } from './remote-processes.ts';
 import type { FromEngine } from './serve-connection.ts';
 
 export interface SshHostOptions {
@@ -40,7 +40,7 @@ export interface SshHostOptions {
 
 /** The device host there ends these processes before it opens the device. */
 export interface Abandoned {
-  readonly abandoned: readonly FarProcess[];
+  readonly abandoned: readonly RemoteProcess[];
 }
 
 interface Pending {
@@ -72,7 +72,7 @@ const SSH_OPTIONS = [
 
 const BEAT_MS = 5_000;
 /** The connection is lost after so many signs of life without an answer. */
-const MOST_UNANSWERED = 8;
+const MAX_UNANSWERED = 8;
 const CLOSE_WAIT_MS = 2_000;
 /** Time after the exit of ssh in which its last output may arrive. */
 const LAST_WORDS_MS = 200;
@@ -115,7 +115,7 @@ export class SshHost implements DeviceHost {
     this.#ended = new Promise((resolve) => {
       const end = (how: string, isClean: boolean): void => {
         this.#lose(how);
-        if (this.#entry !== undefined && isClean) forgetFarProcess(this.#entry);
+        if (this.#entry !== undefined && isClean) forgetRemoteProcess(this.#entry);
         resolve();
       };
       this.#child.once('error', (error) => end(`ssh could not be started: ${error.message}`, false));
@@ -138,7 +138,7 @@ export class SshHost implements DeviceHost {
       await new Promise<void>((resolve, reject) => {
         host.#opening = { resolve, reject };
       });
-      for (const path of host.#abandoned) forgetFarProcess(path);
+      for (const path of host.#abandoned) forgetRemoteProcess(path);
       return host;
     } catch (error) {
       await host.close();
@@ -218,7 +218,7 @@ export class SshHost implements DeviceHost {
     // earlier side.
     this.#offset = uptimeThere - uptime() - 1;
     const abandoned = abandonedProcesses(home, host, device);
-    this.#entry = await registerFarProcess(home, { host, device, process });
+    this.#entry = await registerRemoteProcess(home, { host, device, process });
     if (this.loss !== undefined) markLost(this.#entry);
     this.#abandoned = [...abandoned.keys()];
     this.#outbox.push({ kind: 'open', setup: { ...setup, abandoned: [...abandoned.values()] } satisfies Abandoned });
@@ -294,7 +294,7 @@ export class SshHost implements DeviceHost {
 
   #checkLife(): void {
     this.#unanswered += 1;
-    if (this.#unanswered > MOST_UNANSWERED) this.#lose(`no answer for ${(MOST_UNANSWERED * BEAT_MS) / 1000} s`);
+    if (this.#unanswered > MAX_UNANSWERED) this.#lose(`no answer for ${(MAX_UNANSWERED * BEAT_MS) / 1000} s`);
     else if (this.greeting !== undefined) this.#send([]);
   }
 

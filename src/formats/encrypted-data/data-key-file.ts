@@ -12,7 +12,7 @@ import type { DataKeyAlgorithmName } from './data-key.ts';
 export const HEAD_BYTES = 256 * 1024;
 
 /** No encrypted key is longer: RSA-16384 gives 2 KiB, which are 4 KiB in hex. */
-const MOST_KEY_BYTES = 5 * 1024;
+const MAX_KEY_BYTES = 5 * 1024;
 
 export interface DataKeyFile {
   /** Null: the file does not say how its data key is encrypted. */
@@ -34,14 +34,13 @@ export interface DataKeyFile {
 export function readDataKeyFile(head: Uint8Array, size: number, names: readonly Uint8Array[]): DataKeyFile | string {
   if (isEnvelopedData(head)) return cmsFile(head, size, names);
   if (size === 0) return 'it is empty';
-  const text = Buffer.from(head.subarray(0, MOST_KEY_BYTES)).toString('latin1');
+  const text = Buffer.from(head.subarray(0, MAX_KEY_BYTES)).toString('latin1');
   const [start] = /^(-----BEGIN (CMS|PKCS7)|MIME-Version:)/.exec(text) ?? [];
   if (start !== undefined) {
     const form = start.startsWith('MIME') ? 'SMIME' : 'PEM';
     return `it is a CMS message in text form; convert it with: openssl cms -cmsout -inform ${form} -outform DER -in FILE -out NEWFILE`;
   }
-  if (size > MOST_KEY_BYTES)
-    return `it has ${size} bytes, and no encrypted key is so long; it is no CMS message either`;
+  if (size > MAX_KEY_BYTES) return `it has ${size} bytes, and no encrypted key is so long; it is no CMS message either`;
   const characters = charactersOf(head);
   const isText = isPrintable(characters);
   if (isText && characters.length <= head.length / 2) return 'it is text in UTF-16; save it as UTF-8';

@@ -138,7 +138,7 @@ export class Database {
   }
 
   /** Repeats work that may happen twice until the database answers. */
-  async patiently<T>(work: () => Promise<T>): Promise<T> {
+  async withRetry<T>(work: () => Promise<T>): Promise<T> {
     for (const start = performance.now(); ; ) {
       try {
         const result = await work();
@@ -155,8 +155,8 @@ export class Database {
   }
 
   /** Like `transaction`, for work that may happen twice. */
-  patientTransaction<T>(work: (query: Query) => Promise<T>): Promise<T> {
-    return this.patiently(() => this.transaction(work));
+  transactionWithRetry<T>(work: (query: Query) => Promise<T>): Promise<T> {
+    return this.withRetry(() => this.transaction(work));
   }
 
   stopWaiting(): void {

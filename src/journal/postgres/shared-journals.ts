@@ -116,7 +116,7 @@ export class SharedJournals {
   /** Returns false if this process is no holder any more. */
   async renew({ run, id }: Holder): Promise<boolean> {
     const { query } = this.#database;
-    return await this.#database.patiently(async () => {
+    return await this.#database.withRetry(async () => {
       const isHolder = await renewHolder(query, { run, id }, this.leaseMs);
       await doubtHolders(query, run);
       return isHolder;
@@ -131,7 +131,7 @@ export class SharedJournals {
   /** True if machines may take items now. */
   async isOpen({ run }: Holder): Promise<boolean> {
     const select = 'SELECT FROM keyferry.runs WHERE run = $1 AND next_item IS NOT NULL';
-    return (await this.#database.patiently(() => this.#database.query(select, [run]))).rowCount === 1;
+    return (await this.#database.withRetry(() => this.#database.query(select, [run]))).rowCount === 1;
   }
 
   /** Rejects with `target-held` if another run works on one of the devices with these serial numbers now. */
@@ -155,7 +155,7 @@ export class SharedJournals {
 
   /** Lets other machines take items, beginning with the first. */
   async open(owner: Holder): Promise<void> {
-    await this.#database.patientTransaction(async (query) => {
+    await this.#database.transactionWithRetry(async (query) => {
       await requireHolder(query, owner, this);
       await query('UPDATE keyferry.runs SET next_item = 0 WHERE run = $1', [owner.run]);
     });
@@ -234,7 +234,7 @@ export class SharedJournals {
   /** A transaction that can remove dead processes. They are reported when it has succeeded. */
   async #withoutDead<T>(run: string, work: (query: Query, remove: () => Promise<void>) => Promise<T>): Promise<T> {
     let lost: readonly Machine[] = [];
-    const result = await this.#database.patientTransaction((query) =>
+    const result = await this.#database.transactionWithRetry((query) =>
       work(query, async () => {
         lost = await removeDead(query, run);
       }),
@@ -255,7 +255,7 @@ export class SharedJournals {
     entries: readonly NewEntry[],
     isAccepted: (all: readonly SharedEntry[]) => boolean = () => true,
   ): Promise<{ readonly entries: readonly SharedEntry[]; readonly isOpen: boolean }> {
-    return await this.#database.patiently(() =>
+    return await this.#database.withRetry(() =>
       this.#database.transaction(async (query) => {
         const { last_seq: lastSeq, next_item: next } = await requireHolder(
           query,

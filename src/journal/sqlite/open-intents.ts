@@ -6,7 +6,7 @@ export type IntentChange = { readonly kind: 'open' } | { readonly kind: 'close';
 
 /**
  * The calls that have begun and not ended. An intent opens its call. An outcome closes it, unless the outcome is
- * `unknown` and not settled.
+ * `unknown` and not reconciled.
  */
 export class OpenIntents {
   readonly #seqOfCall = new Map<string, number>();
@@ -19,7 +19,7 @@ export class OpenIntents {
 
   /**
    * Updates the open calls with an entry. Throws if an intent repeats a call that is still open, because such a call
-   * must be settled first.
+   * must be reconciled first.
    */
   apply(seq: number, entry: Entry): IntentChange {
     if (entry.kind === 'intent') {

@@ -1,6 +1,6 @@
 /** One HSM of a simulated cluster, as its management tools see it. */
 import { randomBytes } from 'node:crypto';
-import { isAlive, markOf } from '../../storage/process-mark.ts';
+import { isAlive, processIdentityOf } from '../../storage/process-mark.ts';
 import {
   type ClientKind,
   type HsmCertificates,
@@ -77,7 +77,7 @@ export class ClusterNode implements HsmNode {
       if (user instanceof HsmRefusal) return user;
       const id = randomBytes(8).toString('hex');
       node.sessions = node.sessions.filter((session) => isAlive(session.process));
-      node.sessions.push({ id, userId: user.id, process: markOf(process.pid) });
+      node.sessions.push({ id, userId: user.id, process: processIdentityOf(process.pid) });
       return { id, nodeId: this.id, boot: node.boot, user: userView(user), client };
     });
     if (outcome instanceof HsmRefusal) throw outcome;

@@ -3,7 +3,7 @@
 import type { ActionCall, Device, Reconciliation } from '../../device/adapter.ts';
 import { type CallOutcome, KeyferryError } from '../../errors/keyferry-error.ts';
 import type { CallId } from '../../journal/entry.ts';
-import { BACKOFF, backoffMs, patiently, TRANSIENT_ATTEMPTS } from './retry.ts';
+import { BACKOFF, backoffMs, TRANSIENT_ATTEMPTS, withRetry } from './retry.ts';
 import type { RunBasis } from './run-basis.ts';
 import { boundDevice, requireDevices, requireDevicesAfter } from './run-devices.ts';
 import { suspensionOf } from './suspension.ts';
@@ -43,7 +43,7 @@ export async function deleteObject(
       if (isGone) return null;
       if (error.scope === 'run') throw suspensionOf(error);
       if (isUnknown) {
-        const state = await settleDeletion(run, device, request);
+        const state = await reconcileDeletion(run, device, request);
         if (state === null) return error;
         outcome(state === 'done' ? 'applied' : state === 'absent' ? 'not-applied' : 'unknown', true, error);
         if (state === 'done') return null;
@@ -56,13 +56,13 @@ export async function deleteObject(
 }
 
 /** Asks the device whether the object was deleted. Returns null if the device cannot answer. */
-async function settleDeletion(
+async function reconcileDeletion(
   run: DeletingRun,
   device: Device,
   request: ActionCall,
 ): Promise<Reconciliation['state'] | null> {
   try {
-    const { state } = await patiently(run.clock, () => device.reconcile(request, null));
+    const { state } = await withRetry(run.clock, () => device.reconcile(request, null));
     if (state === 'done') await requireDevices(run);
     return state;
   } catch (error) {

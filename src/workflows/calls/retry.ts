@@ -25,7 +25,7 @@ export function backoffMs(
  * Repeats a read while the device is busy. Rejects with the error of the last attempt. Use it only for reads outside of
  * a step: steps have their own retry policy, and a call that changes a device must not be repeated blindly.
  */
-export async function patiently<T>(clock: Pick<CallClock, 'sleep' | 'random'>, read: () => Promise<T>): Promise<T> {
+export async function withRetry<T>(clock: Pick<CallClock, 'sleep' | 'random'>, read: () => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt += 1) {
     try {
       return await read();

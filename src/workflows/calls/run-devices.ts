@@ -3,7 +3,7 @@ import type { BoundDevice, Device } from '../../device/adapter.ts';
 import type { ErrorCode } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type CallClock, systemClock } from '../clock.ts';
-import { patiently } from './retry.ts';
+import { withRetry } from './retry.ts';
 
 export function boundDevice<Kind extends Device>(
   devices: ReadonlyMap<string, BoundDevice<Kind>>,
@@ -37,7 +37,7 @@ export async function requireDevices({ devices, clock = systemClock() }: Devices
   await Promise.all(
     [...devices.values()].map(async ({ device, settings: { name } }) => {
       try {
-        await patiently(clock, () => device.ping());
+        await withRetry(clock, () => device.ping());
       } catch (cause) {
         if (!(cause instanceof KeyferryError) || cause.scope === 'run') throw cause;
         const message = `Device ${name} does not answer any more: ${cause.message}`;

@@ -13,7 +13,7 @@ import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
 import { keyScope } from '../../plan/sources.ts';
 import { canaryName, canaryStep, ownCanaryName } from '../../playbook/canary-kinds.ts';
 import type { Step } from '../../playbook/model.ts';
-import { patiently } from '../calls/retry.ts';
+import { withRetry } from '../calls/retry.ts';
 import { boundDevice } from '../calls/run-devices.ts';
 import { Suspension } from '../calls/suspension.ts';
 import { type EarlierCall, type HistoryRun, readEarlierCalls } from '../step/earlier-calls.ts';
@@ -202,7 +202,7 @@ async function transferContext(
   earlierCalls: Map<string, EarlierCall>,
 ): Promise<SequenceContext> {
   const { device } = boundDevice(run.devices, key.device);
-  const record = await patiently(run.clock, () => device.read(key));
+  const record = await withRetry(run.clock, () => device.read(key));
   return new SequenceContext({
     scope: 'each',
     item: CANARY_ITEM,

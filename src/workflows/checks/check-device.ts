@@ -21,7 +21,7 @@ import { objectName } from '../../ledger/record-facts.ts';
 import type { CheckResult, ListedObject, RecordHead } from '../../ledger/records.ts';
 import { compareLocators } from '../../plan/sources.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
-import { patiently } from '../calls/retry.ts';
+import { withRetry } from '../calls/retry.ts';
 import { type CallClock, systemClock } from '../clock.ts';
 
 export interface CheckOptions {
@@ -54,10 +54,10 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   const fixed = [old, ...others].flatMap(({ description }) => description.salt ?? [])[0];
   const salt = fixed ?? ledger.checks.get(serial)?.by.salt ?? randomBytes(16).toString('hex');
   const check = new Check(options, salt, clock);
-  const keys = await patiently(clock, () => check.readKeys());
+  const keys = await withRetry(clock, () => check.readKeys());
   const contentSalt = randomBytes(16);
   const listOf = ({ device }: BoundDevice) =>
-    patiently(clock, async () => (await device.otherObjects?.(contentSalt)) ?? []);
+    withRetry(clock, async () => (await device.otherObjects?.(contentSalt)) ?? []);
   const all = await listOf(old);
   const certified = new Set(all.flatMap(({ owners }) => owners));
   const destroyed = ledger.destroyedPairs(serial);
@@ -161,11 +161,11 @@ class Check {
   async #ask(record: KeyRecord): Promise<CheckResult> {
     if (record.isUnclear) return { finding: 'unreadable', reason: record.reason ?? 'the device cannot read it' };
     const question = { device: this.#options.old.role, record, loss: 'device', isClaimed: true } as const;
-    const { finding, reason, copy, salt, file } = await patiently(this.#clock, () => this.#gate.judgeKey(question));
+    const { finding, reason, copy, salt, file } = await withRetry(this.#clock, () => this.#gate.judgeKey(question));
     const found = copy === undefined ? {} : { copy: salt === this.#salt ? copy : { ...copy, fingerprint: null } };
     if (finding !== 'service-need' || copy === undefined || this.#options.spares.length === 0)
       return { finding, reason, ...found, ...(file === undefined ? {} : { file }) };
-    const spare = await patiently(this.#clock, () => this.#gateWithSpares.judgeKey(question));
+    const spare = await withRetry(this.#clock, () => this.#gateWithSpares.judgeKey(question));
     return {
       ...(spare.finding === 'same' ? { finding: spare.finding, reason: spare.reason } : { finding, reason }),
       ...found,

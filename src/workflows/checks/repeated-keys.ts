@@ -10,7 +10,7 @@ import { isSameMaterial, type Locator, locatorName } from '../../keys/key-record
 import { addTo, groupBy } from '../../lists-by-key.ts';
 import { arrivalDevices } from '../../plan/routes.ts';
 import type { Step } from '../../playbook/model.ts';
-import { patiently } from '../calls/retry.ts';
+import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 
 export type SearchingRun = Pick<RunBasis, 'journal' | 'playbook' | 'devices' | 'salt' | 'clock' | 'observer'>;
@@ -83,7 +83,7 @@ async function search<Found>(
   look: () => Promise<readonly Found[]>,
 ): Promise<readonly Found[]> {
   try {
-    return await patiently(run.clock, look);
+    return await withRetry(run.clock, look);
   } catch (error) {
     const isOptional = error instanceof KeyferryError && (error.scope !== 'run' || error.code === 'permission-missing');
     if (!isOptional) throw error;

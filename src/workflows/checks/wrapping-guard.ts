@@ -12,7 +12,7 @@ import { stepsIn, templateValue } from '../../plan/preview-arguments.ts';
 import { routesOf } from '../../plan/routes.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
 import { compareKeys } from '../calls/comparison.ts';
-import { patiently } from '../calls/retry.ts';
+import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';
 
@@ -61,8 +61,8 @@ async function comparePublicKeys(
 ): Promise<unknown> {
   const source = boundDevice(run.devices, wrapping.device);
   const target = boundDevice(run.devices, unwrapping.device);
-  const there = spkiHash(await patiently(run.clock, () => source.device.publicKey(wrapping)));
-  const here = spkiHash(await patiently(run.clock, () => target.device.publicKey(unwrapping)));
+  const there = spkiHash(await withRetry(run.clock, () => source.device.publicKey(wrapping)));
+  const here = spkiHash(await withRetry(run.clock, () => target.device.publicKey(unwrapping)));
   if (there !== here) {
     throw new KeyferryError(
       'wrapping-key-swapped',
@@ -70,7 +70,7 @@ async function comparePublicKeys(
       { device: source.settings.name, operation: 'publicKey' },
     );
   }
-  const { attributes } = await patiently(run.clock, () => target.device.read(unwrapping, { kcv: false }));
+  const { attributes } = await withRetry(run.clock, () => target.device.read(unwrapping, { kcv: false }));
   // Some devices do not report that they generated a key themselves. For these devices, the public key shows that this
   // is the key pair that the run has generated.
   const isOwnPair = generated.is_marked === false && generated.spki_sha256 === here;
@@ -86,7 +86,7 @@ async function comparePublicKeys(
 
 /** Checks a transit KEK. It is a secret key that exists on both devices, and both copies must be the same. */
 async function compareSecretKeys(run: GuardedRun, wrapping: KeyRef, unwrapping: KeyRef): Promise<unknown> {
-  const verification = await patiently(run.clock, () =>
+  const verification = await withRetry(run.clock, () =>
     compareKeys(run, { source: wrapping, target: unwrapping, sourceFingerprint: null, mayBeWeak: true }),
   );
   if (verification.result === 'different') {

@@ -4,7 +4,7 @@ import type { Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
-import { patiently } from '../calls/retry.ts';
+import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';
 
@@ -28,7 +28,7 @@ export async function requireDeletable(
   if (source.kind !== 'key' || source.record.restrictions?.destroyable === undefined) return;
   for (const key of secretKeys(creations)) {
     const { device } = boundDevice(run.devices, key.device);
-    const { restrictions } = await patiently(run.clock, () => device.read(key, { kcv: false }));
+    const { restrictions } = await withRetry(run.clock, () => device.read(key, { kcv: false }));
     if (restrictions?.destroyable === undefined) continue;
     throw new KeyferryError('key-not-permitted', `nobody can delete it on ${key.device}, because destroyable is false`);
   }

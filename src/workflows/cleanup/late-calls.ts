@@ -18,7 +18,7 @@ import type { CreatedKeys } from '../calls/created-keys.ts';
 import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';
 import { describeObject } from '../calls/leftovers.ts';
-import { patiently } from '../calls/retry.ts';
+import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';
 import type { StopSwitch } from '../calls/stop-switch.ts';
@@ -42,7 +42,7 @@ const LOOK_MS = 5_000;
 /**
  * After so many searches, this process gives up. The owner of the run reports keys that exist twice when the run ends.
  */
-const MOST_LOOKS = 12;
+const MAX_LOOKS = 12;
 
 /**
  * `lost`: the run as this process had it, closed. Resolves when nothing is left to remove, after a minute, or when this
@@ -50,7 +50,7 @@ const MOST_LOOKS = 12;
  */
 export async function removeLateObjects(lost: LostRun): Promise<void> {
   const creations = [...lost.creations.values()];
-  for (let look = 1; creations.length > 0 && look <= MOST_LOOKS && !lost.stop.isInterrupted; look += 1) {
+  for (let look = 1; creations.length > 0 && look <= MAX_LOOKS && !lost.stop.isInterrupted; look += 1) {
     if (look > 1) await Promise.race([sleep(LOOK_MS), lost.stop.interruption]);
     const owned = await openAgain(lost);
     try {
@@ -61,7 +61,7 @@ export async function removeLateObjects(lost: LostRun): Promise<void> {
       for (const creation of creations.splice(0)) {
         const known = recordedKeys(run, creation);
         if (known.size === 0 && !ended.has(creation.item)) {
-          // If nobody has settled the call yet, the next machine finds the object and goes on with it. One may be
+          // If nobody has reconciled the call yet, the next machine finds the object and goes on with it. One may be
           // looking at this moment.
           if (look === 1 || !isOpen(run, creation)) creations.push(creation);
           continue;
@@ -89,13 +89,13 @@ async function openAgain({ store, id, stop }: LostRun): Promise<OwnedRun> {
       return await store.help(id);
     } catch (error) {
       const isPassing = error instanceof KeyferryError && error.scope === 'transient';
-      if (!isPassing || attempt === MOST_LOOKS || stop.isInterrupted) throw error;
+      if (!isPassing || attempt === MAX_LOOKS || stop.isInterrupted) throw error;
       await Promise.race([sleep(LOOK_MS), stop.interruption]);
     }
   }
 }
 
-/** True if no machine has settled this call. */
+/** True if no machine has reconciled this call. */
 function isOpen({ journal }: CleaningRun, { step, item, request }: Creation): boolean {
   const expectation = JSON.stringify(request.expectation ?? null);
   for (const { entry } of journal.openIntents())
@@ -131,7 +131,7 @@ async function removeUnlessKnown(run: CleaningRun, creation: Creation, known: Re
   const { step, item, request, source } = creation;
   const { device } = boundDevice(run.targets, step.target);
   if (creation.outputs === null) {
-    const answer = await patiently(run.clock, async () =>
+    const answer = await withRetry(run.clock, async () =>
       withChallengedResult(run, step, request.args, await device.reconcile(request, source)),
     );
     if (answer.state === 'absent') return true;
@@ -162,7 +162,7 @@ export async function removeUnseenObjects(run: CleaningRun): Promise<void> {
     const { device, settings } = boundDevice(run.devices, step.target);
     try {
       // The object may have appeared just before the call was repeated. The run has then used it.
-      for (const key of await patiently(run.clock, () => device.marked(expectation.id)))
+      for (const key of await withRetry(run.clock, () => device.marked(expectation.id)))
         if (!ended.get(item)?.includes(locatorName(key.locator)))
           await remove(
             run,

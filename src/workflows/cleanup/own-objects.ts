@@ -16,7 +16,7 @@ import type { Scope, Step } from '../../playbook/model.ts';
 import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';
 import { describeObject } from '../calls/leftovers.ts';
-import { patiently } from '../calls/retry.ts';
+import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import type { EarlierCall } from '../step/earlier-calls.ts';
 
@@ -38,7 +38,7 @@ type Removal = NonNullable<Step['spec']['undo']>[number];
  */
 const REMOVAL = 'own object';
 
-const markOf = (run: string, purpose: Purpose): Mark => ({
+const runTagOf = (run: string, purpose: Purpose): Mark => ({
   text: markText(run, purpose),
   isTemporary: purpose !== 'result',
 });
@@ -61,7 +61,7 @@ export class OwnObjects {
   constructor(run: OwningRun) {
     this.#run = run;
     const { id, playbook } = run;
-    this.#marks = { run: markOf(id, 'run'), item: markOf(id, 'item'), result: markOf(id, 'result') };
+    this.#marks = { run: runTagOf(id, 'run'), item: runTagOf(id, 'item'), result: runTagOf(id, 'result') };
     for (const step of [...playbook.prepare, ...playbook.each]) {
       if (removalOf(step) === undefined) continue;
       if (this.#isDeletedAgain(step)) this.#purposes.set(step.id, step.block === 'prepare' ? 'run' : 'item');
@@ -149,7 +149,7 @@ export class OwnObjects {
     if (!isResumed && !this.#hasLostCalls && !isShared) return;
     for (const [role, { device }] of devices) {
       try {
-        if ((await patiently(clock, async () => device.hasUnnamed?.())) === true) this.#leaveUnnamed(role);
+        if ((await withRetry(clock, async () => device.hasUnnamed?.())) === true) this.#leaveUnnamed(role);
       } catch (error) {
         // A run can also end without the permission to list objects.
         if (!(error instanceof KeyferryError) || error.scope === 'run') throw error;
@@ -213,7 +213,7 @@ export class OwnObjects {
       const device = devices.get(role)?.device;
       if (device === undefined) return [];
       try {
-        const marked = await patiently(clock, () => device.marked(this.#marks[purpose].text));
+        const marked = await withRetry(clock, () => device.marked(this.#marks[purpose].text));
         return marked.map((key) => ({ role, key: { ...key, device: role }, removal }));
       } catch (error) {
         // A run can also end without the permission to list keys.

@@ -19,11 +19,11 @@ import { workOf } from '../../plan-model/work.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
 import { compareKeys } from '../calls/comparison.ts';
 import { describeObject } from '../calls/leftovers.ts';
-import { patiently } from '../calls/retry.ts';
+import { withRetry } from '../calls/retry.ts';
 import { boundDevice, requireDevices, requireDevicesAfter } from '../calls/run-devices.ts';
 import { suspensionOf } from '../calls/suspension.ts';
 import { type MarkingRun, requestFor, sourceFingerprint } from '../step/device-call.ts';
-import { type HistoryRun, settleUndo } from '../step/earlier-calls.ts';
+import { type HistoryRun, reconcileUndo } from '../step/earlier-calls.ts';
 import { type ItemRun, itemContext, readSource } from '../step/item-context.ts';
 import { type GatedRun, whyResultsStay } from '../step/pass-gate.ts';
 import type { SequenceContext, SourceKey } from '../step/sequence-context.ts';
@@ -82,7 +82,9 @@ interface Judgement {
 
 export interface JudgeOptions {
   readonly prepared: Scope['steps'];
-  /** True while planning. Calls without an answer are then not settled, because settling writes to the journal. */
+  /**
+   * True while planning. Calls without an answer are then not reconciled, because reconciling writes to the journal.
+   */
   readonly isPlan: boolean;
   /** The reason with which the operator overrides the gate. */
   readonly override?: string | undefined;
@@ -155,7 +157,7 @@ async function findKeysAgain(
       continue;
     const call = { action: step.action, args: previewArguments(step, values), salt: run.salt };
     try {
-      const { outputs } = await patiently(run.clock, () => boundDevice(run.targets, step.target).device.perform(call));
+      const { outputs } = await withRetry(run.clock, () => boundDevice(run.targets, step.target).device.perform(call));
       found[step.id] = adoptOutputs(outputs, step.target);
     } catch (error) {
       if (!(error instanceof KeyferryError) || error.code !== 'key-not-found') throw error;
@@ -224,7 +226,7 @@ async function recordedCalls(
     const [id = '', output = ''] = name.split('.');
     const { step, outputs = {} } = calls.get(id) ?? {};
     const of = { state: 'applied', outputs, violation: null } as const;
-    const isDeleted = !isPlan && (await settleUndo(run, call, { step, output, of }));
+    const isDeleted = !isPlan && (await reconcileUndo(run, call, { step, output, of }));
     change(id, output, isDeleted, !isDeleted);
   }
   const [lost] = expectations.keys();
@@ -263,7 +265,7 @@ async function isUnchanged(run: JudgedRun, context: SequenceContext, call: Recor
   const { device } = boundDevice(run.targets, step.target);
   const args = previewArguments(step, context.values);
   const request = { ...requestFor(run, step, context, { args, expectation }), wasAnswered: true } as const;
-  const answer = await patiently(run.clock, () => device.reconcile(request, sourceFingerprint(run, step, context)));
+  const answer = await withRetry(run.clock, () => device.reconcile(request, sourceFingerprint(run, step, context)));
   if (answer.state === 'absent') {
     // A device that cannot be reached may also report that an object does not exist.
     await requireDevices(run);

@@ -11,7 +11,7 @@ import { markOfRun } from '../../keys/run-mark.ts';
 import { isDeletedAgain } from '../../plan/routes.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';
 import { describeObject } from '../calls/leftovers.ts';
-import { patiently } from '../calls/retry.ts';
+import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';
 
@@ -73,7 +73,7 @@ async function namesakes(
   find: () => Promise<readonly KeyRef[]>,
 ): Promise<readonly KeyRef[]> {
   try {
-    const keys = await patiently(clock, find);
+    const keys = await withRetry(clock, find);
     // On devices with short ids, the label can continue after a space.
     return keys.filter(({ locator }) => labels.some((label) => `${labelText(locator.label)} `.startsWith(`${label} `)));
   } catch (error) {

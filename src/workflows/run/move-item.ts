@@ -6,7 +6,7 @@ import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import { deletesSource } from '../../plan/routes.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
-import { patiently } from '../calls/retry.ts';
+import { withRetry } from '../calls/retry.ts';
 import { boundDevice, requireDevicesAfter } from '../calls/run-devices.ts';
 import { suspensionOf } from '../calls/suspension.ts';
 import { keepLastingFailure } from '../checks/verify-run.ts';
@@ -137,7 +137,7 @@ async function identifySuccessor(run: RunContext, context: SequenceContext): Pro
   const { device } = boundDevice(run.devices, key.device);
   const request = { key, salt: run.salt, methods: FINGERPRINT_METHODS };
   try {
-    const fingerprint = await patiently(run.clock, () => device.fingerprint(request));
+    const fingerprint = await withRetry(run.clock, () => device.fingerprint(request));
     context.locateTarget(key.device, { ...key.locator, fingerprint });
   } catch (error) {
     if (!(error instanceof KeyferryError)) throw error;

@@ -139,7 +139,7 @@ export class Mover {
   #hasPlace(): boolean {
     const { concurrency, waits } = this.#run;
     const isFree = this.#working - waits.count < concurrency && this.#active.size - waits.count < 2 * concurrency;
-    return isFree && waits.count < MOST_WAITING;
+    return isFree && waits.count < MAX_WAITING;
   }
 
   /** Resolves when an item has ended, needs no more device calls, or begins to wait. */
@@ -184,7 +184,7 @@ export class Mover {
     const isBad = end.state === 'failed' || end.state === 'needs-attention' || end.state === 'pending';
     this.#badInARow = isBad ? this.#badInARow + 1 : 0;
     if (this.#run.isHelper) {
-      if (this.#badInARow < MOST_BAD) return;
+      if (this.#badInARow < MAX_BAD) return;
       const why = `this machine could not move ${this.#badInARow} keys in a row, so it takes no others: ${end.error?.message ?? end.state}`;
       this.#stop ??= new Suspension('stopped', new KeyferryError('run-stopped', why, { hint: SICK_HINT }));
       return;
@@ -217,10 +217,10 @@ export class Mover {
  * If so many items wait because their replies were lost, something is wrong with the connection, and no other items
  * start.
  */
-const MOST_WAITING = 100;
+const MAX_WAITING = 100;
 
 /** After so many bad keys in a row, a machine that helps with a run takes no others. */
-const MOST_BAD = 3;
+const MAX_BAD = 3;
 const SICK_HINT = 'Check the devices of this machine. The other machines go on with the run.';
 
 /** Moves the items that are handed out to this machine, until no machine has anything left to do. */

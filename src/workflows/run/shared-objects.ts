@@ -84,7 +84,7 @@ export class SharedObjects {
     const isOpen = ({ id }: Step): boolean => context.earlierCalls.get(id)?.state === 'open';
     const isMissing = missingSteps(step, context.steps).length > 0;
     if (!context.earlierCalls.has(step.id)) {
-      // An open call can be settled only with the outputs of the reading steps that it uses.
+      // An open call can be reconciled only with the outputs of the reading steps that it uses.
       const isNeeded = this.#run.playbook.prepare.some((other) => isOpen(other) && namedSteps(other).includes(step.id));
       if (step.spec.effect === 'read' && isNeeded)
         await new Sequence({ onFailure: 'go-on', undo: false }, [step]).walk(this.#run, context);

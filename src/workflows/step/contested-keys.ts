@@ -7,7 +7,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { mayRun, previewArguments } from '../../plan/preview-arguments.ts';
 import { makesCopy } from '../../plan/routes.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
-import { patiently } from '../calls/retry.ts';
+import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';
 import { type ItemRun, itemContext } from './item-context.ts';
@@ -72,7 +72,7 @@ export class ContestedKeys {
     const call = { action: step.action, args: previewArguments(step, values), salt };
     const source = fingerprint === null || step.spec.role?.kind !== 'unwrap' ? null : { fingerprint, salt };
     try {
-      const { already } = await patiently(clock, () => boundDevice(devices, step.target).device.expect(call, source));
+      const { already } = await withRetry(clock, () => boundDevice(devices, step.target).device.expect(call, source));
       return already !== null && !(await this.#isTaken(item));
     } catch (error) {
       if (error instanceof KeyferryError && error.scope === 'item') return false;

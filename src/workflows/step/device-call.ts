@@ -5,8 +5,8 @@
  * 2. The intent is written to the journal and is on disk before the device is called.
  * 3. `perform` is the call itself.
  * 4. The outcome is written to the journal: applied, not applied, or unknown.
- * 5. If the answer was lost in a timeout or a crash, settle-call.ts asks the device what happened. The call is repeated
- *    only if it had no effect.
+ * 5. If the answer was lost in a timeout or a crash, reconcile-call.ts asks the device what happened. The call is
+ * repeated    only if it had no effect.
  */
 
 import { arrivalOf } from '../../device/action-spec.ts';

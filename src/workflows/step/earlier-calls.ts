@@ -4,7 +4,7 @@ import type { Expectation, Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { CallId, EntryScope } from '../../journal/entry.ts';
 import type { Step } from '../../playbook/model.ts';
-import { patiently } from '../calls/retry.ts';
+import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 
 export type HistoryRun = Pick<
@@ -73,7 +73,7 @@ export async function readEarlierCalls(run: HistoryRun, query: CallQuery): Promi
     const [id = '', output = ''] = name.split('.');
     const step = query.steps.find((each) => each.id === id);
     const isUndone =
-      undo.state === 'applied' || (await settleUndo(run, undo.call, { step, output, of: calls.get(id) }));
+      undo.state === 'applied' || (await reconcileUndo(run, undo.call, { step, output, of: calls.get(id) }));
     if (isUndone) undone.push(id);
   }
   for (const id of undone) calls.delete(id);
@@ -81,14 +81,14 @@ export async function readEarlierCalls(run: HistoryRun, query: CallQuery): Promi
 }
 
 /** Asks the device whether an undo call without an answer has deleted the object. */
-export async function settleUndo(
+export async function reconcileUndo(
   run: HistoryRun,
   call: CallId,
   { step, output, of }: { readonly step?: Step; readonly output: string; readonly of?: EarlierCall },
 ): Promise<boolean> {
   if (of?.state === 'open') {
-    // The process ended while it deleted what an unanswered call had left. That call is settled again, and the rest is
-    // deleted then.
+    // The process ended while it deleted what an unanswered call had left. That call is reconciled again, and the rest
+    // is deleted then.
     run.journal.note({ kind: 'outcome', call, result: 'unknown', settled: true, outputs: null, error: null });
     return false;
   }
@@ -97,7 +97,7 @@ export async function settleUndo(
   const device = step === undefined ? undefined : run.targets.get(step.target)?.device;
   if (device === undefined || undo === undefined || value === undefined) return false;
   const request = { action: undo.action, args: { ...undo.with, [undo.argument]: value }, salt: run.salt };
-  const { state } = await patiently(run.clock, () => device.reconcile(request, null));
+  const { state } = await withRetry(run.clock, () => device.reconcile(request, null));
   const result = state === 'done' ? 'applied' : state === 'absent' ? 'not-applied' : 'unknown';
   run.journal.note({ kind: 'outcome', call, result, settled: true, outputs: null, error: null });
   return state === 'done';

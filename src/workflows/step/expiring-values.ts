@@ -69,7 +69,7 @@ export class ValueChain {
 
   /**
    * Returns the reading steps of the chain that no remaining step needs. They are skipped, so that they do not use up
-   * quota. A step with an open call counts as done here, because its call is settled first. Only if that call had no
+   * quota. A step with an open call counts as done here, because its call is reconciled first. Only if that call had no
    * effect does the step need the chain again.
    */
   unneededSteps(earlierCalls: ReadonlyMap<string, EarlierCall>): Set<string> {

@@ -6,7 +6,7 @@ import type { KeyRecord } from '../../keys/key-record.ts';
 import { itemScope, keyRefOf, keyScope } from '../../plan/sources.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import type { Playbook, Scope } from '../../playbook/model.ts';
-import { patiently } from '../calls/retry.ts';
+import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';
 import { type ContextSeed, SequenceContext, type SourceKey } from './sequence-context.ts';
@@ -47,7 +47,7 @@ export async function readSource(run: ItemRun, record: KeyRecord): Promise<Sourc
   const ref = keyRefOf(record, role);
   const planned = record.locator.fingerprint;
   const methods = planned === null ? FINGERPRINT_METHODS : [planned.method];
-  const fingerprint = await patiently(run.clock, () => device.fingerprint({ key: ref, salt: run.salt, methods }));
+  const fingerprint = await withRetry(run.clock, () => device.fingerprint({ key: ref, salt: run.salt, methods }));
   const isRetired = fingerprint === null && run.playbook.each.some(({ spec }) => spec.role?.kind === 'retire');
   if (planned !== null && !isRetired && !sameFingerprint(planned, fingerprint)) {
     const message = `the key "${record.label}" on ${settings.name} has different key material than when the plan was made`;

@@ -15,7 +15,7 @@ import { factOf, isArrivalFact, isGated, lossOf, questionOf } from '../../plan/g
 import { previewArguments } from '../../plan/preview-arguments.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import type { Step } from '../../playbook/model.ts';
-import { patiently } from '../calls/retry.ts';
+import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';
 import { sourceRole } from '../step/item-context.ts';
@@ -127,7 +127,7 @@ export async function whyResultsStay(
   if (source.kind === 'file') {
     if (!isRollback || results.length === 0) return null;
     if (!facts.has('result') && !facts.has('result-in-place')) return 'it came from a file that may no longer exist';
-    return await patiently(run.clock, () => run.gate.judgeFile(source.path));
+    return await withRetry(run.clock, () => run.gate.judgeFile(source.path));
   }
   const copy = results.find(({ step }) =>
     ['copy', 'service-copy', 'packed'].includes(factOf(step, run.playbook) ?? ''),
@@ -137,7 +137,7 @@ export async function whyResultsStay(
   const question = { device: sourceRole(run.playbook), planned: source.record, needsUses };
   const { role } = copy.step.spec;
   const opener = role?.kind === 'unwrap' ? previewArguments(copy.step, context.values)[role.unwrappingKey] : undefined;
-  return await patiently(run.clock, () =>
+  return await withRetry(run.clock, () =>
     run.gate.judgeCopy({ ...question, opener: isKeyRef(opener) ? opener : undefined }),
   );
 }

@@ -1,16 +1,16 @@
 import { previewArguments } from '../../plan/preview-arguments.ts';
 import type { Step } from '../../playbook/model.ts';
 import { Suspension } from '../calls/suspension.ts';
+import { type ReconcilingRun, reconcileCall } from './reconcile-call.ts';
 import type { SequenceContext } from './sequence-context.ts';
-import { type SettlingRun, settleCall } from './settle-call.ts';
 
 /**
  * Adds to the context what the journal and the devices know about these steps. It starts no new step, because that step
- * may be the one that cannot succeed. Returns null if all calls are settled, or else the reason why a call cannot be
- * settled.
+ * may be the one that cannot succeed. Returns null if all calls are reconciled, or else the reason why a call cannot be
+ * reconciled.
  */
 export async function recallSteps(
-  run: SettlingRun,
+  run: ReconcilingRun,
   steps: readonly Step[],
   context: SequenceContext,
 ): Promise<string | null> {
@@ -22,7 +22,7 @@ export async function recallSteps(
 }
 
 /** Like `recallSteps`, for one step. */
-export async function recallStep(run: SettlingRun, step: Step, context: SequenceContext): Promise<string | null> {
+export async function recallStep(run: ReconcilingRun, step: Step, context: SequenceContext): Promise<string | null> {
   const earlierCall = context.earlierCalls.get(step.id);
   if (earlierCall === undefined) return null;
   if (earlierCall.state === 'applied') {
@@ -32,8 +32,8 @@ export async function recallStep(run: SettlingRun, step: Step, context: Sequence
   // The operator who cancels a run may not have the secret inputs. The device can be asked without them.
   context.inheritCall(earlierCall, previewArguments(step, context.values));
   try {
-    const event = await settleCall(run, step, context);
-    return event === 'settled.ambiguous' ? (context.reason ?? 'not known') : null;
+    const event = await reconcileCall(run, step, context);
+    return event === 'reconciled.ambiguous' ? (context.reason ?? 'not known') : null;
   } catch (error) {
     // The result of the call differs from the request. The object exists, so it can be deleted like any other.
     if (step.id in context.steps) return null;

@@ -231,7 +231,7 @@ export class SequenceContext {
     this.#failure = error;
   }
 
-  /** Takes over a call that an earlier process began, so that `settleCall` can ask the device about it. */
+  /** Takes over a call that an earlier process began, so that `reconcileCall` can ask the device about it. */
   inheritCall({ call, expectation, at }: Extract<EarlierCall, { state: 'open' }>, args: OpenCall['args']): void {
     this.#earlierCalls.delete(call.step);
     this.#openCall = { call, expectation, args, end: null, lostAt: at };

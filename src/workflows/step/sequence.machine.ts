@@ -9,7 +9,7 @@ import { createMachine } from 'xstate';
 /** What the runner does when the sequence enters a state. */
 export type Effect =
   | { readonly do: 'step'; readonly step: string }
-  | { readonly do: 'settle'; readonly step: string }
+  | { readonly do: 'reconcile'; readonly step: string }
   | { readonly do: 'wait'; readonly step: string }
   | { readonly do: 'undo' }
   | { readonly do: 'end'; readonly verdict: Verdict };
@@ -24,9 +24,9 @@ export const SEQUENCE_EVENTS = [
   'step.failed',
   'step.unknown',
   'step.renew',
-  'settled.done',
-  'settled.absent',
-  'settled.ambiguous',
+  'reconciled.done',
+  'reconciled.absent',
+  'reconciled.ambiguous',
   'timer.fired',
   'undone',
   'undo.failed',
@@ -79,21 +79,21 @@ function stepStates(
           'step.skip': to.skipped,
           'step.retry': name('wait'),
           'step.failed': to.failed,
-          'step.unknown': name('settle'),
+          'step.unknown': name('reconcile'),
           ...(to.renew === undefined ? {} : { 'step.renew': to.renew }),
         },
       },
     ],
     [
-      name('settle'),
+      name('reconcile'),
       {
-        entry: entry({ do: 'settle', step }),
+        entry: entry({ do: 'reconcile', step }),
         on: {
-          'settled.done': to.next,
+          'reconciled.done': to.next,
           // A call is repeated only if the device confirms that it had no effect. If no attempt is left, the runner
           // answers `step.failed`.
-          'settled.absent': name('wait'),
-          'settled.ambiguous': to.attention,
+          'reconciled.absent': name('wait'),
+          'reconciled.ambiguous': to.attention,
           'step.failed': to.failed,
         },
       },
@@ -105,9 +105,9 @@ function stepStates(
 /**
  * Returns the states of a sequence:
  *
- *   work:<step> ──step.done──▶ next          settle:<step>: ask the device what an unanswered call did
- *        │ step.unknown ▶ settle:<step>      wait:<step>:   wait until the next attempt
- *        │ step.retry   ▶ wait:<step>        undo:          delete what a failed item created
+ *   work:<step> ──step.done──▶ next          reconcile:<step>: ask the device what an unanswered call did
+ *        │ step.unknown ▶ reconcile:<step>   wait:<step>:      wait until the next attempt
+ *        │ step.retry   ▶ wait:<step>        undo:             delete what a failed item created
  *        │ step.renew   ▶ work:<the step that requests the expired input again>
  */
 export function sequenceStates(spec: SequenceSpec): SequenceStates {

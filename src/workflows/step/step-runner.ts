@@ -5,7 +5,7 @@
  * 2. calls/quotas.ts waits until the device accepts another call.
  * 3. pass-gate.ts asks the gate before a key is destroyed or switched off.
  * 4. device-call.ts writes the intent, calls the device and writes the outcome. A call that only reads needs neither.
- * 5. calls/timeout.ts limits the time for the answer. settle-call.ts finds out what happened if none came.
+ * 5. calls/timeout.ts limits the time for the answer. reconcile-call.ts finds out what happened if none came.
  * 6. `judgeFailure` decides what an error means for the key. calls/retry.ts says when a refused call is repeated.
  */
 
@@ -25,6 +25,7 @@ import { changeDevice } from './device-call.ts';
 import type { EarlierCall } from './earlier-calls.ts';
 import { hasExpired, ValueChain } from './expiring-values.ts';
 import { passGate } from './pass-gate.ts';
+import { type ReconcilingRun, reconcileCall } from './reconcile-call.ts';
 import {
   type Effect,
   effectOf,
@@ -36,11 +37,10 @@ import {
   type Verdict,
 } from './sequence.machine.ts';
 import type { OpenCall, SequenceContext } from './sequence-context.ts';
-import { type SettlingRun, settleCall } from './settle-call.ts';
 import { recordResult, violationError } from './step-result.ts';
 import { deleteCreatedObject, undo } from './undo.ts';
 
-export type StepRun = SettlingRun & {
+export type StepRun = ReconcilingRun & {
   readonly approvals: Pick<ApprovalGate, 'pass'>;
   readonly limiter: Pick<RateLimiter, 'acquire'>;
 };
@@ -83,12 +83,12 @@ export class Sequence {
     effect: Exclude<Effect, { do: 'end' }>,
     context: SequenceContext,
   ): Promise<SequenceEvent> {
-    if (run.stop.isInterrupted && effect.do !== 'settle') throw new Suspension('stopped', null);
+    if (run.stop.isInterrupted && effect.do !== 'reconcile') throw new Suspension('stopped', null);
     if (effect.do === 'undo') return await undo(run, context);
     const step = this.#steps.get(effect.step);
     if (step === undefined) throw new Error(`the sequence has no step ${effect.step}`);
     if (effect.do === 'step') return await runStep(run, step, context);
-    if (effect.do === 'settle') return await settleCall(run, step, context);
+    if (effect.do === 'reconcile') return await reconcileCall(run, step, context);
     await Promise.race([run.clock.sleep(context.retryDelayMs), run.stop.interruption]);
     return 'timer.fired';
   }
@@ -121,7 +121,7 @@ async function runStep(run: StepRun, step: Step, context: SequenceContext): Prom
   const openCall = earlierCall?.state === 'open' ? earlierCall : null;
   const { values } = context;
   if (context.lacksInput(step)) {
-    if (openCall !== null) return settleFirst(context, openCall, previewArguments(step, values));
+    if (openCall !== null) return reconcileFirst(context, openCall, previewArguments(step, values));
     if (context.renewInputs(step)) return 'step.renew';
   }
   if (missingSteps(step, context.steps).length > 0) return 'step.done';
@@ -138,7 +138,7 @@ async function runStep(run: StepRun, step: Step, context: SequenceContext): Prom
       );
     const args: Record<string, unknown> = {};
     for (const [name, template] of Object.entries(step.with)) args[name] = templateValue(template, values);
-    if (openCall !== null) return settleFirst(context, openCall, args);
+    if (openCall !== null) return reconcileFirst(context, openCall, args);
     const oldObject = context.objectToReplace(step);
     if (oldObject !== undefined) await deleteCreatedObject(run, oldObject, context);
     if (step.spec.role?.kind === 'compare')
@@ -159,7 +159,7 @@ async function runStep(run: StepRun, step: Step, context: SequenceContext): Prom
 }
 
 /** The device is asked about a call that an earlier process began before anything else happens. */
-function settleFirst(
+function reconcileFirst(
   context: SequenceContext,
   earlierCall: Extract<EarlierCall, { state: 'open' }>,
   args: OpenCall['args'],

@@ -233,7 +233,7 @@ describe('items', () => {
 });
 
 describe('open intents', () => {
-  it('are calls without an outcome or with an unsettled unknown one, also after the journal was reopened', async () => {
+  it('are calls without an outcome or with an unreconciled unknown one, also after the journal was reopened', async () => {
     const { dir, journal } = await aJournal();
     const call = (item: number) => aCall(item);
     for (const item of [0, 1, 2, 3, 4]) journal.note(anIntent(call(item)));

@@ -6,7 +6,7 @@ import { deviceUses, usedObjects } from '../../../src/plan/device-use.ts';
 import type { Playbook } from '../../../src/playbook/model.ts';
 import { readPlaybook } from '../../../src/session/named-playbook.ts';
 import { fakeRecord } from '../../support/fake-device.ts';
-import { PLAYBOOKS } from '../../support/playbook-site.ts';
+import { PLAYBOOKS } from '../../support/playbook-fixture.ts';
 
 const shipped = (name: string): Promise<Playbook> => readPlaybook(join(PLAYBOOKS, `${name}.yaml`));
 const devicesOf = ({ devices }: Playbook): ReadonlyMap<string, BoundDevice> =>

@@ -3,7 +3,7 @@
  * known before the run.
  */
 import { expect, test } from 'vitest';
-import { forCloudPackages, makeToken, PACKAGING, PlaybookSite, withTokens } from '../../support/playbook-site.ts';
+import { forCloudPackages, makeToken, PACKAGING, PlaybookFixture, withTokens } from '../../support/playbook-fixture.ts';
 
 const KEK = 'https://h.managedhsm.azure.net/keys/kek/0123';
 
@@ -13,14 +13,14 @@ test.each([
   ['vault', [], ['payments-db', 'payments-DB'], 2],
   ['azure-managed-hsm', ['-i', `destination=${KEK}`, '-i', 'hash=sha1'], ['payments-db', 'payments-DB'], 1],
 ])('%s %s: keys named %s give %i packages', async (service, more, labels, count) => {
-  const site = new PlaybookSite();
-  withTokens(site);
-  forCloudPackages(site);
+  const fixture = new PlaybookFixture();
+  withTokens(fixture);
+  forCloudPackages(fixture);
   const key = (label: string): string =>
     `{ do: token.generate-key, with: { type: aes, bits: 256, label: "${label}", extractable: true } }`;
-  await makeToken(site, ...labels.map(key));
+  await makeToken(fixture, ...labels.map(key));
   const inputs = [...PACKAGING, '-i', `service=${service}`, ...more];
-  const { stdout } = await site.keyferry('plan', 'yubihsm-to-cloud-package.yaml', ...inputs, '--json');
+  const { stdout } = await fixture.keyferry('plan', 'yubihsm-to-cloud-package.yaml', ...inputs, '--json');
   const { summary, items } = JSON.parse(stdout) as {
     readonly summary: Readonly<Record<string, number>>;
     readonly items: readonly { readonly action: string; readonly reason: string }[];

@@ -4,7 +4,7 @@ import type { BoundDevice } from '../../../src/device/adapter.ts';
 import { lockedDevices, routeProblems, routesOf, usableMechanisms } from '../../../src/plan/routes.ts';
 import { readPlaybook } from '../../../src/session/named-playbook.ts';
 import { ACTIONS, aPlaybook, aStep, literal } from '../../support/plan-playbook.ts';
-import { PLAYBOOKS, PlaybookSite } from '../../support/playbook-site.ts';
+import { PLAYBOOKS, PlaybookFixture } from '../../support/playbook-fixture.ts';
 
 describe('the wrapping mechanisms that a playbook can use', () => {
   test.each([
@@ -52,8 +52,8 @@ test.each([
   [', mechanism: aes-kwp', '', 0],
   ['', ', mechanism: aes-kwp', 0],
 ])('a wrapped key from a file needs a mechanism in file.read%s or unwrap-key%s', async (read, unwrap, count) => {
-  const site = new PlaybookSite();
-  site.write(
+  const fixture = new PlaybookFixture();
+  fixture.write(
     'unwrap.yaml',
     `keyferry: 1
 playbook: unwrap-file
@@ -67,7 +67,7 @@ each:
     with: { wrapped-key: "\${{ steps.wrapped.data }}", unwrapping-key: "\${{ key }}", like: "\${{ key }}", new-id: true${unwrap} }
 `,
   );
-  const routes = routesOf(await readPlaybook(join(site.dir, 'unwrap.yaml')));
+  const routes = routesOf(await readPlaybook(join(fixture.dir, 'unwrap.yaml')));
   const problems = routes.flatMap((route) => routeProblems(route, { inputs: {}, steps: {} }, new Map()));
   expect(problems.filter((problem) => problem.includes('add mechanism:'))).toHaveLength(count);
 });

@@ -1,6 +1,6 @@
 /** Plans playbooks whose keys may be too long for a wrapping key that the run creates. */
 import { expect, test } from 'vitest';
-import { PlaybookSite } from '../../support/playbook-site.ts';
+import { PlaybookFixture } from '../../support/playbook-fixture.ts';
 
 const move = (bits: number, mechanism: string): string => `keyferry: 1
 playbook: move-secrets
@@ -31,12 +31,12 @@ prepare:
   - { do: source.generate-key, with: { type: generic-secret, bits: ${bits}, label: secret, extractable: true } }
 `;
 
-async function siteWith(bits: number): Promise<PlaybookSite> {
-  const site = new PlaybookSite();
-  site.devices = 'devices.pkcs11.yaml';
-  site.write('make.yaml', make(bits));
-  await site.json('run', 'make.yaml', '--yes');
-  return site;
+async function fixtureWith(bits: number): Promise<PlaybookFixture> {
+  const fixture = new PlaybookFixture();
+  fixture.devices = 'devices.pkcs11.yaml';
+  fixture.write('make.yaml', make(bits));
+  await fixture.json('run', 'make.yaml', '--yes');
+  return fixture;
 }
 
 interface Planned {
@@ -50,17 +50,17 @@ test.each([
   [2048, 3072, 'rsa-oaep-sha1', null],
   [2048, 2048, 'rsa-oaep-sha256', '256 bytes do not fit: rsa-oaep-sha256 takes at most 190'],
 ])('a secret of %i bits under RSA-%i with %s: %s', async (secret, modulus, mechanism, problem) => {
-  const site = await siteWith(secret);
-  site.write('move.yaml', move(modulus, mechanism));
-  const { code, stdout } = await site.keyferry('plan', 'move.yaml', '--json');
+  const fixture = await fixtureWith(secret);
+  fixture.write('move.yaml', move(modulus, mechanism));
+  const { code, stdout } = await fixture.keyferry('plan', 'move.yaml', '--json');
   const { summary, items } = JSON.parse(stdout) as Planned;
   expect(summary).toMatchObject(problem === null ? { move: 1, block: 0 } : { move: 0, block: 1 });
   if (problem !== null) expect([code, items[0]?.reason]).toEqual([3, expect.stringContaining(problem)]);
 });
 
 test('hsm-to-hsm moves secrets that are too long for RSA under its transit key', async () => {
-  const site = await siteWith(4096);
-  const { summary, run } = await site.run('hsm-to-hsm.yaml');
+  const fixture = await fixtureWith(4096);
+  const { summary, run } = await fixture.run('hsm-to-hsm.yaml');
   expect(summary).toMatchObject({ total: 1, migrated: 1 });
-  expect((await site.json('verify', String(run))).summary).toEqual({ same: 1, different: 0, notCompared: 0 });
+  expect((await fixture.json('verify', String(run))).summary).toEqual({ same: 1, different: 0, notCompared: 0 });
 });

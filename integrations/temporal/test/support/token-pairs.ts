@@ -9,7 +9,7 @@ import { objectsIn } from '../../../../test/support/canary-device-state.ts';
 import { canaryModule } from '../../../../test/support/canary-module.ts';
 import { PlainModule } from '../../../../test/support/plain-module.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE } from '../../../../test/support/softhsm.ts';
-import { TokenWitness } from '../../../../test/support/token-witness.ts';
+import { TokenOracle } from '../../../../test/support/token-oracle.ts';
 
 export const KEYFERRY = join(import.meta.dirname, '../../../../dist/main.js');
 
@@ -37,10 +37,10 @@ export function softHsmPair({ folder, prefix, count, pin }: PairOptions): TokenP
   const module = canaryModule(folder);
   for (const label of ['source', 'target']) makeSoftHsmToken({ label, pin, dir: folder });
   // SoftHSM reads its configuration when it is initialised, so each look ends with C_Finalize.
-  function withToken<Result>(role: Role, look: (token: TokenWitness) => Result): Result {
+  function withToken<Result>(role: Role, look: (token: TokenOracle) => Result): Result {
     process.env.SOFTHSM2_CONF = join(folder, 'softhsm2.conf');
     try {
-      return look(new TokenWitness(SOFTHSM_MODULE, role, pin));
+      return look(new TokenOracle(SOFTHSM_MODULE, role, pin));
     } finally {
       PlainModule.load(SOFTHSM_MODULE).finalize();
     }

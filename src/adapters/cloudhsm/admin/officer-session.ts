@@ -159,19 +159,19 @@ export interface SessionChange {
 }
 
 /**
- * Asks the cluster with `settle` whether the person has made the change. Rejects with `approval-waiting` as long as the
- * token allows it. The outcome is then `unknown`, because the person can make the change at any time.
+ * Asks the cluster with `reconcileChange` whether the person has made the change. Rejects with `approval-waiting` as
+ * long as the token allows it. The outcome is then `unknown`, because the person can make the change at any time.
  */
-export async function settleInSession(
+export async function reconcileInSession(
   admin: Administration,
   { what, service, as, command, approval }: SessionChange,
-  settle: () => Promise<Reconciliation>,
+  reconcileChange: () => Promise<Reconciliation>,
 ): Promise<Reconciliation> {
-  if (approval === undefined) return await settle();
-  // The token is read first. If the change uses the token between the two reads, `settle` sees the change. While some
-  // HSMs still have the token, the change may be going on, so an unclear answer is not final.
+  if (approval === undefined) return await reconcileChange();
+  // The token is read first. If the change uses the token between the two reads, `reconcileChange` sees the change.
+  // While some HSMs still have the token, the change may be going on, so an unclear answer is not final.
   const token = await activeToken(admin, service, as);
-  const answer = await settle();
+  const answer = await reconcileChange();
   if (answer.state === 'done' || token === undefined) return answer;
   const me = admin.userName(as);
   throw waitingFor(admin, {
@@ -183,15 +183,15 @@ export async function settleInSession(
 }
 
 /**
- * Like settleInSession. Rejects with `quorum-token-ended` if the token has ended without the change, so that the run
+ * Like reconcileInSession. Rejects with `quorum-token-ended` if the token has ended without the change, so that the run
  * asks for a new one.
  */
 export async function changeInSession(
   admin: Administration,
   change: SessionChange,
-  settle: () => Promise<Reconciliation>,
+  reconcileChange: () => Promise<Reconciliation>,
 ): Promise<ActionResult> {
-  const answer = await settleInSession(admin, change, settle);
+  const answer = await reconcileInSession(admin, change, reconcileChange);
   if (answer.state === 'done') return done(answer.outputs, answer.violations);
   const failed = `could not ${change.what}`;
   if (answer.state === ABSENT.state) {

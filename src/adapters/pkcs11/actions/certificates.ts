@@ -79,8 +79,8 @@ export const reportCertificates = pkcs11Action({
       const lone = (await otherObjects(token, null)).filter(({ owners }) => owners.length === 0);
       return Object.entries(LONE_KINDS).flatMap(([kind, words]) => {
         const names = lone.filter((object) => object.kind === kind).map(({ name }) => name);
-        const others = names.length > MOST_NAMES ? ` and ${names.length - MOST_NAMES} more` : '';
-        const which = `${words} stay on ${token.name}: ${names.slice(0, MOST_NAMES).join(', ')}${others}`;
+        const others = names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : '';
+        const which = `${words} stay on ${token.name}: ${names.slice(0, MAX_NAMES).join(', ')}${others}`;
         return names.length === 0
           ? []
           : [note(`${which}. If your applications need them, use the playbook copy-objects or hsm-backup-objects`)];
@@ -96,7 +96,7 @@ const LONE_KINDS: Readonly<Record<OtherObject['kind'], string>> = {
 };
 
 /** The maximum number of objects of a kind that a plan lists by name, because a device may hold very many. */
-const MOST_NAMES = 5;
+const MAX_NAMES = 5;
 
 /** Where a certificate belongs: its digest, after its id if that is not the id of the key. The journal stores it. */
 const placeOf = (certificate: Certificate): string =>

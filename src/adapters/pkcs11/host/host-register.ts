@@ -8,7 +8,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { isAlive, markOf, type ProcessMark } from '../../../storage/process-mark.ts';
+import { isAlive, type ProcessMark, processIdentityOf } from '../../../storage/process-mark.ts';
 import { fileError } from '../../../storage/write-file.ts';
 
 interface HostEntry {
@@ -29,7 +29,7 @@ const entryPath = (home: string, pid: number): string => join(folderOf(home), `$
 
 /** Must be called before the host opens anything. */
 export function registerHost(home: string, pid: number): void {
-  const entry: HostEntry = { host: markOf(pid), engine: markOf(process.pid) };
+  const entry: HostEntry = { host: processIdentityOf(pid), engine: processIdentityOf(process.pid) };
   try {
     mkdirSync(folderOf(home), { recursive: true, mode: 0o700 });
     writeFileSync(entryPath(home, pid), JSON.stringify(entry), { mode: 0o600 });
@@ -68,7 +68,7 @@ function entriesOf(home: string): (readonly [path: string, entry: HostEntry])[] 
     const entry = readEntry(path);
     if (entry !== undefined) return [[path, entry] as const];
     // The engine was killed while it wrote the entry.
-    if (!isAlive(markOf(Number.parseInt(name, 10)))) rmSync(path, { force: true });
+    if (!isAlive(processIdentityOf(Number.parseInt(name, 10)))) rmSync(path, { force: true });
     return [];
   });
 }

@@ -141,7 +141,7 @@ async function guardedLogin(attempt: Attempt): Promise<void> {
     await module.C_Login(session, userType, pin.reveal());
   } catch (error) {
     if (!(error instanceof CryptokiError)) throw error;
-    if (error.value !== CKR.USER_ALREADY_LOGGED_IN) throw await settleFailure(attempt, error);
+    if (error.value !== CKR.USER_ALREADY_LOGGED_IN) throw await reconcileFailure(attempt, error);
   }
   await memory.forget(account, pin);
 }
@@ -155,7 +155,7 @@ const PIN_PAD =
 
 const hasPinPad = ({ flags }: Pick<TokenInfo, 'flags'>): boolean => (flags & CKF.PROTECTED_AUTHENTICATION_PATH) !== 0;
 
-async function settleFailure(attempt: Attempt, error: CryptokiError): Promise<KeyferryError> {
+async function reconcileFailure(attempt: Attempt, error: CryptokiError): Promise<KeyferryError> {
   const { token, pin, account, memory, options } = attempt;
   const native = { name: ckrName(error.value), value: error.value };
   const isPinUnwanted = memory !== NO_MEMORY && hasPinPad(token);

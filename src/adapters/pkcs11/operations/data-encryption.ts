@@ -21,7 +21,7 @@ const MECHANISMS: Readonly<Record<DataCipherName, number>> = {
 };
 
 /** GCM data is in memory as a whole, on this computer too. */
-const MOST_GCM_BYTES = 64 * 1024 * 1024;
+const MAX_GCM_BYTES = 64 * 1024 * 1024;
 
 /**
  * SoftHSM 2.6.1 needs two to four times as long for each byte if a call has a megabyte, because its memory is locked
@@ -34,7 +34,7 @@ export function dataCiphers(
   token: Pick<Token, 'mechanisms' | 'profile'>,
 ): Partial<Record<DataCipherName, number | null>> {
   const names = Object.keys(MECHANISMS) as DataCipherName[];
-  const limit = token.profile.callBytes?.['aes-gcm'] ?? MOST_GCM_BYTES;
+  const limit = token.profile.callBytes?.['aes-gcm'] ?? MAX_GCM_BYTES;
   return Object.fromEntries(
     names
       .filter((name) => token.mechanisms.has(MECHANISMS[name]))

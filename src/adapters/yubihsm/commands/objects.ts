@@ -99,7 +99,7 @@ export const getOpaque: Command<{ readonly id: number }, Uint8Array> = {
 
 const GZIP_START = Buffer.from([0x1f, 0x8b]);
 /** No certificate is longer. The limit protects against a small object that unpacks to gigabytes. */
-const MOST_CERTIFICATE_BYTES = 1024 * 1024;
+const MAX_CERTIFICATE_BYTES = 1024 * 1024;
 
 /**
  * Yubico's tools store certificates compressed if asked to (yubihsm-shell 2.7.0). Returns any other content as it is.
@@ -107,7 +107,7 @@ const MOST_CERTIFICATE_BYTES = 1024 * 1024;
 export function unpackedCertificate(stored: Uint8Array): Uint8Array {
   if (Buffer.compare(stored.subarray(0, 2), GZIP_START) !== 0) return stored;
   try {
-    return new Uint8Array(gunzipSync(stored, { maxOutputLength: MOST_CERTIFICATE_BYTES }));
+    return new Uint8Array(gunzipSync(stored, { maxOutputLength: MAX_CERTIFICATE_BYTES }));
   } catch {
     return stored;
   }

@@ -3,16 +3,17 @@ import { boolOf, CKA_OF } from '../../../adapters/pkcs11/module/attribute-codec.
 import type { Handle } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import { ATTRIBUTE_NAMES, kebabName } from '../../../keys/key-record.ts';
 import { HsmRefusal } from '../cluster.ts';
-import type { KeyDesk } from './key-desk.ts';
+import type { KeyContext } from './key-context.ts';
 import { type FoundKey, keyOf, reference, withAllAttributes } from './key-filter.ts';
 import { commonValue, type NodeWork, onEveryNode } from './tool-call.ts';
 
 /** Describes a new key as the tool prints it. */
-export const shownKey = (desk: KeyDesk, object: Handle): unknown => describeKeys(desk, [keyOf(desk, object)])[0];
+export const shownKey = (context: KeyContext, object: Handle): unknown =>
+  describeKeys(context, [keyOf(context, object)])[0];
 
 /** Logs in to every HSM to compare them. */
-export function describeKeys(desk: KeyDesk, keys: readonly FoundKey[]): unknown[] {
-  return onEveryNode(desk, (nodes) => keys.map((key) => verbose(withAllAttributes(desk, key), nodes)));
+export function describeKeys(context: KeyContext, keys: readonly FoundKey[]): unknown[] {
+  return onEveryNode(context, (nodes) => keys.map((key) => verbose(withAllAttributes(context, key), nodes)));
 }
 
 function verbose(key: FoundKey, nodes: readonly NodeWork[]): unknown {

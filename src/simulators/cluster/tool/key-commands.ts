@@ -16,7 +16,7 @@ import { attributeFromKebab } from '../../../keys/key-record.ts';
 import { HsmRefusal } from '../cluster.ts';
 import { submitApprovals } from './approvals.ts';
 import { describeKeys, shownKey } from './describe-keys.ts';
-import { withKeyDesk } from './key-desk.ts';
+import { withKeyContext } from './key-context.ts';
 import { keyNamed, keysLike, reference } from './key-filter.ts';
 import { guardFlags, makeGuarded, templateOf } from './new-key-flags.ts';
 import {
@@ -40,13 +40,13 @@ export async function listKeys(call: ToolCall): Promise<unknown> {
   // The real tool logs in to every HSM even if there is nothing to list. An admin has no keys.
   onEveryNode(call, () => undefined);
   if (call.login?.role !== 'crypto-user') return { matched_keys: [], total_key_count: 0, returned_key_count: 0 };
-  return await withKeyDesk(call, (desk) => {
-    const all = keysLike(desk, flagValues(call, 'filter'));
+  return await withKeyContext(call, (context) => {
+    const all = keysLike(context, flagValues(call, 'filter'));
     const start = Number(flagValue(call, 'starting-token') ?? 0);
     const size = Number(flagValue(call, 'max-items') ?? DEFAULT_PAGE);
     const page = all.slice(start, start + size);
     const keys = call.flags.has('verbose')
-      ? describeKeys(desk, page)
+      ? describeKeys(context, page)
       : page.map(({ handle, attributes }) => ({
           'key-reference': reference(handle),
           attributes: { label: attributes.label },
@@ -68,7 +68,7 @@ async function filteredHandle(call: ToolCall): Promise<number> {
   if (filter.length === 1 && only?.startsWith('key-reference=') && call.login?.role === 'admin') {
     return Number(only.slice('key-reference='.length));
   }
-  return await withKeyDesk(call, (desk) => keyNamed(desk).handle);
+  return await withKeyContext(call, (context) => keyNamed(context).handle);
 }
 
 /** Changes the key that `--filter` selects on every HSM, after the approvals for it have been submitted. */
@@ -112,7 +112,7 @@ function attributeOf(name: string, text: string): Attribute {
 }
 
 export async function deleteKey(call: ToolCall): Promise<unknown> {
-  await withKeyDesk(call, (desk) => desk.module.C_DestroyObject(desk.session, keyNamed(desk).object));
+  await withKeyContext(call, (context) => context.module.C_DestroyObject(context.session, keyNamed(context).object));
   return { message: 'Key deleted successfully' };
 }
 
@@ -131,10 +131,10 @@ const generateSymmetric =
     const bytes = numberAt(words, 'key-length-bytes');
     const kind = { class: CKO.SECRET_KEY, keyType, label: 'label', attributes: 'attributes' };
     const template = [...templateOf(words, kind), ulongAttribute(CKA.VALUE_LEN, bytes)];
-    return await withKeyDesk(words, async (desk) => {
-      const { module, session } = desk;
-      const key = await makeGuarded(desk, () => module.C_GenerateKey(session, { type: mechanism }, template));
-      return { key: shownKey(desk, key) };
+    return await withKeyContext(words, async (context) => {
+      const { module, session } = context;
+      const key = await makeGuarded(context, () => module.C_GenerateKey(session, { type: mechanism }, template));
+      return { key: shownKey(context, key) };
     });
   };
 
@@ -163,13 +163,13 @@ const generatePair =
       templateOf(words, { class: keyClass, keyType, label: `${name}-label`, attributes: `${name}-attributes` });
     const publicTemplate = [...half(CKO.PUBLIC_KEY, 'public'), ...parameters(words)];
     const privateTemplate = half(CKO.PRIVATE_KEY, 'private');
-    return await withKeyDesk(words, async (desk) => {
-      const { module, session } = desk;
+    return await withKeyContext(words, async (context) => {
+      const { module, session } = context;
       const make = () => module.C_GenerateKeyPair(session, { type: mechanism }, publicTemplate, privateTemplate);
-      const pair = await makeGuarded(desk, make, PRIVATE);
+      const pair = await makeGuarded(context, make, PRIVATE);
       return {
-        public_key: shownKey(desk, pair.publicKey),
-        private_key: shownKey(desk, pair.privateKey),
+        public_key: shownKey(context, pair.publicKey),
+        private_key: shownKey(context, pair.privateKey),
       };
     });
   };

@@ -11,7 +11,7 @@ import { CKA, CKO } from '../../../adapters/pkcs11/module/constants.ts';
 import type { Handle } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import { ATTRIBUTE_NAMES, type AttributeName, kebabName } from '../../../keys/key-record.ts';
 import { HsmRefusal } from '../cluster.ts';
-import type { KeyDesk } from './key-desk.ts';
+import type { KeyContext } from './key-context.ts';
 import { curveName, flagValues, usage } from './tool-call.ts';
 
 const CLASSES: ReadonlyMap<number, string> = new Map([
@@ -31,17 +31,17 @@ export interface FoundKey {
 
 export const reference = (handle: number): string => `0x${handle.toString(16).padStart(16, '0')}`;
 
-const attributeOf = ({ module, session }: KeyDesk, object: Handle, type: number): Uint8Array | null =>
+const attributeOf = ({ module, session }: KeyContext, object: Handle, type: number): Uint8Array | null =>
   module.C_GetAttributeValue(session, object, [type])[0]?.value ?? null;
 
 /** Reads only label, id, type and class, because most filters need no more. */
-function brief(desk: KeyDesk, object: Handle, className: string): FoundKey {
-  const [label, id, type] = desk.module
-    .C_GetAttributeValue(desk.session, object, [CKA.LABEL, CKA.ID, CKA.KEY_TYPE])
+function brief(context: KeyContext, object: Handle, className: string): FoundKey {
+  const [label, id, type] = context.module
+    .C_GetAttributeValue(context.session, object, [CKA.LABEL, CKA.ID, CKA.KEY_TYPE])
     .map(({ value }) => value);
   const keyType = keyTypeOf(ulongOf(type ?? null));
   return {
-    handle: desk.cluster.keyHandle(desk.session, object),
+    handle: context.cluster.keyHandle(context.session, object),
     object,
     attributes: {
       'key-type': keyType === 'des3' ? '3des' : keyType,
@@ -58,23 +58,23 @@ function brief(desk: KeyDesk, object: Handle, className: string): FoundKey {
  */
 const BOOLEANS: readonly AttributeName[] = ATTRIBUTE_NAMES.filter((name) => name !== 'copyable');
 
-function details(desk: KeyDesk, object: Handle, keyType: Shown | undefined): Record<string, Shown> {
+function details(context: KeyContext, object: Handle, keyType: Shown | undefined): Record<string, Shown> {
   if (keyType === 'rsa') {
-    const modulus = hexOf(attributeOf(desk, object, CKA.MODULUS));
+    const modulus = hexOf(attributeOf(context, object, CKA.MODULUS));
     return {
-      'public-exponent': `0x${hexOf(attributeOf(desk, object, CKA.PUBLIC_EXPONENT))}`,
+      'public-exponent': `0x${hexOf(attributeOf(context, object, CKA.PUBLIC_EXPONENT))}`,
       modulus: `0x${modulus}`,
       'modulus-size-bits': modulus.length * 4,
     };
   }
   if (keyType === 'ec') {
-    const point = attributeOf(desk, object, CKA.EC_POINT);
+    const point = attributeOf(context, object, CKA.EC_POINT);
     return {
       ...(point === null ? {} : { 'ec-point': `0x${hexOf(point)}` }),
-      curve: curveName(attributeOf(desk, object, CKA.EC_PARAMS)),
+      curve: curveName(attributeOf(context, object, CKA.EC_PARAMS)),
     };
   }
-  const length = ulongOf(attributeOf(desk, object, CKA.VALUE_LEN));
+  const length = ulongOf(attributeOf(context, object, CKA.VALUE_LEN));
   return Number.isNaN(length) ? {} : { 'key-length-bytes': length };
 }
 
@@ -82,13 +82,13 @@ function details(desk: KeyDesk, object: Handle, keyType: Shown | undefined): Rec
  * Adds every attribute that the tool shows, as it is on the HSM that answers. Boolean attributes that the key's class
  * does not have are false.
  */
-export function withAllAttributes(desk: KeyDesk, key: FoundKey): FoundKey {
+export function withAllAttributes(context: KeyContext, key: FoundKey): FoundKey {
   const { object, attributes } = key;
   const { class: className, ...first } = attributes;
   const isSecret = className === 'secret-key';
-  const checkValue = isSecret ? hexOf(attributeOf(desk, object, CKA.CHECK_VALUE)) : '';
+  const checkValue = isSecret ? hexOf(attributeOf(context, object, CKA.CHECK_VALUE)) : '';
   const booleans = Object.fromEntries(
-    BOOLEANS.map((name) => [kebabName(name), boolOf(attributeOf(desk, object, CKA_OF[name])) ?? false]),
+    BOOLEANS.map((name) => [kebabName(name), boolOf(attributeOf(context, object, CKA_OF[name])) ?? false]),
   );
   return {
     ...key,
@@ -97,28 +97,28 @@ export function withAllAttributes(desk: KeyDesk, key: FoundKey): FoundKey {
       ...(checkValue === '' ? {} : { 'check-value': `0x${checkValue}` }),
       ...(className === undefined ? {} : { class: className }),
       ...booleans,
-      ...details(desk, object, attributes['key-type']),
+      ...details(context, object, attributes['key-type']),
     },
   };
 }
 
-export function keyOf(desk: KeyDesk, object: Handle): FoundKey {
-  const number = ulongOf(attributeOf(desk, object, CKA.CLASS));
-  return withAllAttributes(desk, brief(desk, object, CLASSES.get(number) ?? 'other'));
+export function keyOf(context: KeyContext, object: Handle): FoundKey {
+  const number = ulongOf(attributeOf(context, object, CKA.CLASS));
+  return withAllAttributes(context, brief(context, object, CLASSES.get(number) ?? 'other'));
 }
 
 /** Returns the matching keys that the user can see, sorted by handle. Throws ToolFailure if the filter is not valid. */
-export function keysLike(desk: KeyDesk, filter: readonly string[]): FoundKey[] {
-  const { module, session } = desk;
+export function keysLike(context: KeyContext, filter: readonly string[]): FoundKey[] {
+  const { module, session } = context;
   const conditions = filter.map(readCondition);
   const isBrief = conditions.every(({ name }) => ['key-reference', 'label', 'id', 'key-type', 'class'].includes(name));
   const all = [...CLASSES].flatMap(([number, name]) =>
     module
       .findObjects(session, [ulongAttribute(CKA.CLASS, number), { type: CKA.TOKEN, value: new Uint8Array([1]) }])
-      .map((object) => brief(desk, object, name)),
+      .map((object) => brief(context, object, name)),
   );
   return all
-    .filter((key) => conditions.every((condition) => fits(isBrief ? key : withAllAttributes(desk, key), condition)))
+    .filter((key) => conditions.every((condition) => fits(isBrief ? key : withAllAttributes(context, key), condition)))
     .sort((one, other) => one.handle - other.handle);
 }
 
@@ -156,10 +156,10 @@ function fits(key: FoundKey, { name, value }: Condition): boolean {
 }
 
 /** Returns the one key that the filter selects. Throws HsmRefusal `filter` if there is none or more than one. */
-export function keyNamed(desk: KeyDesk, flag = 'filter'): FoundKey {
-  const filter = flagValues(desk, flag);
-  if (filter.length === 0) throw usage(`${desk.command}: --${flag} needs a condition`);
-  const matches = keysLike(desk, filter);
+export function keyNamed(context: KeyContext, flag = 'filter'): FoundKey {
+  const filter = flagValues(context, flag);
+  if (filter.length === 0) throw usage(`${context.command}: --${flag} needs a condition`);
+  const matches = keysLike(context, filter);
   const [key] = matches;
   if (key !== undefined && matches.length === 1) return key;
   throw new HsmRefusal(

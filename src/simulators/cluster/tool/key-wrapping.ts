@@ -12,7 +12,7 @@ import { publicTemplateFromPem, readPublicKey } from '../../pkcs11/key-component
 import { HsmRefusal, type SimulatedCluster } from '../cluster.ts';
 import { submitApprovals } from './approvals.ts';
 import { shownKey } from './describe-keys.ts';
-import { withKeyDesk } from './key-desk.ts';
+import { withKeyContext } from './key-context.ts';
 import { keyNamed, reference } from './key-filter.ts';
 import { guardFlags, makeGuarded, templateOf } from './new-key-flags.ts';
 import {
@@ -116,15 +116,15 @@ const wrapKey =
     allowFlags(words, [...filters, 'path', ...flags]);
     const mechanism = read(words);
     const path = flagValue(words, 'path');
-    return await withKeyDesk(words, async (desk) => {
-      const payload = keyNamed(desk, 'payload-filter');
-      const wrapping = keyNamed(desk, 'wrapping-filter');
+    return await withKeyContext(words, async (context) => {
+      const payload = keyNamed(context, 'payload-filter');
+      const wrapping = keyNamed(context, 'wrapping-filter');
       const uses = [
         { handle: payload.handle, service: 'key-management', file: flagValue(words, 'payload-approval') },
         { handle: wrapping.handle, service: 'key-management', file: flagValue(words, 'wrapping-approval') },
       ] as const;
-      submitApprovals(desk, uses);
-      const { cluster, module, session } = desk;
+      submitApprovals(context, uses);
+      const { cluster, module, session } = context;
       const wrap = () => module.C_WrapKey(session, mechanism, wrapping.object, payload.object);
       const { data, fields } = apart(await whileAvailable(cluster, () => cluster.withApproval(session, uses, wrap)));
       if (path !== undefined) writeNamedFile(path, data, 'wx');
@@ -159,18 +159,18 @@ const unwrapKey =
     const template = templateOf(words, { ...kind, label: 'label', attributes: 'attributes' });
     const bytes = wrappedData(words);
     const data = joined?.(words, bytes) ?? bytes;
-    return await withKeyDesk(words, async (desk) => {
-      const unwrapping = keyNamed(desk);
+    return await withKeyContext(words, async (context) => {
+      const unwrapping = keyNamed(context);
       const uses = [
         { handle: unwrapping.handle, service: 'key-management', file: flagValue(words, 'approval') },
       ] as const;
-      submitApprovals(desk, uses);
-      const { cluster, module, session } = desk;
+      submitApprovals(context, uses);
+      const { cluster, module, session } = context;
       const unwrap = () => module.C_UnwrapKey(session, mechanism, unwrapping.object, data, template);
       const key = await whileAvailable(cluster, () =>
-        makeGuarded(desk, () => cluster.withApproval(session, uses, unwrap)),
+        makeGuarded(context, () => cluster.withApproval(session, uses, unwrap)),
       );
-      return { key: shownKey(desk, key) };
+      return { key: shownKey(context, key) };
     });
   };
 
@@ -219,9 +219,9 @@ export async function importPem(call: ToolCall): Promise<unknown> {
   const template = templateOf(call, kind);
   const publicKey = publicTemplateFromPem(readNamedFile(path));
   if (publicKey?.keyType !== keyType) throw unusable(path, 'does not contain a public key of this type in PEM');
-  return await withKeyDesk(call, (desk) => {
-    const key = desk.module.C_CreateObject(desk.session, [...template, ...publicKey.numbers]);
-    return { key: shownKey(desk, key), message: 'Successfully imported key' };
+  return await withKeyContext(call, (context) => {
+    const key = context.module.C_CreateObject(context.session, [...template, ...publicKey.numbers]);
+    return { key: shownKey(context, key), message: 'Successfully imported key' };
   });
 }
 
@@ -232,8 +232,8 @@ export async function generateFile(call: ToolCall): Promise<unknown> {
     throw usage(`${call.command}: --encoding ${encoding} is not simulated; use pem, for public keys`);
   }
   const path = requiredFlag(call, 'path');
-  await withKeyDesk(call, (desk) => {
-    const key = readPublicKey(desk.module, desk.session, keyNamed(desk).object);
+  await withKeyContext(call, (context) => {
+    const key = readPublicKey(context.module, context.session, keyNamed(context).object);
     if (key === null) throw new HsmRefusal('key-class', null, 'only public keys can be written as PEM');
     writeNamedFile(path, key.export({ type: 'spki', format: 'pem' }), 'wx');
   });

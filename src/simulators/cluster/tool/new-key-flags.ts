@@ -10,7 +10,7 @@ import { CKA, CKO } from '../../../adapters/pkcs11/module/constants.ts';
 import type { Attribute } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import { attributeFromKebab } from '../../../keys/key-record.ts';
 import { HsmRefusal, type KeyGuard } from '../cluster.ts';
-import type { KeyDesk } from './key-desk.ts';
+import type { KeyContext } from './key-context.ts';
 import { flagValue, flagValues, numberAt, type ToolWords, upNodes, usage } from './tool-call.ts';
 
 /** For each class, the attributes that are false by default. */
@@ -71,22 +71,22 @@ export const guardFlags = (half = ''): readonly string[] => [
   `use-${half}key-quorum-value`,
 ];
 
-function guardOf(desk: KeyDesk, half: string): KeyGuard | null {
+function guardOf(context: KeyContext, half: string): KeyGuard | null {
   const [, manage = '', use = ''] = guardFlags(half);
-  const names = flagValues(desk, 'share-crypto-users').map((name) => name.toLowerCase());
-  const hasQuorum = desk.flags.has(manage) || desk.flags.has(use);
-  if (desk.flags.has(manage) !== desk.flags.has(use)) {
-    throw usage(`${desk.command}: use --${manage} and --${use} together`);
+  const names = flagValues(context, 'share-crypto-users').map((name) => name.toLowerCase());
+  const hasQuorum = context.flags.has(manage) || context.flags.has(use);
+  if (context.flags.has(manage) !== context.flags.has(use)) {
+    throw usage(`${context.command}: use --${manage} and --${use} together`);
   }
   if (names.length === 0 && !hasQuorum) return null;
-  const [node] = upNodes(desk.cluster);
+  const [node] = upNodes(context.cluster);
   const users = names.map((name) => {
     const user = node?.users().find((each) => each.type === 'CU' && each.name.toLowerCase() === name);
     if (user === undefined) throw new HsmRefusal('no-such-user', null, `there is no crypto-user ${name}`);
     return user.id;
   });
   const quorum = hasQuorum
-    ? { manage: atLeastTwo(numberAt(desk, manage)), use: atLeastTwo(numberAt(desk, use)) }
+    ? { manage: atLeastTwo(numberAt(context, manage)), use: atLeastTwo(numberAt(context, use)) }
     : { manage: 0, use: 0 };
   return { quorum, users };
 }
@@ -97,7 +97,7 @@ function guardOf(desk: KeyDesk, half: string): KeyGuard | null {
  */
 const atLeastTwo = (value: number): number => Math.max(value, 1);
 
-export async function makeGuarded<T>(desk: KeyDesk, make: () => Promise<T>, half = ''): Promise<T> {
-  const guard = guardOf(desk, half);
-  return guard === null ? await make() : await desk.cluster.createGuarded(desk.session, guard, make);
+export async function makeGuarded<T>(context: KeyContext, make: () => Promise<T>, half = ''): Promise<T> {
+  const guard = guardOf(context, half);
+  return guard === null ? await make() : await context.cluster.createGuarded(context.session, guard, make);
 }

@@ -12,7 +12,7 @@ import {
 import { writeNamedFile } from '../../named-files.ts';
 import type { KeyService, NodeSession, QuorumService, QuorumTokenView } from '../cluster.ts';
 import { changeEveryNode } from './approvals.ts';
-import { withKeyDesk } from './key-desk.ts';
+import { withKeyContext } from './key-context.ts';
 import { keyNamed, reference } from './key-filter.ts';
 import { commonValue, onEveryNode, requiredFlag, type ToolCall, type ToolWords, upNodes, usage } from './tool-call.ts';
 
@@ -57,7 +57,7 @@ async function newToken(call: ToolCall): Promise<TokenFile> {
     // The user guide shows only the name `user-management`.
     return request({ service: `${name}-management` }, (session) => session.requestToken(service));
   }
-  const handle = await withKeyDesk(call, (desk) => keyNamed(desk).handle);
+  const handle = await withKeyContext(call, (context) => keyNamed(context).handle);
   const fields = { service: keyService, key_reference: reference(handle) };
   return request(fields, (session) => session.requestKeyToken(keyService, handle));
 }

@@ -154,7 +154,7 @@ async function shownKey(k: KmuSession, object: Handle): Promise<ShownKey> {
 }
 
 /** The largest quorum value of a key. */
-const MOST_APPROVALS = 8;
+const MAX_APPROVALS = 8;
 
 /** Checks the flags before anything is created. Throws Misuse for combinations that cannot work. */
 export function checkCreation(k: KmuSession, flags: CreationFlags): void {
@@ -169,7 +169,7 @@ export function checkCreation(k: KmuSession, flags: CreationFlags): void {
   if (flags.sess && (users.length > 0 || approvals > 0)) {
     throw new Misuse('-u and -m_value do not work with -sess, because session keys cannot be shared.');
   }
-  if (approvals > MOST_APPROVALS) throw new Misuse(`-m_value ${approvals}: use 0 to ${MOST_APPROVALS}.`);
+  if (approvals > MAX_APPROVALS) throw new Misuse(`-m_value ${approvals}: use 0 to ${MAX_APPROVALS}.`);
   const most = new Set(users).size + 1;
   if (approvals > most) {
     throw new Misuse(`-m_value ${approvals}: this key has too few users (${most}). Share it with more users (-u).`);

@@ -102,7 +102,7 @@ function principalsIn(input: GrantInput): Pick<GrantRecord, 'grantee' | 'retirin
   };
 }
 
-const MOST_PAIRS = 8;
+const MAX_PAIRS = 8;
 const LONGEST_VALUE = 384;
 
 function requireConstraints(key: KeyRecord, { Constraints }: GrantInput): void {
@@ -113,8 +113,8 @@ function requireConstraints(key: KeyRecord, { Constraints }: GrantInput): void {
   if (context === undefined) return;
   if (!isSymmetric(key)) invalid('Encryption context constraints are for symmetric encryption KMS keys only.');
   const values = Object.values(context);
-  if (values.length > MOST_PAIRS || values.some((value) => value.length > LONGEST_VALUE))
-    invalid(`An encryption context constraint has at most ${MOST_PAIRS} pairs of ${LONGEST_VALUE} characters.`);
+  if (values.length > MAX_PAIRS || values.some((value) => value.length > LONGEST_VALUE))
+    invalid(`An encryption context constraint has at most ${MAX_PAIRS} pairs of ${LONGEST_VALUE} characters.`);
 }
 
 /**

@@ -17,14 +17,14 @@ import { cloudhsmPersonality } from '../../../../src/simulators/cluster/cloudhsm
 import { administered, perform } from '../../../support/cluster-administration.ts';
 import { aCluster, flag, logIn, makeAes, nodeAt, userId } from '../../../support/cluster-fixtures.ts';
 import {
-  type BentOptions,
   listKeys,
   makeKey,
   makeRoute,
-  openBent,
   openSimulated,
+  openStubbed,
   refOf,
   SALT,
+  type StubOptions,
   unwrapCall,
   wrapCall,
 } from '../../../support/pkcs11-devices.ts';
@@ -38,8 +38,8 @@ const PERSONALITY = cloudhsmPersonality({
 });
 const PROFILE = { ...CLOUDHSM_PROFILE, settle: { reads: 1, intervalMs: 0 } };
 
-const openCluster = ({ personality, bend, open }: BentOptions = {}) =>
-  openBent({ personality: { ...PERSONALITY, ...personality }, bend, open: { profile: PROFILE, ...open } });
+const openCluster = ({ personality, stub, open }: StubOptions = {}) =>
+  openStubbed({ personality: { ...PERSONALITY, ...personality }, stub, open: { profile: PROFILE, ...open } });
 
 const names = (template: readonly Attribute[], type: number): boolean => template.some((each) => each.type === type);
 
@@ -88,7 +88,7 @@ describe('uses that a type of key lacks', () => {
     ['cloudhsm', PROFILE, true],
     ['pkcs11', NEUTRAL_PROFILE, false],
   ])('do not keep an HMAC key from arriving with the adapter %s', async (_name, profile, encrypt) => {
-    const [{ device: source }, { device: target }] = [await openBent(), await openCluster({ open: { profile } })];
+    const [{ device: source }, { device: target }] = [await openStubbed(), await openCluster({ open: { profile } })];
     const key = await makeKey(source, { type: 'generic-secret', attributes: { encrypt } });
     const route = await makeRoute(source, target);
     const { outputs } = await source.perform(wrapCall(key, route));
@@ -113,7 +113,7 @@ describe('uses that a type of key lacks', () => {
 });
 
 test('a pair stays extractable if the device refuses another optional attribute', async () => {
-  const { device } = await openBent({ personality: { unknownAttributes: [CKA.SIGN_RECOVER, CKA.VERIFY_RECOVER] } });
+  const { device } = await openStubbed({ personality: { unknownAttributes: [CKA.SIGN_RECOVER, CKA.VERIFY_RECOVER] } });
   const args = { curve: 'P-256', label: 'pair', extractable: true };
   expect((await perform(device, 'generate-ec-key-pair', args)).violations).toEqual([]);
 });
@@ -129,13 +129,13 @@ test.each([CKR.MECHANISM_INVALID, CKR.FUNCTION_FAILED])(
   'triple DES is compared by decryption if the cluster lists its encryption, and answers %i',
   async (code) => {
     const { device } = await openCluster({
-      bend: (real) => ({
+      stub: (real) => ({
         encrypt: (session, mechanism, ...more) =>
           mechanism.type === CKM.DES3_ECB ? refuse(code) : real.encrypt(session, mechanism, ...more),
       }),
     });
     expect(await arrival(device, { type: 'des3', attributes: { encrypt: true } })).toEqual(only('note', 'FIPS'));
-    const { device: source } = await openBent();
+    const { device: source } = await openStubbed();
     const key = await makeKey(source, { type: 'des3', bits: 192 });
     const route = await makeRoute(source, device);
     const { outputs } = await device.perform(
@@ -161,7 +161,7 @@ describe('the slot', () => {
     const serialIn = async (slotText: string): Promise<string> => {
       const { device } = await openCluster({
         personality: { tokens },
-        bend: (real) => ({ C_GetTokenInfo: (slot) => ({ ...real.C_GetTokenInfo(slot), serial: 'same' }) }),
+        stub: (real) => ({ C_GetTokenInfo: (slot) => ({ ...real.C_GetTokenInfo(slot), serial: 'same' }) }),
         open: { selector: { slotText } },
       });
       await device.ping();
@@ -175,7 +175,7 @@ describe('the slot', () => {
 describe('where the user guide is silent', () => {
   test('keys are listed if the token does not ask for a login, and cannot search for private objects', async () => {
     const { device } = await openCluster({
-      bend: (real) => ({
+      stub: (real) => ({
         C_GetTokenInfo(slot) {
           const info = real.C_GetTokenInfo(slot);
           return { ...info, flags: info.flags & ~CKF.LOGIN_REQUIRED };
@@ -193,7 +193,7 @@ describe('where the user guide is silent', () => {
 
   test('a wrapping pair may show sign-recover and verify-recover', async () => {
     const { device } = await openCluster({
-      bend: (real) => ({
+      stub: (real) => ({
         C_GetAttributeValue: (...args) =>
           real
             .C_GetAttributeValue(...args)
@@ -212,7 +212,7 @@ describe('where the user guide is silent', () => {
     const restricted = { restrictions: { 'wrap-with-trusted': 'true' } };
     expect(await arrival((await openCluster()).device, restricted)).toEqual([]);
     const { device } = await openCluster({
-      bend: (real) => ({
+      stub: (real) => ({
         C_UnwrapKey: (...args) =>
           names(args[4], CKA.WRAP_WITH_TRUSTED) ? refuse(CKR.TEMPLATE_INCONSISTENT) : real.C_UnwrapKey(...args),
       }),
@@ -228,7 +228,7 @@ describe('where the user guide is silent', () => {
     expect(await arrival(taking.device, key)).toEqual([]);
     expect(await listKeys(taking.device)).toEqual([]);
     const { device } = await openCluster({
-      bend: (real) => ({
+      stub: (real) => ({
         C_UnwrapKey: (...args) =>
           args[3].length > least && args[3].length < most ? refuse(CKR.KEY_SIZE_RANGE) : real.C_UnwrapKey(...args),
       }),

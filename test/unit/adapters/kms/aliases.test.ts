@@ -8,7 +8,7 @@ import {
   createdKey,
   dropping,
   losing,
-  openBentKms,
+  openStubbedKms,
   refusal,
   sourceKey,
 } from '../../../support/kms-device-fixtures.ts';
@@ -30,8 +30,8 @@ const request = async (
 };
 
 /** Two keys with the same source, and one with another source. */
-async function site(options: Parameters<typeof openBentKms>[0] = {}) {
-  const { device, sent } = await openBentKms(options);
+async function fixture(options: Parameters<typeof openStubbedKms>[0] = {}) {
+  const { device, sent } = await openStubbedKms(options);
   const old = await createdKey(device);
   const renewed = await createdKey(device);
   const foreign = await createdKey(device, { like: sourceKey({ label: 'other' }) });
@@ -40,7 +40,7 @@ async function site(options: Parameters<typeof openBentKms>[0] = {}) {
 
 describe('create-alias', () => {
   it('gives a key a name', async () => {
-    const { device, old } = await site();
+    const { device, old } = await fixture();
     const { outputs } = await create(device, 'create-alias', { alias, key: old });
     expect(outputs).toEqual({ alias, cut_over: { alias, key: old.locator.id, previous: '' } });
     expect(await target(device)).toBe(old.locator.id);
@@ -48,7 +48,7 @@ describe('create-alias', () => {
   });
 
   it('is blocked for a new name that AWS KMS may refuse', async () => {
-    const { device, old } = await site();
+    const { device, old } = await fixture();
     const args = { alias: 'alias/payments:v1', key: old };
     for (const action of ['create-alias', 'point-alias']) {
       const [findings = []] = await device.preview(action, [args], null);
@@ -64,7 +64,7 @@ describe('create-alias', () => {
   });
 
   it('does not move an alias of another key', async () => {
-    const { device, old, foreign } = await site();
+    const { device, old, foreign } = await fixture();
     await create(device, 'create-alias', { alias, key: foreign });
     const [found = []] = await device.preview('create-alias', [{ alias, key: old }], null);
     expect(found).toEqual([{ level: 'block', reason: expect.stringContaining(foreign.locator.id) }]);
@@ -76,7 +76,7 @@ describe('create-alias', () => {
   });
 
   it('is absent before the call and done after it, and may run twice', async () => {
-    const { device, old } = await site();
+    const { device, old } = await fixture();
     const call = await request(device, 'create-alias', { alias, key: old });
     expect(await device.reconcile(call, null)).toEqual({ state: 'absent' });
     const first = await device.perform(call);
@@ -86,7 +86,7 @@ describe('create-alias', () => {
   });
 
   it.each(['payments', 'alias/aws/x', 'alias/', 'alias/a b'])('refuses the name %j', async (name) => {
-    const { device, old } = await site();
+    const { device, old } = await fixture();
     expect(await caught(create(device, 'create-alias', { alias: name, key: old }))).toMatchObject({
       code: 'argument-invalid',
     });
@@ -96,7 +96,7 @@ describe('create-alias', () => {
 
 describe('point-alias', () => {
   it('creates the alias, and restore-alias deletes it again', async () => {
-    const { device, old } = await site();
+    const { device, old } = await fixture();
     const { outputs, violations } = await create(device, 'point-alias', { alias, key: old });
     expect(violations).toEqual([]);
     expect(outputs).toMatchObject({ previous: '', cut_over: { alias, key: old.locator.id, previous: '' } });
@@ -106,7 +106,7 @@ describe('point-alias', () => {
   });
 
   it('moves the alias away from a key of the same source, and restore-alias moves it back', async () => {
-    const { device, old, renewed } = await site();
+    const { device, old, renewed } = await fixture();
     await create(device, 'create-alias', { alias, key: old });
     const { outputs } = await create(device, 'point-alias', { alias, key: renewed });
     expect(outputs.previous).toBe(old.locator.id);
@@ -117,7 +117,7 @@ describe('point-alias', () => {
   });
 
   it('does not move the alias away from any other key unless the playbook allows it', async () => {
-    const { device, sent, old, foreign } = await site();
+    const { device, sent, old, foreign } = await fixture();
     await create(device, 'create-alias', { alias, key: foreign });
     const [found = []] = await device.preview('point-alias', [{ alias, key: old }], null);
     expect(found).toEqual([{ level: 'block', reason: expect.stringContaining(foreign.locator.id) }]);
@@ -133,7 +133,7 @@ describe('point-alias', () => {
   });
 
   it('reports in the plan whether the alias may leave the key it points to', async () => {
-    const { device, old, foreign } = await site();
+    const { device, old, foreign } = await fixture();
     await create(device, 'create-alias', { alias, key: old });
     await create(device, 'create-alias', { alias: 'alias/other', key: foreign });
     const args = { alias, key: notYet('key') };
@@ -153,7 +153,7 @@ describe('point-alias', () => {
     ['the playbook names the key id', (foreign: KeyRef) => ({ 'previous-key': foreign.locator.id })],
     ['the playbook sets replace', () => ({ replace: true })],
   ])('moves the alias away from another key if %s', async (_name, more) => {
-    const { device, old, foreign } = await site();
+    const { device, old, foreign } = await fixture();
     await create(device, 'create-alias', { alias, key: foreign });
     const args = { alias, key: old, ...more(foreign) };
     expect(await device.preview('point-alias', [args], null)).toEqual([
@@ -171,7 +171,7 @@ describe('point-alias', () => {
   });
 
   it('remembers the previous key when the answer is lost', async () => {
-    const { device, old, renewed } = await site({ bend: losing('UpdateAlias') });
+    const { device, old, renewed } = await fixture({ stub: losing('UpdateAlias') });
     await create(device, 'create-alias', { alias, key: old });
     const call = await request(device, 'point-alias', { alias, key: renewed });
     expect(await caught(device.perform(call))).toMatchObject({ outcome: 'unknown' });
@@ -183,7 +183,7 @@ describe('point-alias', () => {
   });
 
   it('is absent if the call never arrived, and ambiguous if somebody else moved the alias', async () => {
-    const { device, old, renewed, foreign } = await site({ bend: dropping('UpdateAlias') });
+    const { device, old, renewed, foreign } = await fixture({ stub: dropping('UpdateAlias') });
     await create(device, 'create-alias', { alias, key: old });
     const call = await request(device, 'point-alias', { alias, key: renewed });
     expect(await caught(device.perform(call))).toMatchObject({ outcome: 'unknown' });
@@ -196,7 +196,7 @@ describe('point-alias', () => {
   });
 
   it('waits through stale reads', async () => {
-    const { device, old, renewed } = await site({
+    const { device, old, renewed } = await fixture({
       service: { faults: { faults: [{ operation: 'UpdateAlias', kind: 'stale', reads: 3, isFlipping: true }] } },
     });
     await create(device, 'create-alias', { alias, key: old });
@@ -209,7 +209,7 @@ describe('restore-alias', () => {
   const cutOver = (key: KeyRef, previous: string) => ({ alias, key: key.locator.id, previous });
 
   it('does not change an alias that somebody has moved since', async () => {
-    const { device, old, renewed, foreign } = await site();
+    const { device, old, renewed, foreign } = await fixture();
     await create(device, 'create-alias', { alias, key: foreign });
     const call = { action: 'restore-alias', args: { 'cut-over': cutOver(renewed, old.locator.id) } };
     expect(await caught(device.perform(call))).toMatchObject({ code: 'device-refused', outcome: 'not-applied' });
@@ -219,7 +219,7 @@ describe('restore-alias', () => {
   });
 
   it('is absent before the call and done after it, and may run twice', async () => {
-    const { device, old, renewed } = await site();
+    const { device, old, renewed } = await fixture();
     await create(device, 'create-alias', { alias, key: renewed });
     const call = { action: 'restore-alias', args: { 'cut-over': cutOver(renewed, old.locator.id) } };
     expect(await device.reconcile(call, null)).toEqual({ state: 'absent' });
@@ -230,7 +230,7 @@ describe('restore-alias', () => {
   });
 
   it('accepts only the output of a cut-over', async () => {
-    const { device } = await site();
+    const { device } = await fixture();
     const call = { action: 'restore-alias', args: { 'cut-over': { alias } } };
     expect(await caught(device.perform(call))).toMatchObject({ code: 'argument-invalid' });
     await device.close();
@@ -239,7 +239,7 @@ describe('restore-alias', () => {
 
 describe('delete-alias', () => {
   it('deletes the alias but not the key', async () => {
-    const { device, old, foreign } = await site();
+    const { device, old, foreign } = await fixture();
     await create(device, 'create-alias', { alias, key: old });
     const args = { alias, key: foreign };
     expect(await caught(device.perform({ action: 'delete-alias', args }))).toMatchObject({ code: 'device-refused' });
@@ -253,7 +253,7 @@ describe('delete-alias', () => {
   });
 
   it('has an unknown outcome if the answer is lost', async () => {
-    const { device, old } = await site({ bend: losing('DeleteAlias') });
+    const { device, old } = await fixture({ stub: losing('DeleteAlias') });
     await create(device, 'create-alias', { alias, key: old });
     const call = { action: 'delete-alias', args: { alias } };
     expect(await caught(device.perform(call))).toMatchObject({ outcome: 'unknown' });
@@ -265,7 +265,7 @@ describe('delete-alias', () => {
 it.each(['ThrottlingException', 'TooManyRequestsException', 'ConflictException'])(
   'CreateAlias is sent again after a temporary refusal: %s',
   async (name) => {
-    const { device, old, sent } = await site({ bend: answering('CreateAlias', refusal(name), 1) });
+    const { device, old, sent } = await fixture({ stub: answering('CreateAlias', refusal(name), 1) });
     await create(device, 'create-alias', { alias, key: old });
     expect(sent.filter((operation) => operation === 'CreateAlias')).toHaveLength(2);
     expect(await target(device)).toBe(old.locator.id);
@@ -274,7 +274,7 @@ it.each(['ThrottlingException', 'TooManyRequestsException', 'ConflictException']
 );
 
 it('a missing permission on an alias is reported for both the alias and the key', async () => {
-  const { device, old } = await site({ bend: answering('CreateAlias', refusal('AccessDeniedException')) });
+  const { device, old } = await fixture({ stub: answering('CreateAlias', refusal('AccessDeniedException')) });
   const error = await caught(create(device, 'create-alias', { alias, key: old }));
   expect(error).toMatchObject({ code: 'permission-missing', scope: 'item' });
   expect(error.hint).toContain('on the alias and on the key');

@@ -10,7 +10,7 @@ import {
   importCall,
   importInto,
   losing,
-  openBentKms,
+  openStubbedKms,
   parametersFor,
   sourceKey,
 } from '../../../support/kms-device-fixtures.ts';
@@ -49,7 +49,7 @@ describe('import-clear-material', () => {
     ['HMAC_512', HMAC_512, 64, 'rsa-oaep-sha256'],
     ['HMAC_512, longer', HMAC_512, 128, 'rsa-oaep-sha256'],
   ])('imports exactly these bytes: %s', async (_name, like, length, mechanism) => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await createdKey(device, { like });
     const bytes = randomBytes(length);
     const call = await clearCall(device, key, bytes, { mechanism });
@@ -64,7 +64,7 @@ describe('import-clear-material', () => {
   });
 
   it('sets the requested expiry and description', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await createdKey(device);
     const call = await clearCall(device, key, randomBytes(32), {
       more: { expires: '30d', description: 'from escrow' },
@@ -90,7 +90,7 @@ describe('import-clear-material', () => {
     ['empty', Buffer.alloc(0), /holds 0 bytes/],
     ['constant', Buffer.alloc(32, 7), /all its bytes are the same/],
   ])('refuses material that is not a 32-byte key before it sends an import: %s', async (_name, bytes, why) => {
-    const { device, sent } = await openBentKms();
+    const { device, sent } = await openStubbedKms();
     const key = await createdKey(device);
     const error = await caught(device.perform(await clearCall(device, key, bytes)));
     expect(error).toMatchObject({ code: 'argument-invalid', outcome: 'not-applied', scope: 'item' });
@@ -103,7 +103,7 @@ describe('import-clear-material', () => {
   });
 
   it('refuses triple DES, and bytes that are not a key in clear', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await createdKey(device);
     const des3 = { material: new ClearKey('des3', new Uint8Array(randomBytes(24))) };
     const plain = { material: new Uint8Array(randomBytes(32)) };
@@ -115,7 +115,7 @@ describe('import-clear-material', () => {
   });
 
   it('accepts only the public key that belongs to the import parameters', async () => {
-    const { device, sent } = await openBentKms();
+    const { device, sent } = await openStubbedKms();
     const key = await createdKey(device);
     const other = await parametersFor(device, key);
     const call = await clearCall(device, key, randomBytes(32), { more: { 'public-key': other.publicKey } });
@@ -129,7 +129,7 @@ describe('import-clear-material', () => {
   });
 
   it('refuses import parameters of another key', async () => {
-    const { device, sent } = await openBentKms();
+    const { device, sent } = await openStubbedKms();
     const key = await createdKey(device);
     const second = await createdKey(device, { like: sourceKey({ label: 'second' }) });
     const call = await clearCall(device, second, randomBytes(32));
@@ -141,7 +141,7 @@ describe('import-clear-material', () => {
   });
 
   it('refuses private keys in clear', async () => {
-    const { device, sent } = await openBentKms();
+    const { device, sent } = await openStubbedKms();
     const like = sourceKey({ class: 'private', type: 'rsa', bits: 2048, attributes: { decrypt: true } });
     const key = await createdKey(device, { like });
     const error = await caught(
@@ -153,7 +153,7 @@ describe('import-clear-material', () => {
   });
 
   it('reports that the KMS key had other material before', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await createdKey(device);
     await importInto(device, key, randomBytes(32));
     const error = await caught(device.perform(await clearCall(device, key, randomBytes(32))));
@@ -162,15 +162,15 @@ describe('import-clear-material', () => {
     await device.close();
   });
 
-  it('is settled by a query after a lost reply', async () => {
-    const lost = await openBentKms({ bend: losing('ImportKeyMaterial') });
+  it('is reconciled by a query after a lost reply', async () => {
+    const lost = await openStubbedKms({ stub: losing('ImportKeyMaterial') });
     const key = await createdKey(lost.device);
     const call = await clearCall(lost.device, key, randomBytes(32));
     expect(await caught(lost.device.perform(call))).toMatchObject({ outcome: 'unknown' });
     expect(await lost.device.reconcile(call, null)).toMatchObject({ state: 'done', violations: [] });
     expect(lost.sent.filter((each) => each === 'ImportKeyMaterial')).toHaveLength(1);
     await lost.device.close();
-    const dropped = await openBentKms({ bend: dropping('ImportKeyMaterial') });
+    const dropped = await openStubbedKms({ stub: dropping('ImportKeyMaterial') });
     const empty = await createdKey(dropped.device);
     const again = await clearCall(dropped.device, empty, randomBytes(32));
     expect(await caught(dropped.device.perform(again))).toMatchObject({ outcome: 'unknown' });
@@ -179,7 +179,7 @@ describe('import-clear-material', () => {
   });
 
   it('checks in the plan what is already known', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const material = (length: number) => new ClearKey('aes', new Uint8Array(randomBytes(length)));
     const base = { key: notYet('key'), parameters: notYet('artifact'), like: sourceKey() };
     const found = await device.preview(

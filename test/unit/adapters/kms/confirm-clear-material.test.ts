@@ -5,7 +5,7 @@ import type { ActionCall, KeyDevice } from '../../../../src/device/adapter.ts';
 import { ClearKey } from '../../../../src/keys/clear-key.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { caught } from '../../../support/kms-device-errors.ts';
-import { createdKey, importInto, openBentKms, parametersFor } from '../../../support/kms-device-fixtures.ts';
+import { createdKey, importInto, openStubbedKms, parametersFor } from '../../../support/kms-device-fixtures.ts';
 
 async function confirming(device: KeyDevice, key: KeyRef, bytes: Uint8Array): Promise<ActionCall> {
   const { publicKey, parameters } = await parametersFor(device, key);
@@ -14,7 +14,7 @@ async function confirming(device: KeyDevice, key: KeyRef, bytes: Uint8Array): Pr
 }
 
 it('proves that KMS has the same bytes', async () => {
-  const { device } = await openBentKms();
+  const { device } = await openStubbedKms();
   const key = await createdKey(device);
   const bytes = randomBytes(32);
   await importInto(device, key, bytes);
@@ -24,7 +24,7 @@ it('proves that KMS has the same bytes', async () => {
 });
 
 it('fails if KMS has other bytes, and shows neither of them', async () => {
-  const { device } = await openBentKms();
+  const { device } = await openStubbedKms();
   const key = await createdKey(device);
   await importInto(device, key, randomBytes(32));
   const other = randomBytes(32);
@@ -35,7 +35,7 @@ it('fails if KMS has other bytes, and shows neither of them', async () => {
 });
 
 it('does not import anything into a key without material', async () => {
-  const { device, sent } = await openBentKms();
+  const { device, sent } = await openStubbedKms();
   const key = await createdKey(device);
   const error = await caught(device.perform(await confirming(device, key, randomBytes(32))));
   expect(error).toMatchObject({ code: 'device-refused', outcome: 'not-applied' });
@@ -44,7 +44,7 @@ it('does not import anything into a key without material', async () => {
 });
 
 it.each([16, 31, 33])('refuses %i bytes before it calls KMS', async (length) => {
-  const { device, sent } = await openBentKms();
+  const { device, sent } = await openStubbedKms();
   const key = await createdKey(device);
   const error = await caught(device.perform(await confirming(device, key, randomBytes(length))));
   expect(error.code).toBe('argument-invalid');

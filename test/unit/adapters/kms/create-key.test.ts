@@ -6,15 +6,15 @@ import { type KeyRef, labelText } from '../../../../src/keys/key-record.ts';
 import { caught } from '../../../support/kms-device-errors.ts';
 import {
   answering,
-  type Bend,
   create,
   createdKey,
   dropping,
   importInto,
   losing,
-  openBentKms,
+  openStubbedKms,
   parametersFor,
   refusal,
+  type Stub,
   sourceKey,
 } from '../../../support/kms-device-fixtures.ts';
 
@@ -35,7 +35,7 @@ const RSA = sourceKey({ type: 'rsa', class: 'private', bits: 3072, attributes: {
 
 describe('create-key', () => {
   it('creates the key that the source needs, and marks it with its source', async () => {
-    const { device, sent } = await openBentKms();
+    const { device, sent } = await openStubbedKms();
     const { outputs, violations } = await create(device, 'create-key', {
       like: RSA,
       tags: { team: 'payments' },
@@ -58,7 +58,7 @@ describe('create-key', () => {
   });
 
   it('creates a key that is found by the mark of its run until its deletion is scheduled', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const call = { action: 'create-key', args: { like: RSA }, mark: { text: '5eed0123abcd', isTemporary: false } };
     const { expectation } = await device.expect(call, null);
     const { outputs } = await device.perform({ ...call, expectation });
@@ -84,7 +84,7 @@ describe('create-key', () => {
       /usage:/,
     ],
   ])('blocks %s in the plan and refuses it in the run', async (_name, like, reason) => {
-    const { device, sent } = await openBentKms();
+    const { device, sent } = await openStubbedKms();
     const [found] = await findings(device, { like });
     expect(found).toMatch(/^block: /);
     expect(found).toMatch(reason);
@@ -120,7 +120,7 @@ describe('create-key', () => {
       /lock its author out/,
     ],
   ])('blocks %s', async (_name, more, reason) => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const [found] = await findings(device, { like: sourceKey(), ...more });
     expect(found).toMatch(/^block: /);
     expect(found).toMatch(reason);
@@ -128,7 +128,7 @@ describe('create-key', () => {
   });
 
   it('uses the given usage only if the source key has more than one use', async () => {
-    const { device: planner } = await openBentKms();
+    const { device: planner } = await openStubbedKms();
     const both = sourceKey({ type: 'rsa', class: 'private', bits: 2048, attributes: { sign: true, decrypt: true } });
     expect(await findings(planner, { like: both, 'usage-if-unclear': 'none' })).toEqual([
       expect.stringMatching(/^block: the source key has more than one use.* say with usage: /),
@@ -140,7 +140,7 @@ describe('create-key', () => {
       [RSA, 'ENCRYPT_DECRYPT', 'SIGN_VERIFY'],
       [sourceKey(), 'SIGN_VERIFY', 'ENCRYPT_DECRYPT'],
     ] as const) {
-      const { device } = await openBentKms();
+      const { device } = await openStubbedKms();
       const { outputs } = await create(device, 'create-key', { like, 'usage-if-unclear': wish });
       const described = await device.perform({ action: 'describe-key', args: { key: outputs.key } });
       expect(described.outputs.usage).toBe(usage);
@@ -149,7 +149,7 @@ describe('create-key', () => {
   });
 
   it('notes its assumptions about the source key', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const like = sourceKey({ type: 'ec', class: 'private', bits: 256, attributes: { sign: true } });
     expect(await findings(device, { like })).toEqual([
       expect.stringMatching(/^note: this is assumed to be a key on P-256/),
@@ -163,7 +163,7 @@ describe('create-key', () => {
     ['P-521', 521, 'ECC_NIST_P521'],
     ['secp256k1', 256, 'ECC_SECG_P256K1'],
   ] as const)('takes the spec from the curve %s where the source names it', async (curve, bits, spec) => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const like = sourceKey({ type: 'ec', class: 'private', bits, curve, attributes: { sign: true } });
     expect(await findings(device, { like })).toEqual([]);
     const { outputs } = await create(device, 'create-key', { like });
@@ -175,8 +175,8 @@ describe('create-key', () => {
     await device.close();
   });
 
-  it('blocks if a lost reply could not be settled', async () => {
-    const { device } = await openBentKms({ bend: answering('ListResourceTags', refusal('AccessDeniedException')) });
+  it('blocks if a lost reply could not be reconciled', async () => {
+    const { device } = await openStubbedKms({ stub: answering('ListResourceTags', refusal('AccessDeniedException')) });
     expect(await findings(device, { like: sourceKey() })).toEqual([
       expect.stringMatching(/^block: the plan cannot prove .*kms:ListResourceTags/),
     ]);
@@ -184,7 +184,7 @@ describe('create-key', () => {
   });
 
   it('writes the same policy as the AWS console, for administrators and users', async () => {
-    const { device, service } = await openBentKms();
+    const { device, service } = await openStubbedKms();
     const administrators = [`arn:aws:iam::${service.account}:role/admins`];
     const { outputs } = await create(device, 'create-key', {
       like: sourceKey(),
@@ -196,7 +196,7 @@ describe('create-key', () => {
   });
 
   it('finds the enabled key of the same source, and creates no second key', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await createdKey(device);
     const args = { like: sourceKey() };
     // A key that waits for its material is used too: this run completes what an earlier run started.
@@ -214,11 +214,11 @@ describe('create-key', () => {
 describe('a KMS key of this source that somebody disabled, emptied or scheduled for deletion', () => {
   const args = { like: sourceKey() };
 
-  const finished = async (bend?: Bend) => {
-    const bent = await openBentKms(bend === undefined ? {} : { bend });
-    const key = await createdKey(bent.device);
-    await importInto(bent.device, key, AES);
-    return { ...bent, key, id: key.locator.id };
+  const finished = async (stub?: Stub) => {
+    const stubbed = await openStubbedKms(stub === undefined ? {} : { stub });
+    const key = await createdKey(stubbed.device);
+    await importInto(stubbed.device, key, AES);
+    return { ...stubbed, key, id: key.locator.id };
   };
 
   it.each([
@@ -241,7 +241,7 @@ describe('a KMS key of this source that somebody disabled, emptied or scheduled 
   });
 
   it('is distinguished by its alias from a key that never had material, if nothing else shows it', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await createdKey(device, { like: RSA });
     expect(await findings(device, { like: RSA })).toEqual([expect.stringMatching(/^duplicate: /)]);
     await create(device, 'create-alias', { alias: 'alias/in-use', key });
@@ -253,7 +253,7 @@ describe('a KMS key of this source that somebody disabled, emptied or scheduled 
     ['for another use', { usage: 'ENCRYPT_DECRYPT' }, /which has KeyUsage SIGN_VERIFY, not ENCRYPT_DECRYPT/],
     ['without the requested alias', { alias: 'alias/new' }, /which alias\/new does not point to/],
   ])('blocks if the existing key is %s', async (_name, more, reason) => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     await createdKey(device, { like: RSA });
     expect(await findings(device, { like: RSA, ...more })).toEqual([expect.stringMatching(reason)]);
     const call = { action: 'create-key', args: { like: RSA, ...more } };
@@ -265,7 +265,7 @@ describe('a KMS key of this source that somebody disabled, emptied or scheduled 
     [true, /which is a single-Region key, not a multi-Region key/],
     [false, /which is a multi-Region key, not a single-Region key/],
   ])('blocks if the playbook says multi-region: %s and the existing key is different', async (isWanted, reason) => {
-    const { device, sent } = await openBentKms();
+    const { device, sent } = await openStubbedKms();
     await createdKey(device, { 'multi-region': !isWanted });
     const more = { ...args, 'multi-region': isWanted };
     expect(await findings(device, more)).toEqual([expect.stringMatching(reason)]);
@@ -276,7 +276,7 @@ describe('a KMS key of this source that somebody disabled, emptied or scheduled 
   });
 
   it('names what people can change: description, tags and policy', async () => {
-    const { device, service, sent } = await openBentKms();
+    const { device, service, sent } = await openStubbedKms();
     const users = [`arn:aws:iam::${service.account}:role/clerks`];
     const asked = { ...args, description: 'for payments', tags: { team: 'payments', stage: 'test' }, users };
     await createdKey(device, { ...asked, tags: { team: 'payments' }, description: 'old', users: [] });
@@ -290,7 +290,7 @@ describe('a KMS key of this source that somebody disabled, emptied or scheduled 
   });
 
   it('notes no difference if the existing key is as the playbook asks', async () => {
-    const { device, service } = await openBentKms();
+    const { device, service } = await openStubbedKms();
     const users = [`arn:aws:iam::${service.account}:role/clerks`];
     const asked = { ...args, description: 'for payments', tags: { team: 'payments' }, users, 'multi-region': true };
     await createdKey(device, asked);
@@ -331,20 +331,20 @@ describe('a CreateKey call without an answer', () => {
     return { action: 'create-key', args, expectation };
   };
 
-  it('has an unknown outcome, is sent once, and is settled by the mark', async () => {
-    const { device, sent } = await openBentKms({ bend: losing('CreateKey') });
+  it('has an unknown outcome, is sent once, and is reconciled by the mark', async () => {
+    const { device, sent } = await openStubbedKms({ stub: losing('CreateKey') });
     const request = await call(device);
     const error = await caught(device.perform(request));
     expect(error).toMatchObject({ code: 'outcome-unknown', outcome: 'unknown' });
     expect(sent.filter((operation) => operation === 'CreateKey')).toHaveLength(1);
-    const settled = await device.reconcile(request, null);
+    const reconciled = await device.reconcile(request, null);
     const [id] = await keysOf(device);
-    expect(settled).toMatchObject({ state: 'done', violations: [], outputs: { key: { locator: { id } } } });
+    expect(reconciled).toMatchObject({ state: 'done', violations: [], outputs: { key: { locator: { id } } } });
     await device.close();
   });
 
   it('is absent if the call never arrived', async () => {
-    const { device } = await openBentKms({ bend: dropping('CreateKey') });
+    const { device } = await openStubbedKms({ stub: dropping('CreateKey') });
     await createdKey(device, { label: 'other' }).catch(() => undefined);
     const request = await call(device);
     await createdKey(device, { label: 'another' });
@@ -353,9 +353,9 @@ describe('a CreateKey call without an answer', () => {
   });
 
   it('is found by another process, and despite stale reads', async () => {
-    const bend = losing('CreateKey');
-    const { device } = await openBentKms({
-      bend,
+    const stub = losing('CreateKey');
+    const { device } = await openStubbedKms({
+      stub,
       settle: { reads: 4, intervalMs: 1 },
       service: { faults: { faults: [{ operation: 'CreateKey', kind: 'stale', reads: 2, isFlipping: true }] } },
     });
@@ -367,7 +367,7 @@ describe('a CreateKey call without an answer', () => {
 
   it('may still have created a key for as long as KMS may hide new keys', async () => {
     const settle = { reads: 2, intervalMs: 1, newKeyMs: 300_000 };
-    const { device } = await openBentKms({ bend: dropping('CreateKey'), settle });
+    const { device } = await openStubbedKms({ stub: dropping('CreateKey'), settle });
     const request = await call(device);
     await caught(device.perform(request));
     expect(await device.reconcile(request, null)).toEqual({ state: 'absent', appearsWithinMs: 300_000 });
@@ -382,7 +382,7 @@ describe('a CreateKey call without an answer', () => {
       (device: KeyDevice, key: KeyRef) => create(device, 'create-alias', { alias: 'alias/in-use', key }),
     ],
   ])('leaves a key alone that appears late and has %s', async (_name, reason, use) => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await createdKey(device);
     await use(device, key);
     const removal = { action: 'schedule-deletion', args: { key, 'given-up': true, 'only-unused': true } };
@@ -393,7 +393,7 @@ describe('a CreateKey call without an answer', () => {
   });
 
   it('is listed as a second copy if its empty key appears after another one was filled', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const [late, used] = [await createdKey(device), await createdKey(device)];
     expect(await device.repeatedKeys(new Uint8Array())).toEqual([]);
     await importInto(device, used, AES);
@@ -403,18 +403,18 @@ describe('a CreateKey call without an answer', () => {
   });
 
   it('is ambiguous if two keys have the mark', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const request = await call(device);
     await device.perform(request);
     await device.perform(request);
-    const settled = await device.reconcile(request, null);
-    expect(settled.state).toBe('ambiguous');
-    for (const id of await keysOf(device)) expect(JSON.stringify(settled)).toContain(id);
+    const reconciled = await device.reconcile(request, null);
+    expect(reconciled.state).toBe('ambiguous');
+    for (const id of await keysOf(device)) expect(JSON.stringify(reconciled)).toContain(id);
     await device.close();
   });
 
   it('is absent if the only key with the mark is pending deletion', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const request = await call(device);
     const { outputs } = await device.perform(request);
     await device.perform({ action: 'schedule-deletion', args: { key: outputs.key } });
@@ -423,7 +423,7 @@ describe('a CreateKey call without an answer', () => {
   });
 
   it('is ambiguous without a mark', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const request = { action: 'create-key', args: { like: sourceKey() } };
     expect((await device.reconcile(request, null)).state).toBe('ambiguous');
     await device.close();
@@ -438,7 +438,7 @@ describe('a refused CreateKey call', () => {
     ['MalformedPolicyDocumentException', 'argument-invalid', 'item'],
     ['ExpiredTokenException', 'credentials-refused', 'run'],
   ])('creates nothing after %s, and is sent once', async (name, code, scope) => {
-    const { device, sent } = await openBentKms({ bend: answering('CreateKey', refusal(name)) });
+    const { device, sent } = await openStubbedKms({ stub: answering('CreateKey', refusal(name)) });
     const error = await caught(create(device, 'create-key', { like: sourceKey() }));
     expect(error).toMatchObject({ code, scope, outcome: 'not-applied', native: { name } });
     expect(sent.filter((operation) => operation === 'CreateKey')).toHaveLength(1);
@@ -447,15 +447,15 @@ describe('a refused CreateKey call', () => {
   });
 
   it('is reported with the missing permission', async () => {
-    const { device } = await openBentKms({ bend: answering('CreateKey', refusal('AccessDeniedException')) });
+    const { device } = await openStubbedKms({ stub: answering('CreateKey', refusal('AccessDeniedException')) });
     const error = await caught(create(device, 'create-key', { like: sourceKey() }));
     expect(error.hint).toContain('kms:CreateKey and kms:TagResource');
     await device.close();
   });
 
   it('has an unknown outcome after KMSInternalException', async () => {
-    const { device } = await openBentKms({
-      bend: answering('CreateKey', { ...refusal('KMSInternalException'), status: 500 }),
+    const { device } = await openStubbedKms({
+      stub: answering('CreateKey', { ...refusal('KMSInternalException'), status: 500 }),
     });
     const error = await caught(create(device, 'create-key', { like: sourceKey() }));
     expect(error).toMatchObject({ code: 'outcome-unknown', outcome: 'unknown' });
@@ -467,11 +467,11 @@ describe('a new key whose policy is not yet effective everywhere', () => {
   const denied = refusal('AccessDeniedException');
   const ON_KEYS = ['DescribeKey', 'GetParametersForImport', 'ImportKeyMaterial', 'CreateAlias', 'ScheduleKeyDeletion'];
   /** The first two calls of each operation about a key are denied. */
-  const denying: Bend = async (operation, nth) => (ON_KEYS.includes(operation) && nth <= 2 ? denied : null);
+  const denying: Stub = async (operation, nth) => (ON_KEYS.includes(operation) && nth <= 2 ? denied : null);
   const patient = { policyDelayMs: 60_000 };
 
   it('is used as soon as KMS allows it', async () => {
-    const { device, sent } = await openBentKms({ ...patient, bend: denying });
+    const { device, sent } = await openStubbedKms({ ...patient, stub: denying });
     const key = await createdKey(device);
     expect((await importInto(device, key, AES)).violations).toEqual([]);
     await create(device, 'point-alias', { alias: 'alias/new', key });
@@ -486,8 +486,8 @@ describe('a new key whose policy is not yet effective everywhere', () => {
 
   it('is used after an early KMSInvalidStateException or NotFoundException', async () => {
     const early = ['KMSInvalidStateException', 'NotFoundException'];
-    const { device, sent } = await openBentKms({
-      bend: async (operation, nth) => {
+    const { device, sent } = await openStubbedKms({
+      stub: async (operation, nth) => {
         const name = /^(GetParametersForImport|ImportKeyMaterial)$/.test(operation) ? early[nth - 1] : undefined;
         return name === undefined ? null : refusal(name);
       },
@@ -499,9 +499,9 @@ describe('a new key whose policy is not yet effective everywhere', () => {
   });
 
   it('is also used by the next process, which did not create it', async () => {
-    const { device, service } = await openBentKms();
+    const { device, service } = await openStubbedKms();
     const key = await createdKey(device);
-    const next = await openBentKms({ ...patient, bend: denying, reached: service });
+    const next = await openStubbedKms({ ...patient, stub: denying, reached: service });
     expect((await importInto(next.device, key, AES)).violations).toEqual([]);
     await next.device.close();
   });
@@ -509,9 +509,9 @@ describe('a new key whose policy is not yet effective everywhere', () => {
   it('is reported as denied one minute after its creation', async () => {
     vi.useFakeTimers({ toFake: ['Date'] });
     onTestFinished(() => void vi.useRealTimers());
-    const { device, sent } = await openBentKms({
+    const { device, sent } = await openStubbedKms({
       ...patient,
-      bend: async (operation) => {
+      stub: async (operation) => {
         if (operation !== 'GetParametersForImport') return null;
         vi.setSystemTime(Date.now() + 25_000);
         return denied;
@@ -524,12 +524,12 @@ describe('a new key whose policy is not yet effective everywhere', () => {
   });
 
   it('is distinguished from an older key, for which a denial is final', async () => {
-    const { device, service } = await openBentKms({ service: { clock: () => Date.now() - 90_000 } });
+    const { device, service } = await openStubbedKms({ service: { clock: () => Date.now() - 90_000 } });
     const key = await createdKey(device, { alias: 'alias/old' });
-    const next = await openBentKms({
+    const next = await openStubbedKms({
       ...patient,
       reached: service,
-      bend: answering('GetParametersForImport', denied),
+      stub: answering('GetParametersForImport', denied),
     });
     const { outputs } = await next.device.perform({ action: 'find-key', args: { alias: 'alias/old' } });
     expect(outputs.key).toMatchObject({ locator: { id: key.locator.id } });
@@ -548,7 +548,7 @@ describe('create-key with an alias', () => {
   };
 
   it('creates both, and returns what is needed to undo both', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const { outputs } = await create(device, 'create-key', withAlias);
     const key = outputs.key as KeyRef;
     expect(outputs.cut_over).toEqual({ alias, key: key.locator.id, previous: '' });
@@ -561,22 +561,22 @@ describe('create-key with an alias', () => {
     await device.close();
   });
 
-  it('settles a lost answer to CreateAlias by itself', async () => {
-    const { device } = await openBentKms({ bend: losing('CreateAlias') });
+  it('reconciles a lost answer to CreateAlias by itself', async () => {
+    const { device } = await openStubbedKms({ stub: losing('CreateAlias') });
     const { outputs } = await create(device, 'create-key', withAlias);
     expect(await target(device)).toEqual([(outputs.key as KeyRef).locator.id]);
     await device.close();
   });
 
   it('repeats a CreateAlias that never arrived', async () => {
-    const { device } = await openBentKms({ bend: dropping('CreateAlias') });
+    const { device } = await openStubbedKms({ stub: dropping('CreateAlias') });
     const { outputs } = await create(device, 'create-key', withAlias);
     expect(await target(device)).toEqual([(outputs.key as KeyRef).locator.id]);
     await device.close();
   });
 
   it('is blocked if the alias points to another key, and the run deletes the new key', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const other = await create(device, 'create-key', { ...withAlias, like: sourceKey({ label: 'other' }) });
     const otherId = (other.outputs.key as KeyRef).locator.id;
     expect(await findings(device, withAlias)).toEqual([`block: ${alias} exists and points to the key ${otherId}`]);
@@ -591,19 +591,21 @@ describe('create-key with an alias', () => {
   });
 
   it('has an unknown outcome if the unused key could not be deleted, and finds that key later', async () => {
-    const { device } = await openBentKms({ bend: answering('ScheduleKeyDeletion', refusal('AccessDeniedException')) });
+    const { device } = await openStubbedKms({
+      stub: answering('ScheduleKeyDeletion', refusal('AccessDeniedException')),
+    });
     await create(device, 'create-key', { ...withAlias, like: sourceKey({ label: 'other' }) });
     const { expectation } = await device.expect({ action: 'create-key', args: withAlias }, null);
     const request = { action: 'create-key', args: withAlias, expectation };
     expect(await caught(device.perform(request))).toMatchObject({ outcome: 'unknown' });
-    const settled = await device.reconcile(request, null);
-    expect(settled).toMatchObject({ state: 'done', violations: [{ code: 'attribute-mismatch' }] });
+    const reconciled = await device.reconcile(request, null);
+    expect(reconciled).toMatchObject({ state: 'done', violations: [{ code: 'attribute-mismatch' }] });
     await device.close();
   });
 });
 
 it('refuses a key from another account or region', async () => {
-  const { device } = await openBentKms();
+  const { device } = await openStubbedKms();
   const key = await createdKey(device);
   const elsewhere = { ...key, locator: { ...key.locator, serial: 'aws:210987654321:us-east-1' } };
   const error = await caught(device.read(elsewhere));

@@ -12,8 +12,8 @@ import {
   jsonAnswer,
   kmsContext,
   kmsSettings,
-  openBentKms,
   openKms,
+  openStubbedKms,
   refusal,
   sourceKey,
 } from '../../../support/kms-device-fixtures.ts';
@@ -56,9 +56,9 @@ describe('a simulated account', () => {
   });
 
   it('answers a ping even if the caller may not list keys, but not if the service is down', async () => {
-    const denied = await openBentKms({ bend: answering('ListKeys', refusal('AccessDeniedException')) });
+    const denied = await openStubbedKms({ stub: answering('ListKeys', refusal('AccessDeniedException')) });
     await denied.device.ping();
-    const away = await openBentKms({ bend: answering('ListKeys', refusal('KMSInternalException')) });
+    const away = await openStubbedKms({ stub: answering('ListKeys', refusal('KMSInternalException')) });
     expect(await caught(away.device.ping())).toMatchObject({ code: 'device-busy' });
     await Promise.all([denied, away].map(({ device }) => device.close()));
   });
@@ -78,7 +78,7 @@ describe('a simulated account', () => {
 
 describe('the inventory', () => {
   it('lists every customer key with its state, and none as exportable', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const pending = await createdKey(device);
     const ready = await createdKey(device, { like: sourceKey({ label: 'ready' }) });
     await importInto(device, ready, new Uint8Array(32).fill(1));
@@ -99,7 +99,7 @@ describe('the inventory', () => {
   });
 
   it('reads all pages, filters by class, and fingerprints the keys that support it', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     for (let at = 0; at < 3; at += 1) await createdKey(device, { like: sourceKey({ label: `k${at}` }) });
     const mac = await createdKey(device, { like: sourceKey({ type: 'generic-secret', label: 'mac' }) });
     await importInto(device, mac, new Uint8Array(32).fill(2));
@@ -112,7 +112,7 @@ describe('the inventory', () => {
   });
 
   it('leaves out keys that KMS cannot describe yet', async () => {
-    const { device } = await openBentKms({ bend: answering('DescribeKey', refusal('NotFoundException'), 1) });
+    const { device } = await openStubbedKms({ stub: answering('DescribeKey', refusal('NotFoundException'), 1) });
     await createdKey(device);
     expect(await inventory(device)).toEqual([]);
     expect(await inventory(device)).toHaveLength(1);
@@ -120,14 +120,14 @@ describe('the inventory', () => {
   });
 
   it('rejects if the caller may not list keys', async () => {
-    const { device } = await openBentKms({ bend: answering('ListKeys', refusal('AccessDeniedException')) });
+    const { device } = await openStubbedKms({ stub: answering('ListKeys', refusal('AccessDeniedException')) });
     expect(await caught(inventory(device))).toMatchObject({ code: 'permission-missing', scope: 'run' });
     await device.close();
   });
 });
 
 it('KMS has no challenges, no public key for a secret key, and no deleted keys', async () => {
-  const { device } = await openBentKms();
+  const { device } = await openStubbedKms();
   const key = await createdKey(device);
   const data = new Uint8Array(32);
   expect(await device.challenge({ key, kind: 'encrypt', data })).toBeNull();
@@ -142,7 +142,7 @@ it.each([
   ['no public key', {}],
   ['invalid bytes', { PublicKey: 'AAAA' }],
 ])('reports an answer to GetPublicKey with %s', async (_what, answer) => {
-  const { device } = await openBentKms({ bend: answering('GetPublicKey', jsonAnswer(200, answer)) });
+  const { device } = await openStubbedKms({ stub: answering('GetPublicKey', jsonAnswer(200, answer)) });
   const key = await createdKey(device, { like: undefined, spec: 'ECC_NIST_P256', usage: 'SIGN_VERIFY' });
   const error = await caught(device.publicKey(key));
   expect(error).toMatchObject({ code: 'device-refused', device: 'account', outcome: 'not-applied' });
@@ -341,7 +341,7 @@ it('a read that fails more often than the SDK tries it is sent again after a pau
   const faults = {
     faults: [1, 2, 3, 4].map((nth) => ({ operation: 'ListKeys', kind: 'internal-error' as const, nth })),
   };
-  const { device, sent } = await openBentKms({ service: { faults } });
+  const { device, sent } = await openStubbedKms({ service: { faults } });
   await device.ping();
   expect(sent.filter((name) => name === 'ListKeys')).toHaveLength(5);
 });

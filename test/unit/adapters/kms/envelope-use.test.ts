@@ -6,24 +6,24 @@ import { DroppedConnection, type KmsService } from '../../../../src/simulators/k
 import { caught } from '../../../support/kms-device-errors.ts';
 import {
   answering,
-  type Bend,
-  type BentKms,
   createdKey,
   dropping,
   importInto,
   jsonAnswer,
   losing,
-  openBentKms,
+  openStubbedKms,
   refusal,
+  type Stub,
+  type StubbedKms,
   sourceKey,
 } from '../../../support/kms-device-fixtures.ts';
 
-interface Checked extends BentKms {
+interface Checked extends StubbedKms {
   readonly key: KeyRef;
 }
 
-async function ready(bend?: Bend): Promise<Checked> {
-  const opened = await openBentKms(bend === undefined ? {} : { bend });
+async function ready(stub?: Stub): Promise<Checked> {
+  const opened = await openStubbedKms(stub === undefined ? {} : { stub });
   const key = await createdKey(opened.device);
   await importInto(opened.device, key, randomBytes(32));
   opened.sent.length = 0;
@@ -124,8 +124,8 @@ describe('check-envelope-use', () => {
     ['lost', losing('CreateGrant')],
     ['dropped', dropping('CreateGrant')],
     ['throttled', answering('CreateGrant', refusal('ThrottlingException'), 1)],
-  ])('creates one grant and revokes it if the reply was %s', async (_name, bend) => {
-    const { device, service, key } = await ready(bend);
+  ])('creates one grant and revokes it if the reply was %s', async (_name, stub) => {
+    const { device, service, key } = await ready(stub);
     expect((await check(device, key)).violations).toEqual([]);
     expect(await grants(service, key)).toEqual([]);
     await device.close();
@@ -135,8 +135,8 @@ describe('check-envelope-use', () => {
     ['lost', losing('RevokeGrant')],
     ['dropped', dropping('RevokeGrant')],
     ['stale', answering('RevokeGrant', refusal('NotFoundException'), 1)],
-  ])('repeats the revocation until the grant no longer exists: %s', async (_name, bend) => {
-    const { device, service, key } = await ready(bend);
+  ])('repeats the revocation until the grant no longer exists: %s', async (_name, stub) => {
+    const { device, service, key } = await ready(stub);
     expect((await check(device, key)).violations).toEqual([]);
     expect(await grants(service, key)).toEqual([]);
     await device.close();
@@ -156,11 +156,11 @@ describe('check-envelope-use', () => {
   });
 
   it('reports both problems if the key fails and the grant could not be revoked', async () => {
-    const bend: Bend = async (operation) => {
+    const stub: Stub = async (operation) => {
       if (operation === 'RevokeGrant') return refusal('AccessDeniedException');
       return operation === 'Decrypt' ? refusal('DisabledException') : null;
     };
-    const { device, key } = await ready(bend);
+    const { device, key } = await ready(stub);
     const error = await caught(check(device, key));
     expect(error).toMatchObject({ code: 'key-not-permitted', outcome: 'applied' });
     expect(error.message).toMatch(/disabled\. Besides, the grant .* may still exist/);

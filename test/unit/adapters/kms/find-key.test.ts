@@ -6,19 +6,19 @@ import { type KeyRef, labelHex } from '../../../../src/keys/key-record.ts';
 import { caught } from '../../../support/kms-device-errors.ts';
 import {
   answering,
-  type BentOptions,
   createdKey,
   importInto,
   jsonAnswer,
-  openBentKms,
+  openStubbedKms,
   refusal,
+  type StubOptions,
   sourceKey,
 } from '../../../support/kms-device-fixtures.ts';
 
 const ALIAS = 'alias/keyferry/payments-1';
 
-async function aliased(options: BentOptions = {}): Promise<{ device: KeyDevice; key: KeyRef; sent: string[] }> {
-  const { device, sent } = await openBentKms(options);
+async function aliased(options: StubOptions = {}): Promise<{ device: KeyDevice; key: KeyRef; sent: string[] }> {
+  const { device, sent } = await openStubbedKms(options);
   const key = await createdKey(device, { alias: ALIAS });
   return { device, key, sent };
 }
@@ -30,8 +30,8 @@ const reasons = async (device: KeyDevice, args: Readonly<Record<string, unknown>
     list.filter(({ outputs }) => outputs === undefined).map(({ level, reason }) => `${level}: ${reason}`),
   );
 
-const answeringKey = (metadata: Readonly<Record<string, unknown>>): BentOptions => ({
-  bend: answering(
+const answeringKey = (metadata: Readonly<Record<string, unknown>>): StubOptions => ({
+  stub: answering(
     'DescribeKey',
     jsonAnswer(200, { KeyMetadata: { KeyId: 'k', KeySpec: 'SYMMETRIC_DEFAULT', ...metadata } }),
   ),
@@ -62,7 +62,7 @@ describe('find-key', () => {
   });
 
   it('does not rely on a single read that an alias does not exist', async () => {
-    const { device, key } = await aliased({ bend: answering('DescribeKey', refusal('NotFoundException'), 4) });
+    const { device, key } = await aliased({ stub: answering('DescribeKey', refusal('NotFoundException'), 4) });
     const ids = [];
     for (let time = 0; time < 3; time += 1) ids.push(((await find(device)).outputs.key as KeyRef).locator.id);
     expect(new Set(ids)).toEqual(new Set([key.locator.id]));
@@ -74,7 +74,7 @@ describe('find-key', () => {
     ['managed by AWS', { Origin: 'AWS_KMS', KeyManager: 'AWS', KeyState: 'Enabled' }, /which AWS manages/],
     ['pending deletion', { Origin: 'EXTERNAL', KeyState: 'PendingDeletion' }, /pending deletion/],
   ])('refuses a key that accepts no material: %s', async (_name, metadata, why) => {
-    const { device } = await openBentKms(answeringKey(metadata));
+    const { device } = await openStubbedKms(answeringKey(metadata));
     const error = await caught(find(device));
     expect(error).toMatchObject({ code: 'capability-missing', outcome: 'not-applied' });
     expect(error.message).toMatch(why);
@@ -96,14 +96,16 @@ describe('find-key', () => {
   });
 
   it('accepts the length of the HMAC key, and only the curve of the EC key', async () => {
-    const { device } = await openBentKms(
+    const { device } = await openStubbedKms(
       answeringKey({ KeySpec: 'HMAC_384', Origin: 'EXTERNAL', KeyState: 'Enabled' }),
     );
     const hmac = (bits: number) => ({ alias: ALIAS, like: sourceKey({ type: 'generic-secret', bits }) });
     expect(await reasons(device, hmac(512))).toEqual([]);
     expect(await reasons(device, hmac(256))).toHaveLength(1);
     await device.close();
-    const ec = await openBentKms(answeringKey({ KeySpec: 'ECC_NIST_P256', Origin: 'EXTERNAL', KeyState: 'Enabled' }));
+    const ec = await openStubbedKms(
+      answeringKey({ KeySpec: 'ECC_NIST_P256', Origin: 'EXTERNAL', KeyState: 'Enabled' }),
+    );
     const key = sourceKey({ class: 'private', type: 'ec', bits: 256 });
     const on = (curve: 'P-256' | 'secp256k1') => ({
       alias: ALIAS,

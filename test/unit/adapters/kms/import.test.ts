@@ -13,7 +13,7 @@ import {
   importCall,
   importInto,
   losing,
-  openBentKms,
+  openStubbedKms,
   parametersFor,
   refusal,
   sourceKey,
@@ -28,7 +28,7 @@ const rsa = generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey;
 
 describe('import-key-material', () => {
   it('imports an AES key, ready for use', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await createdKey(device);
     const { outputs, violations } = await importInto(device, key, AES);
     expect(violations).toEqual([]);
@@ -46,7 +46,7 @@ describe('import-key-material', () => {
     ['rsa-oaep-sha1', 'RSA_2048'],
     ['rsa-oaep-sha256', 'RSA_3072'],
   ])('works with %s and %s', async (mechanism, wrapping) => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await createdKey(device);
     const { violations } = await importInto(device, key, AES, { mechanism, wrapping });
     expect(violations).toEqual([]);
@@ -59,7 +59,7 @@ describe('import-key-material', () => {
     ['P-521 under a larger key', ec('P-521'), 521, 'rsa-oaep-sha1', 'RSA_3072'],
     ['RSA by the hybrid', rsa, 2048, 'rsa-aes-kwp-sha1', 'RSA_2048'],
   ])('returns the same public key as the source: %s', async (_name, secret, bits, mechanism, wrapping) => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const type = secret.asymmetricKeyType === 'rsa' ? 'rsa' : 'ec';
     const like = sourceKey({ type, class: 'private', bits, attributes: { sign: true } });
     const key = await createdKey(device, { like });
@@ -73,7 +73,7 @@ describe('import-key-material', () => {
   });
 
   it('creates an HMAC key with the same MACs as the source', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const secret = randomBytes(32);
     const key = await createdKey(device, { like: sourceKey({ type: 'generic-secret', bits: 256 }) });
     expect((await importInto(device, key, secret)).violations).toEqual([]);
@@ -84,7 +84,7 @@ describe('import-key-material', () => {
   });
 
   it('gives an AES key no fingerprint', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await createdKey(device);
     await importInto(device, key, AES);
     expect(await device.fingerprint({ key, salt: SALT, methods: ['encrypt-ecb', 'mac', 'public-key'] })).toBeNull();
@@ -92,7 +92,7 @@ describe('import-key-material', () => {
   });
 
   it('sets the expiry and the description, and reads the expiry back', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await createdKey(device);
     const more = { expires: '30d', description: 'from the partition' };
     expect((await importInto(device, key, AES, { more })).violations).toEqual([]);
@@ -113,7 +113,7 @@ describe('import-key-material', () => {
     [{ expires: '2027-02-30T23:00:00+02:00' }, /no such day/],
     [{ description: 'a*b' }, /Description of the material/],
   ])('blocks %j in the plan', async (args, reason) => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const [found = []] = await device.preview('import-key-material', [args], null);
     expect(found).toEqual([{ level: 'block', reason: expect.stringMatching(reason) }]);
     await device.close();
@@ -122,7 +122,7 @@ describe('import-key-material', () => {
 
 describe('import-key-material refuses, before it sends anything,', () => {
   const broken = async (change: (args: Record<string, unknown>) => void | Promise<void>) => {
-    const { device, sent } = await openBentKms();
+    const { device, sent } = await openStubbedKms();
     const key = await createdKey(device);
     const call = await importCall(device, key, AES);
     const args = { ...call.args };
@@ -199,7 +199,7 @@ describe('import-key-material refuses, before it sends anything,', () => {
 
 describe('when KMS refuses an import, the error reports', () => {
   it('material that differs from the first import', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await createdKey(device);
     await importInto(device, key, AES);
     const error = await caught(importInto(device, key, randomBytes(32)));
@@ -209,7 +209,7 @@ describe('when KMS refuses an import, the error reports', () => {
   });
 
   it('the likely causes if the key was wrapped with another key', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await createdKey(device);
     const first = await parametersFor(device, key);
     const { parameters } = await parametersFor(device, key);
@@ -227,7 +227,7 @@ describe('when KMS refuses an import, the error reports', () => {
   });
 
   it('a used token as expired, so that a new one is requested', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await createdKey(device);
     const call = await importCall(device, key, AES);
     await device.perform(call);
@@ -243,8 +243,8 @@ describe('when KMS refuses an import, the error reports', () => {
     'IncorrectKeyMaterialException',
   ])('neither the token nor the ciphertext, whatever the service says: %s', async (name) => {
     let leak = '';
-    const { device } = await openBentKms({
-      bend: async (operation) => (operation === 'ImportKeyMaterial' ? refusal(name, `Value '${leak}' is wrong`) : null),
+    const { device } = await openStubbedKms({
+      stub: async (operation) => (operation === 'ImportKeyMaterial' ? refusal(name, `Value '${leak}' is wrong`) : null),
     });
     const key = await createdKey(device);
     const call = await importCall(device, key, AES);
@@ -261,7 +261,7 @@ describe('when KMS refuses an import, the error reports', () => {
 
 describe('an ImportKeyMaterial call without an answer', () => {
   it('is done if KMS carried it out: the key is enabled, and the call was sent once', async () => {
-    const { device, sent } = await openBentKms({ bend: losing('ImportKeyMaterial') });
+    const { device, sent } = await openStubbedKms({ stub: losing('ImportKeyMaterial') });
     const key = await createdKey(device);
     const call = await importCall(device, key, AES);
     expect(await caught(device.perform(call))).toMatchObject({ code: 'outcome-unknown', outcome: 'unknown' });
@@ -275,7 +275,7 @@ describe('an ImportKeyMaterial call without an answer', () => {
   });
 
   it('is absent if KMS never received it, and the same call works again', async () => {
-    const { device } = await openBentKms({ bend: dropping('ImportKeyMaterial') });
+    const { device } = await openStubbedKms({ stub: dropping('ImportKeyMaterial') });
     const key = await createdKey(device);
     const call = await importCall(device, key, AES);
     expect(await caught(device.perform(call))).toMatchObject({ outcome: 'unknown' });
@@ -284,8 +284,8 @@ describe('an ImportKeyMaterial call without an answer', () => {
     await device.close();
   });
 
-  it('is settled by the expiry if it renews the material', async () => {
-    const { device } = await openBentKms();
+  it('is reconciled by the expiry if it renews the material', async () => {
+    const { device } = await openStubbedKms();
     const key = await createdKey(device);
     await importInto(device, key, AES, { more: { expires: '1h' } });
     const renewal = { action: 'import-key-material', args: { key, expires: '90d' } };
@@ -305,7 +305,7 @@ describe('an ImportKeyMaterial call without an answer', () => {
     ['that lost its material, for a new period', 'lost', 'expires', 90],
     ['that lost its material, for ever', 'lost', 'never', null],
   ])('asks for the right expiry when it renews a key %s', async (_name, before, lost, days) => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await createdKey(device);
     await importInto(device, key, AES, { more: before === '1h' ? { expires: before } : {} });
     if (before === 'lost') await device.perform({ action: 'delete-imported-material', args: { key } });
@@ -323,7 +323,7 @@ describe('an ImportKeyMaterial call without an answer', () => {
   });
 
   it('cannot renew a key without a given expiry if KMS no longer shows the old one', async () => {
-    const { device, sent } = await openBentKms();
+    const { device, sent } = await openStubbedKms();
     const key = await createdKey(device);
     await importInto(device, key, AES);
     await device.perform({ action: 'delete-imported-material', args: { key } });
@@ -337,7 +337,7 @@ describe('an ImportKeyMaterial call without an answer', () => {
   });
 
   it('is ambiguous for a key that is pending deletion', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await createdKey(device);
     await device.perform({ action: 'schedule-deletion', args: { key } });
     const { state } = await device.reconcile({ action: 'import-key-material', args: { key } }, null);
@@ -348,13 +348,13 @@ describe('an ImportKeyMaterial call without an answer', () => {
 
 it('import-key-material waits through stale reads, and reports a key that stays pending', async () => {
   const stale = [{ operation: 'ImportKeyMaterial', kind: 'stale', reads: 2, isFlipping: true }] as const;
-  const patient = await openBentKms({ service: { faults: { faults: stale } } });
+  const patient = await openStubbedKms({ service: { faults: { faults: stale } } });
   const key = await createdKey(patient.device);
   expect((await importInto(patient.device, key, AES)).violations).toEqual([]);
   await patient.device.close();
 
-  const { device } = await openBentKms({
-    bend: answering('ImportKeyMaterial', { status: 200, headers: {}, body: Buffer.from('{}') }),
+  const { device } = await openStubbedKms({
+    stub: answering('ImportKeyMaterial', { status: 200, headers: {}, body: Buffer.from('{}') }),
   });
   const pending = await createdKey(device);
   const { violations } = await importInto(device, pending, AES);
@@ -364,7 +364,7 @@ it('import-key-material waits through stale reads, and reports a key that stays 
 
 describe('get-import-parameters', () => {
   it('returns the public key, the token and their expiry', async () => {
-    const { device, sent } = await openBentKms();
+    const { device, sent } = await openStubbedKms();
     const key = await createdKey(device);
     const args = { key, mechanism: 'rsa-oaep-sha1', 'wrapping-key-spec': 'RSA_3072' };
     const { outputs } = await device.perform({ action: 'get-import-parameters', args });
@@ -389,7 +389,7 @@ describe('get-import-parameters', () => {
     [sourceKey({ type: 'rsa', class: 'private', bits: 2048 }), 'rsa-oaep-sha256', 'RSA_4096', /longer than RSA-OAEP/],
     [sourceKey({ type: 'ec', class: 'private', bits: 521 }), 'rsa-oaep-sha1', 'RSA_2048', /does not fit/],
   ])('blocks a route that KMS does not support', async (like, mechanism, wrapping, reason) => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const calls = [{ like, mechanism, 'wrapping-key-spec': wrapping }];
     const [found = []] = await device.preview('get-import-parameters', calls, null);
     expect(found).toEqual([{ level: 'block', reason: expect.stringMatching(reason) }]);
@@ -397,7 +397,7 @@ describe('get-import-parameters', () => {
   });
 
   it('sends no request for a route that KMS does not support', async () => {
-    const { device, sent } = await openBentKms();
+    const { device, sent } = await openStubbedKms();
     const key = await createdKey(device);
     expect(await caught(parametersFor(device, key, 'rsa-aes-kwp-sha1'))).toMatchObject({ code: 'capability-missing' });
     expect(await caught(parametersFor(device, key, 'rsa-pkcs1'))).toMatchObject({ code: 'argument-invalid' });
@@ -412,7 +412,7 @@ describe('get-import-parameters', () => {
     ['ThrottlingException', 'device-busy', 'transient'],
     ['AccessDeniedException', 'permission-missing', 'item'],
   ])('is sent once: %s', async (name, code, scope) => {
-    const { device, sent } = await openBentKms({ bend: answering('GetParametersForImport', refusal(name)) });
+    const { device, sent } = await openStubbedKms({ stub: answering('GetParametersForImport', refusal(name)) });
     const key = await createdKey(device);
     expect(await caught(parametersFor(device, key))).toMatchObject({ code, scope, outcome: 'not-applied' });
     expect(sent.filter((operation) => operation === 'GetParametersForImport')).toHaveLength(1);
@@ -420,7 +420,7 @@ describe('get-import-parameters', () => {
   });
 
   it('waits for a key that is not yet visible everywhere', async () => {
-    const { device } = await openBentKms({
+    const { device } = await openStubbedKms({
       service: { faults: { faults: [{ operation: 'CreateKey', kind: 'stale', reads: 3 }] } },
     });
     const { outputs } = await create(device, 'create-key', { like: sourceKey() });

@@ -7,15 +7,15 @@ import type { HttpResponse } from '../../../../src/simulators/kms/kms-service.ts
 import { caught } from '../../../support/kms-device-errors.ts';
 import {
   answering,
-  type Bend,
   create,
   createdKey,
   dropping,
   importInto,
   jsonAnswer,
-  openBentKms,
+  openStubbedKms,
   refusal,
   type SourceOptions,
+  type Stub,
   sourceKey,
 } from '../../../support/kms-device-fixtures.ts';
 
@@ -32,7 +32,7 @@ async function inventory(device: KeyDevice): Promise<number> {
 
 it('the adapter stops reading a list whose next page repeats', async () => {
   const page = jsonAnswer(200, { Keys: [], Truncated: true, NextMarker: 'again' });
-  const { device, sent } = await openBentKms({ bend: answering('ListKeys', page) });
+  const { device, sent } = await openStubbedKms({ stub: answering('ListKeys', page) });
   expect(await caught(inventory(device))).toMatchObject({ code: 'device-refused', outcome: 'not-applied' });
   expect(sent.filter((operation) => operation === 'ListKeys')).toHaveLength(2);
   await device.close();
@@ -43,7 +43,9 @@ it.each(['ListKeys', 'ListAliases', 'ListResourceTags'])(
   async (operation) => {
     let isCut = false;
     const page = jsonAnswer(200, { Keys: [], Aliases: [], Tags: [], Truncated: true });
-    const { device, sent } = await openBentKms({ bend: async (asked) => (isCut && asked === operation ? page : null) });
+    const { device, sent } = await openStubbedKms({
+      stub: async (asked) => (isCut && asked === operation ? page : null),
+    });
     const key = await createdKey(device);
     isCut = true;
     const doing =
@@ -57,8 +59,8 @@ it.each(['ListKeys', 'ListAliases', 'ListResourceTags'])(
 );
 
 it('the adapter accepts the older name of a key spec', async () => {
-  const { device } = await openBentKms({
-    bend: async (operation, _nth, carryOut) => {
+  const { device } = await openStubbedKms({
+    stub: async (operation, _nth, carryOut) => {
       if (operation !== 'CreateKey' && operation !== 'DescribeKey') return null;
       const { KeyMetadata: shown } = JSON.parse(Buffer.from((await carryOut()).body).toString());
       return jsonAnswer(200, { KeyMetadata: { ...shown, KeySpec: undefined } });
@@ -72,8 +74,8 @@ it('the adapter accepts the older name of a key spec', async () => {
 });
 
 it('the adapter reads each new key once, although several calls search at the same time', async () => {
-  const { device: other, service } = await openBentKms();
-  const { device, sent } = await openBentKms({ reached: service });
+  const { device: other, service } = await openStubbedKms();
+  const { device, sent } = await openStubbedKms({ reached: service });
   const labels = ['a', 'b', 'c', 'd', 'e', 'f'];
   const calls = await Promise.all(
     labels.map(async (label) => {
@@ -83,8 +85,8 @@ it('the adapter reads each new key once, although several calls search at the sa
       return { action: 'create-key', args, expectation };
     }),
   );
-  const settled = await Promise.all(calls.map((call) => device.reconcile(call, null)));
-  expect(settled.map(({ state }) => state)).toEqual(labels.map(() => 'done'));
+  const reconciled = await Promise.all(calls.map((call) => device.reconcile(call, null)));
+  expect(reconciled.map(({ state }) => state)).toEqual(labels.map(() => 'done'));
   expect(sent.filter((operation) => operation === 'ListResourceTags')).toHaveLength(labels.length);
   // A list that was started before the last call cannot answer that call.
   expect(sent.filter((operation) => operation === 'ListKeys').length).toBeLessThanOrEqual(2);
@@ -93,12 +95,12 @@ it('the adapter reads each new key once, although several calls search at the sa
 });
 
 it('the adapter continues to read when KMS throttles', async () => {
-  const { device: other, service } = await openBentKms();
+  const { device: other, service } = await openStubbedKms();
   const key = await createdKey(other);
-  const { device } = await openBentKms({
+  const { device } = await openStubbedKms({
     reached: service,
     // The SDK sends a request three times.
-    bend: async (operation, nth) => (operation === 'DescribeKey' && nth <= 4 ? refusal('ThrottlingException') : null),
+    stub: async (operation, nth) => (operation === 'DescribeKey' && nth <= 4 ? refusal('ThrottlingException') : null),
   });
   expect(await device.expect({ action: 'create-key', args: { like: sourceKey() } }, null)).toMatchObject({
     already: key,
@@ -112,9 +114,9 @@ describe('keys that the journal knows', () => {
    * Creates a key for each label with one device. Returns another device on the same account, and what the journal says
    * about the keys.
    */
-  async function twoProcesses(labels: readonly string[], { bend, pair }: { bend?: Bend; pair?: SourceOptions } = {}) {
-    const { device: other, service } = await openBentKms();
-    const { device, sent } = await openBentKms({ reached: service, ...(bend && { bend }) });
+  async function twoProcesses(labels: readonly string[], { stub, pair }: { stub?: Stub; pair?: SourceOptions } = {}) {
+    const { device: other, service } = await openStubbedKms();
+    const { device, sent } = await openStubbedKms({ reached: service, ...(stub && { stub }) });
     onTestFinished(async () => {
       await device.close();
       await other.close();
@@ -166,12 +168,12 @@ describe('keys that the journal knows', () => {
 
   it('count as given up at once, although KMS still shows their old tags', async () => {
     let oldTags: HttpResponse | null = null;
-    const bend: Bend = async (operation, _nth, carryOut) => {
+    const stub: Stub = async (operation, _nth, carryOut) => {
       if (operation !== 'ListResourceTags') return null;
       oldTags ??= await carryOut();
       return oldTags;
     };
-    const { device, records } = await twoProcesses(['a'], { bend, pair: PAIR });
+    const { device, records } = await twoProcesses(['a'], { stub, pair: PAIR });
     const key = records[0]?.key as KeyRef;
     await device.read(key);
     await device.noteCreations?.(records);
@@ -207,8 +209,8 @@ describe('a key whose policy denies access to the caller', () => {
     ['DescribeKey', 'NotAuthorized'],
   ])('is left out of lists, while other keys are listed: %s, %s', async (operation, name) => {
     let isClosed = false;
-    const { device } = await openBentKms({
-      bend: async (asked, nth) => (isClosed && asked === operation && nth % 2 === 0 ? refusal(name) : null),
+    const { device } = await openStubbedKms({
+      stub: async (asked, nth) => (isClosed && asked === operation && nth % 2 === 0 ? refusal(name) : null),
     });
     for (const label of ['a', 'b', 'c', 'd']) await createdKey(device, { like: sourceKey({ label }) });
     isClosed = true;
@@ -222,8 +224,8 @@ describe('a key whose policy denies access to the caller', () => {
     ['may be the new key if the playbook sets a policy', { policy: POLICY }, 'ambiguous'],
     ['is not the new key if the policy is the default one', {}, 'absent'],
   ])('%s', async (_name, more, state) => {
-    const { device } = await openBentKms({
-      bend: async (operation, nth, carryOut) => {
+    const { device } = await openStubbedKms({
+      stub: async (operation, nth, carryOut) => {
         if (operation === 'DescribeKey') return refusal('AccessDeniedException');
         return await dropping('CreateKey', 2)(operation, nth, carryOut);
       },
@@ -235,8 +237,8 @@ describe('a key whose policy denies access to the caller', () => {
     expect(await caught(device.perform(call))).toMatchObject({ outcome: 'unknown' });
     await device.close();
     // Another process, which has no cached keys.
-    const later = await openBentKms({
-      bend: async (operation) => {
+    const later = await openStubbedKms({
+      stub: async (operation) => {
         if (operation === 'ListKeys') return jsonAnswer(200, { Keys: [{ KeyId: 'closed' }], Truncated: false });
         return operation === 'DescribeKey' ? refusal('AccessDeniedException') : null;
       },
@@ -248,8 +250,8 @@ describe('a key whose policy denies access to the caller', () => {
 
 describe('create-key checks the new key', () => {
   it('and reports missing tags', async () => {
-    const { device } = await openBentKms({
-      bend: answering('ListResourceTags', jsonAnswer(200, { Tags: [], Truncated: false })),
+    const { device } = await openStubbedKms({
+      stub: answering('ListResourceTags', jsonAnswer(200, { Tags: [], Truncated: false })),
     });
     const { violations } = await create(device, 'create-key', { like: sourceKey() });
     expect(violations).toMatchObject([{ code: 'attribute-mismatch', message: expect.stringContaining('tags') }]);
@@ -257,8 +259,8 @@ describe('create-key checks the new key', () => {
   });
 
   it('and waits for late tags, but only for the first key', async () => {
-    const { device, sent } = await openBentKms({
-      bend: async (operation, nth) =>
+    const { device, sent } = await openStubbedKms({
+      stub: async (operation, nth) =>
         operation === 'ListResourceTags' && nth < 4 ? jsonAnswer(200, { Tags: [], Truncated: false }) : null,
     });
     for (const label of ['a', 'b', 'c']) {
@@ -270,15 +272,15 @@ describe('create-key checks the new key', () => {
   });
 
   it('and accepts that it may not read the tags', async () => {
-    const { device } = await openBentKms({ bend: answering('ListResourceTags', refusal('AccessDeniedException')) });
+    const { device } = await openStubbedKms({ stub: answering('ListResourceTags', refusal('AccessDeniedException')) });
     const { violations } = await create(device, 'create-key', { like: sourceKey() });
     expect(violations).toEqual([]);
     await device.close();
   });
 
   it('and reports a wrong origin, and creates no alias', async () => {
-    const { device, sent } = await openBentKms({
-      bend: async (operation, _nth, carryOut) => {
+    const { device, sent } = await openStubbedKms({
+      stub: async (operation, _nth, carryOut) => {
         if (operation !== 'CreateKey') return null;
         const { KeyMetadata: made } = JSON.parse(Buffer.from((await carryOut()).body).toString());
         return jsonAnswer(200, { KeyMetadata: { ...made, Origin: 'AWS_KMS' } });

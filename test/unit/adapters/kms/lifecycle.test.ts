@@ -5,15 +5,15 @@ import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { caught } from '../../../support/kms-device-errors.ts';
 import {
   answering,
-  type Bend,
   create,
   createdKey,
   dropping,
   importInto,
   jsonAnswer,
   losing,
-  openBentKms,
+  openStubbedKms,
   refusal,
+  type Stub,
   sourceKey,
 } from '../../../support/kms-device-fixtures.ts';
 
@@ -22,8 +22,8 @@ const AES = randomBytes(32);
 const stateOf = async (device: KeyDevice, key: KeyRef): Promise<unknown> =>
   (await device.perform({ action: 'describe-key', args: { key } })).outputs.state;
 
-async function imported(options: Parameters<typeof openBentKms>[0] = {}) {
-  const { device, sent } = await openBentKms(options);
+async function imported(options: Parameters<typeof openStubbedKms>[0] = {}) {
+  const { device, sent } = await openStubbedKms(options);
   const key = await createdKey(device);
   await importInto(device, key, AES);
   return { device, sent, key };
@@ -35,7 +35,7 @@ describe.each([
   ['delete-imported-material', 'DeleteImportedKeyMaterial', 'PendingImport', undefined],
   ['schedule-deletion', 'ScheduleKeyDeletion', 'PendingDeletion', undefined],
 ])('%s', (action, operation, state, before) => {
-  const prepared = async (options: Parameters<typeof openBentKms>[0] = {}) => {
+  const prepared = async (options: Parameters<typeof openStubbedKms>[0] = {}) => {
     const opened = await imported(options);
     if (before !== undefined) await opened.device.perform({ action: before, args: { key: opened.key } });
     return { ...opened, call: { action, args: { key: opened.key } } };
@@ -53,11 +53,11 @@ describe.each([
   it.each([
     ['lost', losing(operation), 'done'],
     ['dropped', dropping(operation), 'absent'],
-  ])('is sent once and settled after a %s answer', async (_name, bend, settled) => {
-    const { device, sent, call } = await prepared({ bend });
+  ])('is sent once and reconciled after a %s answer', async (_name, stub, reconciled) => {
+    const { device, sent, call } = await prepared({ stub });
     expect(await caught(device.perform(call))).toMatchObject({ code: 'outcome-unknown', outcome: 'unknown' });
     expect(sent.filter((each) => each === operation)).toHaveLength(1);
-    expect(await device.reconcile(call, null)).toMatchObject({ state: settled });
+    expect(await device.reconcile(call, null)).toMatchObject({ state: reconciled });
     await device.close();
   });
 
@@ -71,7 +71,7 @@ describe.each([
 });
 
 describe('a multi-Region primary key that waits for the deletion of its replicas', () => {
-  const waiting: Bend = async (operation, _nth, carryOut) => {
+  const waiting: Stub = async (operation, _nth, carryOut) => {
     if (operation === 'ScheduleKeyDeletion') return refusal('KMSInvalidStateException');
     if (operation !== 'DescribeKey') return null;
     const { KeyMetadata: shown } = JSON.parse(Buffer.from((await carryOut()).body).toString());
@@ -79,7 +79,7 @@ describe('a multi-Region primary key that waits for the deletion of its replicas
   };
 
   it('counts as scheduled', async () => {
-    const { device } = await openBentKms({ bend: waiting });
+    const { device } = await openStubbedKms({ stub: waiting });
     const key = await createdKey(device, { 'multi-region': true });
     const call = { action: 'schedule-deletion', args: { key } };
     expect(await device.perform(call)).toMatchObject({ outputs: { deletion_date: '' }, violations: [] });
@@ -94,8 +94,8 @@ describe('a multi-Region primary key that waits for the deletion of its replicas
 
 describe('schedule-deletion', () => {
   it('ignores aliases of other keys, even if the service lists them', async () => {
-    const { device } = await openBentKms({
-      bend: async (operation, _nth, carryOut) => {
+    const { device } = await openStubbedKms({
+      stub: async (operation, _nth, carryOut) => {
         if (operation !== 'ListAliases') return null;
         const { Aliases: own } = JSON.parse(Buffer.from((await carryOut()).body).toString());
         const other = { AliasName: 'alias/other', TargetKeyId: '00000000-1111-4222-8333-444444444444' };
@@ -112,8 +112,8 @@ describe('schedule-deletion', () => {
   });
 
   it('accepts a new key that the list of aliases does not know yet', async () => {
-    const { device, sent } = await openBentKms({
-      bend: async (operation, nth) =>
+    const { device, sent } = await openStubbedKms({
+      stub: async (operation, nth) =>
         operation === 'ListAliases' && nth % 5 !== 0 ? refusal('NotFoundException') : null,
     });
     const key = await createdKey(device);
@@ -162,7 +162,7 @@ describe('schedule-deletion', () => {
 });
 
 it('a key without material can be neither enabled nor disabled', async () => {
-  const { device } = await openBentKms();
+  const { device } = await openStubbedKms();
   const key = await createdKey(device);
   for (const action of ['enable-key', 'disable-key']) {
     expect(await caught(device.perform({ action, args: { key } }))).toMatchObject({
@@ -183,7 +183,7 @@ it('deleted material can only be replaced by the same material', async () => {
 });
 
 it('find-keys searches by label, class, type and id', async () => {
-  const { device } = await openBentKms();
+  const { device } = await openStubbedKms();
   const aes = await createdKey(device);
   const rsa = sourceKey({ type: 'rsa', class: 'private', bits: 2048, label: 'signing', attributes: { sign: true } });
   const signing = await createdKey(device, { like: rsa });
@@ -259,7 +259,7 @@ describe('the last use of a key', () => {
   });
 
   it('is unknown without the permission, and then the key may be in use', async () => {
-    const { device, key } = await imported({ bend: answering('GetKeyLastUsage', refusal('AccessDeniedException')) });
+    const { device, key } = await imported({ stub: answering('GetKeyLastUsage', refusal('AccessDeniedException')) });
     expect(await preview(device, { key })).toEqual([
       expect.stringMatching(/^note: .* may be in use: allow the caller/),
     ]);

@@ -80,17 +80,17 @@ it('creates an empty replica, which takes the material of the primary key and no
 it.each([
   ['lose-reply', 'done'],
   ['drop-before', 'absent'],
-])('settles a ReplicateKey call after the fault %s', async (kind, settled) => {
+])('reconciles a ReplicateKey call after the fault %s', async (kind, reconciled) => {
   const key = await primary();
   const device = await open(FRANKFURT, { operation: 'ReplicateKey', kind, nth: 1 });
   const call = { action: 'replicate-key', args: { key, like } };
   const { expectation } = await device.expect(call, null);
   expect(await failure(device.perform({ ...call, expectation }))).toMatchObject({ outcome: 'unknown' });
   const answer = await device.reconcile({ ...call, expectation }, null);
-  expect(answer.state).toBe(settled);
+  expect(answer.state).toBe(reconciled);
   // A rollback does not know the primary key, because no step has created it.
   expect(await device.reconcile({ ...call, args: { like }, expectation }, null)).toEqual(answer);
-  if (settled === 'absent') await create(device, 'replicate-key', call.args);
+  if (reconciled === 'absent') await create(device, 'replicate-key', call.args);
   expect(await replicas()).toEqual([`${key.locator.id} PendingImport`]);
 });
 

@@ -8,12 +8,12 @@ import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { caught } from '../../../support/kms-device-errors.ts';
 import {
   answering,
-  type BentOptions,
   createdKey,
   importCall,
   importInto,
-  openBentKms,
+  openStubbedKms,
   refusal,
+  type StubOptions,
   sourceKey,
 } from '../../../support/kms-device-fixtures.ts';
 import { type Answer, aKmsService, importInput, type KmsUnderTest } from '../../../support/kms-service-client.ts';
@@ -35,10 +35,10 @@ interface RotatedKey {
 async function rotatedKey(
   firstDays: number | null,
   secondDays: number | null,
-  options: BentOptions = {},
+  options: StubOptions = {},
 ): Promise<RotatedKey> {
   const kms = await aKmsService({ clock: Date.now, tokens: 'lenient' });
-  const { device } = await openBentKms({ ...options, reached: kms.service });
+  const { device } = await openStubbedKms({ ...options, reached: kms.service });
   const key = await createdKey(device);
   const KeyId = key.locator.id;
   const put = async (material: Uint8Array, days: number | null, ImportType: string): Promise<void> => {
@@ -75,7 +75,7 @@ describe('the renewal of a KMS key with several materials', () => {
   it('never tries the same wrong material twice, so that it ends even if a refusal uses up the import token', async () => {
     let refused = 0;
     const { device, key, days } = await rotatedKey(10, null, {
-      bend: async (operation, _nth, carryOut) => {
+      stub: async (operation, _nth, carryOut) => {
         if (operation !== 'ImportKeyMaterial') return null;
         if (refused === 1) {
           refused += 1;
@@ -108,8 +108,8 @@ describe('the renewal of a KMS key with several materials', () => {
     expect(finding?.reason).toMatch(
       /has 2 materials\..*: old expiry never, new expiry never; .*: old expiry 20.*, new expiry 90 days after this import$/,
     );
-    const bend = answering('ListKeyRotations', refusal('AccessDeniedException'));
-    const other = await openBentKms({ reached: kms.service, bend });
+    const stub = answering('ListKeyRotations', refusal('AccessDeniedException'));
+    const other = await openStubbedKms({ reached: kms.service, stub });
     const [[blocked] = []] = await other.device.preview('import-key-material', [{ key, ...RENEWAL }], null);
     expect(blocked).toMatchObject({ level: 'block', reason: expect.stringContaining('kms:ListKeyRotations') });
     await device.close();
@@ -134,7 +134,7 @@ describe('the deletion of material', () => {
   it('deletes all materials if the key itself is rolled back', async () => {
     const { device, key, kms } = await rotatedKey(10, null);
     const deleted: Answer[] = [];
-    const other = await openBentKms({
+    const other = await openStubbedKms({
       reached: {
         ...kms.service,
         respond: (request) => {
@@ -150,7 +150,7 @@ describe('the deletion of material', () => {
   });
 
   it('names no material of an HMAC key, which has no ids', async () => {
-    const { device, sent } = await openBentKms();
+    const { device, sent } = await openStubbedKms();
     const like = sourceKey({ type: 'generic-secret', bits: 256, attributes: { sign: true } });
     const key = await createdKey(device, { like });
     await importInto(device, key, FIRST, { more: { expires: '30d' } });
@@ -177,7 +177,7 @@ describe('the first import into a replica of a multi-Region key', () => {
       const text = new TextDecoder().decode(answer.body).replace('"PRIMARY"', '"REPLICA"');
       return { ...answer, body: new TextEncoder().encode(text) };
     };
-    const { device } = await openBentKms({ reached: { ...kms.service, respond, close: () => kms.service.close() } });
+    const { device } = await openStubbedKms({ reached: { ...kms.service, respond, close: () => kms.service.close() } });
     const key = await createdKey(device, { like: undefined, spec, label: 'replica', 'multi-region': true });
     await importInto(device, key, FIRST).catch(() => undefined);
     expect(sent.map(({ ImportType }) => ImportType)).toEqual([importType]);

@@ -14,7 +14,7 @@ import {
   importInto,
   jsonAnswer,
   losing,
-  openBentKms,
+  openStubbedKms,
   refusal,
   sourceKey,
 } from '../../../support/kms-device-fixtures.ts';
@@ -45,7 +45,7 @@ describe('confirm-material', () => {
     ['symmetric', sourceKey()],
     ['HMAC', HMAC],
   ])('accepts the same material as proof: %s', async (_name, like) => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await imported(device, AES, like);
     const { outputs, violations } = await confirm(device, key, AES);
     expect(outputs).toEqual({ method: 'same-material re-import', strength: 'strong' });
@@ -57,7 +57,7 @@ describe('confirm-material', () => {
     ['symmetric', sourceKey()],
     ['HMAC', HMAC],
   ])('detects other material: %s', async (_name, like) => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await imported(device, AES, like);
     expect(await caught(confirm(device, key, randomBytes(32)))).toMatchObject({
       code: 'verification-failed',
@@ -67,7 +67,7 @@ describe('confirm-material', () => {
   });
 
   it('keeps the expiry of the key', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await createdKey(device);
     await importInto(device, key, AES, { more: { expires: '90d' } });
     const before = await device.perform({ action: 'describe-key', args: { key } });
@@ -79,7 +79,7 @@ describe('confirm-material', () => {
   });
 
   it('does not import anything into a key without material', async () => {
-    const { device, sent } = await openBentKms();
+    const { device, sent } = await openStubbedKms();
     const key = await createdKey(device);
     expect(await caught(confirm(device, key, AES))).toMatchObject({ code: 'device-refused', outcome: 'not-applied' });
     expect(sent).not.toContain('ImportKeyMaterial');
@@ -87,8 +87,8 @@ describe('confirm-material', () => {
   });
 
   it('fails if KMS reports another material id', async () => {
-    const { device } = await openBentKms({
-      bend: answering('ImportKeyMaterial', jsonAnswer(200, { KeyId: 'x', KeyMaterialId: 'f'.repeat(64) }), 2),
+    const { device } = await openStubbedKms({
+      stub: answering('ImportKeyMaterial', jsonAnswer(200, { KeyId: 'x', KeyMaterialId: 'f'.repeat(64) }), 2),
     });
     const key = await imported(device);
     expect(await caught(confirm(device, key, AES))).toMatchObject({ code: 'verification-failed' });
@@ -98,8 +98,8 @@ describe('confirm-material', () => {
   it.each([
     ['lost', losing('ImportKeyMaterial', 2)],
     ['dropped', dropping('ImportKeyMaterial', 2)],
-  ])('proves nothing after a %s answer, and runs again with new parameters', async (_name, bend) => {
-    const { device } = await openBentKms({ bend });
+  ])('proves nothing after a %s answer, and runs again with new parameters', async (_name, stub) => {
+    const { device } = await openStubbedKms({ stub });
     const key = await imported(device);
     const call = { ...(await importCall(device, key, AES)), action: 'confirm-material' };
     expect(await caught(device.perform(call))).toMatchObject({ outcome: 'unknown' });
@@ -111,7 +111,7 @@ describe('confirm-material', () => {
 
 describe('a service that may not compare material', () => {
   it('proves nothing if it accepts the same material again', async () => {
-    const { device } = await openBentKms({ comparison: 'unknown' });
+    const { device } = await openStubbedKms({ comparison: 'unknown' });
     const key = await imported(device);
     expect((await confirm(device, key, AES)).outputs).toEqual({
       method: 'same-material re-import without control',
@@ -121,7 +121,7 @@ describe('a service that may not compare material', () => {
   });
 
   it('proves that material is the same once it has refused other material', async () => {
-    const { device } = await openBentKms({ comparison: 'unknown' });
+    const { device } = await openStubbedKms({ comparison: 'unknown' });
     const key = await imported(device);
     await device.perform({ action: 'refuse-other-material', args: { key } });
     expect((await confirm(device, key, AES)).outputs.strength).toBe('strong');
@@ -131,11 +131,11 @@ describe('a service that may not compare material', () => {
   it('proves it for a key that refused other material in an earlier process', async () => {
     const stateDir = mkdtempSync(join(tmpdir(), 'keyferry-kms-control-'));
     onTestFinished(() => rmSync(stateDir, { recursive: true, force: true }));
-    const first = await openBentKms({ service: { stateDir } });
+    const first = await openStubbedKms({ service: { stateDir } });
     const key = await imported(first.device);
     const refusal = await controlOf(first.device, key);
     await first.device.close();
-    const { device } = await openBentKms({ comparison: 'unknown', service: { stateDir } });
+    const { device } = await openStubbedKms({ comparison: 'unknown', service: { stateDir } });
     expect((await confirm(device, key, AES)).outputs.strength).toBe('none');
     expect((await confirm(device, key, AES, { control: refusal })).outputs.strength).toBe('strong');
     await device.close();
@@ -151,7 +151,7 @@ describe('a service that may not compare material', () => {
     ['text', 'refused', /The result of refuse-other-material/],
     ['nothing', null, /The result of refuse-other-material/],
   ])('refuses a control that is %s', async (_name, control, message) => {
-    const { device, sent } = await openBentKms({ comparison: 'unknown' });
+    const { device, sent } = await openStubbedKms({ comparison: 'unknown' });
     const key = await imported(device);
     const before = sent.filter((operation) => operation === 'ImportKeyMaterial').length;
     expect(await caught(confirm(device, key, AES, { control }))).toMatchObject({
@@ -163,8 +163,8 @@ describe('a service that may not compare material', () => {
   });
 
   it('proves nothing after it accepted random bytes, even if it refused others before', async () => {
-    const { device } = await openBentKms({
-      bend: answering('ImportKeyMaterial', jsonAnswer(200, {}), 4),
+    const { device } = await openStubbedKms({
+      stub: answering('ImportKeyMaterial', jsonAnswer(200, {}), 4),
     });
     const [key, other] = [await imported(device), await imported(device)];
     const control = await controlOf(device, key);
@@ -175,9 +175,9 @@ describe('a service that may not compare material', () => {
   });
 
   it('proves nothing with a refusal for another reason', async () => {
-    const { device } = await openBentKms({
+    const { device } = await openStubbedKms({
       comparison: 'unknown',
-      bend: answering('ImportKeyMaterial', refusal('InvalidImportTokenException'), 2),
+      stub: answering('ImportKeyMaterial', refusal('InvalidImportTokenException'), 2),
     });
     const key = await imported(device);
     await caught(device.perform({ action: 'refuse-other-material', args: { key } }));
@@ -192,7 +192,7 @@ describe('refuse-other-material', () => {
     ['HMAC', HMAC, 32],
     ['a long HMAC', sourceKey({ type: 'generic-secret', bits: 512 }), 64],
   ])('succeeds if KMS refuses random bytes, and the key keeps its material: %s', async (_name, like, length) => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const material = randomBytes(length);
     const key = await imported(device, material, like);
     expect(await device.perform({ action: 'refuse-other-material', args: { key } })).toEqual({
@@ -204,8 +204,8 @@ describe('refuse-other-material', () => {
   });
 
   it('reports a violation if KMS accepts random bytes', async () => {
-    const { device } = await openBentKms({
-      bend: answering('ImportKeyMaterial', jsonAnswer(200, {}), 2),
+    const { device } = await openStubbedKms({
+      stub: answering('ImportKeyMaterial', jsonAnswer(200, {}), 2),
     });
     const key = await imported(device);
     const { violations } = await device.perform({ action: 'refuse-other-material', args: { key } });
@@ -218,8 +218,8 @@ describe('refuse-other-material', () => {
   });
 
   it('reports that the random bytes could not be deleted', async () => {
-    const { device } = await openBentKms({
-      bend: async (operation, nth) => {
+    const { device } = await openStubbedKms({
+      stub: async (operation, nth) => {
         if (operation === 'DeleteImportedKeyMaterial') return refusal('AccessDeniedException');
         return operation === 'ImportKeyMaterial' && nth === 2 ? jsonAnswer(200, {}) : null;
       },
@@ -236,7 +236,7 @@ describe('refuse-other-material', () => {
   });
 
   it('never imports into a key without material', async () => {
-    const { device, sent } = await openBentKms();
+    const { device, sent } = await openStubbedKms();
     const key = await createdKey(device);
     const error = await caught(device.perform({ action: 'refuse-other-material', args: { key } }));
     expect(error).toMatchObject({ code: 'device-refused', outcome: 'not-applied' });
@@ -245,7 +245,7 @@ describe('refuse-other-material', () => {
   });
 
   it('does not support private keys', async () => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     const like = sourceKey({ type: 'ec', class: 'private', bits: 256, attributes: { sign: true } });
     const key = await imported(device, privateKey.export({ type: 'pkcs8', format: 'der' }), like);
@@ -255,8 +255,8 @@ describe('refuse-other-material', () => {
   });
 
   it('passes on other refusals, because they prove nothing', async () => {
-    const { device } = await openBentKms({
-      bend: answering('ImportKeyMaterial', refusal('InvalidCiphertextException'), 2),
+    const { device } = await openStubbedKms({
+      stub: answering('ImportKeyMaterial', refusal('InvalidCiphertextException'), 2),
     });
     const key = await imported(device);
     const error = await caught(device.perform({ action: 'refuse-other-material', args: { key } }));
@@ -280,7 +280,7 @@ describe('check-usable', () => {
     ['signs with EC', asymmetric('ec', 256, { sign: true }), der(ec), 'rsa-oaep-sha256'],
     ['agrees on secrets', asymmetric('ec', 256, { derive: true }), der(ec), 'rsa-oaep-sha256'],
   ])('%s, and reports the method as functional', async (_name, like, material, mechanism) => {
-    const { device } = await openBentKms();
+    const { device } = await openStubbedKms();
     const key = await createdKey(device, { like });
     await importInto(device, key, material, { mechanism });
     const { outputs } = await device.perform({ action: 'check-usable', args: { key } });
@@ -289,8 +289,8 @@ describe('check-usable', () => {
   });
 
   it('fails for a key that decrypts to other bytes', async () => {
-    const { device } = await openBentKms({
-      bend: answering('Decrypt', jsonAnswer(200, { Plaintext: Buffer.alloc(32).toString('base64') })),
+    const { device } = await openStubbedKms({
+      stub: answering('Decrypt', jsonAnswer(200, { Plaintext: Buffer.alloc(32).toString('base64') })),
     });
     const key = await imported(device);
     const error = await caught(device.perform({ action: 'check-usable', args: { key } }));
@@ -299,8 +299,8 @@ describe('check-usable', () => {
   });
 
   it('fails for a key that derives another secret', async () => {
-    const { device } = await openBentKms({
-      bend: answering('DeriveSharedSecret', jsonAnswer(200, { SharedSecret: Buffer.alloc(32).toString('base64') })),
+    const { device } = await openStubbedKms({
+      stub: answering('DeriveSharedSecret', jsonAnswer(200, { SharedSecret: Buffer.alloc(32).toString('base64') })),
     });
     const key = await createdKey(device, { like: asymmetric('ec', 256, { derive: true }) });
     await importInto(device, key, der(ec), { mechanism: 'rsa-oaep-sha256' });
@@ -310,7 +310,7 @@ describe('check-usable', () => {
   });
 
   it('fails for a key without material, after some retries', async () => {
-    const { device, sent } = await openBentKms();
+    const { device, sent } = await openStubbedKms();
     const key = await createdKey(device);
     const error = await caught(device.perform({ action: 'check-usable', args: { key } }));
     expect(error).toMatchObject({ code: 'device-refused', native: { name: 'KMSInvalidStateException' } });

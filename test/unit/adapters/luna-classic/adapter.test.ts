@@ -9,7 +9,7 @@ import { lunaClassicPersonality } from '../../../../src/simulators/luna-classic/
 import { vendorAesWrap } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
 import { openDevice } from '../../../support/adapters.ts';
-import { listKeys, makeKey, openBent, openContext, openSimulated } from '../../../support/pkcs11-devices.ts';
+import { listKeys, makeKey, openContext, openSimulated, openStubbed } from '../../../support/pkcs11-devices.ts';
 import { makeSigningPair } from '../../../support/pkcs11-private-keys.ts';
 
 const stateDir = (): string => join(mkdtempSync(join(tmpdir(), 'keyferry-luna-')), 'state');
@@ -101,9 +101,9 @@ describe('luna-classic', () => {
   });
 
   it('offers the hashes of a Luna 7 for RSA-OAEP, but only if a test has confirmed them', async () => {
-    const newer = await openBent();
+    const newer = await openStubbed();
     expect((await newer.device.describe()).capabilities.wrap).toContain('rsa-oaep-sha512');
-    const untested = await openBent({ open: { capabilities: { probe: false } } });
+    const untested = await openStubbed({ open: { capabilities: { probe: false } } });
     const { wrap } = (await untested.device.describe()).capabilities;
     expect(wrap).toContain('rsa-oaep-sha1');
     expect(wrap).not.toContain('rsa-oaep-sha256');
@@ -113,6 +113,6 @@ describe('luna-classic', () => {
 it('the neutral adapter finds CKM_AES_KEY_WRAP_PKCS7', async () => {
   const own = vendorAesWrap(CKM.AES_KEY_WRAP_PKCS7, 'aes-kw-pkcs5');
   const personality = { mechanisms: [...GENERIC_PERSONALITY.mechanisms, own] };
-  const { device } = await openBent({ personality, open: { profile: NEUTRAL_PROFILE } });
+  const { device } = await openStubbed({ personality, open: { profile: NEUTRAL_PROFILE } });
   expect((await device.describe()).capabilities.unwrap).toContain('aes-kw-pkcs5');
 });

@@ -6,16 +6,16 @@ import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import type { DirectCryptoki } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';
 import {
-  type BentOptions,
   listKeys,
   makeKey,
   makeRoute,
-  openBent,
+  openStubbed,
+  type StubOptions,
   unwrapCall,
   wrapCall,
 } from '../../../support/pkcs11-devices.ts';
 
-const bent = async (options?: BentOptions): Promise<KeyDevice> => (await openBent(options)).device;
+const stubbed = async (options?: StubOptions): Promise<KeyDevice> => (await openStubbed(options)).device;
 
 const has = (template: readonly Attribute[], type: number): boolean =>
   template.some((attribute) => attribute.type === type);
@@ -29,7 +29,7 @@ async function moved(device: KeyDevice, more: Readonly<Record<string, unknown>> 
 
 describe('a key that arrives', () => {
   it('has the requested attributes', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const { outputs, violations } = await moved(device, { attributes: { decrypt: false, 'wrap-with-trusted': true } });
     expect(violations).toEqual([]);
     const { attributes } = await device.read(outputs.key as KeyRef);
@@ -43,16 +43,16 @@ describe('a key that arrives', () => {
   });
 
   it('is made non-extractable afterwards if the device ignores this at first', async () => {
-    const device = await bent({ personality: { defects: { unwrappedExtractable: true } } });
+    const device = await stubbed({ personality: { defects: { unwrappedExtractable: true } } });
     const { outputs, violations } = await moved(device);
     expect(violations).toEqual([]);
     expect((await device.read(outputs.key as KeyRef)).attributes.extractable).toBe(false);
   });
 
   it('is reported if the device leaves it extractable', async () => {
-    const device = await bent({
+    const device = await stubbed({
       personality: { defects: { unwrappedExtractable: true } },
-      bend: () => ({ C_SetAttributeValue: () => undefined }),
+      stub: () => ({ C_SetAttributeValue: () => undefined }),
     });
     const { outputs, violations } = await moved(device);
     expect(violations).toHaveLength(1);
@@ -62,11 +62,11 @@ describe('a key that arrives', () => {
   });
 
   it('is refused if the playbook asks for an attribute that cannot be set', async () => {
-    await expect(moved(await bent(), { attributes: { local: true } })).rejects.toMatchObject({
+    await expect(moved(await stubbed(), { attributes: { local: true } })).rejects.toMatchObject({
       code: 'argument-invalid',
       outcome: 'not-applied',
     });
-    await expect(moved(await bent(), { attributes: { extractable: 'yes' } })).rejects.toMatchObject({
+    await expect(moved(await stubbed(), { attributes: { extractable: 'yes' } })).rejects.toMatchObject({
       code: 'argument-invalid',
     });
   });
@@ -76,7 +76,7 @@ describe('a key that arrives', () => {
     ['refuses', 'rejected'],
   ] as const)('arrives although the module %s CKA_VALUE_LEN', async (_what, valueLenOnUnwrap) => {
     for (const told of [true, false]) {
-      const device = await bent({
+      const device = await stubbed({
         personality: { valueLenOnUnwrap },
         open: { capabilities: { valueLenOnUnwrap: told } },
       });
@@ -86,10 +86,10 @@ describe('a key that arrives', () => {
 
   it('needs one call if an earlier key has shown which template the module accepts', async () => {
     let calls = 0;
-    const device = await bent({
+    const device = await stubbed({
       personality: { valueLenOnUnwrap: 'required' },
       open: { capabilities: { valueLenOnUnwrap: false } },
-      bend: (real) => ({
+      stub: (real) => ({
         C_UnwrapKey: (session, mechanism, key, wrapped, template) => {
           calls += 1;
           return real.C_UnwrapKey(session, mechanism, key, wrapped, template);
@@ -108,9 +108,9 @@ describe('a key that arrives', () => {
 
   it('arrives although the module does not know an attribute that should be off', async () => {
     const seen: boolean[] = [];
-    const device = await bent({
+    const device = await stubbed({
       personality: { unknownAttributes: [CKA.DERIVE, CKA.SIGN_RECOVER, CKA.VERIFY_RECOVER] },
-      bend: (real) => ({
+      stub: (real) => ({
         C_UnwrapKey: (session, mechanism, key, wrapped, template) => {
           seen.push(has(template, CKA.DERIVE));
           return real.C_UnwrapKey(session, mechanism, key, wrapped, template);
@@ -124,8 +124,8 @@ describe('a key that arrives', () => {
 
   it('has an unknown outcome if the device fails when the key is checked', async () => {
     let isBroken = false;
-    const device = await bent({
-      bend: (real) => ({
+    const device = await stubbed({
+      stub: (real) => ({
         C_UnwrapKey: async (...args) => {
           const handle = await real.C_UnwrapKey(...args);
           isBroken = true;
@@ -141,7 +141,7 @@ describe('a key that arrives', () => {
   });
 
   it('is refused if it was wrapped with another mechanism or has another type', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const route = await makeRoute(device, device);
     const like = await makeKey(device, { label: 'like', id: '01' });
     const { outputs } = await device.perform(wrapCall(like, route));
@@ -163,19 +163,19 @@ const isTokenObject =
   (session: Handle, object: Handle): boolean =>
     real.C_GetAttributeValue(session, object, [CKA.TOKEN])[0]?.value?.[0] === 1;
 
-/** CKA_LOCAL has this value on the objects for which `isBent` is true. */
+/** CKA_LOCAL has this value on the objects for which `isStubbed` is true. */
 const localIs =
-  (value: Uint8Array | null, isBent: (session: Handle, object: Handle) => boolean) =>
+  (value: Uint8Array | null, isStubbed: (session: Handle, object: Handle) => boolean) =>
   (real: DirectCryptoki): Partial<DirectCryptoki> => ({
     C_GetAttributeValue: (session, object, types) =>
       real
         .C_GetAttributeValue(session, object, types)
-        .map((reading) => (reading.type === CKA.LOCAL && isBent(session, object) ? { ...reading, value } : reading)),
+        .map((reading) => (reading.type === CKA.LOCAL && isStubbed(session, object) ? { ...reading, value } : reading)),
   });
 
 describe('a wrapping key', () => {
   it('is reported if the device gives it more rights', async () => {
-    const device = await bent({ personality: { defects: { widensWrappingKeys: true } } });
+    const device = await stubbed({ personality: { defects: { widensWrappingKeys: true } } });
     const args = { purpose: 'wrapping', label: 'wide', 'modulus-bits': 2048 };
     const { violations } = await device.perform({ action: 'generate-rsa-key-pair', args });
     expect(violations.map(({ code }) => code)).toContain('wrapping-key-widened');
@@ -189,13 +189,13 @@ describe('a wrapping key', () => {
     ['says that it is not local', new Uint8Array([0])],
     ['does not report whether it is local', null],
   ])('is reported if the device %s', async (_what, answer) => {
-    const device = await bent({ bend: (real) => localIs(answer, isTokenObject(real))(real) });
+    const device = await stubbed({ stub: (real) => localIs(answer, isTokenObject(real))(real) });
     const { violations } = await device.perform({ action: 'generate-rsa-key-pair', args: WRAPPING_PAIR });
     expect(violations.map(({ code }) => code)).toEqual(['wrapping-key-not-local']);
   });
 
   it('is accepted with a note in the plan if the device marks no pair as local', async () => {
-    const device = await bent({ bend: localIs(new Uint8Array([0]), () => true) });
+    const device = await stubbed({ stub: localIs(new Uint8Array([0]), () => true) });
     const [findings] = await device.preview('generate-rsa-key-pair', [WRAPPING_PAIR], null);
     expect(findings).toEqual([{ level: 'note', reason: expect.stringContaining('does not mark the keys') }]);
     const { outputs, violations } = await device.perform({ action: 'generate-rsa-key-pair', args: WRAPPING_PAIR });
@@ -203,11 +203,11 @@ describe('a wrapping key', () => {
   });
 
   it('is reported if the device has another public key than the given one', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const route = await makeRoute(device, device);
     const { outputs } = await device.perform({ action: 'export-public-key', args: { key: route.publicKey } });
-    const swapping = await bent({
-      bend: (real) => ({
+    const swapping = await stubbed({
+      stub: (real) => ({
         C_CreateObject: (session, template) => {
           const modulus = (attribute: Attribute): Attribute => {
             if (attribute.type !== CKA.MODULUS || !has(template, CKA.LABEL)) return attribute;
@@ -235,7 +235,7 @@ describe('a wrapping key', () => {
           );
       },
     });
-    const device = await bent({ bend: hiding });
+    const device = await stubbed({ stub: hiding });
     const route = await makeRoute(device, device);
     expect(Buffer.from(await device.publicKey(route.privateKey))).toEqual(
       Buffer.from(await device.publicKey(route.publicKey)),
@@ -245,7 +245,7 @@ describe('a wrapping key', () => {
   });
 
   it('is refused if it is not a public key', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const args = { 'public-key': { kind: 'public-key', pem: 'nothing' }, label: 'x', purpose: 'wrapping' };
     const call = { action: 'import-public-key', args };
     await expect(device.perform(call)).rejects.toMatchObject({ code: 'argument-invalid', outcome: 'not-applied' });
@@ -256,14 +256,14 @@ describe('a wrapping key', () => {
 
 describe('wrapping', () => {
   it('refuses a key that is not extractable, even if the module would wrap it', async () => {
-    const device = await bent({ personality: { defects: { wrapsUnextractable: true } } });
+    const device = await stubbed({ personality: { defects: { wrapsUnextractable: true } } });
     const route = await makeRoute(device, device);
     const key = await makeKey(device, { extractable: false });
     await expect(device.perform(wrapCall(key, route))).rejects.toMatchObject({ code: 'key-not-extractable' });
   });
 
   it('refuses a key that requires a trusted wrapping key', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const route = await makeRoute(device, device);
     const key = await makeKey(device, { attributes: { 'wrap-with-trusted': true } });
     await expect(device.perform(wrapCall(key, route))).rejects.toMatchObject({ code: 'key-not-permitted' });
@@ -272,7 +272,7 @@ describe('wrapping', () => {
   });
 
   it('refuses a key that is too long for RSA-OAEP', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const route = await makeRoute(device, device);
     const key = await makeKey(device, { type: 'generic-secret', bits: 1720, label: 'long' });
     await expect(device.perform(wrapCall(key, route))).rejects.toMatchObject({
@@ -286,7 +286,7 @@ describe('wrapping', () => {
   });
 
   it('refuses a private key if the policy forbids it, in the plan and in the run', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const route = await makeRoute(device, device);
     const args = { key: route.privateKey, 'wrapping-key': route.wrapper, mechanism: 'rsa-oaep-sha1' };
     await expect(device.perform({ action: 'wrap-key', args })).rejects.toMatchObject({ code: 'key-not-extractable' });
@@ -296,8 +296,8 @@ describe('wrapping', () => {
 
   it('refuses an answer of the wrong length', async () => {
     let isShort = false;
-    const device = await bent({
-      bend: (real) => ({
+    const device = await stubbed({
+      stub: (real) => ({
         C_WrapKey: async (...args) => {
           const wrapped = await real.C_WrapKey(...args);
           return isShort ? wrapped.subarray(0, 32) : wrapped;
@@ -320,9 +320,9 @@ describe('the mechanisms of a device', () => {
   const wrap = async (device: KeyDevice) => (await device.describe()).capabilities.wrap;
 
   it('do not include a mechanism that the module does not list', async () => {
-    expect(await wrap(await bent())).toContain('aes-kw');
-    expect(await wrap(await bent({ bend: without(CKM.AES_KEY_WRAP) }))).not.toContain('aes-kw');
-    expect(await wrap(await bent({ bend: without(CKM.RSA_PKCS_OAEP) }))).not.toContain('rsa-oaep-sha1');
+    expect(await wrap(await stubbed())).toContain('aes-kw');
+    expect(await wrap(await stubbed({ stub: without(CKM.AES_KEY_WRAP) }))).not.toContain('aes-kw');
+    expect(await wrap(await stubbed({ stub: without(CKM.RSA_PKCS_OAEP) }))).not.toContain('rsa-oaep-sha1');
   });
 
   it('do not include a mechanism whose number has another meaning on this device', async () => {
@@ -332,7 +332,7 @@ describe('the mechanisms of a device', () => {
         return real.C_WrapKey(session, { ...mechanism, type }, wrapping, key);
       },
     });
-    const offered = await wrap(await bent({ bend: swapped }));
+    const offered = await wrap(await stubbed({ stub: swapped }));
     expect(offered).not.toContain('aes-kw');
     expect(offered).toContain('aes-kwp');
   });
@@ -345,7 +345,7 @@ describe('the mechanisms of a device', () => {
         return real.C_WrapKey(session, isOaep ? { ...mechanism, parameter } : mechanism, wrapping, key);
       },
     });
-    expect(await wrap(await bent({ bend: deaf }))).not.toContain('rsa-oaep-sha1');
+    expect(await wrap(await stubbed({ stub: deaf }))).not.toContain('rsa-oaep-sha1');
   });
 
   it('follow the list of the module if it refuses session keys, except for ambiguous numbers', async () => {
@@ -357,12 +357,12 @@ describe('the mechanisms of a device', () => {
       },
       C_GetMechanismList: (slot) => real.C_GetMechanismList(slot).filter((number) => number !== CKM.AES_KEY_WRAP_KWP),
     });
-    const offered = await wrap(await bent({ bend: strict }));
+    const offered = await wrap(await stubbed({ stub: strict }));
     expect(offered).toEqual(['rsa-oaep-sha1', 'aes-kw']);
   });
 
   it('can be reduced by the devices file, but not extended', async () => {
-    const device = await bent({ open: { capabilities: { wrap: ['aes-kw', 'aes-kw-pkcs5'], unwrap: [] } } });
+    const device = await stubbed({ open: { capabilities: { wrap: ['aes-kw', 'aes-kw-pkcs5'], unwrap: [] } } });
     const { capabilities } = await device.describe();
     expect([capabilities.wrap, capabilities.unwrap]).toEqual([['aes-kw'], []]);
   });

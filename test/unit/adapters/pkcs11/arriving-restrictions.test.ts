@@ -7,10 +7,10 @@ import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRecord, KeyRef } from '../../../../src/keys/key-record.ts';
 import type { Restrictions } from '../../../../src/keys/restrictions.ts';
 import {
-  type BentOptions,
   makeKey,
   makeRoute,
-  openBent,
+  openStubbed,
+  type StubOptions,
   temporaryHome,
   unwrapCall,
   wrapCall,
@@ -32,14 +32,14 @@ async function restricted(device: KeyDevice, restrictions: Restrictions): Promis
   return { ...key, locator: { ...key.locator, serial: 'OLD' }, record };
 }
 
-interface Attempt extends BentOptions {
+interface Attempt extends StubOptions {
   readonly restrictions?: Restrictions;
   readonly more?: Readonly<Record<string, unknown>>;
   readonly mark?: { readonly text: string; readonly isTemporary: boolean };
 }
 
 async function arrive({ restrictions = ALL, more = {}, mark, ...options }: Attempt) {
-  const { device } = await openBent(options);
+  const { device } = await openStubbed(options);
   const route = await makeRoute(device, device);
   const like = await restricted(device, restrictions);
   const own = { ...like, locator: { ...like.locator, serial: (await device.describe()).serial } };
@@ -93,7 +93,7 @@ describe('a key that arrives with restrictions', () => {
     const options: Attempt = {
       restrictions: { 'end-date': '2027-12-31' },
       open: { home },
-      bend: (real) => ({
+      stub: (real) => ({
         C_UnwrapKey: (session, mechanism, key, wrapped, template) =>
           real.C_UnwrapKey(
             session,
@@ -117,7 +117,7 @@ describe('a key that arrives with restrictions', () => {
   it('gets a restriction afterwards if the device refuses it in the template', async () => {
     const { device, perform } = await arrive({
       restrictions: { 'end-date': '2027-12-31' },
-      bend: (real) => ({
+      stub: (real) => ({
         C_UnwrapKey: (session, mechanism, key, wrapped, template) =>
           real.C_UnwrapKey(
             session,
@@ -167,8 +167,8 @@ describe('a key that arrives with restrictions', () => {
 
 describe('a successor', () => {
   it('has the restrictions of the old key', async () => {
-    const { device } = await openBent();
-    const { device: old } = await openBent();
+    const { device } = await openStubbed();
+    const { device: old } = await openStubbed();
     const like = await restricted(old, ALL);
     const { outputs, violations } = await device.perform({ action: 'generate-successor', args: { like } });
     expect(violations).toEqual([]);
@@ -176,8 +176,8 @@ describe('a successor', () => {
   });
 
   it('of another type needs a permission to lose the allowed mechanisms', async () => {
-    const { device } = await openBent();
-    const { device: old } = await openBent();
+    const { device } = await openStubbed();
+    const { device: old } = await openStubbed();
     const key = await makeKey(old, { type: 'des3', bits: 192, label: 'like', id: '01' });
     const record = { ...(await old.read(key)), restrictions: MECHANISMS };
     const args = { like: { ...key, locator: { ...key.locator, serial: 'OLD' }, record }, type: 'aes-256' };
@@ -188,8 +188,8 @@ describe('a successor', () => {
   });
 
   it('is refused for a key of another type, with the name of the type', async () => {
-    const { device } = await openBent();
-    const like = await restricted((await openBent()).device, {});
+    const { device } = await openStubbed();
+    const like = await restricted((await openStubbed()).device, {});
     const locator = { ...like.locator, type: 'other' } as const;
     const args = { like: { ...like, locator, record: { ...like.record, algorithm: 'hmac-sha256' } } };
     const [findings = []] = await device.preview('generate-successor', [args], null);
@@ -197,7 +197,7 @@ describe('a successor', () => {
   });
 
   it('pair has the restrictions of the old private key', async () => {
-    const { device } = await openBent();
+    const { device } = await openStubbed();
     const locator = {
       serial: 'OLD',
       class: 'private',

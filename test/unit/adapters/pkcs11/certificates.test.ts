@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { CKA, CKO } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { Attribute } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { aPair } from '../../../support/object-kinds.ts';
-import { makeKey, openBent } from '../../../support/pkcs11-devices.ts';
+import { makeKey, openStubbed } from '../../../support/pkcs11-devices.ts';
 
 const FIRST_HANDLE = 1n << 50n;
 
@@ -18,8 +18,8 @@ async function withCertificates() {
   const valueIn = (template: readonly Attribute[], type: number) =>
     template.find((attribute) => attribute.type === type)?.value ?? null;
   const isCertificate = (template: readonly Attribute[]) => valueIn(template, CKA.CLASS)?.[0] === CKO.CERTIFICATE;
-  const { device } = await openBent({
-    bend: (real) => ({
+  const { device } = await openStubbed({
+    stub: (real) => ({
       findObjects: (session, template) => {
         if (!isCertificate(template)) return real.findObjects(session, template);
         counts.searches += 1;

@@ -45,7 +45,7 @@ describe('the meaning of a return value', () => {
     ['SESSION_HANDLE_INVALID', 'device-lost'],
     ['PENDING', 'outcome-unknown'],
     ['FIPS_SELF_TEST_FAILED', 'device-lost'],
-  ] as const)('CKR_%s leaves it open after a changing call, and settles a read', (name, code) => {
+  ] as const)('CKR_%s leaves it open after a changing call, and decides a read', (name, code) => {
     expect(converted(CKR[name], 'changing')).toMatchObject({ code, outcome: 'unknown' });
     const read = converted(CKR[name], 'reading');
     expect(read).toMatchObject({ outcome: 'not-applied', code: code === 'outcome-unknown' ? 'device-busy' : code });

@@ -11,24 +11,24 @@ import { RefusedPins } from '../../../../src/storage/refused-pins.ts';
 import { aModule, makeAes, USER_PIN } from '../../../support/cryptoki-module.ts';
 import { template } from '../../../support/cryptoki-templates.ts';
 import {
-  type BentOptions,
   listKeys,
   makeKey,
   makeRoute,
-  openBent,
+  openStubbed,
   SALT,
+  type StubOptions,
   temporaryHome,
   unwrapCall,
   wrapCall,
 } from '../../../support/pkcs11-devices.ts';
 
 /** A device whose connection a test can break. `logins` counts the calls of C_Login. */
-async function breakable(options: BentOptions = {}) {
+async function breakable(options: StubOptions = {}) {
   const sessions = new Set<Handle>();
   const seen = { logins: 0, loginError: null as number | null };
-  const { device, module } = await openBent({
+  const { device, module } = await openStubbed({
     ...options,
-    bend: (real) => ({
+    stub: (real) => ({
       C_OpenSession: (slot) => {
         const session = real.C_OpenSession(slot);
         sessions.add(session);
@@ -43,7 +43,7 @@ async function breakable(options: BentOptions = {}) {
         if (seen.loginError !== null) throw new CryptokiError('C_Login', seen.loginError);
         real.C_Login(...args);
       },
-      ...options.bend?.(real),
+      ...options.stub?.(real),
     }),
   });
   const disconnect = (): void => {
@@ -85,7 +85,7 @@ describe('after a lost connection', () => {
     for (const isCreated of [true, false]) {
       let lose = (): void => undefined;
       const under = await breakable({
-        bend: (real) => ({
+        stub: (real) => ({
           C_UnwrapKey: async (...args) => {
             if (isCreated) await real.C_UnwrapKey(...args);
             lose();
@@ -108,7 +108,7 @@ describe('after a lost connection', () => {
   it('an object that the module cannot read does not stand in the way of the proof', async () => {
     const unreadable = new Set<Handle>();
     const under = await breakable({
-      bend: (real) => ({
+      stub: (real) => ({
         C_GetAttributeValue: (session, object, types) => {
           if (unreadable.has(object)) throw new CryptokiError('C_GetAttributeValue', CKR.FUNCTION_FAILED);
           return real.C_GetAttributeValue(session, object, types);
@@ -154,7 +154,7 @@ describe('after a lost connection', () => {
           return await real.C_GenerateKey(session, mechanism, attributes);
         },
       });
-      const under = await breakable({ open, bend: refusing });
+      const under = await breakable({ open, stub: refusing });
       const key = await makeKey(under.device);
       await under.device.perform(deletion(key));
       under.disconnect();
@@ -164,7 +164,7 @@ describe('after a lost connection', () => {
   );
 
   it('a refused PIN is tried once, and every later call fails with the reason', async () => {
-    const login = createLoginGuard({ home: temporaryHome(), device: 'bent', retryPin: true });
+    const login = createLoginGuard({ home: temporaryHome(), device: 'stubbed', retryPin: true });
     const under = await breakable({ open: { login } });
     const key = await makeKey(under.device);
     under.seen.loginError = CKR.PIN_INCORRECT;
@@ -180,7 +180,7 @@ describe('after a lost connection', () => {
 
   it('a PIN that was refused elsewhere is not tried, although --retry-pin allowed it for the first login', async () => {
     const home = temporaryHome();
-    const login = createLoginGuard({ home, device: 'bent', retryPin: true });
+    const login = createLoginGuard({ home, device: 'stubbed', retryPin: true });
     const under = await breakable({ open: { login } });
     const key = await makeKey(under.device);
     const { serial } = await under.device.describe();
@@ -193,7 +193,7 @@ describe('after a lost connection', () => {
   it('a login that still shows no private objects is an error of the device', async () => {
     let isBlind = false;
     const under = await breakable({
-      bend: (real) => ({
+      stub: (real) => ({
         findObjects: (...args) => (isBlind ? [] : real.findObjects(...args)),
         C_GenerateKey: async (...args) => {
           if (isBlind) throw new CryptokiError('C_GenerateKey', CKR.USER_NOT_LOGGED_IN);
@@ -274,7 +274,7 @@ describe('a key that asks for the PIN at each use', () => {
   it('fails alone, with the reason, and without a new login', async () => {
     let isStrict = false;
     const under = await breakable({
-      bend: (real) => ({
+      stub: (real) => ({
         C_WrapKey: async (...args) => {
           if (isStrict) throw new CryptokiError('C_WrapKey', CKR.USER_NOT_LOGGED_IN);
           return await real.C_WrapKey(...args);

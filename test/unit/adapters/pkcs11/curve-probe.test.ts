@@ -3,13 +3,13 @@ import { CKA, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { curveOfParameters } from '../../../../src/keys/curve.ts';
 import type { NamedCurve } from '../../../../src/keys/key-record.ts';
-import { listKeys, openBent } from '../../../support/pkcs11-devices.ts';
+import { listKeys, openStubbed } from '../../../support/pkcs11-devices.ts';
 import { makeSigningPair } from '../../../support/pkcs11-private-keys.ts';
 
 /** A device that refuses these curves with this error. */
 const lacking = (curves: readonly NamedCurve[], value: number) =>
-  openBent({
-    bend: (real) => ({
+  openStubbed({
+    stub: (real) => ({
       C_GenerateKeyPair: async (session, mechanism, publicTemplate, privateTemplate) => {
         const parameters = publicTemplate.find(({ type }) => type === CKA.EC_PARAMS)?.value;
         const curve = parameters === undefined ? undefined : curveOfParameters(parameters);
@@ -26,7 +26,7 @@ it.each([
   ['ATTRIBUTE_VALUE_INVALID', ['P-256', 'secp256k1'], false],
   ['GENERAL_ERROR', ['secp256k1'], false],
 ] as const)('CKR_%s for a pair on %s blocks keys on secp256k1 in the plan: %s', async (name, curves, isBlocked) => {
-  const source = await openBent();
+  const source = await openStubbed();
   const records = [];
   for (const curve of ['secp256k1', 'P-256']) {
     await makeSigningPair(source.device, curve);

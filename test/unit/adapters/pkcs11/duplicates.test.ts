@@ -6,16 +6,16 @@ import type { Pkcs11Device } from '../../../../src/adapters/pkcs11/device.ts';
 import { CKA } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import {
-  type BentOptions,
   makeKey,
   makeRoute,
-  openBent,
+  openStubbed,
   SALT,
+  type StubOptions,
   unwrapCall,
   wrapCall,
 } from '../../../support/pkcs11-devices.ts';
 
-const bent = async (options?: BentOptions): Promise<Pkcs11Device> => (await openBent(options)).device;
+const stubbed = async (options?: StubOptions): Promise<Pkcs11Device> => (await openStubbed(options)).device;
 
 async function known(device: Pkcs11Device, key: KeyRef): Promise<KeyRef> {
   const fingerprint = await device.fingerprint({ key, salt: SALT, methods: ['encrypt-ecb'] });
@@ -41,7 +41,7 @@ const levels = async (device: Pkcs11Device, likes: readonly KeyRef[]) =>
 
 describe('material that the target already has', () => {
   it('is a duplicate for as many source keys as it has copies, and the same names come first', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const original = await known(device, await makeKey(device, { label: 'a', id: '0a' }));
     const route = await makeRoute(device, device);
     const wrapped = await device.perform(wrapCall(original, route));
@@ -59,16 +59,16 @@ describe('material that the target already has', () => {
   });
 
   it('is reported with its name', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const key = await known(device, await makeKey(device, { label: 'there', id: '0a' }));
     const [findings] = await device.preview('unwrap-key', [{ like: renamed(key, 'x', '01') }], SALT);
-    expect(findings).toEqual([{ level: 'duplicate', reason: 'already on bent as secret key "there" (id 0a)' }]);
+    expect(findings).toEqual([{ level: 'duplicate', reason: 'already on stubbed as secret key "there" (id 0a)' }]);
   });
 
   it('is searched for once, not once per key', async () => {
     let uses = 0;
-    const device = await bent({
-      bend: (real) => ({
+    const device = await stubbed({
+      stub: (real) => ({
         encrypt: (...args) => {
           uses += 1;
           return real.encrypt(...args);
@@ -84,7 +84,7 @@ describe('material that the target already has', () => {
   });
 
   it('is searched for again after the target has changed', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const key = await known(device, await makeKey(device, { label: 'gone', id: '0a' }));
     const like = renamed(key, 'x', '01');
     expect(await levels(device, [like])).toEqual(['duplicate']);
@@ -95,7 +95,7 @@ describe('material that the target already has', () => {
 
 describe('an id that another key already has', () => {
   const taken = async (uniqueIds: boolean) => {
-    const device = await bent({ open: { capabilities: { uniqueIds } } });
+    const device = await stubbed({ open: { capabilities: { uniqueIds } } });
     await makeKey(device, { label: 'owner', id: '0a' });
     const other = await known(device, await makeKey(device, { label: 'other', id: '0b' }));
     const like = renamed(other, 'other', '0a');
@@ -108,7 +108,7 @@ describe('an id that another key already has', () => {
 
   it('blocks if ids must be unique', async () => {
     expect(await taken(true)).toEqual([
-      { level: 'block', reason: 'id 0a on bent belongs to another key: secret key "owner" (id 0a)' },
+      { level: 'block', reason: 'id 0a on stubbed belongs to another key: secret key "owner" (id 0a)' },
     ]);
   });
 
@@ -117,14 +117,14 @@ describe('an id that another key already has', () => {
   });
 
   it('blocks if no fingerprint can show whether the key is a copy', async () => {
-    const device = await bent({ open: { capabilities: { uniqueIds: true } } });
+    const device = await stubbed({ open: { capabilities: { uniqueIds: true } } });
     const key = await makeKey(device, { label: 'owner', id: '0a' });
     const [findings] = await device.preview('unwrap-key', [{ like: key }], null);
     expect(findings?.[0]).toMatchObject({ level: 'block', reason: expect.stringContaining('cannot be compared') });
   });
 
   it('is no problem for the public and private halves of a pair', async () => {
-    const device = await bent({ open: { capabilities: { uniqueIds: true } } });
+    const device = await stubbed({ open: { capabilities: { uniqueIds: true } } });
     const key = await makeKey(device, { label: 'owner', id: '0a' });
     const asPrivate: KeyRef = { ...key, locator: { ...key.locator, class: 'private', type: 'rsa' } };
     expect((await device.preview('unwrap-key', [{ like: asPrivate }], SALT))[0]).toEqual([]);
@@ -134,14 +134,14 @@ describe('an id that another key already has', () => {
 describe('the number of keys', () => {
   it('shows without reading a name that no key appears twice', async () => {
     const stateDir = mkdtempSync(join(tmpdir(), 'keyferry-counts-'));
-    const writer = await bent({ stateDir });
+    const writer = await stubbed({ stateDir });
     await makeKey(writer, { label: 'first' });
     const counts = await writer.keyCounts?.();
     expect(counts).toEqual({ secret: 1, private: 0 });
     const reads = vi.fn();
-    const reader = await bent({
+    const reader = await stubbed({
       stateDir,
-      bend: (real) => ({
+      stub: (real) => ({
         C_GetAttributeValue: (session, object, types) => {
           if (types.includes(CKA.LABEL)) reads();
           return real.C_GetAttributeValue(session, object, types);
@@ -157,7 +157,7 @@ describe('the number of keys', () => {
   });
 
   it('is not returned if two keys have the same label', async () => {
-    const device = await bent();
+    const device = await stubbed();
     await makeKey(device, { label: 'namesake', id: '01' });
     await makeKey(device, { label: 'namesake', id: '02' });
     expect(await device.keyCounts?.()).toBeNull();

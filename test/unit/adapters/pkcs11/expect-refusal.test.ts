@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
-import { listKeys, makeKey, openBent } from '../../../support/pkcs11-devices.ts';
+import { listKeys, makeKey, openStubbed } from '../../../support/pkcs11-devices.ts';
 
 const both = { wrap: true, unwrap: true };
 const wrapOnly = { wrap: true, unwrap: false };
@@ -17,7 +17,7 @@ describe('expect-refusal', () => {
     ['wrap', unwrapOnly],
     ['unwrap', wrapOnly],
   ])('passes when the device refuses to %s, and leaves nothing behind', async (operation, attributes) => {
-    const { device, module } = await openBent();
+    const { device, module } = await openStubbed();
     const key = await makeKey(device, { attributes });
     expect((await device.perform(call(key, operation))).outputs).toEqual({ code: 'CKR_KEY_FUNCTION_NOT_PERMITTED' });
     expect(await listKeys(device)).toHaveLength(1);
@@ -26,7 +26,7 @@ describe('expect-refusal', () => {
   });
 
   it.each(['wrap', 'unwrap'])('fails if the device does %s, and leaves nothing behind', async (operation) => {
-    const { device, module } = await openBent();
+    const { device, module } = await openStubbed();
     const key = await makeKey(device, { attributes: both });
     await expect(device.perform(call(key, operation))).rejects.toMatchObject({
       code: 'attribute-mismatch',
@@ -38,8 +38,8 @@ describe('expect-refusal', () => {
   });
 
   it('does not accept other refusals as proof', async () => {
-    const { device } = await openBent({
-      bend: () => ({ C_WrapKey: () => Promise.reject(new CryptokiError('C_WrapKey', CKR.KEY_SIZE_RANGE)) }),
+    const { device } = await openStubbed({
+      stub: () => ({ C_WrapKey: () => Promise.reject(new CryptokiError('C_WrapKey', CKR.KEY_SIZE_RANGE)) }),
       open: { capabilities: { probe: false } },
     });
     const key = await makeKey(device, { attributes: unwrapOnly });
@@ -51,14 +51,14 @@ describe('expect-refusal', () => {
   });
 
   it('cannot test unwrapping with a key that cannot wrap', async () => {
-    const { device } = await openBent();
+    const { device } = await openStubbed();
     const key = await makeKey(device, { attributes: { wrap: false, unwrap: false } });
     await expect(device.perform(call(key, 'unwrap'))).rejects.toMatchObject({ code: 'key-not-permitted' });
     await device.close();
   });
 
   it('names in the plan the mechanism that the device lacks', async () => {
-    const { device } = await openBent();
+    const { device } = await openStubbed();
     const key = await makeKey(device, { attributes: unwrapOnly });
     const { args } = call(key, 'wrap', 'aes-kw-pkcs5');
     expect((await device.preview('expect-refusal', [args], null))[0]).toMatchObject([{ level: 'block' }]);
@@ -70,7 +70,7 @@ describe('expect-refusal', () => {
 });
 
 /** Of every open session: what is no token object dies with them, and should not even live so long. */
-function sessionObjects(module: Awaited<ReturnType<typeof openBent>>['module']): number {
+function sessionObjects(module: Awaited<ReturnType<typeof openStubbed>>['module']): number {
   const [slot] = module.C_GetSlotList(true);
   const session = module.C_OpenSession(slot ?? 0n);
   const found = module.findObjects(session, [{ type: 0x1, value: new Uint8Array([0]) }]);
@@ -80,7 +80,7 @@ function sessionObjects(module: Awaited<ReturnType<typeof openBent>>['module']):
 
 describe('unwrap-key with a new id', () => {
   it('creates a second copy beside the first, and distinguishes them after a crash', async () => {
-    const { device } = await openBent();
+    const { device } = await openStubbed();
     const kek = await makeKey(device, { label: 'kek', attributes: both });
     const key = await makeKey(device, { extractable: true });
     const wrap = { action: 'wrap-key', args: { key, 'wrapping-key': kek, mechanism: 'aes-kwp' } };

@@ -2,12 +2,12 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ObjectIndex } from '../../../../src/adapters/pkcs11/objects/object-index.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
-import { makeKey, openBent } from '../../../support/pkcs11-devices.ts';
+import { makeKey, openStubbed } from '../../../support/pkcs11-devices.ts';
 
 const ID = 'c68b5f84';
 
 async function idOf(name: string): Promise<string> {
-  const { device } = await openBent();
+  const { device } = await openStubbed();
   await makeKey(device, { label: 'caf\u00e9', id: ID });
   await makeKey(device, { label: '0x0a', id: '0b' });
   await makeKey(device, { label: 'other', id: '0a' });
@@ -35,7 +35,7 @@ test('a key with exactly this label comes before a key whose id has another spel
 });
 
 test('a search after each change sees the change, and does not go through all keys again', async () => {
-  const { device } = await openBent();
+  const { device } = await openStubbed();
   const find = (name: string) => device.perform({ action: 'find-key', args: { name } });
   await makeKey(device, { label: 'first', id: '01' });
   await find('first');

@@ -14,7 +14,7 @@ import type { WrappedKey } from '../../../../src/keys/wrapped-key.ts';
 import type { DirectCryptoki } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';
 import { mechanismsWithout } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
 import type { Personality } from '../../../../src/simulators/pkcs11/personality.ts';
-import { makeKey, makeRoute, openBent, SALT, unwrapCall, wrapCall } from '../../../support/pkcs11-devices.ts';
+import { makeKey, makeRoute, openStubbed, SALT, unwrapCall, wrapCall } from '../../../support/pkcs11-devices.ts';
 import { makeSigningPair } from '../../../support/pkcs11-private-keys.ts';
 
 const HYBRID = 'rsa-aes-kwp-sha256';
@@ -23,15 +23,15 @@ const profile = { ...NEUTRAL_PROFILE, settle: { reads: 1, intervalMs: 0 } };
 
 interface Options {
   readonly personality?: Partial<Personality>;
-  readonly bend?: (real: DirectCryptoki) => Partial<DirectCryptoki>;
+  readonly stub?: (real: DirectCryptoki) => Partial<DirectCryptoki>;
   readonly sessions?: number;
 }
 
 /** A device that wraps a key for itself, and that cannot unwrap it in one call. */
-async function twoCalls({ personality, bend, sessions = 4 }: Options = {}) {
-  const { device, module } = await openBent({
+async function twoCalls({ personality, stub, sessions = 4 }: Options = {}) {
+  const { device, module } = await openStubbed({
     personality: { mechanisms: MECHANISMS, ...personality },
-    ...(bend === undefined ? {} : { bend }),
+    ...(stub === undefined ? {} : { stub }),
     open: { profile, sessions },
   });
   const objects = () => module.findObjects(module.C_OpenSession(0n), []).length;
@@ -80,7 +80,7 @@ describe('a device that unwraps the hybrid in two calls', () => {
     const mechanisms = MECHANISMS.filter(({ type }) => type !== CKM.AES_KEY_WRAP_PAD).map((row) =>
       row.type === number ? { ...row, flags: row.flags & ~CKF_MECHANISM.UNWRAP } : row,
     );
-    const { device } = await openBent({ personality: { mechanisms }, open: { profile } });
+    const { device } = await openStubbed({ personality: { mechanisms }, open: { profile } });
     const { wrap, unwrap } = (await device.describe()).capabilities;
     expect([wrap.includes(HYBRID), unwrap.includes(HYBRID)]).toEqual([true, false]);
   });
@@ -103,7 +103,7 @@ describe('a plan that unwraps the hybrid in two calls', () => {
 
   it('is blocked if the device does not let an unwrapped key unwrap another one', async () => {
     const { findings, left } = await preview({
-      bend: (real) => ({
+      stub: (real) => ({
         C_UnwrapKey: (session, mechanism, key, bytes, template) => {
           if (template.some(({ type, value }) => type === CKA.UNWRAP && value[0] === 1))
             throw new CryptokiError('C_UnwrapKey', CKR.TEMPLATE_INCONSISTENT);
@@ -113,7 +113,7 @@ describe('a plan that unwraps the hybrid in two calls', () => {
     });
     const finding = {
       level: 'block',
-      reason: expect.stringMatching(/^bent cannot unwrap keys with rsa-aes-kwp-sha256: .*CKR_TEMPLATE_INCONSISTENT/),
+      reason: expect.stringMatching(/^stubbed cannot unwrap keys with rsa-aes-kwp-sha256: .*CKR_TEMPLATE_INCONSISTENT/),
     };
     expect({ findings, left }).toEqual({ findings: [[finding], [finding]], left: 2 });
   });
@@ -125,7 +125,7 @@ describe('the one-use key of an unwrapping', () => {
     const others = [CKA.ENCRYPT, CKA.DECRYPT, CKA.SIGN, CKA.VERIFY, CKA.DERIVE];
     const seen: (readonly (number | undefined)[])[] = [];
     const { device, route, wrap } = await twoCalls({
-      bend: (real) => ({
+      stub: (real) => ({
         C_UnwrapKey: (session, mechanism, key, bytes, template) => {
           if (mechanism.type === CKM.AES_KEY_WRAP_KWP)
             seen.push(real.C_GetAttributeValue(session, key, [...types, ...others]).map(({ value }) => value?.[0]));
@@ -159,7 +159,7 @@ describe('the one-use key of an unwrapping', () => {
   ])('disappears with its session if the device does not destroy it, when the payload %s', async (_what, isDamaged) => {
     let isStubborn = false;
     const { device, objects, route, wrap } = await twoCalls({
-      bend: (real) => ({
+      stub: (real) => ({
         C_DestroyObject: (session, object) => {
           if (isStubborn) throw new CryptokiError('C_DestroyObject', CKR.FUNCTION_FAILED);
           real.C_DestroyObject(session, object);
@@ -221,7 +221,7 @@ describe('wrong input for the two calls', () => {
   it('is refused with an RSA key whose unwrap template would not apply to the new key', async () => {
     const value = encodeTemplate([boolAttribute(CKA.EXTRACTABLE, false)]);
     const { device, objects, route, wrap } = await twoCalls({
-      bend: (real) => ({
+      stub: (real) => ({
         C_GenerateKeyPair: (session, mechanism, publicTemplate, privateTemplate) =>
           real.C_GenerateKeyPair(session, mechanism, publicTemplate, [
             ...privateTemplate,

@@ -10,8 +10,7 @@ import { CryptokiError, type Handle } from '../../../../src/adapters/pkcs11/modu
 import { CURVES } from '../../../../src/keys/key-record.ts';
 import type { DirectCryptoki } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';
 import { GENERIC_MECHANISMS } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
-import { clearOf, hybrid, oaep, rsaKeyAt } from '../../../support/pkcs11-bent-wraps.ts';
-import { type BentOptions, makeKey, openBent } from '../../../support/pkcs11-devices.ts';
+import { makeKey, openStubbed, type StubOptions } from '../../../support/pkcs11-devices.ts';
 import {
   importWrapper,
   makeSigningPair,
@@ -20,14 +19,15 @@ import {
   publicHalfOf,
   wrapWith,
 } from '../../../support/pkcs11-private-keys.ts';
+import { clearOf, hybrid, oaep, rsaKeyAt } from '../../../support/pkcs11-stubbed-wraps.ts';
 
 const PROFILE = { ...CLOUDHSM_PROFILE, uniqueIds: false, settle: { reads: 1, intervalMs: 0 } };
 const without = (...numbers: readonly number[]) => GENERIC_MECHANISMS.filter(({ type }) => !numbers.includes(type));
 /** A module that lacks the one call. */
 const PARTS = { mechanisms: without(CKM.RSA_AES_KEY_WRAP) };
 
-async function bent(options: BentOptions = {}) {
-  const made = await openBent({ ...options, open: { profile: PROFILE, ...options.open } });
+async function stubbed(options: StubOptions = {}) {
+  const made = await openStubbed({ ...options, open: { profile: PROFILE, ...options.open } });
   /** Counts all objects on the device, in any session. */
   const objects = () => made.module.findObjects(made.module.C_OpenSession(0n), []).length;
   return { ...made, objects, wrapper: await importWrapper(made.device, OUTSIDE) };
@@ -39,11 +39,11 @@ interface Calls {
 }
 
 /** Counts the calls to the module. */
-function counting(): { readonly calls: Calls; readonly bend: (real: DirectCryptoki) => Partial<DirectCryptoki> } {
+function counting(): { readonly calls: Calls; readonly stub: (real: DirectCryptoki) => Partial<DirectCryptoki> } {
   const calls: Calls = { wraps: [], generated: [] };
   return {
     calls,
-    bend: (real) => ({
+    stub: (real) => ({
       C_WrapKey: (session, mechanism, wrapping, key) => {
         calls.wraps.push(mechanism.type);
         return real.C_WrapKey(session, mechanism, wrapping, key);
@@ -64,8 +64,8 @@ const WAYS = [
 
 describe.each(WAYS)('the hybrid %s', (_way, personality, wanted) => {
   it.each(['rsa', ...CURVES])('wraps a %s private key as PKCS#8, and leaves nothing behind', async (kind) => {
-    const { calls, bend } = counting();
-    const { device, objects, wrapper } = await bent({ personality, bend });
+    const { calls, stub } = counting();
+    const { device, objects, wrapper } = await stubbed({ personality, stub });
     const { privateKey } = await makeSigningPair(device, kind);
     const spki = await device.publicKey(privateKey);
     const before = objects();
@@ -83,7 +83,7 @@ describe.each(WAYS)('the hybrid %s', (_way, personality, wanted) => {
   });
 
   it('wraps triple DES and HMAC keys of odd lengths', async () => {
-    const { device, wrapper } = await bent({ personality });
+    const { device, wrapper } = await stubbed({ personality });
     for (const [type, bits] of [
       ['des3', 192],
       ['generic-secret', 8],
@@ -97,10 +97,10 @@ describe.each(WAYS)('the hybrid %s', (_way, personality, wanted) => {
   });
 
   it('refuses a key that is not extractable before it calls the device', async () => {
-    const { calls, bend } = counting();
-    const { device, wrapper } = await bent({
+    const { calls, stub } = counting();
+    const { device, wrapper } = await stubbed({
       personality: { ...personality, defects: { wrapsUnextractable: true } },
-      bend,
+      stub,
     });
     const stuck = [
       (await makeSigningPair(device, 'P-256', { extractable: false })).privateKey,
@@ -116,7 +116,7 @@ describe.each(WAYS)('the hybrid %s', (_way, personality, wanted) => {
   });
 
   it('refuses a wrapping key that is not an RSA public key, or that may not wrap', async () => {
-    const { device, wrapper } = await bent({ personality });
+    const { device, wrapper } = await stubbed({ personality });
     const key = await makeKey(device, { label: 'payload' });
     const { publicKey } = await makeSigningPair(device, 'rsa');
     const ec = (await makeSigningPair(device, 'P-256')).publicKey;
@@ -142,10 +142,10 @@ describe('CKM_RSA_AES_KEY_WRAP in one call', () => {
   ];
 
   it.each(forms)('is used only if its test succeeds; its output is %s: %s', async (_what, isBelieved, form) => {
-    const { calls, bend } = counting();
-    const { device, wrapper } = await bent({
-      bend: (real) => {
-        const counted = bend(real);
+    const { calls, stub } = counting();
+    const { device, wrapper } = await stubbed({
+      stub: (real) => {
+        const counted = stub(real);
         return {
           ...counted,
           C_WrapKey: async (session, mechanism, wrapping, payload) => {
@@ -166,8 +166,8 @@ describe('CKM_RSA_AES_KEY_WRAP in one call', () => {
   });
 
   it('is not used without a test', async () => {
-    const { calls, bend } = counting();
-    const { device, wrapper } = await bent({ bend, open: { profile: PROFILE, capabilities: { probe: false } } });
+    const { calls, stub } = counting();
+    const { device, wrapper } = await stubbed({ stub, open: { profile: PROFILE, capabilities: { probe: false } } });
     const wrapped = await wrapWith(device, await makeKey(device), wrapper, 'rsa-aes-kwp-sha256');
     expect(calls.wraps).toEqual([CKM.RSA_PKCS_OAEP, CKM.AES_KEY_WRAP_KWP]);
     expect(openHybrid(wrapped.bytes, OUTSIDE.privateKey, 'sha256')).toHaveLength(32);
@@ -179,7 +179,7 @@ describe('the separate steps of the hybrid wrap', () => {
     ['OAEP', CKM.RSA_PKCS_OAEP, 'lacks rsa-oaep-sha256)'],
     ['AES key wrap with padding', CKM.AES_KEY_WRAP_KWP, 'lacks aes-kwp)'],
   ] as const)('must be there: without %s it is not offered, and the reason names it', async (_what, number, words) => {
-    const { device, wrapper } = await bent({
+    const { device, wrapper } = await stubbed({
       personality: { mechanisms: without(CKM.RSA_AES_KEY_WRAP, CKM.AES_KEY_WRAP_PAD, number) },
     });
     const { capabilities } = await device.describe();
@@ -192,14 +192,14 @@ describe('the separate steps of the hybrid wrap', () => {
 
   it('are not offered if the devices file excludes them', async () => {
     const capabilities = { wrap: ['rsa-oaep-sha1', 'aes-kwp'] };
-    const { device } = await bent({ personality: PARTS, open: { profile: PROFILE, capabilities } });
+    const { device } = await stubbed({ personality: PARTS, open: { profile: PROFILE, capabilities } });
     expect((await device.describe()).capabilities.wrap).toEqual(['rsa-oaep-sha1', 'aes-kwp']);
   });
 });
 
 describe('the one-use key', () => {
   const composedWith = async (change: (real: DirectCryptoki) => Partial<DirectCryptoki>) => {
-    const made = await bent({ personality: PARTS, bend: change });
+    const made = await stubbed({ personality: PARTS, stub: change });
     return { ...made, key: await makeKey(made.device, { label: 'payload' }), before: made.objects() };
   };
 
@@ -291,10 +291,10 @@ describe('the one-use key', () => {
   });
 
   it('stops the run before anything is wrapped if the device lets it decrypt', async () => {
-    const { calls, bend } = counting();
-    const { device, wrapper, objects } = await bent({
+    const { calls, stub } = counting();
+    const { device, wrapper, objects } = await stubbed({
       personality: { ...PARTS, defects: { widensWrappingKeys: true } },
-      bend,
+      stub,
     });
     const key = await makeKey(device, { label: 'payload' });
     const before = { wraps: calls.wraps.length, objects: objects() };
@@ -307,7 +307,7 @@ describe('the one-use key', () => {
   });
 
   it('is created without attributes that the module does not know', async () => {
-    const { device, wrapper } = await bent({ personality: { ...PARTS, unknownAttributes: [CKA.DERIVE] } });
+    const { device, wrapper } = await stubbed({ personality: { ...PARTS, unknownAttributes: [CKA.DERIVE] } });
     const wrapped = await wrapWith(device, await makeKey(device), wrapper, 'rsa-aes-kwp-sha256');
     expect(openHybrid(wrapped.bytes, OUTSIDE.privateKey, 'sha256')).toHaveLength(32);
   });
@@ -331,8 +331,8 @@ describe('a wrapped key of an impossible length', () => {
     ['too long', (blob: Uint8Array) => Buffer.concat([blob, new Uint8Array(512)])],
   ])('is refused: %s', async (_what, spoil) => {
     let isSpoilt = false;
-    const { device, wrapper } = await bent({
-      bend: (real) => ({
+    const { device, wrapper } = await stubbed({
+      stub: (real) => ({
         C_WrapKey: async (session, mechanism, wrapping, payload) => {
           const blob = await real.C_WrapKey(session, mechanism, wrapping, payload);
           return isSpoilt ? spoil(blob) : blob;

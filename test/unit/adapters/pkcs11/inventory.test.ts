@@ -5,10 +5,10 @@ import { CKA, CKK, CKO, CKR } from '../../../../src/adapters/pkcs11/module/const
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
-import { type BentOptions, listKeys, makeKey, openBent, refOf, SALT } from '../../../support/pkcs11-devices.ts';
+import { listKeys, makeKey, openStubbed, refOf, SALT, type StubOptions } from '../../../support/pkcs11-devices.ts';
 
-async function bent(options: BentOptions = {}) {
-  const made = await openBent(options);
+async function stubbed(options: StubOptions = {}) {
+  const made = await openStubbed(options);
   const session = made.module.C_OpenSession(0n);
   /** A secret key whose value the test knows. */
   const create = (label: Uint8Array, value: Uint8Array, usage: Readonly<Record<number, boolean>> = {}): void => {
@@ -31,7 +31,7 @@ describe('the inventory', () => {
   it('says that a key with wrap-with-trusted may leave only if the device has a trusted wrapping key', async () => {
     const trusted = { keyType: CKK.AES, way: 'create', attributes: { [CKA.TRUSTED]: true } } as const;
     const defaults = [...GENERIC_PERSONALITY.defaults, trusted];
-    const { device, create } = await bent({ personality: { defaults } });
+    const { device, create } = await stubbed({ personality: { defaults } });
     await makeKey(device, { label: 'tied', attributes: { 'wrap-with-trusted': true } });
     const reason = 'only a trusted wrapping key may wrap it';
     expect(await listKeys(device)).toMatchObject([{ label: 'tied', exportable: false, reason }]);
@@ -41,19 +41,19 @@ describe('the inventory', () => {
   });
 
   it('shows the check value that OpenSSL computes', async () => {
-    const { device, create } = await bent();
+    const { device, create } = await stubbed();
     create(text('known'), VALUE);
     const kcv = createCipheriv('aes-128-ecb', VALUE, null).update(new Uint8Array(16)).subarray(0, 3).toString('hex');
     expect((await listKeys(device))[0]).toMatchObject({ label: 'known', kcv, bits: 128 });
   });
 
   it('shows the check value from the device if the key may not encrypt, or none if the device has none', async () => {
-    const { device, create } = await bent();
+    const { device, create } = await stubbed();
     create(text('silent'), VALUE, { [CKA.ENCRYPT]: false });
     const [shown] = await listKeys(device);
     expect(shown?.kcv).toMatch(/^[0-9a-f]{6}$/);
-    const mute = await bent({
-      bend: (real) => ({
+    const mute = await stubbed({
+      stub: (real) => ({
         C_GetAttributeValue: (session, object, types) =>
           real
             .C_GetAttributeValue(session, object, types)
@@ -65,7 +65,7 @@ describe('the inventory', () => {
   });
 
   it('shows a label as hex if it is not text or has control characters', async () => {
-    const { device, create } = await bent();
+    const { device, create } = await stubbed();
     create(new Uint8Array([0xff, 0xfe]), VALUE);
     create(text('\u001b[31mred'), VALUE);
     create(text('grün'), VALUE);
@@ -79,8 +79,8 @@ describe('the inventory', () => {
     let isAnswering = true;
     let odd = 0n;
     let broken = 0n;
-    const { device, module } = await bent({
-      bend: (real) => ({
+    const { device, module } = await stubbed({
+      stub: (real) => ({
         C_GetAttributeValue: (session, object, types) => {
           if (object === odd || !isAnswering) throw new CryptokiError('C_GetAttributeValue', CKR.FUNCTION_FAILED);
           return real.C_GetAttributeValue(session, object, types);
@@ -109,7 +109,7 @@ describe('the inventory', () => {
   });
 
   it('returns every key once, in batches, even if an earlier reader stopped half way', async () => {
-    const { device } = await bent();
+    const { device } = await stubbed();
     await device.fill?.({ count: 600, type: 'aes-128', prefix: 'k', nonextractableShare: 0.25 });
     for await (const batch of device.inventory({})) {
       expect(batch.length).toBe(256);
@@ -127,8 +127,8 @@ describe('the inventory', () => {
     'reads check value and fingerprint of a key of type %s with one encryption',
     async (type) => {
       let encryptions = 0;
-      const { device } = await bent({
-        bend: (real) => ({
+      const { device } = await stubbed({
+        stub: (real) => ({
           encrypt: (...args) => {
             encryptions += 1;
             return real.encrypt(...args);
@@ -148,8 +148,8 @@ describe('the inventory', () => {
 
   it('does not use keys unless it is asked to', async () => {
     let uses = 0;
-    const { device, create } = await bent({
-      bend: (real) => ({
+    const { device, create } = await stubbed({
+      stub: (real) => ({
         encrypt: (...args) => {
           uses += 1;
           return real.encrypt(...args);
@@ -163,7 +163,7 @@ describe('the inventory', () => {
   });
 
   it('uses the next method that the key supports', async () => {
-    const { device, create } = await bent();
+    const { device, create } = await stubbed();
     const off = { [CKA.ENCRYPT]: false };
     create(text('1-encrypts'), VALUE);
     create(text('2-decrypts'), VALUE, off);
@@ -181,7 +181,7 @@ describe('the inventory', () => {
 
 describe('reading actions', () => {
   it('find keys that match the arguments, or all keys without arguments', async () => {
-    const { device } = await bent();
+    const { device } = await stubbed();
     await makeKey(device, { label: 'pay-1', id: '01' });
     await makeKey(device, { label: 'pay-2', id: '02', type: 'des3', bits: 192 });
     await makeKey(device, { label: 'other', id: '03' });
@@ -199,7 +199,7 @@ describe('reading actions', () => {
   });
 
   it('return the attributes under the names that expressions use', async () => {
-    const { device } = await bent();
+    const { device } = await stubbed();
     const key = await makeKey(device, { label: 'read', id: '0f' });
     const { outputs } = await device.perform({ action: 'get-attributes', args: { key } });
     expect(outputs).toMatchObject({
@@ -216,7 +216,7 @@ describe('reading actions', () => {
   });
 
   it('require an attribute, and report what is wrong', async () => {
-    const { device } = await bent();
+    const { device } = await stubbed();
     const key = await makeKey(device, { extractable: false });
     const require = (name: string, value: boolean) =>
       device.perform({ action: 'require-attribute', args: { key, name, value } });
@@ -232,7 +232,7 @@ describe('reading actions', () => {
 
 describe('changing an attribute', () => {
   it('sets it and reads it back', async () => {
-    const { device } = await bent();
+    const { device } = await stubbed();
     const key = await makeKey(device);
     const call = { action: 'set-attribute', args: { key, name: 'wrap', value: true } };
     expect((await device.perform(call)).violations).toEqual([]);
@@ -240,13 +240,13 @@ describe('changing an attribute', () => {
   });
 
   it('reports a device that confirms the change but does not make it', async () => {
-    const { device } = await bent({ bend: () => ({ C_SetAttributeValue: () => {} }) });
+    const { device } = await stubbed({ stub: () => ({ C_SetAttributeValue: () => {} }) });
     const call = { action: 'set-attribute', args: { key: await makeKey(device), name: 'wrap', value: true } };
     expect((await device.perform(call)).violations).toMatchObject([{ code: 'attribute-mismatch' }]);
   });
 
   it('passes on the refusal of the device', async () => {
-    const { device } = await bent();
+    const { device } = await stubbed();
     const key = await makeKey(device, { extractable: false });
     const call = { action: 'set-attribute', args: { key, name: 'extractable', value: true } };
     await expect(device.perform(call)).rejects.toMatchObject({ code: 'device-refused', outcome: 'not-applied' });
@@ -259,7 +259,7 @@ describe('generating', () => {
     [{ type: 'des3', bits: 128 }, 'des3 keys cannot have 128 bits'],
     [{ type: 'des3', bits: 192, purpose: 'wrapping' }, 'a wrapping key must be AES'],
   ])('refuses %o in the plan and in the run', async (args, reason) => {
-    const { device } = await bent();
+    const { device } = await stubbed();
     const whole = { label: 'x', ...args };
     expect((await device.preview('generate-key', [whole], null))[0]).toEqual([{ level: 'block', reason }]);
     await expect(device.perform({ action: 'generate-key', args: whole })).rejects.toMatchObject({
@@ -269,15 +269,15 @@ describe('generating', () => {
   });
 
   it('refuses a type that only key pairs have', async () => {
-    const { device } = await bent();
+    const { device } = await stubbed();
     const args = { type: 'rsa', bits: 2048, label: 'x' };
-    const reason = 'bent: the argument "type" must be one of aes, des3, generic-secret.';
+    const reason = 'stubbed: the argument "type" must be one of aes, des3, generic-secret.';
     expect(await device.preview('generate-key', [args], null)).toEqual([[{ level: 'block', reason }]]);
     await expect(device.perform({ action: 'generate-key', args })).rejects.toMatchObject({ code: 'argument-invalid' });
   });
 
   it('creates a transit key that can only wrap and unwrap', async () => {
-    const { device } = await bent();
+    const { device } = await stubbed();
     const key = await makeKey(device, { purpose: 'wrapping', extractable: undefined });
     expect((await device.read(key)).attributes).toMatchObject({
       wrap: true,
@@ -292,7 +292,7 @@ describe('generating', () => {
 
 describe('find-key', () => {
   it('finds a key by its label or id, and refuses a name that matches no key or several keys', async () => {
-    const { device } = await bent();
+    const { device } = await stubbed();
     for (const [label, id] of [
       ['one', '0a01'],
       ['two', '0a02'],

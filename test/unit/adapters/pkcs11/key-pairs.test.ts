@@ -8,9 +8,9 @@ import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.t
 import type { ActionCall, KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { GENERIC_MECHANISMS } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
-import { type BentOptions, listKeys, openBent } from '../../../support/pkcs11-devices.ts';
+import { listKeys, openStubbed, type StubOptions } from '../../../support/pkcs11-devices.ts';
 
-const bent = async (options?: BentOptions): Promise<KeyDevice> => (await openBent(options)).device;
+const stubbed = async (options?: StubOptions): Promise<KeyDevice> => (await openStubbed(options)).device;
 
 const rsa = (args: Readonly<Record<string, unknown>>): ActionCall => ({
   action: 'generate-rsa-key-pair',
@@ -31,12 +31,12 @@ async function refused(device: KeyDevice, call: ActionCall, code: string, words:
 describe('creating a pair is refused', () => {
   it('if the private key of a wrapping pair would be extractable', async () => {
     const call = rsa({ purpose: 'wrapping', extractable: true });
-    await refused(await bent(), call, 'argument-invalid', 'must not be extractable');
+    await refused(await stubbed(), call, 'argument-invalid', 'must not be extractable');
   });
 
   it('if the device has no EC keys', async () => {
     const mechanisms = GENERIC_MECHANISMS.filter(({ type }) => type !== CKM.EC_KEY_PAIR_GEN);
-    const device = await bent({ personality: { mechanisms } });
+    const device = await stubbed({ personality: { mechanisms } });
     expect((await device.describe()).capabilities.generate).not.toContain('ec');
     await refused(device, ec({}), 'capability-missing', 'cannot generate EC keys');
   });
@@ -45,20 +45,20 @@ describe('creating a pair is refused', () => {
     const mechanisms = GENERIC_MECHANISMS.map((row) =>
       row.type === CKM.EC_KEY_PAIR_GEN ? { ...row, maxKeySize: 384 } : row,
     );
-    const device = await bent({ personality: { mechanisms } });
+    const device = await stubbed({ personality: { mechanisms } });
     await refused(device, ec({ curve: 'P-521' }), 'capability-missing', '256 to 384 bits, not P-521');
     await device.perform(ec({ curve: 'P-384' }));
   });
 
   it('if keyferry does not know the curve', async () => {
-    const device = await bent();
+    const device = await stubbed();
     await expect(device.perform(ec({ curve: 'brainpoolP256r1' }))).rejects.toMatchObject({ code: 'argument-invalid' });
     expect(await listKeys(device)).toEqual([]);
   });
 
   it('if the device itself refuses, and nothing is created', async () => {
-    const device = await bent({
-      bend: () => ({
+    const device = await stubbed({
+      stub: () => ({
         C_GenerateKeyPair: () => Promise.reject(new CryptokiError('C_GenerateKeyPair', CKR.KEY_SIZE_RANGE)),
       }),
     });
@@ -68,7 +68,7 @@ describe('creating a pair is refused', () => {
 
 describe('a new pair', () => {
   it.each([true, false])('is extractable only if requested: %s', async (extractable) => {
-    const device = await bent();
+    const device = await stubbed();
     for (const call of [rsa({ extractable, label: 'r' }), ec({ extractable, label: 'e' })]) {
       const { outputs, violations } = await device.perform(call);
       expect(violations).toEqual([]);
@@ -78,8 +78,8 @@ describe('a new pair', () => {
   });
 
   it('is reported if the device gives it more rights', async () => {
-    const device = await bent({
-      bend: (real) => ({
+    const device = await stubbed({
+      stub: (real) => ({
         C_GetAttributeValue: (session, object, types) =>
           real
             .C_GetAttributeValue(session, object, types)
@@ -95,7 +95,7 @@ describe('a new pair', () => {
 
 describe('after a crash', () => {
   it('an EC pair is absent, then found by its marker, with the same outputs', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const call = ec({ curve: 'P-384' });
     const { expectation } = await device.expect(call, null);
     expect(await device.reconcile({ ...call, expectation }, null)).toEqual({ state: 'absent' });
@@ -104,7 +104,7 @@ describe('after a crash', () => {
   });
 
   it('half a pair does not count as a pair', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const call = ec({});
     const { expectation } = await device.expect(call, null);
     const { outputs } = await device.perform({ ...call, expectation });

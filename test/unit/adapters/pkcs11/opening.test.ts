@@ -9,7 +9,7 @@ import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.t
 import type { Capabilities } from '../../../../src/device/adapter.ts';
 import type { DirectCryptoki } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';
 import { mechanismsWithout } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
-import { type BentOptions, openBent } from '../../../support/pkcs11-devices.ts';
+import { openStubbed, type StubOptions } from '../../../support/pkcs11-devices.ts';
 
 /** How many PKCS#11 functions one call of the port uses. Calls that are not listed use one. */
 const FUNCTIONS: Readonly<Record<string, number>> = { C_GetSlotList: 2, encrypt: 2, decrypt: 2, digestKey: 3 };
@@ -20,13 +20,13 @@ interface Opened {
   readonly capabilities: Capabilities;
 }
 
-async function open({ bend, open: more, ...options }: BentOptions): Promise<Opened> {
+async function open({ stub, open: more, ...options }: StubOptions): Promise<Opened> {
   let [calls, wraps] = [0, 0];
   const counting = (real: DirectCryptoki): Partial<DirectCryptoki> => {
-    const bent = bend?.(real) ?? {};
-    return new Proxy<Partial<DirectCryptoki>>(bent, {
+    const stubbed = stub?.(real) ?? {};
+    return new Proxy<Partial<DirectCryptoki>>(stubbed, {
       get: (_, name) => {
-        const call: unknown = Reflect.get(bent, name) ?? Reflect.get(real, name);
+        const call: unknown = Reflect.get(stubbed, name) ?? Reflect.get(real, name);
         if (typeof call !== 'function') return call;
         return (...args: unknown[]): unknown => {
           calls += FUNCTIONS[String(name)] ?? 1;
@@ -36,14 +36,14 @@ async function open({ bend, open: more, ...options }: BentOptions): Promise<Open
       },
     });
   };
-  const { device } = await openBent({ ...options, bend: counting, open: { profile: NEUTRAL_PROFILE, ...more } });
+  const { device } = await openStubbed({ ...options, stub: counting, open: { profile: NEUTRAL_PROFILE, ...more } });
   onTestFinished(() => device.close());
   const opened = { calls, wraps };
   return { ...opened, capabilities: (await device.describe()).capabilities };
 }
 
 const PLAYBOOK = ['rsa-oaep-sha256', 'aes-kwp'];
-const forPlaybook = (options: BentOptions = {}, wrapMechanisms: readonly string[] = PLAYBOOK) =>
+const forPlaybook = (options: StubOptions = {}, wrapMechanisms: readonly string[] = PLAYBOOK) =>
   open({ ...options, open: { wrapMechanisms, ...options.open } });
 
 /** HSMs usually accept no secret key in clear. */
@@ -68,7 +68,7 @@ describe('opening a device for a playbook', () => {
   });
 
   it('takes few more calls if the device accepts no key in clear', async () => {
-    const { calls, capabilities } = await forPlaybook({ bend: refusesClearKeys });
+    const { calls, capabilities } = await forPlaybook({ stub: refusesClearKeys });
     expect(capabilities.fingerprints).toContain('wrap-kw');
     expect(calls).toBeLessThanOrEqual(35);
   });

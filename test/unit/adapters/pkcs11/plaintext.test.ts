@@ -1,6 +1,6 @@
 /**
  * Tests import-key and export-key on simulated devices: which keys arrive, which are refused, and how an import without
- * an answer is settled.
+ * an answer is reconciled.
  */
 import { createCipheriv, randomBytes } from 'node:crypto';
 import { chmodSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -14,7 +14,7 @@ import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.t
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import { ClearKey } from '../../../../src/keys/clear-key.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
-import { listKeys, makeKey, openBent, openSimulated, SALT } from '../../../support/pkcs11-devices.ts';
+import { listKeys, makeKey, openSimulated, openStubbed, SALT } from '../../../support/pkcs11-devices.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'keyferry-clear-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -229,8 +229,8 @@ describe('import-key', () => {
 
   it('reports a violation if the device stores another key than the file contains', async () => {
     let isSwapping = false;
-    const { device } = await openBent({
-      bend: (real) => ({
+    const { device } = await openStubbed({
+      stub: (real) => ({
         C_UnwrapKey: async (session, mechanism, key, wrapped, template) => {
           if (!isSwapping) return await real.C_UnwrapKey(session, mechanism, key, wrapped, template);
           // The device generates another key of the same type and length.
@@ -250,8 +250,8 @@ describe('import-key', () => {
   it('creates a new session key pair once if the device has lost the old pair', async () => {
     let pairs = 0;
     let gone = 0;
-    const { device } = await openBent({
-      bend: (real) => ({
+    const { device } = await openStubbed({
+      stub: (real) => ({
         C_GenerateKeyPair: (...args) => {
           pairs += 1;
           return real.C_GenerateKeyPair(...args);
@@ -282,8 +282,8 @@ describe('import-key', () => {
     ['an id in the playbook', { id: 'beef' }],
   ])('finds the imported key after a lost reply, with %s', async (_what, more) => {
     let isLosing = false;
-    const { device } = await openBent({
-      bend: (real) => ({
+    const { device } = await openStubbed({
+      stub: (real) => ({
         C_UnwrapKey: async (...args) => {
           const handle = await real.C_UnwrapKey(...args);
           if (isLosing) throw new CryptokiError('C_UnwrapKey', CKR.DEVICE_ERROR);
@@ -306,8 +306,8 @@ describe('import-key', () => {
     expect(await listKeys(device)).toHaveLength(1);
   });
 
-  it('cannot settle an import whose file was deleted, because the expected key is unknown', async () => {
-    const { device } = await openBent();
+  it('cannot reconcile an import whose file was deleted, because the expected key is unknown', async () => {
+    const { device } = await openStubbed();
     const path = keyFile(randomBytes(32));
     const asked = call({ path });
     const { expectation } = await device.expect(asked, null);
@@ -320,8 +320,8 @@ describe('import-key', () => {
 
   it('leaves no temporary keys on the device if the device refuses the call', async () => {
     let isRefusing = false;
-    const { device } = await openBent({
-      bend: (real) => ({
+    const { device } = await openStubbed({
+      stub: (real) => ({
         C_UnwrapKey: (...args) =>
           isRefusing
             ? Promise.reject(new CryptokiError('C_UnwrapKey', CKR.ACTION_PROHIBITED))
@@ -342,8 +342,8 @@ describe('import-key', () => {
 describe('export-key', () => {
   it('fails if the exported bytes do not match the key', async () => {
     let other: Uint8Array | null = null;
-    const { device } = await openBent({
-      bend: (real) => ({
+    const { device } = await openStubbed({
+      stub: (real) => ({
         encrypt: async (...args) => {
           const made = await real.encrypt(...args);
           return other === null ? made : new Uint8Array(made.length);
@@ -357,8 +357,8 @@ describe('export-key', () => {
 
   it('fails if the wrapped key cannot be unwrapped', async () => {
     let isBad = false;
-    const { device } = await openBent({
-      bend: (real) => ({
+    const { device } = await openStubbed({
+      stub: (real) => ({
         C_WrapKey: async (...args) => {
           const wrapped = await real.C_WrapKey(...args);
           return isBad ? wrapped.map((byte) => byte ^ 1) : wrapped;

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { attempt } from '../../../../src/adapters/pkcs11/probes/wrap-probe.ts';
-import { openBent } from '../../../support/pkcs11-devices.ts';
+import { openStubbed } from '../../../support/pkcs11-devices.ts';
 
 /** A device that refuses the first `refusals` calls with the error `value`, and then answers. */
 function aDevice(refusals: number, value: number) {
@@ -47,8 +47,8 @@ describe('a probe', () => {
       objects.add(handle);
       return handle;
     };
-    const { device } = await openBent({
-      bend: (real) => ({
+    const { device } = await openStubbed({
+      stub: (real) => ({
         C_CreateObject: (session, template) => kept(real.C_CreateObject(session, template)),
         C_GenerateKey: async (session, mechanism, template) => {
           if (!canGenerate) throw new CryptokiError('C_GenerateKey', CKR.FUNCTION_NOT_SUPPORTED);

@@ -8,14 +8,14 @@ import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { spkiSha256 } from '../../../../src/keys/public-key.ts';
 import { GENERIC_MECHANISMS } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
-import { type BentOptions, listKeys, makeKey, openBent, SALT } from '../../../support/pkcs11-devices.ts';
+import { listKeys, makeKey, openStubbed, SALT, type StubOptions } from '../../../support/pkcs11-devices.ts';
 import { makeSigningPair } from '../../../support/pkcs11-private-keys.ts';
 
-const bent = async (options?: BentOptions): Promise<KeyDevice> => (await openBent(options)).device;
+const stubbed = async (options?: StubOptions): Promise<KeyDevice> => (await openStubbed(options)).device;
 
 /** A module that does not show these attributes. */
-const hiding = (...types: readonly number[]): BentOptions => ({
-  bend: (real) => ({
+const hiding = (...types: readonly number[]): StubOptions => ({
+  stub: (real) => ({
     C_GetAttributeValue: (session, object, wanted) =>
       real
         .C_GetAttributeValue(session, object, wanted)
@@ -24,13 +24,13 @@ const hiding = (...types: readonly number[]): BentOptions => ({
 });
 
 /** A device without ECDSA, whose EC keys cannot sign to show their public key. */
-const WITHOUT_ECDSA: BentOptions = { personality: { mechanisms: GENERIC_MECHANISMS } };
+const WITHOUT_ECDSA: StubOptions = { personality: { mechanisms: GENERIC_MECHANISMS } };
 
 const fingerprints = { fingerprint: { salt: SALT, methods: ['public-key'] as const } };
 
 describe('the public half of an EC private key', () => {
   it('is the public key with the same id', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const [one, other] = [
       await makeSigningPair(device, 'P-256', { label: 'same' }),
       await makeSigningPair(device, 'P-256', { label: 'same' }),
@@ -45,14 +45,14 @@ describe('the public half of an EC private key', () => {
   });
 
   it('is found although a public key on another curve has the same id', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const { privateKey, publicKey } = await makeSigningPair(device, 'P-256', { id: '01' });
     await makeSigningPair(device, 'P-384', { id: '01', label: 'other curve' });
     expect(await device.publicKey(privateKey)).toEqual(await device.publicKey(publicKey));
   });
 
   it('is computed from two signatures if there is no public key, or more than one, with its id', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const { privateKey, publicKey } = await makeSigningPair(device, 'P-384', { id: '11' });
     const expected = await device.publicKey(publicKey);
     const { publicKey: other } = await makeSigningPair(device, 'P-384', { id: '11', label: 'other' });
@@ -62,7 +62,7 @@ describe('the public half of an EC private key', () => {
   });
 
   it('cannot be determined if two public keys on its curve have the same id', async () => {
-    const device = await bent(WITHOUT_ECDSA);
+    const device = await stubbed(WITHOUT_ECDSA);
     const { privateKey } = await makeSigningPair(device, 'P-256', { id: '01' });
     await makeSigningPair(device, 'P-256', { id: '01', label: 'second' });
     await expect(device.publicKey(privateKey)).rejects.toMatchObject({
@@ -72,7 +72,7 @@ describe('the public half of an EC private key', () => {
   });
 
   it('cannot be determined after the public key is deleted', async () => {
-    const device = await bent(WITHOUT_ECDSA);
+    const device = await stubbed(WITHOUT_ECDSA);
     const { privateKey, publicKey } = await makeSigningPair(device, 'secp256k1', { id: '02' });
     await device.perform({ action: 'delete-key', args: { key: publicKey } });
     await expect(device.publicKey(privateKey)).rejects.toMatchObject({
@@ -99,7 +99,7 @@ describe('the proof that a private key belongs to its public key', () => {
   };
 
   it.each(['P-256', 'P-521', 'rsa'])('succeeds for %s', async (kind) => {
-    const device = await bent(signing);
+    const device = await stubbed(signing);
     const { privateKey: key } = await makeSigningPair(device, kind, { id: '05' });
     expect(await device.fingerprint({ ...proof, key })).toEqual(
       await device.fingerprint({ ...proof, key, byUse: false }),
@@ -107,7 +107,7 @@ describe('the proof that a private key belongs to its public key', () => {
   });
 
   it('fails if another public key has replaced the right one', async () => {
-    const device = await bent(signing);
+    const device = await stubbed(signing);
     const { privateKey: key, publicKey } = await makeSigningPair(device, 'P-256', { id: '06' });
     const { publicKey: other } = await makeSigningPair(device, 'P-256', { id: '07' });
     const { outputs } = await device.perform({ action: 'export-public-key', args: { key: other } });
@@ -121,7 +121,7 @@ describe('the proof that a private key belongs to its public key', () => {
 
 describe('an inventory', () => {
   it('lists a private key without its public half, and other keys with theirs', async () => {
-    const device = await bent(WITHOUT_ECDSA);
+    const device = await stubbed(WITHOUT_ECDSA);
     const lone = await makeSigningPair(device, 'P-256', { label: 'lone', id: '03' });
     await device.perform({ action: 'delete-key', args: { key: lone.publicKey } });
     await makeSigningPair(device, 'P-384', { label: 'whole', id: '04' });
@@ -133,7 +133,7 @@ describe('an inventory', () => {
   });
 
   it('lists an EC key without curve and length if the device does not report them', async () => {
-    const device = await bent(hiding(CKA.EC_PARAMS));
+    const device = await stubbed(hiding(CKA.EC_PARAMS));
     await expect(makeSigningPair(device, 'P-256')).rejects.toMatchObject({ code: 'capability-missing' });
     const [record] = await listKeys(device, { classes: ['private'], ...fingerprints });
     expect(record).toMatchObject({ type: 'ec', bits: 0 });
@@ -142,8 +142,8 @@ describe('an inventory', () => {
   });
 
   it('takes the exponent of an RSA private key from its public half, if that exists', async () => {
-    const device = await bent({
-      bend: (real) => ({
+    const device = await stubbed({
+      stub: (real) => ({
         C_GetAttributeValue: (session, object, wanted) => {
           const readings = real.C_GetAttributeValue(session, object, [...wanted, CKA.CLASS]);
           const isPrivate = readings.at(-1)?.value?.[0] === 3;
@@ -164,8 +164,8 @@ describe('an inventory', () => {
   });
 
   it('lists all keys even if an EC point is invalid', async () => {
-    const device = await bent({
-      bend: (real) => ({
+    const device = await stubbed({
+      stub: (real) => ({
         C_GetAttributeValue: (session, object, wanted) =>
           real
             .C_GetAttributeValue(session, object, wanted)
@@ -182,7 +182,7 @@ describe('an inventory', () => {
 
 describe('a secret key', () => {
   it('has no public half', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const key = await makeKey(device);
     await expect(device.publicKey(key)).rejects.toMatchObject({ code: 'capability-missing' });
     await expect(device.perform({ action: 'export-public-key', args: { key } })).rejects.toMatchObject({
@@ -192,8 +192,8 @@ describe('a secret key', () => {
 });
 
 /** Yubico's module finds no key by these attributes, and reports no error. */
-const withoutNumberSearch: BentOptions = {
-  bend: (real) => ({
+const withoutNumberSearch: StubOptions = {
+  stub: (real) => ({
     findObjects: (session, template, limit) =>
       template.some(({ type }) => type === CKA.MODULUS || type === CKA.EC_POINT)
         ? []
@@ -205,9 +205,9 @@ it.each([
   ['a module that finds keys by their numbers', {}],
   ['a module that does not', withoutNumberSearch],
 ])('a private key without an exponent gets it from its public half, with %s', async (_, options) => {
-  const { device } = await openBent({
-    bend: (real) => ({
-      ...options.bend?.(real),
+  const { device } = await openStubbed({
+    stub: (real) => ({
+      ...options.stub?.(real),
       C_GetAttributeValue: (session, object, wanted) => {
         const [keyClass] = real.C_GetAttributeValue(session, object, [CKA.CLASS]);
         const isHidden = (type: number): boolean => type === CKA.PUBLIC_EXPONENT && keyClass?.value?.[0] === 3;

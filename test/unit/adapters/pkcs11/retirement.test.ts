@@ -5,14 +5,14 @@
 import { expect, test } from 'vitest';
 import { CKA } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
-import { makeKey, openBent, SALT } from '../../../support/pkcs11-devices.ts';
+import { makeKey, openStubbed, SALT } from '../../../support/pkcs11-devices.ts';
 
 const LABELS = ['one', 'two', 'three'];
 
 async function aToken() {
   const calls = { searches: 0 };
-  const { device, module } = await openBent({
-    bend: (real) => ({
+  const { device, module } = await openStubbed({
+    stub: (real) => ({
       findObjects: (...args) => {
         calls.searches += 1;
         return real.findObjects(...args);

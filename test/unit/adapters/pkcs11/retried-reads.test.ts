@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { CKA, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
-import { listKeys, makeKey, makeRoute, openBent, SALT, wrapCall } from '../../../support/pkcs11-devices.ts';
+import { listKeys, makeKey, makeRoute, openStubbed, SALT, wrapCall } from '../../../support/pkcs11-devices.ts';
 
 /** A device whose reads of one attribute, or whose encryptions and decryptions, fail as often as `fault` says. */
 async function failingDevice() {
@@ -10,8 +10,8 @@ async function failingDevice() {
   const failUse = (call: string) => {
     if (fault.usesFail) throw new CryptokiError(call, fault.code);
   };
-  const { device } = await openBent({
-    bend: (real) => ({
+  const { device } = await openStubbed({
+    stub: (real) => ({
       C_GetAttributeValue: (session, object, types) => {
         requests.push(types);
         if (types.includes(fault.attribute) && fault.times-- > 0)

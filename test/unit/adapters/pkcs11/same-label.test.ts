@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { type KeyDevice, notYet } from '../../../../src/device/adapter.ts';
-import { makeKey, openBent, SALT } from '../../../support/pkcs11-devices.ts';
+import { makeKey, openStubbed, SALT } from '../../../support/pkcs11-devices.ts';
 
 async function withKey(label: string): Promise<KeyDevice> {
-  const { device } = await openBent({});
+  const { device } = await openStubbed({});
   await makeKey(device, { label, id: '0a' });
   return device;
 }

@@ -5,17 +5,17 @@ import { boolAttribute, ulongAttribute } from '../../../../src/adapters/pkcs11/m
 import { CKA, CKK, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { WrappedKey } from '../../../../src/keys/wrapped-key.ts';
-import { clearOf } from '../../../support/pkcs11-bent-wraps.ts';
 import {
-  type BentOptions,
   listKeys,
   makeKey,
   makeRoute,
-  openBent,
+  openStubbed,
   refOf,
+  type StubOptions,
   unwrapCall,
   wrapCall,
 } from '../../../support/pkcs11-devices.ts';
+import { clearOf } from '../../../support/pkcs11-stubbed-wraps.ts';
 
 const PROFILE = { ...CLOUDHSM_PROFILE, uniqueIds: false, settle: { reads: 1, intervalMs: 0 } };
 
@@ -27,7 +27,7 @@ const secret = (value: Uint8Array, isOnToken: boolean) => [
   { type: CKA.VALUE, value },
 ];
 
-const PADS: BentOptions['bend'] = (real) => ({
+const PADS: StubOptions['stub'] = (real) => ({
   C_WrapKey: async (session, mechanism, wrapping, payload) => {
     const value = await clearOf(real, session, payload);
     if (mechanism.type === CKM.RSA_PKCS_OAEP || value.length % 8 === 0)
@@ -40,8 +40,8 @@ const PADS: BentOptions['bend'] = (real) => ({
 });
 
 /** A device with one secret, and a function that gives the plan's findings for a mechanism. */
-async function withSecret(bytes: number, options: BentOptions = {}) {
-  const { device, module } = await openBent({ ...options, open: { profile: PROFILE, ...options.open } });
+async function withSecret(bytes: number, options: StubOptions = {}) {
+  const { device, module } = await openStubbed({ ...options, open: { profile: PROFILE, ...options.open } });
   const session = module.C_OpenSession(0n);
   module.C_CreateObject(session, secret(new Uint8Array(bytes).fill(9), true));
   const [record = expect.fail()] = await listKeys(device);
@@ -58,7 +58,7 @@ describe.each(['aes-kwp', 'rsa-aes-kwp-sha256'])('a secret of 20 bytes under %s'
   });
 
   it('is blocked on a device that pads it', async () => {
-    const { plan, objects } = await withSecret(20, { bend: PADS });
+    const { plan, objects } = await withSecret(20, { stub: PADS });
     const reason = expect.stringMatching(/pads secrets with zero bytes .* its 20 bytes would arrive as 24/);
     expect(await plan(mechanism)).toEqual([{ level: 'block', reason }]);
     expect(await plan('rsa-oaep-sha256')).toEqual([]);
@@ -67,7 +67,7 @@ describe.each(['aes-kwp', 'rsa-aes-kwp-sha256'])('a secret of 20 bytes under %s'
 });
 
 it('refuses in the run what the plan blocks', async () => {
-  const { device, key } = await withSecret(20, { bend: PADS });
+  const { device, key } = await withSecret(20, { stub: PADS });
   const kek = await makeKey(device, { purpose: 'wrapping', extractable: false });
   const call = { action: 'wrap-key', args: { key, 'wrapping-key': kek, mechanism: 'aes-kwp' } };
   await expect(device.perform(call)).rejects.toMatchObject({ code: 'mechanism-invalid' });
@@ -76,7 +76,7 @@ it('refuses in the run what the plan blocks', async () => {
 it('blocks the secret while the device fails the test, and tests again afterwards', async () => {
   let isBusy = false;
   const { plan } = await withSecret(20, {
-    bend: (real) => ({
+    stub: (real) => ({
       C_GenerateKey: (...args) => {
         if (isBusy) throw new CryptokiError('C_GenerateKey', CKR.DEVICE_ERROR);
         return real.C_GenerateKey(...args);

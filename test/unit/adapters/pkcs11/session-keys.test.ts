@@ -11,8 +11,8 @@ import {
   listKeys,
   makeKey,
   makeRoute,
-  openBent,
   openSimulated,
+  openStubbed,
   SALT,
   unwrapCall,
   wrapCall,
@@ -55,8 +55,8 @@ describe('session keys with a known value', () => {
   });
 
   it('are not needed if the device can compute the digest of a key', async () => {
-    const { device } = await openBent({
-      bend: () => ({
+    const { device } = await openStubbed({
+      stub: () => ({
         digestKey: (_session, _mechanism, key) => {
           if (key === 0n) throw new CryptokiError('C_DigestKey', CKR.KEY_HANDLE_INVALID);
           return createHash('sha256').update('the value of the key').digest();
@@ -71,8 +71,8 @@ describe('session keys with a known value', () => {
   });
 
   it('are optional: if the device refuses them, a wrapping key has no fingerprint', async () => {
-    const { device } = await openBent({
-      bend: (real) => ({
+    const { device } = await openStubbed({
+      stub: (real) => ({
         C_CreateObject: (session, template) => {
           if (template.some(({ type }) => type === CKA.VALUE))
             throw new CryptokiError('C_CreateObject', CKR.TEMPLATE_INCONSISTENT);

@@ -12,7 +12,7 @@ import { CKA, CKO } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { CertificateAuthority } from '../../../support/certificate-authority.ts';
-import { openBent } from '../../../support/pkcs11-devices.ts';
+import { openStubbed } from '../../../support/pkcs11-devices.ts';
 import { makeSigningPair } from '../../../support/pkcs11-private-keys.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'keyferry-store-'));
@@ -27,8 +27,8 @@ const created: string[] = [];
 let device: KeyDevice;
 
 async function open(): Promise<void> {
-  const bent = await openBent({
-    bend: (real) => ({
+  const stubbed = await openStubbed({
+    stub: (real) => ({
       C_CreateObject(session, template) {
         const valueIn = (type: number) => Buffer.from(template.find((each) => each.type === type)?.value ?? []);
         if (valueIn(CKA.CLASS)[0] === CKO.CERTIFICATE && valueIn(CKA.TOKEN)[0] === 1)
@@ -37,7 +37,7 @@ async function open(): Promise<void> {
       },
     }),
   });
-  device = bent.device;
+  device = stubbed.device;
   onTestFinished(() => device.close());
 }
 beforeEach(() => {
@@ -108,9 +108,9 @@ it('store-certificate accepts DER and UTF-16, and refuses files without a valid 
     { level: 'note' },
   ]);
   for (const [path, reason] of [
-    [file('both.pem', pem + readFileSync(two.path, 'utf8')), /has certificates of 2 keys on bent/],
+    [file('both.pem', pem + readFileSync(two.path, 'utf8')), /has certificates of 2 keys on stubbed/],
     [file('request.pem', readFileSync(one.path.replace(/\.pem$/, ''))), /is a certificate request; send it/],
-    [file('root.pem', authority.root), /no private key on bent belongs to the certificate of CN=Root/],
+    [file('root.pem', authority.root), /no private key on stubbed belongs to the certificate of CN=Root/],
     [old.path, /the certificate of CN=old expired on 20\d\d-/],
     [file('empty.pem', ''), /has no readable certificate/],
     [join(dir, 'none.pem'), /none.pem cannot be read: ENOENT/],

@@ -12,7 +12,7 @@ import { spkiOfRequest } from '../../../../src/formats/certificates/certificate-
 import { type KeyRecord, type KeyRef, labelHex } from '../../../../src/keys/key-record.ts';
 import { Secret } from '../../../../src/keys/secret.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
-import { type BentOptions, listKeys, openBent } from '../../../support/pkcs11-devices.ts';
+import { listKeys, openStubbed, type StubOptions } from '../../../support/pkcs11-devices.ts';
 import { makeSigningPair } from '../../../support/pkcs11-private-keys.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'keyferry-requests-'));
@@ -36,14 +36,14 @@ function oldKey({
 }
 
 /** Somebody enters the PIN at the device. */
-const withPinPad: BentOptions['bend'] = (real) => ({
+const withPinPad: StubOptions['stub'] = (real) => ({
   C_Login: (session, userType, pin) => real.C_Login(session, userType, pin === '' ? '1234' : pin),
 });
 
 const ACTION = 'generate-successor-pair';
 
-async function withDevice(options: BentOptions, test: (device: KeyDevice) => Promise<void>): Promise<void> {
-  const { device } = await openBent(options);
+async function withDevice(options: StubOptions, test: (device: KeyDevice) => Promise<void>): Promise<void> {
+  const { device } = await openStubbed(options);
   await test(device).finally(() => device.close());
 }
 
@@ -107,7 +107,7 @@ describe(ACTION, () => {
     }));
 
   it.each([
-    ['another key has the id', { label: 'other', id: '0a' }, /id 0a on bent belongs to another key.*"other"/],
+    ['another key has the id', { label: 'other', id: '0a' }, /id 0a on stubbed belongs to another key.*"other"/],
     [
       'a weaker key has the name',
       { label: 'tls', id: '0a', like: { bits: 384, curve: 'P-384' } },
@@ -155,7 +155,7 @@ describe(ACTION, () => {
   it('is blocked on a device that cannot sign', () => {
     const mechanisms = GENERIC_PERSONALITY.mechanisms.filter(({ operation }) => operation !== 'ecdsa');
     return withDevice({ personality: { mechanisms } }, async (device) => {
-      const reason = 'bent cannot sign with EC keys';
+      const reason = 'stubbed cannot sign with EC keys';
       expect(await findingsOn(device, oldKey())).toEqual([{ level: 'block', reason }]);
       expect(await findingsOn(device, oldKey({ type: 'rsa', bits: 2048 }))).toMatchObject([{ level: 'note' }]);
     });
@@ -207,7 +207,7 @@ describe('request-certificate', () => {
 
   it('writes nothing if the signature does not match the key', () => {
     const sign = async () => new Uint8Array(64).fill(1);
-    return withDevice({ bend: () => ({ sign }) }, async (device) => {
+    return withDevice({ stub: () => ({ sign }) }, async (device) => {
       const { result } = await request(device, join(dir, 'wrong.csr'));
       await expect(result).rejects.toMatchObject({ code: 'verification-failed' });
       expect(existsSync(join(dir, 'wrong.csr'))).toBe(false);
@@ -226,7 +226,7 @@ describe('request-certificate', () => {
     }));
 
   it('is blocked in a plan if the successor would ask for the PIN at each use, and somebody has to enter it at the device', () =>
-    withDevice({ bend: withPinPad, open: { pin: async () => new Secret('') } }, async (device) => {
+    withDevice({ stub: withPinPad, open: { pin: async () => new Secret('') } }, async (device) => {
       const old = oldKey();
       const like = { ...old, record: { ...old.record, restrictions: { 'always-authenticate': 'true' } } };
       const args = { key: { kind: 'not-yet', type: 'key' }, path: join(dir, 'pin.csr'), subject: 'CN=a', like };
@@ -283,13 +283,13 @@ it('CKM_ECDSA signs a digest where the device has no mechanism with a hash', asy
     row.type === CKM.ECDSA_SHA256 ? { ...row, type: CKM.ECDSA } : row,
   );
   const sizes: number[] = [];
-  const bend: BentOptions['bend'] = (real) => ({
+  const stub: StubOptions['stub'] = (real) => ({
     sign(session, mechanism, key, data) {
       sizes.push(data.length);
       return real.sign(session, mechanism, key, data);
     },
   });
-  await withDevice({ personality: { mechanisms }, bend }, async (device) => {
+  await withDevice({ personality: { mechanisms }, stub }, async (device) => {
     const { privateKey: key } = await makeSigningPair(device, 'P-256', { label: 'tls' });
     sizes.length = 0;
     // The simulated device hashes the digest once more, so the signature is wrong. What counts here is its input.

@@ -1,27 +1,27 @@
 import { expect, it } from 'vitest';
 import { notYet } from '../../../../src/device/adapter.ts';
-import { makeKey, openBent, temporaryHome } from '../../../support/pkcs11-devices.ts';
+import { makeKey, openStubbed, temporaryHome } from '../../../support/pkcs11-devices.ts';
 
 const generate = { type: 'aes', bits: 256, label: 'new' };
 
-async function site(how: 'write-protected' | 'read-only sessions') {
+async function fixture(how: 'write-protected' | 'read-only sessions') {
   const stateDir = temporaryHome();
-  const writable = await openBent({ stateDir });
+  const writable = await openStubbed({ stateDir });
   const key = await makeKey(writable.device, { label: 'old' });
-  const { device } = await openBent({
+  const { device } = await openStubbed({
     stateDir,
     ...(how === 'write-protected'
       ? { personality: { defects: { writeProtected: true } } }
-      : { bend: () => ({ isReadOnly: () => true }) }),
+      : { stub: () => ({ isReadOnly: () => true }) }),
   });
   return { device, key, writable: writable.device };
 }
 
 it.each([
-  ['write-protected', /token of bent is write-protected/],
-  ['read-only sessions', /login on bent may only read/],
+  ['write-protected', /token of stubbed is write-protected/],
+  ['read-only sessions', /login on stubbed may only read/],
 ] as const)('a plan blocks changes of a token with %s', async (how, reason) => {
-  const { device, key, writable } = await site(how);
+  const { device, key, writable } = await fixture(how);
   const blocked = [{ level: 'block', reason: expect.stringMatching(reason) }];
   const changes = [
     ['generate-key', generate],
@@ -38,7 +38,7 @@ it.each([
 });
 
 it('a write-protected simulated token refuses changes, and its keys still work', async () => {
-  const { device, key } = await site('write-protected');
+  const { device, key } = await fixture('write-protected');
   await expect(device.perform({ action: 'generate-key', args: generate })).rejects.toMatchObject({
     code: 'device-refused',
     outcome: 'not-applied',

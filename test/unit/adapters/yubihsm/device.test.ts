@@ -6,21 +6,21 @@ import { fingerprintOf, PROBE_MESSAGE } from '../../../../src/keys/fingerprint.t
 import type { KeyRecord, KeyRef } from '../../../../src/keys/key-record.ts';
 import { listKeys as listObjects, SALT } from '../../../support/pkcs11-devices.ts';
 import {
+  type FixtureOptions,
   findingsOf,
   make,
   openYubiHsm,
   refusalOf,
-  type SiteOptions,
-  type YubiHsmSite,
-  yubihsmSite,
+  type YubiHsmFixture,
+  yubihsmFixture,
 } from '../../../support/yubihsm-adapter-devices.ts';
 
-let site: YubiHsmSite;
-const open = async (options: SiteOptions = {}, rights = {}): Promise<KeyDevice> => {
-  site = await yubihsmSite(options);
-  return await site.open(rights);
+let fixture: YubiHsmFixture;
+const open = async (options: FixtureOptions = {}, rights = {}): Promise<KeyDevice> => {
+  fixture = await yubihsmFixture(options);
+  return await fixture.open(rights);
 };
-afterEach(async () => site?.close());
+afterEach(async () => fixture?.close());
 
 /** Without what is no key: opaques, authentication keys. */
 const listKeys = async (device: KeyDevice, query: InventoryQuery = {}): Promise<KeyRecord[]> =>
@@ -36,7 +36,7 @@ describe('the inventory', () => {
     const put = async (code: number, start: string, rest: string): Promise<void> => {
       const head = `${start.slice(0, 4)}${'61'.padEnd(80, '0')}ffff0000000000010000${start.slice(4)}`;
       const payload = Buffer.from(head + rest, 'hex');
-      await site.admin.call({ code, effect: 'change', encode: () => payload, decode: () => undefined }, undefined);
+      await fixture.admin.call({ code, effect: 'change', encode: () => payload, decode: () => undefined }, undefined);
     };
     await put(COMMAND['put-otp-aead-key'], '000725', '01020304'.repeat(5));
     await put(COMMAND['put-template'], '000824', 'cafe');
@@ -116,8 +116,8 @@ describe('the inventory', () => {
   });
 
   it('goes on where an object disappears while it is read', async () => {
-    site = await yubihsmSite();
-    const device = await site.openBent((command, reply) =>
+    fixture = await yubihsmFixture();
+    const device = await fixture.openStubbed((command, reply) =>
       command.code === COMMAND['list-objects'] ? [...(reply as object[]), { type: 8, id: 0x7777, sequence: 0 }] : reply,
     );
     await make(device, { id: '0001' });
@@ -126,7 +126,7 @@ describe('the inventory', () => {
 
   it('sees nothing outside its domains', async () => {
     const device = await open({}, { domains: 0b1 });
-    const other = await site.open({ domains: 0b10 });
+    const other = await fixture.open({ domains: 0b10 });
     const key = await make(other, { id: '0001' });
     expect(await listKeys(device)).toEqual([]);
     expect((await refusalOf(device.read(key))).code).toBe('key-not-found');
@@ -194,7 +194,7 @@ describe('find-keys and find-objects', () => {
       total_objects: 256,
     });
     expect(outputs.algorithms).toContain('aes256');
-    const blind = await site.open({ without: ['get-option'] });
+    const blind = await fixture.open({ without: ['get-option'] });
     expect((await blind.perform({ action: 'device-info', args: {} })).outputs.force_audit).toBe('unknown');
   });
 });
@@ -208,8 +208,8 @@ describe('locators', () => {
     expect(error).toMatchObject({ code: 'key-ambiguous', outcome: 'not-applied' });
     expect(error.message).toContain('symmetric-key and wrap-key both match the secret key "twin" (id 0100)');
     expect((await refusalOf(device.perform({ action: 'delete-key', args: { key } }))).code).toBe('key-ambiguous');
-    const settled = await device.reconcile({ action: 'delete-key', args: { key } }, null);
-    expect(settled.state).toBe('ambiguous');
+    const reconciled = await device.reconcile({ action: 'delete-key', args: { key } }, null);
+    expect(reconciled.state).toBe('ambiguous');
     // The wrap key can make no fingerprint, so the one that can is the key.
     const [listed] = await listKeys(device, { fingerprint: { salt: SALT, methods: ['encrypt-ecb'] } }).then((all) =>
       all.filter(({ locator }) => locator.fingerprint !== null),
@@ -218,11 +218,11 @@ describe('locators', () => {
     expect((await device.read({ ...key, locator: listed.locator })).handle).toBe('symmetric-key/0100');
     const deletion = { action: 'delete-key', args: { key: { ...key, locator: listed.locator } } };
     await device.perform(deletion);
-    expect(await site.objects()).toEqual(['wrap-key/0100']);
+    expect(await fixture.objects()).toEqual(['wrap-key/0100']);
     // A repeated deletion must not take the wrap key for the key that is gone.
     expect((await device.reconcile(deletion, null)).state).toBe('done');
     expect((await refusalOf(device.perform(deletion))).code).toBe('key-not-found');
-    expect(await site.objects()).toEqual(['wrap-key/0100']);
+    expect(await fixture.objects()).toEqual(['wrap-key/0100']);
   });
 
   it.each([
@@ -239,7 +239,7 @@ describe('locators', () => {
     expect((await refusalOf(device.perform({ action: 'delete-key', args: { key: other } }))).code).toBe(
       'key-not-found',
     );
-    expect(await site.objects()).toEqual(['symmetric-key/0100']);
+    expect(await fixture.objects()).toEqual(['symmetric-key/0100']);
   });
 });
 
@@ -279,13 +279,13 @@ describe('using keys', () => {
     expect((await refusalOf(device.publicKey(aes))).code).toBe('capability-missing');
     const ed25519 = await make(device, { id: '0002', type: 'ed25519' });
     expect(await device.publicKey(ed25519)).toHaveLength(44);
-    await site.close();
-    site = await yubihsmSite();
-    const bent = await site.openBent((command, reply) =>
+    await fixture.close();
+    fixture = await yubihsmFixture();
+    const stubbed = await fixture.openStubbed((command, reply) =>
       command.code === COMMAND['get-public-key'] ? { ...(reply as object), algorithm: 17 } : reply,
     );
-    const ec = await make(bent, { id: '0003', type: 'ec', curve: 'P-384' });
-    expect((await refusalOf(bent.publicKey(ec))).code).toBe('reply-malformed');
+    const ec = await make(stubbed, { id: '0003', type: 'ec', curve: 'P-384' });
+    expect((await refusalOf(stubbed.publicKey(ec))).code).toBe('reply-malformed');
   });
 
   it('checks attributes, in the plan and in the run', async () => {
@@ -311,14 +311,14 @@ describe('using keys', () => {
 });
 
 describe('delete-key and delete-object', () => {
-  it.each(['lose-reply', 'drop-before'] as const)('settles a deletion after %s', async (kind) => {
+  it.each(['lose-reply', 'drop-before'] as const)('reconciles a deletion after %s', async (kind) => {
     const device = await open({ faults: [{ command: 'delete-object', kind, nth: 1 }] });
     const key = await make(device, { id: '0100' });
     const call = { action: 'delete-key', args: { key } };
     expect((await refusalOf(device.perform(call))).outcome).toBe('unknown');
-    const settled = await device.reconcile(call, null);
-    expect(settled.state).toBe(kind === 'lose-reply' ? 'done' : 'absent');
-    expect(await site.objects()).toEqual(kind === 'lose-reply' ? [] : ['symmetric-key/0100']);
+    const reconciled = await device.reconcile(call, null);
+    expect(reconciled.state).toBe(kind === 'lose-reply' ? 'done' : 'absent');
+    expect(await fixture.objects()).toEqual(kind === 'lose-reply' ? [] : ['symmetric-key/0100']);
   });
 
   it('names the capability that is lacking, and deletes nothing', async () => {
@@ -331,7 +331,7 @@ describe('delete-key and delete-object', () => {
       code: 'key-not-permitted',
       outcome: 'not-applied',
     });
-    expect(await site.objects()).toEqual(['symmetric-key/0100']);
+    expect(await fixture.objects()).toEqual(['symmetric-key/0100']);
   });
 
   it('never deletes the authentication key that it is logged in with', async () => {
@@ -348,15 +348,15 @@ describe('a ping', () => {
   it('is answered by the device that was opened, and by no other', async () => {
     const device = await open();
     await device.ping();
-    const other = await yubihsmSite({ serial: 7 });
-    const { send } = site.connector;
-    site.connector.send = other.connector.send;
+    const other = await yubihsmFixture({ serial: 7 });
+    const { send } = fixture.connector;
+    fixture.connector.send = other.connector.send;
     expect(await refusalOf(device.ping())).toMatchObject({ code: 'device-lost' });
-    site.connector.send = async () => {
+    fixture.connector.send = async () => {
       throw new ConnectorFailure('nothing listens', { code: 'device-unreachable', wasSent: false });
     };
     expect(await refusalOf(device.ping())).toMatchObject({ code: 'device-unreachable', scope: 'run' });
-    site.connector.send = send;
+    fixture.connector.send = send;
     await other.close();
   });
 });

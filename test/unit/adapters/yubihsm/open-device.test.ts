@@ -19,8 +19,8 @@ import {
   make,
   openYubiHsm,
   refusalOf,
+  yubihsmFixture,
   yubihsmSettings,
-  yubihsmSite,
 } from '../../../support/yubihsm-adapter-devices.ts';
 import { putAuthenticationKey } from '../../../support/yubihsm-commands.ts';
 
@@ -113,10 +113,10 @@ describe('over a connector', () => {
 });
 
 describe('trust', () => {
-  const openBent = async (certificate: Uint8Array | null) => {
-    const site = await yubihsmSite();
-    closers.push(() => site.close());
-    return await site.openBent((command, reply) => {
+  const openStubbed = async (certificate: Uint8Array | null) => {
+    const fixture = await yubihsmFixture();
+    closers.push(() => fixture.close());
+    return await fixture.openStubbed((command, reply) => {
       if (command.code !== COMMAND['get-opaque']) return reply;
       if (certificate !== null) return certificate;
       throw new KeyferryError('key-not-permitted', 'no.', { native: { name: 'insufficient-permissions', value: 9 } });
@@ -125,19 +125,19 @@ describe('trust', () => {
 
   it('is hardware where nothing says that it is a simulator, or nobody may ask', async () => {
     for (const certificate of [new TextEncoder().encode('Yubico'), null]) {
-      expect((await (await openBent(certificate)).describe()).trust).toBe('hardware');
+      expect((await (await openStubbed(certificate)).describe()).trust).toBe('hardware');
     }
   });
 });
 
 describe('logging in', () => {
   it('takes a private key instead of a password', async () => {
-    const site = await yubihsmSite();
-    closers.push(() => site.close());
+    const fixture = await yubihsmFixture();
+    closers.push(() => fixture.close());
     const ecdh = createECDH('prime256v1');
     const point = new Uint8Array(ecdh.generateKeys().subarray(1));
     const key = ecdh.getPrivateKey('hex').padStart(64, '0');
-    await site.admin.call(putAuthenticationKey, {
+    await fixture.admin.call(putAuthenticationKey, {
       id: 0x50,
       label: labelOf('asymmetric'),
       domains: 0xffff,
@@ -146,10 +146,10 @@ describe('logging in', () => {
       material: { kind: 'public-key', point },
     });
     const values = { 'authentication-key': '0050', 'private-key': { env: 'X' } };
-    const device = await openYubiHsmDevice(site.connector, yubihsmSettings(values, 'connector'), openContext(key));
+    const device = await openYubiHsmDevice(fixture.connector, yubihsmSettings(values, 'connector'), openContext(key));
     await make(device, { id: '0100' });
     await device.close();
-    expect(await site.objects()).toEqual(['symmetric-key/0100']);
+    expect(await fixture.objects()).toEqual(['symmetric-key/0100']);
   });
 
   it.each([
@@ -158,9 +158,9 @@ describe('logging in', () => {
     [{ 'private-key': { env: 'X' } }, 'its private-key must be 64 hex digits'],
     [{ password: { env: 'X' }, 'authentication-key': '0000' }, '0000 is not a valid id of an authentication key'],
   ])('refuses the settings %o before it logs in', async (values, words) => {
-    const site = await yubihsmSite();
-    closers.push(() => site.close());
-    const work = openYubiHsmDevice(site.connector, yubihsmSettings(values, 'connector'), openContext('top secret'));
+    const fixture = await yubihsmFixture();
+    closers.push(() => fixture.close());
+    const work = openYubiHsmDevice(fixture.connector, yubihsmSettings(values, 'connector'), openContext('top secret'));
     const error = await refusalOf(work);
     expect(error.code).toBe('devices-invalid');
     expect(error.message).toContain(words);

@@ -7,7 +7,7 @@ import { linkSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, s
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { markOf } from '../../../../src/device/files/reencrypted-file.ts';
+import { fileStampOf } from '../../../../src/device/files/reencrypted-file.ts';
 import { markOfKey, whyUnreadable } from '../../../../src/device/files/result-proof.ts';
 import type { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
 import { fakeDevice, fakeRecord } from '../../../support/fake-device.ts';
@@ -29,7 +29,7 @@ async function aResult() {
   const key = fakeRecord({ label: 'new' }, target.bound.description.serial).locator;
   const side = (file: string, content: string) => ({
     key,
-    ...markOf(statSync(file, { bigint: true })),
+    ...fileStampOf(statSync(file, { bigint: true })),
     sha256: createHash('sha256').update(content).digest('hex'),
     algorithm: 'aes-cbc',
     iv: '00',

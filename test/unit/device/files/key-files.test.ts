@@ -129,11 +129,11 @@ describe('file.shred', () => {
   it('overwrites and deletes the file of an imported key, and can be repeated', async () => {
     const { folder, path, key, env, bytes } = await imported();
     // A second name of the same file shows what happened to its bytes.
-    linkSync(path, join(folder, 'witness'));
+    linkSync(path, join(folder, 'hard-link'));
     await shredFile({ path, key }, env);
-    expect(readdirSync(folder)).toEqual(['witness']);
-    expect(readFileSync(join(folder, 'witness'))).toHaveLength(32);
-    expect(readFileSync(join(folder, 'witness'))).not.toEqual(bytes);
+    expect(readdirSync(folder)).toEqual(['hard-link']);
+    expect(readFileSync(join(folder, 'hard-link'))).toHaveLength(32);
+    expect(readFileSync(join(folder, 'hard-link'))).not.toEqual(bytes);
     await shredFile({ path, key }, env);
   });
 

@@ -5,14 +5,14 @@ import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import { endAbandoned, ownProcess } from '../../../../src/device/hosting/end-device-hosts.ts';
 import {
-  type FarProcess,
   FrameReader,
   frame,
   type Greeting,
   greetingLine,
+  type RemoteProcess,
 } from '../../../../src/device/hosting/frames.ts';
 import { serveConnection } from '../../../../src/device/hosting/serve-connection.ts';
-import { isAlive, markOf } from '../../../../src/storage/process-mark.ts';
+import { isAlive, processIdentityOf } from '../../../../src/storage/process-mark.ts';
 
 const GREETING: Greeting = { version: '1.2.3', node: '20.0.0', uptime: 5, process: ownProcess() };
 
@@ -95,12 +95,12 @@ describe('a device host on another host', () => {
 
 describe('before a device is opened, its former device hosts', () => {
   const notices: string[] = [];
-  const end = (process: FarProcess) =>
+  const end = (process: RemoteProcess) =>
     endAbandoned('cluster', [process], (text) => notices.push(text), { selfEndMs: 100 });
   const aProcess = () => {
     const child = spawn('sleep', ['60']);
     onTestFinished(() => void child.kill('SIGKILL'));
-    return { ...ownProcess(), ...markOf(child.pid ?? 0) };
+    return { ...ownProcess(), ...processIdentityOf(child.pid ?? 0) };
   };
   beforeEach(() => void notices.splice(0));
 

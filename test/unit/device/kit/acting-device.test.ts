@@ -148,11 +148,11 @@ describe('a device that is built from actions', () => {
     ]);
   });
 
-  test('settles a call whose artifact was lost, but not a call without its label', async () => {
+  test('reconciles a call whose artifact was lost, but not a call without its label', async () => {
     const { device } = aDevice();
     const lost = { 'wrapped-key': notYet('artifact') };
-    const settled = await device.reconcile({ action: 'fill', args: { label: 'a', ...lost } }, null);
-    expect(settled).toEqual({ state: 'ambiguous', reason: 'undefined' });
+    const reconciled = await device.reconcile({ action: 'fill', args: { label: 'a', ...lost } }, null);
+    expect(reconciled).toEqual({ state: 'ambiguous', reason: 'undefined' });
     await expect(device.reconcile({ action: 'fill', args: lost }, null)).rejects.toMatchObject(
       refused('the argument "label" is missing.'),
     );
@@ -201,7 +201,7 @@ describe('a device that is built from actions', () => {
     await expect(device.reconcile(call, null)).rejects.toMatchObject(expected);
   });
 
-  test('refuses to forecast or settle an action that only reads', async () => {
+  test('refuses to forecast or reconcile an action that only reads', async () => {
     const { device } = aDevice();
     const call = { action: 'look', args: {} };
     await expect(device.expect(call, null)).rejects.toMatchObject(refused('look creates nothing.'));

@@ -128,9 +128,9 @@ test('a damaged message gives a reason, and other content is not taken for a mes
   for (let length = 0; length < 700; length += 1)
     expect(() => cmsRecipients(message.subarray(0, length))).not.toThrow();
   for (let index = 0; index < 300; index += 1) {
-    const bent = Buffer.from(message.subarray(0, 700));
-    bent[index] = (bent[index] ?? 0) ^ 0x55;
-    expect(() => cmsRecipients(bent)).not.toThrow();
+    const stubbed = Buffer.from(message.subarray(0, 700));
+    stubbed[index] = (stubbed[index] ?? 0) ^ 0x55;
+    expect(() => cmsRecipients(stubbed)).not.toThrow();
   }
   expect(isEnvelopedData(randomBytes(40))).toBe(false);
   expect(isEnvelopedData(Buffer.from('308006', 'hex'))).toBe(false);

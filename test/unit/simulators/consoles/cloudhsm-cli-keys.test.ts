@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
 import { openCloudhsmCli } from '../../../../src/simulators/consoles/cloudhsm-cli/open-cloudhsm-cli.ts';
-import { aDesk, consoleCluster, type Desk, PASSWORDS } from '../../../support/console-desk.ts';
+import { aFixture, consoleCluster, type Fixture, PASSWORDS } from '../../../support/console-fixture.ts';
 import { signTokenFile } from '../../../support/quorum-officers.ts';
 
 interface ShownKey {
@@ -26,20 +26,20 @@ interface ShownKey {
 
 let dir: string;
 let cluster: SimulatedCluster;
-let desk: Desk;
+let fixture: Fixture;
 
 beforeEach(async () => {
   dir = mkdtempSync(join(tmpdir(), 'keyferry-cli-keys-'));
   cluster = await consoleCluster();
-  desk = await loggedIn(cluster, 'alice');
+  fixture = await loggedIn(cluster, 'alice');
 });
 afterEach(async () => {
   await cluster.close();
   rmSync(dir, { recursive: true, force: true });
 });
 
-async function loggedIn(over: SimulatedCluster, user: string): Promise<Desk> {
-  const opened = aDesk(openCloudhsmCli, over);
+async function loggedIn(over: SimulatedCluster, user: string): Promise<Fixture> {
+  const opened = aFixture(openCloudhsmCli, over);
   await opened.type(`login --username ${user} --role crypto-user`, PASSWORDS.user);
   return opened;
 }
@@ -47,7 +47,7 @@ async function loggedIn(over: SimulatedCluster, user: string): Promise<Desk> {
 const file = (name: string): string => join(dir, name);
 
 /** What the tool answers where it succeeds. */
-async function data<T = Readonly<Record<string, unknown>>>(line: string, at = desk): Promise<T> {
+async function data<T = Readonly<Record<string, unknown>>>(line: string, at = fixture): Promise<T> {
   const shown = await at.type(line);
   const answer = JSON.parse(shown) as { error_code: number; data: T };
   expect(answer.error_code, shown).toBe(0);
@@ -55,7 +55,7 @@ async function data<T = Readonly<Record<string, unknown>>>(line: string, at = de
 }
 
 /** The sentence with which it refuses. */
-async function refusal(line: string, at = desk): Promise<string> {
+async function refusal(line: string, at = fixture): Promise<string> {
   const shown = await at.type(line);
   const answer = JSON.parse(shown) as { error_code: number; data: string };
   expect(answer.error_code, shown).toBe(1);
@@ -63,14 +63,14 @@ async function refusal(line: string, at = desk): Promise<string> {
 }
 
 async function misuse(line: string): Promise<string> {
-  const shown = await desk.type(line);
-  expect(desk.end()).toBe('misused');
+  const shown = await fixture.type(line);
+  expect(fixture.end()).toBe('misused');
   return shown;
 }
 
 const AES = 'key generate-symmetric aes --key-length-bytes 32';
-const made = async (line: string, at = desk): Promise<ShownKey> => (await data<{ key: ShownKey }>(line, at)).key;
-const keysIn = async (at = desk): Promise<ShownKey[]> =>
+const made = async (line: string, at = fixture): Promise<ShownKey> => (await data<{ key: ShownKey }>(line, at)).key;
+const keysIn = async (at = fixture): Promise<ShownKey[]> =>
   (await data<{ matched_keys: ShownKey[] }>('key list --verbose --max-items 100', at)).matched_keys;
 
 describe('new keys', () => {
@@ -149,7 +149,7 @@ describe('new keys', () => {
   });
 
   test('an admin has no keys', async () => {
-    const admin = aDesk(openCloudhsmCli, cluster);
+    const admin = aFixture(openCloudhsmCli, cluster);
     await admin.type('login --username admin --role admin', PASSWORDS.officer);
     expect(await refusal(`${AES} --label a`, admin)).toContain('for crypto users');
     expect(await data('key list', admin)).toMatchObject({ matched_keys: [], total_key_count: 0 });
@@ -452,7 +452,7 @@ describe('a key that needs approvals', () => {
     await made(`${AES} --label guarded ${GUARD}`);
     await approved();
     await refusal('quorum token-sign delete --scope all');
-    const admin = aDesk(openCloudhsmCli, cluster);
+    const admin = aFixture(openCloudhsmCli, cluster);
     await admin.type('login --username admin --role admin', PASSWORDS.officer);
     expect(await data('quorum token-sign delete --scope user', admin)).toBe('Deletion of quorum token(s) successful');
     expect(await data<{ tokens: unknown[] }>('quorum token-sign list')).toMatchObject({ tokens: [{}] });

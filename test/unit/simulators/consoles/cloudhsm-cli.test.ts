@@ -5,19 +5,19 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
 import { openCloudhsmCli } from '../../../../src/simulators/consoles/cloudhsm-cli/open-cloudhsm-cli.ts';
-import { aDesk, consoleCluster, type Desk, PASSWORDS } from '../../../support/console-desk.ts';
+import { aFixture, consoleCluster, type Fixture, PASSWORDS } from '../../../support/console-fixture.ts';
 
 let cluster: SimulatedCluster;
-let desk: Desk;
+let fixture: Fixture;
 
 beforeEach(async () => {
   cluster = await consoleCluster();
-  desk = aDesk(openCloudhsmCli, cluster);
+  fixture = aFixture(openCloudhsmCli, cluster);
 });
 afterEach(() => cluster.close());
 
 const json = (shown: string): unknown => JSON.parse(shown.replace(/^(?:Enter|Confirm) password:\n/gm, ''));
-const logIn = (): Promise<string> => desk.type('login --username admin --role admin', PASSWORDS.officer);
+const logIn = (): Promise<string> => fixture.type('login --username admin --role admin', PASSWORDS.officer);
 
 test('a login prints the name and role, but no password', async () => {
   const shown = await logIn();
@@ -26,51 +26,51 @@ test('a login prints the name and role, but no password', async () => {
 });
 
 test('a wrong password is refused, and nobody is logged in', async () => {
-  expect(json(await desk.type('login --username admin --role admin', 'wrong-password'))).toMatchObject({
+  expect(json(await fixture.type('login --username admin --role admin', 'wrong-password'))).toMatchObject({
     error_code: 1,
   });
-  expect(json(await desk.type('user delete --username bob --role crypto-user'))).toMatchObject({ error_code: 1 });
+  expect(json(await fixture.type('user delete --username bob --role crypto-user'))).toMatchObject({ error_code: 1 });
   expect(cluster.nodes[0]?.users().map(({ name }) => name)).toContain('bob');
 });
 
 test('a new user gets the password that was typed twice', async () => {
   await logIn();
-  const made = await desk.type('user create --username carol --role crypto-user', 'password-c', 'password-c');
+  const made = await fixture.type('user create --username carol --role crypto-user', 'password-c', 'password-c');
   expect(json(made)).toEqual({ error_code: 0, data: { username: 'carol', role: 'crypto-user' } });
   expect(cluster.nodes.map((node) => node.users().some(({ name }) => name === 'carol'))).toEqual([true, true]);
 });
 
 test('two different passwords create no user', async () => {
   await logIn();
-  await desk.type('user create --username carol --role crypto-user', 'password-c', 'password-d');
-  expect(desk.end()).toBe('misused');
+  await fixture.type('user create --username carol --role crypto-user', 'password-c', 'password-d');
+  expect(fixture.end()).toBe('misused');
   expect(cluster.nodes[0]?.users().some(({ name }) => name === 'carol')).toBe(false);
 });
 
 test('a missing quorum is reported with the message of the real tool', async () => {
   await logIn();
-  await desk.type('quorum token-sign set-quorum-value --service user --value 2');
-  const refused = await desk.type('user create --username carol --role crypto-user --password password-c');
+  await fixture.type('quorum token-sign set-quorum-value --service user --value 2');
+  const refused = await fixture.type('user create --username carol --role crypto-user --password password-c');
   expect(json(refused)).toEqual({ error_code: 1, data: 'Quorum approval is required for this operation' });
 });
 
 test('help lists the commands that begin with the given words', async () => {
-  expect(await desk.type('help user change-quorum')).toContain('user change-quorum token-sign register');
-  expect(await desk.type('help user')).not.toContain('key list');
+  expect(await fixture.type('help user change-quorum')).toContain('user change-quorum token-sign register');
+  expect(await fixture.type('help user')).not.toContain('key list');
 });
 
 test('a mistyped command does not ask for a password', async () => {
   await logIn();
-  const shown = await desk.type('user create --usrname carol --role crypto-user', 'password-c', 'password-c');
+  const shown = await fixture.type('user create --usrname carol --role crypto-user', 'password-c', 'password-c');
   expect(shown).toContain('this command has no --usrname; it takes --username, --role, --approval');
   expect(shown).not.toContain('Enter password');
-  expect(await desk.type('user create')).toContain('--username needs one value');
+  expect(await fixture.type('user create')).toContain('--username needs one value');
 });
 
 test('an unknown flag prevents a deletion', async () => {
   await logIn();
-  await desk.type('user delete --username bob --role crypto-user --forse');
-  expect(desk.end()).toBe('misused');
+  await fixture.type('user delete --username bob --role crypto-user --forse');
+  expect(fixture.end()).toBe('misused');
   expect(cluster.nodes[0]?.users().map(({ name }) => name)).toContain('bob');
 });
 
@@ -88,12 +88,12 @@ test.each([
   ['login --username admin --role officer', 'login --username'],
   ['logout', 'Nobody is logged in.'],
 ])('%s is not understood', async (line, message) => {
-  expect(await desk.type(line)).toContain(message);
-  expect(desk.end()).toBe('misused');
+  expect(await fixture.type(line)).toContain(message);
+  expect(fixture.end()).toBe('misused');
 });
 
 test('a password on the command line is hidden', () => {
-  expect(desk.console.masked('login --username a --role admin --password secret-word')).toBe(
+  expect(fixture.console.masked('login --username a --role admin --password secret-word')).toBe(
     'login --username a --role admin --password ********',
   );
 });

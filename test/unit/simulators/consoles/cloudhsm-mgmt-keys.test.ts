@@ -11,22 +11,22 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type HsmNode, HsmRefusal, type SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
 import { openCloudhsmMgmtUtil } from '../../../../src/simulators/consoles/cloudhsm-mgmt-util/open-cloudhsm-mgmt-util.ts';
 import { openKeyMgmtUtil } from '../../../../src/simulators/consoles/key-mgmt-util/open-key-mgmt-util.ts';
-import { aDesk, consoleCluster, type Desk, keyHandleIn, PASSWORDS } from '../../../support/console-desk.ts';
+import { aFixture, consoleCluster, type Fixture, keyHandleIn, PASSWORDS } from '../../../support/console-fixture.ts';
 
 let dir: string;
 let cluster: SimulatedCluster;
-let desk: Desk;
-let kmu: Desk;
+let fixture: Fixture;
+let kmu: Fixture;
 
 beforeEach(async () => {
   dir = mkdtempSync(join(tmpdir(), 'keyferry-cmu-'));
   cluster = await consoleCluster(3);
-  desk = aDesk(openCloudhsmMgmtUtil, cluster);
-  kmu = aDesk(openKeyMgmtUtil, cluster);
+  fixture = aFixture(openCloudhsmMgmtUtil, cluster);
+  kmu = aFixture(openKeyMgmtUtil, cluster);
   await kmu.type(`loginHSM -u CU -s alice -p ${PASSWORDS.user}`);
 });
 afterEach(async () => {
-  await desk.console.close();
+  await fixture.console.close();
   await kmu.console.close();
   await cluster.close();
   rmSync(dir, { recursive: true, force: true });
@@ -34,8 +34,8 @@ afterEach(async () => {
 
 const file = (name: string): string => join(dir, name);
 const read = (name: string): string => readFileSync(file(name), 'utf8');
-const asOfficer = (): Promise<string> => desk.type(`loginHSM CO officer ${PASSWORDS.officer}`);
-const asAlice = (): Promise<string> => desk.type(`loginHSM CU alice ${PASSWORDS.user}`);
+const asOfficer = (): Promise<string> => fixture.type(`loginHSM CO officer ${PASSWORDS.officer}`);
+const asAlice = (): Promise<string> => fixture.type(`loginHSM CU alice ${PASSWORDS.user}`);
 const aKey = async (label = 'key'): Promise<number> =>
   Number(keyHandleIn(await kmu.type(`genSymKey -t 31 -s 32 -l ${label}`)));
 
@@ -51,26 +51,26 @@ describe('output files', () => {
     await asAlice();
     for (const command of [`getAttribute ${key} 354`, `getKeyInfo -k ${key}`, `getKeyInfo ${key}`]) {
       writeFileSync(file('out'), 'old');
-      const shown = await desk.type(command);
+      const shown = await fixture.type(command);
       expect(shown).toContain('server 2(10.0.0.3)');
-      expect(await desk.type(`${command} ${file('out')}`)).toBe('');
+      expect(await fixture.type(`${command} ${file('out')}`)).toBe('');
       expect(read('out')).toBe(shown);
     }
-    await desk.type('logoutHSM');
+    await fixture.type('logoutHSM');
     await asOfficer();
-    const shown = await desk.type('findAllKeys 4 1');
+    const shown = await fixture.type('findAllKeys 4 1');
     expect(shown).toContain(`${key}`);
-    expect(await desk.type(`findAllKeys 4 1 ${file('out')}`)).toBe('');
+    expect(await fixture.type(`findAllKeys 4 1 ${file('out')}`)).toBe('');
     expect(read('out')).toBe(shown);
   });
 
   test('are reported if they cannot be written', async () => {
     const key = await aKey();
     await asAlice();
-    expect(await desk.type(`getAttribute ${key} 354 ${file('no/where')}`)).toContain('ENOENT');
-    expect(desk.end()).toBe('misused');
-    expect(await desk.type('getKeyInfo 1 2 3')).toContain('getKeyInfo [-k] <key handle>');
-    expect(await desk.type('getKeyInfo -k')).toContain('getKeyInfo [-k] <key handle>');
+    expect(await fixture.type(`getAttribute ${key} 354 ${file('no/where')}`)).toContain('ENOENT');
+    expect(fixture.end()).toBe('misused');
+    expect(await fixture.type('getKeyInfo 1 2 3')).toContain('getKeyInfo [-k] <key handle>');
+    expect(await fixture.type('getKeyInfo -k')).toContain('getKeyInfo [-k] <key handle>');
   });
 });
 
@@ -78,37 +78,37 @@ describe('attributes', () => {
   test('number 512 shows all attributes of a key', async () => {
     const key = await aKey('all');
     await asAlice();
-    const shown = await desk.type(`getAttribute ${key} 512`);
+    const shown = await fixture.type(`getAttribute ${key} 512`);
     expect(shown).toContain('OBJ_ATTR_LABEL\nall\n');
     expect(shown).toContain('OBJ_ATTR_EXTRACTABLE\n0x00000001\n');
     expect(shown).not.toContain('OBJ_ATTR_MODULUS');
     expect(shown.match(/Attribute Value on server/g)).toHaveLength(3);
-    expect(await desk.type('getAttribute 7 512')).toContain('getAttribute failed');
+    expect(await fixture.type('getAttribute 7 512')).toContain('getAttribute failed');
   });
 
   test('every key that a wrapping key unwraps gets its unwrap template', async () => {
     const kek = await aKey('kek');
     const payload = await aKey('payload');
     await asAlice();
-    expect(await desk.type(`setAttribute ${kek} 1073742354 260=0,354=0`, 'y')).toContain(
+    expect(await fixture.type(`setAttribute ${kek} 1073742354 260=0,354=0`, 'y')).toContain(
       'setAttribute success on server 2',
     );
-    expect(desk.terminal.notes.at(-1)).toContain('does not document');
-    expect(await desk.type(`getAttribute ${kek} 1073742354`)).toContain('OBJ_ATTR_UNWRAP_TEMPLATE\n260=0,354=0\n');
+    expect(fixture.terminal.notes.at(-1)).toContain('does not document');
+    expect(await fixture.type(`getAttribute ${kek} 1073742354`)).toContain('OBJ_ATTR_UNWRAP_TEMPLATE\n260=0,354=0\n');
     await kmu.type(`wrapKey -k ${payload} -w ${kek} -out ${file('w')} -m 6 -noheader`);
     const unwrap = `unWrapKey -f ${file('w')} -w ${kek} -m 6 -noheader -l copy -kc 4 -kt 31`;
     // The tool asks for a key that may leave; the template says that it may not.
     expect(await kmu.type(unwrap)).toContain('was refused');
-    await desk.type(`setAttribute ${kek} 1073742354 354=0`, 'y');
+    await fixture.type(`setAttribute ${kek} 1073742354 354=0`, 'y');
     const copy = keyHandleIn(await kmu.type(`${unwrap} -nex`));
-    expect(await desk.type(`getAttribute ${copy} 354`)).toContain('OBJ_ATTR_EXTRACTABLE\n0x00000000');
+    expect(await fixture.type(`getAttribute ${copy} 354`)).toContain('OBJ_ATTR_EXTRACTABLE\n0x00000000');
   });
 
   test('a wrap template prevents wrapping of keys that do not match it', async () => {
     const kek = await aKey('kek');
     const payload = await aKey('payload');
     await asAlice();
-    await desk.type(`setAttribute ${kek} 1073742353 268=1`, 'y');
+    await fixture.type(`setAttribute ${kek} 1073742353 268=1`, 'y');
     expect(await kmu.type(`wrapKey -k ${payload} -w ${kek} -out ${file('w')} -m 6 -noheader`)).not.toContain(
       'Key Wrapped',
     );
@@ -118,9 +118,9 @@ describe('attributes', () => {
   test.each(['x', '260', '260=2', '260=1=1', '3=1', '9999=1'])('the template %s is refused', async (value) => {
     const kek = await aKey();
     await asAlice();
-    await desk.type(`setAttribute ${kek} 1073742354 ${value}`, 'y');
-    expect(desk.end()).toBe('misused');
-    expect(await desk.type(`getAttribute ${kek} 1073742354`)).toContain('getAttribute failed');
+    await fixture.type(`setAttribute ${kek} 1073742354 ${value}`, 'y');
+    expect(fixture.end()).toBe('misused');
+    expect(await fixture.type(`getAttribute ${kek} 1073742354`)).toContain('getAttribute failed');
   });
 });
 
@@ -142,36 +142,36 @@ describe('syncKey', () => {
     node(0).login('CU', 'alice', PASSWORDS.user).share(key, 5, true);
     expect(cluster.syncCheck().map(({ what }) => what)).toContain('keys');
     await asOfficer();
-    await desk.type('server 0');
-    expect(await desk.type(`syncKey ${key} 1`)).toBe('syncKey success\n');
-    expect(await desk.type(`syncKey ${key} 2`)).toBe('syncKey success\n');
+    await fixture.type('server 0');
+    expect(await fixture.type(`syncKey ${key} 1`)).toBe('syncKey success\n');
+    expect(await fixture.type(`syncKey ${key} 2`)).toBe('syncKey success\n');
     expect(cluster.syncCheck()).toEqual([]);
     expect(node(2).login('CU', 'bob', PASSWORDS.user).keyInfo(key).sharedWith).toEqual([5]);
   });
 
   test('copies only keys of the logged-in crypto user, and refuses keys that exist', async () => {
     const key = await anOrphan();
-    await desk.type(`loginHSM CU bob ${PASSWORDS.user}`);
-    await desk.type('server 0');
-    expect(await desk.type(`syncKey ${key} 1`)).toContain('belongs to another user');
-    await desk.type('exit');
-    await desk.type('logoutHSM');
+    await fixture.type(`loginHSM CU bob ${PASSWORDS.user}`);
+    await fixture.type('server 0');
+    expect(await fixture.type(`syncKey ${key} 1`)).toContain('belongs to another user');
+    await fixture.type('exit');
+    await fixture.type('logoutHSM');
     await asAlice();
-    expect(await desk.type(`syncKey ${key} 1`)).toContain('Enter server mode first');
-    await desk.type('server 0');
-    expect(await desk.type(`syncKey ${key} 9`)).toContain('There is no server 9');
-    expect(await desk.type(`syncKey ${key} 0`)).toContain('are the same HSM');
-    expect(await desk.type(`syncKey ${key} 1`)).toBe('syncKey success\n');
-    expect(await desk.type(`syncKey ${key} 1`)).toContain('already has the key');
-    expect(await desk.type('syncKey 7 1')).toContain('no key with handle 7');
+    expect(await fixture.type(`syncKey ${key} 1`)).toContain('Enter server mode first');
+    await fixture.type('server 0');
+    expect(await fixture.type(`syncKey ${key} 9`)).toContain('There is no server 9');
+    expect(await fixture.type(`syncKey ${key} 0`)).toContain('are the same HSM');
+    expect(await fixture.type(`syncKey ${key} 1`)).toBe('syncKey success\n');
+    expect(await fixture.type(`syncKey ${key} 1`)).toContain('already has the key');
+    expect(await fixture.type('syncKey 7 1')).toContain('no key with handle 7');
   });
 
   test('needs a user with the same password on both HSMs', async () => {
     const key = await anOrphan();
     node(1).login('CO', 'officer', PASSWORDS.officer).changePassword('CU', 'alice', 'another-password');
     await asAlice();
-    await desk.type('server 0');
-    expect(await desk.type(`syncKey ${key} 1`)).toContain('has another password');
+    await fixture.type('server 0');
+    expect(await fixture.type(`syncKey ${key} 1`)).toContain('has another password');
   });
 });
 
@@ -180,9 +180,9 @@ describe('syncUser', () => {
 
   test('copies a missing user or a missed password change to another HSM', async () => {
     await asOfficer();
-    await desk.type('server 0');
-    await desk.type('createUser CU carol password-carol', 'y');
-    await desk.type('changePswd CU bob password-bob-2', 'y');
+    await fixture.type('server 0');
+    await fixture.type('createUser CU carol password-carol', 'y');
+    await fixture.type('changePswd CU bob password-bob-2', 'y');
     expect(
       cluster
         .syncCheck()
@@ -197,8 +197,8 @@ describe('syncUser', () => {
       .find(({ name }) => name === 'bob')?.id;
     const done = 'ExtractMaskedObject: 0x0 !\nInsertMaskedObject: 0x0 !\nsyncUser success\n';
     for (const server of [1, 2]) {
-      expect(await desk.type(`syncUser ${carol} ${server}`)).toBe(done);
-      expect(await desk.type(`syncUser ${bob} ${server}`)).toBe(done);
+      expect(await fixture.type(`syncUser ${carol} ${server}`)).toBe(done);
+      expect(await fixture.type(`syncUser ${bob} ${server}`)).toBe(done);
     }
     expect(cluster.syncCheck()).toEqual([]);
     expect([count(0), count(1), count(2)]).toEqual([6, 6, 6]);
@@ -207,52 +207,54 @@ describe('syncUser', () => {
 
   test('is for officers, refuses unknown users, and changes no other user', async () => {
     await asAlice();
-    await desk.type('server 0');
-    expect(await desk.type('syncUser 5 1')).toContain('alice has the type CU');
-    await desk.type('logoutHSM');
-    await desk.type('exit');
+    await fixture.type('server 0');
+    expect(await fixture.type('syncUser 5 1')).toContain('alice has the type CU');
+    await fixture.type('logoutHSM');
+    await fixture.type('exit');
     await asOfficer();
-    await desk.type('server 0');
-    expect(await desk.type('syncUser 99 1')).toContain('no user 99');
-    expect(await desk.type('syncUser 2 1')).toContain('of type AU');
+    await fixture.type('server 0');
+    expect(await fixture.type('syncUser 99 1')).toContain('no user 99');
+    expect(await fixture.type('syncUser 2 1')).toContain('of type AU');
     node(0).login('CO', 'officer', PASSWORDS.officer).createUser('CU', 'here', 'password-1');
     node(1).login('CO', 'officer', PASSWORDS.officer).createUser('CU', 'there', 'password-1');
     const id = node(0)
       .users()
       .find(({ name }) => name === 'here')?.id;
-    expect(await desk.type(`syncUser ${id} 1`)).toContain('another user with this id or name');
+    expect(await fixture.type(`syncUser ${id} 1`)).toContain('another user with this id or name');
     expect(
       node(1)
         .users()
         .some(({ name }) => name === 'there'),
     ).toBe(true);
     cluster.fail(3);
-    expect(await desk.type(`syncUser ${id} 2`)).toContain('syncUser failed');
+    expect(await fixture.type(`syncUser ${id} 2`)).toContain('syncUser failed');
   });
 });
 
 describe('getCert', () => {
   test('writes the certificates of the HSM, which lead to the root', async () => {
-    await desk.type('server 1');
+    await fixture.type('server 1');
     for (const number of [1, 2, 16]) {
-      expect(await desk.type(`getCert ${file(`${number}.crt`)} ${number}`)).toBe('getCert Success\n');
+      expect(await fixture.type(`getCert ${file(`${number}.crt`)} ${number}`)).toBe('getCert Success\n');
     }
     const [root, issuer, hsm] = ['1.crt', '2.crt', '16.crt'].map((name) => new X509Certificate(read(name)));
     expect(hsm?.checkIssued(issuer ?? new X509Certificate(''))).toBe(true);
     expect(issuer?.checkIssued(root ?? new X509Certificate(''))).toBe(true);
     expect(read('1.crt')).toBe(await cluster.attestationRoot());
-    await desk.type('exit');
-    await desk.type('server 2');
-    await desk.type(`getCert ${file('other.crt')} 16`);
+    await fixture.type('exit');
+    await fixture.type('server 2');
+    await fixture.type(`getCert ${file('other.crt')} 16`);
     expect(read('other.crt')).not.toBe(read('16.crt'));
   });
 
   test('refuses customer certificates, which do not exist here, and unknown kinds', async () => {
-    await desk.type('server 0');
+    await fixture.type('server 0');
     for (const number of [4, 8]) {
-      expect(await desk.type(`getCert ${file('c')} ${number}`)).toContain('this simulated cluster was never claimed');
+      expect(await fixture.type(`getCert ${file('c')} ${number}`)).toContain(
+        'this simulated cluster was never claimed',
+      );
     }
-    expect(await desk.type(`getCert ${file('c')} 3`)).toContain('not a kind of certificate');
+    expect(await fixture.type(`getCert ${file('c')} 3`)).toContain('not a kind of certificate');
     expect(existsSync(file('c'))).toBe(false);
   });
 });
@@ -272,7 +274,7 @@ describe('registerMofnPubKey', () => {
     ['locked.key', ['y', 'phrase']],
   ])('accepts %s', async (name, answers) => {
     await asOfficer();
-    const shown = await desk.type(`registerMofnPubKey CO match officer ${file(name)}`, ...answers);
+    const shown = await fixture.type(`registerMofnPubKey CO match officer ${file(name)}`, ...answers);
     expect(shown).toContain('registerMofnPubKey success on server 0(10.0.0.1)');
     expect(shown.includes('Enter PEM pass phrase:')).toBe(answers.length === 2);
     expect(isRegistered()).toBe(true);
@@ -281,33 +283,33 @@ describe('registerMofnPubKey', () => {
   test('refuses a wrong pass phrase, a public key and another officer, and changes nothing after "n"', async () => {
     await asOfficer();
     const line = `registerMofnPubKey CO match officer ${file('locked.key')}`;
-    expect(await desk.type(line, 'y', 'guess')).toContain('or the pass phrase is wrong');
+    expect(await fixture.type(line, 'y', 'guess')).toContain('or the pass phrase is wrong');
     openssl('pkey', '-in', file('plain.key'), '-pubout', '-out', file('public.pem'));
-    expect(await desk.type(`registerMofnPubKey CO match officer ${file('public.pem')}`, 'y')).toContain(
+    expect(await fixture.type(`registerMofnPubKey CO match officer ${file('public.pem')}`, 'y')).toContain(
       'or the pass phrase is wrong',
     );
-    expect(await desk.type(`registerMofnPubKey CO match admin ${file('plain.key')}`, 'y', 'I', 'I', 'I')).toContain(
+    expect(await fixture.type(`registerMofnPubKey CO match admin ${file('plain.key')}`, 'y', 'I', 'I', 'I')).toContain(
       'only their own keys',
     );
-    await desk.type(line, 'n');
+    await fixture.type(line, 'n');
     expect(isRegistered()).toBe(false);
   });
 
   test('does not exist in the last edition', async () => {
-    const last = aDesk(openCloudhsmMgmtUtil, cluster, '2023');
+    const last = aFixture(openCloudhsmMgmtUtil, cluster, '2023');
     expect(await last.type('registerMofnPubKey CO a b c')).toContain('registered with registerQuorumPubKey');
   });
 });
 
 test('delToken deletes a token on each HSM, and reports missing tokens', async () => {
   await asOfficer();
-  await desk.type('setMValue 3 2', 'y');
-  await desk.type(`getToken 3 officer ${file('token')}`);
-  expect(await desk.type('listTokens')).toContain('Num of tokens = 1');
-  expect(await desk.type('delToken 1')).toContain('delToken success on server 2(10.0.0.3)');
-  expect(await desk.type('listTokens')).not.toContain('Num of tokens = 1');
-  expect(await desk.type('delToken 1', 'I', 'I', 'I')).toContain('delToken failed on server 0(10.0.0.1)');
-  expect(await desk.type('delToken one')).toContain('must be a number');
+  await fixture.type('setMValue 3 2', 'y');
+  await fixture.type(`getToken 3 officer ${file('token')}`);
+  expect(await fixture.type('listTokens')).toContain('Num of tokens = 1');
+  expect(await fixture.type('delToken 1')).toContain('delToken success on server 2(10.0.0.3)');
+  expect(await fixture.type('listTokens')).not.toContain('Num of tokens = 1');
+  expect(await fixture.type('delToken 1', 'I', 'I', 'I')).toContain('delToken failed on server 0(10.0.0.1)');
+  expect(await fixture.type('delToken one')).toContain('must be a number');
 });
 
 test('an HSM that is down gives no challenge', () => {

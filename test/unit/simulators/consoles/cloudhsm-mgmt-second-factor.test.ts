@@ -10,7 +10,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import type { SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
 import { openCloudhsmCli } from '../../../../src/simulators/consoles/cloudhsm-cli/open-cloudhsm-cli.ts';
 import { openCloudhsmMgmtUtil } from '../../../../src/simulators/consoles/cloudhsm-mgmt-util/open-cloudhsm-mgmt-util.ts';
-import { aDesk, consoleCluster, type Desk, PASSWORDS } from '../../../support/console-desk.ts';
+import { aFixture, consoleCluster, type Fixture, PASSWORDS } from '../../../support/console-fixture.ts';
 
 interface AuthData {
   readonly Version: string;
@@ -20,7 +20,7 @@ interface AuthData {
 
 let dir: string;
 let cluster: SimulatedCluster;
-let desk: Desk;
+let fixture: Fixture;
 
 beforeAll(() => {
   dir = mkdtempSync(join(tmpdir(), 'keyferry-second-factor-'));
@@ -32,16 +32,16 @@ beforeAll(() => {
 afterAll(() => rmSync(dir, { recursive: true, force: true }));
 beforeEach(async () => {
   cluster = await consoleCluster();
-  desk = aDesk(openCloudhsmMgmtUtil, cluster, '2023');
+  fixture = aFixture(openCloudhsmMgmtUtil, cluster, '2023');
 });
 afterEach(async () => {
-  await desk.console.close();
+  await fixture.console.close();
   await cluster.close();
 });
 
 const file = (name: string): string => join(dir, name);
 const openssl = (...args: string[]): Buffer => execFileSync('openssl', args, { stdio: ['ignore', 'pipe', 'pipe'] });
-const asOfficer = (): Promise<string> => desk.type(`loginHSM CO officer ${PASSWORDS.officer}`);
+const asOfficer = (): Promise<string> => fixture.type(`loginHSM CO officer ${PASSWORDS.officer}`);
 const users = (): string[] =>
   cluster.nodes
     .map((node) => node.users().find(({ name }) => name === 'carol'))
@@ -61,7 +61,7 @@ function sign(path: string, key: string, change: (data: AuthData) => AuthData = 
 
 /** Answers the questions of one line; `signs` is done when the tool asks for the file. */
 async function type(line: string, signs: () => void, filename = ''): Promise<string> {
-  const { terminal } = desk;
+  const { terminal } = fixture;
   const ask = terminal.ask.bind(terminal);
   terminal.ask = async (question) => {
     if (question.startsWith('Do you want')) terminal.answers = ['y'];
@@ -72,7 +72,7 @@ async function type(line: string, signs: () => void, filename = ''): Promise<str
     return await ask(question);
   };
   try {
-    return await desk.type(line);
+    return await fixture.type(line);
   } finally {
     terminal.ask = ask;
   }
@@ -83,7 +83,7 @@ const CREATE = 'createUser CO carol password-carol -2fa';
 async function carol(): Promise<void> {
   await asOfficer();
   await type(`${CREATE} ${file('auth')}`, () => sign(file('auth'), 'one'));
-  await desk.type('logoutHSM');
+  await fixture.type('logoutHSM');
 }
 
 describe('an officer with a second factor', () => {
@@ -101,13 +101,13 @@ describe('an officer with a second factor', () => {
       'Enter filename:\ncreateUser success on server 0(10.0.0.1)\ncreateUser success on server 1',
     );
     expect(users()).toEqual(['second factor', 'second factor']);
-    expect(await desk.type('listUsers')).toMatch(/carol.*YES\n/);
+    expect(await fixture.type('listUsers')).toMatch(/carol.*YES\n/);
     expect(cluster.syncCheck()).toEqual([]);
   });
 
   test('needs both the password and the signature to log in', async () => {
     await carol();
-    expect(await desk.type('loginHSM CO carol password-carol')).toContain('the second factor of');
+    expect(await fixture.type('loginHSM CO carol password-carol')).toContain('the second factor of');
     expect(await type(`loginHSM CO carol wrong-password -2fa ${file('a')}`, () => sign(file('a'), 'one'))).toContain(
       'the password of carol is wrong',
     );
@@ -122,7 +122,7 @@ describe('an officer with a second factor', () => {
   test('cannot log in with an earlier signature', async () => {
     await carol();
     await type(`loginHSM CO carol password-carol -2fa ${file('a')}`, () => sign(file('a'), 'one'));
-    await desk.type('logoutHSM');
+    await fixture.type('logoutHSM');
     writeFileSync(file('old'), readFileSync(file('a')));
     const shown = await type(`loginHSM CO carol password-carol -2fa ${file('a')}`, () => undefined, file('old'));
     expect(shown).toContain('missing or wrong');
@@ -133,19 +133,19 @@ describe('an officer with a second factor', () => {
     await asOfficer();
     const change = 'changePswd CO carol password-dora';
     await type(`${change} -2fa ${file('b')}`, () => sign(file('b'), 'two'));
-    await desk.type('logoutHSM');
+    await fixture.type('logoutHSM');
     const login = (key: string) =>
       type(`loginHSM CO carol password-dora -2fa ${file('c')}`, () => sign(file('c'), key));
     expect(await login('one')).toContain('missing or wrong');
     expect(await login('two')).toContain('loginHSM success on server 1');
-    await desk.type('changePswd CO carol password-erna', 'y');
+    await fixture.type('changePswd CO carol password-erna', 'y');
     expect(users()).toEqual(['password', 'password']);
-    expect(desk.terminal.notes.at(-1)).toContain('no longer has a second factor');
+    expect(fixture.terminal.notes.at(-1)).toContain('no longer has a second factor');
   });
 
   test('cannot log in to cloudhsm-cli, which names the second factor', async () => {
     await carol();
-    const cli = aDesk(openCloudhsmCli, cluster);
+    const cli = aFixture(openCloudhsmCli, cluster);
     expect(await cli.type('login --username carol --role admin', 'password-carol')).toContain('second factor');
     expect(JSON.parse(await cli.type('user list'))).toMatchObject({
       data: {
@@ -195,8 +195,8 @@ describe('a second factor is refused', () => {
     ['changePswd CU alice password-alice -2fa auth', 'are for users of type CO'],
   ])('by %s', async (line, words) => {
     await asOfficer();
-    expect(await desk.type(line)).toContain(words);
-    expect(desk.end()).toBe('misused');
+    expect(await fixture.type(line)).toContain(words);
+    expect(fixture.end()).toBe('misused');
     expect(users()).toEqual(['none', 'none']);
   });
 });

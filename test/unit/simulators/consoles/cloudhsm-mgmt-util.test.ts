@@ -10,22 +10,22 @@ import type { SimulatedCluster } from '../../../../src/simulators/cluster/cluste
 import { readApprovalFile } from '../../../../src/simulators/consoles/cloudhsm-mgmt-util/commands/quorum.ts';
 import { openCloudhsmMgmtUtil } from '../../../../src/simulators/consoles/cloudhsm-mgmt-util/open-cloudhsm-mgmt-util.ts';
 import { openKeyMgmtUtil } from '../../../../src/simulators/consoles/key-mgmt-util/open-key-mgmt-util.ts';
-import { aDesk, consoleCluster, type Desk, keyHandleIn, PASSWORDS } from '../../../support/console-desk.ts';
+import { aFixture, consoleCluster, type Fixture, keyHandleIn, PASSWORDS } from '../../../support/console-fixture.ts';
 
 let cluster: SimulatedCluster;
-let desk: Desk;
+let fixture: Fixture;
 
 beforeEach(async () => {
   cluster = await consoleCluster(3);
-  desk = aDesk(openCloudhsmMgmtUtil, cluster);
+  fixture = aFixture(openCloudhsmMgmtUtil, cluster);
 });
 
 afterEach(async () => {
-  await desk.console.close();
+  await fixture.console.close();
   await cluster.close();
 });
 
-const asOfficer = (): Promise<string> => desk.type(`loginHSM CO officer ${PASSWORDS.officer}`);
+const asOfficer = (): Promise<string> => fixture.type(`loginHSM CO officer ${PASSWORDS.officer}`);
 const names = (server: number): string[] => cluster.nodes[server]?.users().map(({ name }) => name) ?? [];
 
 describe('refused command lines', () => {
@@ -42,8 +42,8 @@ describe('refused command lines', () => {
     ['setMValue 9 2', 'Log in first'],
     ['getMValue 9', 'not a service of officers'],
   ])('%s', async (line, message) => {
-    expect(await desk.type(line)).toContain(message);
-    expect(desk.end()).toBe('misused');
+    expect(await fixture.type(line)).toContain(message);
+    expect(fixture.end()).toBe('misused');
   });
 
   test.each([
@@ -52,47 +52,47 @@ describe('refused command lines', () => {
     ['loginHSM CO admin another-password', 'officer is logged in'],
   ])('%s, while somebody is logged in', async (line, message) => {
     await asOfficer();
-    expect(await desk.type(line)).toContain(message);
-    expect(desk.end()).toBe('misused');
+    expect(await fixture.type(line)).toContain(message);
+    expect(fixture.end()).toBe('misused');
   });
 
   test('the beginning of a command is enough if it fits only one command', async () => {
-    expect(await desk.type('listU')).toContain('Number of users found:5');
-    expect(desk.end()).toBe('done');
+    expect(await fixture.type('listU')).toContain('Number of users found:5');
+    expect(fixture.end()).toBe('done');
   });
 
   test('a user of the wrong type is refused before any question', async () => {
-    await desk.type(`loginHSM CU alice ${PASSWORDS.user}`);
+    await fixture.type(`loginHSM CU alice ${PASSWORDS.user}`);
     for (const line of ['createUser CU x password-x', 'findAllKeys 4 0', 'setMValue 3 2', 'setAttribute 1 134 1']) {
-      expect(await desk.type(line)).toContain('alice has the type CU');
-      expect(desk.end()).toBe('misused');
+      expect(await fixture.type(line)).toContain('alice has the type CU');
+      expect(fixture.end()).toBe('misused');
     }
   });
 
   test('enable_e2e exists only in some editions', async () => {
-    expect(await desk.type('enable_e2e')).toBe(
+    expect(await fixture.type('enable_e2e')).toBe(
       'E2E enabled on server 0(10.0.0.1)\nE2E enabled on server 1(10.0.0.2)\nE2E enabled on server 2(10.0.0.3)\n',
     );
-    expect(await aDesk(openCloudhsmMgmtUtil, cluster, '2023').type('enable_e2e')).toContain('always encrypted');
+    expect(await aFixture(openCloudhsmMgmtUtil, cluster, '2023').type('enable_e2e')).toContain('always encrypted');
   });
 });
 
 describe('the warning', () => {
   test('is repeated after any answer except y and n, and n changes nothing', async () => {
     await asOfficer();
-    const shown = await desk.type('createUser CU carol password-c', 'yes', 'n');
+    const shown = await fixture.type('createUser CU carol password-c', 'yes', 'n');
     expect(shown).toContain("Invalid option, please type 'y' or 'n'");
     expect(names(0)).not.toContain('carol');
   });
 
   test('counts the end of the input as "no"', async () => {
     await asOfficer();
-    await desk.type('createUser CU carol password-c');
+    await fixture.type('createUser CU carol password-c');
     expect(names(0)).not.toContain('carol');
   });
 
   test('names another product in later editions', async () => {
-    const later = aDesk(openCloudhsmMgmtUtil, cluster, '2023');
+    const later = aFixture(openCloudhsmMgmtUtil, cluster, '2023');
     await later.type(`loginHSM CO officer ${PASSWORDS.officer}`);
     expect(await later.type('createUser CU carol password-c', 'n')).toContain(
       'cluster. AWS does NOT synchronize these changes automatically with the\n',
@@ -105,10 +105,10 @@ describe('a server that fails during a command', () => {
   test('Abort keeps the changes on earlier servers and lists them', async () => {
     await asOfficer();
     cluster.fail(2);
-    const shown = await desk.type('createUser CU carol password-c', 'y', 'A');
+    const shown = await fixture.type('createUser CU carol password-c', 'y', 'A');
     expect(shown).toContain('creating user on server 1(10.0.0.2) failed');
     expect(names(0)).toContain('carol');
-    expect(desk.terminal.notes).toEqual([
+    expect(fixture.terminal.notes).toEqual([
       'createUser was done on server 0(10.0.0.1), but not on server 1(10.0.0.2), server 2(10.0.0.3). The HSMs now differ, and the cluster does not correct this.',
     ]);
     cluster.restore(2);
@@ -118,34 +118,34 @@ describe('a server that fails during a command', () => {
   test('Ignore continues with the next server', async () => {
     await asOfficer();
     cluster.fail(2);
-    await desk.type('createUser CU carol password-c', 'y', 'I');
+    await fixture.type('createUser CU carol password-c', 'y', 'I');
     expect(names(0)).toContain('carol');
     expect(names(2)).toContain('carol');
   });
 
   test('Retry tries again, and an invalid answer repeats the question', async () => {
     await asOfficer();
-    const taken = await desk.type('createUser CU alice password-c', 'y', 'what', 'R', 'R', 'A');
+    const taken = await fixture.type('createUser CU alice password-c', 'y', 'what', 'R', 'R', 'A');
     expect(taken.match(/createUser failed: in keyferry's words/g)).toHaveLength(3);
     expect(taken.match(/Retry\/Ignore\/Abort/g)).toHaveLength(4);
-    expect(desk.terminal.notes).toEqual([]);
+    expect(fixture.terminal.notes).toEqual([]);
   });
 
   test('rollBack of deleteUser stops, and says that the deleted user cannot be restored', async () => {
     await asOfficer();
-    await desk.type('createUser CU carol password-c', 'y');
+    await fixture.type('createUser CU carol password-c', 'y');
     cluster.fail(3);
-    const shown = await desk.type('deleteUser CU carol', 'B');
+    const shown = await fixture.type('deleteUser CU carol', 'B');
     expect(shown).toContain('deleteUser success on server 0(10.0.0.1)');
     expect(shown).toContain('Retry/rollBack/Ignore?(R/B/I):B');
     expect(names(0)).not.toContain('carol');
-    expect(desk.terminal.notes.join(' ')).toContain('cannot be restored');
+    expect(fixture.terminal.notes.join(' ')).toContain('cannot be restored');
   });
 });
 
 describe('keys', () => {
   async function key(): Promise<string> {
-    const keys = aDesk(openKeyMgmtUtil, cluster);
+    const keys = aFixture(openKeyMgmtUtil, cluster);
     await keys.type(`loginHSM -u CU -s alice -p ${PASSWORDS.user}`);
     const handle = keyHandleIn(await keys.type('genSymKey -t 31 -s 32 -l key'));
     await keys.console.close();
@@ -154,20 +154,20 @@ describe('keys', () => {
 
   test('can be shared, shown and unshared', async () => {
     const handle = await key();
-    await desk.type(`loginHSM CU alice ${PASSWORDS.user}`);
-    await desk.type(`shareKey ${handle} 5 1`, 'y');
-    expect(await desk.type(`getKeyInfo -k ${handle}`)).toMatch(
+    await fixture.type(`loginHSM CU alice ${PASSWORDS.user}`);
+    await fixture.type(`shareKey ${handle} 5 1`, 'y');
+    expect(await fixture.type(`getKeyInfo -k ${handle}`)).toMatch(
       /Token\/Flash Key,[\s\S]*Owned by user 4[\s\S]*following 1 user\(s\):\n\n\t\t 5\n/,
     );
-    await desk.type(`shareKey ${handle} 5 0`, 'y');
-    expect(await desk.type(`getKeyInfo ${handle}`)).not.toContain('also, shared');
+    await fixture.type(`shareKey ${handle} 5 0`, 'y');
+    expect(await fixture.type(`getKeyInfo ${handle}`)).not.toContain('also, shared');
   });
 
   test('are listed with (o) and (s) in later editions, and with one hash for all', async () => {
     const handle = await key();
-    await desk.type(`loginHSM CU alice ${PASSWORDS.user}`);
-    await desk.type(`shareKey ${handle} 5 1`, 'y');
-    const later = aDesk(openCloudhsmMgmtUtil, cluster, '2023');
+    await fixture.type(`loginHSM CU alice ${PASSWORDS.user}`);
+    await fixture.type(`shareKey ${handle} 5 1`, 'y');
+    const later = aFixture(openCloudhsmMgmtUtil, cluster, '2023');
     await later.type(`loginHSM CO officer ${PASSWORDS.officer}`);
     const hashOf = (shown: string): string[] => shown.match(/^[0-9a-f]{64}$/gm) ?? [];
     const [owner, other] = [await later.type('findAllKeys 4 1'), await later.type('findAllKeys 5 1')];
@@ -179,17 +179,17 @@ describe('keys', () => {
 
   test('of other users cannot be changed, and each server reports this', async () => {
     const handle = await key();
-    await desk.type(`loginHSM CU bob ${PASSWORDS.user}`);
-    const shown = await desk.type(`setAttribute ${handle} 262 0`, 'y', 'I', 'I', 'I');
+    await fixture.type(`loginHSM CU bob ${PASSWORDS.user}`);
+    const shown = await fixture.type(`setAttribute ${handle} 262 0`, 'y', 'I', 'I', 'I');
     expect(shown.match(/setAttribute failed:/g)).toHaveLength(3);
     expect(cluster.syncCheck()).toEqual([]);
   });
 
   test('keep their fixed attributes, such as EXTRACTABLE', async () => {
     const handle = await key();
-    await desk.type(`loginHSM CU alice ${PASSWORDS.user}`);
-    expect(await desk.type(`setAttribute ${handle} 354 0`)).toContain('cannot be changed');
-    expect(await desk.type(`setAttribute ${handle} 262 2`)).toContain('must be 0 or 1');
+    await fixture.type(`loginHSM CU alice ${PASSWORDS.user}`);
+    expect(await fixture.type(`setAttribute ${handle} 354 0`)).toContain('cannot be changed');
+    expect(await fixture.type(`setAttribute ${handle} 262 2`)).toContain('must be 0 or 1');
   });
 });
 
@@ -204,19 +204,19 @@ describe('passwords', () => {
     ['loginHSM CO officer -hpswd', 'loginHSM CO officer -hpswd'],
     ['shareKey 6 7 1', 'shareKey 6 7 1'],
   ])('%s is kept as %s', (line, kept) => {
-    expect(desk.console.masked(line)).toBe(kept);
+    expect(fixture.console.masked(line)).toBe(kept);
   });
 
   test('can be changed by an officer, which also unlocks the user', async () => {
-    for (let attempt = 0; attempt < 6; attempt += 1) await desk.type('loginHSM CU alice wrong-password');
-    expect(await desk.type('listUsers')).toMatch(/alice +NO +6 +NO/);
-    expect(await desk.type(`loginHSM CU alice ${PASSWORDS.user}`)).toContain('loginHSM failed');
+    for (let attempt = 0; attempt < 6; attempt += 1) await fixture.type('loginHSM CU alice wrong-password');
+    expect(await fixture.type('listUsers')).toMatch(/alice +NO +6 +NO/);
+    expect(await fixture.type(`loginHSM CU alice ${PASSWORDS.user}`)).toContain('loginHSM failed');
     await asOfficer();
-    expect(await desk.type('changePswd CU alice password-new', 'y')).toContain(
+    expect(await fixture.type('changePswd CU alice password-new', 'y')).toContain(
       'Changing password for alice(CU) on 3 nodes',
     );
-    await desk.type('logoutHSM');
-    expect(await desk.type('loginHSM CU alice -hpswd', 'password-new')).toContain(
+    await fixture.type('logoutHSM');
+    expect(await fixture.type('loginHSM CU alice -hpswd', 'password-new')).toContain(
       'loginHSM success on server 2(10.0.0.3)',
     );
   });
@@ -231,33 +231,33 @@ describe('quorum', () => {
 
   test('M values are shown for each server, and cannot exceed the number of officers', async () => {
     await asOfficer();
-    expect(await desk.type('getMValue 3')).toContain('MValue of service 3[USER_MGMT] on server 0 : [1]\n');
-    await desk.type('setMValue 3 2', 'y');
-    expect(await desk.type('getMValue 3')).toContain('on server 2 : [2]');
-    expect(await desk.type('setMValue 4 3', 'y', 'A')).toContain('setMValue failed:');
+    expect(await fixture.type('getMValue 3')).toContain('MValue of service 3[USER_MGMT] on server 0 : [1]\n');
+    await fixture.type('setMValue 3 2', 'y');
+    expect(await fixture.type('getMValue 3')).toContain('on server 2 : [2]');
+    expect(await fixture.type('setMValue 4 3', 'y', 'A')).toContain('setMValue failed:');
   });
 
   test('a user can request a token only for itself', async () => {
     await asOfficer();
-    await desk.type('setMValue 3 2', 'y');
-    expect(await desk.type(`getToken 3 admin ${join(folder, 'token')}`)).toContain('officer is logged in');
+    await fixture.type('setMValue 3 2', 'y');
+    expect(await fixture.type(`getToken 3 admin ${join(folder, 'token')}`)).toContain('officer is logged in');
   });
 
   test('invalid signatures are refused, and the token stays unapproved', async () => {
     await asOfficer();
-    await desk.type('setMValue 3 2', 'y');
+    await fixture.type('setMValue 3 2', 'y');
     const token = join(folder, 'token');
-    await desk.type(`getToken 3 officer ${token}`);
+    await fixture.type(`getToken 3 officer ${token}`);
     writeFileSync(join(folder, 'sig'), 'no signature');
     writeFileSync(
       join(folder, 'approval'),
       `Multi Token File Path = ${token};\nToken File Path = ;\nNumber of Approvals = 1;\nApprover Type = 2;\nApprover Name = officer;\nApproval File = ${join(folder, 'sig')};\n`,
     );
-    expect(await desk.type(`approveToken ${join(folder, 'approval')}`, 'I', 'I', 'I')).toContain(
+    expect(await fixture.type(`approveToken ${join(folder, 'approval')}`, 'I', 'I', 'I')).toContain(
       'approveToken failed:',
     );
-    expect(await desk.type('listTokens')).toContain('Current num of approvals : 0');
-    expect(await desk.type('createUser CU carol password-c', 'y', 'A')).toContain('RET_MXN_AUTH_FAILED');
+    expect(await fixture.type('listTokens')).toContain('Current num of approvals : 0');
+    expect(await fixture.type('createUser CU carol password-c', 'y', 'A')).toContain('RET_MXN_AUTH_FAILED');
   });
 });
 

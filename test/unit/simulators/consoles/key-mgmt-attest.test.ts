@@ -11,13 +11,13 @@ import type { ClusterIdentity } from '../../../../src/simulators/cluster/hsm-cer
 import { openCluster } from '../../../../src/simulators/cluster/open-cluster.ts';
 import { openKeyMgmtUtil } from '../../../../src/simulators/consoles/key-mgmt-util/open-key-mgmt-util.ts';
 import { hsmOf, identityOf, storedIdentity, storeIdentity } from '../../../support/attestation-fixtures.ts';
-import { aDesk, type Desk, keyHandleIn, PASSWORDS } from '../../../support/console-desk.ts';
+import { aFixture, type Fixture, keyHandleIn, PASSWORDS } from '../../../support/console-fixture.ts';
 
 const PASS = 'Attestation Check : [PASS]';
 
 let folder = '';
 let cluster: SimulatedCluster;
-let desk: Desk;
+let fixture: Fixture;
 let identity: ClusterIdentity;
 const file = (name: string): string => join(folder, name);
 
@@ -37,8 +37,8 @@ beforeAll(async () => {
   });
   await cluster.attestationRoot();
   identity = storedIdentity(file('state')) ?? (await identityOf());
-  desk = aDesk(openKeyMgmtUtil, cluster);
-  await desk.type(`loginHSM -u CU -s alice -p ${PASSWORDS.user}`);
+  fixture = aFixture(openKeyMgmtUtil, cluster);
+  await fixture.type(`loginHSM -u CU -s alice -p ${PASSWORDS.user}`);
 });
 
 beforeEach(() => {
@@ -47,7 +47,7 @@ beforeEach(() => {
 });
 
 afterAll(async () => {
-  await desk.console.close();
+  await fixture.console.close();
   await cluster.close();
   rmSync(folder, { recursive: true });
 });
@@ -60,7 +60,7 @@ describe('-attest', () => {
     ['a key that may not leave', 'genSymKey -t 31 -s 16 -l attested -nex -attest'],
     ['a key pair', 'genRSAKeyPair -m 2048 -e 65537 -l attested -attest'],
   ])('passes for %s, and prints this before the status lines', async (_what, command) => {
-    const shown = await desk.type(command);
+    const shown = await fixture.type(command);
     expect(shown).toMatch(/Attestation Check : \[PASS\]\n\n\tCluster Error Status/);
   });
 
@@ -69,35 +69,35 @@ describe('-attest', () => {
       file('key.bin'),
       new Uint8Array(24).map((_byte, at) => at + 1),
     );
-    const wrapping = keyHandleIn(await desk.type('genSymKey -t 31 -s 32 -l wrapping'));
-    expect(await desk.type(`imSymKey -f ${file('key.bin')} -w ${wrapping} -t 21 -l arrived -sess -attest`)).toContain(
-      PASS,
-    );
+    const wrapping = keyHandleIn(await fixture.type('genSymKey -t 31 -s 32 -l wrapping'));
+    expect(
+      await fixture.type(`imSymKey -f ${file('key.bin')} -w ${wrapping} -t 21 -l arrived -sess -attest`),
+    ).toContain(PASS);
   });
 
   test('prints nothing without the flag', async () => {
-    expect(await desk.type('genSymKey -t 31 -s 32 -l plain')).not.toMatch(/attest/i);
+    expect(await fixture.type('genSymKey -t 31 -s 32 -l plain')).not.toMatch(/attest/i);
   });
 
   test('fails if the root differs, and the key still exists', async () => {
     storeIdentity(file('state'), { ...identity, root: (await identityOf()).root });
-    const shown = await desk.type('genSymKey -t 31 -s 32 -l doubtful -attest');
+    const shown = await fixture.type('genSymKey -t 31 -s 32 -l doubtful -attest');
     expect(shown).not.toContain(PASS);
     expect(shown).toMatch(/attestation check failed\. In keyferry's words .*the pinned root has not signed/);
     const handle = keyHandleIn(shown);
     expect(shown).toContain(`The key ${handle} exists nevertheless`);
     expect(shown).toContain('Cluster Error Status');
-    expect(await desk.type(`getKeyInfo -k ${handle}`)).toContain('0x00');
+    expect(await fixture.type(`getKeyInfo -k ${handle}`)).toContain('0x00');
   });
 
   test('fails if an HSM has the certificate of another HSM', async () => {
     storeIdentity(file('state'), { ...identity, hsms: { 1: hsmOf(identity, 2), 2: hsmOf(identity, 1) } });
-    expect(await desk.type('genSymKey -t 31 -s 32 -l doubtful -attest')).toMatch(/failed.* belongs to another HSM/);
+    expect(await fixture.type('genSymKey -t 31 -s 32 -l doubtful -attest')).toMatch(/failed.* belongs to another HSM/);
   });
 
   test('asks an HSM that is up', async () => {
     cluster.fail(1);
-    const shown = await desk.type('genSymKey -t 31 -s 32 -l one -attest');
+    const shown = await fixture.type('genSymKey -t 31 -s 32 -l one -attest');
     expect(shown).toContain(PASS);
   });
 });

@@ -74,7 +74,7 @@ describe('a terminal', () => {
     output.on('data', (chunk: Buffer) => {
       shown += chunk.toString();
     });
-    const desk = createInteractive({
+    const fixture = createInteractive({
       input: input as unknown as NodeJS.ReadStream,
       output: output as unknown as NodeJS.WriteStream,
       write: async (text) => void output.write(text),
@@ -83,10 +83,10 @@ describe('a terminal', () => {
       interrupt: () => undefined,
     });
     const parrot = new Parrot();
-    parrot.terminal = desk.terminal;
+    parrot.terminal = fixture.terminal;
     const UP = '\u001b[A';
     const prompts = (): number => shown.split('> ').length - 1;
-    const over = runConsole(parrot, desk.terminal, desk.lines(parrot));
+    const over = runConsole(parrot, fixture.terminal, fixture.lines(parrot));
     const typeAt = async (text: string, wait: () => boolean): Promise<void> => {
       while (!wait()) await new Promise((resolve) => setTimeout(resolve, 5));
       input.write(text);

@@ -9,7 +9,7 @@ import { ambiguous, block, done } from '../../../../device/kit/action.ts';
 import { object } from '../../../../schema/shape.ts';
 import { sameUser, type ToolRole } from '../admin-tool.ts';
 import { adminAction } from '../administration.ts';
-import { changeInSession, type SessionChange, settleInSession } from '../officer-session.ts';
+import { changeInSession, reconcileInSession, type SessionChange } from '../officer-session.ts';
 import { approval, checkPassword, newPassword, role, username } from './arguments.ts';
 
 interface PasswordChange {
@@ -57,5 +57,5 @@ export const changePassword = adminAction({
     await admin.change(change.what, { args: change.command, as: 'admin', newPassword }, async () => true);
     return done({});
   },
-  reconcile: (admin, { args }) => settleInSession(admin, changeOf(args), () => unknown(args)),
+  reconcile: (admin, { args }) => reconcileInSession(admin, changeOf(args), () => unknown(args)),
 });

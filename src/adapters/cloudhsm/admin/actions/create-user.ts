@@ -7,7 +7,7 @@ import type { Expectation, Reconciliation } from '../../../../device/adapter.ts'
 import { ABSENT, ambiguous, applied, block, done } from '../../../../device/kit/action.ts';
 import { object } from '../../../../schema/shape.ts';
 import { type Administration, adminAction } from '../administration.ts';
-import { changeInSession, type SessionChange, settleInSession } from '../officer-session.ts';
+import { changeInSession, reconcileInSession, type SessionChange } from '../officer-session.ts';
 import { approval, checkPassword, newPassword, role, username } from './arguments.ts';
 
 /**
@@ -32,7 +32,7 @@ const changeOf = ({ username, role, approval }: NewUser): SessionChange => ({
 });
 
 /** Says whether the cluster has the user, who did not exist when the intent was written. */
-async function settle(
+async function reconcileChange(
   admin: Administration,
   { username, role }: NewUser,
   expectation: Expectation | undefined,
@@ -82,7 +82,7 @@ export const createUser = adminAction({
     }
     const change = changeOf(args);
     if (args.approval !== undefined)
-      return await changeInSession(admin, change, () => settle(admin, args, expectation));
+      return await changeInSession(admin, change, () => reconcileChange(admin, args, expectation));
     const newPassword = checkPassword(args.password);
     await admin.change(
       change.what,
@@ -92,5 +92,5 @@ export const createUser = adminAction({
     return done({ user: name });
   },
   reconcile: (admin, { args, expectation }) =>
-    settleInSession(admin, changeOf(args), () => settle(admin, args, expectation)),
+    reconcileInSession(admin, changeOf(args), () => reconcileChange(admin, args, expectation)),
 });

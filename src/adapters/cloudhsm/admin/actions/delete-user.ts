@@ -5,7 +5,7 @@ import { ABSENT, ambiguous, applied, done, note } from '../../../../device/kit/a
 import { object } from '../../../../schema/shape.ts';
 import type { ToolRole } from '../admin-tool.ts';
 import { type Administration, adminAction } from '../administration.ts';
-import { activeToken, changeInSession, type SessionChange, settleInSession } from '../officer-session.ts';
+import { activeToken, changeInSession, reconcileInSession, type SessionChange } from '../officer-session.ts';
 import { approval, role, username } from './arguments.ts';
 
 interface OldUser {
@@ -22,7 +22,7 @@ const changeOf = ({ username, role, approval }: OldUser): SessionChange => ({
   approval,
 });
 
-async function settle(admin: Administration, { username, role }: OldUser): Promise<Reconciliation> {
+async function reconcileChange(admin: Administration, { username, role }: OldUser): Promise<Reconciliation> {
   const remaining = await admin.user(username.toLowerCase(), role);
   if (remaining === undefined) return applied(done({}));
   if (remaining.disagreements.length === 0) return ABSENT;
@@ -52,12 +52,12 @@ export const deleteUser = adminAction({
       throw admin.fail('device-refused', `the cluster has no ${role} ${name}.`);
     }
     const change = changeOf(args);
-    if (approval !== undefined) return await changeInSession(admin, change, () => settle(admin, args));
+    if (approval !== undefined) return await changeInSession(admin, change, () => reconcileChange(admin, args));
     await admin.change(change.what, { args: change.command, as: 'admin' }, async () => {
       const now = await admin.user(name, role);
       return now === undefined || now.disagreements.join() !== before?.disagreements.join();
     });
     return done({});
   },
-  reconcile: (admin, { args }) => settleInSession(admin, changeOf(args), () => settle(admin, args)),
+  reconcile: (admin, { args }) => reconcileInSession(admin, changeOf(args), () => reconcileChange(admin, args)),
 });

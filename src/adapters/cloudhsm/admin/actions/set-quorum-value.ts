@@ -8,7 +8,7 @@ import { ABSENT, ambiguous, applied, done } from '../../../../device/kit/action.
 import { object, required } from '../../../../schema/shape.ts';
 import { isFields } from '../admin-tool.ts';
 import { type Administration, adminAction } from '../administration.ts';
-import { changeInSession, type SessionChange, settleInSession } from '../officer-session.ts';
+import { changeInSession, reconcileInSession, type SessionChange } from '../officer-session.ts';
 import { approval, service } from './arguments.ts';
 
 /** Returns null if the HSMs do not agree or the tool does not say. */
@@ -33,7 +33,7 @@ const changeOf = ({ service: name, value, approval }: NewValue): SessionChange =
   approval,
 });
 
-async function settle(admin: Administration, { service: name, value }: NewValue): Promise<Reconciliation> {
+async function reconcileChange(admin: Administration, { service: name, value }: NewValue): Promise<Reconciliation> {
   const actual = await quorumValue(admin, name);
   if (actual === null) return ambiguous(`the HSMs of ${admin.device} do not agree on the quorum of ${name}`);
   return actual === value ? applied(done({})) : ABSENT;
@@ -53,7 +53,7 @@ export const setQuorumValue = adminAction({
   },
   async perform(admin, { args }) {
     const change = changeOf(args);
-    if (args.approval !== undefined) return await changeInSession(admin, change, () => settle(admin, args));
+    if (args.approval !== undefined) return await changeInSession(admin, change, () => reconcileChange(admin, args));
     const before = await quorumValue(admin, args.service);
     await admin.change(
       change.what,
@@ -62,5 +62,5 @@ export const setQuorumValue = adminAction({
     );
     return done({});
   },
-  reconcile: (admin, { args }) => settleInSession(admin, changeOf(args), () => settle(admin, args)),
+  reconcile: (admin, { args }) => reconcileInSession(admin, changeOf(args), () => reconcileChange(admin, args)),
 });

@@ -11,7 +11,7 @@ import { object } from '../../../../schema/shape.ts';
 import { inWords } from '../../../pkcs11/objects/locate.ts';
 import { sameUser, type ToolKey } from '../admin-tool.ts';
 import { type Administration, adminAction } from '../administration.ts';
-import { changeInSession, type SessionChange, settleInSession } from '../officer-session.ts';
+import { changeInSession, reconcileInSession, type SessionChange } from '../officer-session.ts';
 import { approval, username } from './arguments.ts';
 
 interface Sharing {
@@ -39,7 +39,7 @@ function sharing(verb: 'share' | 'unshare', summary: string, who: string) {
       approval,
     };
   };
-  const settle = async (admin: Administration, { key, username: name }: Sharing): Promise<Reconciliation> => {
+  const reconcileChange = async (admin: Administration, { key, username: name }: Sharing): Promise<Reconciliation> => {
     const toolKey =
       (await admin.lookRepeatedly(async () => {
         const now = await admin.key(key);
@@ -74,7 +74,7 @@ function sharing(verb: 'share' | 'unshare', summary: string, who: string) {
     },
     async perform(admin, { args }) {
       const change = await changeOf(admin, args);
-      if (args.approval !== undefined) return await changeInSession(admin, change, () => settle(admin, args));
+      if (args.approval !== undefined) return await changeInSession(admin, change, () => reconcileChange(admin, args));
       const before = await admin.key(args.key);
       await admin.change(change.what, { args: change.command, as: 'crypto-user' }, async () => {
         const now = await admin.key(args.key);
@@ -84,8 +84,8 @@ function sharing(verb: 'share' | 'unshare', summary: string, who: string) {
     },
     reconcile: async (admin, { args }) =>
       args.approval === undefined
-        ? await settle(admin, args)
-        : await settleInSession(admin, await changeOf(admin, args), () => settle(admin, args)),
+        ? await reconcileChange(admin, args)
+        : await reconcileInSession(admin, await changeOf(admin, args), () => reconcileChange(admin, args)),
   });
 }
 

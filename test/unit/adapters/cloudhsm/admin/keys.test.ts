@@ -54,7 +54,7 @@ describe('share-key', () => {
     });
   });
 
-  it('is settled by a query after a lost answer', async () => {
+  it('is reconciled by a query after a lost answer', async () => {
     const cluster = await aCluster();
     const device = await administered(cluster, { tool: silentAfter(simulatedTool(cluster), 'key share') });
     const call = { action: 'share-key', args: { key: await aKey(device), username: 'user5' } };

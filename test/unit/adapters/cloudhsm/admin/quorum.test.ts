@@ -317,7 +317,7 @@ describe('a quorum of officers', () => {
     expect(waiting.message).toContain('its file is missing here');
   });
 
-  it('settles a lost answer of a registration by asking again', async () => {
+  it('reconciles a lost answer of a registration by asking again', async () => {
     const { cluster, ceremony } = await scene();
     const tool = silentAfter(simulatedTool(cluster), 'quorum token-sign generate');
     const device = await administered(cluster, { tool });
@@ -357,7 +357,7 @@ describe('set-quorum-value', () => {
 });
 
 describe('register-quorum-key', () => {
-  it('can be settled for a first key, but needs a person for a second key', async () => {
+  it('can be reconciled for a first key, but needs a person for a second key', async () => {
     const cluster = await aCluster();
     const ceremony = aCeremony(['officer1']);
     const device = await administered(cluster);

@@ -60,7 +60,7 @@ describe('create-user', () => {
     expect(await device.reconcile(call, null)).toMatchObject({ state: 'done', outputs: { user: 'alice' } });
   });
 
-  it('cannot settle a user that exists on some HSMs only, and sync-check names these HSMs', async () => {
+  it('cannot reconcile a user that exists on some HSMs only, and sync-check names these HSMs', async () => {
     const cluster = await aCluster();
     const device = await administered(cluster, { tool: failingAt(cluster, 'user create') });
     const call = await intent(device, 'create-user', alice);
@@ -170,7 +170,7 @@ describe('change-password', () => {
     }
   });
 
-  it('is never settled by a trial login', async () => {
+  it('is never reconciled by a trial login', async () => {
     const cluster = await aCluster();
     const device = await administered(cluster, { tool: silentAfter(simulatedTool(cluster), 'user change-password') });
     const call = { action: 'change-password', args };

@@ -144,7 +144,7 @@ describe('a refused PIN', () => {
 });
 
 describe('a login with an unknown outcome', () => {
-  test('is settled by the flags: if no wrong PIN was counted, the same PIN may be tried again', async () => {
+  test('is reconciled by the flags: if no wrong PIN was counted, the same PIN may be tried again', async () => {
     token.fault = new Error('as if the process had died here');
     await expect(login(RIGHT)).rejects.toThrow('as if');
     expect(states()).toEqual(['trying']);
@@ -153,7 +153,7 @@ describe('a login with an unknown outcome', () => {
     expect(states()).toEqual([]);
   });
 
-  test('is settled by the flags: if a wrong PIN was counted, the PIN is not tried again', async () => {
+  test('is reconciled by the flags: if a wrong PIN was counted, the PIN is not tried again', async () => {
     token.fault = new Error('as if the process had died here');
     await expect(login(WRONG)).rejects.toThrow('as if');
     token.fault = undefined;

@@ -9,20 +9,20 @@ import type { KeyRef } from '../../../../../src/keys/key-record.ts';
 import { pemFromSpki, spkiSha256 } from '../../../../../src/keys/public-key.ts';
 import { Secret } from '../../../../../src/keys/secret.ts';
 import {
+  type FixtureOptions,
   findingsOf,
   make,
   refusalOf,
-  type SiteOptions,
-  type YubiHsmSite,
-  yubihsmSite,
+  type YubiHsmFixture,
+  yubihsmFixture,
 } from '../../../../support/yubihsm-adapter-devices.ts';
 
-let site: YubiHsmSite;
-const open = async (options: SiteOptions = {}, rights = {}) => {
-  site = await yubihsmSite(options);
-  return await site.open(rights);
+let fixture: YubiHsmFixture;
+const open = async (options: FixtureOptions = {}, rights = {}) => {
+  fixture = await yubihsmFixture(options);
+  return await fixture.open(rights);
 };
-afterEach(async () => site?.close());
+afterEach(async () => fixture?.close());
 
 const BYTES = Uint8Array.from({ length: 32 }, (_, index) => index * 7 + 3);
 const clear = (bytes = BYTES) => new ClearKey('aes', Uint8Array.from(bytes));
@@ -69,7 +69,7 @@ describe('import-key and put-symmetric-key', () => {
   });
 
   it.each(['lose-reply', 'drop-before'] as const)(
-    'settles after %s by the fingerprint in the intent, without the bytes',
+    'reconciles after %s by the fingerprint in the intent, without the bytes',
     async (kind) => {
       const device = await open({ faults: [{ command: 'put-symmetric-key', kind, nth: 1 }] });
       const call = { action: 'put-symmetric-key', args, salt: new Uint8Array(16).fill(5) };
@@ -81,8 +81,8 @@ describe('import-key and put-symmetric-key', () => {
       });
       expect((await refusalOf(device.perform({ ...call, expectation }))).outcome).toBe('unknown');
       const { material: _gone, ...rest } = args;
-      const settled = await device.reconcile({ ...call, args: rest, expectation }, null);
-      expect(settled).toMatchObject(
+      const reconciled = await device.reconcile({ ...call, args: rest, expectation }, null);
+      expect(reconciled).toMatchObject(
         kind === 'drop-before'
           ? { state: 'absent' }
           : { state: 'done', violations: [], outputs: { method: 'encrypt-ecb' } },
@@ -103,8 +103,8 @@ describe('import-key and put-symmetric-key', () => {
   });
 
   it('tells when the device holds another key than it was given', async () => {
-    site = await yubihsmSite();
-    const device = await site.openBent((command, reply) =>
+    fixture = await yubihsmFixture();
+    const device = await fixture.openStubbed((command, reply) =>
       command.code === COMMAND['encrypt-ecb'] ? new Uint8Array(32) : reply,
     );
     const { violations } = await device.perform({ action: 'import-key', args });
@@ -125,7 +125,7 @@ describe('import-key and put-symmetric-key', () => {
     const error = await refusalOf(device.perform({ action: 'import-key', args: wrong }));
     expect(error.outcome).toBe('not-applied');
     expect(error.message).not.toContain(hexOf(BYTES).slice(0, 8));
-    expect(await site.objects()).toEqual([]);
+    expect(await fixture.objects()).toEqual([]);
   });
 
   it('names the firmware that has AES keys', async () => {
@@ -178,7 +178,7 @@ describe('export-key', () => {
     const material = await exported(device, key);
     expect(hexOf(material.reveal())).toBe(hexOf(BYTES));
     expect(material.usage).toMatchObject({ encrypt: true, decrypt: true, wrap: false });
-    expect(await site.objects()).toEqual(['symmetric-key/0100']);
+    expect(await fixture.objects()).toEqual(['symmetric-key/0100']);
   });
 
   it.each([
@@ -194,7 +194,7 @@ describe('export-key', () => {
     const material = await exported(device, key).catch(() => null);
     // A read that the device has refused as busy is sent again.
     expect(material === null).toBe(command !== 'delete-object' && kind !== 'outer-error');
-    expect(await site.objects()).toEqual(['symmetric-key/0100']);
+    expect(await fixture.objects()).toEqual(['symmetric-key/0100']);
   });
 
   it.each(['lose-reply', 'drop-before', 'corrupt-reply', 'outer-error'] as const)(
@@ -207,7 +207,7 @@ describe('export-key', () => {
       expect(error.message).toMatch(
         /put-public-wrap-key for its one-use wrap key got no reliable answer.*is not on the device now\.$/,
       );
-      expect(await site.objects()).toEqual(['symmetric-key/0100']);
+      expect(await fixture.objects()).toEqual(['symmetric-key/0100']);
       expect((await exported(device, key)).reveal()).toHaveLength(32);
     },
   );
@@ -224,7 +224,7 @@ describe('export-key', () => {
     expect(before).toEqual([]);
     const error = await refusalOf(exported(device, key));
     expect(error).toMatchObject({ code: 'device-lost', outcome: 'unknown' });
-    const [left] = (await site.objects()).filter((name) => name.startsWith('public-wrap-key/'));
+    const [left] = (await fixture.objects()).filter((name) => name.startsWith('public-wrap-key/'));
     const id = `0x${left?.split('/')[1]}`;
     expect(error.message).toContain(`The public wrap key ${id} "keyferry one-use export" may still be there`);
     const [, ...after] = await findingsOf(device, 'export-key', { key });
@@ -233,7 +233,7 @@ describe('export-key', () => {
 
   describe('cut off by the end of its process', () => {
     const [ours, theirs] = [new Uint8Array(16).fill(1), new Uint8Array(16).fill(2)];
-    const wrapKeys = async () => (await site.objects()).filter((name) => name.startsWith('public-wrap-key/'));
+    const wrapKeys = async () => (await fixture.objects()).filter((name) => name.startsWith('public-wrap-key/'));
     const exportOf = async (device: KeyDevice, key: KeyRef, salt: Uint8Array) =>
       (await device.perform({ action: 'export-key', args: { key }, salt })).outputs.material as ClearKey;
 
@@ -252,14 +252,14 @@ describe('export-key', () => {
 
     it('leaves a wrap key that the same run removes when it goes on', async () => {
       const key = await leftBy(ours);
-      const device = await site.open();
+      const device = await fixture.open();
       expect((await exportOf(device, key, ours)).reveal()).toHaveLength(32);
       expect(await wrapKeys()).toEqual([]);
     });
 
     it("and no other run's", async () => {
       const key = await leftBy(theirs, ours);
-      const device = await site.open();
+      const device = await fixture.open();
       await exportOf(device, key, ours);
       expect(await wrapKeys()).toHaveLength(1);
       const [, note] = await findingsOf(device, 'export-key', { key });
@@ -281,7 +281,7 @@ describe('export-key', () => {
     const device = await open({}, { delegatedWithout: ['decrypt-cbc'] });
     const cannot = await make(device, { label: 'stuck', id: '0001', attributes: { decrypt: false } });
     const mac = await make(device, { type: 'generic-secret', bits: 256, id: '0002', extractable: true });
-    const admin = await site.open();
+    const admin = await fixture.open();
     const strong = await make(admin, { ...exportable, id: '0003' });
     for (const [key, reason] of [
       [cannot, 'symmetric-key 0x0001 lacks exportable-under-wrap: it can never leave this device'],
@@ -293,7 +293,7 @@ describe('export-key', () => {
       expect(error).toMatchObject({ code: 'key-not-extractable', outcome: 'not-applied' });
       expect(error.message).toContain(reason);
     }
-    await site.close();
+    await fixture.close();
     const old = await open({ firmware: '2.3' });
     const key = await make(old, exportable);
     expect((await findingsOf(old, 'export-key', { key })).join()).toContain(
@@ -303,17 +303,17 @@ describe('export-key', () => {
   });
 
   it('does not hand out what is not the key', async () => {
-    site = await yubihsmSite();
-    const device = await site.openBent((command, reply) =>
+    fixture = await yubihsmFixture();
+    const device = await fixture.openStubbed((command, reply) =>
       command.code === COMMAND['encrypt-ecb'] ? new Uint8Array(32).fill(1) : reply,
     );
     const key = await make(device, exportable);
     expect((await refusalOf(exported(device, key))).code).toBe('verification-failed');
-    const bent = await site.openBent((command, reply) =>
+    const stubbed = await fixture.openStubbed((command, reply) =>
       command.code === COMMAND['get-rsa-wrapped-key'] ? (reply as Uint8Array).map((byte) => byte ^ 1) : reply,
     );
-    expect((await refusalOf(exported(bent, key))).code).toBe('mechanism-invalid');
-    expect(await site.objects()).toEqual(['symmetric-key/0100']);
+    expect((await refusalOf(exported(stubbed, key))).code).toBe('mechanism-invalid');
+    expect(await fixture.objects()).toEqual(['symmetric-key/0100']);
   });
 });
 
@@ -327,7 +327,7 @@ describe('put-wrap-key', () => {
       { secret: new Secret(HEX), label: 'backup', id: '0300' },
       { action: 'put-wrap-key' },
     );
-    const info = await site.info('wrap-key', 0x300);
+    const info = await fixture.info('wrap-key', 0x300);
     expect(capabilityNames(info?.capabilities ?? 0n)).toEqual(['export-wrapped', 'import-wrapped']);
     expect((await device.read(key)).bits).toBe(128);
   });
@@ -346,7 +346,7 @@ describe('put-wrap-key', () => {
     ).not.toContain(text);
   });
 
-  it('settles a put whose reply was lost', async () => {
+  it('reconciles a put whose reply was lost', async () => {
     const device = await open({ faults: [{ command: 'put-wrap-key', kind: 'lose-reply', nth: 1 }] });
     const call = { action: 'put-wrap-key', args: { secret: new Secret(HEX), label: 'backup' } };
     const { expectation } = await device.expect(call, null);
@@ -371,7 +371,7 @@ describe('put-public-wrap-key and import-public-key', () => {
     expect(outputs.spki_sha256).toBe(hash);
     expect(await device.read(outputs.key as KeyRef)).toMatchObject({ class: 'public', type: 'rsa', exportable: true });
     await device.perform({ action: 'delete-key', args: { key: outputs.key } });
-    expect(await site.objects()).toEqual([]);
+    expect(await fixture.objects()).toEqual([]);
   });
 
   it('answers done, with the violation, where the key there is another one or nobody knows any more', async () => {
@@ -382,8 +382,8 @@ describe('put-public-wrap-key and import-public-key', () => {
     expect(await device.reconcile({ ...call, expectation }, null)).toMatchObject({ state: 'done', violations: [] });
     for (const other of [pair().artifact, undefined]) {
       const later = { ...call, args: { ...call.args, 'public-key': other }, expectation };
-      const settled = await device.reconcile(later, null);
-      expect(settled).toMatchObject({ state: 'done', violations: [{ code: 'wrapping-key-swapped' }] });
+      const reconciled = await device.reconcile(later, null);
+      expect(reconciled).toMatchObject({ state: 'done', violations: [{ code: 'wrapping-key-swapped' }] });
     }
   });
 
@@ -404,7 +404,7 @@ describe('put-public-wrap-key and import-public-key', () => {
       expect((await findingsOf(device, 'put-public-wrap-key', args)).join()).toContain(reason);
       expect((await refusalOf(device.perform({ action: 'put-public-wrap-key', args }))).message).toContain(reason);
     }
-    expect(await site.objects()).toEqual([]);
+    expect(await fixture.objects()).toEqual([]);
   });
 });
 
@@ -445,7 +445,7 @@ describe('put-opaque and get-opaque', () => {
       expect((await findingsOf(device, 'put-opaque', args)).join()).toContain(reason);
       expect((await refusalOf(device.perform({ action: 'put-opaque', args }))).outcome).toBe('not-applied');
     }
-    expect(await site.objects()).toEqual([]);
+    expect(await fixture.objects()).toEqual([]);
   });
 
   it.each([
@@ -476,7 +476,7 @@ describe('put-opaque and get-opaque', () => {
     expect(await read(damaged, 'opaque-x509-certificate')).toEqual(damaged);
   });
 
-  it('settles a put whose reply was lost', async () => {
+  it('reconciles a put whose reply was lost', async () => {
     const device = await open({ faults: [{ command: 'put-opaque', kind: 'lose-reply', nth: 1 }] });
     const call = { action: 'put-opaque', args: { data: BYTES, label: 'note', algorithm: 'opaque-data' } };
     const { expectation } = await device.expect(call, null);

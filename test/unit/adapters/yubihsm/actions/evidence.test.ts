@@ -7,29 +7,29 @@ import { COMMAND } from '../../../../../src/adapters/yubihsm/wire/frame.ts';
 import type { KeyDevice } from '../../../../../src/device/adapter.ts';
 import { spkiSha256 } from '../../../../../src/keys/public-key.ts';
 import {
-  type Bend,
   findingsOf,
   make,
   refusalOf,
-  type YubiHsmSite,
-  yubihsmSite,
+  type Stub,
+  type YubiHsmFixture,
+  yubihsmFixture,
 } from '../../../../support/yubihsm-adapter-devices.ts';
 
-let site: YubiHsmSite;
+let fixture: YubiHsmFixture;
 const open = async (rights = {}) => {
-  site = await yubihsmSite();
-  return await site.open(rights);
+  fixture = await yubihsmFixture();
+  return await fixture.open(rights);
 };
-const openBent = async (bend: Bend) => {
-  site = await yubihsmSite();
-  return await site.openBent(bend);
+const openStubbed = async (stub: Stub) => {
+  fixture = await yubihsmFixture();
+  return await fixture.openStubbed(stub);
 };
-afterEach(async () => site?.close());
+afterEach(async () => fixture?.close());
 
 /** What the device of this firmware does not record by itself. */
 async function record(...names: readonly (keyof typeof COMMAND)[]): Promise<void> {
   const value = Uint8Array.from(names.flatMap((name) => [COMMAND[name], 1]));
-  await site.admin.call(setOption, { option: OPTION.commandAudit, value });
+  await fixture.admin.call(setOption, { option: OPTION.commandAudit, value });
 }
 
 const SIGNER = { type: 'ec', curve: 'P-256', label: 'signer', id: '0100' };
@@ -76,11 +76,11 @@ describe('attest', () => {
   });
 
   const of =
-    (name: keyof typeof COMMAND, change: (reply: Uint8Array) => unknown): Bend =>
+    (name: keyof typeof COMMAND, change: (reply: Uint8Array) => unknown): Stub =>
     (command, reply) =>
       command.code === COMMAND[name] ? change(reply as Uint8Array) : reply;
   const certify = 'sign-attestation-certificate';
-  it.each<[string, Bend, string]>([
+  it.each<[string, Stub, string]>([
     [
       'altered',
       of(certify, (der) => der.map((byte, at) => (at === der.length - 1 ? byte ^ 1 : byte))),
@@ -102,9 +102,9 @@ describe('attest', () => {
       })),
       'its values for domains',
     ],
-  ])('refuses a certificate that is %s', async (_, bend, reason) => {
+  ])('refuses a certificate that is %s', async (_, stub, reason) => {
     let isOn = false;
-    const device = await openBent((...call) => (isOn ? bend(...call) : call[1]));
+    const device = await openStubbed((...call) => (isOn ? stub(...call) : call[1]));
     const key = await make(device, SIGNER);
     isOn = true;
     const error = await refusalOf(device.perform({ action: 'attest', args: { key } }));
@@ -121,8 +121,8 @@ describe('attest', () => {
       args: { key: await make(device, { ...SIGNER, id: '0106' }) },
     });
     const other = new Uint8Array(new X509Certificate(String(outputs.certificate)).raw);
-    const bent = await site.openBent((command, reply) => (command.code === COMMAND[certify] ? other : reply));
-    expect((await refusalOf(bent.perform({ action: 'attest', args: { key } }))).message).toContain(
+    const stubbed = await fixture.openStubbed((command, reply) => (command.code === COMMAND[certify] ? other : reply));
+    expect((await refusalOf(stubbed.perform({ action: 'attest', args: { key } }))).message).toContain(
       'for another public key',
     );
   });
@@ -158,8 +158,8 @@ describe('read-log and acknowledge-log', () => {
     ]);
   });
 
-  const bent = (change: (log: DeviceLog) => DeviceLog) =>
-    openBent((command, reply) => (command.code === COMMAND['get-log-entries'] ? change(reply as DeviceLog) : reply));
+  const stubbed = (change: (log: DeviceLog) => DeviceLog) =>
+    openStubbed((command, reply) => (command.code === COMMAND['get-log-entries'] ? change(reply as DeviceLog) : reply));
   it.each<[string, (log: DeviceLog) => DeviceLog, string]>([
     [
       'altered',
@@ -173,7 +173,7 @@ describe('read-log and acknowledge-log', () => {
       'did not log 1 boots and 2 logins',
     ],
   ])('finds a log that is %s', async (_, change, reason) => {
-    const device = await bent(change);
+    const device = await stubbed(change);
     await record('generate-asymmetric-key');
     await make(device, SIGNER);
     await make(device, { ...SIGNER, id: '0101' });
@@ -253,7 +253,7 @@ describe('read-log and acknowledge-log', () => {
       ],
     ])('finds a log that was exchanged: %s', async (_, change) => {
       let reads = 0;
-      const device = await bent((log) => {
+      const device = await stubbed((log) => {
         reads += 1;
         return reads === 1 ? log : change(log);
       });
@@ -295,7 +295,7 @@ describe('a log that is nearly full', () => {
       Array.from({ length: count }, (_, at) => ({ type: 'aes', bits: 128, label: `k${at}` }));
     const levels = async (count: number) => (await device.preview('generate-key', calls(count), null)).flat();
     expect(await levels(62)).toEqual([]);
-    await site.admin.call(setOption, { option: OPTION.forceAudit, value: Uint8Array.of(1) });
+    await fixture.admin.call(setOption, { option: OPTION.forceAudit, value: Uint8Array.of(1) });
     expect(await levels(62)).toEqual([]);
     await record('generate-symmetric-key');
     const [found] = await levels(62);
@@ -311,7 +311,7 @@ describe('a log that is nearly full', () => {
   it('ends in a refusal of the device that changes nothing, and goes on once it is read', async () => {
     const device = await open();
     await record('generate-symmetric-key');
-    await site.admin.call(setOption, { option: OPTION.forceAudit, value: Uint8Array.of(1) });
+    await fixture.admin.call(setOption, { option: OPTION.forceAudit, value: Uint8Array.of(1) });
     let refused = null;
     for (let count = 0; refused === null && count < 80; count += 1) {
       refused = await make(device, { label: `key ${count}` }).then(
@@ -326,7 +326,7 @@ describe('a log that is nearly full', () => {
       native: { name: 'log-full' },
     });
     const { outputs } = await device.perform({ action: 'read-log', args: {} });
-    await site.admin.call(setLogIndex, { number: Number(outputs.last_number) });
+    await fixture.admin.call(setLogIndex, { number: Number(outputs.last_number) });
     await make(device, { label: 'goes on' });
   });
 });

@@ -4,20 +4,20 @@ import { COMMAND } from '../../../../../src/adapters/yubihsm/wire/frame.ts';
 import { KeyferryError } from '../../../../../src/errors/keyferry-error.ts';
 import type { KeyRef } from '../../../../../src/keys/key-record.ts';
 import {
+  type FixtureOptions,
   findingsOf,
   make,
   refusalOf,
-  type SiteOptions,
-  type YubiHsmSite,
-  yubihsmSite,
+  type YubiHsmFixture,
+  yubihsmFixture,
 } from '../../../../support/yubihsm-adapter-devices.ts';
 
-let site: YubiHsmSite;
-const open = async (options: SiteOptions = {}, rights = {}) => {
-  site = await yubihsmSite(options);
-  return await site.open(rights);
+let fixture: YubiHsmFixture;
+const open = async (options: FixtureOptions = {}, rights = {}) => {
+  fixture = await yubihsmFixture(options);
+  return await fixture.open(rights);
 };
-afterEach(async () => site?.close());
+afterEach(async () => fixture?.close());
 
 const AES = { type: 'aes', bits: 256, label: 'payments' };
 
@@ -36,7 +36,7 @@ describe('generate-key', () => {
       args: { label: 'made', id: '0a1b', ...args },
     });
     expect(violations).toEqual([]);
-    expect(await site.objects()).toEqual([`${objectType}/0a1b`]);
+    expect(await fixture.objects()).toEqual([`${objectType}/0a1b`]);
     const read = await device.read(outputs.key as KeyRef);
     expect(read).toMatchObject({ id: '0a1b', label: 'made', exportable: false, ...record });
     expect(read.attributes).toMatchObject({ extractable: false, sensitive: true, local: true, neverExtractable: true });
@@ -45,13 +45,13 @@ describe('generate-key', () => {
   it('gives the rights that usage needs, and named ones where they are named', async () => {
     const device = await open();
     await make(device, { ...AES, id: '0001', extractable: true, attributes: { decrypt: false } });
-    expect(capabilityNames((await site.info('symmetric-key', 1))?.capabilities ?? 0n)).toEqual([
+    expect(capabilityNames((await fixture.info('symmetric-key', 1))?.capabilities ?? 0n)).toEqual([
       'exportable-under-wrap',
       'encrypt-ecb',
       'encrypt-cbc',
     ]);
     await make(device, { type: 'rsa', bits: 2048, id: '0002', capabilities: ['decrypt-oaep'], extractable: true });
-    expect(capabilityNames((await site.info('asymmetric-key', 2))?.capabilities ?? 0n)).toEqual([
+    expect(capabilityNames((await fixture.info('asymmetric-key', 2))?.capabilities ?? 0n)).toEqual([
       'decrypt-oaep',
       'exportable-under-wrap',
     ]);
@@ -60,7 +60,7 @@ describe('generate-key', () => {
   it('makes a transit key that exports and imports, and nothing else', async () => {
     const device = await open();
     const key = await make(device, { ...AES, purpose: 'wrapping', id: '0003', delegated: ['sign-ecdsa'] });
-    const info = await site.info('wrap-key', 3);
+    const info = await fixture.info('wrap-key', 3);
     expect(capabilityNames(info?.capabilities ?? 0n)).toEqual(['export-wrapped', 'import-wrapped']);
     expect(capabilityNames(info?.delegatedCapabilities ?? 0n)).toEqual(['sign-ecdsa']);
     expect((await device.read(key)).attributes).toMatchObject({
@@ -94,7 +94,7 @@ describe('generate-key', () => {
     const error = await refusalOf(device.perform({ action: 'generate-key', args }));
     expect(error.outcome).toBe('not-applied');
     expect(error.message).toContain(reason.replace(/\.$/, ''));
-    expect(await site.objects()).toEqual([]);
+    expect(await fixture.objects()).toEqual([]);
   });
 
   it.each([
@@ -116,7 +116,7 @@ describe('generate-key', () => {
       'block: the authentication key 0x0a01 of token is not in domain 2',
     ]);
     await make(device, { ...AES, id: '0007' });
-    expect((await site.info('symmetric-key', 7))?.domains).toBe(0b101);
+    expect((await fixture.info('symmetric-key', 7))?.domains).toBe(0b101);
   });
 
   it('says which firmware it would take', async () => {
@@ -137,21 +137,21 @@ describe('generate-key', () => {
     expect(error).toMatchObject({ code: 'device-refused', outcome: 'not-applied', native: { name: 'object-exists' } });
   });
 
-  it('settles a generation whose reply was lost as done', async () => {
+  it('reconciles a generation whose reply was lost as done', async () => {
     const device = await open({ faults: [{ command: 'generate-symmetric-key', kind: 'lose-reply', nth: 1 }] });
     const call = { action: 'generate-key', args: AES };
     const { expectation } = await device.expect(call, null);
     expect((await refusalOf(device.perform({ ...call, expectation }))).outcome).toBe('unknown');
-    const settled = await device.reconcile({ ...call, expectation }, null);
-    expect(settled).toMatchObject({
+    const reconciled = await device.reconcile({ ...call, expectation }, null);
+    expect(reconciled).toMatchObject({
       state: 'done',
       violations: [],
       outputs: { key: { locator: { id: expectation.kind === 'marker' ? expectation.id : '' } } },
     });
-    expect(await site.objects()).toHaveLength(1);
+    expect(await fixture.objects()).toHaveLength(1);
   });
 
-  it('settles a generation that never arrived as absent', async () => {
+  it('reconciles a generation that never arrived as absent', async () => {
     const device = await open({ faults: [{ command: 'generate-symmetric-key', kind: 'drop-before', nth: 1 }] });
     const call = { action: 'generate-key', args: { ...AES, id: '0100' } };
     const { expectation } = await device.expect(call, null);
@@ -166,8 +166,8 @@ describe('generate-key', () => {
     const { expectation } = await device.expect(call, null);
     const id = expectation.kind === 'marker' ? expectation.id : '';
     await make(device, { ...AES, label: 'another', id });
-    const settled = await device.reconcile({ ...call, expectation }, null);
-    expect(settled).toMatchObject({
+    const reconciled = await device.reconcile({ ...call, expectation }, null);
+    expect(reconciled).toMatchObject({
       state: 'ambiguous',
       reason: expect.stringContaining('is not the expected object'),
     });
@@ -180,21 +180,21 @@ describe('generate-key', () => {
   });
 
   it('does not take a failure to look at what it made for a key that was not made', async () => {
-    site = await yubihsmSite();
+    fixture = await yubihsmFixture();
     let isMade = false;
-    const device = await site.openBent((command, reply) => {
+    const device = await fixture.openStubbed((command, reply) => {
       if (command.code === COMMAND['generate-symmetric-key']) isMade = true;
       if (isMade && command.code === COMMAND['get-object-info']) throw new KeyferryError('device-lost', 'gone.');
       return reply;
     });
     const error = await refusalOf(device.perform({ action: 'generate-key', args: AES }));
     expect(error).toMatchObject({ code: 'device-lost', outcome: 'unknown' });
-    expect(await site.objects()).toHaveLength(1);
+    expect(await fixture.objects()).toHaveLength(1);
   });
 
   it('tells what the device did otherwise than asked', async () => {
-    site = await yubihsmSite();
-    const device = await site.openBent((command, reply) =>
+    fixture = await yubihsmFixture();
+    const device = await fixture.openStubbed((command, reply) =>
       command.code === COMMAND['get-object-info']
         ? { ...(reply as object), capabilities: 0xffn, delegatedCapabilities: 0xffffn }
         : reply,
@@ -213,14 +213,14 @@ describe('generate-rsa-key-pair and generate-ec-key-pair', () => {
   it('makes one object with both halves, under which keys can only come in', async () => {
     const device = await open();
     const { outputs } = await device.perform({ action: 'generate-rsa-key-pair', args: { ...PAIR, id: '0200' } });
-    expect(await site.objects()).toEqual(['wrap-key/0200']);
-    expect(capabilityNames((await site.info('wrap-key', 0x200))?.capabilities ?? 0n)).toEqual(['import-wrapped']);
+    expect(await fixture.objects()).toEqual(['wrap-key/0200']);
+    expect(capabilityNames((await fixture.info('wrap-key', 0x200))?.capabilities ?? 0n)).toEqual(['import-wrapped']);
     const halves = [outputs.public_key, outputs.private_key] as KeyRef[];
     expect(halves.map(({ locator }) => locator.class)).toEqual(['public', 'private']);
     await device.perform({ action: 'delete-key', args: { key: halves[0] } });
-    expect(await site.objects()).toEqual(['wrap-key/0200']);
+    expect(await fixture.objects()).toEqual(['wrap-key/0200']);
     await device.perform({ action: 'delete-key', args: { key: halves[1] } });
-    expect(await site.objects()).toEqual([]);
+    expect(await fixture.objects()).toEqual([]);
     expect((await refusalOf(device.perform({ action: 'delete-key', args: { key: halves[0] } }))).code).toBe(
       'key-not-found',
     );
@@ -248,22 +248,25 @@ describe('generate-rsa-key-pair and generate-ec-key-pair', () => {
   });
 
   it('refuses to rely on a wrapping pair that the device did not make', async () => {
-    site = await yubihsmSite();
-    const device = await site.openBent((command, reply) =>
+    fixture = await yubihsmFixture();
+    const device = await fixture.openStubbed((command, reply) =>
       command.code === COMMAND['get-object-info'] ? { ...(reply as object), origin: 2 } : reply,
     );
     const { violations } = await device.perform({ action: 'generate-rsa-key-pair', args: PAIR });
     expect(violations.map(({ code }) => code)).toEqual(['wrapping-key-not-local']);
   });
 
-  it('settles a pair whose reply was lost, with its public key', async () => {
+  it('reconciles a pair whose reply was lost, with its public key', async () => {
     const device = await open({ faults: [{ command: 'generate-asymmetric-key', kind: 'lose-reply', nth: 1 }] });
     const call = { action: 'generate-ec-key-pair', args: { curve: 'P-256', label: 'signer' } };
     const { expectation } = await device.expect(call, null);
     expect((await refusalOf(device.perform({ ...call, expectation }))).outcome).toBe('unknown');
-    const settled = await device.reconcile({ ...call, expectation }, null);
-    if (settled.state !== 'done') throw new Error(settled.state);
-    expect(settled.outputs.spki_sha256).toMatch(/^[0-9a-f]{64}$/);
-    expect(await device.read(settled.outputs.private_key as KeyRef)).toMatchObject({ curve: 'P-256', label: 'signer' });
+    const reconciled = await device.reconcile({ ...call, expectation }, null);
+    if (reconciled.state !== 'done') throw new Error(reconciled.state);
+    expect(reconciled.outputs.spki_sha256).toMatch(/^[0-9a-f]{64}$/);
+    expect(await device.read(reconciled.outputs.private_key as KeyRef)).toMatchObject({
+      curve: 'P-256',
+      label: 'signer',
+    });
   });
 });

@@ -9,22 +9,22 @@ import type { KeyRef } from '../../../../../src/keys/key-record.ts';
 import { pemFromSpki } from '../../../../../src/keys/public-key.ts';
 import type { WrappedKey } from '../../../../../src/keys/wrapped-key.ts';
 import {
+  type FixtureOptions,
   findingsOf,
   make,
   refusalOf,
-  type SiteOptions,
-  type YubiHsmSite,
-  yubihsmSite,
+  type YubiHsmFixture,
+  yubihsmFixture,
 } from '../../../../support/yubihsm-adapter-devices.ts';
 
-const sites: YubiHsmSite[] = [];
-async function newSite(options: SiteOptions = {}): Promise<YubiHsmSite> {
-  const site = await yubihsmSite(options);
-  sites.push(site);
-  return site;
+const fixtures: YubiHsmFixture[] = [];
+async function newFixture(options: FixtureOptions = {}): Promise<YubiHsmFixture> {
+  const fixture = await yubihsmFixture(options);
+  fixtures.push(fixture);
+  return fixture;
 }
 afterEach(async () => {
-  for (const site of sites.splice(0)) await site.close();
+  for (const fixture of fixtures.splice(0)) await fixture.close();
 });
 
 const PAIR = generateKeyPairSync('rsa', { modulusLength: 2048 });
@@ -45,7 +45,7 @@ describe('wrap-key, export-wrapped and export-rsa-wrapped', () => {
     ['rsa', { type: 'rsa', bits: 2048 }],
     ['ec', { type: 'ec', curve: 'P-384' }],
   ])('gives a private key (%s) as PKCS#8 under a public wrap key', async (_, args) => {
-    const device = await (await newSite()).open();
+    const device = await (await newFixture()).open();
     const key = await make(device, { ...EXPORTABLE, ...args });
     const call = { key, 'wrapping-key': await putPublic(device, { like: key }) };
     expect(await findingsOf(device, 'export-rsa-wrapped', call)).toEqual([]);
@@ -59,11 +59,11 @@ describe('wrap-key, export-wrapped and export-rsa-wrapped', () => {
   });
 
   it('delegates exactly what the key can do that the wrap key is made for', async () => {
-    const site = await newSite();
-    const device = await site.open();
+    const fixture = await newFixture();
+    const device = await fixture.open();
     const key = await make(device, { ...EXPORTABLE, type: 'ec', curve: 'P-256', domains: '2,3' });
     await putPublic(device, { like: key, id: '0200' });
-    const info = await site.info('public-wrap-key', 0x200);
+    const info = await fixture.info('public-wrap-key', 0x200);
     expect(capabilityNames(info?.delegatedCapabilities ?? 0n)).toEqual(['sign-ecdsa', 'exportable-under-wrap']);
     expect(capabilityNames(info?.capabilities ?? 0n)).toEqual(['export-wrapped']);
     expect(info?.domains).toBe(0b110);
@@ -99,7 +99,7 @@ describe('wrap-key, export-wrapped and export-rsa-wrapped', () => {
     ],
   ];
   it.each(refusals)('refuses a key that %s, in the plan and in the run', async (_, keyArgs, wrapArgs, code, reason) => {
-    const device = await (await newSite()).open();
+    const device = await (await newFixture()).open();
     const key = await make(device, { ...EXPORTABLE, ...keyArgs });
     const args = {
       key,
@@ -116,7 +116,7 @@ describe('wrap-key, export-wrapped and export-rsa-wrapped', () => {
     ['01', [expect.stringMatching(/^note: holds the PKCS#11 id or label of symmetric-key-0x0200, .* the sequence 1;/)]],
     ['00', []],
   ])('says whether a new device would lose the PKCS#11 name of a key with sequence %s', async (sequence, findings) => {
-    const device = await (await newSite()).open();
+    const device = await (await newFixture()).open();
     const label = `Meta object for 0x${sequence}080200`;
     const data = new TextEncoder().encode('MDB1');
     const { outputs } = await device.perform({
@@ -127,7 +127,7 @@ describe('wrap-key, export-wrapped and export-rsa-wrapped', () => {
   });
 
   it('names every reason at once, and only that the key is wrong where the wrap key is of another kind', async () => {
-    const device = await (await newSite()).open({ without: ['export-wrapped'] });
+    const device = await (await newFixture()).open({ without: ['export-wrapped'] });
     const key = await make(device, { type: 'generic-secret', bits: 256, id: '0100', label: 'mac' });
     const mechanism = 'rsa-aes-kwp-sha256';
     expect(await findingsOf(device, 'wrap-key', { key, mechanism })).toEqual([
@@ -146,7 +146,7 @@ describe('wrap-key, export-wrapped and export-rsa-wrapped', () => {
   });
 
   it('names the route that old firmware can take', async () => {
-    const device = await (await newSite({ firmware: '2.2' })).open();
+    const device = await (await newFixture({ firmware: '2.2' })).open();
     const key = await make(device, { ...EXPORTABLE, type: 'ec', curve: 'P-256' });
     const reason =
       'firmware 2.2.0 of token has no RSA wrap (2.4 has): use the AES-CCM backup route (export-wrapped) to a YubiHSM with 2.4, and go on from there';
@@ -162,8 +162,8 @@ describe('wrap-key, export-wrapped and export-rsa-wrapped', () => {
   });
 
   it('does not pass on what cannot be the wrapped key', async () => {
-    const site = await newSite();
-    const device = await site.openBent((command, reply) =>
+    const fixture = await newFixture();
+    const device = await fixture.openStubbed((command, reply) =>
       command.code === COMMAND['get-rsa-wrapped-key'] ? (reply as Uint8Array).subarray(0, 280) : reply,
     );
     const key = await make(device, EXPORTABLE);
@@ -175,10 +175,10 @@ describe('wrap-key, export-wrapped and export-rsa-wrapped', () => {
 /** A device with an exportable key and its export for another one that holds the same wrap key. */
 async function twoDevices(
   mechanism: 'aes-ccm' | 'rsa',
-  firstOptions: SiteOptions = {},
-  secondOptions: SiteOptions = {},
+  firstOptions: FixtureOptions = {},
+  secondOptions: FixtureOptions = {},
 ) {
-  const [from, to] = [await newSite(firstOptions), await newSite({ serial: 87_654_321, ...secondOptions })];
+  const [from, to] = [await newFixture(firstOptions), await newFixture({ serial: 87_654_321, ...secondOptions })];
   const [source, target] = [await from.open(), await to.open()];
   const key = await make(source, { ...EXPORTABLE, attributes: { decrypt: false }, domains: '3' });
   if (mechanism === 'rsa') {
@@ -244,7 +244,7 @@ describe('import-wrapped and import-rsa-wrapped', () => {
     expect(await findingsOf(target, 'import-wrapped', other)).toEqual([expect.stringMatching(/^note: .*will fail/)]);
   });
 
-  it('settles an import whose reply was lost, whether or not the playbook says what comes', async () => {
+  it('reconciles an import whose reply was lost, whether or not the playbook says what comes', async () => {
     for (const more of [{}, { like: true }]) {
       const faults = [{ command: 'import-wrapped', kind: 'lose-reply', nth: 1 }] as const;
       const { source, target, key, wrapper, unwrapper } = await twoDevices('aes-ccm', {}, { faults });
@@ -259,8 +259,8 @@ describe('import-wrapped and import-rsa-wrapped', () => {
       expect(expectation.kind).toBe('like' in more ? 'count' : 'named');
       expect(await target.reconcile({ ...call, expectation }, null)).toEqual({ state: 'absent' });
       expect((await refusalOf(target.perform({ ...call, expectation }))).outcome).toBe('unknown');
-      const settled = await target.reconcile({ ...call, expectation }, null);
-      expect(settled).toMatchObject({
+      const reconciled = await target.reconcile({ ...call, expectation }, null);
+      expect(reconciled).toMatchObject({
         state: 'done',
         violations: [],
         outputs: { key: { locator: { id: '0100', type: 'aes' } } },
@@ -275,8 +275,8 @@ describe('import-wrapped and import-rsa-wrapped', () => {
     const { expectation } = await target.expect(call, null);
     await make(target, { label: 'one' });
     await make(target, { label: 'two' });
-    const settled = await target.reconcile({ ...call, expectation }, null);
-    expect(settled).toMatchObject({
+    const reconciled = await target.reconcile({ ...call, expectation }, null);
+    expect(reconciled).toMatchObject({
       state: 'ambiguous',
       reason: expect.stringContaining('2 objects on token are new'),
     });
@@ -367,8 +367,8 @@ describe('unwrap-key', () => {
   };
 
   it('takes a key of another device, and says what it loses', async () => {
-    const site = await newSite();
-    const target = await site.open();
+    const fixture = await newFixture();
+    const target = await fixture.open();
     const pair = await target.perform({
       action: 'generate-rsa-key-pair',
       args: { purpose: 'wrapping', label: 'route', 'modulus-bits': 2048 },
@@ -392,13 +392,13 @@ describe('unwrap-key', () => {
     expect(violations).toEqual([]);
     const id = (outputs.key as KeyRef).locator.id;
     expect(expectation).toEqual({ kind: 'marker', id });
-    const info = await site.info('symmetric-key', Number.parseInt(id, 16));
+    const info = await fixture.info('symmetric-key', Number.parseInt(id, 16));
     expect(capabilityNames(info?.capabilities ?? 0n)).toEqual(['encrypt-ecb', 'encrypt-cbc']);
   });
 
-  it.each(['lose-reply', 'drop-before'] as const)('settles an arrival after %s', async (kind) => {
-    const site = await newSite({ faults: [{ command: 'put-rsa-wrapped-key', kind, nth: 1 }] });
-    const target = await site.open();
+  it.each(['lose-reply', 'drop-before'] as const)('reconciles an arrival after %s', async (kind) => {
+    const fixture = await newFixture({ faults: [{ command: 'put-rsa-wrapped-key', kind, nth: 1 }] });
+    const target = await fixture.open();
     const pair = await target.perform({
       action: 'generate-rsa-key-pair',
       args: { purpose: 'wrapping', label: 'route', 'modulus-bits': 2048 },
@@ -410,8 +410,8 @@ describe('unwrap-key', () => {
     expect((await refusalOf(target.perform({ ...call, expectation }))).outcome).toBe('unknown');
     // After a crash the wrapped key is not at hand any more.
     const { 'wrapped-key': _gone, ...args } = call.args;
-    const settled = await target.reconcile({ ...call, args, expectation }, null);
-    expect(settled).toMatchObject(kind === 'lose-reply' ? { state: 'done', violations: [] } : { state: 'absent' });
+    const reconciled = await target.reconcile({ ...call, args, expectation }, null);
+    expect(reconciled).toMatchObject(kind === 'lose-reply' ? { state: 'done', violations: [] } : { state: 'absent' });
   });
 
   it('sees that another key arrived than was to arrive', async () => {
@@ -426,8 +426,8 @@ describe('unwrap-key', () => {
     const fingerprint = { method: 'encrypt-ecb', value: 'of another key' } as const;
     const { expectation } = await target.expect(call, { fingerprint, salt });
     await target.perform({ ...call, expectation });
-    const settled = await target.reconcile({ ...call, expectation }, { fingerprint, salt });
-    expect(settled).toMatchObject({
+    const reconciled = await target.reconcile({ ...call, expectation }, { fingerprint, salt });
+    expect(reconciled).toMatchObject({
       state: 'ambiguous',
       reason: expect.stringContaining('is not the key that was to arrive'),
     });
@@ -439,7 +439,7 @@ describe('unwrap-key', () => {
     [{ mechanism: 'rsa-oaep-sha256' }, 'token cannot unwrap keys with rsa-oaep-sha256, but with'],
     [{ capabilities: ['get-opaque'] }, 'does not delegate get-opaque'],
   ])('refuses %o in the plan', async (more, reason) => {
-    const target = await (await newSite()).open();
+    const target = await (await newFixture()).open();
     const pair = await target.perform({
       action: 'generate-rsa-key-pair',
       args: { purpose: 'wrapping', label: 'route', 'modulus-bits': 2048 },
@@ -453,7 +453,7 @@ describe('unwrap-key', () => {
   });
 
   it('refuses a key of which nobody says what it may do, or how long it is', async () => {
-    const target = await (await newSite()).open();
+    const target = await (await newFixture()).open();
     const pair = await target.perform({
       action: 'generate-rsa-key-pair',
       args: { purpose: 'wrapping', label: 'route', 'modulus-bits': 2048 },

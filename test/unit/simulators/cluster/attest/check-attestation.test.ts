@@ -13,7 +13,6 @@ import {
 import type { ClusterIdentity } from '../../../../../src/simulators/cluster/hsm-certificates.ts';
 
 import {
-  bent,
   DAY_MS,
   hsmOf,
   identityOf,
@@ -24,6 +23,7 @@ import {
   STATEMENT,
   signedBy,
   stated,
+  stubbed,
 } from '../../../../support/attestation-fixtures.ts';
 
 let identity: ClusterIdentity;
@@ -105,8 +105,8 @@ describe('a chain is refused', () => {
 
   test('when one byte of a signature or certificate was changed', () => {
     const [leaf = '', issuer = ''] = chainOf(3);
-    expect(withChain([bent(leaf, (der) => der.length - 1), issuer])).toMatch(/has not signed the certificate/);
-    expect(withChain([bent(leaf, (der) => der.indexOf('HSM 3') + 4), issuer])).toMatch(
+    expect(withChain([stubbed(leaf, (der) => der.length - 1), issuer])).toMatch(/has not signed the certificate/);
+    expect(withChain([stubbed(leaf, (der) => der.indexOf('HSM 3') + 4), issuer])).toMatch(
       /has not signed the certificate/,
     );
   });
@@ -128,7 +128,7 @@ describe('a chain is refused', () => {
     const [leaf = '', issuer = ''] = chainOf(3);
     expect(refusal(() => readRoot(leaf))).toMatch(/not the certificate of a certificate authority/);
     expect(refusal(() => readRoot(issuer))).toMatch(/issued by another authority/);
-    expect(refusal(() => readRoot(bent(identity.root, (der) => der.length - 1)))).toMatch(
+    expect(refusal(() => readRoot(stubbed(identity.root, (der) => der.length - 1)))).toMatch(
       /issued by another authority/,
     );
     expect(refusal(() => readRoot(''))).toMatch(/not a certificate|no certificate/);

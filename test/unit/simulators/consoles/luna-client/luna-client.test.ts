@@ -8,7 +8,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { CKA } from '../../../../../src/adapters/pkcs11/module/constants.ts';
-import { aLunaDesk, anAesKey, importedHandle, type LunaDesk, PIN } from '../../../../support/luna-client-desk.ts';
+import {
+  aLunaFixture,
+  anAesKey,
+  importedHandle,
+  type LunaFixture,
+  PIN,
+} from '../../../../support/luna-client-fixture.ts';
 
 const BANNER =
   'Certificate Management Utility (64-bit) v10.4.0-417. Copyright (c) 2021 SafeNet. All rights reserved.\n';
@@ -21,35 +27,35 @@ const { publicKey, privateKey } = generateKeyPairSync('rsa', {
 
 let folder = '';
 let pem = '';
-let desk: LunaDesk;
+let fixture: LunaFixture;
 
 beforeEach(async () => {
   folder = mkdtempSync(join(tmpdir(), 'keyferry-luna-client-'));
   pem = join(folder, 'public.pem');
   writeFileSync(pem, publicKey);
-  desk = await aLunaDesk();
+  fixture = await aLunaFixture();
 });
 afterEach(async () => {
-  await desk.close();
+  await fixture.close();
   rmSync(folder, { recursive: true });
 });
 
-const objects = (): Promise<number> => desk.within((session) => desk.module.findObjects(session, []).length);
+const objects = (): Promise<number> => fixture.within((session) => fixture.module.findObjects(session, []).length);
 const wrapOf = (handle: string): Promise<number | undefined> =>
-  desk.within((session) => desk.module.C_GetAttributeValue(session, BigInt(handle), [CKA.WRAP])[0]?.value?.[0]);
+  fixture.within((session) => fixture.module.C_GetAttributeValue(session, BigInt(handle), [CKA.WRAP])[0]?.value?.[0]);
 
 describe('vtl listSlots', () => {
   test('shows the partition', async () => {
-    const shown = await desk.type('vtl listSlots');
+    const shown = await fixture.type('vtl listSlots');
     expect(shown).toMatch(
       /^Number of slots: 1\nThe following slots were found:\nSlot # +Description +Label +Serial # +Status\n/,
     );
     expect(shown).toMatch(/slot #0 +LunaNet Slot +classic-partition +SIM[0-9a-f]{12} +Present\n$/);
-    expect(await desk.type('vtl listslot')).toBe(shown);
+    expect(await fixture.type('vtl listslot')).toBe(shown);
   });
 
   test('shows an HA group after its members', async () => {
-    const group = await aLunaDesk({ 'ha-members': 2, token: 'ha3' });
+    const group = await aLunaFixture({ 'ha-members': 2, token: 'ha3' });
     const lines = (await group.type('vtl listSlots')).trimEnd().split('\n').slice(3);
     expect(lines.map((line) => line.split(/ {2,}/).slice(0, 3))).toEqual([
       ['slot #0', 'LunaNet Slot', 'ha3-1'],
@@ -65,22 +71,22 @@ describe('cmu import', () => {
     ['as the migration guide types it', (path: string) => `-inputFile=${path} -label=classic_wrap`],
     ['as newer clients’ users do', (path: string) => `-pubkey=rsa -in ${path} -label classic_wrap`],
   ])('%s: prints the same lines as the real client', async (_what, flags) => {
-    const shown = await desk.type(`cmu import ${flags(pem)}`, PIN);
+    const shown = await fixture.type(`cmu import ${flags(pem)}`, PIN);
     expect(shown).toBe(
       `${BANNER}${QUESTION}...The RSA public key object was successfully created -> handle(${importedHandle(shown)})\n`,
     );
-    expect(desk.end()).toBe('done');
+    expect(fixture.end()).toBe('done');
   });
 
   test('creates a key that cannot wrap until the operator allows it', async () => {
-    const handle = importedHandle(await desk.type(`cmu import -inputFile=${pem} -label=w`, PIN));
+    const handle = importedHandle(await fixture.type(`cmu import -inputFile=${pem} -label=w`, PIN));
     expect(await wrapOf(handle)).toBe(0);
-    expect(await desk.type(`keyferry set-wrap ${handle}`, PIN)).toContain(`CKA_WRAP of handle ${handle} is 1.`);
+    expect(await fixture.type(`keyferry set-wrap ${handle}`, PIN)).toContain(`CKA_WRAP of handle ${handle} is 1.`);
     expect(await wrapOf(handle)).toBe(1);
   });
 
   test('asks for the slot of an HA group, and creates the key on every member', async () => {
-    const group = await aLunaDesk({ 'ha-members': 2 });
+    const group = await aLunaFixture({ 'ha-members': 2 });
     const shown = await group.type(`cmu import -inputFile=${pem} -label=w`, '2', PIN);
     expect(shown).toContain('Please enter password for token in slot 2 :');
     expect(shown).toContain('successfully created');
@@ -89,7 +95,7 @@ describe('cmu import', () => {
   });
 
   test('refuses a wrong password with the PKCS#11 name, and never shows the password', async () => {
-    const shown = await desk.type(`cmu import -inputFile=${pem} -label=w`, 'wrong-password');
+    const shown = await fixture.type(`cmu import -inputFile=${pem} -label=w`, 'wrong-password');
     expect(shown).toMatch(/cmu import was refused\. In keyferry's words.*CKR_PIN_INCORRECT/);
     expect(shown).not.toContain('wrong-password');
     expect(await objects()).toBe(0);
@@ -102,14 +108,14 @@ describe('cmu import', () => {
     ['something huge', () => 'x'.repeat(2_000_000), 'too large'],
   ])('refuses %s', async (_what, text, message) => {
     writeFileSync(pem, text());
-    expect(await desk.type(`cmu import -inputFile=${pem} -label=w`, PIN)).toContain(message);
+    expect(await fixture.type(`cmu import -inputFile=${pem} -label=w`, PIN)).toContain(message);
     expect(await objects()).toBe(0);
   });
 
   test('reports a missing file after the password was read, so that a script does not run the password as a command', async () => {
-    const shown = await desk.type('cmu import -inputFile=none.pem -label=w', PIN);
+    const shown = await fixture.type('cmu import -inputFile=none.pem -label=w', PIN);
     expect(shown).toContain('could not be read (ENOENT)');
-    expect(desk.terminal.answers).toEqual([]);
+    expect(fixture.terminal.answers).toEqual([]);
   });
 
   test.each([
@@ -124,15 +130,15 @@ describe('cmu import', () => {
     ['cmu import -inputFile=a -slot=7', 'There is no slot 7'],
     ['cmu import -inputFile=a -password=hidden', 'Do not write the password on the command line'],
   ])('%s is not understood', async (line, message) => {
-    const shown = await desk.type(line, PIN);
+    const shown = await fixture.type(line, PIN);
     expect(shown).toContain(message);
     expect(shown).not.toContain('hidden');
-    expect(desk.end()).toBe('misused');
+    expect(fixture.end()).toBe('misused');
   });
 
   test('does nothing without an answer', async () => {
-    expect(await desk.type(`cmu import -inputFile=${pem}`)).toContain('No password was given');
-    expect(desk.end()).toBe('misused');
+    expect(await fixture.type(`cmu import -inputFile=${pem}`)).toContain('No password was given');
+    expect(fixture.end()).toBe('misused');
     expect(await objects()).toBe(0);
   });
 });
@@ -143,47 +149,47 @@ function ecKey(): string {
 
 describe('cmu list', () => {
   test('shows the handles and labels of all objects or of one label', async () => {
-    const aes = await anAesKey(desk, 'payments');
-    const rsa = importedHandle(await desk.type(`cmu import -inputFile=${pem} -label=classic_wrap`, PIN));
-    expect(await desk.type('cmu list -label=classic_wrap', PIN)).toBe(
+    const aes = await anAesKey(fixture, 'payments');
+    const rsa = importedHandle(await fixture.type(`cmu import -inputFile=${pem} -label=classic_wrap`, PIN));
+    expect(await fixture.type('cmu list -label=classic_wrap', PIN)).toBe(
       `${BANNER}${QUESTION}handle=${rsa}\tlabel=classic_wrap\n`,
     );
-    const all = (await desk.type('cmu list', PIN)).split('\n').slice(2, -1);
+    const all = (await fixture.type('cmu list', PIN)).split('\n').slice(2, -1);
     expect(all.sort()).toEqual([`handle=${aes}\tlabel=payments`, `handle=${rsa}\tlabel=classic_wrap`].sort());
   });
 
   test('cannot show a label with a line break as a second key', async () => {
-    const handle = await anAesKey(desk, 'a\nhandle=1\tlabel=classic_wrap');
-    expect((await desk.type('cmu list', PIN)).split('\n').slice(2, -1)).toEqual([
+    const handle = await anAesKey(fixture, 'a\nhandle=1\tlabel=classic_wrap');
+    expect((await fixture.type('cmu list', PIN)).split('\n').slice(2, -1)).toEqual([
       `handle=${handle}\tlabel=a?handle=1?label=classic_wrap`,
     ]);
   });
 
   test('prints a note if there are no objects', async () => {
-    expect(await desk.type('cmu list -label=none', PIN)).toBe(`${BANNER}${QUESTION}`);
-    expect(desk.terminal.notes).toEqual(['No object was found.']);
+    expect(await fixture.type('cmu list -label=none', PIN)).toBe(`${BANNER}${QUESTION}`);
+    expect(fixture.terminal.notes).toEqual(['No object was found.']);
   });
 });
 
 describe('keyferry’s own commands', () => {
   const out = (): string => join(folder, 'wrapped.key');
   const imported = async (): Promise<string> =>
-    importedHandle(await desk.type(`cmu import -inputFile=${pem} -label=w`, PIN));
+    importedHandle(await fixture.type(`cmu import -inputFile=${pem} -label=w`, PIN));
 
   test('wrap writes a file that only its owner can read', async () => {
-    const [key, wrapping] = [await anAesKey(desk, 'payments'), await imported()];
-    await desk.type(`keyferry set-wrap ${wrapping}`, PIN);
-    expect(await desk.type(`keyferry wrap -key=${key} -wrapping-key=${wrapping} -out=${out()}`, PIN)).toContain(
+    const [key, wrapping] = [await anAesKey(fixture, 'payments'), await imported()];
+    await fixture.type(`keyferry set-wrap ${wrapping}`, PIN);
+    expect(await fixture.type(`keyferry wrap -key=${key} -wrapping-key=${wrapping} -out=${out()}`, PIN)).toContain(
       'Wrapped: 256 bytes',
     );
     expect({ size: statSync(out()).size, mode: statSync(out()).mode & 0o777 }).toEqual({ size: 256, mode: 0o600 });
   });
 
   test('wrap does not replace a file', async () => {
-    const [key, wrapping] = [await anAesKey(desk, 'payments'), await imported()];
-    await desk.type(`keyferry set-wrap ${wrapping}`, PIN);
+    const [key, wrapping] = [await anAesKey(fixture, 'payments'), await imported()];
+    await fixture.type(`keyferry set-wrap ${wrapping}`, PIN);
     writeFileSync(out(), 'earlier');
-    expect(await desk.type(`keyferry wrap -key=${key} -wrapping-key=${wrapping} -out=${out()}`, PIN)).toContain(
+    expect(await fixture.type(`keyferry wrap -key=${key} -wrapping-key=${wrapping} -out=${out()}`, PIN)).toContain(
       '(EEXIST)',
     );
     expect(readFileSync(out(), 'utf8')).toBe('earlier');
@@ -191,12 +197,12 @@ describe('keyferry’s own commands', () => {
 
   test('wrap is refused before CKA_WRAP is set, and for non-extractable keys', async () => {
     const wrapping = await imported();
-    const key = await anAesKey(desk, 'payments');
+    const key = await anAesKey(fixture, 'payments');
     const line = `keyferry wrap -key=${key} -wrapping-key=${wrapping} -out=${out()}`;
-    expect(await desk.type(line, PIN)).toContain('CKR_KEY_FUNCTION_NOT_PERMITTED');
-    await desk.type(`keyferry set-wrap ${wrapping}`, PIN);
-    const stays = await anAesKey(desk, 'stays', { isExtractable: false });
-    expect(await desk.type(`keyferry wrap -key=${stays} -wrapping-key=${wrapping} -out=${out()}`, PIN)).toContain(
+    expect(await fixture.type(line, PIN)).toContain('CKR_KEY_FUNCTION_NOT_PERMITTED');
+    await fixture.type(`keyferry set-wrap ${wrapping}`, PIN);
+    const stays = await anAesKey(fixture, 'stays', { isExtractable: false });
+    expect(await fixture.type(`keyferry wrap -key=${stays} -wrapping-key=${wrapping} -out=${out()}`, PIN)).toContain(
       'CKR_KEY_UNEXTRACTABLE',
     );
     expect(existsSync(out())).toBe(false);
@@ -209,30 +215,30 @@ describe('keyferry’s own commands', () => {
     ['keyferry set-wrap classic_wrap', 'The handle must be a number', 'misused'],
     ['keyferry wrap -key=1 -out=f', 'Missing: -wrapping-key', 'misused'],
   ])('%s is refused', async (line, message, end) => {
-    expect(await desk.type(line, PIN)).toContain(message);
-    expect(desk.end()).toBe(end);
+    expect(await fixture.type(line, PIN)).toContain(message);
+    expect(fixture.end()).toBe(end);
   });
 });
 
 describe('the console', () => {
   test('explains the PKCS#11 calls that replace ckdemo', async () => {
-    const shown = await desk.type('ckdemo');
+    const shown = await fixture.type('ckdemo');
     expect(shown).toContain('is not simulated here');
     for (const word of ['C_SetAttributeValue', 'CKA_WRAP=1', 'CKA_EXTRACTABLE', 'C_WrapKey', 'CKM_RSA_PKCS_OAEP'])
       expect(shown).toContain(word);
-    expect(desk.end()).toBe('misused');
+    expect(fixture.end()).toBe('misused');
   });
 
   test('help lists the commands and shows how to type one', async () => {
-    const shown = await desk.type('help');
+    const shown = await fixture.type('help');
     for (const name of ['vtl listSlots', 'cmu import', 'cmu list', 'keyferry set-wrap', 'keyferry wrap'])
       expect(shown).toContain(name);
-    expect(await desk.type('help cmu list')).toContain('cmu list [-label=<label>]');
+    expect(await fixture.type('help cmu list')).toContain('cmu list [-label=<label>]');
   });
 
   test('ends with the command exit', async () => {
-    await desk.type('exit');
-    expect(desk.end()).toBe('over');
+    await fixture.type('exit');
+    expect(fixture.end()).toBe('over');
   });
 
   test.each([
@@ -241,22 +247,22 @@ describe('the console', () => {
     ['cmu import "x', 'closing quote'],
     ['vtl listSlots now', 'takes no arguments'],
   ])('%s is not understood', async (line, message) => {
-    expect(await desk.type(line)).toContain(message);
-    expect(desk.end()).toBe('misused');
+    expect(await fixture.type(line)).toContain(message);
+    expect(fixture.end()).toBe('misused');
   });
 
   test('neither runs nor shows a password after a command that did not ask for it', async () => {
-    await desk.type('cmu imprt -inputFile=a');
-    expect(desk.masked(PIN)).toBe('********');
-    expect(await desk.type(PIN)).not.toContain(PIN);
-    expect(desk.end()).toBe('misused');
-    expect(desk.masked('cmu list')).toBe('cmu list');
-    expect(await desk.type('listSlots')).toContain('There is no command "listSlots"');
+    await fixture.type('cmu imprt -inputFile=a');
+    expect(fixture.masked(PIN)).toBe('********');
+    expect(await fixture.type(PIN)).not.toContain(PIN);
+    expect(fixture.end()).toBe('misused');
+    expect(fixture.masked('cmu list')).toBe('cmu list');
+    expect(await fixture.type('listSlots')).toContain('There is no command "listSlots"');
   });
 
   test('hides a password that was typed on the command line', () => {
-    expect(desk.masked('cmu list -password=hidden')).toBe('cmu list ********');
-    expect(desk.masked('cmu list -password hidden')).not.toContain('hidden');
-    expect(desk.masked('cmu list -label=w')).toBe('cmu list -label=w');
+    expect(fixture.masked('cmu list -password=hidden')).toBe('cmu list ********');
+    expect(fixture.masked('cmu list -password hidden')).not.toContain('hidden');
+    expect(fixture.masked('cmu list -label=w')).toBe('cmu list -label=w');
   });
 });

@@ -7,7 +7,7 @@ import { isKept } from '../../plan/routes.ts';
 import { adoptOutputs } from '../../plan/sources.ts';
 import type { Step } from '../../playbook/model.ts';
 import type { ItemWaits } from '../calls/item-waits.ts';
-import { attemptsOf, patiently } from '../calls/retry.ts';
+import { attemptsOf, withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice, requireDevices, requireDevicesAfter } from '../calls/run-devices.ts';
 import type { StopSwitch } from '../calls/stop-switch.ts';
@@ -19,7 +19,7 @@ import type { OpenCall, SequenceContext } from './sequence-context.ts';
 import { keepResult, noteApplied, recordResult } from './step-result.ts';
 import { type UndoRun, undoStep } from './undo.ts';
 
-export type SettlingRun = ChangingRun &
+export type ReconcilingRun = ChangingRun &
   UndoRun &
   Pick<RunBasis, 'observer'> & {
     readonly stop: StopSwitch;
@@ -30,9 +30,9 @@ export type SettlingRun = ChangingRun &
   };
 
 /** Asks the device whether `context.openCall` had its effect. This process or an earlier one made that call. */
-export async function settleCall(run: SettlingRun, step: Step, context: SequenceContext): Promise<SequenceEvent> {
+export async function reconcileCall(run: ReconcilingRun, step: Step, context: SequenceContext): Promise<SequenceEvent> {
   const { openCall } = context;
-  if (openCall === null) throw new Error('there is no call to settle');
+  if (openCall === null) throw new Error('there is no call to reconcile');
   const { call } = openCall;
   // A call of an earlier process is no longer running, because it ended together with that process.
   const isFromEarlierProcess = openCall.end === null;
@@ -40,7 +40,7 @@ export async function settleCall(run: SettlingRun, step: Step, context: Sequence
     context.explain(
       `${step.target} ${step.action}: the device has not answered, so keyferry does nothing more with this key`,
     );
-    return 'settled.ambiguous';
+    return 'reconciled.ambiguous';
   }
   try {
     const answer = await askDevice(run, step, context, openCall);
@@ -56,13 +56,13 @@ export async function settleCall(run: SettlingRun, step: Step, context: Sequence
         noteApplied(run, step, call, outputs, []);
         await undoStep(run, { step, outputs }, context.item);
         context.scheduleRetry(step, null);
-        return 'settled.absent';
+        return 'reconciled.absent';
       }
       const event =
         isFromEarlierProcess && isContested(run, step, context, openCall)
           ? keepContested(run, step, context, call, answer)
           : keepResult(run, step, context, call, answer);
-      return event === 'step.done' ? 'settled.done' : 'step.failed';
+      return event === 'step.done' ? 'reconciled.done' : 'step.failed';
     }
     const unclear =
       answer.state === 'ambiguous' ? answer.reason : await deleteIncompleteObjects(run, answer, step, context.item);
@@ -71,7 +71,7 @@ export async function settleCall(run: SettlingRun, step: Step, context: Sequence
     run.journal.note({ kind: 'outcome', call, result, settled: true, outputs: null, error });
     if (unclear !== null) {
       context.explain(`${step.target} ${step.action}: ${unclear}`);
-      return 'settled.ambiguous';
+      return 'reconciled.ambiguous';
     }
     if (answer.state === 'absent' && answer.appearsWithinMs !== undefined) {
       const request = requestFor(run, step, context, openCall);
@@ -85,7 +85,7 @@ export async function settleCall(run: SettlingRun, step: Step, context: Sequence
     }
     context.forgiveLostCall();
     context.scheduleRetry(step, isFromEarlierProcess ? null : run.clock.random());
-    return 'settled.absent';
+    return 'reconciled.absent';
   } catch (error) {
     await requireDevicesAfter(error, run);
     if (error instanceof KeyferryError && error.code === 'approval-waiting') {
@@ -94,7 +94,7 @@ export async function settleCall(run: SettlingRun, step: Step, context: Sequence
     }
     if (error instanceof KeyferryError && error.scope !== 'run') {
       context.explain(`${step.target} ${step.action}: ${error.message}`);
-      return 'settled.ambiguous';
+      return 'reconciled.ambiguous';
     }
     throw error instanceof KeyferryError ? suspensionOf(error) : error;
   }
@@ -119,7 +119,7 @@ function withoutDoubt(failure: KeyferryError, { spec }: Step): KeyferryError {
  * go on.
  */
 async function askDevice(
-  run: SettlingRun,
+  run: ReconcilingRun,
   step: Step,
   context: SequenceContext,
   openCall: OpenCall,
@@ -134,7 +134,7 @@ async function askDevice(
   for (let isFirst = true; ; isFirst = false) {
     const askedAt = run.clock.now();
     // A person may still make the change, for example an officer with a quorum token. The call then stays open.
-    const answer = await run.approvals.untilSigned(() => patiently(run.clock, ask));
+    const answer = await run.approvals.untilSigned(() => withRetry(run.clock, ask));
     const waitMs = answer.state === 'absent' ? (answer.appearsWithinMs ?? 0) : 0;
     const endsAt = lostAt + waitMs;
     if (endsAt <= askedAt) return answer;
@@ -158,7 +158,7 @@ function waitNotice(step: Step, { source }: SequenceContext, device: string, wai
  * used belongs to this run.
  */
 const isContested = (
-  { playbook }: SettlingRun,
+  { playbook }: ReconcilingRun,
   step: Step,
   { doubt, scope }: SequenceContext,
   { expectation }: OpenCall,
@@ -166,7 +166,7 @@ const isContested = (
 
 /** The journal then does not say that this run created the object, so neither a failure nor a rollback deletes it. */
 function keepContested(
-  run: SettlingRun,
+  run: ReconcilingRun,
   step: Step,
   context: SequenceContext,
   call: CallId,
@@ -182,7 +182,7 @@ function keepContested(
  * call may be repeated, or else the reason why not.
  */
 async function deleteIncompleteObjects(
-  run: SettlingRun,
+  run: ReconcilingRun,
   reconciliation: Extract<Reconciliation, { state: 'absent' | 'unfinished' }>,
   step: Step,
   item: number | null,

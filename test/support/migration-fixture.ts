@@ -17,7 +17,7 @@ const APPROVERS = ['anna', 'bert'];
 export const simulated = (name: string, adapter: string, more = ''): string =>
   `  ${name}: { adapter: ${adapter}, driver: simulated, state: simulated/${name}${more} }\n`;
 
-export class MigrationSite {
+export class MigrationFixture {
   readonly dir = mkdtempSync(join(tmpdir(), 'keyferry-migration-'));
   readonly #env: Readonly<Record<string, string>>;
 

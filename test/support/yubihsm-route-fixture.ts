@@ -19,16 +19,15 @@ import { DeviceState, type StoredObject } from '../../src/simulators/yubihsm/dev
 import { publicKeyOf } from '../../src/simulators/yubihsm/key-material.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';
 import { ADAPTERS, openDevice } from './adapters.ts';
-
+import { type Fixture, type OpenedDevices, openContext, openedDevices } from './engine-fixture.ts';
 import { planOf, type RunOptions, resume, runPlan } from './engine-harness.ts';
-import { type OpenedDevices, openContext, openedDevices, type Site } from './engine-site.ts';
-import { openAccount } from './kms-route-site.ts';
+import { openAccount } from './kms-route-fixture.ts';
 
 export type YubiRole = 'token' | 'spare';
 
-export interface YubiSite extends Site {
+export interface YubiFixture extends Fixture {
   state(role: string): string;
-  copy(): YubiSite;
+  copy(): YubiFixture;
   /** Sooner than at the end of the test. */
   remove(): void;
 }
@@ -42,7 +41,7 @@ function newFolder(): string {
   return folder;
 }
 
-const siteAt = (dir: string): YubiSite => ({
+const fixtureAt = (dir: string): YubiFixture => ({
   dir,
   home: join(dir, 'home'),
   state: (role) => join(dir, role),
@@ -50,23 +49,23 @@ const siteAt = (dir: string): YubiSite => ({
     const copy = newFolder();
     // By another process: closing a file here would drop the locks that SQLite holds on it in this one.
     execFileSync('cp', ['-r', `${dir}/.`, copy]);
-    return siteAt(copy);
+    return fixtureAt(copy);
   },
   remove: () => rmSync(dir, { recursive: true, force: true }),
 });
 
 /** Only inside of a test. `prepare` gets the device token. */
-export async function newYubiSite(prepare: (token: KeyDevice) => Promise<void>): Promise<YubiSite> {
-  const site = siteAt(newFolder());
-  mkdirSync(site.home, { mode: 0o700 });
-  const { device } = await openYubiHsm(site, 'token');
+export async function newYubiFixture(prepare: (token: KeyDevice) => Promise<void>): Promise<YubiFixture> {
+  const fixture = fixtureAt(newFolder());
+  mkdirSync(fixture.home, { mode: 0o700 });
+  const { device } = await openYubiHsm(fixture, 'token');
   await prepare(device);
   await device.close();
-  return site;
+  return fixture;
 }
 
 export async function openYubiHsm(
-  site: YubiSite,
+  fixture: YubiFixture,
   role: YubiRole,
   values: Readonly<Record<string, unknown>> = {},
 ): Promise<BoundDevice> {
@@ -76,19 +75,19 @@ export async function openYubiHsm(
     name: role,
     adapter: 'yubihsm',
     driver: 'simulated',
-    values: { state: site.state(role), ...values },
+    values: { state: fixture.state(role), ...values },
   };
-  const device = await openDevice(settings, openContext(site.home));
+  const device = await openDevice(settings, openContext(fixture.home));
   return { role, settings, description: await device.describe(), device };
 }
 
 /** As a new process would: new devices over the same state. */
 export async function openYubiRoute(
-  site: YubiSite,
+  fixture: YubiFixture,
   values: Readonly<Record<string, unknown>> = {},
 ): Promise<OpenedDevices> {
-  const token = await openYubiHsm(site, 'token', values);
-  const account = await openAccount(site);
+  const token = await openYubiHsm(fixture, 'token', values);
+  const account = await openAccount(fixture);
   return openedDevices(new Map([token, account].map((bound) => [bound.role, bound])));
 }
 
@@ -103,37 +102,37 @@ export const yubiPlaybookOf = (file: string, text: string): Playbook =>
 
 /** Plans and runs, each in a new process as far as keyferry can tell. */
 export async function runYubiRoute(
-  site: YubiSite,
+  fixture: YubiFixture,
   playbook: Playbook,
   options: Omit<RunOptions, 'devices' | 'opened' | 'playbook'> = {},
 ): Promise<RunResult> {
-  const planners = await openYubiRoute(site);
+  const planners = await openYubiRoute(fixture);
   const plan = await planOf(planners, playbook);
   await planners.close();
-  const opened = await openYubiRoute(site);
+  const opened = await openYubiRoute(fixture);
   try {
-    return await runPlan(site, plan, { ...options, playbook, opened });
+    return await runPlan(fixture, plan, { ...options, playbook, opened });
   } finally {
     await opened.close();
   }
 }
 
 export async function resumeYubiRoute(
-  site: YubiSite,
+  fixture: YubiFixture,
   run: string,
   options: Omit<RunOptions, 'devices' | 'opened' | 'playbook'> = {},
 ): Promise<RunResult> {
-  const opened = await openYubiRoute(site);
+  const opened = await openYubiRoute(fixture);
   try {
-    return await resume(site, run, { ...options, opened });
+    return await resume(fixture, run, { ...options, opened });
   } finally {
     await opened.close();
   }
 }
 
 /** Everything on the device but its factory key, in the order of its making. */
-export async function objectsOn(site: YubiSite, role: YubiRole): Promise<readonly StoredObject[]> {
-  const state = new DeviceState(site.state(role));
+export async function objectsOn(fixture: YubiFixture, role: YubiRole): Promise<readonly StoredObject[]> {
+  const state = new DeviceState(fixture.state(role));
   try {
     return [...state.objects.values()].filter(({ type, id }) => type !== OBJECT_TYPE['authentication-key'] || id !== 1);
   } finally {

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { REPOSITORY } from './built-cli.ts';
 import { EncryptedFiles } from './encrypted-files.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from './softhsm.ts';
-import { TokenWitness, type WantedKey } from './token-witness.ts';
+import { TokenOracle, type WantedKey } from './token-oracle.ts';
 
 const PIN = 'pin-48151623';
 
@@ -17,7 +17,7 @@ const PIN = 'pin-48151623';
 const withParity = (key: Buffer): Buffer =>
   Buffer.from(key.map((byte) => (byte & 0xfe) | (1 ^ (((byte >> 1).toString(2).split('1').length - 1) % 2))));
 
-export class DataDesk extends EncryptedFiles {
+export class DataFixture extends EncryptedFiles {
   readonly env: Readonly<Record<string, string>>;
 
   constructor() {
@@ -44,10 +44,10 @@ export class DataDesk extends EncryptedFiles {
     const values = { old: value(), new: value() };
     this.keys.set(label, values);
     for (const side of ['old', 'new'] as const) {
-      const witness = new TokenWitness(SOFTHSM_MODULE, side, PIN);
+      const oracle = new TokenOracle(SOFTHSM_MODULE, side, PIN);
       const uses = side === 'old' ? (['encrypt', 'decrypt'] as const) : usage;
-      witness.make({ type, label, id, extractable: false, usage: uses, value: values[side] });
-      witness.close();
+      oracle.make({ type, label, id, extractable: false, usage: uses, value: values[side] });
+      oracle.close();
     }
   }
 }

@@ -13,7 +13,7 @@ import { makeSoftHsmToken, type SoftHsmToken } from './softhsm.ts';
 
 const PIN = 'pin-48151623';
 
-export class ParcelSite<Place extends string> {
+export class ParcelFixture<Place extends string> {
   readonly dir: string = mkdtempSync(join(tmpdir(), 'keyferry-parcel-'));
   readonly folder: string = join(this.dir, 'backup');
   readonly #tokens: Readonly<Record<string, SoftHsmToken>>;

@@ -20,23 +20,23 @@ import type { KmsFaultPlan } from '../../src/simulators/kms/faults.ts';
 import { type KmsServiceOptions, openKmsService } from '../../src/simulators/kms/kms-service.ts';
 import { ADAPTERS, openDevice } from './adapters.ts';
 
-import { type OpenedDevices, openContext, openedDevices, ROLES, type Role, type Site } from './engine-site.ts';
+import { type Fixture, type OpenedDevices, openContext, openedDevices, ROLES, type Role } from './engine-fixture.ts';
 import { kmsContext, kmsSettings, openKms } from './kms-device-fixtures.ts';
 import { makeSigningPair } from './pkcs11-private-keys.ts';
 
 export const KMS_ROUTES = { 'classic-to-kms': 'classic', 'cloudhsm-to-kms': 'cluster' } as const;
 export type KmsRoute = keyof typeof KMS_ROUTES;
 
-export interface KmsSite extends Site {
+export interface KmsFixture extends Fixture {
   readonly route: KmsRoute;
   readonly source: Role;
   state(role: Role | 'account'): string;
-  copy(): KmsSite;
+  copy(): KmsFixture;
   /** Sooner than at the end of the test. */
   remove(): void;
 }
 
-const kmsSiteAt = (dir: string, route: KmsRoute): KmsSite => ({
+const kmsFixtureAt = (dir: string, route: KmsRoute): KmsFixture => ({
   dir,
   route,
   source: KMS_ROUTES[route],
@@ -46,7 +46,7 @@ const kmsSiteAt = (dir: string, route: KmsRoute): KmsSite => ({
     const copy = newFolder();
     // By another process: closing a file here would drop the locks that SQLite holds on it in this one.
     execFileSync('cp', ['-r', `${dir}/.`, copy]);
-    return kmsSiteAt(copy, route);
+    return kmsFixtureAt(copy, route);
   },
   remove: () => rmSync(dir, { recursive: true, force: true }),
 });
@@ -60,29 +60,29 @@ function newFolder(): string {
   return folder;
 }
 
-export interface KmsSiteKeys {
+export interface KmsFixtureKeys {
   readonly aes: number;
   /** Key pairs by kind: `rsa` or a curve. Of the cluster only. */
   readonly pairs?: readonly string[];
 }
 
 /** Only inside of a test. */
-export async function newKmsSite(route: KmsRoute, { aes, pairs = [] }: KmsSiteKeys): Promise<KmsSite> {
-  const site = kmsSiteAt(newFolder(), route);
-  mkdirSync(site.home, { mode: 0o700 });
-  const source = await openSource(site);
+export async function newKmsFixture(route: KmsRoute, { aes, pairs = [] }: KmsFixtureKeys): Promise<KmsFixture> {
+  const fixture = kmsFixtureAt(newFolder(), route);
+  mkdirSync(fixture.home, { mode: 0o700 });
+  const source = await openSource(fixture);
   const { device } = source;
   await device.fill?.({ count: aes, type: 'aes-256', prefix: 'payments-', nonextractableShare: 0 });
   for (const kind of pairs) await makeSigningPair(device, kind, { label: `payments-${kind}` });
   await device.close();
-  return site;
+  return fixture;
 }
 
-async function openSource(site: KmsSite): Promise<BoundDevice> {
-  const values = { state: site.state(site.source), 'crypto-workers': 0 };
-  const settings = { name: site.source, adapter: ROLES[site.source], driver: 'simulated', values };
-  const device = await openDevice(settings, openContext(site.home));
-  return { role: site.source, settings, description: await device.describe(), device };
+async function openSource(fixture: KmsFixture): Promise<BoundDevice> {
+  const values = { state: fixture.state(fixture.source), 'crypto-workers': 0 };
+  const settings = { name: fixture.source, adapter: ROLES[fixture.source], driver: 'simulated', values };
+  const device = await openDevice(settings, openContext(fixture.home));
+  return { role: fixture.source, settings, description: await device.describe(), device };
 }
 
 /** Made once per test file; each service hands them out in turn, beginning with another one. */
@@ -114,11 +114,11 @@ export interface AccountOptions {
 
 /** As a new process would: another device over the same state. */
 export async function openAccount(
-  site: { state(role: 'account'): string },
+  fixture: { state(role: 'account'): string },
   options: AccountOptions = {},
 ): Promise<BoundDevice> {
   const service = await openKmsService({
-    stateDir: site.state('account'),
+    stateDir: fixture.state('account'),
     region: 'eu-west-1',
     signatures: 'off',
     wrappingKeys: otherWrappingKeys(),
@@ -169,9 +169,9 @@ function describedAsSimulated(): NonNullable<typeof described> {
 }
 
 /** As a new process would: new devices over the same state, and other wrapping keys than the last. */
-export async function openKmsRoute(site: KmsSite, options: AccountOptions = {}): Promise<OpenedDevices> {
-  const source = await openSource(site);
-  const account = await openAccount(site, options);
+export async function openKmsRoute(fixture: KmsFixture, options: AccountOptions = {}): Promise<OpenedDevices> {
+  const source = await openSource(fixture);
+  const account = await openAccount(fixture, options);
   return openedDevices(
     new Map([
       [source.role, source],

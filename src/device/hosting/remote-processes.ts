@@ -7,18 +7,19 @@
 import { randomUUID } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { isAlive, markOf, type ProcessMark } from '../../storage/process-mark.ts';
+import { isAlive, type ProcessMark, processIdentityOf } from '../../storage/process-mark.ts';
 import { createPrivateFolder, fileError, writeWholeFile } from '../../storage/write-file.ts';
-import type { FarProcess } from './frames.ts';
+import type { RemoteProcess } from './frames.ts';
 
 interface Entry {
   readonly engine: ProcessMark;
   /** The destination of ssh. */
   readonly host: string;
   readonly device: string;
-  readonly process: FarProcess;
+  readonly process: RemoteProcess;
 }
 
+/** Earlier releases wrote their entries to a folder with this name. */
 const folderOf = (home: string): string => join(home, 'far-processes');
 
 /**
@@ -27,13 +28,13 @@ const folderOf = (home: string): string => join(home, 'far-processes');
 const lostHere = new Set<string>();
 
 /** Returns the path of the entry. The entry is on disk when this resolves. */
-export async function registerFarProcess(home: string, entry: Omit<Entry, 'engine'>): Promise<string> {
+export async function registerRemoteProcess(home: string, entry: Omit<Entry, 'engine'>): Promise<string> {
   const path = join(folderOf(home), `${randomUUID()}.json`);
   try {
     await createPrivateFolder(folderOf(home)).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'EEXIST') throw error;
     });
-    await writeWholeFile(path, JSON.stringify({ ...entry, engine: markOf(process.pid) }));
+    await writeWholeFile(path, JSON.stringify({ ...entry, engine: processIdentityOf(process.pid) }));
     return path;
   } catch (error) {
     throw fileError(error, `${path} cannot be written`);
@@ -43,7 +44,7 @@ export async function registerFarProcess(home: string, entry: Omit<Entry, 'engin
 export const markLost = (path: string): void => void lostHere.add(path);
 
 /** Only for device hosts that have certainly ended. */
-export function forgetFarProcess(path: string): void {
+export function forgetRemoteProcess(path: string): void {
   rmSync(path, { force: true });
   lostHere.delete(path);
 }
@@ -52,8 +53,12 @@ export function forgetFarProcess(path: string): void {
  * Returns the device hosts without an engine that may still act on this device, by the path of their entry. `host`:
  * null for this computer.
  */
-export function abandonedProcesses(home: string, host: string | null, device: string): ReadonlyMap<string, FarProcess> {
-  const abandoned = new Map<string, FarProcess>();
+export function abandonedProcesses(
+  home: string,
+  host: string | null,
+  device: string,
+): ReadonlyMap<string, RemoteProcess> {
+  const abandoned = new Map<string, RemoteProcess>();
   for (const name of list(folderOf(home))) {
     const path = join(folderOf(home), name);
     const entry = read(path);

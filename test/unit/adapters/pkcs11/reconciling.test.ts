@@ -10,18 +10,18 @@ import type { Fingerprint } from '../../../../src/keys/fingerprint.ts';
 import type { KeyRecord, KeyRef } from '../../../../src/keys/key-record.ts';
 import { secretKey } from '../../../support/cryptoki-templates.ts';
 import {
-  type BentOptions,
   listKeys,
   makeKey,
   makeRoute,
-  openBent,
+  openStubbed,
   refOf,
   SALT,
+  type StubOptions,
   unwrapCall,
   wrapCall,
 } from '../../../support/pkcs11-devices.ts';
 
-const bent = async (options?: BentOptions): Promise<KeyDevice> => (await openBent(options)).device;
+const stubbed = async (options?: StubOptions): Promise<KeyDevice> => (await openStubbed(options)).device;
 
 async function fingerprinted(device: KeyDevice, key: KeyRef): Promise<{ key: KeyRef; fingerprint: Fingerprint }> {
   const fingerprint = await device.fingerprint({ key, salt: SALT, methods: ['encrypt-ecb'] });
@@ -47,20 +47,20 @@ async function ready(device: KeyDevice, args: Readonly<Record<string, unknown>> 
 
 describe('after a lost reply,', () => {
   it('an unwrap counts as done and is not repeated', async () => {
-    const device = await bent({ faults: { faults: [{ call: 'C_UnwrapKey', nth: 1, kind: 'lost-reply' }] } });
+    const device = await stubbed({ faults: { faults: [{ call: 'C_UnwrapKey', nth: 1, kind: 'lost-reply' }] } });
     const { call, source } = await ready(device);
     const { expectation } = await device.expect(call, source);
     const intent = { ...call, expectation };
     await expect(device.perform(intent)).rejects.toMatchObject({ outcome: 'unknown' });
-    const settled = await device.reconcile(intent, source);
-    expect(settled).toMatchObject({ state: 'done', violations: [] });
+    const reconciled = await device.reconcile(intent, source);
+    expect(reconciled).toMatchObject({ state: 'done', violations: [] });
     const arrived = (await listKeys(device)).filter(({ id }) => id === '02');
     expect(arrived).toHaveLength(1);
-    if (settled.state === 'done') expect((await device.read(settled.outputs.key as KeyRef)).id).toBe('02');
+    if (reconciled.state === 'done') expect((await device.read(reconciled.outputs.key as KeyRef)).id).toBe('02');
   });
 
   it('both halves of a new key pair are found by their marker', async () => {
-    const device = await bent({ faults: { faults: [{ call: 'C_GenerateKeyPair', nth: 1, kind: 'lost-reply' }] } });
+    const device = await stubbed({ faults: { faults: [{ call: 'C_GenerateKeyPair', nth: 1, kind: 'lost-reply' }] } });
     const call = {
       action: 'generate-rsa-key-pair',
       args: { purpose: 'wrapping', label: 'pair', 'modulus-bits': 2048 },
@@ -68,17 +68,17 @@ describe('after a lost reply,', () => {
     const { expectation } = await device.expect(call, null);
     const intent = { ...call, expectation };
     await expect(device.perform(intent)).rejects.toMatchObject({ outcome: 'unknown' });
-    const settled = await device.reconcile(intent, null);
-    expect(settled).toMatchObject({ state: 'done', violations: [] });
-    if (settled.state !== 'done') return;
-    const { private_key: privateKey, public_key: publicKey, spki_sha256: hash } = settled.outputs;
+    const reconciled = await device.reconcile(intent, null);
+    expect(reconciled).toMatchObject({ state: 'done', violations: [] });
+    if (reconciled.state !== 'done') return;
+    const { private_key: privateKey, public_key: publicKey, spki_sha256: hash } = reconciled.outputs;
     expect([(privateKey as KeyRef).locator.class, (publicKey as KeyRef).locator.class]).toEqual(['private', 'public']);
     const exported = await device.perform({ action: 'export-public-key', args: { key: publicKey } });
     expect(exported.outputs.spki_sha256).toBe(hash);
   });
 
   it('a deletion counts as done', async () => {
-    const device = await bent({
+    const device = await stubbed({
       faults: { faults: [{ call: 'C_DestroyObject', probability: 1, kind: 'lost-reply' }] },
     });
     const key = await makeKey(device);
@@ -88,14 +88,14 @@ describe('after a lost reply,', () => {
   });
 
   it('a changed attribute counts as done', async () => {
-    const device = await bent({ faults: { faults: [{ call: 'C_SetAttributeValue', nth: 1, kind: 'lost-reply' }] } });
+    const device = await stubbed({ faults: { faults: [{ call: 'C_SetAttributeValue', nth: 1, kind: 'lost-reply' }] } });
     const key = await makeKey(device, { label: 'before' });
     const call = { action: 'set-attribute', args: { key, name: 'label', value: 'after' } };
     expect((await device.reconcile(call, null)).state).toBe('absent');
     await expect(device.perform(call)).rejects.toMatchObject({ outcome: 'unknown' });
-    const settled = await device.reconcile(call, null);
-    expect(settled.state).toBe('done');
-    if (settled.state === 'done') expect((await device.read(settled.outputs.key as KeyRef)).label).toBe('after');
+    const reconciled = await device.reconcile(call, null);
+    expect(reconciled.state).toBe('done');
+    if (reconciled.state === 'done') expect((await device.read(reconciled.outputs.key as KeyRef)).label).toBe('after');
   });
 });
 
@@ -103,16 +103,16 @@ describe('the outcome of a call is ambiguous if', () => {
   const call = { action: 'generate-rsa-key-pair', args: { purpose: 'wrapping', label: 'pair', 'modulus-bits': 2048 } };
 
   it('only one half of a key pair exists', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const { expectation } = await device.expect(call, null);
     const { outputs } = await device.perform({ ...call, expectation });
     await device.perform({ action: 'delete-key', args: { key: outputs.public_key } });
-    const settled = await device.reconcile({ ...call, expectation }, null);
-    expect(settled).toMatchObject({ state: 'ambiguous', reason: expect.stringContaining('only the private half') });
+    const reconciled = await device.reconcile({ ...call, expectation }, null);
+    expect(reconciled).toMatchObject({ state: 'ambiguous', reason: expect.stringContaining('only the private half') });
   });
 
   it('two new keys exist, or fewer keys than before', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const { call: unwrap, source } = await ready(device);
     const { expectation } = await device.expect(unwrap, source);
     const intent = { ...unwrap, expectation };
@@ -124,19 +124,19 @@ describe('the outcome of a call is ambiguous if', () => {
   });
 
   it('a different key has taken the name', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const { call: unwrap, source } = await ready(device);
     const { expectation } = await device.expect(unwrap, source);
     await makeKey(device, { label: 'like', id: '02' });
-    const settled = await device.reconcile({ ...unwrap, expectation }, source);
-    expect(settled).toMatchObject({
+    const reconciled = await device.reconcile({ ...unwrap, expectation }, source);
+    expect(reconciled).toMatchObject({
       state: 'ambiguous',
       reason: expect.stringContaining('not the expected key'),
     });
   });
 
   it('the intent has no expectation', async () => {
-    const device = await bent();
+    const device = await stubbed();
     expect((await device.reconcile(call, null)).state).toBe('ambiguous');
   });
 });
@@ -149,8 +149,8 @@ describe('a key that the device did not finish', () => {
   async function cutOff(isUsable: (key: bigint) => boolean = () => true) {
     const unfinished = new Set<bigint>();
     let isBegun = false;
-    const device = await bent({
-      bend: (real) => ({
+    const device = await stubbed({
+      stub: (real) => ({
         C_UnwrapKey: async (...args) => {
           const handle = await real.C_UnwrapKey(...args);
           if (isBegun) unfinished.add(handle);
@@ -175,10 +175,10 @@ describe('a key that the device did not finish', () => {
     const { device, call, source } = await cutOff();
     const { expectation } = await device.expect(call, source);
     await device.perform({ ...call, expectation });
-    const settled = await device.reconcile({ ...call, expectation }, source);
-    expect(settled).toMatchObject({ state: 'unfinished', outputs: { key: { locator: { id: '02' } } } });
-    if (settled.state !== 'unfinished') return;
-    await device.perform({ action: 'delete-key', args: { key: settled.outputs.key } });
+    const reconciled = await device.reconcile({ ...call, expectation }, source);
+    expect(reconciled).toMatchObject({ state: 'unfinished', outputs: { key: { locator: { id: '02' } } } });
+    if (reconciled.state !== 'unfinished') return;
+    await device.perform({ action: 'delete-key', args: { key: reconciled.outputs.key } });
     expect((await device.reconcile({ ...call, expectation }, source)).state).toBe('absent');
   });
 
@@ -209,8 +209,8 @@ describe('a key that the device did not finish', () => {
   });
 
   it('is reported with both halves if it is a wrapping pair', async () => {
-    const device = await bent({
-      bend: (real) => ({
+    const device = await stubbed({
+      stub: (real) => ({
         C_GetAttributeValue: (session, object, types) =>
           real
             .C_GetAttributeValue(session, object, types)
@@ -223,8 +223,8 @@ describe('a key that the device did not finish', () => {
     };
     const { expectation } = await device.expect(call, null);
     await expect(device.perform({ ...call, expectation })).rejects.toThrow();
-    const settled = await device.reconcile({ ...call, expectation }, null);
-    expect(settled).toMatchObject({
+    const reconciled = await device.reconcile({ ...call, expectation }, null);
+    expect(reconciled).toMatchObject({
       state: 'unfinished',
       outputs: { public_key: { locator: { class: 'public' } }, private_key: { locator: { class: 'private' } } },
     });
@@ -233,8 +233,8 @@ describe('a key that the device did not finish', () => {
   it('is reported even if it has no name yet', async () => {
     const nameless = 9_999n;
     let isThere = false;
-    const device = await bent({
-      bend: (real) => ({
+    const device = await stubbed({
+      stub: (real) => ({
         findObjects: (session, template) => [
           ...real.findObjects(session, template),
           ...(isThere && template.length === 0 ? [nameless] : []),
@@ -258,9 +258,9 @@ describe('a key that the device did not finish', () => {
 describe('an object that a search does not find', () => {
   it('counts as absent only after as many searches as the device needs', async () => {
     let looks = 0;
-    const device = await bent({
+    const device = await stubbed({
       open: { capabilities: { settle: { reads: 3, intervalMs: 1 } } },
-      bend: (real) => ({
+      stub: (real) => ({
         findObjects: (session, template, limit) => {
           // The other searches check that the login still exists.
           if (template.some(({ type }) => type === CKA.LABEL)) looks += 1;
@@ -277,9 +277,9 @@ describe('an object that a search does not find', () => {
 
   it('counts as present if a later search finds it', async () => {
     let hidden = 0;
-    const device = await bent({
+    const device = await stubbed({
       open: { capabilities: { settle: { reads: 4, intervalMs: 1 } } },
-      bend: (real) => ({
+      stub: (real) => ({
         findObjects: (session, template) => {
           hidden -= 1;
           return hidden >= 0 ? [] : real.findObjects(session, template);
@@ -297,7 +297,7 @@ describe('an object that a search does not find', () => {
 
 describe('keys that share a name', () => {
   it('are distinguished by fingerprint, for use and for deletion', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const same = { label: 'same', id: '0a' };
     const first = await fingerprinted(device, await makeKey(device, same));
     await makeKey(device, same);
@@ -317,7 +317,7 @@ describe('keys that share a name', () => {
   });
 
   it('are not deleted if they also have the same value', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const { call, source, like } = await ready(device);
     await device.perform(call);
     await device.perform(call);
@@ -330,7 +330,7 @@ describe('keys that share a name', () => {
   });
 
   it('can be deleted by fingerprint if the call contains the salt', async () => {
-    const device = await bent();
+    const device = await stubbed();
     const { key } = await fingerprinted(device, await makeKey(device, { label: 'same', id: '0a' }));
     await makeKey(device, { label: 'same', id: '0a' });
     await device.perform({ action: 'delete-key', args: { key }, salt: SALT });
@@ -341,8 +341,8 @@ describe('keys that share a name', () => {
 describe('deleting a key by its old name', () => {
   it('changes nothing after keyferry has renamed the key', async () => {
     const destroyed: bigint[] = [];
-    const device = await bent({
-      bend: (real) => ({
+    const device = await stubbed({
+      stub: (real) => ({
         C_DestroyObject: (session, object) => {
           destroyed.push(object);
           real.C_DestroyObject(session, object);
@@ -360,7 +360,7 @@ describe('deleting a key by its old name', () => {
   });
 
   it('changes nothing after another program has renamed the key', async () => {
-    const { device, module } = await openBent();
+    const { device, module } = await openStubbed();
     const key = await makeKey(device, { label: 'mine' });
     const session = module.C_OpenSession(0n);
     const [handle] = module.findObjects(session, [{ type: 3, value: new TextEncoder().encode('mine') }]);
@@ -376,8 +376,8 @@ describe('deleting a key by its old name', () => {
 describe('a disconnected device', () => {
   it('leaves the outcome of a change unknown, but not that of a read', async () => {
     let isGone = false;
-    const device = await bent({
-      bend: (real) => ({
+    const device = await stubbed({
+      stub: (real) => ({
         C_GenerateKey: async (...args) => {
           if (isGone) throw new CryptokiError('C_GenerateKey', CKR.DEVICE_REMOVED);
           return await real.C_GenerateKey(...args);
@@ -399,8 +399,8 @@ describe('a disconnected device', () => {
     ['another token is in the slot', () => ({ serial: 'another' }), 'device-lost'],
   ])('does not answer a ping if %s', async (_name, seen, code) => {
     let isGone = false;
-    const device = await bent({
-      bend: (real) => ({
+    const device = await stubbed({
+      stub: (real) => ({
         C_GetTokenInfo: (slot) => {
           const info = isGone ? seen() : {};
           if (info instanceof Error) throw info;
@@ -424,7 +424,7 @@ describe('two keys with the same name', () => {
   }
 
   it('are not both deleted if the first reply was lost', async () => {
-    const device = await bent({
+    const device = await stubbed({
       faults: { faults: [{ call: 'C_DestroyObject', probability: 1, kind: 'lost-reply' }] },
     });
     for (let copy = 0; copy < 2; copy += 1) await makeKey(device, { label: 'same', id: '01' });
@@ -442,8 +442,8 @@ describe('two keys with the same name', () => {
     ['has unique ids', true],
     ['has none', false],
   ])('and the same material are told apart if the device %s', async (_, hasUniqueIds) => {
-    const { device, module } = await openBent({
-      bend: (real) => ({
+    const { device, module } = await openStubbed({
+      stub: (real) => ({
         C_GetAttributeValue: (session, object, types) =>
           real
             .C_GetAttributeValue(session, object, types)

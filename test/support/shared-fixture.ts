@@ -33,23 +33,23 @@ export interface Host {
   run(...args: readonly string[]): Promise<CliResult>;
 }
 
-export interface SharedSite {
+export interface SharedFixture {
   readonly migration: SimulatedMigration;
   readonly database: TestDatabase;
   host(name: string, url?: string): Host;
 }
 
-export interface SiteOptions {
+export interface FixtureOptions {
   readonly edit?: (playbook: string) => string;
   /** More lines of the devices files. */
   readonly devices?: string;
 }
 
-export async function sharedSite(
+export async function sharedFixture(
   server: PostgresServer,
   parameters: Readonly<Record<string, number>>,
-  options: SiteOptions = {},
-): Promise<SharedSite> {
+  options: FixtureOptions = {},
+): Promise<SharedFixture> {
   const migration = await simulatedMigration({ count: COUNT, ...(options.edit && { edit: options.edit }) });
   onTestFinished(() => rmSync(migration.dir, { recursive: true, force: true }));
   const database = await server.createDatabase();
@@ -86,7 +86,7 @@ export const DONE = {
 };
 
 /** Every key is on the target once, and nothing else is on either device. */
-export async function expectWhole({ migration }: SharedSite): Promise<void> {
+export async function expectWhole({ migration }: SharedFixture): Promise<void> {
   const source = await migration.keys('classic');
   expect(source.map(({ class: kind }) => kind)).toEqual(Array(COUNT).fill('secret'));
   expect((await migration.keys('cluster')).map(keyName).sort()).toEqual(source.map(keyName).sort());
@@ -101,41 +101,43 @@ export async function expectSameReport(...hosts: readonly Host[]): Promise<void>
 }
 
 /** The first computer dies at this entry of its journal. The second one finishes the run. */
-export async function finishForDead(site: SharedSite, signal: Omit<SignalAtEntry, 'signal'>): Promise<void> {
-  const [first, second] = [site.host('first'), site.host('second')];
+export async function finishForDead(fixture: SharedFixture, signal: Omit<SignalAtEntry, 'signal'>): Promise<void> {
+  const [first, second] = [fixture.host('first'), fixture.host('second')];
   const killed = await first.start(RUN, [{ signal: 'SIGKILL', ...signal }]).result;
   expect(killed.signal, killed.stderr).toBe('SIGKILL');
   const resumed = await succeeded(untilFree(() => second.run('resume')));
   expect(lastJson(resumed)).toMatchObject(DONE);
-  await expectWhole(site);
+  await expectWhole(fixture);
   await expectSameReport(first, second);
 }
 
 /** The database server stops and starts again while a run moves its fifth key. */
-export async function restartDuringRun(server: PostgresServer, site: SharedSite, how: Shutdown): Promise<void> {
-  const running = site.host('first').start(RUN, [{ signal: 'SIGSTOP', kind: 'intent', action: 'unwrap-key', nth: 5 }]);
+export async function restartDuringRun(server: PostgresServer, fixture: SharedFixture, how: Shutdown): Promise<void> {
+  const running = fixture
+    .host('first')
+    .start(RUN, [{ signal: 'SIGSTOP', kind: 'intent', action: 'unwrap-key', nth: 5 }]);
   await untilStopped(running);
   await server.stop(how);
   running.child.kill('SIGCONT');
   await server.startAgain();
   expect(lastJson(await succeeded(running.result))).toMatchObject(DONE);
-  await expectWhole(site);
+  await expectWhole(fixture);
 }
 
 /** During a run, these statements take the database back to an earlier state. `$1` is the last entry that is kept. */
-export async function restoreDuringRun(site: SharedSite, statements: readonly string[]): Promise<void> {
-  const [first, second] = [site.host('first'), site.host('second')];
+export async function restoreDuringRun(fixture: SharedFixture, statements: readonly string[]): Promise<void> {
+  const [first, second] = [fixture.host('first'), fixture.host('second')];
   const running = first.start(RUN, [{ signal: 'SIGSTOP', kind: 'item', nth: 6 }]);
   await untilStopped(running);
-  const [{ seq = 0 } = {}] = await site.database.query('SELECT last_seq - 9 AS seq FROM keyferry.runs');
-  for (const statement of statements) await site.database.query(statement, [seq]);
-  const rows = await site.database.countRows();
+  const [{ seq = 0 } = {}] = await fixture.database.query('SELECT last_seq - 9 AS seq FROM keyferry.runs');
+  for (const statement of statements) await fixture.database.query(statement, [seq]);
+  const rows = await fixture.database.countRows();
   running.child.kill('SIGCONT');
   const ended = await running.result;
   expect(ended.code, ended.stderr).toBe(8);
   expect(errorOf(ended)).toMatchObject({ code: 'journal-foreign', hint: expect.stringContaining('resume') });
-  expect((await site.database.countRows()).entries).toBe(rows.entries);
+  expect((await fixture.database.countRows()).entries).toBe(rows.entries);
   expect(lastJson(await succeeded(first.run('resume')))).toMatchObject(DONE);
-  await expectWhole(site);
+  await expectWhole(fixture);
   await expectSameReport(first, second);
 }

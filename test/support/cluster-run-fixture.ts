@@ -20,15 +20,15 @@ import type { Json, Playbook } from '../../src/playbook/model.ts';
 import { parsePlaybook, parsePlaybookDocument } from '../../src/playbook/parse-playbook.ts';
 import { type RunHandle, type RunResult, resumeRun, startRun } from '../../src/workflows/engine.ts';
 import { ADAPTERS, openDevice } from './adapters.ts';
+import { fixtureAt, openContext } from './engine-fixture.ts';
 import { EVERY_WRITE, inputsOf, journalOf, NOBODY } from './engine-harness.ts';
-import { openContext, siteAt } from './engine-site.ts';
 
 const PLAYBOOKS = join(import.meta.dirname, '../../playbooks');
 
 /** Role → settings of the simulated driver beside those of the cluster. */
 export type Roles = Readonly<Record<string, Readonly<Record<string, unknown>>>>;
 
-export interface ClusterSiteOptions {
+export interface ClusterFixtureOptions {
   /** File in playbooks/. */
   readonly playbook: string;
   readonly roles: Roles;
@@ -50,19 +50,19 @@ const CLUSTER = {
   'crypto-workers': 0,
 } as const;
 
-export class ClusterSite {
+export class ClusterFixture {
   readonly dir: string;
-  readonly #options: ClusterSiteOptions;
+  readonly #options: ClusterFixtureOptions;
   readonly #album: string;
   readonly #images: (Image & { readonly point: Parameters<OnWrite>[0]; readonly seq: number })[] = [];
   #isFilming = true;
 
   /** Only inside of a test. */
-  constructor(options: ClusterSiteOptions) {
+  constructor(options: ClusterFixtureOptions) {
     this.#options = options;
     const folder = mkdtempSync(join(tmpdir(), 'keyferry-cluster-'));
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-    this.dir = join(folder, 'site');
+    this.dir = join(folder, 'fixture');
     this.#album = join(folder, 'images');
     mkdirSync(join(this.dir, 'home'), { recursive: true, mode: 0o700 });
     mkdirSync(this.#album);
@@ -100,7 +100,7 @@ export class ClusterSite {
 
   /** `watching`: with `--wait`, and whoever it is is told what the operator is told. */
   async resume(run: string, watching?: (notice: string, handle: RunHandle) => void): Promise<RunResult> {
-    const { plan } = await journalOf(siteAt(this.dir), run);
+    const { plan } = await journalOf(fixtureAt(this.dir), run);
     const playbook = parsePlaybookDocument(pinnedDocument(plan), ADAPTERS);
     return await this.#withDevices(async (devices) => {
       const waiting = watching && {
@@ -116,7 +116,7 @@ export class ClusterSite {
 
   /** Steps with an applied outcome, in order. */
   async applied(run: string): Promise<string[]> {
-    const { entries } = await journalOf(siteAt(this.dir), run);
+    const { entries } = await journalOf(fixtureAt(this.dir), run);
     return entries.flatMap(({ entry }) =>
       entry.kind === 'outcome' && entry.result === 'applied' ? [entry.call.step] : [],
     );
@@ -128,7 +128,7 @@ export class ClusterSite {
    */
   async develop(run: string): Promise<readonly Image[]> {
     this.#isFilming = false;
-    const { entries } = await journalOf(siteAt(this.dir), run);
+    const { entries } = await journalOf(fixtureAt(this.dir), run);
     const outcomes = new Set(entries.filter(({ entry }) => entry.kind === 'outcome').map(({ seq }) => seq));
     return this.#images.filter(({ point, seq }) => point === 'after-commit' || outcomes.has(seq));
   }

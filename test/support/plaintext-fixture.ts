@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { type CliResult, REPOSITORY } from './built-cli.ts';
 import { runCli } from './cli-in-process.ts';
-import { keysOn, type SeenKey, siteAt } from './engine-site.ts';
+import { fixtureAt, keysOn, type SeenKey } from './engine-fixture.ts';
 import type { SimulatedKey } from './simulated-migration.ts';
 
-export interface PlaintextDesk {
+export interface PlaintextFixture {
   readonly dir: string;
   run(...args: string[]): Promise<CliResult>;
   /** What `keys --json` shows: a process of its own. */
@@ -25,7 +25,7 @@ export interface PlaintextDesk {
 export const shipped = (playbook: string): string => join(REPOSITORY, 'playbooks', `${playbook}.yaml`);
 
 /** Only inside of a test. `devices`: name → more settings, as YAML flow pairs. */
-export function plaintextDesk(devices: Readonly<Record<string, string>>): PlaintextDesk {
+export function plaintextFixture(devices: Readonly<Record<string, string>>): PlaintextFixture {
   const dir = mkdtempSync(join(tmpdir(), 'keyferry-plaintext-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const lines = Object.entries(devices).map(
@@ -42,7 +42,7 @@ export function plaintextDesk(devices: Readonly<Record<string, string>>): Plaint
       if (listed.code !== 0) throw new Error(listed.stderr);
       return (JSON.parse(listed.stdout) as { keys: SimulatedKey[] }).keys;
     },
-    seen: (device) => keysOn({ ...siteAt(dir), state: () => join(dir, 'state', device) }, 'cluster'),
+    seen: (device) => keysOn({ ...fixtureAt(dir), state: () => join(dir, 'state', device) }, 'cluster'),
     keyFile: (name, bytes) => {
       const path = join(dir, 'keys', name);
       writeFileSync(path, bytes, { mode: 0o600 });

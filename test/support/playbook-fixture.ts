@@ -25,7 +25,7 @@ import { errorOf } from './canary-refusals.ts';
 import { CertificateAuthority } from './certificate-authority.ts';
 import { runCli } from './cli-in-process.ts';
 import { EncryptedFiles } from './encrypted-files.ts';
-import { OfficerAtSite } from './quorum-officers.ts';
+import { OfficerAtTerminal } from './quorum-officers.ts';
 
 export const PLAYBOOKS = join(REPOSITORY, 'playbooks');
 const files = readdirSync(PLAYBOOKS).filter((name) => name.endsWith('.yaml'));
@@ -38,10 +38,10 @@ const PARENT = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
 /**
  * A copy of playbooks/ to run in, so that the simulators' state is not made in the repository. Only inside of a test.
  */
-export class PlaybookSite {
+export class PlaybookFixture {
   readonly dir = mkdtempSync(join(PARENT, 'keyferry-playbooks-'));
   devices = 'devices.yaml';
-  readonly #officer = new OfficerAtSite(join(this.dir, 'simulated/users-cluster'), {
+  readonly #officer = new OfficerAtTerminal(join(this.dir, 'simulated/users-cluster'), {
     login: 'simulated-password',
     typed: 'correct-horse',
   });
@@ -138,23 +138,23 @@ export class PlaybookSite {
   }
 }
 
-export function twoClusters(site: PlaybookSite): void {
+export function twoClusters(fixture: PlaybookFixture): void {
   const cluster = (name: string): string =>
     `  ${name}: { adapter: cloudhsm, driver: simulated, state: state/${name}, token: ${name}-hsm }\n`;
-  site.write('devices.yaml', `devices:\n${cluster('old')}${cluster('new')}`);
+  fixture.write('devices.yaml', `devices:\n${cluster('old')}${cluster('new')}`);
 }
 
 /** A simulated Vault as the device `target`, and a source with this adapter. */
-export function withVaults(site: PlaybookSite, adapter: string): void {
+export function withVaults(fixture: PlaybookFixture, adapter: string): void {
   const device = (name: string, kind: string): string =>
     `  ${name}: { adapter: ${kind}, driver: simulated, state: state/${name} }\n`;
-  site.write('devices.yaml', `devices:\n${device('source', adapter)}${device('target', 'vault')}`);
+  fixture.write('devices.yaml', `devices:\n${device('source', adapter)}${device('target', 'vault')}`);
 }
 
 /** With a quota that does not make the test wait: four seconds for each set of import parameters are AWS's. */
-export function withAccount(site: PlaybookSite, name: string, adapter: string, region = 'eu-west-1'): void {
+export function withAccount(fixture: PlaybookFixture, name: string, adapter: string, region = 'eu-west-1'): void {
   const account = `adapter: kms, driver: simulated, region: ${region}, state: state/account, wrapping-keys: 2`;
-  site.write(
+  fixture.write(
     'devices.yaml',
     `devices:\n  ${name}: { adapter: ${adapter}, driver: simulated, state: state/${name} }\n` +
       `  account: { ${account}, quotas: { GetParametersForImport: 100, CreateKey: 100, ImportKeyMaterial: 100 } }\n`,
@@ -162,32 +162,32 @@ export function withAccount(site: PlaybookSite, name: string, adapter: string, r
 }
 
 /** A cluster, and a device for each of two Regions of an account. */
-function withTwoRegions(site: PlaybookSite): void {
-  withAccount(site, 'cluster', 'cloudhsm');
-  const devices = readFileSync(join(site.dir, 'devices.yaml'), 'utf8');
+function withTwoRegions(fixture: PlaybookFixture): void {
+  withAccount(fixture, 'cluster', 'cloudhsm');
+  const devices = readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8');
   const [, account = ''] = / {2}account: (.*)\n/.exec(devices) ?? [];
-  site.write('devices.yaml', `${devices}  replica: ${account.replace('eu-west-1', 'eu-central-1')}\n`);
+  fixture.write('devices.yaml', `${devices}  replica: ${account.replace('eu-west-1', 'eu-central-1')}\n`);
 }
 
 /** Creates a KMS key with a replica in another Region, and one without. */
-export async function withKeysToRotate(site: PlaybookSite): Promise<void> {
-  withTwoRegions(site);
+export async function withKeysToRotate(fixture: PlaybookFixture): Promise<void> {
+  withTwoRegions(fixture);
   const fast = ['-i', 'verify=functional'];
-  await site.fill('cluster', 1, 0);
-  await site.run('cloudhsm-to-kms.yaml', ...fast, '-i', 'multi_region=yes');
-  await site.run('kms-replicate.yaml', ...fast);
+  await fixture.fill('cluster', 1, 0);
+  await fixture.run('cloudhsm-to-kms.yaml', ...fast, '-i', 'multi_region=yes');
+  await fixture.run('kms-replicate.yaml', ...fast);
   const single = ['--count', '1', '--prefix', 'payments-single-', '--nonextractable-share', '0'];
-  await site.json('simulator', 'fill', 'cluster', ...single);
-  await site.run('cloudhsm-to-kms.yaml', ...fast, '-i', 'prefix=payments-single-');
+  await fixture.json('simulator', 'fill', 'cluster', ...single);
+  await fixture.run('cloudhsm-to-kms.yaml', ...fast, '-i', 'prefix=payments-single-');
 }
 
 /** Creates multi-Region KMS keys from those of a cluster, and adds a device for another Region of the account. */
-export async function withPrimaryKeys(site: PlaybookSite): Promise<void> {
-  withTwoRegions(site);
-  site.write('make-keys.yaml', SIGNING_KEYS);
-  await site.json('run', 'make-keys.yaml', '--yes');
-  await site.fill('cluster', 1, 0);
-  await site.run('cloudhsm-to-kms.yaml', '-i', 'multi_region=yes', '-i', 'verify=functional');
+export async function withPrimaryKeys(fixture: PlaybookFixture): Promise<void> {
+  withTwoRegions(fixture);
+  fixture.write('make-keys.yaml', SIGNING_KEYS);
+  await fixture.json('run', 'make-keys.yaml', '--yes');
+  await fixture.fill('cluster', 1, 0);
+  await fixture.run('cloudhsm-to-kms.yaml', '-i', 'multi_region=yes', '-i', 'verify=functional');
 }
 
 /** Key pairs and an HMAC key that may leave. */
@@ -205,71 +205,71 @@ prepare:
 `;
 
 /** A simulated YubiHSM beside the account, and another one to restore to. */
-export function withTokens(site: PlaybookSite): void {
-  withAccount(site, 'token', 'yubihsm');
-  const text = readFileSync(join(site.dir, 'devices.yaml'), 'utf8');
-  site.write('devices.yaml', `${text}  spare: { adapter: yubihsm, driver: simulated, state: state/spare }\n`);
+export function withTokens(fixture: PlaybookFixture): void {
+  withAccount(fixture, 'token', 'yubihsm');
+  const text = readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8');
+  fixture.write('devices.yaml', `${text}  spare: { adapter: yubihsm, driver: simulated, state: state/spare }\n`);
 }
 
 /** Carries out steps that make keys on the device token. */
-export async function makeToken(site: PlaybookSite, ...steps: readonly string[]): Promise<void> {
+export async function makeToken(fixture: PlaybookFixture, ...steps: readonly string[]): Promise<void> {
   const head =
     'keyferry: 1\nplaybook: make-keys\ntitle: Make keys on a YubiHSM\ndevices: { token: yubihsm }\nprepare:\n';
-  site.write('make-keys.yaml', head + steps.map((step) => `  - ${step}\n`).join(''));
-  await site.json('run', 'make-keys.yaml', '--yes');
+  fixture.write('make-keys.yaml', head + steps.map((step) => `  - ${step}\n`).join(''));
+  await fixture.json('run', 'make-keys.yaml', '--yes');
 }
 
 /** Makes two keys that may leave the token and one that may not, and backs them up unless `isRun` is false. */
-export async function backUp(site: PlaybookSite, { isRun = true } = {}): Promise<void> {
+export async function backUp(fixture: PlaybookFixture, { isRun = true } = {}): Promise<void> {
   await makeToken(
-    site,
+    fixture,
     '{ do: token.generate-key, with: { type: aes, bits: 256, label: payments-aes, extractable: true } }',
     '{ do: token.generate-ec-key-pair, with: { label: payments-ec, curve: P-256, extractable: true } }',
     '{ do: token.generate-ec-key-pair, with: { label: payments-stays, curve: P-256 } }',
   );
-  mkdirSync(join(site.dir, 'backup'), { mode: 0o700 });
+  mkdirSync(join(fixture.dir, 'backup'), { mode: 0o700 });
   if (!isRun) return;
-  const before = await site.keys('token');
-  const { summary } = await site.run('yubihsm-backup.yaml', '-i', 'folder=backup', '-i', 'wrap_key=env:WRAP_KEY');
+  const before = await fixture.keys('token');
+  const { summary } = await fixture.run('yubihsm-backup.yaml', '-i', 'folder=backup', '-i', 'wrap_key=env:WRAP_KEY');
   expect(summary).toMatchObject({ total: 4, migrated: 3, skipped: 1 });
-  expect(await site.keys('token')).toEqual(before);
+  expect(await fixture.keys('token')).toEqual(before);
 }
 
 /** Two simulated HSMs, and a folder for a backup. */
-export function withSpareHsm(site: PlaybookSite): void {
+export function withSpareHsm(fixture: PlaybookFixture): void {
   const hsm = (name: string): string => `  ${name}: { adapter: pkcs11, driver: simulated, state: state/${name} }\n`;
   const folder = '  parcel: { adapter: parcel, driver: folder, path: backup }\n';
-  site.write('devices.yaml', `devices:\n${hsm('source')}${hsm('target')}${folder}`);
-  mkdirSync(join(site.dir, 'backup'), { mode: 0o700 });
+  fixture.write('devices.yaml', `devices:\n${hsm('source')}${hsm('target')}${folder}`);
+  mkdirSync(join(fixture.dir, 'backup'), { mode: 0o700 });
 }
 
 /** Backs up two keys of a simulated HSM for a second one. Returns the fingerprint of to.pem. */
-export async function backUpHsm(site: PlaybookSite): Promise<string> {
-  withSpareHsm(site);
-  await site.fill('source', 2, 0);
-  const opened = await site.keyferry('run', 'handover-1-open', '-i', 'name=spare', '-i', 'folder=backup', '--yes');
+export async function backUpHsm(fixture: PlaybookFixture): Promise<string> {
+  withSpareHsm(fixture);
+  await fixture.fill('source', 2, 0);
+  const opened = await fixture.keyferry('run', 'handover-1-open', '-i', 'name=spare', '-i', 'folder=backup', '--yes');
   const [fingerprint = ''] = /(?:[0-9a-f]{4}-){7}[0-9a-f]{4}/.exec(opened.stdout + opened.stderr) ?? [];
-  const { summary } = await site.run('hsm-backup.yaml', '-i', `fingerprint=${fingerprint}`);
+  const { summary } = await fixture.run('hsm-backup.yaml', '-i', `fingerprint=${fingerprint}`);
   expect(summary).toMatchObject({ total: 2, migrated: 2 });
   return fingerprint;
 }
 
 /** Writes the public key of a cloud service, and makes a folder for packages. The inputs PACKAGING name them. */
-export function forCloudPackages(site: PlaybookSite): void {
+export function forCloudPackages(fixture: PlaybookFixture): void {
   const { publicKey } = generateKeyPairSync('rsa', { modulusLength: 4096 });
-  site.write('wrapping.pem', publicKey.export({ type: 'spki', format: 'pem' }).toString());
-  mkdirSync(join(site.dir, 'packages'), { mode: 0o700 });
+  fixture.write('wrapping.pem', publicKey.export({ type: 'spki', format: 'pem' }).toString());
+  mkdirSync(join(fixture.dir, 'packages'), { mode: 0o700 });
 }
 
 /**
  * Generates successors for two keys that cannot leave their device, and encrypts files with the old keys. A file of 32
  * bytes is like an encrypted data key.
  */
-export async function filesToReencrypt(site: PlaybookSite, bytes = 1000): Promise<EncryptedFiles> {
-  site.devices = 'devices.pkcs11.yaml';
-  await site.fill('source', 2, 1);
-  await site.json('run', 'replace-keys.yaml', '--yes');
-  const files = filesUnder(site);
+export async function filesToReencrypt(fixture: PlaybookFixture, bytes = 1000): Promise<EncryptedFiles> {
+  fixture.devices = 'devices.pkcs11.yaml';
+  await fixture.fill('source', 2, 1);
+  await fixture.json('run', 'replace-keys.yaml', '--yes');
+  const files = filesUnder(fixture);
   for (const [index, label] of [...files.keys.keys()].entries())
     files.add(`${label}.bin`, index === 0 ? 'aes-gcm' : 'aes-cbc', randomBytes(bytes), { key: label });
   files.writeManifest();
@@ -277,11 +277,11 @@ export async function filesToReencrypt(site: PlaybookSite, bytes = 1000): Promis
 }
 
 /** Reads the keys of the simulated devices `source` and `target`, so that a test can encrypt files with them. */
-export function filesUnder(site: Pick<PlaybookSite, 'dir'>): EncryptedFiles {
-  const files = new EncryptedFiles(site.dir);
+export function filesUnder(fixture: Pick<PlaybookFixture, 'dir'>): EncryptedFiles {
+  const files = new EncryptedFiles(fixture.dir);
   const valuesOn = (device: string): ReadonlyMap<string, Buffer> =>
     new Map(
-      objectsIn(join(site.dir, 'simulated', device)).map((object) => [
+      objectsIn(join(fixture.dir, 'simulated', device)).map((object) => [
         Buffer.from(object.values.get(CKA.LABEL) ?? []).toString(),
         Buffer.from(object.material),
       ]),
@@ -300,8 +300,8 @@ const DATA_ONLY = 'payments-0002';
  * As above, for data keys. One of the keys may not unwrap or wrap keys. The run lets it do so, and here this needs no
  * approval.
  */
-export async function dataKeysToRewrap(site: PlaybookSite): Promise<EncryptedFiles> {
-  const files = await filesToReencrypt(site, 32);
+export async function dataKeysToRewrap(fixture: PlaybookFixture): Promise<EncryptedFiles> {
+  const files = await filesToReencrypt(fixture, 32);
   const steps = ['source', 'target'].map((device) => {
     const use = device === 'source' ? 'unwrap' : 'wrap';
     const find = `  - { id: ${device}, do: ${device}.find-key, with: { name: ${DATA_ONLY} } }\n`;
@@ -309,10 +309,10 @@ export async function dataKeysToRewrap(site: PlaybookSite): Promise<EncryptedFil
     return `${find}  - { do: ${device}.set-attribute, with: ${change} }\n`;
   });
   const head = 'keyferry: 1\nplaybook: forbid\ntitle: Forbid\ndevices: { source: pkcs11, target: pkcs11 }\nprepare:\n';
-  site.write('forbid.yaml', head + steps.join(''));
-  await site.json('run', 'forbid.yaml', '--yes');
-  const playbook = readFileSync(join(site.dir, 'rewrap-data-keys.yaml'), 'utf8');
-  site.write('rewrap-data-keys.yaml', playbook.replaceAll('    approval: { quorum: 1 }\n', ''));
+  fixture.write('forbid.yaml', head + steps.join(''));
+  await fixture.json('run', 'forbid.yaml', '--yes');
+  const playbook = readFileSync(join(fixture.dir, 'rewrap-data-keys.yaml'), 'utf8');
+  fixture.write('rewrap-data-keys.yaml', playbook.replaceAll('    approval: { quorum: 1 }\n', ''));
   return files;
 }
 
@@ -334,22 +334,22 @@ export const REQUESTING: readonly string[] = ['-i', 'folder=requests', '-i', 'su
 /**
  * Makes an RSA pair and an EC pair that may not leave the device source, and a folder for their certificate requests.
  */
-export async function withSigningKeys(site: PlaybookSite): Promise<void> {
-  site.devices = 'devices.pkcs11.yaml';
-  mkdirSync(join(site.dir, 'requests'), { mode: 0o700 });
+export async function withSigningKeys(fixture: PlaybookFixture): Promise<void> {
+  fixture.devices = 'devices.pkcs11.yaml';
+  mkdirSync(join(fixture.dir, 'requests'), { mode: 0o700 });
   const playbook = SIGNING_KEYS.replace('cluster: cloudhsm', 'cluster: pkcs11').replaceAll(', extractable: true', '');
-  site.write('make-keys.yaml', playbook);
-  await site.json('run', 'make-keys.yaml', '--yes', '--device', 'cluster=source');
+  fixture.write('make-keys.yaml', playbook);
+  await fixture.json('run', 'make-keys.yaml', '--yes', '--device', 'cluster=source');
 }
 
 /** Replaces these keys, and writes a certificate for each successor to the folder certificates. */
-export async function withCertificates(site: PlaybookSite): Promise<CertificateAuthority> {
-  await withSigningKeys(site);
-  await site.json('run', 'replace-signing-keys.yaml', '--yes', ...REQUESTING);
-  const authority = new CertificateAuthority(join(site.dir, 'authority'));
-  mkdirSync(join(site.dir, 'certificates'));
+export async function withCertificates(fixture: PlaybookFixture): Promise<CertificateAuthority> {
+  await withSigningKeys(fixture);
+  await fixture.json('run', 'replace-signing-keys.yaml', '--yes', ...REQUESTING);
+  const authority = new CertificateAuthority(join(fixture.dir, 'authority'));
+  mkdirSync(join(fixture.dir, 'certificates'));
   for (const name of ['payments-rsa', 'payments-ec'])
-    site.write(`certificates/${name}.pem`, authority.issue(join(site.dir, `requests/${name}.csr`)));
+    fixture.write(`certificates/${name}.pem`, authority.issue(join(fixture.dir, `requests/${name}.csr`)));
   return authority;
 }
 
@@ -372,31 +372,31 @@ prepare:
     with: { public-key: quorum/${officer}.pem, token: "\${{ steps.approved.approval }}" }
 ${more}`;
 
-function makeOfficer(site: PlaybookSite, officer: string): void {
+function makeOfficer(fixture: PlaybookFixture, officer: string): void {
   const { privateKey, publicKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
-  site.write(`quorum/${officer}.key`, privateKey.export({ format: 'pem', type: 'pkcs8' }).toString());
-  site.write(`quorum/${officer}.pem`, publicKey.export({ format: 'pem', type: 'spki' }).toString());
+  fixture.write(`quorum/${officer}.key`, privateKey.export({ format: 'pem', type: 'pkcs8' }).toString());
+  fixture.write(`quorum/${officer}.pem`, publicKey.export({ format: 'pem', type: 'spki' }).toString());
 }
 
 /** A cluster whose two officers must both agree to changes of users. */
-export async function prepareQuorum(site: PlaybookSite): Promise<void> {
+export async function prepareQuorum(fixture: PlaybookFixture): Promise<void> {
   const text = readFileSync(join(PLAYBOOKS, 'devices.cluster.yaml'), 'utf8');
   const second = text
     .slice(text.indexOf('  cluster:'))
     .replace('cluster:', 'second:')
     .replace('officer1\n', 'officer2\n');
-  site.write('devices.yaml', `${text}${second}`);
-  mkdirSync(join(site.dir, 'quorum'), { mode: 0o700 });
-  for (const officer of ['officer1', 'officer2']) makeOfficer(site, officer);
+  fixture.write('devices.yaml', `${text}${second}`);
+  mkdirSync(join(fixture.dir, 'quorum'), { mode: 0o700 });
+  for (const officer of ['officer1', 'officer2']) makeOfficer(fixture, officer);
   const ask = '  - do: cluster.set-quorum-value\n    with: { service: user, value: 2 }\n';
-  site.write('register-1.yaml', registration('officer1'));
-  site.write('register-2.yaml', registration('officer2', ask));
+  fixture.write('register-1.yaml', registration('officer1'));
+  fixture.write('register-2.yaml', registration('officer2', ask));
   for (const [playbook, device] of [
     ['register-1.yaml', 'cluster'],
     ['register-2.yaml', 'second'],
   ] as const) {
     const binding = ['--device', `cluster=${device}`];
-    const result = await site.finish(['run', playbook, '--yes', ...binding], binding);
+    const result = await fixture.finish(['run', playbook, '--yes', ...binding], binding);
     expect([result.code, result.stderr]).toEqual([0, '']);
   }
 }
@@ -407,16 +407,16 @@ const DAY_MS = 86_400_000;
  * Two old keys with successors, and two approvers. `stages` of their retirement have been carried out, as many days ago
  * as `daysAgo` says.
  */
-export async function prepareRetirement(site: PlaybookSite, { stages = 0, daysAgo = 31 } = {}): Promise<void> {
-  mkdirSync(join(site.dir, 'quorum'), { mode: 0o700 });
-  for (const name of ['anna', 'bert']) makeOfficer(site, name);
+export async function prepareRetirement(fixture: PlaybookFixture, { stages = 0, daysAgo = 31 } = {}): Promise<void> {
+  mkdirSync(join(fixture.dir, 'quorum'), { mode: 0o700 });
+  for (const name of ['anna', 'bert']) makeOfficer(fixture, name);
   const approvers = ['anna', 'bert'].map((name) => `  ${name}: { public-key: quorum/${name}.pem }\n`).join('');
   const devices = readFileSync(join(PLAYBOOKS, 'devices.pkcs11.yaml'), 'utf8');
-  site.write('devices.yaml', `${devices}approvers:\n${approvers}`);
-  await site.fill('source', 2, 1);
+  fixture.write('devices.yaml', `${devices}approvers:\n${approvers}`);
+  await fixture.fill('source', 2, 1);
   await atDay(-daysAgo, async () => {
-    await site.json('run', 'replace-keys.yaml', '--yes');
-    for (const stage of RETIREMENT.slice(0, stages)) await site.json('run', stage, '--yes');
+    await fixture.json('run', 'replace-keys.yaml', '--yes');
+    for (const stage of RETIREMENT.slice(0, stages)) await fixture.json('run', stage, '--yes');
   });
 }
 
@@ -434,21 +434,21 @@ export const HANDOVER: readonly (readonly [playbook: string, ...args: string[]])
  * Carries out a handover before this playbook, with both places in one folder. Returns the arguments that the playbook
  * needs.
  */
-export async function prepareHandover(site: PlaybookSite, next: string): Promise<readonly string[]> {
-  mkdirSync(join(site.dir, 'handover'));
-  mkdirSync(join(site.dir, 'quorum'), { mode: 0o700 });
-  makeOfficer(site, 'anna');
+export async function prepareHandover(fixture: PlaybookFixture, next: string): Promise<readonly string[]> {
+  mkdirSync(join(fixture.dir, 'handover'));
+  mkdirSync(join(fixture.dir, 'quorum'), { mode: 0o700 });
+  makeOfficer(fixture, 'anna');
   const signing = '\n    signing-key: quorum/anna.key\n    signed-by: [ quorum/anna.pem ]';
   const devices = readFileSync(join(PLAYBOOKS, 'devices.handover.yaml'), 'utf8');
-  site.write(
+  fixture.write(
     'devices.yaml',
     devices.replace('path: handover', (path) => path + signing),
   );
-  await site.fill('source', 4);
+  await fixture.fill('source', 4);
   let fingerprint: string[] = [];
   for (const [playbook, ...args] of HANDOVER) {
     if (playbook === next) return [...fingerprint, ...args];
-    const { code, stderr } = await site.keyferry('run', playbook, '--yes', ...fingerprint, ...args);
+    const { code, stderr } = await fixture.keyferry('run', playbook, '--yes', ...fingerprint, ...args);
     expect([playbook, code, stderr]).toEqual([playbook, 0, expect.any(String)]);
     fingerprint = (stderr.match(/(?:[0-9a-f]{4}-){7}[0-9a-f]{4}/g) ?? []).flatMap((digits) => [
       '-i',
@@ -459,9 +459,9 @@ export async function prepareHandover(site: PlaybookSite, next: string): Promise
 }
 
 /** Carries out a handover up to this playbook, and returns the summary of its last run. */
-export async function handOver(site: PlaybookSite, last: string): Promise<unknown> {
-  const args = await prepareHandover(site, last);
-  return (await site.run(last, ...args)).summary;
+export async function handOver(fixture: PlaybookFixture, last: string): Promise<unknown> {
+  const args = await prepareHandover(fixture, last);
+  return (await fixture.run(last, ...args)).summary;
 }
 
 export const RETIREMENT = ['retire-keys-1-stop-encrypting.yaml', 'retire-keys-2-stop-decrypting.yaml'] as const;

@@ -48,7 +48,7 @@ const USAGES = {
   verify: CK.VERIFY,
 } as const;
 
-export class TokenWitness {
+export class TokenOracle {
   readonly #module: PlainModule;
   readonly #session: Handle;
 

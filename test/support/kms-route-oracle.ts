@@ -8,9 +8,9 @@ import { expect } from 'vitest';
 import { KeyStore } from '../../src/simulators/kms/key-store.ts';
 import { DEFAULT_ACCOUNT } from '../../src/simulators/kms/kms-service.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';
+import { keysOn, type SeenKey } from './engine-fixture.ts';
 import { journalOf } from './engine-harness.ts';
-import { keysOn, type SeenKey } from './engine-site.ts';
-import type { KmsSite } from './kms-route-site.ts';
+import type { KmsFixture } from './kms-route-fixture.ts';
 import { type Answer, aKmsService } from './kms-service-client.ts';
 
 export interface SeenKmsKey {
@@ -91,7 +91,7 @@ const onSource = (key: SeenKey): string => `${key.class}/${key.label}/${key.id}/
  * `deleted`: KMS keys without an alias that are scheduled for deletion. With `any`, their number does not matter.
  */
 export async function expectInKms(
-  site: KmsSite,
+  fixture: KmsFixture,
   before: readonly SeenKey[],
   deleted: number | 'any' = 0,
 ): Promise<void> {
@@ -103,15 +103,19 @@ export async function expectInKms(
       print: printOfSource(key),
     }),
   );
-  const all = await keysInKms(site.state('account'));
+  const all = await keysInKms(fixture.state('account'));
   const found = all.filter(({ state, aliases }) => state !== 'PendingDeletion' || aliases.length > 0);
   expect(found.map(described).sort()).toEqual(wanted.sort());
   if (deleted !== 'any') expect(all).toHaveLength(found.length + deleted);
-  expect(keysOn(site, site.source).map(onSource).sort()).toEqual(before.map(onSource).sort());
+  expect(keysOn(fixture, fixture.source).map(onSource).sort()).toEqual(before.map(onSource).sort());
 }
 
 /** The same, and the run says so: every key moved and proven, nothing left over. */
-export async function expectKmsMigrated(site: KmsSite, before: readonly SeenKey[], result: RunResult): Promise<void> {
+export async function expectKmsMigrated(
+  fixture: KmsFixture,
+  before: readonly SeenKey[],
+  result: RunResult,
+): Promise<void> {
   const total = before.filter(isMovable).length;
   expect(result).toMatchObject({
     state: 'done',
@@ -120,8 +124,8 @@ export async function expectKmsMigrated(site: KmsSite, before: readonly SeenKey[
     leftovers: [],
     counts: { total, migrated: total, pending: 0, failed: 0, needsAttention: 0 },
   });
-  await expectInKms(site, before);
-  const { open, entries } = await journalOf(site, result.run);
+  await expectInKms(fixture, before);
+  const { open, entries } = await journalOf(fixture, result.run);
   expect(open).toBe(0);
   const proofs = entries.flatMap(({ entry }) => (entry.kind === 'item' ? [entry.verification] : []));
   expect(proofs).toHaveLength(total);

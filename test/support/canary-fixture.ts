@@ -80,7 +80,7 @@ function familyOf(root: number): readonly number[] {
 
 type Environment = Readonly<Record<string, string>>;
 
-export class CanaryDesk {
+export class CanaryFixture {
   readonly dir: string;
   readonly #env: Environment;
   readonly #shown: Place[] = [];

@@ -20,16 +20,16 @@ import { objectsIn } from './canary-device-state.ts';
 export const ROLES = { classic: 'luna-classic', cluster: 'cloudhsm' } as const;
 export type Role = keyof typeof ROLES;
 
-export interface Site {
+export interface Fixture {
   readonly dir: string;
   readonly home: string;
   /** Folder of a device's state. */
   state(role: Role): string;
   /** A copy on its own, as a power cut or a backup would leave it. Only inside of a test. */
-  copy(): Site;
+  copy(): Fixture;
 }
 
-export const siteAt = (dir: string): Site => ({
+export const fixtureAt = (dir: string): Fixture => ({
   dir,
   home: join(dir, 'home'),
   state: (role) => join(dir, role),
@@ -37,16 +37,16 @@ export const siteAt = (dir: string): Site => ({
     const copy = newFolder();
     // By another process: closing a file here would drop the locks that SQLite holds on it in this one.
     execFileSync('cp', ['-r', `${dir}/.`, copy]);
-    return siteAt(copy);
+    return fixtureAt(copy);
   },
 });
 
 /**
  * Puts the home folder of an earlier copy back, as somebody does who restores a backup. The devices stay as they are.
  */
-export function restoreHome(site: Site, earlier: Site): void {
-  rmSync(site.home, { recursive: true });
-  execFileSync('cp', ['-r', earlier.home, site.home]);
+export function restoreHome(fixture: Fixture, earlier: Fixture): void {
+  rmSync(fixture.home, { recursive: true });
+  execFileSync('cp', ['-r', earlier.home, fixture.home]);
 }
 
 function newFolder(): string {
@@ -56,17 +56,17 @@ function newFolder(): string {
 }
 
 /** Devices with these keys on the source; the home is empty. Only inside of a test. */
-export async function newSite(...fills: readonly Partial<FillRequest>[]): Promise<Site> {
-  const site = siteAt(newFolder());
-  mkdirSync(site.home, { mode: 0o700 });
-  const devices = await openDevices(site);
+export async function newFixture(...fills: readonly Partial<FillRequest>[]): Promise<Fixture> {
+  const fixture = fixtureAt(newFolder());
+  mkdirSync(fixture.home, { mode: 0o700 });
+  const devices = await openDevices(fixture);
   for (const fill of fills) {
     await devices
       .of('classic')
       .device.fill?.({ count: 3, type: 'aes-256', prefix: 'payments-', nonextractableShare: 0, ...fill });
   }
   await devices.close();
-  return site;
+  return fixture;
 }
 
 export interface OpenedDevices {
@@ -84,7 +84,7 @@ export function openContext(home: string): OpenContext {
 }
 
 /** As a new process would: new modules and devices over the same state. */
-export async function openDevices(site: Site, values: DeviceValues = {}): Promise<OpenedDevices> {
+export async function openDevices(fixture: Fixture, values: DeviceValues = {}): Promise<OpenedDevices> {
   const bound = new Map<string, BoundDevice>();
   for (const role of Object.keys(ROLES) as Role[]) {
     const adapter = ADAPTERS[ROLES[role]];
@@ -93,9 +93,9 @@ export async function openDevices(site: Site, values: DeviceValues = {}): Promis
       name: role,
       adapter: adapter.name,
       driver: 'simulated',
-      values: { state: site.state(role), 'crypto-workers': 0, ...values[role] },
+      values: { state: fixture.state(role), 'crypto-workers': 0, ...values[role] },
     };
-    const device = await openDevice(settings, openContext(site.home));
+    const device = await openDevice(settings, openContext(fixture.home));
     bound.set(role, { role, settings, description: await device.describe(), device });
   }
   return openedDevices(bound);
@@ -132,8 +132,8 @@ const CLASSES: Readonly<Record<number, SeenKey['class']>> = {
 };
 
 /** Every token object in the device's state files, in the order of its last change. */
-export const keysOn = (site: Site, role: Role): SeenKey[] =>
-  objectsIn(site.state(role))
+export const keysOn = (fixture: Fixture, role: Role): SeenKey[] =>
+  objectsIn(fixture.state(role))
     .filter(({ isDeleted }) => !isDeleted)
     .map(seen);
 

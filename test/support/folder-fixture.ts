@@ -3,7 +3,7 @@ import { generateKeyPairSync } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { PlaybookSite, withSpareHsm } from './playbook-site.ts';
+import { PlaybookFixture, withSpareHsm } from './playbook-fixture.ts';
 
 export type SecretType = 'aes' | 'generic-secret';
 
@@ -17,7 +17,7 @@ interface FolderPlan {
   readonly items: readonly { label: string; action: string; reason: string | null; notes: string[] }[];
 }
 
-export class FolderSite extends PlaybookSite {
+export class FolderFixture extends PlaybookFixture {
   readonly folder: string = join(this.dir, 'backup');
   #fingerprint = '';
 

@@ -15,7 +15,7 @@ import { RecordingTerminal } from './console-transcript.ts';
 
 export const PIN = LUNA_CLASSIC_PIN;
 
-export interface LunaDesk {
+export interface LunaFixture {
   readonly module: DirectCryptoki;
   readonly terminal: RecordingTerminal;
   /** What one line shows; `answers` to what it asks. */
@@ -29,7 +29,7 @@ export interface LunaDesk {
   close(): Promise<void>;
 }
 
-export async function aLunaDesk(values: Readonly<Record<string, unknown>> = {}): Promise<LunaDesk> {
+export async function aLunaFixture(values: Readonly<Record<string, unknown>> = {}): Promise<LunaFixture> {
   const settings = { name: 'classic', adapter: 'luna-classic', driver: 'simulated', values };
   const { module, close } = await openClassicOf({
     settings: { ...settings, values: { 'crypto-workers': 0, ...values } },
@@ -61,9 +61,9 @@ export async function aLunaDesk(values: Readonly<Record<string, unknown>> = {}):
   };
 }
 
-export function anAesKey(desk: LunaDesk, label: string, { isExtractable = true } = {}): Promise<Handle> {
-  return desk.within((session) =>
-    desk.module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, [
+export function anAesKey(fixture: LunaFixture, label: string, { isExtractable = true } = {}): Promise<Handle> {
+  return fixture.within((session) =>
+    fixture.module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, [
       ulongAttribute(CKA.VALUE_LEN, 32),
       boolAttribute(CKA.TOKEN, true),
       boolAttribute(CKA.SENSITIVE, true),

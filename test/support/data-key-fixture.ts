@@ -56,7 +56,7 @@ function decryptKey(algorithm: Algorithm, key: Buffer, iv: Buffer, bytes: Buffer
   }
 }
 
-export class DataKeyDesk {
+export class DataKeyFixture {
   readonly dir = mkdtempSync(join(tmpdir(), 'keyferry-data-keys-'));
   readonly env: Readonly<Record<string, string>>;
   readonly #devices: Readonly<Record<Place, string>>;

@@ -9,13 +9,13 @@ import { HsmRefusal } from '../cluster.ts';
 import type { ToolCall } from './tool-call.ts';
 
 /** A command with the PKCS#11 session in which it works on keys. */
-export interface KeyDesk extends ToolCall {
+export interface KeyContext extends ToolCall {
   readonly module: DirectCryptoki;
   readonly session: Handle;
 }
 
 /** Runs `work` in a PKCS#11 session of the user. Throws HsmRefusal if the user is not a crypto user. */
-export async function withKeyDesk<T>(call: ToolCall, work: (desk: KeyDesk) => Promise<T> | T): Promise<T> {
+export async function withKeyContext<T>(call: ToolCall, work: (context: KeyContext) => Promise<T> | T): Promise<T> {
   const { cluster, login } = call;
   if (login === null) throw new HsmRefusal('not-logged-in', null, 'the command needs a login');
   if (login.role !== 'crypto-user') {

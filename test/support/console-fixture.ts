@@ -23,7 +23,7 @@ export const consoleCluster = (nodes = 2): Promise<SimulatedCluster> =>
     ],
   });
 
-export interface Desk {
+export interface Fixture {
   readonly console: Console;
   readonly terminal: RecordingTerminal;
   /** What one line shows; `answers` to what it asks. */
@@ -32,11 +32,11 @@ export interface Desk {
   end(): LineEnd | null;
 }
 
-export function aDesk(
+export function aFixture(
   open: (options: ConsoleOptions) => Console,
   cluster: SimulatedCluster,
   edition: EditionName = '2019',
-): Desk {
+): Fixture {
   const terminal = new RecordingTerminal();
   const console = open({ cluster, edition: EDITIONS[edition], terminal });
   terminal.take();

@@ -22,7 +22,7 @@ export const LONG = 3_600;
 
 type Signal = NonNullable<CliOptions['signals']>[0];
 
-export interface WorkerSite {
+export interface WorkerFixture {
   readonly migration: SimulatedMigration;
   readonly database: TestDatabase;
   start(home: string, args: readonly string[], lease: number, signal?: Signal): RunningCli;
@@ -32,11 +32,14 @@ export interface WorkerSite {
   withFaults(faults: string): readonly string[];
 }
 
-export async function workerSite(server: PostgresServer, edit?: (playbook: string) => string): Promise<WorkerSite> {
+export async function workerFixture(
+  server: PostgresServer,
+  edit?: (playbook: string) => string,
+): Promise<WorkerFixture> {
   const migration = await simulatedMigration({ count: COUNT, ...(edit && { edit }) });
   onTestFinished(() => rmSync(migration.dir, { recursive: true, force: true }));
   const database = await server.createDatabase();
-  const start: WorkerSite['start'] = (home, args, lease, signal) => {
+  const start: WorkerFixture['start'] = (home, args, lease, signal) => {
     const journal = ['--journal', database.url({ keyferry_lease: lease })];
     const signals = signal === undefined ? undefined : [signal];
     const running = startCli([...args, '--json', '--home', home, ...journal], { cwd: migration.dir, signals });
@@ -66,7 +69,7 @@ export async function workerSite(server: PostgresServer, edit?: (playbook: strin
 }
 
 /** Each key is on the target once, and nothing else is there. */
-export async function expectWhole({ migration }: WorkerSite): Promise<void> {
+export async function expectWhole({ migration }: WorkerFixture): Promise<void> {
   const source = await migration.keys('classic');
   expect(source).toHaveLength(COUNT);
   expect((await migration.keys('cluster')).map(keyName).sort()).toEqual(source.map(keyName).sort());

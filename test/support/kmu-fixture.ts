@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import type { SimulatedCluster } from '../../src/simulators/cluster/cluster.ts';
 import { openKeyMgmtUtil } from '../../src/simulators/consoles/key-mgmt-util/open-key-mgmt-util.ts';
-import { aDesk, consoleCluster, type Desk, keyHandleIn, PASSWORDS } from './console-desk.ts';
+import { aFixture, consoleCluster, type Fixture, keyHandleIn, PASSWORDS } from './console-fixture.ts';
 
-export interface KmuDesk extends Desk {
+export interface KmuFixture extends Fixture {
   readonly cluster: SimulatedCluster;
   /** Path of a file in a folder of this test's own. */
   file(name: string): string;
@@ -20,11 +20,11 @@ export interface KmuDesk extends Desk {
   /** How many keys `findKey` with these flags shows. */
   count(flags: string): Promise<number>;
   /** The same cluster and folder. */
-  as(user: string): Promise<KmuDesk>;
+  as(user: string): Promise<KmuFixture>;
 }
 
 /** Closed when the test is over. */
-export async function aKmuDesk(cluster?: SimulatedCluster): Promise<KmuDesk> {
+export async function aKmuFixture(cluster?: SimulatedCluster): Promise<KmuFixture> {
   const folder = mkdtempSync(join(tmpdir(), 'keyferry-kmu-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   if (cluster !== undefined) return await loggedIn(cluster, folder, 'alice');
@@ -33,22 +33,22 @@ export async function aKmuDesk(cluster?: SimulatedCluster): Promise<KmuDesk> {
   return await loggedIn(own, folder, 'alice');
 }
 
-async function loggedIn(cluster: SimulatedCluster, folder: string, user: string): Promise<KmuDesk> {
-  const desk = aDesk(openKeyMgmtUtil, cluster);
-  onTestFinished(() => desk.console.close());
-  await desk.type(`loginHSM -u CU -s ${user} -p ${PASSWORDS.user}`);
+async function loggedIn(cluster: SimulatedCluster, folder: string, user: string): Promise<KmuFixture> {
+  const fixture = aFixture(openKeyMgmtUtil, cluster);
+  onTestFinished(() => fixture.console.close());
+  await fixture.type(`loginHSM -u CU -s ${user} -p ${PASSWORDS.user}`);
   const file = (name: string): string => join(folder, name);
   return {
-    ...desk,
+    ...fixture,
     cluster,
     file,
-    makeAes: async (...flags) => keyHandleIn(await desk.type(`genSymKey -t 31 -s 32 -l key ${flags.join(' ')}`)),
+    makeAes: async (...flags) => keyHandleIn(await fixture.type(`genSymKey -t 31 -s 32 -l key ${flags.join(' ')}`)),
     async kcvOf(handle) {
-      await desk.type(`getAttribute -o ${handle} -a 371 -out ${file('kcv')}`);
+      await fixture.type(`getAttribute -o ${handle} -a 371 -out ${file('kcv')}`);
       return readFileSync(file('kcv'), 'utf8');
     },
     async count(flags) {
-      const shown = await desk.type(`findKey ${flags}`);
+      const shown = await fixture.type(`findKey ${flags}`);
       return Number(/Total number of keys present (\d+)/.exec(shown)?.[1] ?? Number.NaN);
     },
     as: (other) => loggedIn(cluster, folder, other),

@@ -22,7 +22,7 @@ const SIGNERS = ['anna', 'bert', 'courier'];
 /** The ids of runs sort by their second, so each command begins in another minute. */
 const COMMAND_MS = 60_000;
 
-export class Site {
+export class Fixture {
   readonly dir: string;
   readonly theme: Theme;
   readonly history: History;

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { openDevice } from './adapters.ts';
 import { keyferry, type Said } from './cli-in-process.ts';
-import { openContext } from './engine-site.ts';
+import { openContext } from './engine-fixture.ts';
 import type { ForeignKey } from './kms-foreign-keys.ts';
 import { type ForeignService, openForeignKms } from './kms-foreign-service.ts';
 import type { ForeignWays } from './kms-foreign-ways.ts';
@@ -23,7 +23,7 @@ export interface SeenItem {
   readonly error: { readonly code: string; readonly message: string; readonly hint: string } | null;
 }
 
-export interface DeskOptions {
+export interface FixtureOptions {
   readonly source?: 'classic' | 'cluster';
   readonly aes?: number;
   readonly hmac?: number;
@@ -58,7 +58,7 @@ const QUICK =
   'settle-reads: 3, settle-interval: 10ms, settle-new-key: 10ms, quotas: { GetParametersForImport: 0, CreateKey: 0, ImportKeyMaterial: 0, CreateAlias: 0, UpdateAlias: 0, DeleteImportedKeyMaterial: 0 }';
 
 /** Only inside of a test. The SDK takes its credentials from the environment. */
-export async function foreignDesk(options: DeskOptions = {}): Promise<ForeignCli> {
+export async function foreignFixture(options: FixtureOptions = {}): Promise<ForeignCli> {
   const { source = 'classic', aes = 2, hmac = 0, pairs = [], labels = [], bits = 256 } = options;
   const dir = mkdtempSync(join(tmpdir(), 'keyferry-foreign-'));
   const kms = await openForeignKms(options.ways, options.keys);
@@ -79,14 +79,14 @@ export async function foreignDesk(options: DeskOptions = {}): Promise<ForeignCli
   };
   devices(`endpoint: "${kms.url}", ${QUICK}${options.account === undefined ? '' : `, ${options.account}`}`);
   const common = ['-d', join(dir, 'devices.yaml'), '--home', join(dir, 'home')];
-  const desk: ForeignCli['keyferry'] = (...args) => keyferry([...args, ...common]);
+  const withCommon: ForeignCli['keyferry'] = (...args) => keyferry([...args, ...common]);
   return {
     kms,
     common,
     devices,
-    keyferry: desk,
+    keyferry: withCommon,
     items: async () => {
-      const { stdout } = await desk('status', '--items', '--json');
+      const { stdout } = await withCommon('status', '--items', '--json');
       const lines = stdout
         .trimEnd()
         .split('\n')
@@ -104,7 +104,7 @@ export async function foreignDesk(options: DeskOptions = {}): Promise<ForeignCli
 async function fill(
   dir: string,
   source: 'classic' | 'cluster',
-  { aes, hmac, pairs, labels, bits }: Required<Pick<DeskOptions, 'aes' | 'hmac' | 'pairs' | 'labels' | 'bits'>>,
+  { aes, hmac, pairs, labels, bits }: Required<Pick<FixtureOptions, 'aes' | 'hmac' | 'pairs' | 'labels' | 'bits'>>,
 ): Promise<void> {
   const name = source === 'classic' ? 'luna-classic' : 'cloudhsm';
   const values = { state: join(dir, source), 'crypto-workers': 0 };
