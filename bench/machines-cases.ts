@@ -1,6 +1,6 @@
 /**
- * How several machines share a run whose journal is in PostgreSQL. Each machine is a process with a home folder of its
- * own. The target needs some time for each key, as an HSM does. Otherwise the cores of this computer would be the
+ * How several machines share a run whose journal is in PostgreSQL. Each machine is a process with a state directory of
+ * its own. The target needs some time for each key, as an HSM does. Otherwise the cores of this computer would be the
  * limit, and not keyferry.
  */
 import { type ChildProcess, spawn } from 'node:child_process';

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
 # Moves symmetric keys from a CloudHSM Classic partition to a CloudHSM cluster. The cluster generates an RSA key pair. The partition
-# wraps each key under the public key, and only the cluster can unwrap it. No key is ever in clear outside an HSM.
+# wraps each key under the public key, and only the cluster can unwrap it. No key is ever in plaintext outside an HSM.
 #
 #   keyferry plan playbooks/classic-to-cloudhsm.yaml -d playbooks/devices.simulated.yaml
 #   keyferry run  playbooks/classic-to-cloudhsm.yaml -d playbooks/devices.simulated.yaml
@@ -47,7 +47,7 @@ canary:
 
 # Runs for each key. If one key fails, the others continue.
 each:
-  # A key that is not extractable can never leave the partition. It is skipped, with this reason.
+  # A non-exportable key is skipped, with this reason.
   - do: classic.require-attribute
     with: { key: "${{ key }}", name: extractable, value: true }
     otherwise: skip

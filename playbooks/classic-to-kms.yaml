@@ -1,13 +1,13 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
 # Moves AES-256 keys from a CloudHSM Classic partition into AWS KMS. KMS creates a wrapping key for each key, the partition wraps the
-# key under it, and only KMS can unwrap it. No key is ever in clear on this computer.
+# key under it, and only KMS can unwrap it. No key is ever in plaintext on this computer.
 #
 #   keyferry plan playbooks/classic-to-kms.yaml -d playbooks/devices.kms.yaml
 #   keyferry run  playbooks/classic-to-kms.yaml -d playbooks/devices.kms.yaml
 #
 # This moves keys, not data. KMS cannot decrypt data that the HSM has encrypted, and the HSM cannot decrypt data of KMS, although both
-# have the same key. Encrypt your data again.
+# have the same key. Re-encrypt your data.
 keyferry: 1
 playbook: classic-to-kms
 title: Move exportable AES-256 keys from CloudHSM Classic into AWS KMS

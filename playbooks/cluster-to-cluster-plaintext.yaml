@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
 # ######################################################################################################
-# ##  A KEY PASSES THROUGH THIS COMPUTER IN CLEAR. Prefer cluster-to-cluster.yaml, which needs no such ##
-# ##  thing. Use this one only where the clusters have no RSA-OAEP wrapping, on a computer that you    ##
-# ##  would trust with every key moved: whoever reads the transit key can open them all.               ##
+# ##  A KEY PASSES THROUGH THIS COMPUTER IN PLAINTEXT. Prefer cluster-to-cluster.yaml, which needs no ##
+# ##  such thing. Use this one only where the clusters have no RSA-OAEP wrapping, on a computer that  ##
+# ##  you would trust with every key moved: whoever reads the transit key can open them all.          ##
 # ######################################################################################################
 #
-# Does the same as exSymKey and imSymKey of the old tools. One AES key moves in clear from one cluster to the other and then wraps all
+# Does the same as exSymKey and imSymKey of the old tools. One AES key moves in plaintext from one cluster to the other and then wraps all
 # other keys. It is only in the memory of this process, never on disk. It can only wrap and unwrap, and it is deleted at the end.
 # `keyferry run` refuses this playbook without --allow-plaintext.
 #
@@ -14,7 +14,7 @@
 #   keyferry run  playbooks/cluster-to-cluster-plaintext.yaml -d devices.yaml --allow-plaintext
 keyferry: 1
 playbook: cluster-to-cluster-plaintext
-title: Move symmetric keys between CloudHSM clusters under a transit key that CROSSES IN CLEAR
+title: Move symmetric keys between CloudHSM clusters under a transit key that CROSSES IN PLAINTEXT
 
 devices:
   old: cloudhsm
@@ -35,7 +35,7 @@ prepare:
   - id: kek
     do: old.generate-key
     with: { type: aes, bits: 256, purpose: wrapping, label: transit_kek, attributes: { extractable: true } }
-  # IN CLEAR from here ...
+  # IN PLAINTEXT from here ...
   - id: clear
     do: old.export-key
     exposes: plaintext

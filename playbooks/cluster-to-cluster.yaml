@@ -2,7 +2,7 @@
 #
 # Moves symmetric keys from one CloudHSM cluster to another. The old cluster generates an AES transit key, which moves once, wrapped
 # with RSA-OAEP. All other keys move under the transit key (AES key wrap with padding, RFC 5649), which is much faster than RSA. No
-# key is ever in clear outside an HSM.
+# key is ever in plaintext outside an HSM.
 #
 #   keyferry plan playbooks/cluster-to-cluster.yaml -d devices.yaml
 #   keyferry run  playbooks/cluster-to-cluster.yaml -d devices.yaml
@@ -43,7 +43,7 @@ prepare:
   - id: crossing
     do: old.wrap-key
     with: { key: "${{ steps.kek.key }}", wrapping-key: "${{ steps.wrapper.key }}", mechanism: rsa-oaep-sha256 }
-  # The copy on the new cluster can never leave it.
+  # The copy on the new cluster is non-exportable.
   - id: twin
     do: new.unwrap-key
     with:
@@ -59,7 +59,7 @@ canary:
   with: { type: aes, bits: 256, label: keyferry-canary, extractable: true }
 
 each:
-  # A key that is not extractable can never leave the cluster. It is skipped, with this reason.
+  # A non-exportable key is skipped, with this reason.
   - do: old.require-attribute
     with: { key: "${{ key }}", name: extractable, value: true }
     otherwise: skip

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
-# Puts files that reencrypt-data.yaml has encrypted again in the place of the old ones. Run it when your applications change to the new keys:
+# Puts files that reencrypt-data.yaml has re-encrypted in the place of the old ones. Run it when your applications change to the new keys:
 # stop them, run this playbook, give them the new keys and IVs, and start them again.
 #
 #   keyferry run playbooks/reencrypt-data.yaml -d playbooks/devices.pkcs11.yaml -i manifest=files.csv --allow-plaintext

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema/devices.schema.json
 #
 # Simulated devices for classic-to-cloudhsm.yaml. No real HSM is used, and every plan, run and report says so. The state folders
-# contain the keys in clear. For real devices, use `driver: pkcs11` with the module of the vendor:
+# contain the keys in plaintext. For real devices, use `driver: pkcs11` with the module of the vendor:
 #
 #   classic:
 #     adapter: luna-classic

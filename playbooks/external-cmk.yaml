@@ -1,8 +1,8 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
 # ######################################################################################################
-# ##  THE KEY PASSES THROUGH THIS COMPUTER IN CLEAR, for a moment and in memory only: KMS takes AES    ##
-# ##  keys in no form that a YubiHSM can make (yubihsm-to-kms-symmetric.yaml says why).                ##
+# ##  THE KEY PASSES THROUGH THIS COMPUTER IN PLAINTEXT, in memory only: KMS takes AES keys in no     ##
+# ##  form that a YubiHSM can make (yubihsm-to-kms-symmetric.yaml says why).                          ##
 # ######################################################################################################
 #
 # Creates a KMS key from random bytes of a YubiHSM, which keeps a copy. This replaces the instructions "Generating an AWS CMK with
@@ -17,7 +17,7 @@
 #   keyferry run  playbooks/external-cmk.yaml -d playbooks/devices.yubihsm.yaml --allow-plaintext
 keyferry: 1
 playbook: external-cmk
-title: Make a KMS key from a YubiHSM's random bytes, escrowed there; IN CLEAR through this computer
+title: Make a KMS key from a YubiHSM's random bytes, escrowed there; IN PLAINTEXT through this computer
 devices:
   token: yubihsm
   account: kms
@@ -36,7 +36,7 @@ prepare:
   - id: log_before
     do: token.read-log
 
-  # IN CLEAR from here ... The device stores the key first. If the run is killed after that, it continues with the copy on the device.
+  # IN PLAINTEXT from here ... The device stores the key first. If the run is killed after that, it continues with the copy on the device.
   - id: random
     do: token.get-random
     exposes: plaintext

@@ -1,12 +1,19 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
-# Moves keys between two HSMs that no computer can reach together. People carry a folder between them: on a stick, by mail or with scp.
-# Four short runs, at two places:
+# Moves keys to or from an air-gapped HSM by an offline transfer. People carry a folder between the two HSMs: on a stick, by mail or
+# with scp.
+# Four short runs at two places move the keys:
 #
-#   1. where the keys go    handover-1-open     makes a key pair on the HSM, and writes its public key, to.pem, into the folder
+#   1. where the keys go    handover-1-open     makes a key pair on the HSM, and writes the recipient's wrapping key, to.pem, into the folder
 #   2. where the keys are   handover-2-pack     wraps each key for this one HSM
 #   3. where the keys go    handover-3-unpack   unwraps the keys, compares them and writes receipts
 #   4. where the keys go    handover-4-close    deletes the key pair. After that, nobody can open the folder any more
+#
+# Three more runs are needed only to retire the old keys:
+#
+#   5. where the keys are   handover-5-accept   reads the receipts
+#   6. where the keys are   handover-6-ask      asks whether the copies still exist
+#   7. where the keys go    handover-7-answer   confirms that they do
 #
 #   keyferry run playbooks/handover-1-open.yaml -i name=berlin-2026 -i folder=/media/stick/keys
 #
@@ -14,7 +21,7 @@
 # fingerprint to the other place on the phone.
 keyferry: 1
 playbook: handover-1-open
-title: Handover, step 1 of 4. Prepare the HSM that receives the keys
+title: Handover, step 1 of 7. Prepare the HSM that receives the keys
 
 devices:
   target: pkcs11

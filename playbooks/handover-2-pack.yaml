@@ -1,13 +1,13 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
-# Wraps keys for an HSM that this computer cannot reach, and writes one file for each key into the folder (handover-1-open.yaml has the whole
+# Wraps keys for an air-gapped HSM, and writes one file for each key into the folder (handover-1-open.yaml has the whole
 # story). Only the HSM that made to.pem can unwrap them. So first call the other place, and let them read the fingerprint of to.pem to you.
 #
 #   keyferry plan playbooks/handover-2-pack.yaml -d playbooks/devices.handover.yaml -i fingerprint=b420-5e5d-c30e-cff9-02f1-7a3e-90bb-1c64
 #   keyferry run  playbooks/handover-2-pack.yaml -d playbooks/devices.handover.yaml -i fingerprint=b420-5e5d-c30e-cff9-02f1-7a3e-90bb-1c64
 keyferry: 1
 playbook: handover-2-pack
-title: Handover, step 2 of 4. Pack the keys for the other HSM
+title: Handover, step 2 of 7. Wrap the keys for the other HSM
 
 devices:
   source: pkcs11
@@ -15,7 +15,7 @@ devices:
 
 inputs:
   fingerprint: { type: string, minimum: 32, description: "the fingerprint of to.pem, as the people at the other place read it to you" }
-  prefix: { type: string, default: "", description: packs the keys whose label begins with this text }
+  prefix: { type: string, default: "", description: wraps the keys whose label begins with this text }
 
 # Public keys and certificates go with their private keys.
 keys:

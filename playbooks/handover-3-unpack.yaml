@@ -7,7 +7,7 @@
 #   keyferry run  playbooks/handover-3-unpack.yaml -d playbooks/devices.handover.yaml -i name=berlin-2026
 keyferry: 1
 playbook: handover-3-unpack
-title: Handover, step 3 of 4. Unpack the keys on this HSM
+title: Handover, step 3 of 7. Unpack the keys on this HSM
 
 devices:
   parcel: parcel # in the devices file: the folder, and the public keys of the people who pack

@@ -9,7 +9,7 @@
 #   keyferry run playbooks/handover-4-close.yaml -i name=berlin-2026
 keyferry: 1
 playbook: handover-4-close
-title: Handover, step 4 of 4. Delete the key pair. Only restored backups of the HSM can open the folder after that
+title: Handover, step 4 of 7. Delete the key pair. Only restored backups of the HSM can open the folder after that
 
 devices:
   target: pkcs11

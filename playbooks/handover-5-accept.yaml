@@ -6,7 +6,7 @@
 #   keyferry run playbooks/handover-5-accept.yaml -d playbooks/devices.handover.yaml
 keyferry: 1
 playbook: handover-5-accept
-title: Handover, back at the source. Read the receipts of the other place
+title: Handover, step 5 of 7. Back at the source, read the receipts of the other place
 
 devices:
   source: pkcs11

@@ -6,7 +6,7 @@
 #   keyferry run playbooks/handover-6-ask.yaml -d playbooks/devices.handover.yaml
 keyferry: 1
 playbook: handover-6-ask
-title: Handover, before old keys are destroyed. Ask the other place whether it still has its copies
+title: Handover, step 6 of 7. Before old keys are destroyed, ask the other place whether it still has its copies
 
 devices:
   parcel: parcel

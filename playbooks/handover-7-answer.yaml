@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
 # Answers the question of handover-6-ask: looks for each key of the folder on this HSM, compares it, and writes a new receipt. Changes no key.
-# A key that cannot be compared gets no receipt. After handover-4-close, use the home folder in which handover-3-unpack ran.
+# A key that cannot be compared gets no receipt. After handover-4-close, use the state directory in which handover-3-unpack ran.
 #
 #   keyferry run playbooks/handover-7-answer.yaml -d playbooks/devices.handover.yaml
 keyferry: 1
 playbook: handover-7-answer
-title: Handover, before old keys are destroyed. Confirm that their copies are still here
+title: Handover, step 7 of 7. Confirm that the copies of the old keys are still here
 
 devices:
   parcel: parcel
@@ -23,7 +23,7 @@ each:
   - when: key.class == "private" || key.type == "aes" || key.type == "des3"
     do: verify.same-key
     with: { source: "${{ key }}", target: "${{ steps.copy.key }}" }
-  # Other secrets may be passwords, so the folder has their fingerprints only sealed. The home folder has recorded them when they arrived.
+  # Other secrets may be passwords, so the folder has their fingerprints only sealed. The state directory has recorded them when they arrived.
   - id: packed
     when: key.class == "secret" && key.type != "aes" && key.type != "des3"
     do: parcel.take-key

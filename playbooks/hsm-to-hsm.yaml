@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
 # Moves secret keys and key pairs between HSMs of any vendors. Ids and labels stay the same, so in your applications you change only the
-# module, the token and the PIN. No key is ever in clear outside an HSM.
+# module, the token and the PIN. No key is ever in plaintext outside an HSM.
 #
 #   keyferry plan playbooks/hsm-to-hsm.yaml -d playbooks/devices.pkcs11.yaml
 #   keyferry run  playbooks/hsm-to-hsm.yaml -d playbooks/devices.pkcs11.yaml
@@ -67,7 +67,7 @@ canary:
   with: { type: aes, bits: 256, label: keyferry-canary, extractable: true }
 
 each:
-  # A key that is not extractable can never leave the source. It is skipped, with this reason.
+  # A non-exportable key is skipped, with this reason.
   - do: source.require-attribute
     with: { key: "${{ key }}", name: extractable, value: true }
     otherwise: skip

@@ -1,8 +1,9 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
 # ######################################################################################################
-# ##  THE KEYS LIE IN CLEAR IN FILES, and pass through this computer in clear. For keys that were made ##
-# ##  outside of an HSM and have to get into one. `keyferry run` refuses without --allow-plaintext.    ##
+# ##  THE KEYS ARE IN PLAINTEXT FILES, and pass through this computer in plaintext. For keys that     ##
+# ##  were made outside of an HSM and have to get into one. `keyferry run` refuses without            ##
+# ##  --allow-plaintext.                                                                              ##
 # ######################################################################################################
 #
 # Does the same as imSymKey of the old tools, with more checks. keyferry refuses files with a wrong length or with hex or base64 in them,
@@ -13,7 +14,7 @@
 #   keyferry run  playbooks/import-plaintext-key.yaml -d devices.yaml -i files='keys/*.key' -i after=shred --allow-plaintext
 keyferry: 1
 playbook: import-plaintext-key
-title: Import symmetric keys IN CLEAR from files
+title: Import symmetric keys IN PLAINTEXT from files
 
 devices:
   cluster: pkcs11 # any PKCS#11 device; choose one with another name by --device cluster=NAME

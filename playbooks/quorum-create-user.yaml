@@ -1,15 +1,15 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
-# Creates a user on a cluster where several officers must approve this. A quorum token is valid only in the session of cloudhsm-cli that
-# requested it, so one officer keeps such a session open. The run shows the commands for it, and waits three times: for the token, for the
-# signatures of the officers, and for the new user. If the token ends before that, the run asks for another one.
+# Creates a user on a cluster where an M-of-N quorum of officers must approve this. A quorum token is valid only in the session of
+# cloudhsm-cli that requested it, so one officer keeps such a session open. The run shows the commands for it, and waits three times: for
+# the token, for the signatures of the officers, and for the new user. If the token ends before that, the run asks for another one.
 #
 #   keyferry run playbooks/quorum-create-user.yaml -d devices.yaml -i username=alice -i password=prompt --wait
 #
 # Without --wait, the run stops with exit code 4 each time. Then continue with: keyferry resume
 keyferry: 1
 playbook: quorum-create-user
-title: Create a cluster user under quorum approval
+title: Create a cluster user with the approval of an M-of-N quorum
 
 devices:
   cluster: cloudhsm

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
-# Encrypts files again whose key can never leave its HSM. The old HSM decrypts each file with the old key, and the other HSM encrypts it with
-# its successor, which replace-keys.yaml has generated. THE CONTENT OF THE FILES PASSES THROUGH THE MEMORY OF THIS COMPUTER IN CLEAR.
+# Re-encrypts files whose key is non-exportable. The old HSM decrypts each file with the old key, and the other HSM encrypts it with
+# its successor, which replace-keys.yaml has generated. THE CONTENT OF THE FILES PASSES THROUGH THE MEMORY OF THIS COMPUTER IN PLAINTEXT.
 #
 # This playbook changes no file. It writes each result beside its file, as NAME.reencrypted, decrypts it again and compares it. Your
 # applications go on with the old files until you put the results in their place. So two commands do the work:
@@ -16,7 +16,7 @@
 #   2024/invoice-1.bin,payments-1,aes-cbc,000102030405060708090a0b0c0d0e0f,
 keyferry: 1
 playbook: reencrypt-data
-title: Encrypt files again under new keys
+title: Re-encrypt files under new keys
 
 devices:
   source: pkcs11

@@ -1,14 +1,14 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
-# Generates successors for secret keys that can never leave their HSM. A successor is a NEW key on the other HSM, with the same label, id
-# and usage. It cannot decrypt what the old key has encrypted, so keep the old key until its data is encrypted again.
+# Generates successors for non-exportable secret keys. A successor is a NEW key on the other HSM, with the same label, id
+# and usage. It cannot decrypt what the old key has encrypted, so keep the old key until its data is re-encrypted.
 #
 #   keyferry plan   playbooks/replace-keys.yaml -d playbooks/devices.pkcs11.yaml
 #   keyferry run    playbooks/replace-keys.yaml -d playbooks/devices.pkcs11.yaml
 #   keyferry report --format mapping      # lists each old key with its successor
 keyferry: 1
 playbook: replace-keys
-title: Generate successors for secret keys that cannot leave their HSM
+title: Generate successors for non-exportable secret keys
 
 devices:
   source: pkcs11
@@ -25,7 +25,7 @@ inputs:
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date" }
   allow_undeletable: { type: boolean, default: false, description: "also copies keys that nobody can delete; nobody can delete the copy either" }
 
-# Keys that can leave keep their material: hsm-to-hsm.yaml moves them.
+# Exportable keys keep their material: hsm-to-hsm.yaml moves them.
 keys:
   from: source
   where: key.class == "secret" && !key.extractable && key.label.startsWith(inputs.prefix)

@@ -1,14 +1,14 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
-# Generates successors for key pairs that can never leave their HSM, and writes a certificate request for each. A successor is a NEW key pair
-# on the other HSM, with the same label, id and usage. Its private key signs the request inside the HSM.
+# Generates successors for non-exportable key pairs, and writes a certificate signing request (CSR) for each. A successor is a NEW key pair
+# on the other HSM, with the same label, id and usage. Its private key signs the CSR inside the HSM.
 #
 #   keyferry run playbooks/replace-signing-keys.yaml -d playbooks/devices.pkcs11.yaml -i folder=requests
 #
-# Send the requests to your certificate authority. When the certificates come back, store them with store-certificates.yaml.
+# Send the CSRs to your certificate authority. When the certificates come back, store them with store-certificates.yaml.
 keyferry: 1
 playbook: replace-signing-keys
-title: Generate successors for key pairs that cannot leave their HSM, and request their certificates
+title: Generate successors for non-exportable key pairs, and write their CSRs
 
 devices:
   source: pkcs11
@@ -16,7 +16,7 @@ devices:
 
 inputs:
   prefix: { type: string, default: payments-, description: replaces the private keys whose label begins with this text }
-  folder: { type: path, description: an existing folder for the certificate requests }
+  folder: { type: path, description: an existing folder for the certificate signing requests (CSRs) }
   rsa_bits: { type: integer, enum: [2048, 3072, 4096], default: 2048, description: the fewest bits of a new RSA key }
   curve: { type: string, enum: [P-256, P-384, P-521], default: P-256, description: the weakest curve of a new EC key }
   subject: { type: string, default: "", description: "for keys without a certificate: whom the new one is for, such as CN={label}, O=Example, C=CH" }
@@ -26,7 +26,7 @@ inputs:
   allow_undeletable: { type: boolean, default: false, description: "also copies keys that nobody can delete; nobody can delete the copy either" }
   with_id: { type: boolean, default: false, description: "adds the id of each key to the name of its file, for keys with the same label" }
 
-# Keys that can leave keep their material: hsm-to-hsm.yaml moves them.
+# Exportable keys keep their material: hsm-to-hsm.yaml moves them.
 
 keys:
   from: source
@@ -37,7 +37,7 @@ prepare:
     with: { path: "${{ inputs.folder }}" }
 
 each:
-  # The request asks for the same subject, names and uses as the old certificate.
+  # The CSR asks for the same subject, names and uses as the old certificate.
   - id: old
     do: source.export-certificates
     with: { key: "${{ key }}" }

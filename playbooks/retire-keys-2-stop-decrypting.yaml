@@ -8,7 +8,7 @@
 #
 # For keys that were replaced and not moved, say what else is encrypted under them: -i elsewhere="nothing, see ticket 4711"
 #
-# Keep the home folder of this run. It proves since when the keys are unused. At least 30 days later: retire-keys-3-destroy.yaml
+# Keep the state directory of this run. It proves since when the keys are unused. At least 30 days later: retire-keys-3-destroy.yaml
 keyferry: 1
 playbook: retire-keys-2-stop-decrypting
 title: Retire old keys, step 2 of 3. They can no longer decrypt

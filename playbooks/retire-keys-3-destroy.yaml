@@ -6,7 +6,8 @@
 #   keyferry plan playbooks/retire-keys-3-destroy.yaml -d devices.yaml -i elsewhere="nothing, see ticket 4711"
 #   keyferry run  playbooks/retire-keys-3-destroy.yaml -d devices.yaml -i elsewhere="nothing, see ticket 4711"
 #
-# Use the home folder in which step 2 ran. On another computer, run step 2 again: it finds the keys unused, and the waiting time starts anew.
+# Use the state directory in which step 2 ran. On another computer, run step 2 again: it finds the keys unused, and the waiting time starts
+# anew.
 keyferry: 1
 playbook: retire-keys-3-destroy
 title: Retire old keys, step 3 of 3. They are destroyed for ever

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
-# For data that is encrypted with data keys, which an HSM key encrypts in turn: only the data keys are encrypted again, and the data stays as
-# it is. The old HSM unwraps each data key and wraps it for the new one, so it never appears in clear. The new keys come from
+# For data that is encrypted with data keys (DEKs), which a key-encryption key (KEK) in an HSM wraps. Only the data keys are rewrapped, and the
+# data stays as it is. The old HSM unwraps each data key and wraps it for the new one, so it never appears in plaintext. The new keys come from
 # replace-keys.yaml.
 #
 #   keyferry run playbooks/rewrap-data-keys.yaml -d playbooks/devices.pkcs11.yaml -i manifest=keys.csv
@@ -15,7 +15,7 @@
 # changes that until the end of the run, after somebody has approved it. -i allow_wrap=KEY does the same for a new key.
 keyferry: 1
 playbook: rewrap-data-keys
-title: Encrypt data keys again under new keys
+title: Rewrap data keys (DEKs) under new key-encryption keys (KEKs)
 
 devices:
   source: pkcs11
@@ -30,7 +30,7 @@ items:
   manifest: "${{ inputs.manifest }}"
 
 prepare:
-  # The old HSM wraps the data keys for this pair, whose private half cannot leave the new HSM.
+  # The old HSM wraps the data keys for this pair, whose non-exportable private key is on the new HSM.
   - id: pair
     do: target.generate-rsa-key-pair
     with: { purpose: wrapping, label: transit_wrap, modulus-bits: 3072 }
@@ -111,7 +111,7 @@ each:
       sha256: "${{ item.sha256 }}"
       modified: "${{ item.modified }}" # refuses a file that has changed since the plan
 
-  # IN CLEAR: the data key passes through the memory of this computer.
+  # IN PLAINTEXT: the data key passes through the memory of this computer.
   - when: "!steps.inside.possible"
     do: file.rewrap-in-clear
     exposes: plaintext

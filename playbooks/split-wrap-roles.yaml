@@ -32,7 +32,7 @@ prepare:
       extractable: true # needed to create the copies, which are not extractable
       attributes: { encrypt: false, decrypt: false, wrap: true, unwrap: true }
 
-  # A temporary wrapping key creates the copies, so that nothing is ever in clear.
+  # A temporary wrapping key creates the copies, so that nothing is ever in plaintext.
   - id: transit
     do: owner.generate-key
     with: { type: aes, bits: 256, label: "${{ inputs.label }}-transit", purpose: wrapping }

@@ -1,7 +1,8 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
-# Stores certificates beside their private keys, for example the answers to the requests of replace-signing-keys.yaml. Each file has the
-# certificate of one key, and maybe those of its issuers. The key is found by its public key, so the names of the files do not matter.
+# Stores certificates beside their private keys, for example the answers to the certificate signing requests (CSRs) of
+# replace-signing-keys.yaml. Each file has the certificate of one key, and maybe those of its issuers. The key is found by its public key,
+# so the names of the files do not matter.
 #
 #   keyferry plan playbooks/store-certificates.yaml -d playbooks/devices.pkcs11.yaml -i files='certificates/*.pem'
 #   keyferry run  playbooks/store-certificates.yaml -d playbooks/devices.pkcs11.yaml -i files='certificates/*.pem'

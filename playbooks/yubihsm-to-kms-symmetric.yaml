@@ -1,8 +1,8 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
 # ######################################################################################################
-# ##  THE KEYS PASS THROUGH THIS COMPUTER IN CLEAR, for a moment and in memory only. No firmware of a  ##
-# ##  YubiHSM can avoid it. Run it on a computer that you would trust with the keys themselves.        ##
+# ##  THE KEYS PASS THROUGH THIS COMPUTER IN PLAINTEXT, in memory only. No firmware of a YubiHSM can  ##
+# ##  avoid it. Run it on a computer that you would trust with the keys themselves.                   ##
 # ######################################################################################################
 #
 # Why: AWS KMS accepts AES keys only with RSA-OAEP, and a YubiHSM wraps keys only with RSA-AES key wrap (Yubico/yubihsm-shell#505). So
@@ -12,11 +12,11 @@
 #   keyferry plan playbooks/yubihsm-to-kms-symmetric.yaml -d playbooks/devices.yubihsm.yaml
 #   keyferry run  playbooks/yubihsm-to-kms-symmetric.yaml -d playbooks/devices.yubihsm.yaml --allow-plaintext
 #
-# This moves keys, not data: KMS cannot decrypt data that the YubiHSM has encrypted. If you encrypt your data again anyway, use a new
+# This moves keys, not data: KMS cannot decrypt data that the YubiHSM has encrypted. If you re-encrypt your data anyway, use a new
 # KMS key instead.
 keyferry: 1
 playbook: yubihsm-to-kms-symmetric
-title: Move exportable AES-256 keys from a YubiHSM into AWS KMS IN CLEAR through this computer
+title: Move exportable AES-256 keys from a YubiHSM into AWS KMS IN PLAINTEXT through this computer
 devices:
   token: yubihsm
   account: kms
@@ -57,7 +57,7 @@ each:
     do: account.get-import-parameters
     with: { key: "${{ steps.kms_key.key }}", like: "${{ key }}", mechanism: rsa-oaep-sha256, wrapping-key-spec: "${{ inputs.wrapping_key }}" }
 
-  # IN CLEAR from here ...
+  # IN PLAINTEXT from here ...
   - id: clear
     do: token.export-key
     exposes: plaintext
@@ -106,5 +106,5 @@ finally:
     with: { only-new: true }
 
 policy:
-  concurrency: 1 # one key in clear at a time
+  concurrency: 1 # one key in plaintext at a time
   stop-when: failed > 0

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
 # Moves RSA and EC private keys from a YubiHSM 2 (firmware 2.4 or later) into AWS KMS. The YubiHSM wraps each key under a public key
-# of KMS, and only KMS can unwrap it. No key is ever in clear on this computer.
+# of KMS, and only KMS can unwrap it. No key is ever in plaintext on this computer.
 #
 #   keyferry plan playbooks/yubihsm-to-kms.yaml -d playbooks/devices.yubihsm.yaml
 #   keyferry run  playbooks/yubihsm-to-kms.yaml -d playbooks/devices.yubihsm.yaml

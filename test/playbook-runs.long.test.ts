@@ -187,7 +187,7 @@ const SCENARIOS: Readonly<Record<string, (fixture: PlaybookFixture) => Promise<v
     const refused = await fixture.keyferry('plan', 'store-certificates.yaml', ...files, '--json');
     expect([refused.code, lastJson(refused).summary]).toMatchObject([3, { total: 5, block: 3, duplicate: 2 }]);
     expect(refused.stdout).toContain('no private key on target belongs to the certificate of CN=Root');
-    expect(refused.stdout).toContain('request.pem is a certificate request');
+    expect(refused.stdout).toContain('request.pem is a certificate signing request');
     expect(refused.stdout).toMatch(/the certificate of CN=payments-ec, O=Example expired on 20/);
     // Certificates that are stored need no request.
     rmSync(join(fixture.dir, 'requests/payments-ec.csr'));
@@ -553,7 +553,7 @@ const SCENARIOS: Readonly<Record<string, (fixture: PlaybookFixture) => Promise<v
     const plan = await fixture.json('plan', 'yubihsm-to-kms-symmetric.yaml');
     expect(plan.exposesPlaintext).toBe(true);
     const notes = (plan.items as { notes: string[] }[]).flatMap((item) => item.notes);
-    expect(notes.filter((note) => note.includes('in clear on this computer'))).toHaveLength(2);
+    expect(notes.filter((note) => note.includes('in plaintext on this computer'))).toHaveLength(2);
     const before = await fixture.keys('token');
     const { summary, run } = await fixture.run('yubihsm-to-kms-symmetric.yaml', '--allow-plaintext');
     expect(summary).toMatchObject({ total: 3, migrated: 2, skipped: 1 });

@@ -237,7 +237,7 @@ describe('with SoftHSM', () => {
     },
   );
 
-  test('a run that is killed while keys are moving leaves no PIN and no key, wrapped or clear', async () => {
+  test('a run that is killed while keys are moving leaves no PIN and no key, wrapped or in plaintext', async () => {
     const fixture = new CanaryFixture(dir, hsm);
     const common = prepare('killed', WAYS.file.source, WAYS.file.target);
     const before = blobs();
@@ -329,7 +329,7 @@ describe('with the simulators', () => {
     writeFileSync(join(dir, 'devices.yaml'), `devices:\n${lines.join('\n')}\n`, { mode: 0o600 });
   }
 
-  test('a migration leaves no PIN and no key, clear or wrapped, except in files that a playbook exports', async () => {
+  test('a migration leaves no PIN and no key, wrapped or in plaintext, except in files that a playbook exports', async () => {
     const toFile =
       '  - do: file.write\n    with: { path: "blobs/${{ key.label }}", data: "${{ steps.wrapped.data }}" }\n';
     writeFileSync(join(dir, 'playbook.yaml'), PLAYBOOK.replace(/^ {2}- id: arrived$/m, `${toFile}$&`));
@@ -343,7 +343,7 @@ describe('with the simulators', () => {
     expect(blobs.filter(({ bytes }) => bytes.length === 256).length).toBeGreaterThanOrEqual(11);
     const search = new CanarySearch([...PINS, ...keys.flatMap(keyCanaries), ...blobs.flatMap(wrappedCanaries)]);
     expect(search.in(fixture.everything(STATES))).toEqual([]);
-    // The simulator does keep its keys in clear, so the search must find them there.
+    // The simulator does keep its keys in plaintext, so the search must find them there.
     expect(search.in(filesBelow(join(dir, 'state'))).length).toBeGreaterThanOrEqual(25);
   });
 

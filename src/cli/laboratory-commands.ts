@@ -56,7 +56,11 @@ export function addLaboratoryCommands(program: Command, shell: Shell): void {
     .option('--seed <N>', 'choose other moments for faults and kills; the same number repeats them', wholeNumber, 1)
     .option('--trials <N>', 'run the playbook N times', wholeNumber)
     .option('--skip-blocked', 'with --trials: leave out the keys that the plan blocks', false)
-    .option('--allow-plaintext', 'with --trials: allow steps that expose key bytes in clear to this computer', false)
+    .option(
+      '--allow-plaintext',
+      'with --trials: allow steps that expose key bytes in plaintext to this computer',
+      false,
+    )
     .addHelpText(
       'after',
       example(
@@ -168,7 +172,7 @@ function addSimulatorCommands(program: Command, shell: Shell): void {
         .default('aes-256'),
     )
     .option('--prefix <TEXT>', 'beginning of the labels; a number follows', 'key-')
-    .option('--nonextractable-share <F>', 'share of keys that can never leave the device, from 0 to 1', share, 0)
+    .option('--nonextractable-share <F>', 'share of non-exportable keys, from 0 to 1', share, 0)
     .addHelpText(
       'after',
       example('keyferry simulator fill classic --count 100 --prefix payments- --nonextractable-share 0.2'),
@@ -182,7 +186,7 @@ function addSimulatorCommands(program: Command, shell: Shell): void {
     .command('encrypt')
     .summary('encrypt sample files with keys that stay on a simulated device')
     .description(
-      'Encrypts sample files with AES keys that can never leave a simulated device, and lists the files in DIR/files.csv.',
+      'Encrypts sample files with non-exportable AES keys of a simulated device, and lists the files in DIR/files.csv.',
     )
     .argument('<DEVICE>', 'name in the devices file; its driver must be simulated')
     .option('--count <N>', 'number of files', wholeNumber, 10)
@@ -202,7 +206,7 @@ function addSimulatorCommands(program: Command, shell: Shell): void {
     )
     .addArgument(new Argument('<TOOL>', 'the service to simulate').choices(simulatorNames))
     .option('--port <N>', 'the port; 0 for a free one', portNumber, 0)
-    .option('--state <DIR>', 'folder for its keys, IN CLEAR TEXT; without it, they are lost at the end')
+    .option('--state <DIR>', 'folder for its keys, IN PLAINTEXT; without it, they are lost at the end')
     .option('--region <REGION>', 'the region (eu-west-1 by default)')
     .addOption(
       new Option('--signatures <MODE>', 'how signatures of requests are checked (format by default)').choices([

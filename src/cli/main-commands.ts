@@ -153,7 +153,7 @@ export function addLookCommands(program: Command, shell: Shell): void {
   program
     .command('keys')
     .summary('list the keys of a device and which can be exported')
-    .description("Lists a device's keys: label, id, type, attributes, KCV, and whether each may leave the device.")
+    .description("Lists a device's keys: label, id, type, attributes, KCV, and whether each is exportable.")
     .argument('<DEVICE>', 'name in the devices file')
     .option('-w, --where <CEL>', 'only keys for which this expression is true')
     .option('--no-kcv', 'do not compute check values (KCV), so that no key is used')
@@ -301,7 +301,7 @@ export function addMoveCommands(program: Command, shell: Shell): void {
     .option('--dry-run', 'only plan', false)
     .option(...KEYS)
     .option(...WAVE)
-    .option('--allow-plaintext', 'allow steps that expose key bytes in clear to this computer', false)
+    .option('--allow-plaintext', 'allow steps that expose key bytes in plaintext to this computer', false)
     .option('--skip-blocked', 'leave out the keys that the plan blocks, and move the others', false)
     .option(...OVERRIDE)
     .option(...CONCURRENCY)
@@ -322,7 +322,7 @@ export function addMoveCommands(program: Command, shell: Shell): void {
     .command('worker')
     .summary('help with the runs of other machines')
     .description(
-      'Works on the runs whose journals are in a database, until it is stopped. Moves keys together with other machines, and continues a run whose machine is dead. Start one on each host that can reach the devices, each with a home folder of its own.',
+      'Works on the runs whose journals are in a database, until it is stopped. Moves keys together with other machines, and continues a run whose machine is dead. Start one on each host that can reach the devices, each with a state directory of its own.',
     )
     .option('--once', 'end when no run needs help', false)
     .addHelpText('after', example('keyferry worker --journal postgres://keyferry@db.example/keyferry -d devices.yaml'))
@@ -403,7 +403,7 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .command('overview')
     .summary('show the whole migration on one screen')
     .description(
-      'Shows where all objects of the old device are after all runs, what needs attention, and the next command. Reads only the home folder, so only check says whether the device can go.',
+      'Shows where all objects of the old device are after all runs, what needs attention, and the next command. Reads only the state directory, so only check says whether the device can go.',
     )
     .option('--items', 'list all keys', false)
     .addOption(new Option('--format <FORMAT>', 'html: a page to read, print and sign').choices(['html']))
@@ -437,7 +437,7 @@ export function addRecordCommands(program: Command, shell: Shell): void {
   const runs = program
     .command('runs')
     .summary('list the runs')
-    .description('Lists the runs of the home folder, newest first.')
+    .description('Lists the runs of the state directory, newest first.')
     .addHelpText('after', example('keyferry runs', 'keyferry runs prune --keep 20'))
     .action(execute(shell, async (command) => (await import('./commands/runs.ts')).list(shell, optionsOf(command))));
   runs

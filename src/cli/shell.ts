@@ -82,7 +82,7 @@ export function addCommonOptions(program: Command): void {
     .option('-d, --devices <FILE>', 'the devices file', 'devices.yaml')
     .option('--device <ROLE=NAME>', 'use the device NAME for ROLE in the playbook (repeatable)', bindDevice, {})
     .option('-i, --input <NAME=VALUE>', 'an input of the playbook (repeatable)', assignment('NAME=VALUE'), {})
-    .option('--home <DIR>', 'folder for the runs and their journals', '.keyferry')
+    .option('--home <DIR>', 'state directory, which holds the runs and their journals', '.keyferry')
     .option('--journal <URL>', 'a PostgreSQL database for the journals, so that another machine can continue a run')
     .option('--json', 'results as JSON on stdout, errors as JSON on stderr', false)
     .option('--retry-pin', 'try a PIN again that the device has refused before', false)

@@ -57,7 +57,7 @@ export interface ActionSpec<Input extends ObjectShape = ObjectShape> {
   readonly effect: 'read' | 'create' | 'change' | 'destroy';
   readonly input: Input;
   readonly outputs: Readonly<Record<string, OutputSpec>>;
-  /** Set if key bytes pass through keyferry's memory in clear. The operator has to allow it. */
+  /** Set if key bytes pass through keyferry's memory in plaintext. The operator has to allow it. */
   readonly exposes?: 'plaintext';
   /** Set if the keys are exposed to people who have a private key, and not to this computer. */
   readonly isForPeople?: true;
@@ -91,7 +91,7 @@ export interface ActionSpec<Input extends ObjectShape = ObjectShape> {
    * True if the action looks for, or names, what belongs to the copy of the key in `like`. Arrivals need not say so.
    */
   readonly followsNewName?: true;
-  /** True if the action reads the whole content of a file in clear. People then wait for bytes, not for files. */
+  /** True if the action reads the whole content of a file in plaintext. People then wait for bytes, not for files. */
   readonly readsContent?: true;
   /** True if the action can take certificates, public keys and data objects of their own in place of keys. */
   readonly takesObjects?: true;
@@ -112,7 +112,7 @@ export interface ActionSpec<Input extends ObjectShape = ObjectShape> {
    * the keys `source` and `target`, by any method that both devices have. wrap: returns the key `payload`, encrypted
    * under `wrappingKey`. pack: stores the wrapped key `wrapped` outside any device, with a description of the key in
    * `like`. unwrap: creates a key from `wrapped` with the attributes of the key in `like`. import: creates a key from
-   * bytes in clear, compares it with them, and names the method of comparison. retire: switches off uses of `key`,
+   * bytes in plaintext, compares it with them, and names the method of comparison. retire: switches off uses of `key`,
    * which stays on its device. replace: generates the successor of the key in `like`. The new key has other material on
    * purpose, so nothing compares the two. renew: generates new material for the key in `like`, which stays where it is.
    * Later steps give it this material. certify: stores a certificate for a key that the device has already. No key

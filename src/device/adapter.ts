@@ -64,7 +64,7 @@ export interface KeyDevice extends Device {
   inventory(query: InventoryQuery): AsyncIterable<readonly KeyRecord[]>;
   /** Reads the key's attributes from the device. Rejects with `key-not-found` or `key-ambiguous`. */
   read(key: KeyRef, options?: { readonly kcv?: boolean }): Promise<KeyRecord>;
-  /** The public key, or the public half of a private key, as SubjectPublicKeyInfo (DER). */
+  /** The public key, or the public key of a private key, as SubjectPublicKeyInfo (DER). */
   publicKey(key: KeyRef): Promise<Uint8Array>;
   /**
    * Finds keys that exist more than once and returns all copies of each, with their fingerprints. Different keys with
@@ -105,8 +105,9 @@ export interface KeyDevice extends Device {
   challenge(request: ChallengeRequest): Promise<Uint8Array | EcbSample | null>;
   answer(request: ChallengeRequest & { readonly challenge: Uint8Array }): Promise<boolean | null>;
   /**
-   * Encrypts or decrypts data, for files whose key cannot leave the device. Changes nothing. Rejects with
-   * `data-invalid` if data cannot be decrypted. Absent: the device cannot do this. The caller sees the data in clear.
+   * Encrypts or decrypts data, for files whose key is non-exportable. Changes nothing. Rejects with
+   * `data-invalid` if data cannot be decrypted. Absent: the device cannot do this. The caller sees the data in
+   * plaintext.
    */
   crypt?(request: CryptRequest): Promise<CryptResult>;
   /**
@@ -390,7 +391,7 @@ export interface FillRequest {
   readonly count: number;
   readonly type: 'aes-128' | 'aes-192' | 'aes-256' | 'des3' | PairType;
   readonly prefix: string;
-  /** From 0 to 1: the share of keys that can never leave the device. */
+  /** From 0 to 1: the share of non-exportable keys. */
   readonly nonextractableShare: number;
 }
 
@@ -490,7 +491,7 @@ export interface OpenContext {
   secret(setting: string, variable?: string): Promise<Secret>;
   /** The environment of the caller. Absent: the device is opened on another host, or by a test. */
   readonly env?: Readonly<Record<string, string | undefined>>;
-  /** Absolute path of the home folder, which remembers refused PINs. */
+  /** Absolute path of the state directory, which remembers refused PINs. */
   readonly home: string;
   /** True with `--retry-pin`: a PIN that was refused before may be tried again. */
   readonly retryPin: boolean;
@@ -501,8 +502,8 @@ export interface OpenContext {
    */
   readonly wrapMechanisms?: readonly string[] | undefined;
   /**
-   * Returns the source keys that the runs of the home folder have packed last for the device with this serial number,
-   * with their fingerprints under this salt (hex). Absent: the journals are on another host.
+   * Returns the source keys that the runs of the state directory have packed last for the device with this serial
+   * number, with their fingerprints under this salt (hex). Absent: the journals are on another host.
    */
   packedKeys?(serial: string, salt: string): Promise<readonly Locator[]>;
   /** Shows a sentence to the operator while the device is opened. */

@@ -1,5 +1,5 @@
 /**
- * Reads and writes DER (X.690 §8.1), as far as certificates and certificate requests need it. Elements stay bytes, so
+ * Reads and writes DER (X.690 §8.1), as far as certificates and CSRs need it. Elements stay bytes, so
  * copies are exact.
  */
 

@@ -37,7 +37,7 @@ export const ERROR_CODES = {
       'Read the errors, fix the cause, then resume the run.',
     ],
     'wrapping-key-widened': [
-      'The device gave a wrapping key more rights than requested, so somebody could read the wrapped keys in clear.',
+      'The device gave a wrapping key more rights than requested, so somebody could read the wrapped keys in plaintext.',
       'Do not continue with this device until you know why.',
     ],
     'wrapping-key-swapped': [
@@ -83,10 +83,7 @@ export const ERROR_CODES = {
       'Several objects on the device match the key.',
       'Check the listed objects, and delete or rename the extra ones. keyferry does not change them.',
     ],
-    'key-not-extractable': [
-      'The key may not leave the device.',
-      'Create a new key on the target and encrypt the data again.',
-    ],
+    'key-not-extractable': ['The key is non-exportable.', 'Create a new key on the target and re-encrypt the data.'],
     'key-not-permitted': ['An attribute of the key forbids this use.', 'Check the attributes of the key.'],
     'data-at-risk': [
       'Data could never be read again: a key that it needs is lost, or would be replaced or destroyed. Nothing was changed.',
@@ -125,7 +122,7 @@ export const ERROR_CODES = {
       'Read the plan, then pass --yes.',
     ],
     'plaintext-not-allowed': [
-      'The playbook has a step that exposes key bytes in clear, and the command does not allow this.',
+      'The playbook has a step that exposes key bytes in plaintext, and the command does not allow this.',
       'Check the step that the message names, then pass --allow-plaintext.',
     ],
     'playbook-invalid': [
@@ -154,7 +151,7 @@ export const ERROR_CODES = {
       'A secret could not be read from the place that the devices file or the input names.',
       'Set the variable, create the file or correct the command.',
     ],
-    'run-unknown': ['There is no such run in this home folder.', 'List the runs with: keyferry runs'],
+    'run-unknown': ['There is no such run in this state directory.', 'List the runs with: keyferry runs'],
     'not-simulated': ['The command works on simulated devices only.', 'Name a device whose driver is simulated.'],
     'platform-unsupported': ['keyferry does not run on this platform.', 'Use Linux or macOS; on Windows, use WSL.'],
     'approval-refused': [
@@ -310,15 +307,15 @@ export const ERROR_CODES = {
       'Free some space and repeat a command that only reads. To see what a run has done: keyferry status',
     ],
     'state-unwritable': [
-      'The home folder cannot be written.',
+      'The state directory cannot be written.',
       'Check the permissions of the folder, and the file system.',
     ],
     'state-unsafe': [
-      'Other users can write to the home folder.',
+      'Other users can write to the state directory.',
       'Run chmod 0700 on the folder, and check that nobody has changed the content.',
     ],
     'state-network': [
-      'The home folder is on a network file system, where locks are not reliable.',
+      'The state directory is on a network file system, where locks are not reliable.',
       'Choose a folder on a local disk with --home.',
     ],
     'simulator-state': [

@@ -1,8 +1,8 @@
 /**
  * Keeps two runs from changing the same objects on a device. Without this, both could see that the device does not have
  * a key, and both would create it. A run first claims its devices, then its keys, as soon as its plan names them.
- * Claims in the home folder name their run. Those in the folder that all accounts share also keep runs from other home
- * folders apart. Runs in containers and on other computers are found only at the end of a run (see
+ * Claims in the state directory name their run. Those in the folder that all accounts share also keep runs from other
+ * state directories apart. Runs in containers and on other computers are found only at the end of a run (see
  * src/workflows/checks/repeated-keys.ts).
  */
 import { realpathSync } from 'node:fs';
@@ -16,12 +16,12 @@ import { type Lock, lockOwner } from '../storage/lock.ts';
 import { sharedFile } from './postgres/shared-file.ts';
 
 export interface ClaimOptions {
-  /** The path of the home folder. */
+  /** The path of the state directory. */
   readonly home: string;
   readonly run: string;
   /** The address of the database with the run's journal, if the run is new. */
   readonly journal?: string | undefined;
-  /** Says that runs from other home folders are not kept away. */
+  /** Says that runs from other state directories are not kept away. */
   readonly notice: (text: string) => Promise<void>;
   /** Default: the folder that all accounts of this computer use. */
   readonly shared?: ClaimFolder | null;
@@ -128,7 +128,8 @@ export async function claimDevices(options: ClaimOptions, uses: readonly DeviceU
 }
 
 /**
- * Names the database without its user and password. Returns null if the run has its journal only in the home folder.
+ * Names the database without its user and password. Returns null if the run has its journal only in the state
+ * directory.
  */
 async function databaseOf(home: Home, { run, journal }: ClaimOptions): Promise<string | null> {
   const hasBegun = (await home.listRuns()).includes(run);
@@ -157,7 +158,7 @@ export async function claimsSince(
 }
 
 const unprotected = (home: Home, why: string): string =>
-  `${why} So keyferry cannot see runs from other home folders than ${home.path}. Do not start another run into the same devices until this one has ended.`;
+  `${why} So keyferry cannot see runs from other state directories than ${home.path}. Do not start another run into the same devices until this one has ended.`;
 
 /**
  * Settings that distinguish devices with the same serial number. Simulators and test services can share a serial

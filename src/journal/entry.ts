@@ -41,7 +41,7 @@ export type Entry =
       readonly operator?: string;
       readonly version?: string;
       readonly devices?: readonly DeviceModel[];
-      /** The devices file, as a path from the home folder. So the path stays right if both are moved together. */
+      /** The devices file, as a path from the state directory. So the path stays right if both are moved together. */
       readonly devicesFile?: string;
       /**
        * Only if the journal is in a database: how many milliseconds the clock of this machine is ahead of the clock of

@@ -46,9 +46,9 @@ export const isAlreadyThere = ({ item, reason }: Pick<StoredItem, 'item' | 'reas
 export interface SkippedBy {
   /** The target had the key before the run. */
   readonly alreadyThere: number;
-  /** The source device does not allow the key to leave. */
+  /** The key is non-exportable. */
   readonly cannotLeave: number;
-  /** The source device allows the key to leave, but the playbook or `--skip-blocked` left it out. */
+  /** The key is exportable, but the playbook or `--skip-blocked` left it out. */
   readonly leftOut: number;
 }
 

@@ -54,6 +54,6 @@ export interface RunStore {
    */
   help(run: string): Promise<OwnedRun>;
   newRunId(): string;
-  /** The ids of all runs in the home folder. */
+  /** The ids of all runs in the state directory. */
   listRuns(): Promise<readonly string[]>;
 }

@@ -1,5 +1,5 @@
 /**
- * Stores runs in the home folder. To own a run, a process takes its lock, then opens its journal and its inbox. It
+ * Stores runs in the state directory. To own a run, a process takes its lock, then opens its journal and its inbox. It
  * releases the lock last.
  */
 import { rm } from 'node:fs/promises';
@@ -19,8 +19,8 @@ import type { JournalTuning } from './sqlite/journal-writer.ts';
 import { createJournal, openJournal } from './sqlite/sqlite-journal.ts';
 
 /**
- * Opens the run store in the home folder `path`. With `address`, the address of a database, new runs have their journal
- * there, so that another machine can continue them. Rejects with the errors of `openHome`.
+ * Opens the run store in the state directory `path`. With `address`, the address of a database, new runs have their
+ * journal there, so that another machine can continue them. Rejects with the errors of `openHome`.
  */
 export async function openRunStore(path: string, tuning: JournalTuning = {}, address?: string): Promise<RunStore> {
   const home = await openHome(path);
@@ -59,7 +59,7 @@ export async function openRunStore(path: string, tuning: JournalTuning = {}, add
   };
 }
 
-/** Copies the runs of a database into the home folder, so that this machine can continue them. */
+/** Copies the runs of a database into the state directory, so that this machine can continue them. */
 export async function fetchSharedRuns(path: string, address: string, isWorker = false): ReturnType<typeof fetchRuns> {
   const home = await openHome(path);
   return await fetchRuns(address, { known: await home.listRuns(), isWorker }, (run) => home.createRun(run));

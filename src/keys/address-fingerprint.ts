@@ -1,7 +1,7 @@
 /**
  * The fingerprint of a public wrapping key, which one person reads to another over the phone. Somebody who replaces the
  * key on its way would get every key that is wrapped with it. Two forms say where the private key is:
- * - `hsm`: keyferry has seen that the private key was generated in a device and cannot leave it.
+ * - `hsm`: keyferry has seen that the private key was generated in a device and is non-exportable.
  * - `file`: nobody knows. These are the first digits that `openssl pkey -pubin -outform DER | sha256sum` prints.
  */
 import { createHash } from 'node:crypto';

@@ -1,5 +1,5 @@
 /**
- * Symmetric keys in clear text: the container that protects them in memory, and their fingerprints. Such keys exist
+ * Symmetric keys in plaintext: the container that protects them in memory, and their fingerprints. Such keys exist
  * only in steps that declare `exposes: plaintext`.
  */
 import { createCipheriv, createDecipheriv } from 'node:crypto';
@@ -18,7 +18,7 @@ export const CLEAR_KEY_TYPES = ['aes', 'des3'] as const;
 export type ClearKeyType = (typeof CLEAR_KEY_TYPES)[number];
 
 /**
- * A key in clear text. It appears as `[redacted]` when it is printed, logged or serialised. The key is wiped when its
+ * A key in plaintext. It appears as `[redacted]` when it is printed, logged or serialised. The key is wiped when its
  * item has finished. Copies that the runtime made in the meantime (garbage collection, pipes, swap) cannot be wiped;
  * see SECURITY.md.
  */
@@ -71,7 +71,7 @@ export function wipeClearKeys(values: Readonly<Record<string, unknown>>): void {
   for (const value of Object.values(values)) if (isClearKey(value)) value.wipe();
 }
 
-/** The fingerprint methods that keyferry can compute itself from a key in clear text. */
+/** The fingerprint methods that keyferry can compute itself from a key in plaintext. */
 export type ClearMethod = Extract<FingerprintMethod, 'encrypt-ecb' | 'decrypt-ecb' | 'wrap-kw'>;
 
 /** The initial value from RFC 3394 §2.2.3.1. */

@@ -1,6 +1,6 @@
 /**
  * Computes the public key of an EC private key from its signatures (SEC 1 §4.1.6). Devices do not show the public point
- * of an EC private key, and some programs delete the public half of a pair. OpenSSL multiplies the points; only the
+ * of an EC private key, and some programs delete the public key of a pair. OpenSSL multiplies the points; only the
  * last addition happens here, on public numbers.
  */
 import { createECDH, createHash, createPublicKey, ECDH, verify } from 'node:crypto';

@@ -108,7 +108,7 @@ const readRsa = rememberingRecent((spki): RsaNumbers => {
 });
 
 /**
- * Converts a PEM `PUBLIC KEY` to DER. Throws `argument-invalid`, also for a private key: its public half is not
+ * Converts a PEM `PUBLIC KEY` to DER. Throws `argument-invalid`, also for a private key: its public key is not
  * extracted.
  */
 export function spkiFromPem(pem: string): Uint8Array {

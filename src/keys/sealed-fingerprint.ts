@@ -14,7 +14,7 @@ export interface SealedFingerprint {
   readonly bytes: Uint8Array;
   /** The public key that has sealed it (SPKI). Set when the fingerprint is taken from a parcel. */
   readonly sealedFor?: Uint8Array;
-  /** The fingerprint itself, if the home folder has recorded it when the key was packed or compared. */
+  /** The fingerprint itself, if the state directory has recorded it when the key was packed or compared. */
   readonly recorded?: Fingerprint;
 }
 

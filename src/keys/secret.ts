@@ -9,7 +9,7 @@ export class Secret {
     this.#value = value;
   }
 
-  /** Returns the secret in clear text. Call it only where the secret is needed. */
+  /** Returns the secret in plaintext. Call it only where the secret is needed. */
   reveal(): string {
     return this.#value;
   }

@@ -39,7 +39,7 @@ export interface WrappedKey {
   /** Only for data keys on their way between two devices: the next device compares the key that it unwraps. */
   readonly fingerprint?: Fingerprint | null;
   /**
-   * Only for keys from a parcel: the public half of a private key, or the sealed fingerprint of a secret. The device
+   * Only for keys from a parcel: the public key of a private key, or the sealed fingerprint of a secret. The device
    * compares the key with it.
    */
   readonly proof?: PublicKey | SealedFingerprint | undefined;

@@ -110,7 +110,7 @@ export class Ledger {
     return leaving.length > 0 ? leaving : read;
   }
 
-  /** False for keys that nobody has to move: public halves, the temporary keys of runs, and the pairs of handovers. */
+  /** False for keys that nobody has to move: public keys, the temporary keys of runs, and the pairs of handovers. */
   isCounted(key: Locator): boolean {
     if (key.class === 'public' || this.isTemporary(key)) return false;
     return (

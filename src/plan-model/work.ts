@@ -113,7 +113,7 @@ export const EXPOSED = {
 /** Says which bytes the steps of a plan expose, and to whom. */
 export function exposureOf(head: Pick<PlanHead, 'prepare' | 'each'>): string {
   if (isForPeople(head)) return TO_PEOPLE;
-  return `${EXPOSED[nounOf(head)]} in clear to this computer`;
+  return `${EXPOSED[nounOf(head)]} in plaintext to this computer`;
 }
 
 /** People read this at the end of a run that has tried keys. */

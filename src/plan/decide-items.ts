@@ -117,8 +117,8 @@ export async function* decideItems<Item extends Candidate>(
 }
 
 /**
- * False if conditions prevent every step that shows keys in clear. Conditions in `each` are checked with the scope of
- * an item that moves, if there is one.
+ * False if conditions prevent every step that shows keys in plaintext. Conditions in `each` are checked with the scope
+ * of an item that moves, if there is one.
  */
 export function exposesKeys(playbook: Playbook, planScope: Scope, moving?: Scope): boolean {
   const isForItems = ({ block, when }: Step): boolean => (block === 'each' || block === 'after-each') && when !== null;
@@ -280,7 +280,7 @@ async function previewItems(drafts: readonly Draft[], context: PreviewContext): 
     if (step.spec.isFinal !== true) continue;
     for (const { action, scope, reasons } of drafts) {
       const isLeft = action === 'duplicate' && scope.item !== undefined && mayRun(step, scope);
-      if (isLeft) addOnce(reasons, 'its file still holds the key in clear');
+      if (isLeft) addOnce(reasons, 'its file still holds the key in plaintext');
     }
   }
 }

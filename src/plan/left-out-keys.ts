@@ -66,9 +66,9 @@ function publicHalves(keys: readonly SourceKey[], leftOut: number): string {
   );
   const halves = keys.filter(({ isChosen, record }) => !isChosen && record.class === 'public' && pairs.has(record.id));
   if (halves.length === 0) return '';
-  if (leftOut === 1) return '; it is the public half of a selected pair';
+  if (leftOut === 1) return '; it is the public key of a selected pair';
   const many = halves.length === leftOut ? 'all' : halves.length.toLocaleString('en-US');
-  return `; ${many} of them ${halves.length === 1 ? 'is the public half' : 'are public halves'} of selected pairs`;
+  return `; ${many} of them ${halves.length === 1 ? 'is the public key' : 'are public keys'} of selected pairs`;
 }
 
 /**

@@ -99,7 +99,7 @@ function stepWarnings(playbook: Playbook, scope: Scope, exposesPlaintext: boolea
   for (const step of all.filter((each) => exposesPlaintext && each.exposesPlaintext)) {
     const isObjects = playbook.over?.kind === 'keys' && playbook.over.isObjects === true;
     const what = step.spec.readsContent === true ? 'the content of files' : EXPOSED[isObjects ? 'object' : 'key'];
-    const exposure = step.spec.isForPeople ? TO_PEOPLE : `${what} in clear to this computer`;
+    const exposure = step.spec.isForPeople ? TO_PEOPLE : `${what} in plaintext to this computer`;
     warnings.push(`step ${step.id} (${step.target}.${step.action}) exposes ${exposure}`);
   }
   for (const step of [...playbook.each, ...playbook.afterEach]) {

@@ -77,7 +77,7 @@ export function usableMechanisms(playbook: Playbook, inputs: Scope['inputs']): r
   const calls = steps
     .filter((step) => mayRun(step, scope))
     .flatMap((step) => [step, ...(step.rollback ? [step.rollback] : [])]);
-  // A device that imports or exports a key in clear chooses the mechanism itself.
+  // A device that imports or exports a key in plaintext chooses the mechanism itself.
   if (calls.some(({ spec }) => spec.exposes === 'plaintext')) return undefined;
   const mechanisms = calls.flatMap((call) => mechanismOf(call) ?? []);
   if (!mechanisms.every((mechanism) => isTemplateKnown(mechanism, scope))) return undefined;

@@ -165,12 +165,12 @@ function findingsIfNotComparable(draft: Draft, context: PreviewContext): readonl
   if (context.salt === null || draft.record === null || isComparable(draft.record, context)) {
     return [];
   }
-  // Most devices find the public half of a private key only by the id that both halves share.
+  // Most devices find the public key of a private key only by the id that both keys of the pair share.
   const isHalfLost = draft.record.class === 'private' && draft.record.locator.fingerprint === null;
   const [why, remedy] = !isHalfLost
     ? ['no fingerprint method works for this key on both devices', '']
     : draft.record.id === ''
-      ? ['the private key has no id, so its public half cannot be found', 'give both halves the same id, ']
+      ? ['the private key has no id, so its public key cannot be found', 'give both keys of the pair the same id, ']
       : [
           'its device does not show which public key belongs to it',
           'give exactly one public key or certificate there the same id, ',
@@ -190,7 +190,7 @@ function findingsIfNotComparable(draft: Draft, context: PreviewContext): readonl
       level: 'block',
       reason:
         `the arrived key could not be compared: ${why}; ` +
-        // Without its public half, the steps that move a private key would fail in spite of "verify: weak".
+        // Without its public key, the steps that move a private key would fail in spite of "verify: weak".
         (isHalfLost ? `${remedy}or leave the key out` : `leave the key out, or set "verify: weak" in the playbook`),
     },
   ];

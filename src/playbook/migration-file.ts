@@ -38,7 +38,9 @@ export const MIGRATION = object({
   keys: optional(path('a list of the keys, with new names and waves. Default: all keys and other objects')),
   data: optional(path('a manifest of the files that are encrypted under non-exportable keys')),
   leave: optional(path('a list of the objects that stay behind, with who has decided that and why')),
-  requests: optional(path('the folder for the CSRs of new key pairs. Default: requests')),
+  requests: optional(
+    path('the folder for the certificate signing requests (CSRs) of new key pairs. Default: requests'),
+  ),
   certificates: optional(path('the folder into which you put their certificates, as *.pem. Default: certificates')),
   inputs: optional({
     kind: 'map',
@@ -47,7 +49,12 @@ export const MIGRATION = object({
   }),
   approval: optional({
     ...object({
-      quorum: required({ kind: 'integer', minimum: 1, maximum: 100, description: 'how many approvers must sign' }),
+      quorum: required({
+        kind: 'integer',
+        minimum: 1,
+        maximum: 100,
+        description: 'how many approvers must sign: the M of an M-of-N quorum',
+      }),
     }),
     description: 'each run that changes a device waits for signatures',
   }),

@@ -98,7 +98,7 @@ export const STEP: ObjectShape = {
     exposes: optional({
       kind: 'enum',
       values: ['plaintext'],
-      description: 'required if this step exposes key bytes in clear to this computer',
+      description: 'required if this step exposes key bytes in plaintext to this computer',
     }),
   },
 };

@@ -102,7 +102,8 @@ export function fromJson(value: JsonValue, file: string): SourceNode {
 }
 
 /**
- * Returns an absolute path. `~` is the home folder, and other paths are relative to `folder`. `~user` is not expanded.
+ * Returns an absolute path. `~` is the user's home directory, and other paths are relative to `folder`. `~user` is not
+ * expanded.
  */
 export function expandPath(text: string, folder: string): string {
   if (text === '~') return homedir();

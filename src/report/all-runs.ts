@@ -43,7 +43,7 @@ export class AllRuns {
       for await (const mapping of mappingsOf(record).keys) {
         const { old_device, old_id, label, class: keyClass, type, new_device } = mapping;
         const identity = JSON.stringify([old_device, old_id, label, keyClass, type, new_device]);
-        // The run that brought the key there knows its alias and its certificate request. A later run that only found
+        // The run that brought the key there knows its alias and its CSR. A later run that only found
         // it does not.
         if (mapping.outcome !== 'already there' || !this.#mapped.has(identity)) this.#mapped.set(identity, mapping);
       }

@@ -156,7 +156,7 @@ function stayingKeys({ route, keys: all }: Group): Concern {
   const canReplace = isBetweenHsms(route) && route.target?.adapter !== PARCEL && areSecret;
   const remedy = canReplace ? ' A new key on the target can take the place of each.' : '';
   return {
-    text: `${keys(all.length)} cannot leave ${route.source.name}, and ${form(all, 'is', 'are')} only there.${remedy}`,
+    text: `${keys(all.length)} ${form(all, 'is', 'are')} non-exportable, and only on ${route.source.name}.${remedy}`,
     keys: labelsOf(all),
     command: canReplace ? `run ${playbookFor('replace-keys', route)}` : surveyOf(route),
     turn: canReplace ? 'now' : 'last',
@@ -289,21 +289,21 @@ function adviceFor(
   switch (stage) {
     case 'off':
       return [
-        ` and can no longer decrypt, but only the old ones can read ${oldFiles}. Switch them on again and encrypt these files again.`,
+        ` and can no longer decrypt, but only the old ones can read ${oldFiles}. Switch them on again and re-encrypt these files.`,
         `rollback ${placed[0]?.entry.decryption?.by.run}`,
       ];
     case 'old':
-      return [`, and only the old ones can read ${oldFiles}. Encrypt them again.`, reencrypt];
+      return [`, and only the old ones can read ${oldFiles}. Re-encrypt them.`, reencrypt];
     case 'ready': {
       const ready = files('ready');
       return [
-        `, and ${keys(ready.length, 'file')} encrypted again ${form(ready, 'is', 'are')} not in place yet.`,
+        `, and ${keys(ready.length, 're-encrypted file')} ${form(ready, 'is', 'are')} not in place yet.`,
         `run commit-data${listOf('ready')}`,
       ];
     }
     case 'unlisted':
       return [
-        `, and data that was encrypted before needs the old ones. List this data in ${manifest} and encrypt it again, or say that there is none when you retire the keys (-i elsewhere=…).`,
+        `, and data that was encrypted before needs the old ones. List this data in ${manifest} and re-encrypt it, or say that there is none when you retire the keys (-i elsewhere=…).`,
         reencrypt,
       ];
     case 'unconfirmed': {

@@ -76,7 +76,7 @@ export function keyRow(stored: StoredItem, plan: PlanHead, word: string | null =
     cells: [
       labelOf(item),
       record === null ? 'file' : keyKind(record),
-      outcome,
+      outcome === 'cannot leave' ? 'non-exportable' : outcome,
       record?.locator.id ?? '',
       typeof locator === 'object' && locator !== null && 'id' in locator ? String(locator.id) : '',
       record?.kcv ?? '',
@@ -213,7 +213,7 @@ function attentionOf(record: RunRecord, { failed }: KeyFacts, whole: Overview | 
       ? [
           isForPeople(plan)
             ? FOR_PEOPLE
-            : `${{ key: 'Key bytes were', file: 'The content of the files was', object: 'The values of data objects were' }[nounOf(plan)]} in clear on the operator’s computer during this run.`,
+            : `${{ key: 'Key bytes were', file: 'The content of the files was', object: 'The values of data objects were' }[nounOf(plan)]} in plaintext on the operator’s computer during this run.`,
         ]
       : []),
     ...machineEvents(record, time),
@@ -324,7 +324,7 @@ export const sharesOf = ({
   { name: 'replaced', style: 'replaced', count: counts.replaced ?? 0 },
   { name: 'rolled back', style: 'rolled-back', count: counts.rolledBack ?? 0 },
   { name: 'already there', style: 'already-there', count: skippedBy.alreadyThere },
-  { name: 'cannot leave', style: 'cannot-leave', count: skippedBy.cannotLeave },
+  { name: 'non-exportable', style: 'cannot-leave', count: skippedBy.cannotLeave },
   { name: 'left out', style: 'left-out', count: skippedBy.leftOut },
   { name: 'to do', style: 'to-do', count: counts.pending },
   { name: 'failed', style: 'failed', count: counts.failed },

@@ -2,7 +2,7 @@
  * Lists the old and the new place of each key, for people who have to change the applications. The formats are CSV,
  * JSON and variables (.env). Only keys that are on the target are listed. The column `outcome` says `replaced` if a
  * successor is there, which cannot decrypt the data of the old key. The column `request` has the path of the
- * certificate request for a new key.
+ * CSR for a new key.
  */
 import type { StoredItem } from '../journal/journal.ts';
 import { type KeyRef, labelText } from '../keys/key-record.ts';

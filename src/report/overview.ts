@@ -24,7 +24,7 @@ export const PLACES: Readonly<Record<Place, { readonly name: string; readonly st
   packed: { name: 'packed, arrival not confirmed', style: 'left-out' },
   backedUp: { name: 'backed up', style: 'left-out' },
   leftBehind: { name: 'left behind by a decision', style: 'already-there' },
-  cannotLeave: { name: 'cannot leave', style: 'cannot-leave' },
+  cannotLeave: { name: 'non-exportable', style: 'cannot-leave' },
   leftOut: { name: 'left out', style: 'left-out' },
   toDo: { name: 'only on the old device', style: 'to-do' },
   needsAttention: { name: 'failed or missing', style: 'failed' },
@@ -149,7 +149,7 @@ function fileSentences({ files }: Ledger): readonly string[] {
   const done = others.filter(({ state }) => state === 'done').length;
   const sentence = (many: number, of: number, what: string): readonly string[] =>
     of === 0 ? [] : [`${count(many)} of ${keys(of, 'file')} ${many === 1 ? 'is' : 'are'} ${what}.`];
-  return [...sentence(inPlace, data.length, 'encrypted again and in place'), ...sentence(done, others.length, 'done')];
+  return [...sentence(inPlace, data.length, 're-encrypted and in place'), ...sentence(done, others.length, 'done')];
 }
 
 function knowledgeOf(ledger: Ledger): readonly string[] {

@@ -135,7 +135,7 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
       ? [
           isForPeople(head)
             ? FOR_PEOPLE
-            : asSentence(`${EXPOSED[nounOf(head)]} will be in clear on the operator’s computer`),
+            : asSentence(`${EXPOSED[nounOf(head)]} will be in plaintext on the operator’s computer`),
         ]
       : []),
   ];

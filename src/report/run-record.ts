@@ -349,7 +349,7 @@ export const verificationsOf = ({ checks }: Pick<RunRecord, 'checks'>): readonly
 
 /**
  * Returns the result for a key in words that people understand. For skipped keys, the words depend on the reason.
- * `word`: see `outcomeWord`.
+ * `word`: see `outcomeWord`. Scripts read these words in the mapping, so they must not change.
  */
 export function outcomeOf(stored: StoredItem, word: string | null = null): string {
   const { state, item } = stored;

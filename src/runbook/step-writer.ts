@@ -161,7 +161,7 @@ function warnings(step: Step, scope: Scope): RunbookLine[] {
   if (step.approval !== null) lines.push(words(`${step.approval.quorum} people must approve before you do this.`));
   if (step.exposesPlaintext)
     lines.push(
-      words('THIS EXPOSES KEY BYTES IN CLEAR on this computer, to everybody who can read its memory and disk.'),
+      words('THIS EXPOSES KEY BYTES IN PLAINTEXT on this computer, to everybody who can read its memory and disk.'),
     );
   const isOpen = step.when?.references.some((reference) => !isKnown(reference, scope)) === true;
   if (isOpen) lines.push(words(`Do this only if ${step.when?.source}.`));

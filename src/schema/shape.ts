@@ -51,8 +51,8 @@ export interface Field {
 }
 
 /**
- * A file or folder. In the devices file, it is relative to the folder of that file, and `~` is the home folder. After
- * the check it is absolute.
+ * A file or folder. In the devices file, it is relative to the folder of that file, and `~` is the user's home
+ * directory. After the check it is absolute.
  */
 export const path = (description: string) => ({ kind: 'string', format: 'path', description }) as const;
 

@@ -38,7 +38,7 @@ export interface SessionOptions {
   readonly device: Readonly<Record<string, string>>;
   /** Maps names of inputs to their values, as they are written on a command line. */
   readonly input: Readonly<Record<string, string>>;
-  /** The absolute path of the home folder. */
+  /** The absolute path of the state directory. */
   readonly home: string;
   /** The address of a database. */
   readonly journal?: string;

@@ -1,4 +1,6 @@
-/** Looks up what the runs of a home folder have packed into the folder of a handover or a backup. Changes nothing. */
+/**
+ * Looks up what the runs of a state directory have packed into the folder of a handover or a backup. Changes nothing.
+ */
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Journal } from '../journal/journal.ts';
 import { type Locator, locatorName } from '../keys/key-record.ts';

@@ -1,4 +1,4 @@
-/** Looks up what other runs of a home folder did with keys, where that is quicker than reading the whole ledger. */
+/** Looks up what other runs of a state directory did with keys, where that is quicker than reading the whole ledger. */
 import { isKeyRef, locatorName } from '../keys/key-record.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import { workOf } from '../plan-model/work.ts';

@@ -12,11 +12,13 @@ import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isPlanFile } from '../plan/plan-file.ts';
 import { unusedFileNotes } from '../plan-model/model.ts';
-import type { Playbook } from '../playbook/model.ts';
+import type { Json, Playbook } from '../playbook/model.ts';
 import { loadPlaybook } from '../playbook/parse-playbook.ts';
 import { readNamedFile, textFrom } from '../storage/read-file.ts';
 import { namedPlaybook, packagedPlaybook } from './package-files.ts';
 import { adapterNames, adaptersNamed, type DevicesSource, treeOf } from './read-devices.ts';
+
+type Fields = Readonly<Record<string, Json>>;
 
 const isFile = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isFile() === true;
 
@@ -42,7 +44,7 @@ export async function readPlaybook(
   const unused: string[] = [];
   for (const copy of file === name ? [] : localCopies(name)) {
     const own = await loadIfValid(copy, source);
-    if (own !== null && canonicalJson(own.document) === canonicalJson(playbook.document)) continue;
+    if (own !== null && withoutWording(own) === withoutWording(playbook)) continue;
     unused.push(copy);
     // A file with a mistake has no steps to compare, so every approval in it counts.
     if (isOnlyShown || !(own === null ? mentionsApproval(copy) : hasMoreApprovals(own, playbook))) continue;
@@ -90,6 +92,19 @@ const loadIfValid = (file: string, source?: DevicesSource): Promise<Playbook | n
     if (error instanceof KeyferryError && error.code === 'playbook-invalid') return null;
     throw error;
   });
+
+/**
+ * Returns the playbook as JSON without its title and the descriptions of its inputs. Releases reword them, and a copy
+ * that an earlier release has written must still count as unedited.
+ */
+function withoutWording({ document }: Playbook): string {
+  const { inputs, ...rest } = document as Fields;
+  const declared = Object.entries((inputs ?? {}) as Fields).map(([name, input]) => [
+    name,
+    { ...(input as Fields), description: null },
+  ]);
+  return canonicalJson({ ...rest, title: null, inputs: Object.fromEntries(declared) });
+}
 
 /** Ignores comments. */
 const mentionsApproval = (file: string): boolean => /^[^#\n]*\bapproval/m.test(textFrom(readNamedFile(file)));

@@ -58,8 +58,8 @@ export interface OpenOptions {
 
 export async function deviceOpener(caller: Caller, request: OpenOptions): Promise<OpenDevice> {
   const { options, sessions = DEFAULT_SESSIONS, wrapMechanisms, order = [], needed = 'all' } = request;
-  // The home folder records refused PINs. If others could change it, they could make keyferry repeat a wrong PIN until
-  // the token is locked.
+  // The state directory records refused PINs. If others could change it, they could make keyferry repeat a wrong PIN
+  // until the token is locked.
   await openHome(options.home);
   const openings = new Map<string, Promise<BoundDevice>>();
   const notice = caller.notice;

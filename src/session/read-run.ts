@@ -1,4 +1,4 @@
-/** Opens the journal of a run in the home folder, to read it or to add entries. */
+/** Opens the journal of a run in the state directory, to read it or to add entries. */
 import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { resolve } from 'node:path';

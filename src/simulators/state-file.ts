@@ -9,7 +9,8 @@
  * | kms-ACCOUNT-REGION.db | an AWS KMS | its keys, aliases and grants (kms/key-store.ts) |
  *
  * Each device also has its records in memory and answers from there. It also reads the records that other processes
- * have written since the last read. The files contain keys in clear, so only the owner of the folder may write to it.
+ * have written since the last read. The files contain keys in plaintext, so only the owner of the folder may write to
+ * it.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -28,7 +29,7 @@ import { isOldState, readOldState } from './old-state.ts';
 
 /** The setting `state` of every simulated device in a devices file. */
 export const STATE_SETTING = optional(
-  path('the folder for the keys, which are stored in clear; by default, they are lost when the process ends'),
+  path('the folder for the keys, which are stored in plaintext; by default, they are lost when the process ends'),
 );
 
 /**

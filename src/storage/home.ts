@@ -1,7 +1,7 @@
 /**
- * The home folder, `./.keyferry` by default. `runs/` has a folder with the journal, lock and inbox of each run.
- * `targets/` says what running processes use on devices. keyferry refuses a home folder that other users can change,
- * because a run trusts its journal.
+ * The state directory, `./.keyferry` by default. `runs/` has a folder with the journal, lock and inbox of each run.
+ * `targets/` says what running processes use on devices. keyferry refuses a state directory that other users can
+ * change, because a run trusts its journal.
  */
 
 import type { Stats } from 'node:fs';
@@ -32,7 +32,8 @@ export interface Home {
   /** Returns null if there is no run. */
   latestRun(): Promise<string | null>;
   /**
-   * Returns the folder in which the running processes of this home folder say what they use. Creates it if necessary.
+   * Returns the folder in which the running processes of this state directory say what they use. Creates it if
+   * necessary.
    */
   claimsDir(): Promise<string>;
   /** Returns the path of the run's folder. Rejects with `run-unknown` and suggests the most similar run. */
@@ -46,7 +47,7 @@ export interface HomeOptions {
 
 /** Creates the folder if necessary. Rejects with `state-unsafe`, `state-network`, `state-unwritable` or `disk-full`. */
 export async function openHome(path: string, options: HomeOptions = {}): Promise<Home> {
-  const what = `The home folder ${path} cannot be used`;
+  const what = `The state directory ${path} cannot be used`;
   try {
     const home = await makeHome(resolve(path));
     await assertTrustedFolder(home, options.identity);

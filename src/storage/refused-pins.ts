@@ -1,7 +1,7 @@
 /**
  * Remembers PINs that a device has refused, so that keyferry does not try them again and lock the token. They are
- * stored in refused-pins.json in the home folder, as HMAC-SHA-256 of serial number and PIN. The key of the HMAC is in
- * the same file and PINs are short, so anyone who reads the file can guess them. Every change is on disk before the
+ * stored in refused-pins.json in the state directory, as HMAC-SHA-256 of serial number and PIN. The key of the HMAC is
+ * in the same file and PINs are short, so anyone who reads the file can guess them. Every change is on disk before the
  * call returns.
  */
 import { createHmac, randomBytes } from 'node:crypto';

@@ -302,7 +302,7 @@ const UNWRITABLE: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Converts an error of the file system to a KeyferryError. `what` begins the message, for example "The home folder
+ * Converts an error of the file system to a KeyferryError. `what` begins the message, for example "The state directory
  * could not be made". Other errors are returned unchanged.
  */
 export function fileError(error: unknown, what: string): unknown {

@@ -22,7 +22,7 @@ export class PlannedRoutes {
     const { playbook, exposesPlaintext } = head;
     const [obstacle] = head.blocks;
     const to = this.#target;
-    const clear = exposesPlaintext ? ', and it passes through this computer in clear' : '';
+    const clear = exposesPlaintext ? ', and it passes through this computer in plaintext' : '';
     const moving = { reason: `${playbook} moves it to ${to}${clear}`, to, by: playbook };
     const move: Choice = { route: 'move', ...moving };
     const movePair: Choice = { route: 'move-pair', ...moving };

@@ -34,7 +34,7 @@ interface Group {
 export async function surveyCommands(source: string, keys: readonly SurveyedKey[]): Promise<readonly SurveyCommand[]> {
   const groups = new Map<string, Group>();
   for (const { record, route, by, to } of keys) {
-    const verb = by === 'reencrypt-data' ? 'encrypt the data again for' : PURPOSES[route];
+    const verb = by === 'reencrypt-data' ? 're-encrypt the data for' : PURPOSES[route];
     if (verb === undefined || by === undefined || to === undefined) continue;
     const name = JSON.stringify([verb, by, to]);
     const group = groups.get(name) ?? { verb, by, to, labels: [] };

@@ -185,7 +185,7 @@ const REPLACEMENTS = [
   },
 ] as const;
 
-/** Asks the device `target` about a successor for each key that cannot leave. */
+/** Asks the device `target` about a successor for each non-exportable key. */
 async function successorsOn(
   source: BoundDevice,
   target: BoundDevice,

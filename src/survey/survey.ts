@@ -13,7 +13,7 @@ import type { PlannedRoutes } from './planned-routes.ts';
 export const SURVEY_ROUTES = {
   decide: 'needs a decision',
   're-issue': 'replace, and certify the new key',
-  're-encrypt': 'replace, and encrypt the data again',
+  're-encrypt': 'replace, and re-encrypt the data',
   clone: "copy with the vendor's tool",
   'move-pair': 'moves as a key pair',
   move: 'moves under a wrapping key',
@@ -52,7 +52,7 @@ export interface Destination {
   /** How the vendor's tools copy keys from the surveyed device to this one. Null if they cannot. */
   readonly cloning: NonNullable<AdapterSpec['cloning']> | null;
   /**
-   * Maps the `locatorName` of a key that cannot leave the surveyed device to its successor on this device. Keys that no
+   * Maps the `locatorName` of a non-exportable key of the surveyed device to its successor on this device. Keys that no
    * playbook replaces are missing.
    */
   readonly successors: ReadonlyMap<string, Successor>;
@@ -119,7 +119,7 @@ function withoutPlaybook(record: KeyRecord, { destinations }: SurveyRequest): Ch
     return { route: 'clone', reason, to: name, by: cloning.command };
   }
   if (destinations.length > 0 || !isLeaving) return undefined;
-  return { route, reason: 'can leave under a wrapping key' };
+  return { route, reason: 'exportable under a wrapping key' };
 }
 
 /** Also true for objects that are not keys. */
@@ -139,7 +139,7 @@ function replacement(record: KeyRecord, why: string, certificates: number): Choi
   if (isUnknown(record)) return choice('decide', 'keyferry does not know this kind of key');
   if (record.class === 'private' && (sign || certificates > 0)) {
     const many = certificates === 1 ? 'its certificate' : `its ${certificates} certificates`;
-    const also = decrypt || unwrap ? ', and data that was encrypted for it has to be encrypted again' : '';
+    const also = decrypt || unwrap ? ', and data that was encrypted for it has to be re-encrypted' : '';
     const next =
       certificates === 0 ? 'those who check its signatures need the new public key' : `${many} must be issued again`;
     return choice('re-issue', next + also);
@@ -156,7 +156,7 @@ function replacement(record: KeyRecord, why: string, certificates: number): Choi
   return choice('decide', 'it may not be used for anything: ask its owner whether anybody needs it');
 }
 
-const OPEN_DATA = 'data may still need the old key: reencrypt-data and commit-data encrypt it again';
+const OPEN_DATA = 'data may still need the old key: reencrypt-data and commit-data re-encrypt it';
 
 /**
  * Finds keys about which only earlier runs know something: the key pairs of handovers, and keys with a copy or
@@ -215,7 +215,7 @@ function withSuccessor(record: KeyRecord, choice: Choice, { destinations }: Surv
     const { by } = successor;
     const reason = `${choice.reason}, and ${by} generates a new key on ${name}`;
     const data =
-      record.class === 'secret' && record.attributes.decrypt ? '; then reencrypt-data encrypts the data again' : '';
+      record.class === 'secret' && record.attributes.decrypt ? '; then reencrypt-data re-encrypts the data' : '';
     return { ...choice, reason: reason + data, to: name, by };
   }
   if (destinations.length === 0) return choice;

@@ -89,8 +89,8 @@ describe('keyferry reports a module', () => {
     target('/nowhere/libpkcs11.so');
     const human = await runCli(['devices'], { cwd: bench.dir });
     expect(human.code).toBe(7);
-    expect(human.stdout).toMatch(/cluster {2}cloudhsm by pkcs11 {2}cannot be used\n.*\/nowhere\/libpkcs11\.so/);
-    expect(human.stdout).toMatch(/classic {2}luna-classic by simulated {2}SIMULATED/);
+    expect(human.stdout).toMatch(/cluster {2}cloudhsm \(pkcs11 driver\) {2}cannot be used\n.*\/nowhere\/libpkcs11\.so/);
+    expect(human.stdout).toMatch(/classic {2}luna-classic \(simulated driver\) {2}SIMULATED/);
     const json = await runCli(['devices', '--json'], { cwd: bench.dir });
     expect(lastJson(json)).toMatchObject({
       devices: [

@@ -1,6 +1,6 @@
 /**
  * Tests runs that cannot continue as requested: they have ended, belong to another process, have failed keys, show keys
- * in clear text, or have a damaged journal.
+ * in plaintext, or have a damaged journal.
  */
 import { randomBytes } from 'node:crypto';
 import { cpSync, mkdirSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
@@ -43,7 +43,7 @@ describe('a run', () => {
       await expectRefused(bench, [...command, mistyped], refusal);
   });
 
-  /** Restores the home folder, then damages its journal. */
+  /** Restores the state directory, then damages its journal. */
   const spoil = (change: (runDir: string) => void | Promise<void>) => async (): Promise<void> => {
     rmSync(join(bench.dir, '.keyferry'), { recursive: true });
     copyHome(bench, 'good-home', '.keyferry');
@@ -214,7 +214,7 @@ describe('a run that belongs to another process', () => {
   });
 });
 
-describe('a playbook that exposes keys in clear', () => {
+describe('a playbook that exposes keys in plaintext', () => {
   test('shows a warning in its plan, and runs only with --allow-plaintext', async () => {
     const bench = await aBench({ count: 2 });
     cpSync(join(REPOSITORY, 'playbooks/import-plaintext-key.yaml'), join(bench.dir, 'import.yaml'));
@@ -224,7 +224,7 @@ describe('a playbook that exposes keys in clear', () => {
     const refusal = {
       exit: 2,
       code: 'plaintext-not-allowed',
-      says: /exposes key bytes in clear.*nothing was changed/,
+      says: /exposes key bytes in plaintext.*nothing was changed/,
       hint: /--allow-plaintext/,
     };
     await expectRefused(bench, run, refusal);

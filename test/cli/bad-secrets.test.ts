@@ -25,13 +25,13 @@ describe('the error message does not contain the secret', () => {
   const kept: string[] = [];
 
   test.each([
-    ['in clear', `${SECRET}`],
-    ['in clear, quoted', `"${SECRET}"`],
-    ['in clear as env', `{ env: ${SECRET} }`],
-    ['in clear under a name of its own', `{ value: ${SECRET} }`],
-    ['in clear as a key', `{ ${SECRET}: env }`],
-    ['in clear in a list', `[ ${SECRET} ]`],
-    ['in clear as a command', `{ command: ${SECRET} }`],
+    ['in plaintext', `${SECRET}`],
+    ['in plaintext, quoted', `"${SECRET}"`],
+    ['in plaintext as env', `{ env: ${SECRET} }`],
+    ['in plaintext under a name of its own', `{ value: ${SECRET} }`],
+    ['in plaintext as a key', `{ ${SECRET}: env }`],
+    ['in plaintext in a list', `[ ${SECRET} ]`],
+    ['in plaintext as a command', `{ command: ${SECRET} }`],
     ['beside a reference', `{ env: PIN, value: ${SECRET} }`],
     ['with a tag', `!secret ${SECRET}`],
     ['with an anchor', `&pin ${SECRET}`],

@@ -1,5 +1,5 @@
 /**
- * Tests home folders that are unsafe or cannot be created, and full disks. The exit code is 8, and no device is
+ * Tests state directories that are unsafe or cannot be created, and full disks. The exit code is 8, and no device is
  * changed.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
@@ -14,7 +14,7 @@ import type { SimulatedMigration } from '../support/simulated-migration.ts';
 
 const aBench = migrationBenches();
 
-describe('a home folder', () => {
+describe('a state directory', () => {
   let bench: SimulatedMigration;
   beforeAll(async () => {
     bench = await aBench({ count: 3 });
@@ -46,7 +46,7 @@ describe('a home folder', () => {
     const refusal = {
       exit: 8,
       code: 'state-unwritable',
-      says: /home folder \S*(playbook\.yaml|proc)\S* cannot be used: (ENOTDIR|EEXIST|ENOENT)/,
+      says: /state directory \S*(playbook\.yaml|proc)\S* cannot be used: (ENOTDIR|EEXIST|ENOENT)/,
     };
     for (const home of ['playbook.yaml', 'playbook.yaml/deeper', '/proc/keyferry', '/proc/keyferry/deeper'])
       await expectRefused(bench, ['run', 'playbook.yaml', '--yes', '--home', home], refusal);

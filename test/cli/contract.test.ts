@@ -270,7 +270,7 @@ describe('an error with --json', () => {
     ['of the command line', ['pln'], 2],
     ['of a file', ['plan', 'gone.yaml'], 2],
     ['of a device', ['keys', 'classic', '-d', 'gone.yaml'], 2],
-    ['of a home folder', ['status', '--home', '/proc/keyferry'], 8],
+    ['of a state directory', ['status', '--home', '/proc/keyferry'], 8],
   ])('%s is one object on stderr', async (_name, args, code) => {
     const result = await keyferry(...args, '--json');
     expect([result.code, result.stdout]).toEqual([code, '']);

@@ -55,16 +55,18 @@ describe('a playbook that selects no key', () => {
   });
 });
 
-test('a plan names the survey if the tools of the vendor may copy keys that cannot leave', async () => {
+test('a plan names the survey if the tools of the vendor may copy non-exportable keys', async () => {
   const run = await aTrial('cloudhsm', 'kms');
   const cluster = (name: string) => `  ${name}: { adapter: cloudhsm, driver: simulated, state: simulated/${name} }\n`;
   writeFileSync(join(run.cwd, 'devices.yaml'), `devices:\n${cluster('old')}${cluster('new')}`);
   await run('simulator fill old --count 2 --prefix payments- --nonextractable-share 0.5');
   const plan = await run('plan cluster-to-cluster');
-  const command = /copy the keys that cannot leave: keyferry (survey .+)$/m.exec(plan)?.[1] ?? '';
+  const command = /copy the non-exportable keys: keyferry (survey .+)$/m.exec(plan)?.[1] ?? '';
   expect(await run(command)).toContain('key replicate');
   await run('simulator fill new --count 1 --prefix payments-');
-  expect(await run('plan cluster-to-cluster --device old=new --device new=old')).not.toContain('cannot leave');
+  expect(await run('plan cluster-to-cluster --device old=new --device new=old')).not.toContain(
+    'can copy the non-exportable keys',
+  );
 });
 
 describe('sample keys on simulated devices', () => {
@@ -118,7 +120,7 @@ describe('a survey', () => {
     const run = await aTrial('luna-classic', 'cloudhsm');
     await run('simulator fill classic --count 2 --prefix payments- --nonextractable-share 0');
     const file = join(run.cwd, 'classic-to-cloudhsm.yaml');
-    writeFileSync(file, readFileSync(file, 'utf8').replace(/^title: /m, 'title: Our own '));
+    writeFileSync(file, readFileSync(file, 'utf8').replace('default: 2048', 'default: 3072'));
     expect(await run('survey classic --to cluster')).toContain(
       'To move 2 keys: keyferry plan classic-to-cloudhsm.yaml',
     );
@@ -130,7 +132,7 @@ describe('a survey', () => {
     await run('simulator fill token --count 2 --type ec-p256');
     const survey = await run('survey token --to account');
     expect(survey).toContain(
-      'yubihsm-to-kms-symmetric moves it to account, and it passes through this computer in clear',
+      'yubihsm-to-kms-symmetric moves it to account, and it passes through this computer in plaintext',
     );
     expect(await follow(run, survey)).toMatch(/3 of 3 keys will move[\s\S]*2 of 2 keys will move/);
     expect(await run('survey token --to spare')).toContain('to-hsm moves it to spare');

@@ -103,7 +103,7 @@ test('finds two tokens, and the report names each moved key by a URI', async () 
   const pins = ['source', 'target'].map((name) => [`(pin of ${name})`, '1234'] as const);
   const devices = await keyferry(['devices'], pins);
   expect(devices.code).toBe(0);
-  expect(devices.stdout).not.toContain('pkcs11 by pkcs11');
+  expect(devices.stdout).not.toContain('pkcs11 (pkcs11 driver)');
 
   writeFileSync(join(cwd, 'pin'), '1234\n', { mode: 0o600 });
   const query = `module-name=softhsm2&pin-source=file:${cwd}/pin`;

@@ -32,7 +32,7 @@ test.each([false, true])('every key gets a package in the folder itself (with_id
   if (!withId) expect(written(fixture)).toContain('prod-db.b64');
 });
 
-test('every key gets a certificate request', async () => {
+test('every key gets a CSR', async () => {
   const fixture = await fixtureWith('generate-ec-key-pair', { purpose: 'signing', curve: 'P-256' });
   const values = { prefix: '', folder: 'packages', subject: 'CN=new', with_id: true };
   await fixture.json('run', 'replace-signing-keys', '--yes', ...inputs(values));

@@ -9,7 +9,7 @@ import { type SimulatedMigration, simulatedMigration } from '../support/simulate
 const NAME = 'classic-to-cloudhsm';
 const shipped = (name: string): string => join(REPOSITORY, `playbooks/${name}.yaml`);
 const TEXT = readFileSync(shipped(NAME), 'utf8');
-const RETITLED = TEXT.replace(/^title: .*/m, 'title: Mine');
+const EDITED = TEXT.replace('default: payments-', 'default: mine-');
 const APPROVED = TEXT.replace('  - id: wrapped\n', '  - id: wrapped\n    approval: { quorum: 2 }\n');
 const UNUSED = 'in this folder is not used';
 
@@ -39,9 +39,16 @@ test('a copy that differs only in its comments is not mentioned', async () => {
   expect(await fileOf('plan', NAME)).toEqual({ path: shipped(NAME), isShipped: true, unused: [] });
 });
 
+test('a copy from a release with another title and other descriptions is not mentioned', async () => {
+  const earlier = TEXT.replace(/^title: .*/m, 'title: Earlier').replace('description: ', 'description: earlier ');
+  expect(earlier).toContain('description: earlier');
+  writeFileSync(at(`${NAME}.yaml`), earlier);
+  expect(await fileOf('plan', NAME)).toMatchObject({ unused: [] });
+});
+
 test.each([
-  ['yaml', RETITLED],
-  ['yml', RETITLED],
+  ['yaml', EDITED],
+  ['yml', EDITED],
   ['yaml', `${TEXT}\nmistake: [`],
 ])('every command names a different copy with the extension %s', async (extension, text) => {
   const copy = `${NAME}.${extension}`;

@@ -22,11 +22,11 @@ const NO_QUOTAS = JSON.stringify(Object.fromEntries(Object.keys(DEFAULT_QUOTAS).
 
 interface Operator {
   readonly dir: string;
-  /** Runs a command with this home folder. `edit` changes the devices file first. */
+  /** Runs a command with this state directory. `edit` changes the devices file first. */
   keyferry(home: string, args: readonly string[], edit?: (devices: string) => string): Promise<Said>;
   /**
    * Starts a run in a process of its own. It stops before it changes a device, until `finish` lets it go on. With
-   * `isElsewhere`, runs from other home folders cannot see it.
+   * `isElsewhere`, runs from other state directories cannot see it.
    */
   begin(home: string, args: readonly string[], isElsewhere?: boolean): Promise<{ finish(): Promise<Said> }>;
   /** Starts a run that is killed before it creates its key number `nth` on the target. */
@@ -92,28 +92,31 @@ const runOf = (route: Route, ...more: readonly string[]): readonly string[] => [
 
 const errorOf = ({ stderr }: Said) => JSON.parse(stderr.trimEnd().split('\n').at(-1) ?? '').error;
 
-describe.each(Object.entries(ROUTES) as [Route, string][])('two runs of %s from one home folder', (route, target) => {
-  test('never overlap: one moves the keys, and the other is refused with the name of the first', async () => {
-    const operator = await anOperator();
-    // The device has another name in the second devices file.
-    const renamed = (text: string): string => text.replace(`  ${target}:`, '  renamed:');
-    const first = await operator.begin('home', runOf(route));
-    const lost = await operator.keyferry('home', runOf(route, '--device', `${target}=renamed`), renamed);
-    const won = await first.finish();
-    expect([won.code, lost.code]).toEqual([0, 6]);
-    const { code, message, hint } = errorOf(lost);
-    expect({ code, message }).toEqual({
-      code: 'target-held',
-      message: expect.stringMatching(
-        new RegExp(`^Run ${won.json.run} is (about to work|working) on the keys of .* Nothing was changed\\.$`),
-      ),
+describe.each(Object.entries(ROUTES) as [Route, string][])(
+  'two runs of %s from one state directory',
+  (route, target) => {
+    test('never overlap: one moves the keys, and the other is refused with the name of the first', async () => {
+      const operator = await anOperator();
+      // The device has another name in the second devices file.
+      const renamed = (text: string): string => text.replace(`  ${target}:`, '  renamed:');
+      const first = await operator.begin('home', runOf(route));
+      const lost = await operator.keyferry('home', runOf(route, '--device', `${target}=renamed`), renamed);
+      const won = await first.finish();
+      expect([won.code, lost.code]).toEqual([0, 6]);
+      const { code, message, hint } = errorOf(lost);
+      expect({ code, message }).toEqual({
+        code: 'target-held',
+        message: expect.stringMatching(
+          new RegExp(`^Run ${won.json.run} is (about to work|working) on the keys of .* Nothing was changed\\.$`),
+        ),
+      });
+      expect(hint).toContain('run this command again');
+      expect(await operator.labels(target)).toHaveLength(COUNT);
+      const again = await operator.keyferry('home', runOf(route));
+      expect(again).toMatchObject({ code: 0, json: { summary: { migrated: 0, skipped: COUNT } } });
     });
-    expect(hint).toContain('run this command again');
-    expect(await operator.labels(target)).toHaveLength(COUNT);
-    const again = await operator.keyferry('home', runOf(route));
-    expect(again).toMatchObject({ code: 0, json: { summary: { migrated: 0, skipped: COUNT } } });
-  });
-});
+  },
+);
 
 test('a resume is refused while another run moves keys to its device, and goes on after that run', async () => {
   const operator = await anOperator();
@@ -136,7 +139,7 @@ test('a resume is refused while another run moves keys to its device, and goes o
   expect(await operator.labels('cluster')).toHaveLength(COUNT);
 });
 
-test('a run names the wrapping keys that a stopped run from another home folder has left', async () => {
+test('a run names the wrapping keys that a stopped run from another state directory has left', async () => {
   const operator = await anOperator();
   const stopped = await operator.keyferry('one', runOf(MAIN), (text) =>
     text.replace('state: cluster', 'state: cluster, faults: [{ call: C_UnwrapKey, kind: gone, nth: 4 }]'),
@@ -154,7 +157,7 @@ test('a run names the wrapping keys that a stopped run from another home folder 
       'cluster public key (rsa) label "classic_wrap"',
     ],
   ]);
-  // They belong to the stopped run, which still deletes them. Runs from its own home folder know that.
+  // They belong to the stopped run, which still deletes them. Runs from its own state directory know that.
   const beside = await operator.keyferry('one', runOf(MAIN, '--device', 'cluster=other'));
   expect(beside).toMatchObject({ code: 0, json: { summary: { migrated: COUNT }, leftovers: [] } });
   expect(await operator.keyferry('one', ['resume', String(stopped.json.run)])).toMatchObject({ code: 0 });
@@ -183,7 +186,7 @@ test.each(['home', 'another home'])(
   },
 );
 
-test('two runs from one home folder to two devices both move the keys', async () => {
+test('two runs from one state directory to two devices both move the keys', async () => {
   const operator = await anOperator();
   const runs = await Promise.all([
     operator.keyferry('home', runOf(MAIN)),

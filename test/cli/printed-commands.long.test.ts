@@ -157,7 +157,7 @@ describe.each([
     expect(report.stdout).not.toMatch(/failed|needs-attention/);
   });
 
-  test('has replaced the keys that cannot leave, and encrypted every file again', async () => {
+  test('has replaced the non-exportable keys, and re-encrypted every file', async () => {
     const mapping = await runCli(['report', '--all', '--format', 'mapping'], { cwd: join(home, folder) });
     const outcomes = mapping.stdout.split('\n').map((line) => line.split(',').at(-2));
     expect(outcomes.filter((outcome) => outcome === 'replaced')).toHaveLength(replaced);

@@ -29,7 +29,7 @@ test('a line of JSON stays JSON', () => {
   });
 });
 
-test('the hint of an error names the devices file and the home folder', async () => {
+test('the hint of an error names the devices file and the state directory', async () => {
   const fixture = new PlaybookFixture();
   withSpareHsm(fixture);
   const { stderr } = await fixture.keyferry('status', '--home', 'my records');

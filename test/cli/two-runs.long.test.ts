@@ -30,7 +30,7 @@ function copies(prefix: string): readonly number[] {
   return [...counts.values()];
 }
 
-test('runs that start together from one home folder move each key once', async () => {
+test('runs that start together from one state directory move each key once', async () => {
   const start = migrationOf('one-');
   const results = await Promise.all(['home', 'home', 'home'].map((home) => start(home).result));
   // A process that starts after the first run has ended finds nothing to do. The others are refused.

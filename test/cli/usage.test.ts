@@ -123,7 +123,7 @@ describe('a missing file or run', () => {
     ['keys', ['keys', 'x', '-d', 'nowhere.yaml'], 2, 'file-unreadable'],
     ['status', ['status'], 2, 'run-unknown'],
     ['status of a run', ['status', '20261122-101530-abc123'], 2, 'run-unknown'],
-    ['status outside the home folder', ['status', '../../etc'], 2, 'run-unknown'],
+    ['status outside the state directory', ['status', '../../etc'], 2, 'run-unknown'],
     ['resume', ['resume'], 2, 'run-unknown'],
   ])('is reported by %s', async (_name, args, code, error) => {
     const result = await keyferry(...args, '--json');

@@ -192,7 +192,7 @@ export function hsmDetails(name: string, factory: () => Promise<KeyDevice>, expe
       expect(violations).toEqual([]);
       expect(await device.marked(mark.text)).toEqual([outputs.key]);
       expect(await device.marked('5eed0123abce')).toEqual([]);
-      // A run from another home folder does not know the mark, only the label.
+      // A run from another state directory does not know the mark, only the label.
       expect(await device.marked('of a run')).toEqual([outputs.key]);
       expect(await device.marked('5eed0123abce', mark.text, 'of a run')).toEqual([outputs.key]);
       expect(await device.reconcile({ ...call, expectation }, null)).toMatchObject({ state: 'done', outputs });

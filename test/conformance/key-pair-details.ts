@@ -1,6 +1,6 @@
 /**
  * Tests what the built-in HSM adapters promise for key pairs beyond the conformance suite: their exact mechanisms and
- * errors, and certificate requests.
+ * errors, and CSRs.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -27,7 +27,7 @@ const HYBRIDS = [
 
 /** For devices whose keys can ask for certificates. `kinds`: `rsa` and the curves with which the device signs. */
 export function requestDetails(name: string, factory: () => Promise<KeyDevice>, kinds: readonly string[]): void {
-  describe(`${name}: certificate requests`, () => {
+  describe(`${name}: CSRs`, () => {
     it.each(kinds)('are signed by a %s key inside the device, and accepted by openssl', async (kind) => {
       const dir = mkdtempSync(join(tmpdir(), 'keyferry-request-'));
       const device = await factory();
@@ -61,13 +61,13 @@ export function keyPairDetails(name: string, factory: () => Promise<KeyDevice>, 
 
     const kinds = ['rsa', ...CURVES];
 
-    it('lists its hybrid mechanisms and the types of key pairs that it creates', () => {
+    it('lists its RSA-AES key wrap mechanisms and the types of key pairs that it creates', () => {
       const known = HYBRIDS.map(([mechanism]) => mechanism);
       expect(known.filter((mechanism) => description.capabilities.wrap.includes(mechanism))).toEqual(hybrids);
       expect(description.capabilities.generate).toEqual(expect.arrayContaining(['rsa', 'ec', 'generic-secret']));
     });
 
-    it.each(kinds)('wraps a %s private key with the hybrid mechanism, or gives the reason why not', async (kind) => {
+    it.each(kinds)('wraps a %s private key with the RSA-AES key wrap, or gives the reason why not', async (kind) => {
       const { privateKey } = await makeSigningPair(device, kind, { label: 'leaves' });
       const record = await device.read(privateKey);
       const spki = Buffer.from(await device.publicKey(privateKey));
@@ -100,7 +100,7 @@ export function keyPairDetails(name: string, factory: () => Promise<KeyDevice>, 
       }
     });
 
-    it('unwraps keys from its hybrid mechanisms, if it supports this', async () => {
+    it('unwraps keys from its RSA-AES key wrap mechanisms, if it supports this', async () => {
       const route = await makeRoute(device, device);
       for (const [mechanism] of HYBRIDS) {
         const isOffered = description.capabilities.unwrap.includes(mechanism);

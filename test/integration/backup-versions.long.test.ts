@@ -145,7 +145,7 @@ test('an HMAC key that cannot be compared with its file gets another one', async
   const fixture = await backedUp('generic-secret');
   const first = fixture.files('.wrap');
   const { items } = await fixture.planAt('other', 'hsm-backup', ...fixture.address);
-  expect(items[0]?.notes.join()).toMatch(/cannot be compared from this home folder, so its file stays/);
+  expect(items[0]?.notes.join()).toMatch(/cannot be compared from this state directory, so its file stays/);
   expect(await backUp(fixture, 'other')).toMatchObject({ migrated: 1 });
   expect(fixture.files('.wrap')).toMatchObject(first);
   expect(Object.keys(fixture.files('.wrap'))).toHaveLength(2);

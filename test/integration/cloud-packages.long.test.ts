@@ -15,7 +15,7 @@ const OPENER = join(REPOSITORY, 'test/support/open-cloud-package.py');
 
 const MAKE_KEYS = `keyferry: 1
 playbook: make-keys
-title: Make keys that may leave, and write their public halves to files
+title: Make exportable keys, and write their public keys to files
 devices: { source: pkcs11 }
 prepare:
   - do: source.generate-key
@@ -126,14 +126,14 @@ test.each([
 
 const MAKE_YUBIHSM_KEYS = `keyferry: 1
 playbook: make-yubihsm-keys
-title: Make an AES key that may leave, and one that may not
+title: Make an exportable AES key and a non-exportable one
 devices: { token: yubihsm }
 prepare:
   - { do: token.generate-key, with: { type: aes, bits: 256, label: pay-aes, extractable: true } }
   - { do: token.generate-key, with: { type: aes, bits: 256, label: pay-locked, extractable: false } }
 `;
 
-test('a YubiHSM wraps AES keys for all services that import them, never in clear', async () => {
+test('a YubiHSM wraps AES keys for all services that import them, never in plaintext', async () => {
   writeFileSync(join(dir, 'make-yubihsm-keys.yaml'), MAKE_YUBIHSM_KEYS);
   await runCli(['run', 'make-yubihsm-keys.yaml', '--yes'], { cwd: dir });
   const { keys } = JSON.parse((await runCli(['keys', 'token', '--json'], { cwd: dir })).stdout);
@@ -145,7 +145,7 @@ test('a YubiHSM wraps AES keys for all services that import them, never in clear
     ['oracle', 'ocid1.compartment.oc1..abc@https://x-management.kms.eu-frankfurt-1.oraclecloud.com', 'sha256', '.json'],
   ] as const) {
     const folder = `yubihsm-${service}`;
-    // Without --allow-plaintext, a run with a key in clear would be refused.
+    // Without --allow-plaintext, a run with a key in plaintext would be refused.
     const result = await pack('pack-yubihsm.yaml', folder, service, destination, hash);
     expect(JSON.parse(result.stdout)).toMatchObject({
       state: 'done',

@@ -1,5 +1,5 @@
 /**
- * Searches for data keys in clear while they are re-wrapped: in the memory of keyferry's own process, in everything
+ * Searches for data keys in plaintext while they are re-wrapped: in the memory of keyferry's own process, in everything
  * that it prints or writes, and in the processes that run the vendors' modules. The run stops itself after each data
  * key, so no device has one at these moments.
  */
@@ -52,7 +52,7 @@ async function nextStop(running: RunningCli): Promise<void> {
 it.each([
   ['soft', 'aes-kw'],
   ['nss', 'aes-cbc-nopad'],
-] as const)('from %s with %s: no data key is in clear outside the devices', async (from, algorithm) => {
+] as const)('from %s with %s: no data key is in plaintext outside the devices', async (from, algorithm) => {
   fixture.goFrom(from);
   const canaries: Canary[] = [];
   for (let at = 1; at <= FILES; at += 1) {

@@ -80,7 +80,7 @@ test.each(['source', 'target'] as const)(
   },
 );
 
-test('a key that another home folder has moved is compared when it is switched off, and the value is kept', async () => {
+test('a key that another state directory has moved is compared when it is switched off, and the value is kept', async () => {
   const { fixture } = await moved('generic-secret');
   for (const step of [STEP_1, STEP_2]) await fixture.summaryAt('other', step, ...ALL, '--no-fingerprint');
   const own = playbook(fixture, CLAIM, DELETE);

@@ -28,13 +28,13 @@ async function unpacked(type: SecretType): Promise<FolderFixture> {
 
 test.each([
   ['is open', 'target', false],
-  ['is open, in another home folder', 'other', false],
+  ['is open, in another state directory', 'other', false],
   ['is closed', 'target', true],
 ])('an HMAC key is confirmed, and its namesake is not, while the handover %s', async (_name, home, isClosed) => {
   const fixture = await unpacked('generic-secret');
   if (isClosed) await fixture.summaryAt('target', ...CLOSE);
   expect(await fixture.summaryAt(home, ANSWER)).toMatchObject({ migrated: 1 });
-  // The other home folder has to open the seal again.
+  // The other state directory has to open the seal again.
   rmSync(join(fixture.dir, 'home-other'), { recursive: true, force: true });
   await fixture.replace('target', 'generic-secret');
   await fixture.summaryAt('source', 'handover-6-ask');

@@ -24,7 +24,7 @@ type Place = keyof typeof places;
 const folder = join(dir, 'stick');
 mkdirSync(folder);
 
-/** Each place has a home folder, a devices file and a configuration of SoftHSM of its own. */
+/** Each place has a state directory, a devices file and a configuration of SoftHSM of its own. */
 async function at(place: Place, ...args: readonly string[]) {
   const { module, conf } = places[place];
   const device = (name: string) =>
@@ -113,7 +113,7 @@ test('each place types one command, and all keys arrive as if the HSMs had been 
   expect(await counts('london', ...pack)).toMatchObject({ total: 5, migrated: 5 });
   const text = readdirSync(folder).map((name) => readFileSync(join(folder, name), 'utf8'));
   expect(text.join('')).not.toContain(fingerprint);
-  // The home folder knows that the secret which may be a password has not changed.
+  // The state directory knows that the secret which may be a password has not changed.
   expect(await counts('london', ...pack)).toMatchObject({ migrated: 0, skipped: 5 });
 
   const unpack = ['handover-3-unpack', '-i', 'name=berlin-2026'];

@@ -49,7 +49,7 @@ afterAll(() => {
   rmSync(dir, { recursive: true, force: true });
 });
 
-/** p11-kit reads no settings from the home folder of root, so root runs the commands under another number. */
+/** p11-kit reads no settings from the home directory of root, so root runs the commands under another number. */
 const AS_USER = process.getuid?.() === 0 ? ['unshare', '--user', '--map-user=65534', '--map-group=65534'] : [];
 
 async function follow(commands: string) {

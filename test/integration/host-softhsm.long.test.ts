@@ -69,7 +69,7 @@ async function keysOf(device: KeyDevice): Promise<KeyRecord[]> {
 const makeKey = (device: KeyDevice, label: string) =>
   device.perform({ action: 'generate-key', args: { type: 'aes', bits: 256, label, extractable: true } });
 
-/** The home folder lists the running hosts. */
+/** The state directory lists the running hosts. */
 const hostPids = (): number[] => readdirSync(join(home, 'device-hosts')).map((name) => Number.parseInt(name, 10));
 
 describe('a hosted SoftHSM token', () => {

@@ -54,7 +54,7 @@ describe('a backup for a spare HSM', () => {
     fingerprint = FINGERPRINT.exec(opened.stdout + opened.stderr)?.[0] ?? '';
   });
 
-  test('names the key that cannot leave, and ends with exit code 1', async () => {
+  test('names the non-exportable key, and ends with exit code 1', async () => {
     const input = `fingerprint=${fingerprint}`;
     const run = await fixture.keyferry('office', 'run', 'hsm-backup', '-i', input, '--yes');
     expect(run, run.stderr).toMatchObject({ code: 1 });
@@ -65,7 +65,7 @@ describe('a backup for a spare HSM', () => {
     expect((await fixture.keyferry('office', 'status')).stdout).toMatch(/^stays .* not extractable$/m);
     const report = (await fixture.keyferry('office', 'report', '--format', 'html')).stdout.replaceAll(/<[^>]*>/g, ' ');
     expect(report).toContain('4 of 5 keys were packed, and 1 key needs attention.');
-    expect(report).toMatch(/1 key: cannot leave \(not extractable\)\s+stays\s/);
+    expect(report).toMatch(/1 key: non-exportable \(not extractable\)\s+stays\s/);
   });
 
   test('names a key that the HSM refuses to wrap, and backs up the others if asked to', async () => {
@@ -105,7 +105,7 @@ describe('a backup for a spare HSM', () => {
       '--yes',
       '--json',
     );
-    // The file of the MAC key shows no fingerprint, but the home folder has recorded it.
+    // The file of the MAC key shows no fingerprint, but the state directory has recorded it.
     expect(lastJson(again)).toMatchObject({
       complete: false,
       summary: { migrated: 0, skippedBy: { alreadyThere: 5 } },

@@ -1,6 +1,6 @@
 /**
- * Tests a migration into KMS after an earlier migration of the same keys from another home folder. It knows only what
- * it finds in KMS.
+ * Tests a migration into KMS after an earlier migration of the same keys from another state directory. It knows only
+ * what it finds in KMS.
  */
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -18,7 +18,7 @@ const named = (name: string) => (error: Error) => {
 
 const QUICK = kmsPlaybook('classic-to-kms', (text) => changed(text, 'default: re-import', 'default: functional'));
 
-/** The same devices with a new home folder, which knows no run. */
+/** The same devices with a new state directory, which knows no run. */
 const fromElsewhere = (fixture: KmsFixture): KmsFixture => ({ ...fixture, home: join(fixture.dir, 'another-home') });
 
 describe('a second migration', () => {

@@ -136,7 +136,7 @@ describe('a migration from SoftHSM to a KMS in another process', () => {
     await expectMoved(keys.filter(({ publicKey }) => publicKey === null));
   });
 
-  it('moves an RSA and an EC key with the RSA-AES hybrid and SHA-1, and keeps them out of its own memory', async () => {
+  it('moves an RSA and an EC key with the RSA-AES key wrap and SHA-1, and keeps them out of its own memory', async () => {
     const text = changed(playbook('cloudhsm-to-kms'), /-sha256/g, '-sha1');
     writeFileSync(join(dir, 'pairs.yaml'), changed(text, /^ {4}&& \(key\.class.*$/m, '    && key.class == "private"'));
     const { looks, found } = await runWatched('pairs.yaml');
@@ -157,7 +157,7 @@ describe('a migration from SoftHSM to a KMS in another process', () => {
     expect(token.objects().sort()).toEqual([...objects].sort());
   });
 
-  it('leaves no key byte on the screen, in the home folder or in a report', async () => {
+  it('leaves no key byte on the screen, in the state directory or in a report', async () => {
     for (const args of [
       ['status', '--items', '--json'],
       ['report', '--format', 'json'],
@@ -170,7 +170,7 @@ describe('a migration from SoftHSM to a KMS in another process', () => {
     }
     const search = new CanarySearch(secrets());
     expect(search.in(fixture.everything(['served']))).toEqual([]);
-    // The simulated KMS does keep its keys in clear, so the search must find the AES keys there.
+    // The simulated KMS does keep its keys in plaintext, so the search must find the AES keys there.
     expect(search.in(filesBelow(join(dir, 'served'))).length).toBeGreaterThanOrEqual(AES_KEYS);
   });
 

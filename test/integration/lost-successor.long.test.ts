@@ -1,6 +1,6 @@
 /**
  * A new key disappears after files were encrypted under it, and another key gets its name. No command may then count
- * these files as done, and the old files are encrypted again.
+ * these files as done, and the old files are re-encrypted.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -26,7 +26,7 @@ describe.each(KINDS)('%s under a lost key', (_kind, playbook, bytes) => {
     return JSON.parse(stdout).items as { action: string; reason: string | null; notes: string[] }[];
   };
 
-  it('are encrypted again before a commit, and no result is put in place unproven', async () => {
+  it('are re-encrypted before a commit, and no result is put in place unproven', async () => {
     const fixture = new PlaybookFixture();
     const files = await filesToReencrypt(fixture, bytes);
     const { run } = await fixture.run(playbook, ...args);
@@ -38,14 +38,14 @@ describe.each(KINDS)('%s under a lost key', (_kind, playbook, bytes) => {
     }
     for (const { action, notes } of await items(fixture, playbook, args)) {
       expect(action).toBe('move');
-      expect(notes[0]).toContain('encrypted again, because its result cannot be used');
+      expect(notes[0]).toContain('re-encrypted once more, because its result cannot be used');
     }
     await fixture.run(playbook, ...args);
     await fixture.run('commit-data.yaml', ...COMMITTING);
     expect(files.wrongFiles('files.csv.new')).toEqual([]);
   });
 
-  it('are encrypted again after a commit from the old files, which a rollback puts back', async () => {
+  it('are re-encrypted after a commit from the old files, which a rollback puts back', async () => {
     const fixture = new PlaybookFixture();
     const files = await filesToReencrypt(fixture, bytes);
     const before = files.originals();
@@ -56,7 +56,7 @@ describe.each(KINDS)('%s under a lost key', (_kind, playbook, bytes) => {
     const verified = await fixture.keyferry('verify', String(first.run));
     expect([verified.code, verified.stdout]).toEqual([5, expect.not.stringContaining('all match')]);
     for (const { notes } of await items(fixture, playbook, args))
-      expect(notes[0]).toMatch(/again from .*\.original, because/);
+      expect(notes[0]).toMatch(/once more from .*\.original, because/);
 
     // Until the next commit, everything stays as it is, and can be taken back.
     const again = await fixture.run(playbook, ...args);

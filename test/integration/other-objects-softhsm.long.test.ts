@@ -169,7 +169,7 @@ describe('objects that no key takes along', () => {
     addObjects(fixture);
     const refused = await fixture.keyferry('run', 'copy-objects', '--yes');
     expect([refused.code === 0, objectsOn(fixture, 'new').flat()]).toEqual([false, []]);
-    expect(refused.stdout + refused.stderr).toContain('the values of data objects in clear');
+    expect(refused.stdout + refused.stderr).toContain('the values of data objects in plaintext');
     expect(await fixture.run('copy-objects', '-i', 'data=false')).toMatchObject({ total: 2, migrated: 2 });
     expect((await fixture.keyferry('check', 'source', 'target')).code).toBe(5);
 
@@ -209,7 +209,7 @@ describe('objects that no key takes along', () => {
     expect(fixture.shown('new', 'last', DATA, [CK.VALUE])).toEqual([['34']]);
   });
 
-  it('go into a backup, which follows a changed value and has no secret in clear', async () => {
+  it('go into a backup, which follows a changed value and has no secret in plaintext', async () => {
     const fixture = aFixture();
     addObjects(fixture);
     const backUp = ['hsm-backup-objects', '-i', await fixture.openBackup(), '--allow-plaintext'];

@@ -113,7 +113,7 @@ describe('import-plaintext-key', () => {
     expect(filesIn(fixture)).toEqual(['a.key']);
     expect(await fixture.keys('cluster')).toEqual([]);
     const plan = await fixture.run('plan', PLAYBOOK, '-i', 'files=keys/*.key');
-    expect(plan.stdout).toContain('exposes key bytes in clear to this computer');
+    expect(plan.stdout).toContain('exposes key bytes in plaintext to this computer');
   });
 
   it('refuses a playbook without "exposes", and a playbook that shreds too early', async () => {

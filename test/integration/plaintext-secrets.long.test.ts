@@ -1,5 +1,5 @@
 /**
- * Some playbooks handle keys in clear text. Tests that the key bytes are only in the files that the operator named: not
+ * Some playbooks handle keys in plaintext. Tests that the key bytes are only in the files that the operator named: not
  * in the output, plans, journals, reports or command lines, nor in files that a killed run leaves behind.
  */
 import { randomBytes } from 'node:crypto';
@@ -38,7 +38,7 @@ function keyFiles(fixture: CanaryFixture, count: number): Canary[] {
 const IMPORT = ['-i', 'files=keys/*.key'];
 const ALLOWED = ['--yes', '--allow-plaintext'];
 
-describe('keys in clear', () => {
+describe('keys in plaintext', () => {
   it('that come from files are only in these files and on the device', async () => {
     const fixture = plaintextCanaries();
     const canaries = keyFiles(fixture, 6);
@@ -82,7 +82,7 @@ describe('keys in clear', () => {
     const run = await fixture.run(['run', shipped('cluster-to-cluster-plaintext'), ...ALLOWED, '--json']);
     expect(lastJson(run)).toMatchObject({ summary: { migrated: 3 } });
     const known = [...simulatedKeys(join(fixture.dir, 'state/old')), ...simulatedKeys(join(fixture.dir, 'state/new'))];
-    // All keys that have ever existed here: the three keys, the canary, and the transit key that crossed in clear text.
+    // All keys that have ever existed here: the three keys, the canary, and the transit key that crossed in plaintext.
     expect(known.filter(({ name }) => name.startsWith('secret')).length).toBeGreaterThanOrEqual(5);
     expect(new CanarySearch(known).in(fixture.everything(['state']))).toEqual([]);
   });
@@ -137,7 +137,7 @@ describe('keys in clear', () => {
       [
         'keyferry: 1',
         'playbook: export-in-clear',
-        'title: Export keys in clear',
+        'title: Export keys in plaintext',
         'devices: { old: cloudhsm }',
         'keys: { from: old, where: key.class == "secret" }',
         'each:',

@@ -1,5 +1,5 @@
 /**
- * Runs the playbooks for keys in clear text on SoftHSM tokens with the real driver. So they are also tested with device
+ * Runs the playbooks for keys in plaintext on SoftHSM tokens with the real driver. So they are also tested with device
  * hosts, with mechanisms that keyferry did not implement, and with a program that reads the tokens without keyferry.
  */
 import { createCipheriv, randomBytes } from 'node:crypto';
@@ -72,7 +72,7 @@ describe('a migration with SoftHSM tokens', () => {
     await emptyTarget();
   });
 
-  it('moves keys under a transit key that crossed in clear text', async () => {
+  it('moves keys under a transit key that crossed in plaintext', async () => {
     const moved = await run('run', shipped('cluster-to-cluster-plaintext'), '--yes', '--allow-plaintext', '--json');
     expect(moved.code, moved.stderr).toBe(0);
     expect(lastJson(moved)).toMatchObject({ summary: { total: 14, migrated: 13, skipped: 1 }, leftovers: [] });

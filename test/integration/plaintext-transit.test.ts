@@ -1,6 +1,6 @@
 /**
  * Tests playbooks/cluster-to-cluster-plaintext.yaml, and the export to a file. One key passes through this computer in
- * clear text, and must leave no trace.
+ * plaintext, and must leave no trace.
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
@@ -59,7 +59,7 @@ describe('cluster-to-cluster-plaintext', () => {
 
 const EXPORT = `keyferry: 1
 playbook: export-in-clear
-title: Export keys in clear
+title: Export keys in plaintext
 devices: { old: cloudhsm }
 keys:
   from: old
@@ -118,7 +118,7 @@ describe('export-key and file.write-plaintext', () => {
     expect(readFileSync(join(fixture.dir, 'out', `${first}.key`), 'utf8')).toBe('mine');
   });
 
-  it('name the files with keys in clear if a later step fails', async () => {
+  it('name the files with keys in plaintext if a later step fails', async () => {
     const later = `  - do: file.write\n    with: { path: "out/\${{ key.label }}.again", data: "\${{ steps.clear.material }}" }\n`;
     const fixture = await exporting(EXPORT.replace('policy:', `${later}policy:`));
     const run = await fixture.run('run', 'export.yaml', '--yes', '--allow-plaintext', '--json');
@@ -127,10 +127,10 @@ describe('export-key and file.write-plaintext', () => {
     expect(leftovers.map(({ object }) => object).sort()).toEqual(
       readdirSync(join(fixture.dir, 'out')).map((file) => `out/${file}`),
     );
-    expect(leftovers[0]?.reason).toContain('a key in clear');
+    expect(leftovers[0]?.reason).toContain('a key in plaintext');
   });
 
-  it('refuse a key that is not extractable, and file.write refuses a key in clear text', async () => {
+  it('refuse a key that is not extractable, and file.write refuses a key in plaintext', async () => {
     const fixture = await exporting(EXPORT.replace('file.write-plaintext\n    exposes: plaintext', 'file.write'));
     const run = await fixture.run('run', 'export.yaml', '--yes', '--allow-plaintext', '--json');
     expect(run.code).toBe(1);

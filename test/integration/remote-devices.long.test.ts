@@ -1,6 +1,6 @@
 /**
  * Tests devices on another host. A program in place of ssh runs the remote side on this computer, with its own home
- * folder and environment.
+ * directory and environment.
  */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -145,7 +145,7 @@ describe('a device on another host', () => {
       () => existsSync(join(fixture.dir, 'frozen')) && readFileSync(join(fixture.dir, 'frozen'), 'utf8') !== '',
     );
     const remoteSide = processIdentityOf(Number(readFileSync(join(fixture.dir, 'frozen'), 'utf8')));
-    // Another command of the same home folder leaves the process of this run alone, because its engine is running.
+    // Another command of the same state directory leaves the process of this run alone, because its engine is running.
     expect(await fixture.run('keys', 'cluster')).toMatchObject({ code: 0 });
     expect(isAlive(remoteSide)).toBe(true);
     running.child.kill('SIGKILL');
@@ -220,7 +220,7 @@ describe('a device on another host', () => {
     expect(readFileSync(join(fixture.dir, 'home/received'), 'latin1')).not.toContain(PIN);
   });
 
-  test('uses the home folder that its environment names, which must be on a local disk', async () => {
+  test('uses the state directory that its environment names, which must be on a local disk', async () => {
     const fixture = makeFixture('host: there, environment: { HOME: other-home }');
     mkdirSync(join(fixture.dir, 'home/other-home'), { recursive: true });
     expect(await fixture.run('keys', 'cluster')).toMatchObject({ code: 0 });

@@ -136,7 +136,7 @@ it('the devices of the new keys are found by their serial numbers, and no others
   expect(files.named('.original')).toEqual([]);
 });
 
-it('a file that was encrypted for another HSM is not encrypted again before that commit is rolled back', async () => {
+it('a file that was encrypted for another HSM is not re-encrypted before that commit is rolled back', async () => {
   const { fixture, files } = await aFixture();
   addFiles(files);
   await fixture.run('reencrypt-data.yaml', ...REENCRYPTING);
@@ -154,7 +154,7 @@ it('a file that was encrypted for another HSM is not encrypted again before that
     ]);
 });
 
-it('two runs with different home folders encrypt the same files at the same time', async () => {
+it('two runs with different state directories encrypt the same files at the same time', async () => {
   const { fixture, files } = await aFixture();
   for (let index = 0; index < 12; index += 1) files.add(`file-${index}`, 'aes-cbc', randomBytes(40_000), { key: KEY });
   files.writeManifest();

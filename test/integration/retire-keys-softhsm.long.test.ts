@@ -155,17 +155,17 @@ it('the last step waits, asks two people, and destroys only unused keys that hav
   expect((await done(...DESTROY)).summary).toMatchObject({ migrated: 0, skipped: 5 });
   const early = await atDay(29, () => reasons('retire-keys-3-destroy.yaml', '-i', 'elsewhere=nothing'));
   expect(early['payments-aes']).toMatch(/^unused since .*, and may be destroyed after /);
-  // Either the clock was set back, or the home folder belongs to another computer.
+  // Either the clock was set back, or the state directory belongs to another computer.
   const past = await atDay(-2, () => reasons('retire-keys-3-destroy.yaml', '-i', 'elsewhere=nothing'));
   expect(past['payments-aes']).toMatch(/in the future; correct the clock/);
   const elsewhere = ['retire-keys-3-destroy.yaml', '-i', 'elsewhere=nothing', '--home', 'other'];
   expect((await atDay(31, () => reasons(...elsewhere)))['payments-aes']).toMatch(
-    /^no run in this home folder has retired/,
+    /^no run in this state directory has retired/,
   );
   await done('run', 'adopt.yaml', '--yes', '--home', 'other');
   await done('run', STOP_DECRYPTING, '--yes', '--home', 'other');
   expect((await atDay(29, () => reasons(...elsewhere)))['payments-aes']).toMatch(/^unused since /);
-  // The first home folder may know files that need the key.
+  // The first state directory may know files that need the key.
   expect((await atDay(31, () => reasons(...elsewhere)))['payments-aes']).toMatch(/the directory may be outdated/);
   const overridden = await atDay(31, () => reasons(...elsewhere, '--override', 'nobody has listed any files'));
   expect(overridden['payments-aes']).toBeNull();

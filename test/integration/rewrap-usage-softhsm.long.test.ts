@@ -34,7 +34,7 @@ async function expectOpened(): Promise<void> {
     ]);
 }
 
-it('a run re-wraps data keys in clear text only if the operator allows it', async () => {
+it('a run re-wraps data keys in plaintext only if the operator allows it', async () => {
   fixture.add('gcm', 'aes-gcm');
   fixture.add('cbc', 'aes-cbc');
   fixture.add('inside', 'aes-cbc-nopad');

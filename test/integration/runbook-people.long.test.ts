@@ -1,5 +1,5 @@
 /**
- * Executes runbooks in the simulated consoles. They come from playbooks about users, files in clear text and a Classic
+ * Executes runbooks in the simulated consoles. They come from playbooks about users, files in plaintext and a Classic
  * partition. The result must be the same as after a run.
  */
 import { randomBytes } from 'node:crypto';
@@ -241,7 +241,7 @@ describe('quorum-create-user', () => {
 const CLUSTER = 'adapter: cloudhsm, driver: simulated, nodes: 2';
 const byUser = () => ({ 'crypto user': 'crypto_user', password: PASSWORD });
 
-describe('runbooks for keys in clear text', () => {
+describe('runbooks for keys in plaintext', () => {
   it('import the same keys as a run of import-plaintext-key, and none that is extractable', async () => {
     const devices = { cluster: `${CLUSTER}, state: state/cluster` };
     const ceremony = aFixture(devices);

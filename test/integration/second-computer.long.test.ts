@@ -1,6 +1,6 @@
 /**
  * A run whose journal is in PostgreSQL: another computer sees it, and continues it when the first one dies. The
- * computers are home folders here.
+ * computers are state directories here.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';

@@ -1,6 +1,6 @@
 /**
- * Runs that lose their computer again and again. Their journal is in PostgreSQL, home folders play the computers. Keys
- * are counted through PKCS#11 and the API of KMS, without keyferry.
+ * Runs that lose their computer again and again. Their journal is in PostgreSQL, state directories play the computers.
+ * Keys are counted through PKCS#11 and the API of KMS, without keyferry.
  */
 import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';

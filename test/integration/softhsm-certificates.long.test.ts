@@ -1,5 +1,5 @@
 /**
- * The life of a certificate across two devices: keys that cannot leave get successors, an authority certifies them, and
+ * The life of a certificate across two devices: non-exportable keys get successors, an authority certifies them, and
  * a TLS server uses the new keys. SoftHSM and NSS are the new devices, because they answer differently.
  */
 import { X509Certificate } from 'node:crypto';

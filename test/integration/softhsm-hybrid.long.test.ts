@@ -1,5 +1,5 @@
 /**
- * Moves keys of all kinds with the RSA-AES hybrid to SoftHSM and NSS, which cannot unwrap it in one call. The copies
+ * Moves keys of all kinds with the RSA-AES key wrap to SoftHSM and NSS, which cannot unwrap it in one call. The copies
  * must have the same attributes as copies that come by way of an AES key.
  */
 import { createHash } from 'node:crypto';
@@ -18,10 +18,10 @@ vi.setConfig({ testTimeout: 300_000, hookTimeout: 60_000 });
 
 const PIN = 'pin-48151623';
 
-/** Each key arrives twice: with the hybrid, and by way of an AES key. */
+/** Each key arrives twice: with the RSA-AES key wrap, and by way of an AES key. */
 const PLAYBOOK = `keyferry: 1
 playbook: two-ways
-title: Move keys with the RSA-AES hybrid, and by way of an AES key
+title: Move keys with the RSA-AES key wrap, and by way of an AES key
 devices: { source: pkcs11, target: pkcs11 }
 inputs: { prefix: { type: string } }
 keys: { from: source, where: key.class != "public" && key.label.startsWith(inputs.prefix) }
@@ -146,7 +146,7 @@ test.each([
   ['soft', 'new'],
   ['soft', 'nss'],
   ['nss', 'new'],
-])('from %s to %s, the hybrid makes the same keys as the way by an AES key', async (from, to) => {
+])('from %s to %s, the RSA-AES key wrap makes the same keys as the way by an AES key', async (from, to) => {
   const prefix = `${from}-${to}`;
   const [source, target] = [tokenOf(from), tokenOf(to)];
   const session = source.open();

@@ -1,4 +1,4 @@
-/** Files that are encrypted again on an HSM that creates the IV of AES-GCM itself, as a Luna 7 in FIPS mode does. */
+/** Files that are re-encrypted on an HSM that creates the IV of AES-GCM itself, as a Luna 7 in FIPS mode does. */
 import { randomBytes } from 'node:crypto';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,5 +1,5 @@
 /**
- * Much data on SoftHSM, encrypted again by runs that are killed again and again: many small files, and a large one.
+ * Much data on SoftHSM, re-encrypted by runs that are killed again and again: many small files, and a large one.
  * Afterwards every file decrypts to its old content with the new key. Node and openssl check that, with keys that the
  * test knows.
  */

@@ -1,5 +1,5 @@
 /**
- * Files on SoftHSM whose keys cannot leave it: encrypted again under new keys, put in place, and taken back. Every kind
+ * Files on SoftHSM whose keys are non-exportable: re-encrypted under new keys, put in place, and taken back. Every kind
  * of bad input fails alone.
  */
 import { randomBytes } from 'node:crypto';
@@ -25,7 +25,7 @@ import { runKilling } from '../support/killed-runs.ts';
 
 const ALGORITHMS: readonly Algorithm[] = ['aes-gcm', 'aes-cbc', 'des3-cbc'];
 const REENCRYPT = ['run', 'reencrypt-data.yaml', '--yes', '--allow-plaintext'];
-/** Every file that is long enough begins with these bytes in clear. */
+/** Every file that is long enough begins with these bytes in plaintext. */
 const MARKER = randomBytes(32);
 let fixture: DataFixture;
 const run = (...args: readonly string[]) => runCli([...args, '--json'], { cwd: fixture.dir, env: fixture.env });
@@ -70,7 +70,7 @@ describe('a manifest of good files', () => {
     expect(fixture.originals()).toEqual(before);
     expect(fixture.named('.reencrypted')).toHaveLength(72);
     expect(fixture.named('keyferry-part')).toEqual([]);
-    // Nothing on the disk has the content in clear: neither the journals nor the results.
+    // Nothing on the disk has the content in plaintext: neither the journals nor the results.
     const files = readdirSync(fixture.dir, { recursive: true, encoding: 'utf8' }).filter((name) =>
       statSync(at(name)).isFile(),
     );

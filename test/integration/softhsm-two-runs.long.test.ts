@@ -1,7 +1,7 @@
 /**
- * Two people work on the same SoftHSM tokens from two home folders. Runs on one computer never bring the same object
- * twice. If they cannot see each other, the last run reports what exists twice, and so does every retry until somebody
- * has deleted the second copy.
+ * Two people work on the same SoftHSM tokens from two state directories. Runs on one computer never bring the same
+ * object twice. If they cannot see each other, the last run reports what exists twice, and so does every retry until
+ * somebody has deleted the second copy.
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -177,7 +177,7 @@ describe('a token with a PIN pad', () => {
 });
 
 describe('a key that asks for the PIN at each use', () => {
-  it('signs a certificate request', async () => {
+  it('signs a CSR', async () => {
     const device = await openHere('neutral');
     const key = refOf(
       (await listKeys(device)).find((each) => each.label === 'careful' && each.class === 'private') as KeyRecord,
@@ -190,7 +190,7 @@ describe('a key that asks for the PIN at each use', () => {
   });
 });
 
-it('a device that refuses CKA_EXTRACTABLE in C_UnwrapKey gets the key without it, and the key may leave', async () => {
+it('a device that refuses CKA_EXTRACTABLE in C_UnwrapKey gets the key without it, and the key is exportable', async () => {
   const [source, target] = [await openHere('neutral'), await openHere('fixed')];
   const key = (await listKeys(source)).find(({ label }) => label === 'data') as KeyRecord;
   const route = await makeRoute(source, target);

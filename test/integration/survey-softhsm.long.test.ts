@@ -26,7 +26,7 @@ const SECRETS: readonly (readonly [string, Record<string, unknown>, string, RegE
     'aes-stays',
     {},
     're-encrypt',
-    /^not extractable; its data can be decrypted here, and replace-keys generates a new key on target; then reencrypt-data encrypts the data again$/,
+    /^not extractable; its data can be decrypted here, and replace-keys generates a new key on target; then reencrypt-data re-encrypts the data$/,
     NONE,
   ],
   ['3des-leaves', { type: 'des3', bits: 192, extractable: true }, 'move', /moves it to target$/, /^3DES/],

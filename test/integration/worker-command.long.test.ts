@@ -1,4 +1,4 @@
-/** Several machines work on one run, whose journal is in PostgreSQL. Home folders play the machines. */
+/** Several machines work on one run, whose journal is in PostgreSQL. State directories play the machines. */
 import { execFile } from 'node:child_process';
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';

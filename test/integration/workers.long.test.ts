@@ -1,7 +1,7 @@
 /**
  * Four workers drain a run while processes are killed, one is stopped for longer than its lease, and the database
- * restarts. The journal is in PostgreSQL, and home folders play the computers. Keys are counted through PKCS#11 and the
- * API of KMS, without keyferry.
+ * restarts. The journal is in PostgreSQL, and state directories play the computers. Keys are counted through PKCS#11
+ * and the API of KMS, without keyferry.
  */
 import { rmSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';

@@ -1,5 +1,5 @@
 /**
- * Tests yubihsm-backup and yubihsm-restore from the command line. Objects that can leave one simulated YubiHSM arrive
+ * Tests yubihsm-backup and yubihsm-restore from the command line. Exportable objects of one simulated YubiHSM arrive
  * unchanged on another one. All other objects are reported, and no file contains a secret. The test reads the content
  * of the devices from their state files.
  */
@@ -36,7 +36,7 @@ function keyferry(command: string, ...args: readonly string[]): Promise<CliResul
   });
 }
 
-/** One object of each kind that may leave, and three that may not. */
+/** One object of each exportable kind, and three non-exportable ones. */
 const MAKE = `keyferry: 1
 playbook: make
 title: Make objects
@@ -139,7 +139,7 @@ each:
 const CONFLICT = 'authentication-key-0x0001';
 
 describe('a backup', () => {
-  it('has one file for each object that may leave, and names the others with their reasons', async () => {
+  it('has one file for each exportable object, and names the others with their reasons', async () => {
     const before = objectsOn('token');
     const result = await backup();
     expect([result.code, result.stderr]).toEqual([0, '']);
@@ -147,9 +147,9 @@ describe('a backup', () => {
     expect(readdirSync(join(dir, 'backup')).sort()).toEqual(EXPORTABLE.map((name) => `${name}.wrapped`));
     const skipped = (await itemsOf(result)).filter(({ state }) => state === 'skipped');
     expect(skipped.map(({ label, reason }) => [label, reason?.replace(/^.*as wanted: /, '')]).sort()).toEqual([
-      ['aes-stays', expect.stringContaining('symmetric-key 0x0015 lacks exportable-under-wrap: it can never leave')],
-      ['ec-stays', expect.stringContaining('asymmetric-key 0x0014 lacks exportable-under-wrap: it can never leave')],
-      ['stays', expect.stringContaining('opaque 0x0011 lacks exportable-under-wrap: it can never leave')],
+      ['aes-stays', expect.stringContaining('symmetric-key 0x0015 lacks exportable-under-wrap: it is non-exportable')],
+      ['ec-stays', expect.stringContaining('asymmetric-key 0x0014 lacks exportable-under-wrap: it is non-exportable')],
+      ['stays', expect.stringContaining('opaque 0x0011 lacks exportable-under-wrap: it is non-exportable')],
     ]);
     // The wrap key was deleted from the device, and all other objects are unchanged.
     expect(objectsOn('token')).toEqual(before);
@@ -181,7 +181,7 @@ describe('a backup', () => {
     expect(objectsOn('token').size).toBe(11);
   });
 
-  it('can be read only by its owner, and contains no key in clear text', async () => {
+  it('can be read only by its owner, and contains no key in plaintext', async () => {
     await backup();
     const objects = objectsOn('token');
     const files = readdirSync(join(dir, 'backup')).map((name) => join(dir, 'backup', name));
@@ -196,7 +196,7 @@ describe('a backup', () => {
     expect(statSync(join(dir, 'backup/symmetric-key-0x0010.wrapped')).size).toBe(13 + 59 + 32 + 16);
   });
 
-  it('does not store the wrap key in the home folder', async () => {
+  it('does not store the wrap key in the state directory', async () => {
     await backup();
     const kept = readdirSync(join(dir, '.keyferry'), { recursive: true, withFileTypes: true }).filter((entry) =>
       entry.isFile(),

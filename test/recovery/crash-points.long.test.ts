@@ -1,6 +1,6 @@
 /**
  * Stops a run of three keys at each write of its journal, and then cancels it, or continues it with an older journal.
- * At each stop, the test copies the home folder and both devices, as a power failure would leave them.
+ * At each stop, the test copies the state directory and both devices, as a power failure would leave them.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ import { changed, EVERY_WRITE, journalOf, mainPlaybook, resume, run } from '../s
 import { runOn } from '../support/engine-runs.ts';
 import { sized } from '../support/sizes.ts';
 
-/** One in this many states of the home folder is combined with later states of the devices. */
+/** One in this many states of the state directory is combined with later states of the devices. */
 const OLD_JOURNAL_EVERY = sized(3, 1);
 
 /** Resumes the run. Returns null if the run was already over when it was stopped. */
@@ -102,7 +102,7 @@ describe('a run whose journal has lost its newest entries', () => {
     let combined = 0;
     for (const [index, then] of after.entries()) {
       if (index % OLD_JOURNAL_EVERY !== 0) continue;
-      // Combines each home folder with two later states of the devices: one soon after it, and one long after it.
+      // Combines each state directory with two later states of the devices: one soon after it, and one long after it.
       for (const now of [after[index + 1 + (index % 5)], after[index + 11 + ((index * 7) % 23)]]) {
         if (now === undefined) continue;
         const restored = now.fixture.copy();

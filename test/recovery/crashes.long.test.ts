@@ -82,7 +82,7 @@ it('a migration into KMS leaves nothing on the HSM, even if its journal has lost
     restoreHome(fixture, older);
     await fixture.finish(['resume']);
     const end = await endOf(fixture, known);
-    const name = `home folder ${older.name}, devices ${newer.name}`;
+    const name = `state directory ${older.name}, devices ${newer.name}`;
     expect(end, name).toMatchObject({ state: 'done', leftovers: [], open: 0 });
     expect(await hsm(), name).toEqual(before);
     combined += 1;
@@ -192,7 +192,7 @@ it('a cancel undoes the commit of a file that was cut off', async () => {
 
 const EXPORT = `keyferry: 1
 playbook: export
-title: Export keys in clear
+title: Export keys in plaintext
 devices: { old: cloudhsm }
 prepare:
   - { id: found, do: old.find-key, with: { name: payments-0001 } }
@@ -209,7 +209,7 @@ each:
     with: { path: "out/\${{ key.label }}.key", data: "\${{ steps.clear.material }}" }
 `;
 
-it('a cancel names every file with a key in clear that a killed run has written', async () => {
+it('a cancel names every file with a key in plaintext that a killed run has written', async () => {
   const fixture = new PlaybookFixture();
   twoClusters(fixture);
   await fixture.fill('old', 2, 0);

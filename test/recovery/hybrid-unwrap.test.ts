@@ -1,6 +1,6 @@
 /**
- * Stops a run at each call with which a device unwraps the RSA-AES hybrid in two calls. At each stop, the test copies
- * the home folder and both devices, as a power failure would leave them.
+ * Stops a run at each call with which a device unwraps the RSA-AES key wrap in two calls. At each stop, the test copies
+ * the state directory and both devices, as a power failure would leave them.
  */
 import { expect, it } from 'vitest';
 import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
@@ -10,7 +10,7 @@ import { changed, mainPlaybook, resume, run } from '../support/engine-harness.ts
 import { type ModuleOptions, openModules } from '../support/engine-modules.ts';
 
 const BY_HYBRID = mainPlaybook((text) => changed(text, 'mechanism: rsa-oaep-sha1', 'mechanism: rsa-aes-kwp-sha1'));
-/** The cluster without the mechanism that unwraps the hybrid in one call. */
+/** The cluster without the mechanism that unwraps the RSA-AES key wrap in one call. */
 const IN_TWO_CALLS: ModuleOptions = {
   personality: (given) => ({
     ...given,

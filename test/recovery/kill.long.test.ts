@@ -116,7 +116,7 @@ describe('a run that is killed with kill -9', () => {
   });
 });
 
-describe('a home folder restored from a copy', () => {
+describe('a state directory restored from a copy', () => {
   it('creates no key twice', async () => {
     const migration = await simulatedMigration({ count: 60 });
     folders.push(migration.dir);

@@ -36,7 +36,7 @@ async function ask(fixture: KmsFixture, operation: string, input: unknown): Prom
   }
 }
 
-/** A copy of the home folder, HSM and KMS at one write of the journal, as a power failure would leave them. */
+/** A copy of the state directory, HSM and KMS at one write of the journal, as a power failure would leave them. */
 interface Image {
   readonly fixture: KmsFixture;
   readonly name: string;

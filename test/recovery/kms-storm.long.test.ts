@@ -98,7 +98,7 @@ describe.each([
 });
 
 describe('a run that was killed and never resumed', () => {
-  it('is finished from another home folder: each key has one KMS key with its alias', async () => {
+  it('is finished from another state directory: each key has one KMS key with its alias', async () => {
     const fixture = await newKmsFixture('classic-to-kms', { aes: MANY });
     const before = keysOn(fixture, fixture.source);
     writeKmsDevices(fixture);

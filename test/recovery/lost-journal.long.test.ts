@@ -1,5 +1,5 @@
 /**
- * Kills runs on SoftHSM with kill -9, and then replaces the home folder by an older copy, or deletes the log of the
+ * Kills runs on SoftHSM with kill -9, and then replaces the state directory by an older copy, or deletes the log of the
  * journal. The run that continues must find on the tokens what its journal does not contain any more.
  */
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
@@ -18,7 +18,7 @@ const KEYS_PER_RUN = 15;
 /** The newest run that has a journal. */
 const newestRun = (dir: string): string => readdirSync(join(dir, '.keyferry/runs')).sort().at(-1) ?? '';
 
-/** What happens to the home folder after each kill, in turn. */
+/** What happens to the state directory after each kill, in turn. */
 const LOSSES = ['older copy', 'no log', 'cut log'] as const;
 
 function lose(what: (typeof LOSSES)[number], dir: string, moment: () => number): void {

@@ -1,5 +1,5 @@
 /**
- * Files whose new key was lost after their commit are encrypted again and put in place, killed at each write. Each file
+ * Files whose new key was lost after their commit are re-encrypted and put in place, killed at each write. Each file
  * must always be readable: at its own path, as its result, or as NAME.original. CI takes one write of each kind.
  */
 import { readdirSync } from 'node:fs';

@@ -139,7 +139,7 @@ const arrived = (object: StoredObject): StoredObject => ({
   sequence: 0,
 });
 
-/** One object of each kind that may leave, most of them with the same id, and one object that may not leave. */
+/** One object of each exportable kind, most of them with the same id, and one non-exportable object. */
 const MADE: readonly { readonly action: string; readonly args: Readonly<Record<string, unknown>> }[] = [
   {
     action: 'put-opaque',
@@ -163,7 +163,7 @@ async function makeObjects(token: KeyDevice): Promise<void> {
   for (const call of MADE) expect((await token.perform(call)).violations).toEqual([]);
 }
 
-/** The factory authentication key may leave too. */
+/** The factory authentication key is exportable too. */
 const FACTORY_KEY = 'authentication-key-0x0001';
 const LEAVING = MADE.length - 1;
 
@@ -171,7 +171,7 @@ type Objects = readonly StoredObject[];
 
 const leaving = (objects: Objects): Objects => objects.filter(({ label }) => Buffer.from(label).toString() !== 'stays');
 
-/** The backup must have one complete file for each object that may leave, and no other files. */
+/** The backup must have one complete file for each exportable object, and no other files. */
 async function expectBackedUp(fixture: YubiFixture, before: Objects): Promise<void> {
   expect(await objectsOn(fixture, 'token')).toEqual(before);
   const expected = leaving(before);

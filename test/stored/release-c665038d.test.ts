@@ -56,7 +56,7 @@ describe('what release c665038d stored', () => {
     await cluster.expect(/"state":"done"/, 'status', '--json');
   });
 
-  test('files that were encrypted again can be put in place', async () => {
+  test('files that were re-encrypted can be put in place', async () => {
     const reencrypted = await open('reencrypted');
     await reencrypted.expect(/2 migrated|2 files/, 'run', 'commit-data', '-i', 'manifest=data/files.csv', '--yes');
     expect(existsSync(join(reencrypted.dir, 'data/files.csv.new'))).toBe(true);

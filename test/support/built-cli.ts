@@ -35,7 +35,7 @@ export interface CliOptions {
   readonly cwd: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly signals?: readonly SignalAtEntry[];
-  /** True: runs from other home folders cannot see this process, as if it ran on another computer. */
+  /** True: runs from other state directories cannot see this process, as if it ran on another computer. */
   readonly isElsewhere?: boolean;
   /** Gives the process a terminal of its own. Its whole output is then in `stdout`. */
   readonly hasTerminal?: boolean;

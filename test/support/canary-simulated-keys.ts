@@ -1,6 +1,6 @@
 /**
- * Reads the clear values of a simulated device's keys from its state folder. Simulated devices store keys in clear text
- * on purpose.
+ * Reads the plaintext values of a simulated device's keys from its state folder. Simulated devices store keys in
+ * plaintext on purpose.
  */
 import { createPrivateKey } from 'node:crypto';
 import { CKO } from '../../src/adapters/pkcs11/module/constants.ts';

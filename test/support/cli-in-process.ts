@@ -49,8 +49,8 @@ function setEnvironment(env: Environment): void {
 }
 
 /**
- * Runs a command as src/main.ts does. Commands may run at the same time, so name the devices file and the home folder
- * absolutely.
+ * Runs a command as src/main.ts does. Commands may run at the same time, so name the devices file and the state
+ * directory absolutely.
  */
 export async function keyferry(args: readonly string[], columns: number | null = null): Promise<Said> {
   const env = { ...process.env };

@@ -136,7 +136,7 @@ export function restore({ dir }: { readonly dir: string }, { path }: Image): voi
   copy(path, dir);
 }
 
-/** Puts only the home folder back, as somebody does who restores a backup. The devices stay as they are. */
+/** Puts only the state directory back, as somebody does who restores a backup. The devices stay as they are. */
 export function restoreHome({ dir }: { readonly dir: string }, { path }: Image): void {
   rmSync(join(dir, '.keyferry'), { recursive: true });
   copy(join(path, '.keyferry'), join(dir, '.keyferry'));

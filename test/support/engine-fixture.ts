@@ -1,7 +1,7 @@
 /**
  * Everything of a migration that remains when its process ends: the state folders of a simulated source and target, and
- * a home folder for runs. A copy of it is what a power failure would leave. The keys on the devices are read from their
- * state files, without the adapters and the engine.
+ * a state directory for runs. A copy of it is what a power failure would leave. The keys on the devices are read from
+ * their state files, without the adapters and the engine.
  */
 
 import { execFileSync } from 'node:child_process';
@@ -42,7 +42,8 @@ export const fixtureAt = (dir: string): Fixture => ({
 });
 
 /**
- * Puts the home folder of an earlier copy back, as somebody does who restores a backup. The devices stay as they are.
+ * Puts the state directory of an earlier copy back, as somebody does who restores a backup. The devices stay as they
+ * are.
  */
 export function restoreHome(fixture: Fixture, earlier: Fixture): void {
   rmSync(fixture.home, { recursive: true });

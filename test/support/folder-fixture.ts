@@ -7,7 +7,7 @@ import { PlaybookFixture, withSpareHsm } from './playbook-fixture.ts';
 
 export type SecretType = 'aes' | 'generic-secret';
 
-/** The two places have a home folder each: `source` and `target`. */
+/** The two places have a state directory each: `source` and `target`. */
 type Place = 'source' | 'target';
 
 interface FolderPlan {
@@ -69,7 +69,7 @@ export class FolderFixture extends PlaybookFixture {
     return this.change(place, `prepare:\n  - { do: hsm.generate-key, with: ${key} }`);
   }
 
-  /** Deletes keys as an application would, so that no home folder of a place knows about it. */
+  /** Deletes keys as an application would, so that no state directory of a place knows about it. */
   delete(place: Place, label: string): Promise<void> {
     const each = `each:\n  - { do: hsm.delete-key, with: { key: "\${{ key }}" } }`;
     return this.change(place, `keys: { from: hsm, where: 'key.label == "${label}"' }\n${each}`);

@@ -16,8 +16,8 @@ export interface Killing extends CliOptions {
   /** Chooses the moments of the kills, so that a sequence that fails can be repeated. */
   readonly seed: number;
   /**
-   * The journal is in the database at `url`. The commands use these home folders in turn, as if they ran on several
-   * computers.
+   * The journal is in the database at `url`. The commands use these state directories in turn, as if they ran on
+   * several computers.
    */
   readonly shared?: { readonly url: string; readonly homes: readonly string[] };
 }

@@ -1,5 +1,5 @@
 /**
- * An HSM, a simulated AWS KMS and a home folder for runs, all in one folder. A copy of this folder is what a power
+ * An HSM, a simulated AWS KMS and a state directory for runs, all in one folder. A copy of this folder is what a power
  * failure would leave of a migration into KMS. The playbooks are those of the package.
  */
 

@@ -19,7 +19,7 @@ export interface SeenKmsKey {
   readonly spec: string;
   readonly label: string;
   readonly aliases: readonly string[];
-  /** Of the public half, or of the bytes: what a source key must have too. */
+  /** Of the public key, or of the bytes: what a source key must have too. */
   readonly print: string;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Somebody with another home folder deletes two new keys after files were encrypted under them, and generates others
- * with their names.
+ * Somebody with another state directory deletes two new keys after files were encrypted under them, and generates
+ * others with their names.
  */
 import { expect } from 'vitest';
 import type { EncryptedFiles } from './encrypted-files.ts';

@@ -36,7 +36,7 @@ size = wrapping.key_size // 8
 digest = hashes.SHA1() if hash_name == "sha1" else hashes.SHA256()
 key = wrapping.decrypt(blob[:size] if is_hybrid else blob, padding.OAEP(mgf=padding.MGF1(digest), algorithm=digest, label=None))
 if is_hybrid:
-    assert len(key) == 32, "the one-use key must be AES-256"
+    assert len(key) == 32, "the ephemeral key must be AES-256"
     key = keywrap.aes_key_unwrap_with_padding(key, blob[size:])
 
 if key[0] == 0x30 and len(key) > 64:

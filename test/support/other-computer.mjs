@@ -1,6 +1,6 @@
 /**
  * Loaded into the built command by `startCli` (built-cli.ts). The command then finds no folder that all accounts share,
- * as in a container. Runs in other home folders do not see it.
+ * as in a container. Runs in other state directories do not see it.
  */
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';

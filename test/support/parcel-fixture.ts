@@ -1,6 +1,6 @@
 /**
- * HSMs at different places, each a SoftHSM token with its own home folder and devices file, and one folder that people
- * carry between them.
+ * HSMs at different places, each a SoftHSM token with its own state directory and devices file, and one folder that
+ * people carry between them.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';

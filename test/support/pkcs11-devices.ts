@@ -116,7 +116,7 @@ export interface Route {
   readonly wrapper: KeyRef;
 }
 
-/** The wrapping pair on the target and its public half on the source. */
+/** The wrapping pair on the target and its public key on the source. */
 export async function makeRoute(source: KeyDevice, target: KeyDevice): Promise<Route> {
   const pair = await target.perform({
     action: 'generate-rsa-key-pair',

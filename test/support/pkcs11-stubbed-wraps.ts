@@ -1,5 +1,5 @@
 /**
- * Wraps keys in unusual ways, so that tests can simulate a module that does this. Also reads the payload in clear text
+ * Wraps keys in unusual ways, so that tests can simulate a module that does this. Also reads the payload in plaintext
  * and the wrapping key.
  */
 import {
@@ -43,7 +43,7 @@ export async function clearOf(real: DirectCryptoki, session: Handle, payload: Ha
   return Buffer.concat([cipher.update(wrapped), cipher.final()]);
 }
 
-/** The RSA-AES hybrid, with an inner key of so many bytes. */
+/** The RSA-AES key wrap, with an inner key of so many bytes. */
 export function hybrid(payload: Uint8Array, publicKey: KeyObject, oaepHash: string, bytes: number): Uint8Array {
   const inner = randomBytes(bytes);
   const cipher = createCipheriv(`id-aes${bytes * 8}-wrap-pad`, inner, KWP_IV);

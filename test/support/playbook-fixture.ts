@@ -74,7 +74,7 @@ export class PlaybookFixture {
     return (await this.json('keys', device)).keys as { label: string; class: string }[];
   }
 
-  /** By default every fourth key must not leave the device. */
+  /** By default every fourth key is non-exportable. */
   async fill(device: string, count: number, nonextractableShare = 0.25): Promise<void> {
     const keys = [
       '--count',
@@ -190,7 +190,7 @@ export async function withPrimaryKeys(fixture: PlaybookFixture): Promise<void> {
   await fixture.run('cloudhsm-to-kms.yaml', '-i', 'multi_region=yes', '-i', 'verify=functional');
 }
 
-/** Key pairs and an HMAC key that may leave. */
+/** Exportable key pairs and an HMAC key. */
 export const SIGNING_KEYS = `keyferry: 1
 playbook: make-keys
 title: Make keys that sign
@@ -219,7 +219,7 @@ export async function makeToken(fixture: PlaybookFixture, ...steps: readonly str
   await fixture.json('run', 'make-keys.yaml', '--yes');
 }
 
-/** Makes two keys that may leave the token and one that may not, and backs them up unless `isRun` is false. */
+/** Makes two exportable keys and a non-exportable one, and backs them up unless `isRun` is false. */
 export async function backUp(fixture: PlaybookFixture, { isRun = true } = {}): Promise<void> {
   await makeToken(
     fixture,
@@ -262,7 +262,7 @@ export function forCloudPackages(fixture: PlaybookFixture): void {
 }
 
 /**
- * Generates successors for two keys that cannot leave their device, and encrypts files with the old keys. A file of 32
+ * Generates successors for two non-exportable keys, and encrypts files with the old keys. A file of 32
  * bytes is like an encrypted data key.
  */
 export async function filesToReencrypt(fixture: PlaybookFixture, bytes = 1000): Promise<EncryptedFiles> {
@@ -332,7 +332,7 @@ export const PACKAGING: readonly string[] = [
 export const REQUESTING: readonly string[] = ['-i', 'folder=requests', '-i', 'subject=CN={label}, O=Example'];
 
 /**
- * Makes an RSA pair and an EC pair that may not leave the device source, and a folder for their certificate requests.
+ * Makes a non-exportable RSA pair and EC pair on the device source, and a folder for their CSRs.
  */
 export async function withSigningKeys(fixture: PlaybookFixture): Promise<void> {
   fixture.devices = 'devices.pkcs11.yaml';

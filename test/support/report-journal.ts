@@ -79,7 +79,7 @@ export function aPlanHead(overrides: Partial<PlanHead> = {}): PlanHead {
   };
 }
 
-/** The clock goes one second on with each entry. `home`: the journal becomes a run of this home folder. */
+/** The clock goes one second on with each entry. `home`: the journal becomes a run of this state directory. */
 export async function aReportJournal(
   items: readonly PlanItem[],
   entries: readonly Entry[],

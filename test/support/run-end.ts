@@ -19,7 +19,7 @@ import { keysInKms } from './kms-route-oracle.ts';
 import type { PlaybookFixture } from './playbook-fixture.ts';
 import { labelOf, publicPrintOf } from './yubihsm-route-fixture.ts';
 
-/** An object or a file. `print` is a digest of the key's bytes, or of its public half if it is a private key. */
+/** An object or a file. `print` is a digest of the key's bytes, or of its public key if it is a private key. */
 interface Trace {
   readonly name: string;
   readonly print: string;

@@ -1,6 +1,6 @@
 /**
- * A migration whose journal is in PostgreSQL, so that other computers can see and continue it. Home folders play the
- * computers.
+ * A migration whose journal is in PostgreSQL, so that other computers can see and continue it. State directories play
+ * the computers.
  */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

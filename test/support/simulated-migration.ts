@@ -71,7 +71,7 @@ export async function simulatedMigration(options: SimulatedOptions): Promise<Sim
   };
 }
 
-/** Copies the home folder, as a backup would. */
+/** Copies the state directory, as a backup would. */
 export function copyHome(migration: Pick<SimulatedMigration, 'dir'>, from: string, to: string): void {
   cpSync(join(migration.dir, from), join(migration.dir, to), { recursive: true });
 }

@@ -1,6 +1,6 @@
 /**
- * Plays other hosts for tests. Each host is a real ssh server of its own on a loopback port, with a home folder and an
- * environment of its own. It lets in only the account that runs the tests.
+ * Plays other hosts for tests. Each host is a real ssh server of its own on a loopback port, with a home directory and
+ * an environment of its own. It lets in only the account that runs the tests.
  */
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
@@ -74,7 +74,7 @@ export class SshHosts {
     }
   }
 
-  /** The home folder on this host. */
+  /** The home directory on this host. */
   home(host: string): string {
     return join(this.#dir, `home-${host}`);
   }

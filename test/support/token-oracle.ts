@@ -13,7 +13,7 @@ export interface WantedKey {
   readonly extractable?: boolean;
   /** Default: encrypt, decrypt, wrap, unwrap. */
   readonly usage?: readonly ('encrypt' | 'decrypt' | 'wrap' | 'unwrap' | 'sign' | 'verify')[];
-  /** Clear value, so that the same key can be put on two tokens. */
+  /** The plaintext, so that the same key can be put on two tokens. */
   readonly value?: Buffer;
 }
 

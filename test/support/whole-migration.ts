@@ -22,7 +22,7 @@ interface Seen {
 
 export interface Job {
   readonly keys: number;
-  /** The number of keys that cannot leave the old HSM. */
+  /** The number of non-exportable keys on the old HSM. */
   readonly staying: number;
 }
 

@@ -1,4 +1,4 @@
-/** A migration for several machines, whose journal is in PostgreSQL. Home folders play the machines. */
+/** A migration for several machines, whose journal is in PostgreSQL. State directories play the machines. */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';

@@ -89,8 +89,8 @@ export const putAuthenticationKey: Command<PutAuthenticationKey, number> = {
 };
 
 /**
- * `derive-ecdh`: the shared secret of a curve key on the device and somebody's point: its X coordinate, in clear on the
- * host.
+ * `derive-ecdh`: the shared secret of a curve key on the device and somebody's point: its X coordinate, in plaintext on
+ * the host.
  */
 export interface DeriveEcdh {
   readonly id: number;

@@ -1,7 +1,7 @@
 /**
- * Simulated YubiHSMs, a simulated AWS KMS and a home folder for runs, all in one folder. A copy of this folder is what
- * a power failure would leave of a run. The objects on a YubiHSM are read from its state file, without the adapter and
- * the engine.
+ * Simulated YubiHSMs, a simulated AWS KMS and a state directory for runs, all in one folder. A copy of this folder is
+ * what a power failure would leave of a run. The objects on a YubiHSM are read from its state file, without the adapter
+ * and the engine.
  */
 
 import { execFileSync } from 'node:child_process';
@@ -151,7 +151,7 @@ const CURVE_NAMES: Readonly<Record<number, string>> = {
 
 const base64url = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64url');
 
-/** SHA-256 of the public half (SPKI) of what lies on the device. */
+/** SHA-256 of the public key (SPKI) of what lies on the device. */
 export function publicPrintOf(object: StoredObject): string {
   const bytes = publicKeyOf(object);
   const half = bytes.length / 2;

@@ -85,7 +85,7 @@ describe('sharing keys (source 000)', () => {
     expect(exchanges.filter(({ actual }) => actual.includes('returned: 0xb3'))).toHaveLength(1);
   });
 
-  test('leaves no key in clear, and creates files that only their owner can read', async () => {
+  test('leaves no key in plaintext, and creates files that only their owner can read', async () => {
     await play();
     for (const name of ['master.key', 'wrapped.key']) expect(statSync(join(folder, name)).mode & 0o777).toBe(0o600);
   });
@@ -145,7 +145,7 @@ describe('quorum (source 004)', () => {
   const OFFICERS = ['officer1', 'officer2', 'officer3', 'officer4', 'officer5'];
 
   /**
-   * Follows the guide's first-time setup: each officer signs something with a new key and registers the public half.
+   * Follows the guide's first-time setup: each officer signs something with a new key and registers the public key.
    */
   async function register(cluster: SimulatedCluster): Promise<void> {
     writeFileSync('proof', 'registration');

@@ -49,31 +49,34 @@ describe('an interrupted run', () => {
     expect(fixture.labels('target')).toEqual(NAMES);
   });
 
-  it.each(['deleted', 'replaced'])('stops when its home folder is %s, and names what it leaves behind', async (how) => {
-    const fixture = fakeFixture({
-      script: {
-        'target unwrap-key': async ({ label }) => {
-          if (label !== 'key-2') return undefined;
-          const runs = join(fixture.home, 'runs');
-          if (how === 'replaced') await cp(runs, `${runs}-copy`, { recursive: true });
-          await rm(runs, { recursive: true });
-          if (how === 'replaced') await rename(`${runs}-copy`, runs);
-          return undefined;
+  it.each(['deleted', 'replaced'])(
+    'stops when its state directory is %s, and names what it leaves behind',
+    async (how) => {
+      const fixture = fakeFixture({
+        script: {
+          'target unwrap-key': async ({ label }) => {
+            if (label !== 'key-2') return undefined;
+            const runs = join(fixture.home, 'runs');
+            if (how === 'replaced') await cp(runs, `${runs}-copy`, { recursive: true });
+            await rm(runs, { recursive: true });
+            if (how === 'replaced') await rename(`${runs}-copy`, runs);
+            return undefined;
+          },
         },
-      },
-    });
-    const result = await fixture.run(narrow());
-    expect(result).toMatchObject({
-      state: 'paused',
-      exitCode: 8,
-      error: { code: 'journal-damaged', outcome: 'unknown' },
-    });
-    expect(result.error?.message).toContain('was deleted or moved while');
-    expect(fixture.called('target perform unwrap-key')).toEqual(['key-1', 'key-2']);
-    expect(result.leftovers.map(({ reason }) => reason)).toEqual(
-      Array(3).fill(expect.stringContaining('delete it by hand')),
-    );
-  });
+      });
+      const result = await fixture.run(narrow());
+      expect(result).toMatchObject({
+        state: 'paused',
+        exitCode: 8,
+        error: { code: 'journal-damaged', outcome: 'unknown' },
+      });
+      expect(result.error?.message).toContain('was deleted or moved while');
+      expect(fixture.called('target perform unwrap-key')).toEqual(['key-1', 'key-2']);
+      expect(result.leftovers.map(({ reason }) => reason)).toEqual(
+        Array(3).fill(expect.stringContaining('delete it by hand')),
+      );
+    },
+  );
 
   it('does not wait for the next retry', async () => {
     const waiting = aGate();

@@ -193,7 +193,7 @@ export function locatorOf(serial: string, metadata: KeyMetadata, label: string):
 }
 
 const whyNotExportable = ({ KeyState: state, DeletionDate: on }: KeyMetadata): string => {
-  const never = 'keys never leave AWS KMS';
+  const never = 'keys in AWS KMS are non-exportable';
   switch (state) {
     case 'PendingDeletion':
     case 'PendingReplicaDeletion':

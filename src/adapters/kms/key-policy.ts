@@ -43,7 +43,7 @@ const USE: Readonly<Record<KeyUsage, readonly string[]>> = {
   KEY_AGREEMENT: ['kms:DeriveSharedSecret', 'kms:GetPublicKey', 'kms:DescribeKey'],
 };
 
-/** People who encrypt with an RSA key outside of AWS need its public half. */
+/** People who encrypt with an RSA key outside of AWS need its public key. */
 const RSA_ENCRYPTION = ['kms:Encrypt', 'kms:Decrypt', 'kms:ReEncrypt*', 'kms:DescribeKey', 'kms:GetPublicKey'];
 
 /**

@@ -30,11 +30,11 @@ export const importMechanism = (name: string): ImportMechanism | undefined =>
 type Rule = { readonly oaep: string | null; readonly hybrid: string | null };
 
 const NO_HYBRID =
-  'AWS KMS does not have the RSA-AES hybrid in the China Regions; wrap the key with rsa-oaep-sha256 or rsa-oaep-sha1';
+  'AWS KMS does not have the RSA-AES key wrap in the China Regions; wrap the key with rsa-oaep-sha256 or rsa-oaep-sha1';
 const NO_RSA =
   'in the China Regions, AWS KMS imports RSA keys only with SM2PKE, which keyferry does not support; create a new key there';
 const NOT_DOCUMENTED =
-  'AWS KMS documents the RSA-AES hybrid for private keys only; wrap symmetric and HMAC keys with rsa-oaep-sha256 or rsa-oaep-sha1';
+  'AWS KMS documents the RSA-AES key wrap for private keys only; wrap symmetric and HMAC keys with rsa-oaep-sha256 or rsa-oaep-sha1';
 const RAW: Rule = { oaep: null, hybrid: NOT_DOCUMENTED };
 const RSA_PRIVATE: Rule = {
   oaep: 'an RSA private key is longer than RSA-OAEP can wrap; wrap it with rsa-aes-kwp-sha256 or rsa-aes-kwp-sha1',
@@ -43,8 +43,8 @@ const RSA_PRIVATE: Rule = {
 const EC_PRIVATE: Rule = { oaep: null, hybrid: null };
 
 /**
- * For RSA-OAEP (`oaep`) and for the RSA-AES hybrid (`hybrid`): null if KMS allows it for this key spec, else the reason
- * why not.
+ * For RSA-OAEP (`oaep`) and for the RSA-AES key wrap (`hybrid`): null if KMS allows it for this key spec, else the
+ * reason why not.
  */
 const RULES: Readonly<Record<ImportableSpec, Rule>> = {
   SYMMETRIC_DEFAULT: RAW,

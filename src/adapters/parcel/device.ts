@@ -162,7 +162,7 @@ class ParcelDevice extends ActingDevice<Parcel> implements KeyDevice {
   async publicKey(key: KeyRef): Promise<Uint8Array> {
     await this.#parcel.load();
     const { publicKey } = this.#parcel.open(key);
-    if (publicKey === null) throw this.#parcel.fail('capability-missing', 'the key has no public half.');
+    if (publicKey === null) throw this.#parcel.fail('capability-missing', 'the key has no public key.');
     return spkiFromPem(publicKey.pem);
   }
 

@@ -202,7 +202,7 @@ const named =
   ({ label, id }: Certificate): string =>
     [role, label, ...(id === undefined ? [] : [id])].join(':');
 
-/** p11unwrap needs these lines for both halves of a pair. The public half may have a name of its own. */
+/** p11unwrap needs these lines for both halves of a pair. The public key may have a name of its own. */
 const nameLines = ({ key }: PackedKey, cko: string, { label, id }: HalfName = key): readonly string[] => [
   ...line('CKA_LABEL', label && bytesValue(label)),
   ...line('CKA_ID', id && bytesValue(id)),
@@ -211,7 +211,7 @@ const nameLines = ({ key }: PackedKey, cko: string, { label, id }: HalfName = ke
   ...line('CKA_KEY_TYPE', keyTypeName(key)),
 ];
 
-/** The public half can do the opposite of the private one. */
+/** The public key can do the opposite of the private one. */
 const publicLines = (packed: PackedKey): readonly string[] => [
   ...nameLines(packed, 'CKO_PUBLIC_KEY', packed.publicKey?.name),
   ...line('CKA_ENCRYPT', packed.key.attributes.decrypt),

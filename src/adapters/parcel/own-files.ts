@@ -1,5 +1,5 @@
 /**
- * Remembers in the home folder what this side knows about the files of a parcel:
+ * Remembers in the state directory what this side knows about the files of a parcel:
  * - Which files it has written. Lists name only these, so that nobody signs what others have put into the folder.
  * - The fingerprints of secrets that people can guess. The folder has them only sealed, so neither the side that packs
  *   nor a side that has closed the handover could compare such a key with its file.

@@ -60,7 +60,7 @@ export class PackedObjects {
     return readObjectFile(bytes, file);
   }
 
-  /** `fingerprint` of the source is for the home folder, because the file of a data object must not show it. */
+  /** `fingerprint` of the source is for the state directory, because the file of a data object must not show it. */
   async pack(source: Locator, object: PackedObject): Promise<Packed> {
     const [file, text] = [this.nextFile(source), writeObjectFile(object)];
     const packed = this.#packed(file, sha256Of(text), object, null);

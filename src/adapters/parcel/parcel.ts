@@ -55,7 +55,7 @@ export interface ParcelSettings {
   readonly signers: readonly KeyObject[];
   /** Signs the lists that keyferry writes. */
   readonly signingKey: KeyObject | null;
-  /** keyferry's home folder, which remembers the questions that this side has asked. */
+  /** keyferry's state directory, which remembers the questions that this side has asked. */
   readonly home: string;
 }
 
@@ -178,7 +178,7 @@ export class Parcel implements ActingConnection {
     );
   }
 
-  /** Records in the home folder that the file holds the key with this fingerprint. */
+  /** Records in the state directory that the file holds the key with this fingerprint. */
   remember({ file, sha256 }: Pick<Packed, 'file' | 'sha256'>, fingerprint: Fingerprint): Promise<void> {
     return this.#known.add([{ file, sha256, fingerprint }]);
   }
@@ -372,7 +372,7 @@ export class Parcel implements ActingConnection {
     return readKeyFile(bytes, file);
   }
 
-  /** Writes the file of a key. `fingerprint` is for the home folder, if the file must not show it. */
+  /** Writes the file of a key. `fingerprint` is for the state directory, if the file must not show it. */
   async pack(file: string, key: PackedKey, fingerprint: Fingerprint | null): Promise<KeyRef> {
     const text = writeKeyFile(key);
     const packed = { file, sha256: sha256Of(text), record: recordOf(key, file, this), problem: null };
@@ -389,8 +389,8 @@ export class Parcel implements ActingConnection {
   }
 
   /**
-   * Writes a file in one step. keyferry's home folder remembers it first, so that `writeList` names only files of this
-   * side.
+   * Writes a file in one step. keyferry's state directory remembers it first, so that `writeList` names only files of
+   * this side.
    */
   async write(file: string, text: string): Promise<void> {
     await this.#own.add(file, sha256Of(text));
@@ -467,7 +467,7 @@ function readAddress(folder: string): Uint8Array {
     if (!(cause instanceof KeyferryError)) throw cause;
     const message = cause.message.includes(path) ? cause.message : `${path} cannot be used. ${cause.message}`;
     const hint = cause.message.includes('private key')
-      ? `Whoever has this file can read every key. Move it out of the folder, and write its public half: openssl pkey -in PRIVATE_KEY.pem -pubout -out ${ADDRESS_FILE}`
+      ? `Whoever has this file can read every key. Move it out of the folder, and write its public key: openssl pkey -in PRIVATE_KEY.pem -pubout -out ${ADDRESS_FILE}`
       : 'This is the public key that wraps the keys. Let handover-1-open write it on the HSM that will unwrap, or make an RSA key with openssl.';
     throw new KeyferryError(cause.code, message, { hint, cause });
   }

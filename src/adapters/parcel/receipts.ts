@@ -81,7 +81,7 @@ async function questionIn({ folder }: Parcel): Promise<Question | null> {
   return (await pathExists(path)) ? parseQuestion(textAsWritten(readNamedFile(path))) : null;
 }
 
-/** The home folder remembers the question. Otherwise somebody could bring an old question with its old answers. */
+/** The state directory remembers the question. Otherwise somebody could bring an old question with its old answers. */
 const memoryOf = ({ home, serial }: Parcel): string => join(home, 'parcels', `${serial}.question.txt`);
 
 export async function ask(parcel: Parcel): Promise<void> {

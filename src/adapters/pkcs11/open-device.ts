@@ -46,7 +46,7 @@ export interface OpenPkcs11Options {
   readonly capabilities?: CapabilityOverrides;
   readonly wrapMechanisms?: OpenContext['wrapMechanisms'];
   readonly login: LoginGuard;
-  /** Absolute path of the home folder. Absent: nothing about the token is remembered there. */
+  /** Absolute path of the state directory. Absent: nothing about the token is remembered there. */
   readonly home?: string;
   /** Called after the sessions are closed. It finalises a module that only this device uses. */
   readonly onClose?: () => Promise<void>;

@@ -24,7 +24,10 @@ export interface WrapRule {
   readonly valueLenOnUnwrap: boolean;
 }
 
-/** The rule for RSA-OAEP, or for a hybrid that begins with it. Nearly all devices use one hash for both parts. */
+/**
+ * The rule for RSA-OAEP, or for an RSA-AES key wrap that begins with it. Nearly all devices use one hash for both
+ * parts.
+ */
 export const oaepRule = (hash: number, mgf: number, number: number = CKM.RSA_PKCS_OAEP): WrapRule => ({
   numbers: [number],
   oaep: { hash, mgf },

@@ -181,8 +181,8 @@ export class YubiHsmDevice extends ActingDevice<YubiHsm> implements KeyDevice {
 }
 
 /**
- * Returns how many commands of one call the audit log certainly records. Exporting in clear puts and deletes a wrap key
- * of its own.
+ * Returns how many commands of one call the audit log certainly records. Exporting in plaintext puts and deletes a wrap
+ * key of its own.
  */
 function loggedCommands(spec: ActionSpec | undefined): number {
   if (spec?.name === 'export-key') return 3;

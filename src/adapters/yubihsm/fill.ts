@@ -30,7 +30,7 @@ const KINDS: Readonly<Partial<Record<FillRequest['type'], Kind>>> = {
   'ec-p521': ec('P-521'),
 };
 
-/** Returns the number of new keys. Keys that can never leave are spread evenly. */
+/** Returns the number of new keys. Non-exportable keys are spread evenly. */
 export async function fillYubiHsm(hsm: YubiHsm, request: FillRequest): Promise<number> {
   const { type, algorithm } = KINDS[request.type] ?? {};
   if (type === undefined || algorithm === undefined)

@@ -122,7 +122,7 @@ async function askOwner({ run, home, submission, others }: Approval): Promise<Ap
   return null;
 }
 
-/** If the signature belongs to another run in this home folder, returns an error that names that run. */
+/** If the signature belongs to another run in this state directory, returns an error that names that run. */
 async function refusalForOtherRun({ run, home, submission }: Approval): Promise<KeyferryError | null> {
   const others = (await runsIn(home)).filter((other) => other !== run).slice(0, OTHER_RUNS);
   for (const other of others) {

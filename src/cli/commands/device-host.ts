@@ -32,7 +32,7 @@ export async function deviceHost({ io }: Shell): Promise<number> {
   return 0;
 }
 
-/** Paths on this host are relative to the home folder of the account. */
+/** Paths on this host are relative to the home directory of the account. */
 function withPaths(value: unknown, shape: Shape | undefined): unknown {
   if (shape?.kind === 'string' && shape.format !== undefined && typeof value === 'string')
     return expandPath(value, homedir());

@@ -292,7 +292,7 @@ export async function verifyEvidence(
   );
   if (options.withJournal)
     await screen.result(
-      `The ${isWhole ? 'journals in the state directory match' : 'journal in the home folder matches'} the evidence.`,
+      `The ${isWhole ? 'journals in the state directory match' : 'journal in the state directory matches'} the evidence.`,
     );
   if (laterRuns?.length) await screen.result(`These runs are not in the evidence: ${laterRuns.join(', ')}.`);
   if (others.length > 0)

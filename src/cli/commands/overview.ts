@@ -1,4 +1,4 @@
-/** The command `overview`: shows the whole migration on one screen or as a page. It reads only the home folder. */
+/** The command `overview`: shows the whole migration on one screen or as a page. It reads only the state directory. */
 import { AllRuns, allRunsPage } from '../../report/all-runs.ts';
 import { PAGE_START } from '../../report/page.ts';
 import { overviewIn } from '../../session/read-ledger.ts';

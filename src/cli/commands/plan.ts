@@ -89,7 +89,7 @@ function runOf(file: string, { playbook }: BoundPlaybook, { head }: Plan, { io }
 }
 
 /**
- * If some keys cannot leave their device, but the vendor's tools may copy them to the other one, shows the command that
+ * If some keys are non-exportable, but the vendor's tools may copy them to the other one, shows the command that
  * says how.
  */
 async function showOtherRoutes(screen: Screen, plan: Plan, { playbook, devices }: BoundPlaybook): Promise<void> {
@@ -103,7 +103,7 @@ async function showOtherRoutes(screen: Screen, plan: Plan, { playbook, devices }
   if (source === undefined || target === undefined || !isHeld) return;
   if ((await adapterOf(source)).cloning === undefined) return;
   const command = `survey ${quoted(source.name)} --to ${quoted(target.settings.name)}`;
-  await screen.next(command, 'see whether the tools of the vendor can copy the keys that cannot leave');
+  await screen.next(command, 'see whether the tools of the vendor can copy the non-exportable keys');
 }
 
 export async function showPlan(

@@ -1,5 +1,5 @@
 /**
- * The commands `runs`, which lists the runs in the home folder, and `runs prune`, which deletes the journals of
+ * The commands `runs`, which lists the runs in the state directory, and `runs prune`, which deletes the journals of
  * finished runs.
  */
 import { KeyferryError } from '../../errors/keyferry-error.ts';

@@ -111,7 +111,7 @@ export async function simulatorEncrypt(
   return 0;
 }
 
-/** Returns the AES keys that may encrypt and can never leave the device, in the order of their labels. */
+/** Returns the non-exportable AES keys that may encrypt, in the order of their labels. */
 async function stayingKeys(device: KeyDevice): Promise<readonly KeyRecord[]> {
   const keys: KeyRecord[] = [];
   for await (const batch of device.inventory({ classes: ['secret'], kcv: false }))

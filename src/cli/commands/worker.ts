@@ -54,7 +54,7 @@ export async function worker(shell: Shell, given: CommonOptions & WorkerOptions)
     if (!(error instanceof KeyferryError) || (once && !NOT_FOR_US.includes(error.code))) throw error;
     const isResting = !PASSED_ON.includes(error.code);
     if (isResting) rest(run);
-    // The same reason can hold for hours, for example while another worker uses this home folder.
+    // The same reason can hold for hours, for example while another worker uses this state directory.
     if (error.message !== lastReasons.get(run))
       await screen.note(
         `${error.message}\n  Next: ${error.hint}${isResting ? '\n  This worker tries again every minute.' : ''}`,

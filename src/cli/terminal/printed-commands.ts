@@ -15,7 +15,7 @@ export const commandName = ({ env }: Pick<Io, 'env'>): string =>
     ? 'npx keyferry'
     : 'keyferry';
 
-/** The commands that read the devices file or the home folder. */
+/** The commands that read the devices file or the state directory. */
 const COMMANDS =
   'approval-request|approve|cancel|check|console|devices|evidence|keys|overview|plan|report|resume|retry|rollback|runs|run|simulator|status|survey|verify';
 

@@ -83,9 +83,9 @@ function deviceText({ settings, description, error }: DeviceLine, styles: Styles
     ['device', escapeControls(`${description.manufacturer} ${description.model}${firmware}`)],
     ['wraps with', capabilities.wrap.join(', ') || 'nothing'],
     ['unwraps with', capabilities.unwrap.join(', ') || 'nothing'],
-    ['makes', capabilities.generate.join(', ') || 'nothing'],
+    ['generates', capabilities.generate.join(', ') || 'nothing'],
     ['compares by', capabilities.fingerprints.join(', ') || 'nothing'],
-    ['room for', capabilities.capacity === null ? 'unknown' : `${count(capabilities.capacity)} more keys`],
+    ['free space', capabilities.capacity === null ? 'unknown' : `${count(capabilities.capacity)} keys`],
     ['sessions', `${count(capabilities.sessions)}${capabilities.uniqueIds ? '; object ids must be unique' : ''}`],
   ];
   const rates = Object.entries(capabilities.rates).map(([action, perSecond]) => `${action} ${perSecond}/s`);

@@ -53,7 +53,7 @@ export class KeysHuman implements KeysView {
       { title: 'CLASS' },
       { title: 'TYPE' },
       { title: 'KCV' },
-      { title: 'MAY LEAVE' },
+      { title: 'EXPORTABLE' },
       REASON_COLUMN,
     ];
     let total = 0;
@@ -74,14 +74,14 @@ const restrictionText = ({ restrictions = {} }: KeyRecord): string =>
     .join('; ');
 
 function row(record: KeyRecord, styles: Styles): readonly Cell[] {
-  const mayLeave = record.exportable ? paintedCell('yes', styles.green) : paintedCell('no', styles.yellow);
+  const exportable = record.exportable ? paintedCell('yes', styles.green) : paintedCell('no', styles.yellow);
   return [
     labelOfKey(record),
     record.id === '' ? '-' : record.id,
     record.class,
     keyKind(record),
     record.kcv ?? '-',
-    mayLeave,
+    exportable,
     [record.reason, restrictionText(record)].filter(Boolean).join('; '),
   ];
 }

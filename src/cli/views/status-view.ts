@@ -166,7 +166,7 @@ function summaryText(record: RunRecord, styles: Styles, isCalm: boolean): string
   const { alreadyThere, cannotLeave, leftOut } = skippedBy;
   const skipped = [
     ...(alreadyThere > 0 ? [`${count(alreadyThere)} already there`] : []),
-    ...(cannotLeave > 0 ? [`${count(cannotLeave)} cannot leave`] : []),
+    ...(cannotLeave > 0 ? [`${count(cannotLeave)} non-exportable`] : []),
     ...(leftOut > 0 ? [`${count(leftOut)} left out`] : []),
   ];
   const verified = verificationsOf(record).at(-1);

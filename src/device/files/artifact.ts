@@ -1,5 +1,5 @@
 /**
- * Artifacts are public keys and certificates (PEM), wrapped keys and packages for other clouds. The journal has the
+ * Artifacts are public keys and certificates (PEM), wrapped keys and BYOK packages. The journal has the
  * digest of each file before the file is written. So a run recognises its own files after a crash or a retry, and never
  * replaces a file that belongs to another run, key or person.
  */
@@ -36,7 +36,7 @@ export function artifactBytes(data: unknown): Uint8Array {
       return certificateBytes(artifact.certificates);
   }
   throw new KeyferryError('argument-invalid', 'file.write takes a public key or a wrapped key, or certificates', {
-    ...(data instanceof ClearKey ? { hint: 'Use file.write-plaintext for a key in clear.' } : {}),
+    ...(data instanceof ClearKey ? { hint: 'Use file.write-plaintext for a key in plaintext.' } : {}),
   });
 }
 

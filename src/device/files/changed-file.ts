@@ -52,7 +52,7 @@ function rowsOf(list: string): Rows {
   return rows;
 }
 
-/** True if the old key reads the old file as surely as it did when the file was encrypted again. */
+/** True if the old key reads the old file as surely as it did when the file was re-encrypted. */
 export async function readsOriginal(path: string, record: ReencryptionRecord, devices: Devices): Promise<boolean> {
   // The fingerprint saves decrypting the file.
   const isSame = await isOldKeySame(path, record, devices);

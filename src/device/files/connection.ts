@@ -26,7 +26,7 @@ export interface FileServices {
   judgeRetirement(key: KeyRecord, days: number): RetirementVerdict;
   /** Throws if the run has to stop. */
   requireRunning(): void;
-  /** Counts the bytes of a large file while it is encrypted again. */
+  /** Counts the bytes of a large file while it is re-encrypted. */
   readonly progress: FileProgress;
   readonly writtenFiles: FileOwner;
   /** Shows one line of text to the operator. */

@@ -1,6 +1,6 @@
 /**
- * Keeps runs apart that work on the same file. Such runs can have different home folders, so the lock lies beside the
- * file. It exists only as long as a run works on the file, or until the next run if that run was killed.
+ * Keeps runs apart that work on the same file. Such runs can have different state directories, so the lock lies beside
+ * the file. It exists only as long as a run works on the file, or until the next run if that run was killed.
  */
 import { constants } from 'node:fs';
 import { access, rm } from 'node:fs/promises';

@@ -1,5 +1,5 @@
 /**
- * Files that hold a key in clear. Only their owner can read them. Each is written once, and after an import it is
+ * Files that hold a key in plaintext. Only their owner can read them. Each is written once, and after an import it is
  * shredded or renamed.
  */
 import { randomBytes } from 'node:crypto';

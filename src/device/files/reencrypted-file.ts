@@ -6,8 +6,8 @@
  *   a.original          the old file, after the result has taken its place.
  *
  * These files contain everything that is needed to continue, so a run can be killed at any time. If the new key is lost
- * after the result has taken the place of `a`, `a.original` is encrypted again. Until the next commit, the unreadable
- * file stays at `a`.
+ * after the result has taken the place of `a`, `a.original` is re-encrypted once more. Until the next commit, the
+ * unreadable file stays at `a`.
  */
 import { createHash } from 'node:crypto';
 import { type BigIntStats, createReadStream, readFileSync, statSync } from 'node:fs';
@@ -63,7 +63,7 @@ export interface ReencryptionRecord {
    * somebody has changed the file before.
    */
   readonly proof: 'gcm-tag' | 'key-wrap' | 'sha256' | 'readable' | 'none';
-  /** True if only a data key in the file was encrypted again. */
+  /** True if only a data key in the file was rewrapped. */
   readonly isDataKey?: true;
   /**
    * Recognises the new key, because another key can get its name. Null: its device cannot compute a fingerprint of it.

@@ -1,6 +1,6 @@
 /**
  * Re-encrypts files: an old key decrypts the content on its device, and a new key encrypts it on another device. The
- * content passes through the memory of this process in pieces, and never reaches a disk in clear.
+ * content passes through the memory of this process in pieces, and never reaches a disk in plaintext.
  */
 import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
@@ -150,7 +150,7 @@ export async function writeResult(
     if (modified !== '' && new Date(Number(mtimeMs)).toISOString() !== modified)
       throw changed(path, 'it was changed after the plan was made');
     if (replaces !== null && !(await isFile(oldPath, replaces.original)))
-      throw changed(oldPath, 'it has changed since it was encrypted again');
+      throw changed(oldPath, 'it has changed since it was re-encrypted');
     await removeParts(path);
     try {
       const result = await openFile(part, constants.O_RDWR | constants.O_CREAT | constants.O_EXCL);

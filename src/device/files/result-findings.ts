@@ -1,5 +1,6 @@
 /**
- * Previews the steps that write results beside files. Reads a few facts about each file, never its content in clear.
+ * Previews the steps that write results beside files. Reads a few facts about each file, never its content in
+ * plaintext.
  */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -75,7 +76,7 @@ const isCipher = (name: string): name is DataCipherName => Object.hasOwn(DATA_CI
 
 /**
  * A file must not be decrypted with its old key again after it was re-encrypted: with CBC, that could look like a
- * success. So a result that can be read counts as done. If the new key is lost, the old file is encrypted again.
+ * success. So a result that can be read counts as done. If the new key is lost, the old file is re-encrypted once more.
  * Returns only notes if there is something to do.
  */
 async function earlierFindings(path: string, args: Arguments, { devices }: FileServices): Promise<readonly Finding[]> {
@@ -101,8 +102,7 @@ async function earlierFindings(path: string, args: Arguments, { devices }: FileS
 }
 
 /**
- * For a file whose new key may be lost. If its result has been put in place, only `NAME.original` can be encrypted
- * again.
+ * For a file whose new key may be lost. If its result has been put in place, only `NAME.original` can be re-encrypted.
  */
 async function unusableFinding(
   path: string,
@@ -112,7 +112,7 @@ async function unusableFinding(
   devices: FileServices['devices'],
 ): Promise<Finding> {
   const inPlace = await recordInPlace(path);
-  if (inPlace === null) return note(`encrypted again, because its result cannot be used: ${why}`);
+  if (inPlace === null) return note(`re-encrypted once more, because its result cannot be used: ${why}`);
   const original = originalPath(path);
   if (!isOpen(record, devices))
     return block(`a result has replaced it, and ${why}; roll back the run that put the result in place first`);
@@ -124,7 +124,7 @@ async function unusableFinding(
     return block(
       `it cannot be used (${why}), and the row has another IV than ${original}; use the manifest from before the commit`,
     );
-  return note(`encrypted again from ${original}, because it cannot be used: ${why}`);
+  return note(`re-encrypted once more from ${original}, because it cannot be used: ${why}`);
 }
 
 /** True if the device with the new key is open. */
@@ -190,8 +190,8 @@ function recordOf(
 }
 
 /**
- * Says which way the data key takes, and whether the result will be right. `because`: why it takes the way in clear, or
- * null.
+ * Says which way the data key takes, and whether the result will be right. `because`: why it takes the way in
+ * plaintext, or null.
  */
 export async function dataKeyResultFindings(
   context: FilesConnection,
@@ -218,7 +218,7 @@ export async function dataKeyResultFindings(
   return [
     ...earlier,
     ...problems.map(block),
-    note(`its data key passes through the memory of this computer IN CLEAR: ${because}`),
+    note(`its data key passes through the memory of this computer IN PLAINTEXT: ${because}`),
     ...doubt,
   ];
 }

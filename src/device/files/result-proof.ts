@@ -1,5 +1,5 @@
 /**
- * Proves that a file that was encrypted again can be read with the key that is on its device now. The name of a key is
+ * Proves that a file that was re-encrypted can be read with the key that is on its device now. The name of a key is
  * no proof: if the new key is lost, the next `replace-keys` generates another one with the same name.
  */
 import { constants } from 'node:fs';
@@ -75,8 +75,8 @@ export async function proveResult(
   { sha256 = '', isThorough = false }: ProofOptions = {},
 ): Promise<ResultProof> {
   const { state, record } = await stateOf(path);
-  if (record === null) throw failure('file-changed', 'it has not been encrypted again');
-  if (state === 'none') throw failure('file-changed', 'it has changed since it was encrypted again');
+  if (record === null) throw failure('file-changed', 'it has not been re-encrypted');
+  if (state === 'none') throw failure('file-changed', 'it has changed since it was re-encrypted');
   const result = encryptedFile(state === 'committed' ? path : resultPath(path), record.result, devices);
   if (result === null)
     throw failure('device-unknown', `no open device has the serial number of its new key, ${record.result.key.serial}`);
@@ -135,7 +135,7 @@ async function oldFile(
   for (const place of [path, originalPath(path)])
     if (await isFile(place, original)) return encryptedFile(place, original, devices);
   if (isThorough && (await statIfThere(originalPath(path))) !== null)
-    throw failure('file-changed', `${originalPath(path)} has changed since it was encrypted again`);
+    throw failure('file-changed', `${originalPath(path)} has changed since it was re-encrypted`);
   return null;
 }
 
@@ -299,7 +299,7 @@ function digestOf({ path, encryption, key, device }: EncryptedFile): Promise<Con
   });
 }
 
-/** Both devices open the data key inside and compare it, as in the re-wrap, so it never appears in clear. */
+/** Both devices open the data key inside and compare it, as in the re-wrap, so it never appears in plaintext. */
 async function proveDataKey(
   result: EncryptedFile,
   old: EncryptedFile | null,

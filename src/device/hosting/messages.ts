@@ -94,7 +94,7 @@ function mapped<T>(value: unknown, has: (entry: unknown) => entry is T, change: 
   return value;
 }
 
-/** Wipes the clear keys that the host received for one call. The host calls this after the call. */
+/** Wipes the plaintext keys that the host received for one call. The host calls this after the call. */
 export function wipeArguments(value: unknown): void {
   if (isPlain(value) && isPlain(value.args)) wipeClearKeys(value.args);
 }

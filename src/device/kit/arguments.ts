@@ -34,13 +34,13 @@ export const id = optional({
 /** For actions that look for keys. */
 export const wantedId = optional({ ...OBJECT_ID, description: 'Object id in hex' });
 export const extractable = withDefault(
-  { kind: 'boolean', description: 'Whether the key may leave the device, wrapped under another key' },
+  { kind: 'boolean', description: 'Whether the key is exportable, wrapped under another key' },
   false,
 );
 export const extractablePair = withDefault(
   {
     kind: 'boolean',
-    description: 'Whether the private key may leave the device, wrapped under another key. Not allowed for wrapping',
+    description: 'Whether the private key is exportable, wrapped under another key. Not allowed for wrapping',
   },
   false,
 );

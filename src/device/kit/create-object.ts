@@ -66,7 +66,7 @@ export interface Creation<
 > extends Pick<Action<Connection, Input>, 'preview' | 'previewAll' | 'differences'> {
   readonly spec: Omit<ActionSpec<Input>, 'effect'>;
   target(connection: Connection, args: LastingArgsOf<Input>): Promise<Target> | Target;
-  /** Only for keys that keyferry holds in clear: the fingerprint that the new key must have. */
+  /** Only for keys that keyferry holds in plaintext: the fingerprint that the new key must have. */
   source?(connection: Connection, call: ActionCall<LastingArgsOf<Input>>): Source;
   /** Rejects, before anything else happens, if the device would refuse the command. */
   check?(connection: Connection, args: LastingArgsOf<Input>): Promise<void>;
@@ -100,7 +100,7 @@ export const UNWRAP_KEY = {
 
 export const IMPORT_KEY = {
   name: 'import-key',
-  summary: 'Create a key from a symmetric key in clear',
+  summary: 'Create a key from a symmetric key in plaintext',
   exposes: 'plaintext',
   outputs: {
     ...CREATES_KEY.outputs,

@@ -1,5 +1,5 @@
 /**
- * export-public-key returns the public half of an RSA or EC key as PEM, and its SHA-256 so that people can compare it.
+ * export-public-key returns the public key of an RSA or EC key as PEM, and its SHA-256 so that people can compare it.
  */
 import type { KeyRef } from '../../keys/key-record.ts';
 import { type HalfName, pemFromSpki, spkiSha256 } from '../../keys/public-key.ts';
@@ -10,9 +10,9 @@ import { type Action, actionsOver, done } from './action.ts';
 import { key } from './arguments.ts';
 
 export interface ShownKey {
-  /** A public key, or the public half of a private key, as SubjectPublicKeyInfo (DER). */
+  /** A public key, or the public key of a private key, as SubjectPublicKeyInfo (DER). */
   readonly spki: Uint8Array;
-  /** The name of the public half, if the device stores it as an object of its own. */
+  /** The name of the public key, if the device stores it as an object of its own. */
   readonly name?: HalfName;
   readonly traits?: Traits;
 }

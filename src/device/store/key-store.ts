@@ -24,7 +24,7 @@ export interface StoredKey extends KeyName {
   readonly algorithm?: string | undefined;
   /** The uses of the key, `extractable`, and `local` if the device has generated it. Leave out what is unknown. */
   readonly attributes: KeyAttributes;
-  /** Why the key cannot leave the device. Absent: `attributes.extractable` decides. */
+  /** Why the key is non-exportable. Absent: `attributes.extractable` decides. */
   readonly reason?: string | undefined;
   /** Set if the device lets nobody use the key: its state, in a few words. keyferry then does not try the key. */
   readonly unusableState?: string | undefined;

@@ -16,7 +16,7 @@ import { keyInWords, type OpenStore } from './open-store.ts';
 import { actionsIn, creationsIn, type StoreAction } from './store-actions.ts';
 
 export interface KeyTarget<Store extends KeyStore> {
-  /** Generates the RSA key pair that `key` describes. Its private half must never leave the device. */
+  /** Generates the RSA key pair that `key` describes. Its private key must be non-exportable. */
   generatePair?(store: Store, key: StoredKey): Promise<void>;
   /**
    * For a device with one RSA key pair for all imports, in place of `generatePair`. The action `get-wrapping-key`

@@ -67,7 +67,7 @@ export class OpenStore<Store extends KeyStore = KeyStore> {
     return key?.type === locator.type ? key : null;
   }
 
-  /** Like `stored`, but rejects with `key-not-found`. For the public half of a pair, it returns the pair. */
+  /** Like `stored`, but rejects with `key-not-found`. For the public key of a pair, it returns the pair. */
   async locate(ref: KeyRef): Promise<KeyOf<Store>> {
     const { locator } = ref;
     const pair = { ...ref, locator: { ...locator, class: 'private' } } as const;

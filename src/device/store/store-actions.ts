@@ -94,7 +94,7 @@ const deleteKey = actionsIn()({
   async perform(open, { args: { key } }) {
     const found = await remaining(open, key);
     if (found !== null) await open.store.delete(found);
-    // The public half of a pair is deleted with the private half.
+    // The public key of a pair is deleted with the private key.
     else if (key.locator.class !== 'public')
       throw open.fail('key-not-found', `there is no ${locatorInWords(key.locator)} with this material.`);
     if (found !== null && (await open.named(found).catch(() => found)) !== null)

@@ -1,5 +1,5 @@
 /**
- * Packages for Azure Key Vault and Managed HSM. Source:
+ * BYOK packages for Azure Key Vault and Managed HSM. Source:
  * https://learn.microsoft.com/azure/key-vault/keys/byok-specification
  */
 import { quoted } from '../../encoding/shell-word.ts';

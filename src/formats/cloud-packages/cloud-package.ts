@@ -1,8 +1,8 @@
 /**
- * Packs a wrapped key for import into another cloud. All services accept the output of CKM_RSA_AES_KEY_WRAP: an AES-256
- * key encrypted with RSA-OAEP, followed by the key wrapped with that AES key (RFC 5649). They require different hashes,
- * sizes of the wrapping key, and file formats. keyferry does not call the services. Instead, a script that uploads it
- * lies next to each package.
+ * Builds the BYOK package that imports a wrapped key into another cloud. All services accept the output of
+ * CKM_RSA_AES_KEY_WRAP: an AES-256 key encrypted with RSA-OAEP, followed by the key wrapped with that AES key (RFC
+ * 5649). They require different hashes, sizes of the wrapping key, and file formats. keyferry does not call the
+ * services. Instead, a script that uploads it lies next to each package.
  */
 
 import { quoted } from '../../encoding/shell-word.ts';

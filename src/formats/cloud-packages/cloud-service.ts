@@ -1,4 +1,4 @@
-/** Says what keyferry must know about a service to pack a key for it. Each service has a file of its own. */
+/** Says what keyferry must know about a service to build a BYOK package for it. Each service has a file of its own. */
 import type { KeyAttributes } from '../../keys/key-record.ts';
 import type { WrappedPayload } from '../../keys/wrapped-key.ts';
 import type { NameRule } from './cloud-key-name.ts';

@@ -1,4 +1,4 @@
-/** Packages for Google Cloud KMS. Source: https://docs.cloud.google.com/kms/docs/importing-a-key */
+/** BYOK packages for Google Cloud KMS. Source: https://docs.cloud.google.com/kms/docs/importing-a-key */
 import { quoted } from '../../encoding/shell-word.ts';
 import type { NamedCurve } from '../../keys/key-record.ts';
 import { CLOUD_KEY_NAMES } from './cloud-key-name.ts';

@@ -1,12 +1,14 @@
-/** Packages for Oracle Cloud. Source: https://docs.oracle.com/iaas/Content/KeyManagement/Tasks/importingkeys.htm */
+/**
+ * BYOK packages for Oracle Cloud. Source: https://docs.oracle.com/iaas/Content/KeyManagement/Tasks/importingkeys.htm
+ */
 import { quoted } from '../../encoding/shell-word.ts';
 import { CLOUD_KEY_NAMES } from './cloud-key-name.ts';
 import { base64, type CloudService, HYBRID_SHA256, RSA_BITS, usesOfType } from './cloud-service.ts';
 import { command, RUN_TAG } from './upload-script.ts';
 
 /**
- * Oracle documents RSA-OAEP for AES keys. Its API describes the hybrid for private keys and does not forbid it for AES
- * keys, which a YubiHSM can wrap in no other way.
+ * Oracle documents RSA-OAEP for AES keys. Its API describes the RSA-AES key wrap for private keys and does not forbid
+ * it for AES keys, which a YubiHSM can wrap in no other way.
  */
 const OAEP = 'rsa-oaep-sha256';
 

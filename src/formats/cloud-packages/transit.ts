@@ -1,5 +1,5 @@
 /**
- * Packages for the transit engine of HashiCorp Vault and OpenBao. Source:
+ * BYOK packages for the transit engine of HashiCorp Vault and OpenBao. Source:
  * https://openbao.org/docs/secrets/transit/key-wrapping-guide
  */
 import { quoted } from '../../encoding/shell-word.ts';

@@ -1,5 +1,5 @@
 /**
- * Keeps a copy in the home folder of each journal that is in a database. All commands read from this copy. If the
+ * Keeps a copy in the state directory of each journal that is in a database. All commands read from this copy. If the
  * database was restored from an older backup, it gets its lost entries back from here.
  */
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ import { type Holder, isSameHash, journalForeign } from './holders.ts';
 import { type SharedFile, writeSharedFile } from './shared-file.ts';
 import { type SharedEntry, type SharedJournals, withJournals } from './shared-journals.ts';
 
-/** The copy of a journal in the home folder. */
+/** The copy of a journal in the state directory. */
 export class JournalCopy {
   readonly #writer: GroupWriter;
   readonly #openIntents = new OpenIntents();
@@ -138,8 +138,8 @@ async function fetchRun(journals: SharedJournals, url: string, dir: string, run:
 }
 
 /**
- * Creates copies of all runs in the database that the home folder does not have. `createFolder` returns the folder for
- * a run. Returns all runs in the database.
+ * Creates copies of all runs in the database that the state directory does not have. `createFolder` returns the folder
+ * for a run. Returns all runs in the database.
  */
 export const fetchRuns = (
   url: string,

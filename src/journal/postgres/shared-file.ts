@@ -14,7 +14,7 @@ export interface SharedFile {
   readonly owner: string;
 }
 
-/** Returns null if the run has its journal only in the home folder. */
+/** Returns null if the run has its journal only in the state directory. */
 export function sharedFile(dir: string): SharedFile | null {
   const path = join(dir, SHARED_FILE);
   return existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as SharedFile) : null;

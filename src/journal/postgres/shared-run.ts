@@ -1,7 +1,7 @@
 /**
  * The work of this process on a run whose journal is in a database (shared-journals.ts). The process holds a lease on
- * the run and renews it. Every entry is written to the database first, and then to the copy in the home folder together
- * with the entries of other machines. So the copy can only be behind.
+ * the run and renews it. Every entry is written to the database first, and then to the copy in the state directory
+ * together with the entries of other machines. So the copy can only be behind.
  */
 import { randomUUID } from 'node:crypto';
 import { uptime } from 'node:os';
@@ -66,8 +66,8 @@ export class SharedRun implements SharedWork {
   }
 
   /**
-   * Takes an existing run. The caller has the lock of the run on this computer, so an earlier owner from this home
-   * folder is dead. With `isHelp`, the run keeps its owner, and this process only works on ranges of its items.
+   * Takes an existing run. The caller has the lock of the run on this computer, so an earlier owner from this state
+   * directory is dead. With `isHelp`, the run keeps its owner, and this process only works on ranges of its items.
    */
   static async take({ url, owner }: SharedFile, dir: string, run: string, isHelp: boolean): Promise<SharedRun> {
     return await SharedRun.#start(url, run, async (journals, holder) => {
@@ -103,7 +103,7 @@ export class SharedRun implements SharedWork {
     return new SharedRun(journals, holder, since);
   }
 
-  /** Returns what writes groups of entries: first to the database, then to the copy in the home folder. */
+  /** Returns what writes groups of entries: first to the database, then to the copy in the state directory. */
   committer(file: JournalFile): Committer {
     this.#copy = new JournalCopy(file);
     return {

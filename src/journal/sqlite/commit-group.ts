@@ -106,7 +106,7 @@ export class GroupWriter {
       `${this.#path} was deleted or moved while run ${run} was at work. No further call to a device was started.`,
       {
         outcome: 'unknown',
-        hint: 'If the home folder was moved, resume the run with --home. If it was deleted, delete what is named below from the devices and run the playbook again; keys that arrived stay as they are.',
+        hint: 'If the state directory was moved, resume the run with --home. If it was deleted, delete what is named below from the devices and run the playbook again; keys that arrived stay as they are.',
       },
     );
   }

@@ -43,7 +43,7 @@ async function whyNeeded(
 ): Promise<string | null> {
   const { state, record } = await stateOf(path);
   const advice = 'run reencrypt-data and commit-data, or take it off the list and run reencrypt-data again';
-  if (record === null) return `it has not been encrypted again; ${advice}`;
+  if (record === null) return `it has not been re-encrypted; ${advice}`;
   if (locatorName(record.result.key) === locatorName(key)) {
     // The old version is another way, as long as it has the same content and its key works.
     const { destroyed, decryption } = ledger.find({ locator: record.original.key }) ?? {};

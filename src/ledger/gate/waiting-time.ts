@@ -37,7 +37,7 @@ export function judgeRetirement(record: KeyRecord, { ledger, days, now }: Waitin
   const retirement = entry && retirementOf(entry);
   if (retirement === undefined)
     return refuse(
-      'no run in this home folder has retired it; use the home folder of the run that did, or run stop-decrypting here, which starts the waiting time today',
+      'no run in this state directory has retired it; use the state directory of the run that did, or run stop-decrypting here, which starts the waiting time today',
     );
   const { at, isOver } = retirement;
   const { run } = retirement.by;

@@ -1,6 +1,6 @@
 /**
  * Opens a simulated CloudHSM cluster: several HSMs that share their keys and nothing else. Do not use it for production
- * keys: its state files contain keys in clear. The HSMs do not list PKCS#11 logins as sessions.
+ * keys: its state files contain keys in plaintext. The HSMs do not list PKCS#11 logins as sessions.
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';

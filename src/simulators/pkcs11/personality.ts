@@ -82,7 +82,7 @@ export interface Refusals {
   readonly setAttribute: number;
   /** An object with the same class and CKA_ID exists, and the device requires unique ids. */
   readonly duplicateId: number;
-  /** C_CreateObject names a class that the device does not accept in clear. */
+  /** C_CreateObject names a class that the device does not accept in plaintext. */
   readonly createObject: number;
   /** A wrapped key cannot be decrypted. */
   readonly unwrap: number;

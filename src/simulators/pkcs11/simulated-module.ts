@@ -1,8 +1,8 @@
 /**
  * A complete PKCS#11 module in software. It has the functions of the Cryptoki port, with the return values of PKCS#11
- * v2.40. Do not use it for production keys: its state files contain keys in clear. Each C_ function is a few lines here
- * and calls the file that holds its rules. Functions that the port does not have are missing: digests, verification,
- * derivation, multi-part operations and read-only sessions.
+ * v2.40. Do not use it for production keys: its state files contain keys in plaintext. Each C_ function is a few lines
+ * here and calls the file that holds its rules. Functions that the port does not have are missing: digests,
+ * verification, derivation, multi-part operations and read-only sessions.
  */
 import { randomBytes } from 'node:crypto';
 import { CKA, CKF_MECHANISM, CKR } from '../../adapters/pkcs11/module/constants.ts';

@@ -8,7 +8,7 @@ import { FaultChooser, type FaultPlan, faultsSetting, type PlannedFault } from '
  * lose-reply: does the work, stores it, and never answers. drop-before: does nothing and never answers. Inside a
  * session, the MAC chains of the two sides then differ, so the session cannot continue. delay: answers `ms` later.
  * corrupt-reply: does the work and changes one bit of the answer. outer-error: does nothing, answers with an error in
- * clear and ends the session. log-full: refuses the command as if the log were full. busy-sessions: refuses a new
+ * plaintext and ends the session. log-full: refuses the command as if the log were full. busy-sessions: refuses a new
  * session as if all 16 were in use.
  */
 export const YUBIHSM_FAULT_KINDS = [

@@ -1,6 +1,6 @@
 /**
  * The simulated device as a message handler. It answers one message at a time. Errors in a message or its session are
- * answered in clear, outside the session. Refused commands are answered inside the session, encrypted. No input can
+ * answered in plaintext, outside the session. Refused commands are answered inside the session, encrypted. No input can
  * stop the device.
  */
 

@@ -17,7 +17,7 @@ import { type FirmwareLevel, firmwareOf } from './firmware.ts';
 import { Device } from './message-handler.ts';
 
 export interface SimulatedYubiHsmOptions {
-  /** The folder for the state. It contains keys in clear. Null: the state is kept in memory only. */
+  /** The folder for the state. It contains keys in plaintext. Null: the state is kept in memory only. */
   readonly stateDir: string | null;
   /** Serial number of a new device. Absent: a random number. */
   readonly serial?: number;

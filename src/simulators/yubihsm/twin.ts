@@ -70,9 +70,9 @@ const WRAP_RIGHTS: readonly (readonly ['wrap' | 'unwrap' | 'encrypt' | 'decrypt'
   ['extractable', 'exportable-under-wrap'],
 ];
 
-/** Null for public halves, which are no objects of their own, and for objects that are not keys. */
+/** Null for public keys, which are no objects of their own, and for objects that are not keys. */
 function objectLike({ record, material }: TwinKey): StoredObject | null {
-  // The adapter writes the handle as `asymmetric-key/0100`, and with `/public` behind it for the public half.
+  // The adapter writes the handle as `asymmetric-key/0100`, and with `/public` behind it for the public key.
   const [typeName = '', , half] = record.handle.split('/');
   const id = objectIdOf(record.id);
   const isWrapKey = typeName === 'wrap-key';

@@ -1,6 +1,6 @@
 /**
- * Finds keys and certificates that exist more than once on their device, because runs from different home folders do
- * not know of each other. keyferry never deletes such keys, because applications may already use either copy.
+ * Finds keys and certificates that exist more than once on their device, because runs from different state directories
+ * do not know of each other. keyferry never deletes such keys, because applications may already use either copy.
  */
 
 import type { BoundDevice } from '../../device/adapter.ts';

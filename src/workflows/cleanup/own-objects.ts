@@ -1,8 +1,8 @@
 /**
  * Tracks the objects that a run creates for its own use: wrapping key pairs, their public keys, transit keys and the
  * canary. Each object carries a mark that is computed from the id of the run. With the mark, keyferry finds these
- * objects on the devices even if the journal does not list them. This happens after an older copy of the home folder
- * was restored, or after a power failure that lost the newest entries.
+ * objects on the devices even if the journal does not list them. This happens after an older copy of the state
+ * directory was restored, or after a power failure that lost the newest entries.
  */
 
 import type { Mark } from '../../device/adapter.ts';

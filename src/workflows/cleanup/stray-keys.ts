@@ -43,8 +43,9 @@ export async function listStrayWrappingKeys(run: EndingRun): Promise<void> {
 const STRAY = 'another run created this key for its own use; that run may have left it behind, or may still use it';
 
 /**
- * Lists wrapping keys and throw-away keys that a run from another home folder created once for all its keys. Runs from
- * this home folder are left out: they delete these keys when they end, and until then their own status lists them.
+ * Lists wrapping keys and throw-away keys that a run from another state directory created once for all its keys. Runs
+ * from this state directory are left out: they delete these keys when they end, and until then their own status lists
+ * them.
  */
 async function listStraySharedKeys(run: EndingRun): Promise<void> {
   const { prepare, canary, finally: last } = run.playbook;

@@ -70,7 +70,7 @@ export function itemMover(run: RunContext, prepared: Scope['steps']): MoveItem {
     }
     if (run.isResumed && earlierCalls.size > 0) context.contest(await run.contestedKeys.doubt(item));
     const verdict = await sequence.walk(run, context).finally(() => {
-      // Keys in clear text stay in memory only as long as they are needed. Keys from the `prepare` block are kept,
+      // Keys in plaintext stay in memory only as long as they are needed. Keys from the `prepare` block are kept,
       // because other items may still use them.
       for (const [step, outputs] of Object.entries(context.steps))
         if (!Object.hasOwn(prepared, step)) wipeClearKeys(outputs);

@@ -65,7 +65,7 @@ export interface RunOptions {
   readonly secretInputs: Readonly<Record<string, unknown>>;
   /** Values of all other inputs. On resume they come from the plan in the journal. */
   readonly inputs: Readonly<Record<string, unknown>>;
-  /** The devices file, as a path from the home folder. The journal records it. */
+  /** The devices file, as a path from the state directory. The journal records it. */
   readonly devicesFile?: string;
   /** The value of `--concurrency`. null: the playbook decides. */
   readonly concurrency: number | null;

@@ -218,7 +218,9 @@ export class RunOwner {
     }
   }
 
-  /** Keeps runs of different machines apart. The locks in the home folder only keep the runs of one machine apart. */
+  /**
+   * Keeps runs of different machines apart. The locks in the state directory only keep the runs of one machine apart.
+   */
   async #claimTargets(): Promise<void> {
     const { playbook, devices, owned } = this.#run;
     await owned.sharedWork?.claimTargets(lockedDevices(playbook, devices).map(({ description }) => description.serial));

@@ -182,7 +182,7 @@ async function outputsToFinish(
 ): Promise<Outputs | null> {
   const arrival = arrivalOf(step.spec);
   const arrived = arrival === null ? undefined : outputs?.[arrival.key];
-  // The public half of a pair may exist already. The target of the item is the private key, which a later step creates.
+  // The public key of a pair may exist already. The target of the item is the private key, which a later step creates.
   const isHalf = already?.locator.class === 'public' && context.source?.ref.locator.class === 'private';
   const existing = isKeyRef(arrived) ? arrived : isHalf ? null : already;
   context.recordArrival(step, existing?.locator ?? null);

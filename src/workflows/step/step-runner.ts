@@ -133,7 +133,7 @@ async function runStep(run: StepRun, step: Step, context: SequenceContext): Prom
     if (step.exposesPlaintext && !run.plan.exposesPlaintext)
       throw new KeyferryError(
         'plaintext-not-allowed',
-        `step ${step.id} (${step.target}.${step.action}) would expose a key in clear, and the plan did not announce this`,
+        `step ${step.id} (${step.target}.${step.action}) would expose a key in plaintext, and the plan did not announce this`,
         { scope: 'item', hint: 'Make a new plan.' },
       );
     const args: Record<string, unknown> = {};

@@ -96,7 +96,7 @@ async function keepInUse(run: UndoRun, context: SequenceContext, final: string):
 export function listFiles(run: UndoRun, steps: readonly Step[], outputs: Readonly<Record<string, Outputs>>): void {
   for (const { id, target, spec, exposesPlaintext } of steps) {
     const path = spec.leaves === undefined ? undefined : outputs[id]?.[spec.leaves];
-    const content = exposesPlaintext ? 'it contains a key in clear' : 'written before the run was cancelled';
+    const content = exposesPlaintext ? 'it contains a key in plaintext' : 'written before the run was cancelled';
     if (typeof path === 'string') run.leftovers.add(target, path, `${content}; delete it if nobody needs it`);
   }
 }

@@ -20,7 +20,7 @@ describe('a suggested command repeats', () => {
     ['the devices file as the user typed it', ['resume', '-d', 'lab/kms.yaml'], ' -d lab/kms.yaml'],
     ['options before the command', ['--home', 'state', 'resume'], ' --home state'],
     [
-      'both the devices file and the home folder',
+      'both the devices file and the state directory',
       ['resume', '--home', 'state', '--devices', 'x.yaml'],
       ' -d x.yaml --home state',
     ],

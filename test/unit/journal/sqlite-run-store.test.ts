@@ -13,7 +13,7 @@ async function aStore() {
   return { path, store: await openRunStore(path), home: await openHome(path) };
 }
 
-describe('the runs of a home folder', () => {
+describe('the runs of a state directory', () => {
   it('can be created, closed and opened again by their owner', async () => {
     const { store, home } = await aStore();
     const run = store.newRunId();

@@ -1,4 +1,4 @@
-/** Tests keys in clear text: what they print, and that their fingerprints are the same as those of a device. */
+/** Tests keys in plaintext: what they print, and that their fingerprints are the same as those of a device. */
 import { createCipheriv, randomBytes } from 'node:crypto';
 import { format, inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
@@ -8,7 +8,7 @@ const bytesOf = (hex: string): Uint8Array => new Uint8Array(Buffer.from(hex, 'he
 /** Three DES keys with odd parity, none of them weak. */
 const [ONE, TWO, THREE] = ['0123456789abcdef', '23456789abcdef01', '456789abcdef0123'] as const;
 
-describe('a key in clear text', () => {
+describe('a key in plaintext', () => {
   it('never prints its bytes', () => {
     const bytes = new Uint8Array(16).fill(0xa7);
     const key = new ClearKey('aes', bytes);
@@ -28,7 +28,7 @@ describe('a key in clear text', () => {
   });
 });
 
-describe('fingerprints and check values of clear keys', () => {
+describe('fingerprints and check values of plaintext keys', () => {
   it('differ by key, salt and method', () => {
     const key = new ClearKey('aes', new Uint8Array(randomBytes(32)));
     const other = new ClearKey('aes', new Uint8Array(randomBytes(32)));

@@ -206,8 +206,16 @@ test('a key may be destroyed after the waiting time, to the millisecond', async 
 });
 
 test.each([
-  ['without a run that retired it', () => judge(null), /^no run in this home folder has retired it; use the home/],
-  ['that has the name of a retired one', () => judge(90, { ...unused, kcv: 'ffffff' }), /^no run in this home folder/],
+  [
+    'without a run that retired it',
+    () => judge(null),
+    /^no run in this state directory has retired it; use the state directory/,
+  ],
+  [
+    'that has the name of a retired one',
+    () => judge(90, { ...unused, kcv: 'ffffff' }),
+    /^no run in this state directory/,
+  ],
   ['whose run has not ended', () => judge(90, unused, false), /^run r-1, which retires it, has not ended; resume/],
   ['that was retired in the future', () => judge(-1), /^run r-1 retired it on 2026-12-22, which is in the future/],
   [

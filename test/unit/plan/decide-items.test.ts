@@ -401,7 +401,7 @@ describe('comparison', () => {
   test('a private key without an id blocks for that reason', async () => {
     const half = { ...mute, class: 'private', type: 'ec' } as const;
     const { items } = await planned({ source: { keys: [half] } });
-    expect(items[0]?.reason).toMatch(/the private key has no id, so its public half cannot be found; give both halves/);
+    expect(items[0]?.reason).toMatch(/the private key has no id, so its public key cannot be found; give both keys/);
   });
 
   test('a private key whose public key the device does not show blocks for that reason', async () => {

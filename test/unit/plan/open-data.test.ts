@@ -20,7 +20,7 @@ interface Situation {
   readonly inPlace?: typeof FILES;
 }
 
-/** One key was moved and two were replaced. Two files were encrypted again. */
+/** One key was moved and two were replaced. Two files were re-encrypted. */
 async function warningsOf(
   playbook: string,
   items: readonly PlanItem[],

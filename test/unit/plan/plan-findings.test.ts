@@ -255,7 +255,9 @@ describe('the head of a plan', () => {
     });
     const { plan } = await planned({ playbook, source: { trust: 'hardware' }, target: { trust: 'software' } });
     expect(plan.head.exposesPlaintext).toBe(true);
-    expect(plan.head.warnings).toContain('step wrapped (source.wrap-key) exposes key bytes in clear to this computer');
+    expect(plan.head.warnings).toContain(
+      'step wrapped (source.wrap-key) exposes key bytes in plaintext to this computer',
+    );
     expect(plan.head.warnings).toContain('step gone (source.delete-key) cannot be undone and runs for every key');
     expect(plan.head.warnings).toContain('the keys leave hardware: source is hardware and target is software');
     expect(plan.head.afterEach).toEqual([
@@ -284,11 +286,11 @@ describe('the head of a plan', () => {
       });
     const { plan } = await planned({ playbook: playbookFor('another'), source: { keys } });
     expect(plan.head.exposesPlaintext).toBe(false);
-    expect(plan.head.warnings.join()).not.toContain('in clear');
+    expect(plan.head.warnings.join()).not.toContain('in plaintext');
     const [item] = plan.items;
     const shown = await planned({ playbook: playbookFor(item?.label ?? ''), source: { keys } });
     expect(shown.plan.head.exposesPlaintext).toBe(true);
-    expect(shown.plan.head.warnings.join()).toContain('in clear');
+    expect(shown.plan.head.warnings.join()).toContain('in plaintext');
   });
 
   test('leaves out steps before the keys if an input prevents them', async () => {

@@ -18,7 +18,7 @@ describe('the wrapping mechanisms that a playbook can use', () => {
 
   test.each([
     ['cloudhsm-to-kms', 'the mechanism depends on the key'],
-    ['import-plaintext-key', 'the device chooses the mechanism for a key in clear'],
+    ['import-plaintext-key', 'the device chooses the mechanism for a key in plaintext'],
   ])('can be any in %s, because %s', async (name) => {
     const playbook = await readPlaybook(join(PLAYBOOKS, `${name}.yaml`));
     expect(usableMechanisms(playbook, {})).toBeUndefined();

@@ -117,12 +117,12 @@ describe('the commands of a runbook', () => {
     );
   });
 
-  test('carry a key in clear under RSA between the cluster and openssl', async () => {
+  test('carry a key in plaintext under RSA between the cluster and openssl', async () => {
     const of = { ...IMPORT_INTO_CLUSTER, files: ['keys/one.key'] };
     const runbook = await written({ ...of, inputs: { files: 'keys/*' } });
     expect(runbook.parts.map(({ tool }) => tool?.name ?? null)).toEqual(['cloudhsm-cli', null, 'cloudhsm-cli', null]);
     const text = textOf(runbook);
-    expect(text).toContain('THIS EXPOSES KEY BYTES IN CLEAR');
+    expect(text).toContain('THIS EXPOSES KEY BYTES IN PLAINTEXT');
     expect(text).toMatch(/openssl pkeyutl -encrypt -pubin .* -in keys\/one\.key /);
     const arrival = commandsOf(runbook).find((command) => command.startsWith('key unwrap'));
     expect(arrival).toMatch(/--label one\.key --attributes id=0x\w+ extractable=false /);
@@ -227,7 +227,7 @@ describe('the commands of a runbook', () => {
     expect(text).toContain('CKA_EXTRACTABLE must be true');
   });
 
-  test('key bytes in clear are shouted about, wherever a line makes or takes them', async () => {
+  test('key bytes in plaintext are shouted about, wherever a line makes or takes them', async () => {
     const runbook = await written(
       { playbook: 'cluster-to-cluster-plaintext', records: [aRecord('payments-1')] },
       WITH_KEY_MGMT_UTIL,
@@ -235,14 +235,14 @@ describe('the commands of a runbook', () => {
     for (const { blocks } of runbook.parts) {
       for (const { lines } of blocks.flatMap(({ entries }) => entries)) {
         const isClear = lines.some((line) => line.kind === 'command' && /^(?:exSymKey|imSymKey) /.test(line.text));
-        const isShouted = lines.some((line) => line.text.startsWith('THIS EXPOSES KEY BYTES IN CLEAR'));
+        const isShouted = lines.some((line) => line.text.startsWith('THIS EXPOSES KEY BYTES IN PLAINTEXT'));
         expect(isShouted).toBe(isClear);
       }
     }
-    expect(textOf(runbook)).toContain('THIS EXPOSES KEY BYTES IN CLEAR');
+    expect(textOf(runbook)).toContain('THIS EXPOSES KEY BYTES IN PLAINTEXT');
   });
 
-  test('a key from a file in clear arrives as one that cannot leave, unless the playbook lets it', async () => {
+  test('a key from a file in plaintext arrives as one that is non-exportable, unless the playbook lets it', async () => {
     const of = { ...IMPORT_INTO_CLUSTER, files: ['keys/one.key', 'keys/no way.key'] };
     const commands = commandsOf(await written({ ...of, inputs: { files: 'keys/*' } }, WITH_KEY_MGMT_UTIL));
     expect(commands.filter((command) => command.includes('-f keys/'))).toEqual([

@@ -12,7 +12,7 @@ async function aHome() {
   return { path, home: await openHome(path) };
 }
 
-describe('the home folder', () => {
+describe('the state directory', () => {
   it('is created as private, with its parents, regardless of the umask', async () => {
     const umask = process.umask(0o777);
     const top = await aFolder();

@@ -6,7 +6,7 @@ test.each([
   [
     'reencrypt-data',
     'plan reencrypt-data --device source=classic --device target=cluster -i manifest=files.csv',
-    'encrypt the data again for 1 key',
+    're-encrypt the data for 1 key',
   ],
   ['store-certificates', "plan store-certificates --device target=cluster -i 'files=*.pem'", 'replace 1 key'],
 ])('the command for %s names the surveyed device as the source', async (by, command, purpose) => {

@@ -91,11 +91,11 @@ const successor = (about: Successor): Partial<Destination> => ({
   successors: new Map([[locatorName(key().locator), about]]),
 });
 
-it('names the playbook that generates a new key for one that cannot leave', () => {
+it('names the playbook that generates a new key for one that is non-exportable', () => {
   const found = routeOf(key(), { name: 'kms' }, successor({ state: 'possible', by: 'replace-keys' }));
   expect(found).toMatchObject({ route: 're-encrypt', to: 'new', by: 'replace-keys' });
   expect(found?.reason).toMatch(
-    /and replace-keys generates a new key on new; then reencrypt-data encrypts the data again$/,
+    /and replace-keys generates a new key on new; then reencrypt-data re-encrypts the data$/,
   );
 });
 

@@ -150,7 +150,7 @@ export interface ToolLoginOptions {
   readonly serial: string;
   readonly role: ToolRole;
   readonly pin: Secret;
-  /** Absolute path of the home folder. */
+  /** Absolute path of the state directory. */
   readonly home: string;
   readonly retryPin: boolean;
 }
@@ -167,10 +167,10 @@ const UNANSWERED_TRIES = 4;
 /**
  * Tries a login once, before the first real command. The tool logs in again with every command, and five wrong
  * passwords lock the user. So this function first checks that the user is not locked, and then runs one harmless
- * command. If the tool refuses it, no process with this home folder tries the password again, until the secret changes
- * or the operator gives --retry-pin. The tool does not say whether the password was the reason, so every refusal
- * counts. Rejects with `login-refused`, `login-remembered`, `login-risky` or `pin-locked`, or with a ToolFailure or
- * ToolRefusal.
+ * command. If the tool refuses it, no process with this state directory tries the password again, until the secret
+ * changes or the operator gives --retry-pin. The tool does not say whether the password was the reason, so every
+ * refusal counts. Rejects with `login-refused`, `login-remembered`, `login-risky` or `pin-locked`, or with a
+ * ToolFailure or ToolRefusal.
  */
 export async function tryLogin(options: ToolLoginOptions): Promise<void> {
   const { tool, device, serial, pin, role } = options;

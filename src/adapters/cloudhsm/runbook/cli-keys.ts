@@ -1,7 +1,7 @@
 /**
  * Runbook lines with which cloudhsm-cli creates, moves and deletes keys (AWS CloudHSM user guide,
  * `cloudhsm_cli-key-*`). New keys get their label, id and attributes in one command. The tool reads and writes no
- * secret key in clear, so keys in clear travel under an RSA key to and from openssl.
+ * secret key in plaintext, so keys in plaintext travel under an RSA key to and from openssl.
  */
 
 import {

@@ -121,9 +121,9 @@ const wrapperHandle = ({ stem, title }: RunbookCall) =>
   sessionHandle(`${stem}-under`, `handle of the wrapping key of this session (${title})`);
 
 /**
- * Imports a key in clear with imSymKey, under a wrapping key that exists only in this session. imSymKey creates only
- * extractable keys. To make a key that is not extractable, the runbook wraps the new key and unwraps it again, because
- * only unWrapKey accepts -nex.
+ * Imports a key in plaintext with imSymKey, under a wrapping key that exists only in this session. imSymKey creates
+ * only extractable keys. To make a key that is not extractable, the runbook wraps the new key and unwraps it again,
+ * because only unWrapKey accepts -nex.
  */
 function importKey(call: RunbookCall, key: RunbookKey): RunbookLine[] {
   const { args, stem, title } = call;
@@ -145,7 +145,7 @@ function importKey(call: RunbookCall, key: RunbookKey): RunbookLine[] {
     const line = command(`imSymKey -f ${path} -w ${blankText(under)} -t ${type} ${flags}`, [under, ...blanks]);
     return [...before, ...notes, wrapper(call), line, ...after];
   }
-  const clear = { ...sessionHandle(`${stem}-clear`, `handle of the key that may leave (${title})`) };
+  const clear = { ...sessionHandle(`${stem}-clear`, `handle of the exportable key (${title})`) };
   const clearKey = { ...clear, lookup: `findKey -c 4 -t ${type} -l ${stem}-clear -sess 1` };
   return [
     ...before,

@@ -1,7 +1,7 @@
 /**
- * import-clear-material: imports key material that is in clear on this computer, for sources that cannot wrap under the
- * public key of KMS. The material is wrapped here, and it is not copied. Only symmetric and HMAC keys can be imported:
- * private keys leave every device wrapped.
+ * import-clear-material: imports key material that is in plaintext on this computer, for sources that cannot wrap under
+ * the public key of KMS. The material is wrapped here, and it is not copied. Only symmetric and HMAC keys can be
+ * imported: private keys leave every device wrapped.
  */
 import { constants, createPublicKey, publicEncrypt } from 'node:crypto';
 import { block } from '../../../device/kit/action.ts';
@@ -22,7 +22,7 @@ import { importMechanism, routeProblem, specForSource } from '../routes.ts';
 import { likeField } from './arguments.ts';
 import { IMPORT_FIELDS, IMPORT_OUTPUTS, importWrapped, previewImport, reconcileImport } from './import-key-material.ts';
 
-/** The arguments of all actions that take material in clear. */
+/** The arguments of all actions that take material in plaintext. */
 export const CLEAR_FIELDS = {
   material: artifact(isClearKey, 'The key material from export-key or get-random'),
   parameters: artifact(isImportParameters, 'The import token from get-import-parameters'),
@@ -43,7 +43,7 @@ function problemOf(spec: string | undefined, material: ClearKey, region: string)
   const importable = importableSpec(spec);
   const length = importable === undefined ? null : specModel(importable, region).materialBytes;
   if (importable === undefined || length === null)
-    return `${article(spec ?? '')} accepts no material in clear; wrap the key on its source device`;
+    return `${article(spec ?? '')} accepts no material in plaintext; wrap the key on its source device`;
   if (material.type === 'des3') return 'triple DES has no counterpart in AWS KMS';
   return materialProblem(article(importable), length.least, length.most, material.reveal());
 }
@@ -63,7 +63,7 @@ function wrapUnder(kms: KmsConnection, { parameters, material, 'public-key': pub
   if (mechanism === undefined || WRAP_MECHANISMS[mechanism].kind !== 'rsa-oaep') {
     throw kms.fail(
       'argument-invalid',
-      `material in clear is wrapped with RSA-OAEP here, not with ${parameters.mechanism}.`,
+      `material in plaintext is wrapped with RSA-OAEP here, not with ${parameters.mechanism}.`,
     );
   }
   const key = createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' });
@@ -102,7 +102,7 @@ export async function wrapClearMaterial(kms: KmsConnection, args: ClearArguments
 export const importClearMaterial = kmsAction({
   spec: {
     name: 'import-clear-material',
-    summary: 'Import key material that is in clear on this computer into a KMS key',
+    summary: 'Import key material that is in plaintext on this computer into a KMS key',
     effect: 'change',
     exposes: 'plaintext',
     input: object({

@@ -1,6 +1,6 @@
 /**
- * check-address compares the public key of a parcel with the fingerprint that somebody at the other place has read out.
- * Neither plan nor error shows the right fingerprint, because then people would no longer ask for it.
+ * check-address compares the recipient's wrapping key in a parcel with the fingerprint that somebody at the other place
+ * has read out. Neither plan nor error shows the right fingerprint, because then people would no longer ask for it.
  * check-custodians-address also takes a key that may be outside any device.
  */
 import { accessSync, constants } from 'node:fs';
@@ -68,7 +68,7 @@ const addressCheck = (name: string, summary: string, keepers: readonly Keeper[],
 export const readAddress = parcelAction({
   spec: {
     name: 'read-address',
-    summary: 'Read the public key of the parcel. An earlier step must have compared its fingerprint',
+    summary: "Read the recipient's wrapping key from the parcel. An earlier step must have compared its fingerprint",
     effect: 'read',
     input: object({}),
     outputs: { public_key: { type: 'artifact', lifetime: 'run', description: 'The public key' } },
@@ -79,7 +79,7 @@ export const readAddress = parcelAction({
 
 export const checkAddress = addressCheck(
   'check-address',
-  'Compare the public key of the parcel with its fingerprint. Its private key must be in a device',
+  "Compare the recipient's wrapping key in the parcel with its fingerprint. Its private key must be in a device",
   ['hsm'],
 );
 

@@ -50,7 +50,7 @@ export const checkContents = parcelAction({
         kind: 'opaque',
         type: 'artifact',
         accepts: isPublicKey,
-        description: 'The public half of the key pair that will unwrap',
+        description: 'The public key of the key pair that will unwrap',
       }),
       objects: optional({ kind: 'boolean', description: 'true: the run takes other objects, so it needs no key file' }),
     }),

@@ -28,7 +28,7 @@ const input = object({
     kind: 'opaque',
     type: 'artifact',
     accepts: isPublicKey,
-    description: 'For a private key: its public half',
+    description: 'For a private key: its public key',
   }),
   certificates: optional({
     kind: 'opaque',
@@ -127,7 +127,7 @@ function whyAnotherFile(parcel: Parcel, like: KeyRef): string | null {
   const method = like.locator.fingerprint?.method;
   return versions.every((packed) => method !== undefined && parcel.fingerprintIn(packed)?.method === method)
     ? `${parcel.name} has another key with this name, whose file stays`
-    : `${parcel.name} has a key with this name that cannot be compared from this home folder, so its file stays and this key gets another`;
+    : `${parcel.name} has a key with this name that cannot be compared from this state directory, so its file stays and this key gets another`;
 }
 
 const refTo = (parcel: Parcel, { record }: Packed): KeyRef => ({

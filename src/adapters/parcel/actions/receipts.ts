@@ -119,7 +119,7 @@ function fileOf(parcel: Parcel, old: KeyRef): Packed | string {
   if (first !== undefined) return (second && files.find((packed) => receiptFor(parcel, packed) !== null)) ?? first;
   return named.every((packed) => holds(parcel, packed, old) === false)
     ? `no file of this key in ${folder}: the key that was packed under its name has other material; pack it again`
-    : `it cannot be compared with its file in ${folder}, so no receipt counts for it; use the home folder that packed it, or pack it again`;
+    : `it cannot be compared with its file in ${folder}, so no receipt counts for it; use the state directory that packed it, or pack it again`;
 }
 
 /** Says why the receipt of this key does not count, or returns null if it does. */

@@ -34,7 +34,7 @@ export const takeKey = parcelAction({
     input: object({ key: key('The key in the parcel') }),
     outputs: {
       wrapped: { type: 'artifact', lifetime: 'run', description: 'The wrapped key' },
-      public_key: { type: 'artifact', lifetime: 'run', description: 'The public half of a private key' },
+      public_key: { type: 'artifact', lifetime: 'run', description: 'The public key of a private key' },
       fingerprint: {
         type: 'artifact',
         lifetime: 'run',

@@ -1,6 +1,6 @@
 /**
  * export-certificates reads the certificates of a key and of their issuers. import-certificates creates those that are
- * missing on another device, and does not change existing ones. Certificates are public, so they travel in clear.
+ * missing on another device, and does not change existing ones. Certificates are public, so they travel in plaintext.
  * delete-certificates undoes an import, except for the certificates of issuers, which other keys may need.
  * report-certificates names what no key takes along.
  */

@@ -1,8 +1,8 @@
 /**
  * compare-sealed compares a new key with the fingerprint that its source has sealed for this device, because anybody
  * else could guess the key with it. The plan compares the keys that have this name already, so that no key arrives
- * twice. After a handover is closed, nothing can open the seal. Then the fingerprint that the home folder has recorded
- * at the arrival of the key counts.
+ * twice. After a handover is closed, nothing can open the seal. Then the fingerprint that the state directory has
+ * recorded at the arrival of the key counts.
  */
 
 import { block, done, note } from '../../../device/kit/action.ts';
@@ -43,7 +43,7 @@ async function openerOf(token: Token, { sealedFor }: SealedFingerprint, salt: Ui
 async function whyIncomparable(token: Token, args: Sealed, salt: Uint8Array): Promise<string | null> {
   const { fingerprint, 'unwrapping-key': given } = args;
   if ((given ?? fingerprint.recorded ?? (await openerOf(token, fingerprint, salt))) !== null) return null;
-  return `cannot be compared, because ${token.name} no longer has the key pair of the folder, and this home folder has no record of its arrival; use the home folder that unpacked it, or hand it over again in a new folder`;
+  return `cannot be compared, because ${token.name} no longer has the key pair of the folder, and this state directory has no record of its arrival; use the state directory that unpacked it, or hand it over again in a new folder`;
 }
 
 /** Returns the fingerprint of the key if it is the sealed one. Null: the key on this device cannot be compared. */
@@ -78,7 +78,7 @@ export const compareSealed = pkcs11Action({
       like: optionalKey('The source key. The plan then finds out whether the device has the key already'),
       fingerprint: artifact(isSealedFingerprint, 'The sealed fingerprint of the source key'),
       'unwrapping-key': optionalKey(
-        'The private key that can open it. Default: the record of the home folder, or else the key pair of the parcel',
+        'The private key that can open it. Default: the record of the state directory, or else the key pair of the parcel',
       ),
     }),
     outputs: {

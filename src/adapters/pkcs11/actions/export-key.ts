@@ -1,5 +1,5 @@
 /**
- * export-key returns an extractable symmetric key in clear on this computer, like exSymKey of the older tools. The
+ * export-key returns an extractable symmetric key in plaintext on this computer, like exSymKey of the older tools. The
  * device wraps the key under an RSA key pair that keyferry creates for this one call. keyferry then compares the bytes
  * with the key on the device.
  */
@@ -25,7 +25,7 @@ import { pkcs11Action, type Token } from '../token.ts';
 const clearType = (facts: KeyFacts): ClearKeyType | undefined =>
   facts.class === 'secret' ? CLEAR_KEY_TYPES.find((type) => type === facts.type) : undefined;
 
-const NO_TRANSPORT = 'cannot export a key in clear, because it cannot wrap with RSA-OAEP';
+const NO_TRANSPORT = 'cannot export a key in plaintext, because it cannot wrap with RSA-OAEP';
 
 const factsOf = async (token: Token, ref: KeyRef): Promise<KeyFacts> =>
   await token.facts(await locate(token, ref), ref.locator.class);
@@ -46,11 +46,11 @@ async function requireSame(token: Token, facts: KeyFacts, clear: ClearKey): Prom
 export const exportKey = pkcs11Action({
   spec: {
     name: 'export-key',
-    summary: 'Read an extractable symmetric key in clear',
+    summary: 'Read an extractable symmetric key in plaintext',
     effect: 'read',
     exposes: 'plaintext',
     input: object({ key: key('The key to export') }),
-    outputs: { material: { type: 'artifact', lifetime: 'run', description: 'The key in clear' } },
+    outputs: { material: { type: 'artifact', lifetime: 'run', description: 'The key in plaintext' } },
   },
   async preview(token, { key }) {
     if (transportOut(token) === undefined) return [block(`${token.name} ${NO_TRANSPORT}`)];
@@ -59,7 +59,7 @@ export const exportKey = pkcs11Action({
       const facts = await factsOf(token, key);
       return blocks(
         clearType(facts) === undefined
-          ? `only ${CLEAR_KEY_TYPES.join(' and ')} keys are exported in clear`
+          ? `only ${CLEAR_KEY_TYPES.join(' and ')} keys are exported in plaintext`
           : whyNotExportable(facts),
       );
     });
@@ -74,7 +74,7 @@ export const exportKey = pkcs11Action({
         const facts = await factsOf(token, key);
         const type = clearType(facts);
         if (type === undefined)
-          throw token.fail('argument-invalid', `the ${inWords(facts)} is not of a type that is exported in clear.`);
+          throw token.fail('argument-invalid', `the ${inWords(facts)} is not of a type that is exported in plaintext.`);
         const reason = whyNotExportable(facts);
         if (reason !== null) {
           throw token.fail('key-not-extractable', `the ${inWords(facts)} cannot be exported: ${reason}.`);

@@ -1,6 +1,6 @@
 /**
- * export-public-key for PKCS#11 tokens. It also reads the name and the attributes of the public half, so that
- * import-public-half can give them to the copy. The plan already reads the public half, because it may be missing.
+ * export-public-key for PKCS#11 tokens. It also reads the name and the attributes of the public key, so that
+ * import-public-half can give them to the copy. The plan already reads the public key, because it may be missing.
  */
 
 import type { Finding } from '../../../device/adapter.ts';
@@ -27,7 +27,7 @@ async function preview(token: Token, key: KeyRef): Promise<readonly Finding[]> {
     const shown = await read(token, key);
     const half = { ...locator, class: 'public', ...shown.name } as const;
     const hasOwnName = locatorName(half) !== locatorName({ ...locator, class: 'public' });
-    const reason = hasOwnName ? `its public half keeps its own name: ${inWords(half)}` : '';
+    const reason = hasOwnName ? `its public key keeps its own name: ${inWords(half)}` : '';
     return [{ ...note(reason), outputs: publicKeyOutputs(shown) }];
   } catch (error) {
     if (error instanceof KeyferryError && error.code === 'capability-missing') return [block(error.message)];

@@ -1,6 +1,6 @@
 /**
- * generate-successor-pair generates a new key pair that takes the place of the private key in `like`, which cannot
- * leave its own device. Both halves get its label and id, and the new private key can do what the old one could. RSA
+ * generate-successor-pair generates a new key pair that takes the place of the private key in `like`, which is
+ * non-exportable. Both halves get its label and id, and the new private key can do what the old one could. RSA
  * keys stay RSA and EC keys stay EC, so that applications can use the new key as they used the old one. As in
  * generate-successor, a key has one successor at most.
  */
@@ -138,7 +138,7 @@ async function findingFor(token: Token, args: Args): Promise<Finding> {
 export const generateSuccessorPair = pkcs11Creation({
   spec: {
     name: 'generate-successor-pair',
-    summary: 'Generate a new key pair that replaces a private key which cannot leave its device',
+    summary: 'Generate a new key pair that replaces a non-exportable private key',
     input,
     outputs: {
       private_key: { type: 'key', lifetime: 'permanent', description: 'The new private key' },

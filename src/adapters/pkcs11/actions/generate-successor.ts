@@ -1,5 +1,5 @@
 /**
- * generate-successor generates a new key that takes the place of the key in `like`, which cannot leave its own device.
+ * generate-successor generates a new key that takes the place of the key in `like`, which is non-exportable.
  * The new key has the same label, id and usage, and other material. It cannot be exported, unless the playbook says
  * otherwise. A key has one successor at most: a key of the same label and id that is on the device already counts as
  * the successor, and no other one is generated.
@@ -150,7 +150,7 @@ const targetOf = ({ locator }: KeyRef, { type }: Pick<NewSecretKey, 'type'>) =>
 export const generateSuccessor = pkcs11Creation({
   spec: {
     name: 'generate-successor',
-    summary: 'Generate a new key that replaces a key which cannot leave its device',
+    summary: 'Generate a new key that replaces a non-exportable key',
     input,
     ...CREATES_KEY,
     establishes: 'successor',

@@ -1,7 +1,7 @@
 /**
- * import-key creates a key on the device from a symmetric key in clear, like imSymKey of the older tools. The device
- * receives the key wrapped with RSA-OAEP, never as CKA_VALUE. keyferry compares the fingerprint of the new key with
- * that of the bytes, and never imports the same key twice.
+ * import-key creates a key on the device from a symmetric key in plaintext, like imSymKey of the older tools. The
+ * device receives the key wrapped with RSA-OAEP, never as CKA_VALUE. keyferry compares the fingerprint of the new key
+ * with that of the bytes, and never imports the same key twice.
  */
 
 import type { ActionCall, Finding, Violation } from '../../../device/adapter.ts';
@@ -43,7 +43,7 @@ import {
 import { keep, keptFindings, keyDifferences, protectionOf } from './arriving-traits.ts';
 import { NO_USAGE } from './generate-key.ts';
 
-const NO_TRANSPORT = 'cannot import a key in clear, because it cannot unwrap with RSA-OAEP';
+const NO_TRANSPORT = 'cannot import a key in plaintext, because it cannot unwrap with RSA-OAEP';
 const NOT_COMPARED =
   'with these attributes, the new key could not be compared with its bytes, so keyferry does not import it';
 
@@ -90,7 +90,7 @@ function targetOf(args: Args): Target & { readonly type: ClearKeyType } {
   if (typeName === undefined) throw invalid('import-key needs "type" or "like".');
   const type = CLEAR_KEY_TYPES.find((clearType) => clearType === typeName);
   if (type === undefined)
-    throw invalid(`keys of type ${typeName} cannot be imported in clear, only ${CLEAR_KEY_TYPES.join(' and ')}.`);
+    throw invalid(`keys of type ${typeName} cannot be imported in plaintext, only ${CLEAR_KEY_TYPES.join(' and ')}.`);
   return { classes: ['secret'], type, label: label ?? '', id: args.id?.toLowerCase() ?? like?.id };
 }
 

@@ -1,6 +1,6 @@
 /**
- * import-public-half creates the public half of a private key from another device. Applications find a private key
- * through its public half, and a moved EC private key does not show its point. If the device has the public half
+ * import-public-half creates the public key of a private key from another device. Applications find a private key
+ * through its public key, and a moved EC private key does not show its point. If the device has the public key
  * already, it stays as it is.
  */
 
@@ -21,7 +21,7 @@ import type { Token } from '../token.ts';
 import { publicUsageFor } from './key-pair.ts';
 
 /**
- * The public half gets the name that it has on the source. If the source has no public object, it gets that of the
+ * The public key gets the name that it has on the source. If the source has no public object, it gets that of the
  * private key. A new name is for both halves.
  */
 function targetOf({ like, 'public-key': publicKey }: { readonly like: KeyRef; readonly 'public-key'?: PublicKey }) {
@@ -34,7 +34,7 @@ function targetOf({ like, 'public-key': publicKey }: { readonly like: KeyRef; re
   return { classes: ['public'], type, ...name } as const satisfies Target;
 }
 
-/** If the source has no public object, the uses of the public half follow from those of the private half. */
+/** If the source has no public object, the uses of the public key follow from those of the private key. */
 const templateFor = (token: Token, like: KeyRef, publicKey: PublicKey) =>
   publicTemplate(token, {
     ...targetOf({ like, 'public-key': publicKey }),
@@ -52,7 +52,7 @@ async function isOnToken(token: Token, like: KeyRef, publicKey: PublicKey | unde
   return source !== null && (await withFingerprint(token, name, handles, source.fingerprint, source.salt)).length > 0;
 }
 
-/** The fingerprint that the public half must have. The plan has it before the public key itself is read. */
+/** The fingerprint that the public key must have. The plan has it before the public key itself is read. */
 function sourceOf(like: KeyRef, publicKey: PublicKey | undefined, salt: Uint8Array | undefined): Source {
   if (salt === undefined) return null;
   const { fingerprint } = like.locator;
@@ -66,19 +66,19 @@ export const importPublicHalf = pkcs11Creation({
   spec: {
     name: 'import-public-half',
     followsNewName: true,
-    summary: 'Create the public half of a private key from another device, if it is missing',
+    summary: 'Create the public key of a private key from another device, if it is missing',
     input: object({
       'public-key': artifact(isPublicKey, 'The public key'),
-      like: key('The private key. The public half gets its id, its label and the matching uses, unless it has its own'),
+      like: key('The private key. The public key gets its id, its label and the matching uses, unless it has its own'),
     }),
-    outputs: { key: { type: 'key', lifetime: 'permanent', description: 'The public half on this device' } },
+    outputs: { key: { type: 'key', lifetime: 'permanent', description: 'The public key on this device' } },
     undo: [{ action: 'delete-key', argument: 'key', output: 'key' }],
   },
   async preview(token, { like, 'public-key': publicKey }) {
     if (like === undefined) return [];
-    if (like.locator.class !== 'private') return [block(`the ${inWords(like.locator)} has no public half`)];
-    const isThere = await token.guard('reading', 'look for the public half', () => isOnToken(token, like, publicKey));
-    return isThere ? [] : [{ level: 'missing', reason: 'its public half is missing' }];
+    if (like.locator.class !== 'private') return [block(`the ${inWords(like.locator)} has no public key`)];
+    const isThere = await token.guard('reading', 'look for the public key', () => isOnToken(token, like, publicKey));
+    return isThere ? [] : [{ level: 'missing', reason: 'its public key is missing' }];
   },
   differences: (token, { like, 'public-key': publicKey }) =>
     token.guard('reading', 'test attributes', async () =>

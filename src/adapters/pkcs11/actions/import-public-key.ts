@@ -1,5 +1,5 @@
 /**
- * import-public-key copies the public half of another device's wrapping key pair to this device. The new key can only
+ * import-public-key copies the public key of another device's wrapping key pair to this device. The new key can only
  * wrap.
  */
 

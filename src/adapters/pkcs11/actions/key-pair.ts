@@ -1,7 +1,7 @@
 /**
  * Shared code of the actions that generate a key pair. Both halves get the same id and label, and both are read back.
- * With the purpose `wrapping`, the public half only wraps, and the private half only unwraps and never leaves the
- * device. With `signing`, the private half only signs and the public half only verifies. The private half can be
+ * With the purpose `wrapping`, the public key only wraps, and the private key only unwraps and never leaves the
+ * device. With `signing`, the private key only signs and the public key only verifies. The private key can be
  * extractable then, so that it can be moved.
  */
 
@@ -39,7 +39,7 @@ interface PairKind {
   readonly curve?: Curve;
   /** The key length or the curve, for messages. */
   readonly size: string;
-  /** The attributes of the public half that set the key length or the curve. */
+  /** The attributes of the public key that set the key length or the curve. */
   readonly domain: readonly Attribute[];
 }
 
@@ -64,7 +64,7 @@ export interface NewPair {
   /** Label bytes in hex. */
   readonly label: string;
   readonly attributes: Readonly<Record<'public' | 'private', KeyAttributes>>;
-  /** The restrictions of the private key that the new private half replaces. */
+  /** The restrictions of the private key that the new private key replaces. */
   readonly restrictions?: readonly Attribute[];
 }
 
@@ -84,7 +84,7 @@ export async function pairGenerator(token: Token, { type, bits, curve, size }: P
 }
 
 /**
- * The use of the private half that belongs to each use of the public half. What the one half encrypts, the other must
+ * The use of the private key that belongs to each use of the public key. What one key encrypts, the other must
  * be able to decrypt.
  */
 const COUNTERPARTS = [
@@ -94,13 +94,13 @@ const COUNTERPARTS = [
   ['derive', 'derive'],
 ] as const satisfies readonly (readonly [AttributeName, AttributeName])[];
 
-/** Returns the uses of a public half whose private half has these uses. */
+/** Returns the uses of a public key whose private key has these uses. */
 export const publicUsageFor = (privateUsage: KeyAttributes): KeyAttributes =>
   Object.fromEntries(COUNTERPARTS.map(([own, other]) => [other, privateUsage[own] === true]));
 
 /**
  * Distributes the attributes that a playbook requests over the halves of a pair. `usage` has the uses of the private
- * half that apply if the playbook requests nothing. A use that is requested for one half also applies to its
+ * key that apply if the playbook requests nothing. A use that is requested for one half also applies to its
  * counterpart, unless the playbook requests that one too.
  */
 export function pairAttributesFor(usage: KeyAttributes, requested: KeyAttributes): NewPair['attributes'] {
@@ -190,7 +190,7 @@ export function keyPairAction<Input extends ObjectShape>(action: PairAction<Inpu
     { purpose, extractable, kind }: PairRequest,
   ): Promise<number | { readonly code: ErrorCode; readonly reason: string }> {
     if (purpose === 'wrapping' && extractable) {
-      return { code: 'argument-invalid', reason: 'the private half of a wrapping pair must not be extractable' };
+      return { code: 'argument-invalid', reason: 'the private key of a wrapping pair must not be extractable' };
     }
     const generator = await pairGenerator(token, kind);
     return typeof generator === 'number' ? generator : { code: 'capability-missing', reason: generator };

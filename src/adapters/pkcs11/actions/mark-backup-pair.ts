@@ -38,7 +38,7 @@ async function addMark(token: Token, name: ObjectName, handle: Handle): Promise<
   return true;
 }
 
-/** The private half comes first, because it is the one that matters. A repeated call finishes an interrupted one. */
+/** The private key comes first, because it is the one that matters. A repeated call finishes an interrupted one. */
 async function markPair(token: Token, locator: Locator): Promise<boolean> {
   const name = withoutBackupMark(locator);
   if (name.class !== 'private' || !GENERATED_ID.test(name.id) || !token.profile.canSetAttributes)

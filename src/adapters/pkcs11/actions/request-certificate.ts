@@ -1,6 +1,6 @@
 /**
- * request-certificate writes a certificate signing request for a private key. The key signs the request inside the
- * device. The request asks for the same names and uses as the certificate of an older key, or for those in the
+ * request-certificate writes a certificate signing request (CSR) for a private key. The key signs it inside the
+ * device. The CSR asks for the same names and uses as the certificate of an older key, or for those in the
  * playbook. An existing file stays as it is.
  */
 
@@ -32,14 +32,16 @@ import { pkcs11Action, type Token } from '../token.ts';
 import { newest } from './certificates.ts';
 
 const input = object({
-  key: key('The private key that needs a certificate. It signs the request inside the device'),
+  key: key(
+    'The private key that needs a certificate. It signs the certificate signing request (CSR) inside the device',
+  ),
   path: required(path('The file to write, in PEM. An existing file stays as it is')),
   like: optionalKey('The key that this one replaces. It shows the plan whether the new key will be able to sign'),
   certificates: optional({
     kind: 'opaque',
     type: 'artifact',
     accepts: isCertificates,
-    description: 'The certificates of the old key. The request has the subject, names and uses of the newest one',
+    description: 'The certificates of the old key. The CSR has the subject, names and uses of the newest one',
   }),
   subject: optional({
     kind: 'string',
@@ -58,7 +60,7 @@ const input = object({
 type Args = LastingArgsOf<typeof input>;
 
 const ASKS_FOR_PIN =
-  'its successor would ask for the PIN at each use (always-authenticate), and keyferry cannot enter it at the PIN pad to sign the certificate request; leave the key out, and generate its successor with the tool of the vendor';
+  'its successor would ask for the PIN at each use (always-authenticate), and keyferry cannot enter it at the PIN pad to sign the CSR; leave the key out, and generate its successor with the tool of the vendor';
 
 const NO_SUBJECT =
   'the old key has no certificate, so the playbook must set the subject, such as "CN={label}, O=Example, C=CH"';
@@ -79,7 +81,7 @@ function identityFor(
 }
 
 /**
- * Returns the public key of the request in this file, `other` if the file is something else, or null if there is no
+ * Returns the public key of the CSR in this file, `other` if the file is something else, or null if there is no
  * file.
  */
 async function requestAt(file: string): Promise<Uint8Array | 'other' | null> {
@@ -98,14 +100,14 @@ const isSame = (one: Uint8Array | 'other' | null, spki: Uint8Array): boolean =>
 
 const unwritable = (file: string, cause: unknown): KeyferryError => {
   const why = cause instanceof Error ? cause.message : String(cause);
-  return new KeyferryError('file-unreadable', `the certificate request cannot be written to ${file}: ${why}`, {
+  return new KeyferryError('file-unreadable', `the CSR cannot be written to ${file}: ${why}`, {
     cause,
     scope: 'item',
   });
 };
 
 const taken = (file: string): string =>
-  `${file} already exists, but is not a request of this key; move it to another folder`;
+  `${file} already exists, but is not a CSR of this key; move it to another folder`;
 
 async function publicFacts(
   token: Token,
@@ -118,13 +120,13 @@ async function publicFacts(
 }
 
 /**
- * Returns the request (PEM). A device could sign with another key than the one that its public half shows, so the
+ * Returns the CSR (PEM). A device could sign with another key than the one that its public key shows, so the
  * signature is checked.
  */
 async function signedBy(token: Token, facts: KeyFacts, toSign: Uint8Array, spki: Uint8Array): Promise<string> {
   const type = facts.type === 'rsa' ? 'rsa' : 'ec';
   const hash = hashFor(facts);
-  const signature = await token.guard('reading', `sign the certificate request of the ${inWords(facts)}`, () =>
+  const signature = await token.guard('reading', `sign the CSR of the ${inWords(facts)}`, () =>
     sign(token, facts, toSign, hash),
   );
   const publicKey = createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' });
@@ -141,13 +143,13 @@ export const requestCertificate = pkcs11Action({
   spec: {
     name: 'request-certificate',
     followsNewName: true,
-    summary: 'Write a certificate signing request, signed by the key inside the device',
+    summary: 'Write a certificate signing request (CSR), signed by the key inside the device',
     // The device stays as it is. But the request is a lasting result of the run, so the journal says where it is.
     effect: 'change',
     establishes: 'certificate-request',
     unique: ['path'],
     input,
-    outputs: { request: { type: 'string', lifetime: 'permanent', description: 'The path of the request' } },
+    outputs: { request: { type: 'string', lifetime: 'permanent', description: 'The path of the CSR' } },
   },
   async preview(token, args) {
     const { key: ref, path: file } = args;
@@ -171,8 +173,8 @@ export const requestCertificate = pkcs11Action({
     const asked =
       old === undefined
         ? []
-        : [note(`its request has the same subject, names and uses as the certificate of ${nameIn(old)}`)];
-    return ref === undefined ? asked : [{ level: 'missing', reason: 'its certificate request is missing' }, ...asked];
+        : [note(`its CSR has the same subject, names and uses as the certificate of ${nameIn(old)}`)];
+    return ref === undefined ? asked : [{ level: 'missing', reason: 'its CSR is missing' }, ...asked];
   },
   async perform(token, { args }) {
     const { path: file, key: ref } = args;

@@ -36,14 +36,14 @@ import { wrappingFacts } from './wrap-key.ts';
 const input = object({
   'wrapped-key': artifact(isWrappedKey, 'The encrypted data key'),
   'unwrapping-key': key('The key that decrypts it'),
-  'wrapping-key': optional({ kind: 'opaque', type: 'key', description: 'The key that encrypts the data key again' }),
+  'wrapping-key': optional({ kind: 'opaque', type: 'key', description: 'The key that rewraps the data key' }),
   'public-key': optional({
     kind: 'opaque',
     type: 'artifact',
     accepts: isPublicKey,
     description: "Instead of wrapping-key: another device's RSA key",
   }),
-  mechanism: required({ kind: 'string', description: 'How the data key is encrypted again' }),
+  mechanism: required({ kind: 'string', description: 'How the data key is rewrapped' }),
   iv: optional({
     kind: 'string',
     pattern: '^([0-9a-fA-F]{2})*$',
@@ -74,7 +74,7 @@ async function mechanismOf(
   return mechanism;
 }
 
-/** The device must let the data key be wrapped again, and be compared. */
+/** The device must let the data key be rewrapped, and be compared. */
 const dataKeyTemplate = (type: 'aes' | 'generic-secret'): readonly Attribute[] => [
   ulongAttribute(CKA.CLASS, CKO.SECRET_KEY),
   ulongAttribute(CKA.KEY_TYPE, ckkOf(type) ?? CKK.AES),

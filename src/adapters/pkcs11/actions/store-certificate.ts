@@ -60,7 +60,7 @@ function certificatesIn(file: string): X509Certificate[] {
   }
   if (text.includes('CERTIFICATE REQUEST'))
     throw fail(
-      'is a certificate request; send it to the certificate authority, and store the certificate that you get',
+      'is a certificate signing request (CSR); send it to the certificate authority, and store the certificate that you get',
     );
   throw fail('has no readable certificate');
 }

@@ -1,8 +1,8 @@
 /**
- * Remembers which device hosts belong to a home folder. If the engine is killed, each of its hosts finishes the module
- * function that is running, and ends. A run that is resumed too early would look at the device before that function has
- * changed it. So before keyferry opens a device, it waits for all hosts without an engine, whichever device they serve.
- * After a time limit it kills them.
+ * Remembers which device hosts belong to a state directory. If the engine is killed, each of its hosts finishes the
+ * module function that is running, and ends. A run that is resumed too early would look at the device before that
+ * function has changed it. So before keyferry opens a device, it waits for all hosts without an engine, whichever
+ * device they serve. After a time limit it kills them.
  */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

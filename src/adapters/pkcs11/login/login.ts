@@ -1,7 +1,7 @@
 /**
  * Logs in to PKCS#11 tokens without ever locking them. The token's flags are read before each attempt (pkcs11-base
- * §3.2). After a refusal, no process with this home folder tries the same PIN again, until the operator changes it or
- * gives --retry-pin. Each attempt is recorded before it is made. If keyferry crashes then, the token's flags decide,
+ * §3.2). After a refusal, no process with this state directory tries the same PIN again, until the operator changes it
+ * or gives --retry-pin. Each attempt is recorded before it is made. If keyferry crashes then, the token's flags decide,
  * because they show whether a wrong PIN was counted. Some devices do not keep these flags, so the number of attempts
  * without an answer is limited.
  */
@@ -27,7 +27,7 @@ export interface LoginGuard {
 }
 
 export interface LoginGuardOptions {
-  /** Absolute path of the home folder. */
+  /** Absolute path of the state directory. */
   readonly home: string;
   /** Name in the devices file, for errors. */
   readonly device: string;

@@ -132,7 +132,7 @@ export class ModuleFunctions {
 
   /**
    * Gives `work` memory for its calls. It is kept until `work` has ended, and then wiped, because it may contain a PIN
-   * or a clear key.
+   * or a plaintext key.
    */
   async withMemory<T>(work: (memory: CallMemory) => Promise<T>): Promise<T> {
     const memory = new CallMemory(this.#koffi.address);

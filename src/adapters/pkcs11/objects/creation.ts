@@ -156,7 +156,7 @@ async function searchMarker(
   if (counts.some((count) => count > 1)) return ambiguous(`several objects have the marker id ${marker}`);
   const presentClasses = target.classes.filter((_, index) => counts[index] === 1);
   if (presentClasses.length < target.classes.length) {
-    return ambiguous(`${token.name} has only the ${presentClasses.join(' and ')} half of the pair with id ${marker}`);
+    return ambiguous(`${token.name} has only the ${presentClasses.join(' and ')} key of the pair with id ${marker}`);
   }
   const handles = forEachHalf(matches, ([handle = 0n]) => handle);
   const names = await readEachHalf(target.classes, (keyClass) =>
@@ -190,7 +190,7 @@ async function searchName(
   const [handles] = matches;
   const what = inWords(first);
   if (matches.some((others) => others.length !== handles.length)) {
-    return ambiguous(`${token.name} has more public than private halves of the pair ${what}, or fewer`);
+    return ambiguous(`${token.name} has more public than private keys of the pair ${what}, or fewer`);
   }
   const added = handles.length - expectation.named;
   if (added < 0 || added > 1) {

@@ -50,7 +50,7 @@ export function duplicatesOn(token: Token, salt: Uint8Array | null): DuplicateSe
 export type KeyCounts = Readonly<Record<'secret' | 'private', number>>;
 
 /**
- * Finds keys that exist more than once. Public keys are left out, because they belong to pairs whose private halves are
+ * Finds keys that exist more than once. Public keys are left out, because they belong to pairs whose private keys are
  * compared.
  */
 export async function repeatedKeys(

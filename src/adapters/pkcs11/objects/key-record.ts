@@ -1,4 +1,4 @@
-/** Describes a key for people, plans and playbooks, and says whether it may leave the device. */
+/** Describes a key for people, plans and playbooks, and says whether it is exportable. */
 import type { Fingerprint } from '../../../keys/fingerprint.ts';
 import { type KeyClass, type KeyRecord, labelText } from '../../../keys/key-record.ts';
 import { boolAttribute } from '../module/attribute-codec.ts';
@@ -9,7 +9,7 @@ import { whyUnmovable } from './key-algorithms.ts';
 import type { KeyFacts } from './key-facts.ts';
 
 /**
- * Returns the reason why the key itself says that it cannot leave, or null. `hasTrustedKey`: the wrapping key has
+ * Returns the reason why the key itself says that it is non-exportable, or null. `hasTrustedKey`: the wrapping key has
  * CKA_TRUSTED.
  */
 export function whyNotExportable(facts: KeyFacts, hasTrustedKey = false): string | null {

@@ -41,7 +41,7 @@ async function localOf(token: Token, privateKey: Handle): Promise<boolean | unde
 }
 
 /**
- * Generates a temporary pair whose private half may be wrapped. The caller destroys both halves. Throws CryptokiError.
+ * Generates a temporary pair whose private key may be wrapped. The caller destroys both halves. Throws CryptokiError.
  */
 export async function makeSessionPair(
   token: Token,
@@ -64,7 +64,7 @@ export async function makeSessionPair(
 }
 
 /**
- * Reads CKA_LOCAL of the private half of a pair that the device has just generated.
+ * Reads CKA_LOCAL of the private key of a pair that the device has just generated.
  * marked: the device says that the pair was generated on it.
  * unmarked: the device never says this, for any pair.
  * Returns a violation if the device says it for other pairs, but not for this one.

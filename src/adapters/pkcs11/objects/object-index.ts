@@ -69,7 +69,7 @@ export class ObjectIndex {
     return handlesAt(this.#names, name);
   }
 
-  /** Returns the public keys with this id (hex), which is how the public half of a private key is found. */
+  /** Returns the public keys with this id (hex), which is how the public key of a private key is found. */
   publicKeys(id: string): readonly Handle[] {
     return this.#publicKeys === null ? NONE : handlesAt(this.#publicKeys, id);
   }

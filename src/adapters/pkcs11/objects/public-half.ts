@@ -44,18 +44,18 @@ export async function findSpki(token: Token, object: KeyFacts): Promise<SpkiResu
   } catch (error) {
     // The device shows numbers that are not a key, or a point that is not on the curve.
     if (error instanceof KeyferryError && error.code === 'argument-invalid') {
-      return { lacking: 'the public half that the device shows is not a valid key' };
+      return { lacking: 'the public key that the device shows is not a valid key' };
     }
     throw error;
   }
 }
 
 async function shownSpki(token: Token, object: KeyFacts): Promise<SpkiResult> {
-  if (object.class === 'secret') return { lacking: 'a secret key has no public half' };
+  if (object.class === 'secret') return { lacking: 'a secret key has no public key' };
   if (object.provenKey !== undefined) return { spki: object.provenKey };
   if (object.type === 'rsa') return await rsaSpki(token, object);
   if (object.type === 'ec' || object.curve !== undefined) return await ecSpki(token, object);
-  return { lacking: 'keyferry does not support the public half of this type of key' };
+  return { lacking: 'keyferry does not support the public key of this type of key' };
 }
 
 async function rsaSpki(token: Token, { numbers }: KeyFacts): Promise<SpkiResult> {
@@ -67,7 +67,7 @@ async function rsaSpki(token: Token, { numbers }: KeyFacts): Promise<SpkiResult>
     const isHalf = shown.modulus !== null && Buffer.compare(shown.modulus, modulus) === 0;
     if (isHalf && shown.exponent?.length) return { spki: spkiFromRsa({ modulus, exponent: shown.exponent }) };
   }
-  return { lacking: 'the device shows neither the public exponent of the key nor its public half' };
+  return { lacking: 'the device shows neither the public exponent of the key nor its public key' };
 }
 
 const NO_NUMBERS: PublicNumbers = { modulus: null, exponent: null, point: null };
@@ -83,7 +83,7 @@ async function ecSpki(token: Token, object: KeyFacts): Promise<SpkiResult> {
   const spki = await signersKey(token, object, curve);
   if (spki !== null) return { spki };
   const rest = 'the key shows no point, and it cannot sign to prove its public key';
-  if (id === '') return { lacking: `the key has no id by which its public half could be found, ${rest}` };
+  if (id === '') return { lacking: `the key has no id by which its public key could be found, ${rest}` };
   if (only === undefined) return { lacking: `the device has no public key on ${curve} with its id ${id}, ${rest}` };
   return { lacking: `${points.length} different public keys on ${curve} have its id ${id}, ${rest}` };
 }
@@ -242,7 +242,7 @@ export function publicNumbers(type: KeyType, spki: Uint8Array): readonly Attribu
   ];
 }
 
-/** Finds a public half that has another id than its private key. The fingerprint is that of the public key. */
+/** Finds a public key that has another id than its private key. The fingerprint is that of the public key. */
 async function pointWith(token: Token, wanted: Fingerprint | null, curve: NamedCurve): Promise<Uint8Array | undefined> {
   const { salt } = token;
   if (wanted?.method !== 'public-key' || salt === null) return undefined;
@@ -256,7 +256,7 @@ async function pointWith(token: Token, wanted: Fingerprint | null, curve: NamedC
 }
 
 /**
- * NSS creates an EC private key only if the template has this attribute with the public key. The public half is on the
+ * NSS creates an EC private key only if the template has this attribute with the public key. The public key is on the
  * device already. Returns null if it is not.
  */
 export async function nssPublicValue(

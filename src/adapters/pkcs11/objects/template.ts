@@ -92,7 +92,7 @@ export function templateOf(token: Token, options: TemplateOptions): Template {
       idle.push(boolAttribute(CKA_OF[name], false));
       continue;
     }
-    // An unwrapped key may leave by default (pkcs11-base, C_UnwrapKey). openCryptoki 3.8 refuses the attribute with
+    // An unwrapped key is exportable by default (pkcs11-base, C_UnwrapKey). openCryptoki 3.8 refuses the attribute with
     // this value.
     const isLeftOut = (name === 'derive' && !value) || (name === 'extractable' && value);
     (isLeftOut ? optional : required).push(boolAttribute(CKA_OF[name], value));

@@ -1,6 +1,6 @@
 /**
  * Attributes for `purpose: wrapping`. A wrapping key can only wrap, and an unwrapping key can only unwrap. Many devices
- * also let the private half decrypt by default, and that would reveal every wrapped key in clear.
+ * also let the private key decrypt by default, and that would reveal every wrapped key in plaintext.
  */
 import type { KeyAttributes } from '../../../keys/key-record.ts';
 

@@ -1,9 +1,9 @@
 /**
- * Calls C_WrapKey and C_UnwrapKey with a resolved mechanism. Some devices cannot do the RSA-AES hybrid in one call
+ * Calls C_WrapKey and C_UnwrapKey with a resolved mechanism. Some devices cannot do the RSA-AES key wrap in one call
  * (CKM_RSA_AES_KEY_WRAP, pkcs11-curr v3.0 §2.1.21). For them, keyferry combines several calls. To wrap, the device
- * creates a one-use AES-256 key in the session, wraps it under the RSA key, and wraps the payload under the one-use
- * key. To unwrap, the device opens both parts in the same order. Neither key leaves the device in clear, and the
- * one-use key is destroyed afterwards.
+ * creates an ephemeral AES-256 key in the session, wraps it under the RSA key, and wraps the payload under the
+ * ephemeral key. To unwrap, the device opens both parts in the same order. Neither key leaves the device in plaintext,
+ * and the ephemeral key is destroyed afterwards.
  */
 import type { ErrorCode, ErrorScope } from '../../../errors/codes.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
@@ -18,7 +18,7 @@ import type { Token } from '../token.ts';
 
 const ONE_USE_BYTES = 32;
 
-/** A one-use key that could decrypt, or leave the device in clear, would give the payload away. */
+/** An ephemeral key that could decrypt, or leave the device in plaintext, would give the payload away. */
 const oneUseTemplate = (uses: KeyAttributes, required: readonly Attribute[] = []): Template => ({
   required: [
     ulongAttribute(CKA.CLASS, CKO_OF.secret),
@@ -49,7 +49,7 @@ export interface WrapHandles {
   readonly payload: Handle;
 }
 
-/** Throws CryptokiError, or a KeyferryError if the device gives the one-use key other attributes than requested. */
+/** Throws CryptokiError, or a KeyferryError if the device gives the ephemeral key other attributes than requested. */
 export async function wrapBy(token: Token, wrap: ResolvedWrap, handles: WrapHandles): Promise<Uint8Array> {
   return await token.pool.use(async (session) =>
     wrap.keyWrap === undefined
@@ -77,7 +77,7 @@ async function wrapInTwoCalls(token: Token, session: Handle, composition: Compos
   }
 }
 
-/** The device must not give the one-use key more rights than requested. */
+/** The device must not give the ephemeral key more rights than requested. */
 async function requireAttributes(
   token: Token,
   session: Handle,
@@ -87,7 +87,7 @@ async function requireAttributes(
 ): Promise<void> {
   const [widened] = await differences(token, oneUse, template, undefined, session);
   if (widened === undefined) return;
-  const what = 'the one-use key of the hybrid wrap does not have the requested attributes';
+  const what = 'the ephemeral key of the RSA-AES key wrap does not have the requested attributes';
   throw token.fail('wrapping-key-widened', `${what}; ${consequence}. ${widened.message}`);
 }
 
@@ -117,8 +117,8 @@ async function destroy(token: Token, session: Handle, oneUse: Handle): Promise<v
 export type UnwrapMechanism = Pick<ResolvedWrap, 'name' | 'mechanism' | 'keyWrap' | 'valueLenOnUnwrap'>;
 
 /**
- * Creates the key in `bytes` with exactly these attributes. Throws CryptokiError, or a KeyferryError if the one-use key
- * cannot be opened.
+ * Creates the key in `bytes` with exactly these attributes. Throws CryptokiError, or a KeyferryError if the ephemeral
+ * key cannot be opened.
  */
 export async function unwrapBy(
   token: Token,
@@ -158,18 +158,18 @@ export async function unwrapBy(
 /** RFC 5649 §4.1: one block of 8 bytes for the key, and one for the integrity check. */
 const SHORTEST_TAIL = 16;
 const NOTHING_CREATED = 'Nothing was created.';
-const WRAP_AGAIN = 'Wrap the key again under the public half of the unwrapping key, then repeat the step.';
+const WRAP_AGAIN = 'Wrap the key again under the public key of the unwrapping key pair, then repeat the step.';
 
 /** Returns the length of the first part, which is as long as the modulus. */
 async function modulusBytes(token: Token, unwrapping: Handle): Promise<number> {
   const facts = token.wrappingKeys.get(unwrapping) ?? (await token.facts(unwrapping, 'private'));
   token.wrappingKeys.set(unwrapping, facts);
   const refuse = (code: ErrorCode, reason: string): KeyferryError =>
-    token.fail(code, `the unwrapping key cannot open the RSA-AES hybrid: ${reason}. ${NOTHING_CREATED}`);
+    token.fail(code, `the unwrapping key cannot open the RSA-AES key wrap: ${reason}. ${NOTHING_CREATED}`);
   if (facts.type !== 'rsa') throw refuse('argument-invalid', 'it is not an RSA private key');
   if (facts.bits === 0) throw refuse('capability-missing', 'the device does not show its length');
   if (facts.restrictions?.['unwrap-template'] !== undefined) {
-    const reason = 'the device would apply its unwrap template to the one-use key, and not to the new key';
+    const reason = 'the device would apply its unwrap template to the ephemeral key, and not to the new key';
     throw refuse('key-not-permitted', reason);
   }
   return Math.ceil(facts.bits / 8);
@@ -206,7 +206,7 @@ function openingFailure(token: Token, error: CryptokiError): unknown {
   // A busy device may fail without a reason too, so the call is repeated.
   if (isUnexplained(error)) return undecryptable(token, error, 'transient');
   if (isUndecryptable(error)) return undecryptable(token, error);
-  const operation = 'unwrap the one-use key, which is the first part of the wrapped key';
+  const operation = 'unwrap the ephemeral key, which is the first part of the wrapped key';
   return asKeyferryError(error, { device: token.name, operation, effect: 'reading' });
 }
 
@@ -224,7 +224,7 @@ function undecryptable(token: Token, error: CryptokiError, scope?: ErrorScope): 
 }
 
 /**
- * Like `destroy`, but after a call that creates a key. A lost connection deletes the one-use key too, and its error
+ * Like `destroy`, but after a call that creates a key. A lost connection deletes the ephemeral key too, and its error
  * must not hide whether the key was created.
  */
 async function discard(token: Token, session: Handle, oneUse: Handle): Promise<void> {

@@ -1,6 +1,6 @@
 /**
  * Creates session keys whose value is known, such as public constants and challenges. Another key wraps them, and the
- * result shows what that key does. Some devices accept no secret key in clear. There, the value is wrapped under a
+ * result shows what that key does. Some devices accept no secret key in plaintext. There, the value is wrapped under a
  * temporary key as in RFC 3394, and the device unwraps it.
  */
 import { createCipheriv } from 'node:crypto';
@@ -13,7 +13,7 @@ import { attempt, discard, importProbeKey, openProbe, type ResolvedWrap } from '
 import type { Token } from '../token.ts';
 
 /**
- * create: the device accepts the value in clear.
+ * create: the device accepts the value in plaintext.
  * unwrap: the value has to be wrapped first.
  */
 export type SessionKeyWay = 'create' | 'unwrap';

@@ -20,7 +20,7 @@ export const needsLength = (token: Token, wrap: Pick<UnwrapMechanism, 'name' | '
   token.disputedForms.get(formName(wrap, 'secret')) ?? wrap.valueLenOnUnwrap;
 
 /**
- * `fingerprint`: that of the key in `wrapped`, if it is known. It finds a public half with another id. Throws
+ * `fingerprint`: that of the key in `wrapped`, if it is known. It finds a public key with another id. Throws
  * CryptokiError.
  */
 export async function unwrap(

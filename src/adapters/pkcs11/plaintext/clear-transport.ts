@@ -1,8 +1,8 @@
 /**
- * Brings keys in clear into a token and out of it. Devices refuse CKA_VALUE for secret keys, so the key is always
+ * Brings keys in plaintext into a token and out of it. Devices refuse CKA_VALUE for secret keys, so the key is always
  * encrypted with RSA-OAEP. For an import, the token generates a session key pair, and this process encrypts the key
- * with the public half. For an export, this process generates a key pair for one call, and the token wraps the key
- * under the public half.
+ * with the public key. For an export, this process generates a key pair for one call, and the token wraps the key
+ * under the public key.
  */
 import {
   constants,
@@ -27,8 +27,8 @@ import type { Token } from '../token.ts';
 const BITS = 2048;
 
 /**
- * `transportIn` and `transportOut` return undefined if the token cannot import or export keys in clear. SHA-1 is the
- * last choice, but it is safe here, because OAEP does not need a hash that resists collisions.
+ * `transportIn` and `transportOut` return undefined if the token cannot import or export keys in plaintext. SHA-1 is
+ * the last choice, but it is safe here, because OAEP does not need a hash that resists collisions.
  */
 export const transportIn = (token: Token): ResolvedWrap | undefined => oaepOf(token.unwrap);
 export const transportOut = (token: Token): ResolvedWrap | undefined => oaepOf(token.wrap);

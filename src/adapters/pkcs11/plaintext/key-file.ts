@@ -1,4 +1,4 @@
-/** Reads a file that holds a key in clear, and checks what is in it. */
+/** Reads a file that holds a key in plaintext, and checks what is in it. */
 import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
@@ -18,9 +18,9 @@ export interface KeyFile {
 }
 
 /**
- * Reads a file that holds a key in clear. Rejects with `file-unreadable`, with `file-unsafe` if other users could have
- * replaced the key, or with `argument-invalid` if the bytes are not a key of this type. No message contains a byte of
- * the file.
+ * Reads a file that holds a key in plaintext. Rejects with `file-unreadable`, with `file-unsafe` if other users could
+ * have replaced the key, or with `argument-invalid` if the bytes are not a key of this type. No message contains a byte
+ * of the file.
  */
 export async function readKeyFile(path: string, type: ClearKeyType): Promise<KeyFile> {
   const { bytes, mode } = await readBytes(path);

@@ -25,7 +25,7 @@ export type PrivateKeyVerdict = 'wraps' | 'padded' | 'refuses' | 'other-format' 
 
 const VERDICTS = new WeakMap<Token, Map<string, Promise<PrivateKeyVerdict>>>();
 
-/** Rejects with a KeyferryError if the device gives a one-use key other attributes than requested. */
+/** Rejects with a KeyferryError if the device gives an ephemeral key other attributes than requested. */
 export function privateKeyVerdict(token: Token, wrap: ResolvedWrap): Promise<PrivateKeyVerdict> {
   const verdicts = VERDICTS.get(token) ?? new Map<string, Promise<PrivateKeyVerdict>>();
   VERDICTS.set(token, verdicts);
@@ -66,7 +66,7 @@ type CurveVerdict = 'wraps' | 'refuses' | 'unknown';
 const CURVES = new WeakMap<Token, Map<string, Promise<CurveVerdict>>>();
 
 /**
- * Tests whether the device wraps private keys on this curve under an AES key or with the RSA-AES hybrid. It wraps a
+ * Tests whether the device wraps private keys on this curve under an AES key or with the RSA-AES key wrap. It wraps a
  * temporary key of the same type. SoftHSM 2.6.1 uses Ed25519 keys, but refuses to wrap them.
  */
 export function curveVerdict(token: Token, wrap: ResolvedWrap, curve: NamedCurve): Promise<CurveVerdict> {
@@ -80,8 +80,8 @@ export function curveVerdict(token: Token, wrap: ResolvedWrap, curve: NamedCurve
 }
 
 /**
- * Says whether private keys may leave a device on which a policy decides, such as the partition policy "private key
- * wrapping" of a Luna. Returns null if they may, otherwise the reason.
+ * Says whether private keys are exportable from a device on which a policy decides, such as the partition policy
+ * "private key wrapping" of a Luna. Returns null if they may, otherwise the reason.
  */
 export async function privateKeyPolicy(token: Token): Promise<string | null> {
   const { allowed, reason, byPolicy } = token.profile.privateKeyWrapping;
@@ -98,7 +98,7 @@ export async function privateKeyPolicy(token: Token): Promise<string | null> {
   } as const;
   const verdict = await curveVerdict(token, wrap, 'P-256');
   if (verdict === 'unknown')
-    return 'keyferry could not test whether a policy of the device allows private keys to leave';
+    return 'keyferry could not test whether a policy of the device allows the export of private keys';
   return verdict === 'wraps' ? null : reason;
 }
 

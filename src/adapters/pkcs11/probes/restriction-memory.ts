@@ -16,7 +16,7 @@ export class RestrictionMemory {
   readonly #token: string;
   readonly #lost: Set<string>;
 
-  /** `home`: absolute path of the home folder. After an update of its firmware, a token counts as a new one. */
+  /** `home`: absolute path of the state directory. After an update of its firmware, a token counts as a new one. */
   constructor(home: string | undefined, { serial, model, firmware }: TokenInfo) {
     this.#path = home === undefined ? null : join(home, 'lost-restrictions.txt');
     this.#token = JSON.stringify([serial, model, firmware]);
@@ -27,7 +27,7 @@ export class RestrictionMemory {
     return this.#lost.has(this.#line(keyClass, name));
   }
 
-  /** Throws `file-unwritable` or a similar KeyferryError if the home folder cannot be written. */
+  /** Throws `file-unwritable` or a similar KeyferryError if the state directory cannot be written. */
   add(keyClass: KeyClass, name: RestrictionName): void {
     const line = this.#line(keyClass, name);
     if (this.#lost.has(line)) return;

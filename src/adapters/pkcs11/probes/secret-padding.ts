@@ -77,7 +77,7 @@ const sessionSecret = (keyType: number, more: readonly Attribute[]): readonly At
 const generate = (token: Token, type: number, template: readonly Attribute[]): Promise<Handle> =>
   token.pool.use((session) => token.module.C_GenerateKey(session, { type }, template));
 
-/** Generates a temporary AES key that can wrap, can do one more thing, and cannot leave the device. */
+/** Generates a temporary AES key that can wrap, can do one more thing, and is non-exportable. */
 const generateKek = (token: Token, usage: number): Promise<Handle> =>
   generate(
     token,
@@ -148,7 +148,7 @@ async function lengthUnderAes(
  * helps with keys that SoftHSM has unwrapped, whose length it does not know. Returns null if the device cannot do this.
  */
 async function survivesRoundTrip(token: Token, wrap: ResolvedWrap, key: Handle): Promise<boolean | null> {
-  // A hybrid that takes one call may treat the key in another way than the AES mechanism does.
+  // An RSA-AES key wrap that takes one call may treat the key in another way than the AES mechanism does.
   const mechanism = wrap.hash === undefined ? wrap.mechanism : wrap.keyWrap;
   if (mechanism === undefined || !token.canDigestKeys) return null;
   const { module, pool } = token;

@@ -1,7 +1,7 @@
 /**
- * Tests whether a device unwraps the RSA-AES hybrid in two calls. Its list of mechanisms cannot say this, because some
- * devices do not let a key that has arrived wrapped unwrap another one. So before a plan accepts such keys, the device
- * unwraps a temporary key of this process, once for each mechanism.
+ * Tests whether a device unwraps the RSA-AES key wrap in two calls. Its list of mechanisms cannot say this, because
+ * some devices do not let a key that has arrived wrapped unwrap another one. So before a plan accepts such keys, the
+ * device unwraps a temporary key of this process, once for each mechanism.
  */
 import { constants, createCipheriv, generateKeyPair, publicEncrypt, randomBytes } from 'node:crypto';
 import { promisify } from 'node:util';

@@ -32,11 +32,11 @@ export interface ResolvedWrap {
   readonly kind: WrapMechanism['kind'];
   readonly hash?: WrapMechanism['hash'];
   /**
-   * Wraps or unwraps the key in one call. If `keyWrap` is set, this is the first of two calls: RSA-OAEP for a one-use
-   * AES key.
+   * Wraps or unwraps the key in one call. If `keyWrap` is set, this is the first of two calls: RSA-OAEP for an
+   * ephemeral AES key.
    */
   readonly mechanism: Mechanism;
-  /** The second call: RFC 5649 for the payload, under the one-use key. */
+  /** The second call: RFC 5649 for the payload, under the ephemeral key. */
   readonly keyWrap?: Mechanism;
   readonly valueLenOnUnwrap: boolean;
   /** True if a test has confirmed what the mechanism does. */
@@ -80,7 +80,7 @@ export const KWP_IV = Buffer.from('a65959a6', 'hex');
 
 let pair: Promise<{ readonly publicKey: KeyObject; readonly privateKey: KeyObject }> | undefined;
 /**
- * An RSA key pair of this process. A device wraps temporary keys under its public half, and this process opens the
+ * An RSA key pair of this process. A device wraps temporary keys under its public key, and this process opens the
  * result to see what the mechanism does. All tests of a process share the pair. It protects only keys that exist for
  * milliseconds.
  */
@@ -106,7 +106,7 @@ export function wrappingKeyTemplate(publicKey: KeyObject): readonly Attribute[] 
 }
 
 /**
- * Creates the public half of the probe pair as a session object. The caller destroys it, and may lend its own session.
+ * Creates the public key of the probe pair as a session object. The caller destroys it, and may lend its own session.
  * Throws CryptokiError.
  */
 export async function importProbeKey(token: Token, ownSession?: Handle): Promise<Handle> {
@@ -115,7 +115,7 @@ export async function importProbeKey(token: Token, ownSession?: Handle): Promise
   return await (ownSession === undefined ? token.pool.use(createIn) : createIn(ownSession));
 }
 
-/** `kind` is `rsa-oaep` or the RSA-AES hybrid. */
+/** `kind` is `rsa-oaep` or the RSA-AES key wrap. */
 export interface RsaFormat {
   readonly kind: WrapMechanism['kind'];
   readonly hash: NonNullable<WrapMechanism['hash']>;
@@ -130,7 +130,7 @@ export async function openProbe(wrapped: Uint8Array, { kind, hash }: RsaFormat):
     privateDecrypt({ key: privateKey, padding: constants.RSA_PKCS1_OAEP_PADDING, oaepHash: hash }, bytes);
   try {
     if (kind === 'rsa-oaep') return oaep(wrapped);
-    // The one-use key must be AES-256, because the name of the hybrid says so and AWS KMS requires it.
+    // The ephemeral key must be AES-256, because the name of the RSA-AES key wrap says so and AWS KMS requires it.
     const oneUse = oaep(wrapped.subarray(0, MODULUS_BYTES));
     const cipher = createDecipheriv('id-aes256-wrap-pad', oneUse, KWP_IV);
     oneUse.fill(0);
@@ -163,7 +163,7 @@ const AMBIGUOUS: ReadonlySet<number> = new Set([CKM.AES_KEY_WRAP_PAD]);
 
 type Verdict = 'proven' | 'other' | 'unknown';
 
-/** Adds each RSA-AES hybrid that the device cannot do in one call, but with two of its other mechanisms. */
+/** Adds each RSA-AES key wrap that the device cannot do in one call, but with two of its other mechanisms. */
 function withHybrids(resolved: ReadonlyMap<string, ResolvedWrap>, canCombine = true): Map<string, ResolvedWrap> {
   const all = new Map(resolved);
   const tail = resolved.get('aes-kwp');

@@ -1,4 +1,4 @@
-/** Writes the sentences of runbooks about files that people carry: public keys, wrapped keys and keys in clear. */
+/** Writes the sentences of runbooks about files that people carry: public keys, wrapped keys and keys in plaintext. */
 import { type RunbookBlank, type RunbookCall, type RunbookLine, words } from '../../../device/runbook.ts';
 import { fileOf } from './outputs.ts';
 
@@ -25,7 +25,7 @@ export const bringWrappedKey = (path: string): RunbookLine =>
   words(`Bring ${path} here. It contains the wrapped key, which nobody else can unwrap.`);
 
 export const clearKeyWarning = (path: string): string =>
-  `${path} contains the key in clear, so everybody who can read the file has the key. Carry it to the next device by hand, and leave no copy.`;
+  `${path} contains the key in plaintext, so everybody who can read the file has the key. Carry it to the next device by hand, and leave no copy.`;
 
 export const shredClearKey = (path: string): RunbookLine =>
   words(`Shred ${path} on every host that had it, once the key was compared.`);

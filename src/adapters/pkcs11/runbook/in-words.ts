@@ -102,14 +102,14 @@ function sentences({ action, args }: RunbookCall, outputs: RunbookStep['outputs'
     case 'generate-rsa-key-pair':
       return [
         `C_GenerateKeyPair, RSA, ${numberOf(args, 'modulus-bits')} bits, CKA_PUBLIC_EXPONENT 65537.`,
-        `Public half: ${newKeyInWords(outputs, 'public_key')}.`,
-        `Private half: ${newKeyInWords(outputs, 'private_key')}.`,
+        `Public key: ${newKeyInWords(outputs, 'public_key')}.`,
+        `Private key: ${newKeyInWords(outputs, 'private_key')}.`,
       ];
     case 'generate-ec-key-pair':
       return [
         `C_GenerateKeyPair, EC, CKA_EC_PARAMS the object identifier of ${textOf(args, 'curve')}.`,
-        `Public half: ${newKeyInWords(outputs, 'public_key')}.`,
-        `Private half: ${newKeyInWords(outputs, 'private_key')}.`,
+        `Public key: ${newKeyInWords(outputs, 'public_key')}.`,
+        `Private key: ${newKeyInWords(outputs, 'private_key')}.`,
       ];
     case 'generate-material':
       return [
@@ -128,8 +128,8 @@ function sentences({ action, args }: RunbookCall, outputs: RunbookStep['outputs'
       const curve = `EC, on the curve of the old key, or on ${textOf(args, 'curve')} if that is stronger`;
       return [
         `C_GenerateKeyPair, ${isRsa ? `RSA, ${outputKey(outputs, 'private_key')?.bits} bits, CKA_PUBLIC_EXPONENT 65537` : curve}.`,
-        `Public half: ${newKeyInWords(outputs, 'public_key')}.`,
-        `Private half: ${newKeyInWords(outputs, 'private_key')}.`,
+        `Public key: ${newKeyInWords(outputs, 'public_key')}.`,
+        `Private key: ${newKeyInWords(outputs, 'private_key')}.`,
       ];
     }
     case 'find-key':
@@ -152,7 +152,7 @@ function sentences({ action, args }: RunbookCall, outputs: RunbookStep['outputs'
     case 'check-rewrap': {
       const call = args.direction === 'wrap' ? 'C_WrapKey' : 'C_UnwrapKey';
       return [
-        `Try ${call} with the key that was found and a throw-away data key. If the device refuses, the data key of this file has to pass through memory in clear.`,
+        `Try ${call} with the key that was found and a throw-away data key. If the device refuses, the data key of this file has to pass through memory in plaintext.`,
       ];
     }
     case 'rewrap-key':
@@ -174,7 +174,7 @@ function sentences({ action, args }: RunbookCall, outputs: RunbookStep['outputs'
       ];
     case 'request-certificate':
       return [
-        `Write a certificate request (PKCS #10) to ${textOf(args, 'path') ?? 'a file'}, signed by ${existingKey(keyOf(args, 'key'))} inside the device. ` +
+        `Write a certificate signing request (CSR, PKCS #10) to ${textOf(args, 'path') ?? 'a file'}, signed by ${existingKey(keyOf(args, 'key'))} inside the device. ` +
           `Take subject, names and uses from the old certificate${textOf(args, 'subject') ? `, or if there is none, the subject ${textOf(args, 'subject')}` : ''}.`,
         'Check it with: openssl req -verify -noout -in FILE',
       ];

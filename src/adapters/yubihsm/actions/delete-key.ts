@@ -1,6 +1,6 @@
 /**
- * delete-key and delete-object: delete one object, after reading it once more. The public half of a key pair is not an
- * object of its own: it is deleted together with the private half.
+ * delete-key and delete-object: delete one object, after reading it once more. The public key of a key pair is not an
+ * object of its own: it is deleted together with the private key.
  */
 
 import type { ActionResult, Finding, Reconciliation } from '../../../device/adapter.ts';

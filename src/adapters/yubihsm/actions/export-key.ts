@@ -1,6 +1,6 @@
 /**
- * export-key: brings an exportable AES key in clear to this computer. keyferry generates an RSA key pair for this one
- * call and puts its public half on the device as a wrap key. The device exports the AES key under it (firmware 2.4).
+ * export-key: brings an exportable AES key in plaintext to this computer. keyferry generates an RSA key pair for this
+ * one call and puts its public key on the device as a wrap key. The device exports the AES key under it (firmware 2.4).
  * The wrap key is then deleted in any case, and the exported bytes are compared with the key on the device.
  */
 import { generateKeyPair, type KeyObject, randomBytes } from 'node:crypto';
@@ -38,7 +38,7 @@ const ONE_USE_BITS = 2048;
 const SHA256 = { hash: 'sha256', mgf1Hash: 'sha256', labelDigest: digestOfLabel('sha256') } as const;
 
 const WHY_IN_CLEAR =
-  'in clear on this computer: under RSA the device wraps AES keys with RSA-AES key wrap only, ' +
+  'in plaintext on this computer: under RSA the device wraps AES keys with RSA-AES key wrap only, ' +
   'never with RSA-OAEP alone, which some targets need';
 
 /** Returns notes for the plan about a key that can be exported. */
@@ -52,7 +52,7 @@ function notesOf(hsm: YubiHsm, { info }: HsmObject): readonly Finding[] {
   return [note(WHY_IN_CLEAR), note(uncompared)];
 }
 
-/** Returns the reasons why this device cannot export any key in clear. */
+/** Returns the reasons why this device cannot export any key in plaintext. */
 const deviceProblem = (hsm: YubiHsm): readonly (string | null)[] => [
   firmwareLacks(hsm, [2, 4], 'RSA wrap', 'export it under an AES wrap key (export-wrapped) to a YubiHSM with 2.4'),
   sessionLacks(hsm, 'export-wrapped', 'put-public-wrap-key', 'delete-public-wrap-key'),
@@ -61,7 +61,7 @@ const deviceProblem = (hsm: YubiHsm): readonly (string | null)[] => [
 function keyProblem(hsm: YubiHsm, object: HsmObject): string | null {
   const { info } = object;
   if (info.type !== OBJECT_TYPE['symmetric-key'])
-    return `only AES keys are exported in clear, not the ${objectInWords(info)}`;
+    return `only AES keys are exported in plaintext, not the ${objectInWords(info)}`;
   const beyond = capabilitiesBeyond(info.capabilities, hsm.authority.delegated);
   return (
     whyNotExportable(object) ??
@@ -95,7 +95,7 @@ async function exportWrapped(hsm: YubiHsm, { info }: HsmObject, { publicKey, sal
         delegatedCapabilities: info.capabilities,
         modulus,
       },
-      `put the one-use wrap key ${idText(id)}`,
+      `put the ephemeral wrap key ${idText(id)}`,
     );
     isCreated = true;
     const object = { type: info.type, id: info.id };
@@ -115,12 +115,12 @@ async function exportWrapped(hsm: YubiHsm, { info }: HsmObject, { publicKey, sal
 }
 
 /**
- * The one-use wrap key no longer exists and the device answers again. So the export can be repeated, whatever happened
- * to the earlier call.
+ * The ephemeral wrap key no longer exists and the device answers again. So the export can be repeated, whatever
+ * happened to the earlier call.
  */
 function retryable(hsm: YubiHsm, error: KeyferryError): KeyferryError {
   if (error.outcome !== 'unknown' || (error.scope === 'run' && error.code !== 'device-lost')) return error;
-  const what = `could not export the key: ${error.operation ?? 'a command'} for its one-use wrap key got no reliable answer`;
+  const what = `could not export the key: ${error.operation ?? 'a command'} for its ephemeral wrap key got no reliable answer`;
   return hsm.fail('device-busy', `${what}. That wrap key is not on the device now.`, { cause: error });
 }
 
@@ -154,11 +154,11 @@ async function requireSame(hsm: YubiHsm, object: HsmObject, clear: ClearKey): Pr
 export const exportKey = yubihsmAction({
   spec: {
     name: 'export-key',
-    summary: 'Read an extractable AES key in clear',
+    summary: 'Read an extractable AES key in plaintext',
     effect: 'read',
     exposes: 'plaintext',
     input: object({ key: key('The key to export') }),
-    outputs: { material: { type: 'artifact', lifetime: 'run', description: 'The key in clear' } },
+    outputs: { material: { type: 'artifact', lifetime: 'run', description: 'The key in plaintext' } },
   },
   async previewAll(hsm, calls) {
     const leftovers = await leftoverNotes(hsm);

@@ -1,6 +1,6 @@
 /**
- * generate-key: generates an AES, HMAC, RSA, EC or Ed25519 key on the device, or an AES wrap key. The key can never
- * leave the device unless `extractable` is true.
+ * generate-key: generates an AES, HMAC, RSA, EC or Ed25519 key on the device, or an AES wrap key. The key is
+ * non-exportable unless `extractable` is true.
  */
 
 import { extractable } from '../../../device/kit/arguments.ts';

@@ -1,7 +1,7 @@
 /**
  * generate-rsa-key-pair and generate-ec-key-pair: generate a key pair on the device. One object holds both halves. With
  * the purpose `wrapping`, it is an RSA wrap key (firmware 2.4), which can only import what was wrapped under its public
- * half. With `signing`, it is an asymmetric key.
+ * key. With `signing`, it is an asymmetric key.
  */
 
 import type { ActionSpec } from '../../../device/action-spec.ts';
@@ -77,7 +77,7 @@ export const generateRsaKeyPair = newObjectAction({
     const old = firmwareLacks(hsm, [2, 4], 'RSA wrap keys', instead);
     return [
       ...(old === null ? [] : [old]),
-      ...(args.extractable ? ['the private half of a wrapping pair must not be extractable'] : []),
+      ...(args.extractable ? ['the private key of a wrapping pair must not be extractable'] : []),
     ];
   },
   async request(hsm, args) {

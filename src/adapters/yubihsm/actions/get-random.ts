@@ -24,7 +24,7 @@ export const getRandom = yubihsmAction({
         description: 'The number of bytes. An AES-256 key has 32',
       }),
     }),
-    outputs: { material: { type: 'artifact', lifetime: 'once', description: 'The bytes in clear' } },
+    outputs: { material: { type: 'artifact', lifetime: 'once', description: 'The bytes in plaintext' } },
   },
   preview: (hsm) => blocks(sessionLacks(hsm, 'get-pseudo-random')),
   async perform(hsm, { args: { bytes: count } }) {

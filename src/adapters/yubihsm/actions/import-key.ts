@@ -1,7 +1,7 @@
 /**
- * import-key and put-symmetric-key: put an AES key that is in clear on this computer on the device (firmware 2.3). The
- * key travels inside the encrypted session. The new key is compared with the bytes. After a crash the bytes are lost,
- * so it is compared with the fingerprint in the journal.
+ * import-key and put-symmetric-key: put an AES key that is in plaintext on this computer on the device (firmware 2.3).
+ * The key travels inside the encrypted session. The new key is compared with the bytes. After a crash the bytes are
+ * lost, so it is compared with the fingerprint in the journal.
  */
 
 import type { ActionCall, Violation } from '../../../device/adapter.ts';
@@ -194,4 +194,4 @@ export const importKey = yubihsmAction({
   },
 });
 
-export const putSymmetricKey = withName(importKey, 'put-symmetric-key', 'Put an AES key in clear on the device');
+export const putSymmetricKey = withName(importKey, 'put-symmetric-key', 'Put an AES key in plaintext on the device');

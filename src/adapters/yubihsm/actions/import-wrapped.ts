@@ -211,6 +211,6 @@ export const importWrapped = importingAction(
 
 export const importRsaWrapped = importingAction(
   'import-rsa-wrapped',
-  'Import an object that a YubiHSM exported under the public half of an RSA wrap key',
+  'Import an object that a YubiHSM exported under the public key of an RSA wrap key',
   'rsa-aes-kwp-yubihsm',
 );

@@ -1,7 +1,7 @@
 /**
  * put-opaque and get-opaque: store bytes on the device and read them again. The device does not interpret them.
- * Everybody with the capability get-opaque can read them in clear. So a key that the device supports should be stored
- * as a key instead.
+ * Everybody with the capability get-opaque can read them in plaintext. So a key that the device supports should be
+ * stored as a key instead.
  */
 
 import { blocks, done } from '../../../device/kit/action.ts';
@@ -43,7 +43,7 @@ export const putOpaque = newObjectAction({
     name: 'put-opaque',
     summary: 'Store bytes on the device as an opaque object',
     input: object({
-      data: artifact(isContent, 'The content: bytes, a key in clear, a wrapped key or a public key'),
+      data: artifact(isContent, 'The content: bytes, a key in plaintext, a wrapped key or a public key'),
       algorithm: withDefault(
         { kind: 'enum', values: ['opaque-data', 'opaque-x509-certificate'], description: 'Kind of opaque object' },
         'opaque-data',
@@ -84,11 +84,11 @@ function unreadable(hsm: YubiHsm, info: ObjectInfo): string | null {
 export const getOpaque = yubihsmAction({
   spec: {
     name: 'get-opaque',
-    summary: 'Read the bytes of an opaque object in clear',
+    summary: 'Read the bytes of an opaque object in plaintext',
     effect: 'read',
     exposes: 'plaintext',
     input: object({ object: key('The opaque object') }),
-    outputs: { material: { type: 'artifact', lifetime: 'run', description: 'The bytes in clear' } },
+    outputs: { material: { type: 'artifact', lifetime: 'run', description: 'The bytes in plaintext' } },
   },
   preview: async (hsm, { object: ref }) =>
     blocks(ref === undefined ? sessionLacks(hsm, 'get-opaque') : unreadable(hsm, (await locate(hsm, ref)).info)),

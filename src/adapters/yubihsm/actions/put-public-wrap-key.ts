@@ -1,5 +1,5 @@
 /**
- * import-public-key and put-public-wrap-key: put the public half of another device's wrapping pair on this device,
+ * import-public-key and put-public-wrap-key: put the public key of another device's wrapping pair on this device,
  * which can then export keys under it (firmware 2.4). The device stores only the modulus, so the exponent must be
  * 65537.
  */

@@ -45,8 +45,4 @@ export const exportPublicKey = exportPublicKeyBy<YubiHsm>(async (hsm, ref) => ({
   spki: await spkiOf(hsm, await locate(hsm, ref)),
 }));
 
-export const getPublicKey = withName(
-  exportPublicKey,
-  'get-public-key',
-  'Read the public half of a key from the device',
-);
+export const getPublicKey = withName(exportPublicKey, 'get-public-key', 'Read the public key of a key from the device');

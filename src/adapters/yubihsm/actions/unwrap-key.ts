@@ -1,6 +1,6 @@
 /**
  * unwrap-key: creates a key from wrapped key material, inside the device (put-rsa-wrapped-key). The key gets the name
- * and the usage of the key in `like`. It can never leave the device unless the playbook allows it. Whole objects are
+ * and the usage of the key in `like`. It is non-exportable unless the playbook allows it. Whole objects are
  * imported with import-wrapped.
  */
 

@@ -42,7 +42,7 @@ import { type YubiHsm, yubihsmAction } from '../yubihsm.ts';
 
 function refusals(hsm: YubiHsm, payload: HsmObject, wrapping: ObjectInfo | null, route: WrapRoute): readonly Refusal[] {
   const whyNot = payload.isHalf
-    ? 'the public half of a pair is exported with export-public-key'
+    ? 'the public key of a pair is exported with export-public-key'
     : whyNotExportable(payload);
   const pair = wrapping === null ? [] : mayWrap(payload.info, wrapping, route);
   // A wrap key of the wrong kind is a mistake in the playbook. The other reasons would not help to correct it.
@@ -51,8 +51,8 @@ function refusals(hsm: YubiHsm, payload: HsmObject, wrapping: ObjectInfo | null,
 }
 
 /**
- * True if a wrapped key cannot have this length. Under RSA, it consists of the encrypted one-use key, which is as long
- * as the modulus, and the payload wrapped with RFC 5649. The length of the payload is known only for AES keys.
+ * True if a wrapped key cannot have this length. Under RSA, it consists of the encrypted ephemeral key, which is as
+ * long as the modulus, and the payload wrapped with RFC 5649. The length of the payload is known only for AES keys.
  */
 function wrongLength(payload: ObjectInfo, wrapping: ObjectInfo, route: WrapRoute, bytes: Uint8Array): boolean {
   if (route.oaep === null) return false;

@@ -87,8 +87,8 @@ export const deleteObject: Command<ObjectRef, void> = {
 };
 
 /**
- * `get-opaque`: reads the bytes of an opaque object in clear. Id 0 is the certificate of the device's own attestation
- * key.
+ * `get-opaque`: reads the bytes of an opaque object in plaintext. Id 0 is the certificate of the device's own
+ * attestation key.
  */
 export const getOpaque: Command<{ readonly id: number }, Uint8Array> = {
   code: COMMAND['get-opaque'],
@@ -115,7 +115,7 @@ export function unpackedCertificate(stored: Uint8Array): Uint8Array {
 
 /**
  * The request of `put-opaque`: stores bytes that the device does not interpret. Everybody with the capability
- * `get-opaque` can read them in clear.
+ * `get-opaque` can read them in plaintext.
  */
 export interface PutOpaque extends ObjectHeader {
   readonly data: Uint8Array;
@@ -158,7 +158,7 @@ export const getPublicKey: Command<ObjectRef, DevicePublicKey> = {
 };
 
 /**
- * The request of `sign-attestation-certificate`: creates an X.509 certificate for the public half of an asymmetric key.
+ * The request of `sign-attestation-certificate`: creates an X.509 certificate for the public key of an asymmetric key.
  * The certificate says where the key comes from and what it may do.
  */
 export interface SignAttestation {

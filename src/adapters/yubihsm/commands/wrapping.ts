@@ -84,7 +84,7 @@ export interface ExportRsaWrapped extends OaepChoice {
   /** The id of a public wrap key. */
   readonly wrapKeyId: number;
   readonly object: ObjectRef;
-  /** The algorithm of the one-use AES key, for example `aes256`. */
+  /** The algorithm of the ephemeral AES key, for example `aes256`. */
   readonly aesAlgorithm: number;
 }
 

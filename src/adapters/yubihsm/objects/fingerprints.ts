@@ -31,15 +31,15 @@ const ED25519_SPKI = Buffer.from('302a300506032b6570032100', 'hex');
 
 /**
  * Returns the public key of an asymmetric key, an RSA wrap key or a public wrap key as SubjectPublicKeyInfo. Rejects
- * with `capability-missing` if the object has no public half, or if keyferry does not know its curve.
+ * with `capability-missing` if the object has no public key, or if keyferry does not know its curve.
  */
 export async function spkiOf(hsm: YubiHsm, { info }: HsmObject): Promise<Uint8Array> {
   const what = objectInWords(info);
   const { class: keyClass, curve, type } = kindOf(info);
-  if (keyClass === 'secret') throw hsm.fail('capability-missing', `the ${what} has no public half.`);
-  const { algorithm, bytes } = await hsm.call(getPublicKey, info, `read the public half of the ${what}`);
+  if (keyClass === 'secret') throw hsm.fail('capability-missing', `the ${what} has no public key.`);
+  const { algorithm, bytes } = await hsm.call(getPublicKey, info, `read the public key of the ${what}`);
   if (algorithm !== info.algorithm) {
-    throw hsm.fail('reply-malformed', `the public half of the ${what} is of another algorithm than the key.`);
+    throw hsm.fail('reply-malformed', `the public key of the ${what} is of another algorithm than the key.`);
   }
   if (isRsa(algorithm)) return spkiFromRsa({ modulus: bytes, exponent: PUBLIC_EXPONENT });
   if (isEd25519(algorithm)) return new Uint8Array([...ED25519_SPKI, ...bytes]);

@@ -1,6 +1,6 @@
 /**
  * Translates the objects of the device into keyferry's key records: class, type, length and attributes, and whether a
- * key may leave the device.
+ * key is exportable.
  */
 
 import type { Fingerprint } from '../../../keys/fingerprint.ts';
@@ -30,7 +30,7 @@ import { OBJECT_TYPE, type ObjectInfo, ORIGIN, objectTypeName } from '../wire/ob
 
 /**
  * The class, type and length of an object. An AES key can be a symmetric key or a wrap key. An RSA private key can be
- * an asymmetric key or a wrap key. The public half of a pair is not an object of its own. Objects that are not keys
+ * an asymmetric key or a wrap key. The public key of a pair is not an object of its own. Objects that are not keys
  * (opaque objects, authentication keys, templates, OTP keys) are `secret` with the type `other`. The inventory contains
  * them because they may be backed up, but find-keys never returns them.
  */
@@ -107,7 +107,7 @@ function asymmetricKind(keyClass: 'private' | 'public', algorithm: number): Obje
   return { class: keyClass, type: 'ec', bits, curve };
 }
 
-/** `isHalf` selects the public half of a pair instead of the object itself. */
+/** `isHalf` selects the public key of a pair instead of the object itself. */
 export function kindOf(object: { readonly type: number; readonly algorithm: number }, isHalf = false): ObjectKind {
   const { type, algorithm } = object;
   switch (type) {
@@ -138,7 +138,7 @@ const KEY_TYPES: readonly number[] = [
 
 export const isKeyObject = (type: number): boolean => KEY_TYPES.includes(type);
 
-/** A type of object that can hold a certain kind of key, or its public half. */
+/** A type of object that can hold a certain kind of key, or its public key. */
 export interface Place {
   readonly objectType: number;
   readonly isHalf: boolean;
@@ -169,7 +169,7 @@ export function placesOf(keyClass: KeyClass, type: KeyType): readonly Place[] {
   }
 }
 
-/** An object, or the public half of its key pair. */
+/** An object, or the public key of its key pair. */
 export interface HsmObject {
   readonly info: ObjectInfo;
   readonly isHalf: boolean;
@@ -258,11 +258,11 @@ export function attributesOf({ info, isHalf }: HsmObject): KeyAttributes {
   };
 }
 
-/** Returns null if the object may leave the device under a wrap key that covers its capabilities. */
+/** Returns null if the object is exportable under a wrap key that covers its capabilities. */
 export function whyNotExportable({ info, isHalf }: HsmObject): string | null {
   if (kindOf(info, isHalf).class === 'public') return null;
   if (hasCapability(info.capabilities, 'exportable-under-wrap')) return null;
-  return `${objectTypeName(info.type)} ${idText(info.id)} lacks exportable-under-wrap: it can never leave this device`;
+  return `${objectTypeName(info.type)} ${idText(info.id)} lacks exportable-under-wrap: it is non-exportable`;
 }
 
 export interface RecordParts {

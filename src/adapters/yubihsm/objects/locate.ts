@@ -62,7 +62,7 @@ export async function locate(hsm: YubiHsm, { locator }: KeyRef): Promise<HsmObje
   const [match] = matches;
   if (match !== undefined && matches.length === 1) return match;
   const types = candidates.map(
-    ({ info, isHalf }) => `${isHalf ? 'public half of the ' : ''}${objectTypeName(info.type)}`,
+    ({ info, isHalf }) => `${isHalf ? 'public key of the ' : ''}${objectTypeName(info.type)}`,
   );
   throw hsm.fail(
     'key-ambiguous',

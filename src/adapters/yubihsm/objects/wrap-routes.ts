@@ -74,11 +74,11 @@ export interface Refusal {
 
 const refusal = (code: ErrorCode, reason: string): Refusal => ({ code, reason });
 
-/** Types of objects that can leave the device as key material only, without their name and rights. */
+/** Types of objects that can be exported as key material only, without their name and rights. */
 const LEAVES_AS_KEY: readonly number[] = [OBJECT_TYPE['asymmetric-key'], OBJECT_TYPE['symmetric-key']];
 
 /**
- * Returns all reasons why the object cannot leave the device, except those that depend on the wrap key. `whyNot` is the
+ * Returns all reasons why the object cannot be exported, except those that depend on the wrap key. `whyNot` is the
  * reason that lies in the object itself, or null.
  */
 export function mayLeave(
@@ -167,6 +167,7 @@ const PUBLIC_WRAP_KEY = OBJECT_TYPE['public-wrap-key'];
  * journal does not mention this wrap key. Instead, its label contains a mark that is made from the plan's salt. A run
  * that continues after a crash deletes the wrap keys that it left. The plan reports those of other runs, which may
  * still be in use, and keyferry does not touch them.
+ * Keys that earlier releases have left have this label too, so it must not change.
  */
 export const ONE_USE_NAME = 'keyferry one-use export';
 
@@ -181,7 +182,7 @@ export function oneUseLabel(salt: Uint8Array | undefined): Uint8Array {
 }
 
 /**
- * Reports one-use wrap keys that a run could not delete, because it was killed or lost the device. Another run may
+ * Reports ephemeral wrap keys that a run could not delete, because it was killed or lost the device. Another run may
  * still be using them.
  */
 export async function leftoverNotes(hsm: YubiHsm): Promise<readonly Finding[]> {
@@ -202,7 +203,7 @@ export async function leftoverNotes(hsm: YubiHsm): Promise<readonly Finding[]> {
 
 /** Deletes the wrap key. Succeeds also if it was never created. */
 export async function removeOneUseKey(hsm: YubiHsm, id: number): Promise<void> {
-  const what = `delete the one-use wrap key ${idText(id)}`;
+  const what = `delete the ephemeral wrap key ${idText(id)}`;
   try {
     await hsm.call(deleteObject, { type: PUBLIC_WRAP_KEY, id }, what);
   } catch (error) {
@@ -216,7 +217,7 @@ export async function removeOneUseKey(hsm: YubiHsm, id: number): Promise<void> {
 const SWEPT = new WeakMap<YubiHsm, Map<string, Promise<void>>>();
 
 /**
- * Deletes the one-use wrap keys that earlier processes of this run have left. Runs once, before the first export of
+ * Deletes the ephemeral wrap keys that earlier processes of this run have left. Runs once, before the first export of
  * this process. Nobody else uses these keys, because a run belongs to one process at a time.
  */
 export async function removeEarlierOneUseKeys(hsm: YubiHsm, salt: Uint8Array | undefined): Promise<void> {

@@ -1,6 +1,6 @@
 /**
  * The two ways to log in to the device: with the two keys of a symmetric authentication key, which usually come from a
- * password, or with a P-256 private key whose public half the device holds (firmware 2.3).
+ * password, or with a P-256 private key whose public key the device holds (firmware 2.3).
  */
 import { type KeyObject, pbkdf2 } from 'node:crypto';
 import { promisify } from 'node:util';

@@ -1,7 +1,7 @@
 /**
  * Wraps and unwraps keys with CKM_RSA_AES_KEY_WRAP (PKCS#11 v2.40 current mechanisms §2.1.21), as the device does for
- * RSA. The first part is a one-use AES key under RSA-OAEP, as long as the modulus. The second part is the payload under
- * that AES key, with AES key wrap with padding (RFC 5649).
+ * RSA. The first part is an ephemeral AES key under RSA-OAEP, as long as the modulus. The second part is the payload
+ * under that AES key, with AES key wrap with padding (RFC 5649).
  */
 import {
   constants,
@@ -17,7 +17,7 @@ import { HASH_BYTES, type HashName } from './algorithms.ts';
 
 export interface RsaWrapOptions {
   readonly publicKey: KeyObject;
-  /** The length of the one-use key in bytes: 16, 24 or 32. */
+  /** The length of the ephemeral key in bytes: 16, 24 or 32. */
   readonly aesKeyBytes: number;
   readonly oaep: OaepParameters;
 }

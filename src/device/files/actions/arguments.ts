@@ -12,7 +12,7 @@ export const importedFile = {
   key: required(key('the imported key; the file must still contain this key, and the device must have it')),
 };
 
-export const SHA256 = optional({ kind: 'string', description: 'the SHA-256 of the content in clear, in hex' });
+export const SHA256 = optional({ kind: 'string', description: 'the SHA-256 of the content in plaintext, in hex' });
 export const MODIFIED = optional({
   kind: 'string',
   description: 'when the file was last changed; later changes are refused',

@@ -43,7 +43,7 @@ export const commitFile = fileAction({
       sha256: optional({
         kind: 'string',
         description:
-          'the SHA-256 of the content or data key in clear, in hex; it proves the result if the old key is retired',
+          'the SHA-256 of the content or data key in plaintext, in hex; it proves the result if the old key is retired',
       }),
     }),
     outputs: {

@@ -69,7 +69,7 @@ export const reencryptFile = fileAction({
     return [
       `Decrypt ${file} with the old key: ${algorithm}, IV ${iv} (hex)${more}. ${digest} (openssl dgst -sha256 FILE).`,
       `Encrypt the content with the new key and a new IV (openssl rand -hex, with the number of bytes), as ${file}.reencrypted. Write down the IV.`,
-      'Decrypt the result with the new key and compare it with the content. Then delete every copy of the content in clear.',
+      'Decrypt the result with the new key and compare it with the content. Then delete every copy of the content in plaintext.',
     ];
   },
 });

@@ -33,7 +33,7 @@ async function judge(
 export const retired = fileAction({
   spec: {
     name: 'retired',
-    summary: 'Check that a key has had no use for some days, according to an earlier run in this home folder',
+    summary: 'Check that a key has had no use for some days, according to an earlier run in this state directory',
     effect: 'read',
     role: { kind: 'check' },
     asksRuns: true,

@@ -25,7 +25,7 @@ export const rewrapDataKeyInClear = fileAction({
   perform: (connection, { args }) => resultFor(connection, args, () => rewrapInClear(connection, args.path, args)),
   reconcile: reconcileResult,
   byHand: ({ path: file }) => [
-    'Decrypt the data key with the old key, and encrypt it with the new key. Keep no copy of it in clear.',
+    'Decrypt the data key with the old key, and encrypt it with the new key. Keep no copy of it in plaintext.',
     DATA_KEY_BY_HAND(file),
   ],
 });

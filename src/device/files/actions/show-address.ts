@@ -16,7 +16,7 @@ export const showAddress = fileAction({
   spec: {
     name: 'show-address',
     summary:
-      'Show the fingerprint of a public key, if its private key was generated in a device and can never leave it',
+      "Show the fingerprint of the recipient's wrapping key, if its private key was generated in a device and is non-exportable",
     effect: 'read',
     establishes: 'opener',
     input: object({

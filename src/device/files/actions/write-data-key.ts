@@ -13,7 +13,7 @@ export const DATA_KEY_INPUT = {
   from: required(artifact('the data key from read-data-key')),
   'old-key': required(key('the key that encrypted the data key')),
   'new-key': required(key('the key that encrypts the data key in the result')),
-  sha256: { shape: { kind: 'string', description: 'the SHA-256 of the data key in clear, in hex' } },
+  sha256: { shape: { kind: 'string', description: 'the SHA-256 of the data key in plaintext, in hex' } },
   modified: MODIFIED,
 } as const;
 

@@ -87,7 +87,7 @@ const nameOf = ({ path: base, service }: { readonly path: string; readonly servi
 export const writePackage = fileAction({
   spec: {
     name: 'write-package',
-    summary: 'Write a wrapped key as another cloud imports it, and next to it the command that uploads it',
+    summary: 'Write a wrapped key as a BYOK package for another cloud, and next to it the command that uploads it',
     effect: 'change',
     unique: ['path', 'name'],
     establishes: 'package',

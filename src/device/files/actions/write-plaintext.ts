@@ -1,4 +1,4 @@
-/** write-plaintext writes a key in clear to a file that only its owner can read. */
+/** write-plaintext writes a key in plaintext to a file that only its owner can read. */
 import { lstat, rm } from 'node:fs/promises';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { CLEAR_KEY_TYPES, ClearKey, fingerprintClearKey } from '../../../keys/clear-key.ts';
@@ -12,7 +12,7 @@ import { artifact, text } from './arguments.ts';
 
 function clearKey(data: unknown): ClearKey {
   if (data instanceof ClearKey) return data;
-  throw new KeyferryError('argument-invalid', 'file.write-plaintext takes a key in clear from export-key');
+  throw new KeyferryError('argument-invalid', 'file.write-plaintext takes a key in plaintext from export-key');
 }
 
 /** Recognises the key in the file after a crash. Plans have such fingerprints of all keys. */
@@ -22,7 +22,7 @@ const versionOf = (key: ClearKey, salt: Uint8Array | undefined): string =>
 export const writePlaintext = fileAction({
   spec: {
     name: 'write-plaintext',
-    summary: 'Write a key in clear to a file that only its owner can read. An existing file is never replaced',
+    summary: 'Write a key in plaintext to a file that only its owner can read. An existing file is never replaced',
     effect: 'change',
     unique: ['path'],
     leaves: 'path',
@@ -39,7 +39,7 @@ export const writePlaintext = fileAction({
     if (await exists(file))
       return [block(`${file} already exists, and keyferry never replaces it; move it, or choose another folder`)];
     const part = unfinishedName(file);
-    const left = `${part} contains a part of a key in clear, left by an interrupted run; it will be shredded`;
+    const left = `${part} contains a part of a key in plaintext, left by an interrupted run; it will be shredded`;
     return (await exists(part)) ? [note(left)] : await folderFindings(file);
   },
   expect: async (_connection, { args: { data }, salt }) => ({

@@ -102,7 +102,7 @@ describe('import-clear-material', () => {
     await device.close();
   });
 
-  it('refuses triple DES, and bytes that are not a key in clear', async () => {
+  it('refuses triple DES, and bytes that are not a key in plaintext', async () => {
     const { device } = await openStubbedKms();
     const key = await createdKey(device);
     const des3 = { material: new ClearKey('des3', new Uint8Array(randomBytes(24))) };
@@ -140,14 +140,14 @@ describe('import-clear-material', () => {
     await device.close();
   });
 
-  it('refuses private keys in clear', async () => {
+  it('refuses private keys in plaintext', async () => {
     const { device, sent } = await openStubbedKms();
     const like = sourceKey({ class: 'private', type: 'rsa', bits: 2048, attributes: { decrypt: true } });
     const key = await createdKey(device, { like });
     const error = await caught(
       device.perform(await clearCall(device, key, randomBytes(32), { mechanism: 'rsa-aes-kwp-sha256' })),
     );
-    expect(error.message).toContain('an RSA_2048 key accepts no material in clear');
+    expect(error.message).toContain('an RSA_2048 key accepts no material in plaintext');
     expect(sent).not.toContain('ImportKeyMaterial');
     await device.close();
   });

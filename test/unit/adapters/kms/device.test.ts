@@ -93,8 +93,10 @@ describe('the inventory', () => {
       bits: 256,
     });
     expect(records.get(pending.locator.id)?.reason).toContain('pending import');
-    expect(records.get(ready.locator.id)?.reason).toBe('keys never leave AWS KMS');
-    expect(records.get(leaving.locator.id)?.reason).toMatch(/^pending deletion on \d{4}-\d{2}-\d{2}; keys never leave/);
+    expect(records.get(ready.locator.id)?.reason).toBe('keys in AWS KMS are non-exportable');
+    expect(records.get(leaving.locator.id)?.reason).toMatch(
+      /^pending deletion on \d{4}-\d{2}-\d{2}; keys in AWS KMS are non-exportable/,
+    );
     await device.close();
   });
 

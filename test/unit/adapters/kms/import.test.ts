@@ -55,9 +55,9 @@ describe('import-key-material', () => {
 
   it.each([
     ['P-256 by OAEP', ec('P-256'), 256, 'rsa-oaep-sha256', 'RSA_2048'],
-    ['P-384 by the hybrid', ec('P-384'), 384, 'rsa-aes-kwp-sha256', 'RSA_2048'],
+    ['P-384 by the RSA-AES key wrap', ec('P-384'), 384, 'rsa-aes-kwp-sha256', 'RSA_2048'],
     ['P-521 under a larger key', ec('P-521'), 521, 'rsa-oaep-sha1', 'RSA_3072'],
-    ['RSA by the hybrid', rsa, 2048, 'rsa-aes-kwp-sha1', 'RSA_2048'],
+    ['RSA by the RSA-AES key wrap', rsa, 2048, 'rsa-aes-kwp-sha1', 'RSA_2048'],
   ])('returns the same public key as the source: %s', async (_name, secret, bits, mechanism, wrapping) => {
     const { device } = await openStubbedKms();
     const type = secret.asymmetricKeyType === 'rsa' ? 'rsa' : 'ec';

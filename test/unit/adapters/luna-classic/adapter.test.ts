@@ -92,13 +92,16 @@ describe('luna-classic', () => {
     [{}, false, 'private keys are not wrappable by partition policy'],
     [{ 'key-export': true }, true, null],
     [{ capabilities: { probe: false } }, false, 'keyferry could not test whether a policy'],
-  ] as const)('says whether private keys may leave a partition with %j', async (settings, exportable, reason) => {
-    const device = await openSimulated(lunaClassic, settings);
-    await makeSigningPair(device, 'P-256');
-    const key = (await listKeys(device)).find((each) => each.class === 'private');
-    expect(key).toMatchObject({ exportable, reason: reason === null ? null : expect.stringContaining(reason) });
-    await device.close();
-  });
+  ] as const)(
+    'says whether private keys are exportable from a partition with %j',
+    async (settings, exportable, reason) => {
+      const device = await openSimulated(lunaClassic, settings);
+      await makeSigningPair(device, 'P-256');
+      const key = (await listKeys(device)).find((each) => each.class === 'private');
+      expect(key).toMatchObject({ exportable, reason: reason === null ? null : expect.stringContaining(reason) });
+      await device.close();
+    },
+  );
 
   it('offers the hashes of a Luna 7 for RSA-OAEP, but only if a test has confirmed them', async () => {
     const newer = await openStubbed();

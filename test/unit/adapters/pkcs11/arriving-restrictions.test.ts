@@ -87,7 +87,7 @@ describe('a key that arrives with restrictions', () => {
     expect((await allowed.device.read(outputs.key as KeyRef)).restrictions).toEqual(others);
   });
 
-  it('is reported if the device drops a restriction, and the next plan on this home folder blocks it', async () => {
+  it('is reported if the device drops a restriction, and the next plan on this state directory blocks it', async () => {
     const home = temporaryHome();
     const isDate = ({ type }: { readonly type: number }) => type === CKA.END_DATE;
     const options: Attempt = {

@@ -123,7 +123,7 @@ describe('an id that another key already has', () => {
     expect(findings?.[0]).toMatchObject({ level: 'block', reason: expect.stringContaining('cannot be compared') });
   });
 
-  it('is no problem for the public and private halves of a pair', async () => {
+  it('is no problem for the public and private keys of a pair', async () => {
     const device = await stubbed({ open: { capabilities: { uniqueIds: true } } });
     const key = await makeKey(device, { label: 'owner', id: '0a' });
     const asPrivate: KeyRef = { ...key, locator: { ...key.locator, class: 'private', type: 'rsa' } };

@@ -1,5 +1,5 @@
 /**
- * Tests devices that unwrap the RSA-AES hybrid in two calls: what arrives, what the one-use key may do, and what
+ * Tests devices that unwrap the RSA-AES key wrap in two calls: what arrives, what the ephemeral key may do, and what
  * happens after wrong input.
  */
 import { describe, expect, it } from 'vitest';
@@ -43,7 +43,7 @@ async function twoCalls({ personality, stub, sessions = 4 }: Options = {}) {
 const fingerprint = (device: KeyDevice, key: unknown) =>
   device.fingerprint({ key: key as KeyRef, salt: SALT, methods: ['digest', 'encrypt-ecb', 'mac', 'public-key'] });
 
-describe('a device that unwraps the hybrid in two calls', () => {
+describe('a device that unwraps the RSA-AES key wrap in two calls', () => {
   it.each([
     ['required', 4],
     ['rejected', 4],
@@ -86,7 +86,7 @@ describe('a device that unwraps the hybrid in two calls', () => {
   });
 });
 
-describe('a plan that unwraps the hybrid in two calls', () => {
+describe('a plan that unwraps the RSA-AES key wrap in two calls', () => {
   const preview = async (options: Options) => {
     const { device, objects, route } = await twoCalls(options);
     const like = await makeKey(device);
@@ -119,8 +119,8 @@ describe('a plan that unwraps the hybrid in two calls', () => {
   });
 });
 
-describe('the one-use key of an unwrapping', () => {
-  it('may only unwrap, and cannot leave the device', async () => {
+describe('the ephemeral key of an unwrapping', () => {
+  it('may only unwrap, and is non-exportable', async () => {
     const types = [CKA.TOKEN, CKA.PRIVATE, CKA.SENSITIVE, CKA.EXTRACTABLE, CKA.UNWRAP, CKA.WRAP];
     const others = [CKA.ENCRYPT, CKA.DECRYPT, CKA.SIGN, CKA.VERIFY, CKA.DERIVE];
     const seen: (readonly (number | undefined)[])[] = [];

@@ -62,7 +62,7 @@ const WAYS = [
   ['composed', PARTS, [CKM.RSA_PKCS_OAEP, CKM.AES_KEY_WRAP_KWP]],
 ] as const;
 
-describe.each(WAYS)('the hybrid %s', (_way, personality, wanted) => {
+describe.each(WAYS)('the RSA-AES key wrap %s', (_way, personality, wanted) => {
   it.each(['rsa', ...CURVES])('wraps a %s private key as PKCS#8, and leaves nothing behind', async (kind) => {
     const { calls, stub } = counting();
     const { device, objects, wrapper } = await stubbed({ personality, stub });
@@ -132,7 +132,9 @@ describe.each(WAYS)('the hybrid %s', (_way, personality, wanted) => {
 });
 
 describe('CKM_RSA_AES_KEY_WRAP in one call', () => {
-  /** Outputs that a module might return for this mechanism number, from the payload in clear and the wrapping key. */
+  /**
+   * Outputs that a module might return for this mechanism number, from the payload in plaintext and the wrapping key.
+   */
   const forms: readonly (readonly [string, boolean, (payload: Uint8Array, publicKey: KeyObject) => Uint8Array])[] = [
     ['as specified', true, (payload, publicKey) => hybrid(payload, publicKey, 'sha256', 32)],
     ['wrapped with SHA-512', false, (payload, publicKey) => hybrid(payload, publicKey, 'sha512', 32)],
@@ -174,7 +176,7 @@ describe('CKM_RSA_AES_KEY_WRAP in one call', () => {
   });
 });
 
-describe('the separate steps of the hybrid wrap', () => {
+describe('the separate steps of the RSA-AES key wrap', () => {
   it.each([
     ['OAEP', CKM.RSA_PKCS_OAEP, 'lacks rsa-oaep-sha256)'],
     ['AES key wrap with padding', CKM.AES_KEY_WRAP_KWP, 'lacks aes-kwp)'],
@@ -197,7 +199,7 @@ describe('the separate steps of the hybrid wrap', () => {
   });
 });
 
-describe('the one-use key', () => {
+describe('the ephemeral key', () => {
   const composedWith = async (change: (real: DirectCryptoki) => Partial<DirectCryptoki>) => {
     const made = await stubbed({ personality: PARTS, stub: change });
     return { ...made, key: await makeKey(made.device, { label: 'payload' }), before: made.objects() };
@@ -230,7 +232,7 @@ describe('the one-use key', () => {
   });
 
   it.each([
-    ['the wrap of the one-use key', CKM.RSA_PKCS_OAEP],
+    ['the wrap of the ephemeral key', CKM.RSA_PKCS_OAEP],
     ['the wrap under it', CKM.AES_KEY_WRAP_KWP],
   ])('is destroyed when %s fails', async (_what, number) => {
     let isFailing = false;

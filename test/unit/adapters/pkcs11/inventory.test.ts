@@ -28,7 +28,7 @@ const text = (value: string) => new TextEncoder().encode(value);
 const VALUE = new Uint8Array(16).fill(0x42);
 
 describe('the inventory', () => {
-  it('says that a key with wrap-with-trusted may leave only if the device has a trusted wrapping key', async () => {
+  it('says that a key with wrap-with-trusted is exportable only if the device has a trusted wrapping key', async () => {
     const trusted = { keyType: CKK.AES, way: 'create', attributes: { [CKA.TRUSTED]: true } } as const;
     const defaults = [...GENERIC_PERSONALITY.defaults, trusted];
     const { device, create } = await stubbed({ personality: { defaults } });

@@ -37,7 +37,7 @@ describe('the AES key wrap format of a device', () => {
     ['another length', Buffer.alloc(48)],
     ['noise of the length of RFC 3394', Buffer.alloc(24, 3)],
     ['noise of the length of a padded wrap', Buffer.alloc(32, 3)],
-    ['the key in clear behind a check value', Buffer.concat([Buffer.alloc(8, 0xa6), key])],
+    ['the key in plaintext behind a check value', Buffer.concat([Buffer.alloc(8, 0xa6), key])],
   ])('is not recognised from %s', async (_what, wrapped) => {
     expect((await keyWrapFormat(wrapped, key.length, decryptBlock)).format).toBeNull();
   });

@@ -46,7 +46,7 @@ const PLAYBOOK = ['rsa-oaep-sha256', 'aes-kwp'];
 const forPlaybook = (options: StubOptions = {}, wrapMechanisms: readonly string[] = PLAYBOOK) =>
   open({ ...options, open: { wrapMechanisms, ...options.open } });
 
-/** HSMs usually accept no secret key in clear. */
+/** HSMs usually accept no secret key in plaintext. */
 const refusesClearKeys = (real: DirectCryptoki): Partial<DirectCryptoki> => ({
   C_CreateObject: (session, template) => {
     if (template.some(({ type }) => type === CKA.VALUE))
@@ -67,7 +67,7 @@ describe('opening a device for a playbook', () => {
     expect(all.calls).toBeLessThanOrEqual(37);
   });
 
-  it('takes few more calls if the device accepts no key in clear', async () => {
+  it('takes few more calls if the device accepts no key in plaintext', async () => {
     const { calls, capabilities } = await forPlaybook({ stub: refusesClearKeys });
     expect(capabilities.fingerprints).toContain('wrap-kw');
     expect(calls).toBeLessThanOrEqual(35);

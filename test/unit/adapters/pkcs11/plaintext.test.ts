@@ -36,7 +36,7 @@ const call = (args: Readonly<Record<string, unknown>>) => ({
 const exported = async (device: KeyDevice, key: KeyRef): Promise<ClearKey> => {
   const { outputs } = await device.perform({ action: 'export-key', args: { key } });
   if (outputs.material instanceof ClearKey) return outputs.material;
-  throw new Error('no key in clear');
+  throw new Error('no key in plaintext');
 };
 const kcvOf = (bytes: Uint8Array): string =>
   createCipheriv(`aes-${bytes.length * 8}-ecb`, bytes, null)

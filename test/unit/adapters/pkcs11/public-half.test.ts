@@ -28,7 +28,7 @@ const WITHOUT_ECDSA: StubOptions = { personality: { mechanisms: GENERIC_MECHANIS
 
 const fingerprints = { fingerprint: { salt: SALT, methods: ['public-key'] as const } };
 
-describe('the public half of an EC private key', () => {
+describe('the public key of an EC private key', () => {
   it('is the public key with the same id', async () => {
     const device = await stubbed();
     const [one, other] = [
@@ -120,7 +120,7 @@ describe('the proof that a private key belongs to its public key', () => {
 });
 
 describe('an inventory', () => {
-  it('lists a private key without its public half, and other keys with theirs', async () => {
+  it('lists a private key without its public key, and other keys with theirs', async () => {
     const device = await stubbed(WITHOUT_ECDSA);
     const lone = await makeSigningPair(device, 'P-256', { label: 'lone', id: '03' });
     await device.perform({ action: 'delete-key', args: { key: lone.publicKey } });
@@ -141,7 +141,7 @@ describe('an inventory', () => {
     expect(record?.locator.fingerprint).toBeNull();
   });
 
-  it('takes the exponent of an RSA private key from its public half, if that exists', async () => {
+  it('takes the exponent of an RSA private key from its public key, if that exists', async () => {
     const device = await stubbed({
       stub: (real) => ({
         C_GetAttributeValue: (session, object, wanted) => {
@@ -181,7 +181,7 @@ describe('an inventory', () => {
 });
 
 describe('a secret key', () => {
-  it('has no public half', async () => {
+  it('has no public key', async () => {
     const device = await stubbed();
     const key = await makeKey(device);
     await expect(device.publicKey(key)).rejects.toMatchObject({ code: 'capability-missing' });
@@ -204,7 +204,7 @@ const withoutNumberSearch: StubOptions = {
 it.each([
   ['a module that finds keys by their numbers', {}],
   ['a module that does not', withoutNumberSearch],
-])('a private key without an exponent gets it from its public half, with %s', async (_, options) => {
+])('a private key without an exponent gets it from its public key, with %s', async (_, options) => {
   const { device } = await openStubbed({
     stub: (real) => ({
       ...options.stub?.(real),

@@ -108,7 +108,7 @@ describe('the outcome of a call is ambiguous if', () => {
     const { outputs } = await device.perform({ ...call, expectation });
     await device.perform({ action: 'delete-key', args: { key: outputs.public_key } });
     const reconciled = await device.reconcile({ ...call, expectation }, null);
-    expect(reconciled).toMatchObject({ state: 'ambiguous', reason: expect.stringContaining('only the private half') });
+    expect(reconciled).toMatchObject({ state: 'ambiguous', reason: expect.stringContaining('only the private key') });
   });
 
   it('two new keys exist, or fewer keys than before', async () => {

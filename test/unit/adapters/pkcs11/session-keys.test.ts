@@ -30,7 +30,7 @@ describe('session keys with a known value', () => {
     expect(Buffer.from(wrapped).toString('hex')).toBe('1fa68b0a8112b447aef34bd8fb5a7b829d3e862371d2cfe5');
   });
 
-  it('give a wrapping key the same fingerprint whether or not the device accepts keys in clear', async () => {
+  it('give a wrapping key the same fingerprint whether or not the device accepts keys in plaintext', async () => {
     const [source, target] = [await openSimulated(lunaClassic), await openSimulated(cloudhsm)];
     const pair = await makeRoute(target, target);
     const exported = await target.perform({ action: 'export-public-key', args: { key: pair.publicKey } });

@@ -109,7 +109,10 @@ it('store-certificate accepts DER and UTF-16, and refuses files without a valid 
   ]);
   for (const [path, reason] of [
     [file('both.pem', pem + readFileSync(two.path, 'utf8')), /has certificates of 2 keys on stubbed/],
-    [file('request.pem', readFileSync(one.path.replace(/\.pem$/, ''))), /is a certificate request; send it/],
+    [
+      file('request.pem', readFileSync(one.path.replace(/\.pem$/, ''))),
+      /is a certificate signing request \(CSR\); send it/,
+    ],
     [file('root.pem', authority.root), /no private key on stubbed belongs to the certificate of CN=Root/],
     [old.path, /the certificate of CN=old expired on 20\d\d-/],
     [file('empty.pem', ''), /has no readable certificate/],

@@ -1,4 +1,4 @@
-/** Tests successors of key pairs, their certificate requests, and what devices and people can get wrong with them. */
+/** Tests successors of key pairs, their CSRs, and what devices and people can get wrong with them. */
 import { createPublicKey } from 'node:crypto';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -122,7 +122,7 @@ describe(ACTION, () => {
     }),
   );
 
-  it('is blocked if only the public half of the old key is there', () =>
+  it('is blocked if only the public key of the old key is there', () =>
     withDevice({}, async (device) => {
       const { privateKey } = await makeSigningPair(device, 'P-256', { label: 'tls', id: '0a' });
       await device.perform({ action: 'delete-key', args: { key: privateKey } });

@@ -27,7 +27,7 @@ const listKeys = async (device: KeyDevice, query: InventoryQuery = {}): Promise<
   (await listObjects(device, query)).filter(({ handle }) => !/^(opaque|authentication-key)/.test(handle));
 
 describe('the inventory', () => {
-  it('lists what is no key too, by whether it may leave, and without a use', async () => {
+  it('lists what is no key too, by whether it is exportable, and without a use', async () => {
     const device = await open();
     const opaque = { data: new Uint8Array(8), algorithm: 'opaque-data', label: 'note' };
     await make(device, { ...opaque, id: '0005' }, { action: 'put-opaque', output: 'object' });
@@ -56,7 +56,7 @@ describe('the inventory', () => {
     ]);
     expect(lines.filter(([handle]) => String(handle).startsWith('auth')).length).toBeGreaterThan(0);
     expect(records.find(({ handle }) => handle === 'opaque/0005')?.reason).toBe(
-      'opaque 0x0005 lacks exportable-under-wrap: it can never leave this device',
+      'opaque 0x0005 lacks exportable-under-wrap: it is non-exportable',
     );
     for (const { attributes } of records) {
       const { encrypt, decrypt, sign, verify, wrap, unwrap, derive } = attributes;
@@ -90,9 +90,9 @@ describe('the inventory', () => {
     ]);
     expect(records.map(({ reason }) => reason)).toEqual([
       null,
-      'hmac-key 0x0002 lacks exportable-under-wrap: it can never leave this device',
-      'asymmetric-key 0x0003 lacks exportable-under-wrap: it can never leave this device',
-      'wrap-key 0x0004 lacks exportable-under-wrap: it can never leave this device',
+      'hmac-key 0x0002 lacks exportable-under-wrap: it is non-exportable',
+      'asymmetric-key 0x0003 lacks exportable-under-wrap: it is non-exportable',
+      'wrap-key 0x0004 lacks exportable-under-wrap: it is non-exportable',
     ]);
     expect(records[0]?.kcv).toMatch(/^[0-9a-f]{6}$/);
     expect(records.slice(1).map(({ kcv }) => kcv)).toEqual([null, null, null]);
@@ -273,7 +273,7 @@ describe('using keys', () => {
     expect(await device.answer({ ...answer, kind: 'encrypt', key: mute })).toBeNull();
   });
 
-  it('has no public half of a secret key, nor of one on an unknown curve', async () => {
+  it('has no public key of a secret key, nor of one on an unknown curve', async () => {
     const device = await open();
     const aes = await make(device, { id: '0001' });
     expect((await refusalOf(device.publicKey(aes))).code).toBe('capability-missing');
@@ -291,7 +291,7 @@ describe('using keys', () => {
   it('checks attributes, in the plan and in the run', async () => {
     const device = await open();
     const key = await make(device, { id: '0100', label: 'k' });
-    const reason = 'symmetric-key 0x0100 lacks exportable-under-wrap: it can never leave this device';
+    const reason = 'symmetric-key 0x0100 lacks exportable-under-wrap: it is non-exportable';
     const wanted = { key, name: 'extractable', value: true };
     expect(await findingsOf(device, 'require-attribute', wanted)).toEqual([`skip: ${reason}`]);
     expect((await refusalOf(device.perform({ action: 'require-attribute', args: wanted }))).message).toContain(reason);

@@ -99,7 +99,7 @@ describe('a plan as text', () => {
           RSA-OAEP (a-to-b)
       Digest abababababababababababababababababababababababababababababababab
 
-        source → lab  x by simulated, token "token", serial S1  SIMULATED
+        source → lab  x (simulated driver), token "token", serial S1  SIMULATED
 
       Inputs:
         extractable: false  with false, the keys can never be exported again
@@ -133,7 +133,7 @@ describe('a plan as text', () => {
       "Plan: Move exportable symmetric keys from CloudHSM Classic to CloudHSM under RSA-OAEP (a-to-b)
       Digest abababababababababababababababababababababababababababababababab
 
-        source → lab  x by simulated, token "token", serial S1  SIMULATED
+        source → lab  x (simulated driver), token "token", serial S1  SIMULATED
 
       Inputs:
         extractable: false  with false, the keys can never be exported again

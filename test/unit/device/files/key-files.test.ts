@@ -1,5 +1,5 @@
 /**
- * Tests files with a key in clear text. They are never replaced and never incomplete. They are shredded only if the
+ * Tests files with a key in plaintext. They are never replaced and never incomplete. They are shredded only if the
  * device still has the imported key.
  */
 import { randomBytes } from 'node:crypto';
@@ -102,7 +102,7 @@ describe('file.write-plaintext', () => {
     expect(readdirSync(folder)).toEqual(['out.key']);
   });
 
-  it('leaves nothing if it cannot write, and accepts only a key in clear', async () => {
+  it('leaves nothing if it cannot write, and accepts only a key in plaintext', async () => {
     const folder = newFolder();
     const data = clear();
     await expect(writePlaintext({ path: join(folder, 'no', 'out.key'), data })).rejects.toMatchObject({
@@ -115,11 +115,11 @@ describe('file.write-plaintext', () => {
     expect(readdirSync(folder)).toEqual([]);
   });
 
-  it('is the only step that writes a key in clear', async () => {
+  it('is the only step that writes a key in plaintext', async () => {
     const folder = newFolder();
     await expect(writeArtifact({ path: join(folder, 'out'), data: clear() })).rejects.toMatchObject({
       code: 'argument-invalid',
-      hint: 'Use file.write-plaintext for a key in clear.',
+      hint: 'Use file.write-plaintext for a key in plaintext.',
     });
     expect(readdirSync(folder)).toEqual([]);
   });

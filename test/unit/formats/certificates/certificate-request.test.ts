@@ -1,5 +1,5 @@
 /**
- * Tests the names in certificate requests. `openssl` reads them, so the test does not repeat the mistakes of the code.
+ * Tests the names in CSRs. `openssl` reads them, so the test does not repeat the mistakes of the code.
  */
 import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync, sign } from 'node:crypto';
@@ -32,7 +32,7 @@ function shown(subject: string, names = ''): string {
   return execFileSync('openssl', args, { input: request, encoding: 'utf8', stdio: 'pipe' });
 }
 
-describe('a certificate request', () => {
+describe('a CSR', () => {
   it.each([
     ['CN=shop.example, O=Example, C=CH', 'CN=shop.example,O=Example,C=CH'],
     ['cn={label} , o="Müller, \\"Söhne\\"" ,dc=example', 'CN=pay\\, 1,O=Müller\\, \\"Söhne\\",DC=example'],

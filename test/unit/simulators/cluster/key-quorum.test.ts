@@ -248,7 +248,7 @@ describe('a key with a quorum', () => {
     expect(owner.module.findObjects(owner.session, [])).toEqual([]);
   });
 
-  test('is never a session key, and only the private half of a pair has a quorum', async () => {
+  test('is never a session key, and only the private key of a pair has a quorum', async () => {
     const cluster = await aCluster();
     const owner = logIn(cluster);
     const guard = { quorum: { manage: 2, use: 2 }, users: [userId(nodeAt(cluster, 0), 'user5')] };

@@ -59,7 +59,7 @@ describe('a masked object', () => {
     expect(cluster.syncCheck()).toEqual([]);
   });
 
-  test('contains no part of the key in clear, and is different each time', async () => {
+  test('contains no part of the key in plaintext, and is different each time', async () => {
     const { cluster, client } = await aKey();
     const readable = [flag(CKA.SENSITIVE, false), flag(CKA.EXTRACTABLE, true)];
     const object = await makeAes(client, [

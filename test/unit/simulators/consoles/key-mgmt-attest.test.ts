@@ -57,7 +57,7 @@ describe('-attest', () => {
     ['a key', 'genSymKey -t 31 -s 32 -l attested -attest'],
     ['a session key', 'genSymKey -t 21 -s 24 -l attested -sess -attest'],
     ['a generic secret, which has no check value', 'genSymKey -t 16 -s 64 -l attested -attest'],
-    ['a key that may not leave', 'genSymKey -t 31 -s 16 -l attested -nex -attest'],
+    ['a non-exportable key', 'genSymKey -t 31 -s 16 -l attested -nex -attest'],
     ['a key pair', 'genRSAKeyPair -m 2048 -e 65537 -l attested -attest'],
   ])('passes for %s, and prints this before the status lines', async (_what, command) => {
     const shown = await fixture.type(command);

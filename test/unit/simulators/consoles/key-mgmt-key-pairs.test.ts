@@ -13,7 +13,7 @@ describe('genECCKeyPair', () => {
     [2, 'prime256v1'],
     [14, 'secp384r1'],
     [16, 'secp256k1'],
-  ])('-i %i creates a pair on %s, whose private half can only sign', async (number, namedCurve) => {
+  ])('-i %i creates a pair on %s, whose private key can only sign', async (number, namedCurve) => {
     const fixture = await aKmuFixture();
     const shown = await fixture.type(`genECCKeyPair -i ${number} -l ecc -id one`);
     expect(shown).toContain('Cfm3GenerateKeyPair returned: 0x00 : HSM Return: SUCCESS');
@@ -31,7 +31,7 @@ describe('genECCKeyPair', () => {
     expect(dump).toBe(documented.map((line) => `OBJ_ATTR_${line.replace(' ', '\n')}\n`).join(''));
   });
 
-  test('shows the public half as extractable, not sensitive, and able to verify', async () => {
+  test('shows the public key as extractable, not sensitive, and able to verify', async () => {
     const fixture = await aKmuFixture();
     const { publicKey } = pairIn(await fixture.type('genECCKeyPair -i 2 -l ecc'));
     await fixture.type(`getAttribute -o ${publicKey} -a 512 -out ${fixture.file('all')}`);
@@ -39,7 +39,7 @@ describe('genECCKeyPair', () => {
     expect(dump).toMatch(/SIGN\n0x00\nOBJ_ATTR_VERIFY\n0x01\n[\s\S]*SENSITIVE\n0x00\nOBJ_ATTR_EXTRACTABLE\n0x01\n/);
   });
 
-  test('-nex makes only the private half non-extractable', async () => {
+  test('-nex makes only the private key non-extractable', async () => {
     const fixture = await aKmuFixture();
     const { publicKey, privateKey } = pairIn(await fixture.type('genECCKeyPair -i 2 -l ecc -nex'));
     const wrapping = await fixture.makeAes();
@@ -124,7 +124,7 @@ describe('-m_value', () => {
     expect(await fixture.type(`deleteKey -k ${guarded}`)).toContain('Cfm3DeleteKey returned: 0x00');
   });
 
-  test('affects only the private half of a pair', async () => {
+  test('affects only the private key of a pair', async () => {
     const fixture = await aKmuFixture();
     const { publicKey, privateKey } = pairIn(await fixture.type(`genECCKeyPair -i 2 -l p -u ${BOB} -m_value 2`));
     expect(await fixture.type(`getKeyInfo -k ${publicKey}`)).not.toContain('need to approve');

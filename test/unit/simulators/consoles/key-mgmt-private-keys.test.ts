@@ -1,5 +1,5 @@
 /**
- * Tests how key_mgmt_util imports private keys from PEM files and exports them in clear text. Also tests files that
+ * Tests how key_mgmt_util imports private keys from PEM files and exports them in plaintext. Also tests files that
  * only name a private key.
  */
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypto';
@@ -51,10 +51,10 @@ describe('importPrivateKey and exportPrivateKey', () => {
     );
     expect(createPrivateKey(readFileSync(fixture.file('out.pem'))).equals(key)).toBe(true);
     expect(statSync(fixture.file('out.pem')).mode & 0o777).toBe(0o600);
-    expect(fixture.terminal.notes.filter((note) => note.includes('in clear'))).toHaveLength(2);
+    expect(fixture.terminal.notes.filter((note) => note.includes('in plaintext'))).toHaveLength(2);
   });
 
-  test('export the private half of a generated pair', async () => {
+  test('export the private key of a generated pair', async () => {
     const fixture = await aKmuFixture();
     const { publicKey, privateKey } = pairIn(await fixture.type('genECCKeyPair -i 14 -l pair'));
     await fixture.type(`exportPubKey -k ${publicKey} -out ${fixture.file('public')}`);
@@ -164,7 +164,7 @@ describe('getCaviumPrivKey and IsValidKeyHandlefile', () => {
   });
 
   test.each([
-    ['in clear', pkcs8(RSA)],
+    ['in plaintext', pkcs8(RSA)],
     ['under a password', String(RSA.export({ format: 'pem', type: 'pkcs8', cipher: 'aes-128-cbc', passphrase: 'x' }))],
   ])('distinguish a real private key %s from such a file', async (_name, pem) => {
     const fixture = await aKmuFixture();

@@ -184,7 +184,7 @@ describe('wrapping', () => {
   });
 });
 
-describe('keys in clear', () => {
+describe('keys in plaintext', () => {
   test('imSymKey and exSymKey keep the bytes of the key, and print a note', async () => {
     const wrapping = await makeAes();
     const bytes = Buffer.alloc(24, 7);
@@ -193,7 +193,7 @@ describe('keys in clear', () => {
     await fixture.type(`exSymKey -k ${key} -w ${wrapping} -out ${file('out')}`);
     expect(readFileSync(file('out'))).toEqual(bytes);
     expect(statSync(file('out')).mode & 0o777).toBe(0o600);
-    expect(fixture.terminal.notes.filter((note) => note.includes('in clear'))).toHaveLength(2);
+    expect(fixture.terminal.notes.filter((note) => note.includes('in plaintext'))).toHaveLength(2);
   });
 
   test.each([15, 31, 33])('a file of %i bytes is refused as an AES key', async (size) => {

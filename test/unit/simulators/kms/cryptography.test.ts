@@ -141,7 +141,7 @@ describe('symmetric encryption', () => {
 });
 
 describe('data keys', () => {
-  it('are returned in clear and encrypted, or only encrypted', async () => {
+  it('are returned in plaintext and encrypted, or only encrypted', async () => {
     const kms = await aKmsService();
     const KeyId = await aKey(kms);
     const open = async (CiphertextBlob: string): Promise<string> =>
@@ -163,7 +163,7 @@ describe('data keys', () => {
     expect(await kms.refusal('GenerateDataKey', { KeyId: mac, KeySpec: 'AES_256' })).toBe('InvalidKeyUsageException');
   });
 
-  it('of pairs can be decrypted to the private half', async () => {
+  it('of pairs can be decrypted to the private key', async () => {
     const kms = await aKmsService();
     const KeyId = await aKey(kms);
     const pair = await kms.call('GenerateDataKeyPair', { KeyId, KeyPairSpec: 'ECC_NIST_P256' });

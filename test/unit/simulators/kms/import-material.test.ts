@@ -81,7 +81,7 @@ describe('GetParametersForImport', () => {
     expect([keys[2], keys[3]]).toEqual([keys[0], keys[1]]);
   });
 
-  it('never returns the private half', async () => {
+  it('never returns the private key', async () => {
     const kms = await aKmsService();
     const KeyId = await anExternalKey(kms);
     const one = await parametersFor(kms, KeyId, OAEP_SHA_256);

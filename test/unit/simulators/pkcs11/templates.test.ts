@@ -79,7 +79,7 @@ describe('C_CreateObject', () => {
     expect(Buffer.from(shown(under, key, CKA.LABEL) ?? []).toString()).toBe('before');
   });
 
-  it('refuses secret keys in clear if the device does', () => {
+  it('refuses secret keys in plaintext if the device does', () => {
     const { module, session } = aModule({ personality: { createClasses: [CKO.PUBLIC_KEY] } });
     expect(refusalOf(() => module.C_CreateObject(session, secretKey({ VALUE: KEY })))).toBe(
       CKR.ATTRIBUTE_VALUE_INVALID,

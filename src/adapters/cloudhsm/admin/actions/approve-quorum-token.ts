@@ -60,7 +60,7 @@ function waitingError(
 export const approveQuorumToken = adminAction({
   spec: {
     name: 'approve-quorum-token',
-    summary: 'Collect the officers’ signatures of a quorum token. The run waits for them',
+    summary: 'Collect the officers’ signatures of a token for an M-of-N quorum. The run waits for them',
     effect: 'change',
     input: object({
       token: tokenPath,

@@ -16,7 +16,7 @@ import { service, tokenPath } from './arguments.ts';
 export const getQuorumToken = adminAction({
   spec: {
     name: 'get-quorum-token',
-    summary: 'Wait for a quorum token that the officers can sign',
+    summary: 'Wait for a token that an M-of-N quorum of officers can sign',
     effect: 'change',
     input: object({ service: service(['user', 'quorum', 'registration']), file: tokenPath }),
     outputs: {

@@ -226,7 +226,7 @@ const registerQuorumPubKey = cmuCommand({
  */
 const registerMofnPubKey = cmuCommand({
   name: 'registerMofnPubKey',
-  usage: 'CO <match string> <user name> <key file, private half included>',
+  usage: 'CO <match string> <user name> <key file, private key included>',
   summary: REGISTRATION,
   missingIn: ({ hasRegisterMofnPubKey }) =>
     hasRegisterMofnPubKey ? null : 'in this edition the public key is registered with registerQuorumPubKey',

@@ -1,7 +1,7 @@
 /**
- * Commands that import and export keys as files in clear: public and private keys as PEM, symmetric keys as bytes. On
- * their way into or out of the HSMs, private and symmetric keys are encrypted under a wrapping key. With -wk, the host
- * has a copy of that wrapping key.
+ * Commands that import and export keys as files in plaintext: public and private keys as PEM, symmetric keys as bytes.
+ * On their way into or out of the HSMs, private and symmetric keys are encrypted under a wrapping key. With -wk, the
+ * host has a copy of that wrapping key.
  */
 import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { CLOUDHSM_CKM } from '../../../../adapters/cloudhsm/profile.ts';
@@ -81,7 +81,7 @@ function hostWrappingKey(path: string): Buffer {
 }
 
 /**
- * Imports a key in clear, wrapped under the key of -w, and wipes `plain`.
+ * Imports a key in plaintext, wrapped under the key of -w, and wipes `plain`.
  * With -wk, the host wraps it with its copy of the wrapping key. Otherwise the HSM encrypts each block.
  */
 async function importPlain(
@@ -108,7 +108,7 @@ async function importPlain(
   k.paragraph(`${noun} Key Unwrapped.  Key Handle: ${k.handleOf(key)}`);
   await finishCreation(k, flags, key);
   k.terminal.note(
-    `${flags.f} still contains the key in clear. Delete or mark the file, because nothing prevents a second import.`,
+    `${flags.f} still contains the key in plaintext. Delete or mark the file, because nothing prevents a second import.`,
   );
 }
 
@@ -120,8 +120,8 @@ const EXPORT_FLAGS = {
 };
 
 /**
- * Returns a key in clear. The caller must write it to its file and wipe it. Rejects with Refused if the key has another
- * class.
+ * Returns a key in plaintext. The caller must write it to its file and wipe it. Rejects with Refused if the key has
+ * another class.
  */
 async function exportPlain(
   k: KmuSession,
@@ -148,7 +148,7 @@ async function exportPlain(
 
 const imSymKey = kmuCommand({
   name: 'imSymKey',
-  summary: 'import a symmetric key in clear from a file',
+  summary: 'import a symmetric key in plaintext from a file',
   flags: {
     f: flag.text.required('key file'),
     ...WRAPPING_FLAGS,
@@ -170,7 +170,7 @@ const imSymKey = kmuCommand({
 
 const exSymKey = kmuCommand({
   name: 'exSymKey',
-  summary: 'write a symmetric key in clear to a file',
+  summary: 'write a symmetric key in plaintext to a file',
   flags: EXPORT_FLAGS,
   async run(k, flags) {
     const { out, wk } = flags;
@@ -179,7 +179,7 @@ const exSymKey = kmuCommand({
     plain.fill(0);
     if (wk === undefined) k.returned('Cfm3UnWrapHostKey');
     k.paragraph(`Wrapped Symmetric Key written to file "${out}"`);
-    k.terminal.note(`The line above says "wrapped", but ${out} contains the key in clear.`);
+    k.terminal.note(`The line above says "wrapped", but ${out} contains the key in plaintext.`);
   },
 });
 
@@ -219,7 +219,7 @@ function readPrivateKey(pem: Buffer): KeyObject | null {
 
 const importPrivateKey = kmuCommand({
   name: 'importPrivateKey',
-  summary: 'import a private key in clear from a PEM file',
+  summary: 'import a private key in plaintext from a PEM file',
   flags: { l: flag.text.required('label'), f: flag.text.required('PEM file'), ...WRAPPING_FLAGS, ...OWNED_FLAGS },
   async run(k, flags) {
     checkCreation(k, flags);
@@ -232,7 +232,7 @@ const importPrivateKey = kmuCommand({
 
 const exportPrivateKey = kmuCommand({
   name: 'exportPrivateKey',
-  summary: 'write a private key in clear to a PEM file',
+  summary: 'write a private key in plaintext to a PEM file',
   flags: EXPORT_FLAGS,
   async run(k, flags) {
     const { out } = flags;
@@ -242,7 +242,7 @@ const exportPrivateKey = kmuCommand({
     k.returned('Cfm3UnWrapHostKey');
     writeNamedFile(out, pem);
     k.margin(`PEM formatted private key is written to ${out}`);
-    k.terminal.note(`${out} contains the private key in clear, without a password.`);
+    k.terminal.note(`${out} contains the private key in plaintext, without a password.`);
   },
 });
 

@@ -119,7 +119,7 @@ const ECB = { type: CKM.AES_ECB } as const;
 /**
  * Wraps a plaintext on the host under a key in the HSM (RFC 3394). The HSM encrypts each block with one AES call. The
  * plaintext is padded to a multiple of 8 bytes as in PKCS#5. `iv` is in hex. imSymKey, exSymKey and aesWrapUnwrap
- * transfer keys in clear in this way.
+ * transfer keys in plaintext in this way.
  */
 export async function wrapHostKey(k: KmuSession, key: Handle, plain: Uint8Array, iv = DEFAULT_IV): Promise<Uint8Array> {
   const { session } = k.loggedIn;

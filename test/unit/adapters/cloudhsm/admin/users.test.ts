@@ -41,7 +41,7 @@ describe('create-user', () => {
     ['a name of 32 characters', { username: 'a'.repeat(32) }],
     ['a password of seven characters', { password: new Secret('1234567') }],
     ['a password of two lines', { password: new Secret('12345678\n12345678') }],
-    ['a password in clear', { password: 'correct-horse' }],
+    ['a password in plaintext', { password: 'correct-horse' }],
   ])('refuses %s before it calls the tool', async (_, wrong) => {
     const cluster = await aCluster();
     const device = await administered(cluster);

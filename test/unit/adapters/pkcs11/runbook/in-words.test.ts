@@ -24,7 +24,7 @@ describe('the instructions for a key pair', () => {
   it('let a wrapping key unwrap, but not leave the device', () => {
     const { text } = told('generate-rsa-key-pair', { purpose: 'wrapping', label: 'w', 'modulus-bits': 3072 });
     expect(text).toContain('RSA, 3072 bits');
-    expect(text).toMatch(/Private half: .*CKA_EXTRACTABLE = false.*CKA_SIGN = false.*CKA_UNWRAP = true/);
+    expect(text).toMatch(/Private key: .*CKA_EXTRACTABLE = false.*CKA_SIGN = false.*CKA_UNWRAP = true/);
   });
 
   it.each([true, false])('let a signing key sign, and set extractable to %s', (extractable) => {
@@ -33,7 +33,7 @@ describe('the instructions for a key pair', () => {
       ['generate-ec-key-pair', { curve: 'P-521' }],
     ] as const) {
       const { text, outputs } = told(action, { purpose: 'signing', label: 's', extractable, ...more });
-      const half = new RegExp(`Private half: .*CKA_EXTRACTABLE = ${extractable}.*CKA_SIGN = true.*CKA_UNWRAP = false`);
+      const half = new RegExp(`Private key: .*CKA_EXTRACTABLE = ${extractable}.*CKA_SIGN = true.*CKA_UNWRAP = false`);
       expect(text).toMatch(half);
       expect((outputs.private_key as RunbookKey).bits).toBe(action === 'generate-ec-key-pair' ? 521 : 2048);
     }

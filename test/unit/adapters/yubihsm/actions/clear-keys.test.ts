@@ -164,7 +164,7 @@ describe('export-key', () => {
     const key = await make(device, blind);
     const found = await findingsOf(device, 'export-key', { key });
     expect(found).toEqual([
-      expect.stringMatching(/^note: in clear on this computer/),
+      expect.stringMatching(/^note: in plaintext on this computer/),
       expect.stringMatching(/^note: the exported bytes cannot be compared with the symmetric-key 0x0101 "cbc"/),
     ]);
     expect((await exported(device, key)).reveal()).toHaveLength(32);
@@ -174,7 +174,7 @@ describe('export-key', () => {
     const device = await open();
     const key = await make(device, { material: clear(), ...exportable }, { action: 'import-key' });
     const [why, ...more] = await findingsOf(device, 'export-key', { key });
-    expect([why, more]).toEqual([expect.stringMatching(/^note: in clear on this computer/), []]);
+    expect([why, more]).toEqual([expect.stringMatching(/^note: in plaintext on this computer/), []]);
     const material = await exported(device, key);
     expect(hexOf(material.reveal())).toBe(hexOf(BYTES));
     expect(material.usage).toMatchObject({ encrypt: true, decrypt: true, wrap: false });
@@ -205,7 +205,7 @@ describe('export-key', () => {
       const error = await refusalOf(exported(device, key));
       expect(error).toMatchObject({ code: 'device-busy', outcome: 'not-applied', scope: 'transient' });
       expect(error.message).toMatch(
-        /put-public-wrap-key for its one-use wrap key got no reliable answer.*is not on the device now\.$/,
+        /put-public-wrap-key for its ephemeral wrap key got no reliable answer.*is not on the device now\.$/,
       );
       expect(await fixture.objects()).toEqual(['symmetric-key/0100']);
       expect((await exported(device, key)).reveal()).toHaveLength(32);
@@ -277,15 +277,15 @@ describe('export-key', () => {
     });
   });
 
-  it('refuses what cannot leave, what is no AES key, and old firmware', async () => {
+  it('refuses what is non-exportable, what is no AES key, and old firmware', async () => {
     const device = await open({}, { delegatedWithout: ['decrypt-cbc'] });
     const cannot = await make(device, { label: 'stuck', id: '0001', attributes: { decrypt: false } });
     const mac = await make(device, { type: 'generic-secret', bits: 256, id: '0002', extractable: true });
     const admin = await fixture.open();
     const strong = await make(admin, { ...exportable, id: '0003' });
     for (const [key, reason] of [
-      [cannot, 'symmetric-key 0x0001 lacks exportable-under-wrap: it can never leave this device'],
-      [mac, 'only AES keys are exported in clear, not the hmac-key 0x0002 "key"'],
+      [cannot, 'symmetric-key 0x0001 lacks exportable-under-wrap: it is non-exportable'],
+      [mac, 'only AES keys are exported in plaintext, not the hmac-key 0x0002 "key"'],
       [strong, 'the authentication key may not delegate decrypt-cbc to a wrap key'],
     ] as const) {
       expect(await findingsOf(device, 'export-key', { key })).toEqual([`block: ${reason}`]);

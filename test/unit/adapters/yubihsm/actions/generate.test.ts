@@ -240,7 +240,7 @@ describe('generate-rsa-key-pair and generate-ec-key-pair', () => {
   it('makes no wrapping pair that could leave, and none of odd lengths', async () => {
     const device = await open();
     expect(await findingsOf(device, 'generate-rsa-key-pair', { ...PAIR, extractable: true })).toEqual([
-      'block: the private half of a wrapping pair must not be extractable',
+      'block: the private key of a wrapping pair must not be extractable',
     ]);
     expect(await findingsOf(device, 'generate-rsa-key-pair', { ...PAIR, 'modulus-bits': 2500 })).toEqual([
       'block: A YubiHSM has no RSA key in bits of 2500, only 2048, 3072, 4096.',

@@ -81,7 +81,7 @@ describe('wrap-key, export-wrapped and export-rsa-wrapped', () => {
       { extractable: false },
       {},
       'key-not-extractable',
-      'symmetric-key 0x0100 lacks exportable-under-wrap: it can never leave this device',
+      'symmetric-key 0x0100 lacks exportable-under-wrap: it is non-exportable',
     ],
     [
       'can do what the wrap key does not delegate',
@@ -131,7 +131,7 @@ describe('wrap-key, export-wrapped and export-rsa-wrapped', () => {
     const key = await make(device, { type: 'generic-secret', bits: 256, id: '0100', label: 'mac' });
     const mechanism = 'rsa-aes-kwp-sha256';
     expect(await findingsOf(device, 'wrap-key', { key, mechanism })).toEqual([
-      'block: hmac-key 0x0100 lacks exportable-under-wrap: it can never leave this device',
+      'block: hmac-key 0x0100 lacks exportable-under-wrap: it is non-exportable',
       'block: the hmac-key 0x0100 "mac" does not: only asymmetric and symmetric keys leave as key material; whole objects leave for another YubiHSM',
       'block: the authentication key 0x0a01 of token lacks export-wrapped',
     ]);

@@ -121,7 +121,7 @@ describeCommands(EXAMPLES);
 
 describe('requests that cannot be made', () => {
   test.each<[string, () => Uint8Array]>([
-    ['a one-use key that is not AES', () => exportRsaWrapped.encode({ ...exportRequest, aesAlgorithm: 42 })],
+    ['an ephemeral key that is not AES', () => exportRsaWrapped.encode({ ...exportRequest, aesAlgorithm: 42 })],
     ['no OAEP', () => exportRsaWrapped.encode({ ...exportRequest, oaepAlgorithm: 33 })],
     ['no MGF1', () => exportRsaWrapped.encode({ ...exportRequest, mgf1Algorithm: 26 })],
     ['a digest of another hash', () => exportRsaWrapped.encode({ ...exportRequest, labelDigest: fill(20) })],

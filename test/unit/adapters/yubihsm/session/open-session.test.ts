@@ -69,7 +69,7 @@ describe('opening a session with a password', () => {
     [0x06, 'device-busy', 'session-failed'],
     [0x08, 'device-refused', 'wrong-length'],
     [0x77, 'device-refused', '0x77'],
-  ])('says what error %i in clear may mean', async (byte, code, name) => {
+  ])('says what error %i in plaintext may mean', async (byte, code, name) => {
     const connector = wired();
     connector.onReply = () => errorFrame(byte);
     const error = await failureOf(openWireSession(connector));

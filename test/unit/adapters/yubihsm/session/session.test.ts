@@ -63,8 +63,8 @@ describe('session', () => {
   });
 
   const untrusted: [string, OnReply][] = [
-    ['an error in clear', () => errorFrame(0x0b)],
-    ['an unreadable error in clear', () => frameOf(0x7f)],
+    ['an error in plaintext', () => errorFrame(0x0b)],
+    ['an unreadable error in plaintext', () => frameOf(0x7f)],
     ['a wrong MAC', (reply) => Buffer.concat([reply.subarray(0, -1), Buffer.from([(reply.at(-1) ?? 0) ^ 1])])],
     ['a reply cut short', (reply) => reply.subarray(0, 20)],
     ['a reply that is too long', (reply) => Buffer.concat([reply, Buffer.alloc(1)])],
@@ -92,7 +92,7 @@ describe('session', () => {
     expect(session.isOpen).toBe(false);
   });
 
-  test('believes an error in clear nothing: it is not "object not found"', async () => {
+  test('believes an error in plaintext nothing: it is not "object not found"', async () => {
     const connector = wired();
     const session = await openWireSession(connector);
     connector.onReply = () => errorFrame(DEVICE_ERROR['object-not-found']);

@@ -118,7 +118,7 @@ describe('OAEP', () => {
 describe('RSA wrap', () => {
   const payload = new Uint8Array(138).fill(9);
 
-  test.each([16, 24, 32])('comes back, with a one-use key of %i bytes', (aesKeyBytes) => {
+  test.each([16, 24, 32])('comes back, with an ephemeral key of %i bytes', (aesKeyBytes) => {
     const blob = rsaWrap(payload, { publicKey, aesKeyBytes, oaep });
     expect(blob.length).toBe(256 + 144 + 8);
     expect(toHex(rsaUnwrap(blob, privateKey, oaep) ?? new Uint8Array(0))).toBe(toHex(payload));
@@ -134,7 +134,7 @@ describe('RSA wrap', () => {
     );
   });
 
-  test('never uses a one-use key twice', () => {
+  test('never uses an ephemeral key twice', () => {
     const [one, two] = [1, 2].map(() => toHex(rsaWrap(payload, { publicKey, aesKeyBytes: 32, oaep })));
     expect(one).not.toBe(two);
   });
