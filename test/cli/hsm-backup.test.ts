@@ -16,22 +16,35 @@ const other = addressFingerprint(ec.publicKey.export({ type: 'spki', format: 'de
 const pem = (key: typeof rsa.publicKey): string => String(key.export({ type: 'spki', format: 'pem' }));
 const privatePem = String(rsa.privateKey.export({ type: 'pkcs8', format: 'pem' }));
 
+const UNREADABLE = { exitCode: 2, code: 'file-unreadable', hint: 'handover-1-open' };
+const NOT_RSA = { exitCode: 1, code: 'argument-invalid', hint: 'handover-1-open' };
+const PRIVATE = { exitCode: 1, code: 'argument-invalid', hint: 'openssl pkey -in PRIVATE_KEY.pem -pubout -out to.pem' };
+const BLOCKED = { exitCode: 3, code: 'plan-blocked', hint: 'Solve the listed problems' };
+
 test.each([
-  ['is missing', null, fingerprint, /backup\/to\.pem cannot be read \(ENOENT\)/],
-  ['is an EC key', pem(ec.publicKey), fingerprint, /backup\/to\.pem cannot be used\. An RSA public key is needed/],
-  ['is a private key', privatePem, fingerprint, /backup\/to\.pem cannot be used\. This is a private key/],
-  ['has another fingerprint', pem(rsa.publicKey), other, /to\.pem in .* does not have this fingerprint/],
-  ['has a mistyped fingerprint', pem(rsa.publicKey), `x${fingerprint}`, /a fingerprint has 32 digits/],
-])('nothing is wrapped if to.pem %s', async (_name, content, typed, says) => {
+  ['is missing', null, fingerprint, UNREADABLE, /backup\/to\.pem cannot be read \(ENOENT\)/],
+  [
+    'is an EC key',
+    pem(ec.publicKey),
+    fingerprint,
+    NOT_RSA,
+    /backup\/to\.pem cannot be used\. An RSA public key is needed/,
+  ],
+  ['is a private key', privatePem, fingerprint, PRIVATE, /backup\/to\.pem cannot be used\. This is a private key/],
+  ['has another fingerprint', pem(rsa.publicKey), other, BLOCKED, /to\.pem in .* does not have this fingerprint/],
+  ['has a mistyped fingerprint', pem(rsa.publicKey), `x${fingerprint}`, BLOCKED, /a fingerprint has 32 digits/],
+])('nothing is wrapped if to.pem %s', async (_name, content, typed, { exitCode, code, hint }, says) => {
   const fixture = new PlaybookFixture();
   withSpareHsm(fixture);
   await fixture.fill('source', 1, 0);
   if (content !== null) fixture.write('backup/to.pem', content);
   const result = await fixture.keyferry('run', 'hsm-backup', '-i', `fingerprint=${typed}`, '--yes', '--json');
-  expect(result.code).not.toBe(0);
+  expect(result.code).toBe(exitCode);
   expect(errorOf(result)).toMatchObject({
+    code,
+    outcome: 'not-applied',
     message: expect.stringMatching(says),
-    hint: expect.stringMatching(/\.$|pem$/),
+    hint: expect.stringContaining(hint),
   });
   // Nobody may learn the right fingerprint from the folder or from the screen.
   expect(result.stdout + result.stderr.replace(typed, '')).not.toContain(fingerprint);

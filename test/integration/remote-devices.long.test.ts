@@ -220,7 +220,7 @@ describe('a device on another host', () => {
     expect(readFileSync(join(fixture.dir, 'home/received'), 'latin1')).not.toContain(PIN);
   });
 
-  test('uses the state directory that its environment names, which must be on a local disk', async () => {
+  test('uses the home directory that its environment names, which must be on a local disk', async () => {
     const fixture = makeFixture('host: there, environment: { HOME: other-home }');
     mkdirSync(join(fixture.dir, 'home/other-home'), { recursive: true });
     expect(await fixture.run('keys', 'cluster')).toMatchObject({ code: 0 });

@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { abandonedProcesses } from '../../src/device/hosting/remote-processes.ts';
 import { Secret } from '../../src/keys/secret.ts';
 import { openRemoteDevice } from '../../src/session/remote-device.ts';
-import { isAlive, processIdentityOf } from '../../src/storage/process-mark.ts';
 import { installCli, REPOSITORY } from '../support/built-cli.ts';
 
 let dir: string;
@@ -37,11 +37,11 @@ async function openAndExchange(otherPin: string) {
   await (await open('other', otherPin)).close();
   const device = await open('token', 'first-pin');
   const { pid } = JSON.parse(readFileSync(join(dir, 'log'), 'utf8').trim().split('\n').at(-1) ?? '');
-  const ssh = processIdentityOf(pid);
+  const lost = () => abandonedProcesses(join(dir, 'here'), 'there', 'classic').size;
+  expect(lost()).toBe(0);
   process.kill(pid, 'SIGKILL');
-  while (isAlive(ssh)) await sleep(10);
-  // The last output of ssh may come a little later than its end.
-  await sleep(500);
+  // The remote process counts as abandoned as soon as keyferry has noticed the broken connection.
+  while (lost() === 0) await sleep(10);
   renameSync(join(dir, 'home/token'), join(dir, 'home/old'));
   renameSync(join(dir, 'home/other'), join(dir, 'home/token'));
   return device;

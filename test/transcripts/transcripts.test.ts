@@ -11,6 +11,8 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { SimulatedCluster } from '../../src/simulators/cluster/cluster.ts';
 import { openCluster } from '../../src/simulators/cluster/open-cluster.ts';
 import { EDITIONS } from '../../src/simulators/consoles/editions.ts';
+import { CanarySearch, filesBelow, text } from '../support/canary-search.ts';
+import { simulatedKeys } from '../support/canary-simulated-keys.ts';
 import { type Exchange, runTranscript, type Slip } from '../support/console-transcript.ts';
 
 const read = (name: string): string => readFileSync(join(import.meta.dirname, name), 'utf8');
@@ -30,7 +32,7 @@ afterEach(async () => {
 });
 
 async function aCluster(
-  options: Pick<Parameters<typeof openCluster>[0], 'nodes' | 'users' | 'clock'>,
+  options: Pick<Parameters<typeof openCluster>[0], 'nodes' | 'users' | 'clock'> & { readonly stateDir?: string },
 ): Promise<SimulatedCluster> {
   const cluster = await openCluster({ stateDir: null, hsmType: 'hsm1.medium', ...options });
   clusters.push(cluster);
@@ -51,11 +53,12 @@ describe('sharing keys (source 000)', () => {
     },
   ];
 
-  async function play(): Promise<{ exchanges: Exchange[]; cluster: SimulatedCluster }> {
+  async function play(stateDir?: string): Promise<{ exchanges: Exchange[]; cluster: SimulatedCluster }> {
     const officers = ['officer1', 'crypto_user1', 'crypto_user2'].map(
       (name) => ({ type: 'CO', name, password: 'officer-password' }) as const,
     );
     const cluster = await aCluster({
+      ...(stateDir === undefined ? {} : { stateDir }),
       nodes: [
         { id: 3, address: '172.31.3.131' },
         { id: 4, address: '172.31.4.209' },
@@ -86,7 +89,15 @@ describe('sharing keys (source 000)', () => {
   });
 
   test('leaves no key in plaintext, and creates files that only their owner can read', async () => {
-    await play();
+    // The state of the simulated cluster holds the values of its keys.
+    const stateDir = join(folder, 'cluster');
+    const { exchanges } = await play(stateDir);
+    const keys = simulatedKeys(stateDir);
+    expect(keys.length).toBeGreaterThan(0);
+    const files = filesBelow(folder, [stateDir]);
+    expect(files.map(({ where }) => where).sort()).toEqual(['master.key', 'wrapped.key']);
+    const printed = exchanges.map(({ command, actual }) => text(command, actual));
+    expect(new CanarySearch(keys).in([...files, ...printed])).toEqual([]);
     for (const name of ['master.key', 'wrapped.key']) expect(statSync(join(folder, name)).mode & 0o777).toBe(0o600);
   });
 });

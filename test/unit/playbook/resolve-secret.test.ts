@@ -103,11 +103,17 @@ describe('is refused', () => {
     });
     expect(inspect(error, { depth: 10 })).not.toContain('hunter2');
   });
-  test('when the program does not exist, may not run, or prints nothing', async () => {
-    expect((await failure({ command: ['keyferry-no-such-program'] })).message).toMatch(/was not found/);
-    expect((await failure({ command: [folder.write('program', 'x', 0o600)] })).message).toMatch(/may not be run/);
-    expect((await failure({ command: ['true'] })).message).toMatch(/has nothing in its first line/);
-    expect((await failure({ command: [] })).message).toMatch(/is empty/);
+  test.each([
+    ['does not exist', () => ['keyferry-no-such-program'], /was not found/],
+    ['may not run', () => [folder.write('program', 'x', 0o600)], /may not be run/],
+    ['prints nothing', () => ['true'], /has nothing in its first line/],
+    ['is not named', () => [], /is empty/],
+  ])('when the program %s', async (_what, command, cause) => {
+    expect(await failure({ command: command() })).toMatchObject({
+      code: 'secret-unavailable',
+      exitCode: 2,
+      message: expect.stringMatching(cause),
+    });
   });
   test('when the program never stops printing', async () => {
     expect((await failure({ command: ['yes', 'hunter2'] })).message).not.toContain('hunter2');

@@ -320,7 +320,7 @@ describe('import-key', () => {
 
   it('leaves no temporary keys on the device if the device refuses the call', async () => {
     let isRefusing = false;
-    const { device } = await openStubbed({
+    const { device, module } = await openStubbed({
       stub: (real) => ({
         C_UnwrapKey: (...args) =>
           isRefusing
@@ -331,11 +331,17 @@ describe('import-key', () => {
       }),
     });
     const key = await makeKey(device, { label: 'there' });
+    // The first import creates the session key pair that serves all imports of this login.
+    await device.perform(call({ path: keyFile(randomBytes(32)), label: 'first' }));
+    // Unlike the inventory, a search without a template also finds session keys.
+    const session = module.C_OpenSession(module.C_GetSlotList(true)[0] ?? 0n);
+    const before = module.findObjects(session, []);
+    expect(before.length).toBeGreaterThan((await listKeys(device)).length);
     isRefusing = true;
     const refused = device.perform(call({ path: keyFile(randomBytes(32)) }));
     await expect(refused).rejects.toMatchObject({ code: 'key-not-permitted', outcome: 'not-applied' });
     await expect(exported(device, key)).rejects.toMatchObject({ code: 'key-not-permitted' });
-    expect(await listKeys(device)).toHaveLength(1);
+    expect(module.findObjects(session, [])).toEqual(before);
   });
 });
 

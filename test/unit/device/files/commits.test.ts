@@ -215,8 +215,10 @@ it('the plan blocks a file in a folder where its result cannot be written', asyn
 
 it('a result that cannot be deleted is not reported as a failed re-encryption', async () => {
   const { device, call } = await aResult();
-  const message = expect.stringMatching(/^keyferry cannot access .*hostname or a file beside it \(E[A-Z]+\)/);
+  const message = expect.stringMatching(/^keyferry cannot access .*hostname.*\(E[A-Z]+\)/);
   await expect(device.perform(call('discard', `${LOCKED_FOLDER}/hostname.reencrypted`))).rejects.toMatchObject({
+    code: 'file-unreadable',
+    scope: 'item',
     message,
   });
 });

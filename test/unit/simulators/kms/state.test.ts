@@ -63,6 +63,10 @@ describe('the state folder', () => {
     await first.call('CreateAlias', { AliasName: 'alias/a', TargetKeyId: KeyId });
     const role = 'arn:aws:iam::123456789012:role/r';
     await first.call('CreateGrant', { KeyId, GranteePrincipal: role, Operations: ['Encrypt'] });
+    const usual = JSON.parse((await first.call('GetKeyPolicy', { KeyId })).Policy);
+    const forRole = { Effect: 'Allow', Principal: { AWS: role }, Action: 'kms:Decrypt', Resource: '*' };
+    const Policy = JSON.stringify({ ...usual, Statement: [...usual.Statement, forRole] });
+    await first.call('PutKeyPolicy', { KeyId, Policy });
     const { CiphertextBlob } = await first.call('Encrypt', { KeyId, Plaintext: 'aGk=' });
     const input = await importInput(first, waiting, randomBytes(32));
     const described = await first.call('DescribeKey', { KeyId });
@@ -70,6 +74,7 @@ describe('the state folder', () => {
     const second = await aKmsService({ stateDir: dir });
     expect(await second.call('DescribeKey', { KeyId: 'alias/a' })).toEqual(described);
     expect((await second.call('Decrypt', { CiphertextBlob })).Plaintext).toBe('aGk=');
+    expect((await second.call('GetKeyPolicy', { KeyId })).Policy).toBe(Policy);
     expect((await second.call('ListGrants', { KeyId })).Grants).toHaveLength(1);
     expect((await second.call('ListResourceTags', { KeyId: waiting })).Tags).toEqual([{ TagKey: 'a', TagValue: 'b' }]);
     await second.call('ImportKeyMaterial', input);
