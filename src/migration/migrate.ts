@@ -73,7 +73,8 @@ export async function migrate(
   const runs = [...(await resumeOwnRuns(work, (stage) => !stage.startsWith('retire')))];
   if (runs.some(({ state }) => !isOver(state))) return resultOf(work, { runs });
 
-  const { stages, listed } = await findStages(work, leave);
+  const { stages: forKeys, listed, isNeeded } = await findKeyStages(work, leave);
+  const stages = [...forKeys, ...(await otherStages(work, isNeeded))];
   const consentFor = ({ name }: Stage) => ({
     allowPlaintext: options.allowPlaintext,
     skipBlocked: name !== 'cut-over',
@@ -116,10 +117,12 @@ interface FoundStages {
   readonly stages: readonly Stage[];
   /** Null: the migration has no list of keys. */
   readonly listed: ReadonlyMap<string, Listing> | null;
+  /** False for an object besides keys that nobody has to copy. */
+  readonly isNeeded: (object: Locator) => boolean;
 }
 
 /** The survey and the ledger are local to this function, so that their memory is free for the plans and the check. */
-async function findStages(work: OpenMigration, leave: LeaveList | null): Promise<FoundStages> {
+async function findKeyStages(work: OpenMigration, leave: LeaveList | null): Promise<FoundStages> {
   const { migration, options } = work;
   const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] });
   const records = survey.keys.map(({ record }) => record);
@@ -130,15 +133,8 @@ async function findStages(work: OpenMigration, leave: LeaveList | null): Promise
     !leave?.find(object) && (object.class === 'data' || !destroyed.has(object.id));
   const isChosen = ({ locator }: KeyRecord): boolean =>
     listed?.has(locatorName(locator)) !== false && !leave?.find(locator);
-  const stages = [
-    ...(await keyStages(
-      work,
-      survey.keys.filter(({ record }) => isChosen(record)),
-      listed,
-    )),
-    ...(await otherStages(work, isNeeded)),
-  ];
-  return { stages, listed };
+  const chosen = survey.keys.filter(({ record }) => isChosen(record));
+  return { stages: await keyStages(work, chosen, listed), listed, isNeeded };
 }
 
 /** Returns only the objects for which the old device is still needed. */
