@@ -38,16 +38,15 @@ export interface CheckReport {
   readonly problems: readonly string[];
 }
 
-interface Checked {
-  readonly head: RecordHead;
-  readonly objects: readonly (ListedObject & { readonly result: CheckResult })[];
-}
-
 /** `unreadableRuns` may know files or services that need a key, so nothing clears a device while there are any. */
-export function checkReport({ head, objects }: Checked, unreadableRuns: readonly string[]): CheckReport {
+export function checkReport(
+  head: RecordHead,
+  objects: readonly CheckRow[],
+  unreadableRuns: readonly string[],
+): CheckReport {
   const { name: old } = head.device;
   const others = head.others.map(({ name }) => name).join(' or ');
-  const rows = groupBy(objects.map(rowOf), ({ finding, decision }) => (decision === null ? finding : 'left-behind'));
+  const rows = groupBy(objects, ({ finding, decision }) => (decision === null ? finding : 'left-behind'));
   const names = [...(Object.keys(FINDINGS) as Finding[]), 'left-behind' as const];
   const groups = names
     .map((name): CheckGroup => {
@@ -86,7 +85,7 @@ function sentenceOf({ device: { name }, total }: RecordHead, open: number, canGo
     : `${name} can go: none of its ${keys(total, 'object')} needs it.`;
 }
 
-function rowOf(object: Checked['objects'][number]): CheckRow {
+export function checkRow(object: ListedObject & { readonly result: CheckResult }): CheckRow {
   const { finding, reason, decision = null } = object.result;
   const verdict = { finding, reason, decision, mayGo: isCleared(object.result) };
   const { label, id } = 'key' in object ? object.key.locator : object.other;

@@ -7,8 +7,8 @@ import type { CheckSummary } from '../ledger/ledger.ts';
 import { readRecord, recordPaths } from '../ledger/records.ts';
 import type { NewFile } from '../storage/write-file.ts';
 import { type AllRuns, allRunsCsv, allRunsPage, overrideSentences } from './all-runs.ts';
-import { checkJson, checkReport } from './check-report.ts';
-import { bytesOf, type JournalProof, OVERVIEW, PROOF, RUNS, runFiles, type Subject } from './evidence.ts';
+import { type CheckRow, checkJson, checkReport, checkRow } from './check-report.ts';
+import { inBlocks, type JournalProof, OVERVIEW, PROOF, RUNS, runFiles, type Subject } from './evidence.ts';
 import { type KnownRuns, overviewOf } from './overview.ts';
 import { overviewJson } from './overview-parts.ts';
 import { count, keys, time } from './page.ts';
@@ -74,9 +74,9 @@ interface Migration {
 /** Opens one run after the other, so that only one record is in memory. */
 export async function* migrationFiles({ home, known, all, state, openRun }: Migration): AsyncIterable<NewFile> {
   const overview = overviewOf(known);
-  yield { name: 'report.html', content: await bytesOf(allRunsPage(all, overview, state.warnings)) };
+  yield { name: 'report.html', content: inBlocks(allRunsPage(all, overview, state.warnings)) };
   // The page names the SHA-256 of this list.
-  yield { name: 'keys.csv', content: await bytesOf(allRunsCsv(all)) };
+  yield { name: 'keys.csv', content: inBlocks(allRunsCsv(all)) };
   yield jsonFile(OVERVIEW, { ...overviewJson(overview, { items: true, carried: '' }), ...state });
   yield* checkFiles(home, known);
   for (const seen of known.records) {
@@ -97,7 +97,15 @@ const changedMeanwhile = (what: string): KeyferryError =>
     hint: 'Write the evidence again when no other command is running.',
   });
 
-const jsonFile = (name: string, value: object): NewFile => ({ name, content: `${JSON.stringify(value)}\n` });
+const jsonFile = (name: string, value: WithItems): NewFile => ({ name, content: inBlocks(jsonLines(value)) });
+
+type WithItems = Readonly<Record<string, unknown>> & { readonly items?: readonly object[] };
+
+function* jsonLines({ items = [], ...rest }: WithItems): Iterable<string> {
+  yield JSON.stringify({ ...rest, items: [] }).slice(0, -']}'.length);
+  for (const [index, item] of items.entries()) yield `${index === 0 ? '' : ','}${JSON.stringify(item)}`;
+  yield ']}';
+}
 
 /** The stored record of a check has a salt and fingerprints, so the folder gets only its report. */
 async function* checkFiles(home: string, { ledger, records }: KnownRuns): AsyncIterable<NewFile> {
@@ -109,15 +117,16 @@ async function* checkFiles(home: string, { ledger, records }: KnownRuns): AsyncI
     // A check with swapped names is no part of the migration.
     if (check === undefined && ledger.devices.get(head.device.serial)?.isLeaving === false) continue;
     if (check?.at !== head.at) throw changedMeanwhile(`The check of ${head.device.name}`);
-    const objects = [];
-    for await (const { result, ...object } of lines()) if (result !== undefined) objects.push({ ...object, result });
-    const report = checkReport({ head, objects }, ledger.unreadable);
+    const rows: CheckRow[] = [];
+    for await (const { result, ...object } of lines())
+      if (result !== undefined) rows.push(checkRow({ ...object, result }));
+    const report = checkReport(head, rows, ledger.unreadable);
     number += 1;
     yield jsonFile(`checks/${number}-${head.device.name.replace(/[^\w.-]/g, '_')}.json`, {
       ...checkJson(report),
       devices: [head.device, ...head.others],
       laterRuns: runsAfter(check, records),
-      items: report.groups.flatMap(({ rows }) => rows),
+      items: report.groups.flatMap((group) => group.rows),
     });
   }
 }

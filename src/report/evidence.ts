@@ -49,8 +49,8 @@ export const OVERVIEW = 'overview.json';
 
 /** Yields the files of one run. `whole`: see `HtmlOptions`. Without it, the run gets no page. */
 export async function* runFiles(record: RunRecord, proof: JournalProof, whole?: Overview): AsyncIterable<NewFile> {
-  yield { name: 'record.json', content: await bytesOf(jsonReport(record)) };
-  if (whole !== undefined) yield { name: 'report.html', content: await bytesOf(htmlReport(record, { whole })) };
+  yield { name: 'record.json', content: inBlocks(jsonReport(record)) };
+  if (whole !== undefined) yield { name: 'report.html', content: inBlocks(htmlReport(record, { whole })) };
   yield { name: PROOF, content: proofText(proof) };
   yield* approvalFiles(record);
 }
@@ -79,9 +79,19 @@ ${plan}.`,
 /** Yields the files, then VERIFY.txt, and at last the list of them all. `now` is in milliseconds since the epoch. */
 export async function* withList(files: AsyncIterable<NewFile>, subject: Subject, now: number): AsyncIterable<NewFile> {
   const sums = new Map<string, string>();
-  const listed = (file: NewFile): NewFile => {
-    sums.set(file.name, createHash('sha256').update(file.content).digest('hex'));
-    return file;
+  async function* hashed(name: string, parts: AsyncIterable<string>): AsyncIterable<string> {
+    const hash = createHash('sha256');
+    for await (const part of parts) {
+      hash.update(part);
+      yield part;
+    }
+    sums.set(name, hash.digest('hex'));
+  }
+  const listed = ({ name, content }: NewFile): NewFile => {
+    if (typeof content !== 'string' && !(content instanceof Uint8Array))
+      return { name, content: hashed(name, content) };
+    sums.set(name, createHash('sha256').update(content).digest('hex'));
+    return { name, content };
   };
   for await (const file of files) yield listed(file);
   yield listed({ name: GUIDE, content: guide(subject, [GUIDE, ...sums.keys()], now) });
@@ -97,19 +107,19 @@ export const STATEMENT = /^(.*)approvals\/.*\.txt$/;
 export const foldersOf = (names: Iterable<string>): ReadonlySet<string> =>
   new Set([...names].flatMap((name) => [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index))));
 
-/** Lines become bytes in blocks of this many characters, because the lines of 100,000 keys need much more memory. */
+/** Lines are written in blocks of this many characters, because each write is a system call. */
 const BLOCK_CHARACTERS = 65_536;
 
-export async function bytesOf(lines: AsyncIterable<string>): Promise<Uint8Array> {
-  const blocks: Uint8Array[] = [];
+/** The record of 100,000 keys has 80 MB, so no file is held in memory. */
+export async function* inBlocks(lines: Iterable<string> | AsyncIterable<string>): AsyncIterable<string> {
   let text = '';
   for await (const line of lines) {
     text += `${line}\n`;
     if (text.length < BLOCK_CHARACTERS) continue;
-    blocks.push(Buffer.from(text));
+    yield text;
     text = '';
   }
-  return Buffer.concat([...blocks, Buffer.from(text)]);
+  yield text;
 }
 
 /**

@@ -4,7 +4,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { writeRecord } from '../ledger/records.ts';
-import { type CheckReport, checkReport } from '../report/check-report.ts';
+import { type CheckReport, checkReport, checkRow } from '../report/check-report.ts';
 import { type CheckedObject, checkDevice } from '../workflows/checks/check-device.ts';
 import type { Caller, SessionOptions } from './caller.ts';
 import { folderOpener } from './folder-checks.ts';
@@ -51,7 +51,7 @@ export async function checkOldDevice(
     }).finally(display.stop);
     await writeRecord(options.home, checked.head, checked.objects);
     return {
-      report: checkReport(checked, ledger.unreadable),
+      report: checkReport(checked.head, checked.objects.map(checkRow), ledger.unreadable),
       objects: checked.objects,
       unusedRows: leave?.unused ?? [],
     };

@@ -86,7 +86,8 @@ async function requireReplaceable(path: string): Promise<void> {
 export interface NewFile {
   /** Relative path, with `/`. */
   readonly name: string;
-  readonly content: string | Uint8Array;
+  /** Parts are read to their end before the next file is requested. */
+  readonly content: string | Uint8Array | AsyncIterable<string>;
 }
 
 /** Writes a new folder in one step, see `buildFolder`. */

@@ -196,7 +196,7 @@ async function writeMigration(home: string, write: Write): Promise<MigrationStat
 async function* withSignature(files: AsyncIterable<NewFile>, key: KeyObject): AsyncIterable<NewFile> {
   for await (const file of files) {
     yield file;
-    if (file.name === LIST && key.type === 'private')
+    if (file.name === LIST && typeof file.content === 'string' && key.type === 'private')
       yield { name: SIGNATURE, content: sign('sha256', Buffer.from(file.content), key) };
   }
 }
