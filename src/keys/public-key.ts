@@ -2,7 +2,7 @@
  * Converts public keys between the forms that keyferry needs: SubjectPublicKeyInfo (SPKI, RFC 5280 §4.1.2.7) as DER or
  * PEM, the numbers that PKCS#11 uses for RSA keys, and the lines of OpenSSH. `curve.ts` has the points of EC keys.
  */
-import { createHash, createPublicKey, type KeyObject } from 'node:crypto';
+import { createPublicKey, hash, type KeyObject } from 'node:crypto';
 import { pemBlock } from '../encoding/pem.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { spkiFromPoint } from './curve.ts';
@@ -125,7 +125,7 @@ const readPem = rememberingRecent((pem) =>
 export const pemFromSpki = (spki: Uint8Array): string => pemBlock('PUBLIC KEY', spki);
 
 /** SHA-256 in lower-case hex, for people to compare. The journal and reports show it too. */
-export const spkiSha256 = (spki: Uint8Array): string => createHash('sha256').update(spki).digest('hex');
+export const spkiSha256 = (spki: Uint8Array): string => hash('sha256', spki);
 
 export function modulusBits(modulus: Uint8Array): number {
   const digits = withoutLeadingZeros(modulus);

@@ -78,7 +78,7 @@ async function objectionToItem(
     return isArrivalFact(fact) && draft.there === null ? [gate.judgeArrival(question, fact, earlier.target)] : [];
   });
   if (arrivals.length > 0) return arrivals.includes(null) ? null : (arrivals[0] ?? null);
-  const { finding, reason, isBlocked, refutes, warnings } = await gate.judgeKey(question);
+  const { finding, reason, isBlocked, refutes, warnings } = await gate.judgeKey({ ...question, wantsWarnings: true });
   if (refutes) draft.refutes = true;
   for (const warning of warnings) warned.add(warning);
   if (isBlocked) return reason;

@@ -4,7 +4,7 @@
  */
 import type { BoundDevice, DeviceSettings } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { readable } from '../keys/key-record.ts';
+import { type KeyRecord, readable } from '../keys/key-record.ts';
 import { spkiSha256 } from '../keys/public-key.ts';
 import { canOpenFolders, keysOn, type OpenFolders, opens } from '../ledger/gate/folder-pairs.ts';
 import { Ledger } from '../ledger/ledger.ts';
@@ -75,7 +75,9 @@ export async function pairFindings({ each }: Playbook, context: FolderContext): 
   if (pair === undefined) return { blocks: [], warnings: [] };
   const hasPair = async (holder: BoundDevice): Promise<boolean | null> => {
     if (holder.description.serial !== pair.locator.serial) return null;
-    for (const key of (await keysOn(holder)).filter(canOpenFolders)) if (await opens(holder, key, facts)) return true;
+    const pairs: KeyRecord[] = [];
+    for await (const key of keysOn(holder)) if (canOpenFolders(key)) pairs.push(key);
+    for (const key of pairs) if (await opens(holder, key, facts)) return true;
     return false;
   };
   const settings = context.known[pair.device];

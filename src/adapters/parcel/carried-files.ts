@@ -15,12 +15,13 @@ export const textAsWritten = (bytes: Uint8Array): string =>
     .join('');
 
 /**
- * Returns the texts that somebody may have signed for a list. People can sign a list with openssl, also after its line
- * ends have changed.
+ * Yields the texts that somebody may have signed for a list, one at a time, because each can have 64 MB. People can
+ * sign a list with openssl, also after its line ends have changed. `text` is the list as keyferry wrote it.
  */
-export function signedForms(bytes: Buffer): readonly string[] {
-  const text = textAsWritten(bytes);
-  return [...new Set([text, bytes.toString('latin1'), text.replaceAll('\n', '\r\n')])];
+export function* signedForms(bytes: Buffer, text: string): Iterable<string> {
+  yield text;
+  yield bytes.toString('latin1');
+  yield text.replaceAll('\n', '\r\n');
 }
 
 /** Returns the signatures that a file may stand for. Only the verification can tell which one is right. */

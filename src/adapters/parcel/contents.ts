@@ -3,7 +3,7 @@
  * may have a signature beside it, and the devices file says whose signatures count. So a file that was changed, added
  * or lost on its way is noticed, and concerns its key alone.
  */
-import { createHash, type KeyObject } from 'node:crypto';
+import { hash, type KeyObject } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { EVIDENCE_CURVES, isSignatureOf, MAX_SIGNATURE_BYTES } from '../../keys/signing-key.ts';
@@ -28,7 +28,8 @@ const asWritten = (name: string, bytes: Buffer): string =>
     bytes,
   );
 
-export const sha256Of = (bytes: string | Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
+/** `createHash` would leave native memory for each file until the next full garbage collection. */
+export const sha256Of = (bytes: string | Uint8Array): string => hash('sha256', bytes);
 
 /**
  * unlisted: no list names the file. changed: a list names it, with another content. listed: in a list without a
@@ -114,14 +115,18 @@ export function namesIn(folder: string): readonly string[] {
 
 function readList(path: string, ending: Ending, signers: readonly KeyObject[]): List {
   const bytes = readNamedFile(path, 'The list', MAX_LIST_BYTES);
+  const text = textAsWritten(bytes);
   const files = new Map<string, string>();
-  for (const [, sha256 = '', name = ''] of textAsWritten(bytes).matchAll(/^([0-9a-f]{64}) [ *]([a-z0-9.-]+)$/gm))
+  for (const [, sha256 = '', name = ''] of text.matchAll(/^([0-9a-f]{64}) [ *]([a-z0-9.-]+)$/gm))
     if (hasEnding(name, ending)) files.set(name, sha256);
-  return { isSigned: files.size > 0 && signers.length > 0 && isSignedBy(path, bytes, signers), files };
+  return {
+    isSigned: files.size > 0 && signers.length > 0 && isSignedBy(path, signedForms(bytes, text), signers),
+    files,
+  };
 }
 
 /** Throws `file-unreadable` if the signature exists and cannot be read. */
-function isSignedBy(path: string, list: Buffer, signers: readonly KeyObject[]): boolean {
+function isSignedBy(path: string, forms: Iterable<string>, signers: readonly KeyObject[]): boolean {
   let signatures: readonly Uint8Array[];
   try {
     signatures = signatureForms(readRegularFile(signatureOf(path), MAX_SIGNATURE_BYTES));
@@ -129,9 +134,10 @@ function isSignedBy(path: string, list: Buffer, signers: readonly KeyObject[]): 
     if (systemReason(cause) === 'ENOENT') return false;
     throw unreadableFile(signatureOf(path), 'The signature', cause);
   }
-  return signedForms(list).some((text) =>
-    signatures.some((signature) => signers.some((key) => isSignatureOf(text, signature, key, EVIDENCE_CURVES))),
-  );
+  for (const text of forms)
+    if (signatures.some((signature) => signers.some((key) => isSignatureOf(text, signature, key, EVIDENCE_CURVES))))
+      return true;
+  return false;
 }
 
 export const signatureOf = (list: string): string => list.replace(/txt$/, 'sig');

@@ -3,7 +3,7 @@
  * p11unwrap skips as comments. Both consist of `NAME: VALUE` and of blocks in base64 (RFC 7468). The last note has a
  * checksum of all lines before it, so that a file which was cut off is noticed.
  */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 
 export const NOTE = '#keyferry ';
@@ -56,7 +56,7 @@ export interface KeyFileParts {
   readonly isUnchanged: boolean;
 }
 
-const checksum = (lines: readonly string[]): string => createHash('sha256').update(lines.join('\n')).digest('hex');
+const checksum = (lines: readonly string[]): string => hash('sha256', lines.join('\n'));
 
 /** Notes may contain blocks too, so every line of them gets the mark. */
 export const asNotes = (lines: readonly string[]): readonly string[] => lines.map((line) => `${NOTE}${line}`);

@@ -3,6 +3,7 @@
  * mark on the device, the runs and the folders of the devices file can each show that the key opens a backup.
  */
 import type { BoundDevice, FolderFacts } from '../../device/adapter.ts';
+import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts';
 import { type KeyRecord, type Locator, locatorName, readable, shownLabel } from '../../keys/key-record.ts';
@@ -22,10 +23,16 @@ export interface PairNeeds {
 
 export const NO_NEEDS: PairNeeds = { backup: null, warnings: [] };
 
+interface PairQuestion {
+  readonly ledger: Ledger;
+  readonly openFolders?: OpenFolders | undefined;
+  readonly wantsWarnings?: true | undefined;
+}
+
 export async function pairNeeds(
   holder: BoundDevice,
   key: KeyRecord,
-  { ledger, openFolders }: { readonly ledger: Ledger; readonly openFolders?: OpenFolders | undefined },
+  { ledger, openFolders, wantsWarnings }: PairQuestion,
 ): Promise<PairNeeds> {
   if (key.class === 'secret') return NO_NEEDS;
   const { folders } = ledger;
@@ -38,7 +45,7 @@ export async function pairNeeds(
     if (facts === undefined || !(await opens(holder, key, facts))) return;
     isSeen = true;
     if (facts.isBackup) backups.push(folder.description.label);
-    else if (key.class === 'private') warnings.push(...(await arrivalWarnings(folder, holder)));
+    else if (key.class === 'private' && wantsWarnings) warnings.push(...(await arrivalWarnings(folder, holder)));
   };
   // The pair of a folder can do nothing but wrap and unwrap.
   const { wrap, sign, verify } = key.attributes;
@@ -52,7 +59,7 @@ export async function pairNeeds(
       warnings: [],
     };
   }
-  if (isSeen) return { backup: null, warnings };
+  if (isSeen || !wantsWarnings) return { backup: null, warnings };
   const doubts = failures.map(
     ([name, why]) => `keyferry could not see whether keys in ${name} still need this key pair: ${why}`,
   );
@@ -66,11 +73,9 @@ export const canOpenFolders = (key: KeyRecord): boolean =>
 export const opens = async (holder: BoundDevice, key: KeyRecord, { spki }: FolderFacts): Promise<boolean> =>
   Buffer.compare(await holder.device.publicKey(refOn(holder, key.locator)), spki) === 0;
 
-export async function keysOn({ device }: BoundDevice): Promise<readonly KeyRecord[]> {
-  const keys: KeyRecord[] = [];
-  for await (const batch of device.inventory({ classes: ['secret', 'private'], kcv: false }))
-    for (const key of batch) keys.push(key);
-  return keys;
+/** A device can have 100,000 keys, so no caller collects their records. */
+export async function* keysOn({ device }: BoundDevice): AsyncIterable<KeyRecord> {
+  for await (const batch of device.inventory({ classes: ['secret', 'private'], kcv: false })) yield* batch;
 }
 
 /** For a folder that is no longer here: names the keys that runs have seen in it and have not unpacked. */
@@ -96,13 +101,24 @@ function inWords(keys: readonly string[]): string {
   return names.join(', ') + (keys.length > NAMED_KEYS ? ` and ${keys.length - NAMED_KEYS} more` : '');
 }
 
+async function namesOn(holder: BoundDevice): Promise<ReadonlySet<string>> {
+  const names = new Set<string>();
+  for await (const { locator } of keysOn(holder)) names.add(locatorName(locator));
+  return names;
+}
+
 /** Compares each key of the folder with the key that has its name on the device now. */
 async function arrivalWarnings(folder: BoundDevice, holder: BoundDevice): Promise<readonly string[]> {
   const { serial } = holder.description;
   const salt = saltBytes(folder.description.salt ?? '');
-  const names = new Set((await keysOn(holder)).map(({ locator }) => locatorName(locator)));
+  // A search for a missing key can be slow. So after the first doubt, one listing of the device answers for all keys.
+  let names: Promise<ReadonlySet<string>> | undefined;
+  const hasName = async ({ locator }: KeyRecord): Promise<boolean> => {
+    names ??= namesOn(holder);
+    return (await names).has(locatorName({ ...locator, serial }));
+  };
   const arrivalOf = async (key: KeyRecord): Promise<'same' | 'missing' | 'uncompared'> => {
-    if (!names.has(locatorName({ ...key.locator, serial }))) return 'missing';
+    if (names !== undefined && !(await hasName(key))) return 'missing';
     const request = { key: refOn(folder, key.locator), salt, methods: FINGERPRINT_METHODS };
     const fingerprint = await folder.device.fingerprint(request);
     if (fingerprint === null) return 'uncompared';
@@ -112,22 +128,24 @@ async function arrivalWarnings(folder: BoundDevice, holder: BoundDevice): Promis
     if (arrived === null) return 'uncompared';
     return sameFingerprint(arrived, fingerprint) ? 'same' : 'missing';
   };
-  const keys: Record<'same' | 'missing' | 'uncompared', KeyRecord[]> = { same: [], missing: [], uncompared: [] };
-  for (const key of await keysOn(folder)) {
+  const missing: string[] = [];
+  const uncompared: string[] = [];
+  const compared = inOrder(keysOn(folder), keysAtOnce([holder]), async (key) => {
     const arrival = await arrivalOf(key).catch((error: unknown) => {
       if (!(error instanceof KeyferryError) || error.scope === 'run') throw error;
       return error.code === 'key-not-found' ? 'missing' : 'uncompared';
     });
-    keys[arrival].push(key);
-  }
-  const { missing, uncompared } = keys;
-  const of = ({ length }: readonly KeyRecord[]): string =>
+    return { key, arrival: arrival === 'same' || (await hasName(key)) ? arrival : 'missing' };
+  });
+  for await (const { key, arrival } of compared)
+    if (arrival !== 'same') (arrival === 'missing' ? missing : uncompared).push(shownLabel(key));
+  const of = ({ length }: readonly string[]): string =>
     `${length} ${length === 1 ? 'key' : 'keys'} of ${folder.description.label}`;
   const { name } = holder.settings;
   return [
     missing.length > 0 &&
-      `${of(missing)} did not arrive on ${name}, and cannot be unpacked without this key pair: ${inWords(missing.map(shownLabel))}; run handover-3-unpack first`,
+      `${of(missing)} did not arrive on ${name}, and cannot be unpacked without this key pair: ${inWords(missing)}; run handover-3-unpack first`,
     uncompared.length > 0 &&
-      `${of(uncompared)} cannot be compared on ${name}, and can get no receipt without this key pair: ${inWords(uncompared.map(shownLabel))}; run handover-7-answer first`,
+      `${of(uncompared)} cannot be compared on ${name}, and can get no receipt without this key pair: ${inWords(uncompared)}; run handover-7-answer first`,
   ].filter((warning) => warning !== false);
 }

@@ -55,6 +55,8 @@ export interface KeyQuestion {
   /** The operator's statement about all data that no list names. */
   readonly statement?: string | undefined;
   readonly fresh?: FreshArrival | undefined;
+  /** Only a plan shows warnings, and finding them can compare every key of a folder. */
+  readonly wantsWarnings?: true;
 }
 
 export interface Verdict extends Way {
@@ -63,7 +65,7 @@ export interface Verdict extends Way {
   readonly file?: string;
   /** True if the ledger has a copy or successor on these devices that does not hold. */
   readonly refutes: boolean;
-  /** They do not block. */
+  /** They do not block. Empty without `wantsWarnings`. */
   readonly warnings: readonly string[];
 }
 
@@ -92,7 +94,7 @@ export class Gate {
   }
 
   async judgeKey(question: KeyQuestion): Promise<Verdict> {
-    const { record, loss, isClaimed } = question;
+    const { record, loss, isClaimed, wantsWarnings } = question;
     const { ledger } = this;
     const own = this.#indexOf(question.device);
     if (record.class === 'public') return await this.#judgePublicKey(own.bound, question);
@@ -103,7 +105,9 @@ export class Gate {
       ?.arrivals.some(({ state, locator }) => state === 'holds' && this.#indexes.has(locator.serial));
     const refutes = isRecorded === true && FINDINGS[way.finding].refutes === true;
     const { backup, warnings } =
-      loss === 'use' || hasCopy(way) ? NO_NEEDS : await pairNeeds(own.bound, record, this.#options);
+      loss === 'use' || hasCopy(way)
+        ? NO_NEEDS
+        : await pairNeeds(own.bound, record, { ...this.#options, wantsWarnings });
     const need =
       backup === null ? await this.#need(old, way, question) : ({ finding: 'opens-backup', reason: backup } as const);
     if (need !== null) return { ...way, ...need, isBlocked: true, refutes, warnings };
