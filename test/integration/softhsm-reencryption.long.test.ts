@@ -1,118 +1,185 @@
 /**
- * Much data on SoftHSM, re-encrypted by runs that are killed again and again: many small files, and a large one.
- * Afterwards every file decrypts to its old content with the new key. Node and openssl check that, with keys that the
- * test knows.
+ * Files on SoftHSM whose keys are non-exportable: re-encrypted under new keys, put in place, and taken back. Every kind
+ * of bad input fails alone.
  */
-import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { readdirSync, readFileSync, rmSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, beforeAll, expect, it } from 'vitest';
-import { seededRandom } from '../../src/simulators/planned-faults.ts';
-import { lastJson, startCli } from '../support/built-cli.ts';
+import {
+  copyFileSync,
+  linkSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { type FileHandle, open } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { lastJson } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
 import { DataFixture } from '../support/data-fixture.ts';
-import type { Algorithm } from '../support/encrypted-files.ts';
+import { type Algorithm, sha256 } from '../support/encrypted-files.ts';
 import { runKilling } from '../support/killed-runs.ts';
-import { sized } from '../support/sizes.ts';
 
-const ALGORITHMS: readonly Algorithm[] = ['aes-cbc', 'aes-gcm', 'des3-cbc'];
-const FILES = sized(60, 1000);
-/** Even the small size does not fit into the memory that a process may use. */
-const LARGE_MIB = sized(256, 2048);
-const MAX_MEGABYTES = 200;
+const ALGORITHMS: readonly Algorithm[] = ['aes-gcm', 'aes-cbc', 'des3-cbc'];
+const REENCRYPT = ['run', 'reencrypt-data.yaml', '--yes', '--allow-plaintext'];
+/** Every file that is long enough begins with these bytes in plaintext. */
+const MARKER = randomBytes(32);
 let fixture: DataFixture;
-const at = () => ({ cwd: fixture.dir, env: fixture.env });
-const commit = (manifest: string) =>
-  runCli(['run', 'commit-data.yaml', '-i', `manifest=${manifest}`, '--yes', '--json'], at());
-const reencrypt = (manifest: string): readonly string[] => [
-  'run',
-  'reencrypt-data.yaml',
-  '-i',
-  `manifest=${manifest}`,
-  '--yes',
-  '--allow-plaintext',
-];
+const run = (...args: readonly string[]) => runCli([...args, '--json'], { cwd: fixture.dir, env: fixture.env });
+const at = (name: string): string => join(fixture.dir, name);
+
+/**
+ * Forgets the results and the rows of an earlier test. The tokens stay, because a process can use only one folder of
+ * SoftHSM tokens.
+ */
+function startAgain(): void {
+  for (const name of [...fixture.named('file'), ...fixture.named('.keyferry')]) rmSync(at(name), { recursive: true });
+  fixture.clear();
+}
 
 beforeAll(() => {
   fixture = new DataFixture();
+  fixture.addKey('only-decrypts', 'aes', ['decrypt']);
 });
 afterAll(() => rmSync(fixture.dir, { recursive: true, force: true }));
 
-it('no file is lost or half written if the run is killed again and again', async () => {
-  const random = seededRandom(11);
-  for (let index = 0; index < FILES; index += 1) {
-    // From 1 KiB to 8 MiB. Most files are small.
-    const size = Math.floor(2 ** (10 + 13 * random() ** 6));
-    fixture.add(`file-${index}`, ALGORITHMS[index % 3] ?? 'aes-cbc', randomBytes(index === 0 ? 8 * 1024 ** 2 : size));
-  }
-  fixture.writeManifest('small.csv');
-  const before = fixture.originals();
-  const status = await runKilling({
-    ...at(),
-    run: reencrypt('small.csv'),
-    concurrency: 4,
-    kills: sized(3, 17),
-    seed: 5,
-  });
-  expect(status).toMatchObject({ state: 'done', summary: { total: FILES, migrated: FILES } });
-  expect(fixture.originals()).toEqual(before);
-  expect(fixture.named('keyferry-part')).toEqual([]);
-  const result = await commit('small.csv');
-  expect(result.code, result.stderr).toBe(0);
-  expect(fixture.wrongFiles('small.csv.new')).toEqual([]);
-});
-
-it('a large file needs at most 200 MB of memory in each process, and survives 3 kills', async () => {
-  fixture.clear();
-  fixture.addLarge('large', LARGE_MIB * 1024 ** 2 + 5);
-  fixture.writeManifest('large.csv');
-  for (const kill of [1, 2, 3]) {
-    const signals = [
-      { signal: 'SIGKILL', nth: 1, kind: 'intent', action: 'reencrypt', afterMs: sized(50, 1500) * kill },
-    ] as const;
-    const args = kill === 1 ? reencrypt('large.csv') : ['resume'];
-    expect((await startCli([...args, '--json'], { ...at(), signals }).result).signal).toBe('SIGKILL');
-  }
-  const running = startCli(['resume', '--json'], at());
-  const peaks = new Map<string, number>();
-  let isOver = false;
-  void running.result.finally(() => {
-    isOver = true;
-  });
-  while (!isOver) {
-    for (const [name, megabytes] of peakMemory(running.child.pid)) peaks.set(name, megabytes);
-    await sleep(100);
-  }
-  const result = await running.result;
-  expect(lastJson(result), result.stderr).toMatchObject({ state: 'done', summary: { total: 1, migrated: 1 } });
-  // The main process and one device host for each token.
-  expect(peaks.size).toBeGreaterThanOrEqual(3);
-  for (const megabytes of peaks.values()) expect(megabytes).toBeLessThan(MAX_MEGABYTES);
-
-  expect((await commit('large.csv')).code).toBe(0);
-  const [, row = ''] = readFileSync(`${fixture.dir}/large.csv.new`, 'utf8').split('\n');
-  const [iv] = /[0-9a-f]{32}/.exec(row) ?? [];
-  const key = fixture.keys.get('aes')?.new.toString('hex');
-  const command = `openssl enc -d -aes-256-cbc -K ${key} -iv ${iv} -in large | sha256sum`;
-  expect(execFileSync('sh', ['-c', command], { cwd: fixture.dir, encoding: 'utf8' }).slice(0, 64)).toBe(
-    fixture.digestOf('large'),
-  );
-});
-
-/** The most memory that the process and each of its children have used so far, in megabytes (Linux only). */
-function peakMemory(pid: number | undefined): readonly (readonly [string, number])[] {
-  const family = readdirSync('/proc').filter((name) => /^\d+$/.test(name));
-  return family.flatMap((name) => {
-    try {
-      const status = readFileSync(`/proc/${name}/status`, 'utf8');
-      const [, parent] = /^PPid:\s+(\d+)/m.exec(status) ?? [];
-      const [, kilobytes] = /^VmHWM:\s+(\d+)/m.exec(status) ?? [];
-      const isOurs = name === String(pid) || parent === String(pid);
-      return isOurs && kilobytes !== undefined ? [[name, Math.round(Number(kilobytes) / 1024)] as const] : [];
-    } catch {
-      // The process has ended.
-      return [];
+describe('a manifest of good files', () => {
+  beforeAll(() => {
+    for (let index = 0; index < 36; index += 1) {
+      const algorithm = ALGORITHMS[index % 3] ?? 'aes-cbc';
+      // Sizes around the blocks of the ciphers, and around the pieces in which CBC files are passed.
+      const size = [0, 1, 15, 16, 17, 4096][Math.floor(index / 3) % 6] ?? 0;
+      const content = randomBytes(index < 33 ? size : 1024 * 1024 - 1 + (index % 3));
+      content.set(MARKER.subarray(0, size));
+      fixture.add(`file-${index}`, algorithm, content, index % 2 === 0 ? { sha256: sha256(content) } : {});
     }
+    fixture.writeManifest();
   });
-}
+
+  it('is re-encrypted beside the old files, although the run is killed three times', async () => {
+    const before = fixture.originals();
+    // A process was killed while it wrote these two.
+    for (const name of ['file-0.reencrypted', 'file-0.reencrypted.json'])
+      writeFileSync(at(`${name}.keyferry-part`), '');
+    const options = { cwd: fixture.dir, env: fixture.env, concurrency: 4, kills: 3, seed: 7 };
+    const status = await runKilling({ ...options, run: [...REENCRYPT, '-i', 'manifest=files.csv'] });
+    expect(status).toMatchObject({ state: 'done', summary: { total: 36, migrated: 36 } });
+    expect(fixture.originals()).toEqual(before);
+    expect(fixture.named('.reencrypted')).toHaveLength(72);
+    expect(fixture.named('keyferry-part')).toEqual([]);
+    // Nothing on the disk has the content in plaintext: neither the journals nor the results.
+    const files = readdirSync(fixture.dir, { recursive: true, encoding: 'utf8' }).filter((name) =>
+      statSync(at(name)).isFile(),
+    );
+    expect(files.length).toBeGreaterThan(108);
+    expect(files.filter((name) => readFileSync(at(name)).includes(MARKER))).toEqual([]);
+  });
+
+  it('replaces the old files, lists the new keys and IVs, and can be undone', async () => {
+    const before = fixture.originals();
+    const result = await run('run', 'commit-data.yaml', '-i', 'manifest=files.csv', '--yes');
+    expect(result.code, result.stderr + result.stdout).toBe(0);
+    expect(fixture.wrongFiles('files.csv.new')).toEqual([]);
+    const back = await run('rollback', String(lastJson(result).run), '--yes');
+    expect(back.code, back.stderr).toBe(0);
+    expect(fixture.originals()).toEqual(before);
+  });
+});
+
+describe('a manifest with bad files', () => {
+  beforeAll(startAgain);
+
+  it('blocks only the bad files, and says why', async () => {
+    for (const name of ['file-good', 'file-twice', 'file-cut', 'file-hard'])
+      fixture.add(name, 'aes-cbc', Buffer.from('good content'));
+    fixture.add('file-iv', 'aes-cbc', randomBytes(9), { iv: '0011' });
+    fixture.add('file-no-key', 'aes-cbc', randomBytes(9), { key: '' });
+    fixture.add('file-unknown-key', 'aes-cbc', randomBytes(9), { key: 'nobody' });
+    fixture.add('file-usage', 'aes-cbc', randomBytes(9), { key: 'only-decrypts' });
+    fixture.add('file-algorithm', 'aes-cbc', randomBytes(9), { algorithm: 'aes-cbcc' });
+    fixture.add('file-wrong-type', 'aes-cbc', randomBytes(9), { algorithm: 'des3-cbc', iv: '0011223344556677' });
+    writeFileSync(at('file-cut'), readFileSync(at('file-cut')).subarray(0, 15));
+    symlinkSync('file-twice', at('file-link'));
+    linkSync(at('file-hard'), at('file-hard-link'));
+    fixture.writeManifest('files.csv', [
+      { path: 'file-link', key: 'aes' },
+      { path: 'file-hard-link', key: 'aes' },
+      { path: 'file-missing', key: 'aes' },
+    ]);
+    const before = fixture.originals();
+    const plan = lastJson(await run('plan', 'reencrypt-data.yaml', '-i', 'manifest=files.csv'));
+    const items = plan.items as readonly { label: string; action: string; reason: string | null }[];
+    expect(Object.fromEntries(items.map(({ label, reason }) => [label, reason]))).toEqual({
+      'file-good': null,
+      'file-twice': 'files.csv:3: the same file is listed at files.csv:12',
+      'file-link': 'files.csv:12: the same file is listed at files.csv:3',
+      'file-hard': 'files.csv:5: the same file is listed at files.csv:13',
+      'file-hard-link': 'files.csv:13: the same file is listed at files.csv:5',
+      'file-cut':
+        'files.csv:4: the file has 15 bytes, which is not a possible length for aes-cbc; the file may be cut off',
+      'file-iv': 'files.csv:6: aes-cbc needs an IV of 16 bytes, and the row has 2 bytes',
+      'file-no-key': 'files.csv:7:13: the row names no key',
+      'file-unknown-key': expect.stringContaining('no secret or private key with the label or id "nobody"'),
+      'file-usage': 'files.csv:9: the key "only-decrypts" on target may not encrypt',
+      'file-algorithm': 'files.csv:10: keyferry does not know the algorithm aes-cbcc; did you mean aes-cbc?',
+      'file-wrong-type': expect.stringContaining('is aes, which des3-cbc cannot use'),
+      'file-missing': 'files.csv:14: there is no file file-missing',
+    });
+    const result = await run(...REENCRYPT, '-i', 'manifest=files.csv', '--skip-blocked');
+    expect([result.code, lastJson(result).summary]).toMatchObject([0, { migrated: 1, skipped: 12, failed: 0 }]);
+    expect(fixture.originals()).toEqual(before);
+    expect(fixture.named('.reencrypted')).toEqual(['file-good.reencrypted', 'file-good.reencrypted.json']);
+  });
+
+  it('fails only for files with wrong content, files that change during the run, and files without disk space', async () => {
+    startAgain();
+    const content = randomBytes(3 * 1024 * 1024);
+    for (const [name, algorithm] of [
+      ['good', 'aes-cbc'],
+      ['forged', 'aes-gcm'],
+      ['busy', 'aes-cbc'],
+      ['full', 'aes-cbc'],
+    ] as const)
+      fixture.add(`file-${name}`, algorithm, content);
+    fixture.add('file-digest', 'aes-cbc', content, { sha256: sha256(content) });
+    // In CBC mode, a changed byte damages only two blocks, and nothing but the digest shows it.
+    for (const name of ['file-forged', 'file-digest']) {
+      const file = readFileSync(at(name));
+      file.writeUInt8(file.readUInt8(70) ^ 1, 70);
+      writeFileSync(at(name), file);
+    }
+    fixture.writeManifest();
+    const before = fixture.originals();
+    const manifest = ['-i', 'manifest=files.csv', '--concurrency', '1'];
+    const handle = await open(at('files.csv'));
+    const prototype = Object.getPrototypeOf(handle) as FileHandle;
+    await handle.close();
+    const { appendFile } = prototype;
+    const spy = vi.spyOn(prototype, 'appendFile').mockImplementation(async function (this: FileHandle, ...args) {
+      const result = readlinkSync(`/proc/self/fd/${this.fd}`);
+      if (result.includes('file-full'))
+        throw Object.assign(new Error('no space'), { code: 'ENOSPC', syscall: 'write' });
+      if (result.includes('file-busy')) copyFileSync(at('file-good'), at('file-busy'));
+      return await appendFile.apply(this, args);
+    });
+    const result = await run(...REENCRYPT, ...manifest).finally(() => spy.mockRestore());
+    expect([result.code, lastJson(result).summary]).toMatchObject([1, { migrated: 1, failed: 4 }]);
+    const lines = (await run('status', '--items')).stdout.trimEnd().split('\n').slice(0, -1);
+    const errors = lines.map((line) => JSON.parse(line)).map(({ label, error }) => [label, error?.code ?? null]);
+    expect(Object.fromEntries(errors)).toEqual({
+      'file-good': null,
+      'file-forged': 'data-invalid',
+      'file-digest': 'data-invalid',
+      'file-busy': 'file-changed',
+      'file-full': 'disk-full',
+    });
+    expect([...fixture.originals()].filter(([path]) => path !== 'file-busy')).toEqual(
+      [...before].filter(([path]) => path !== 'file-busy'),
+    );
+    expect(fixture.named('.reencrypted')).toEqual(['file-good.reencrypted', 'file-good.reencrypted.json']);
+    expect(statSync(at('file-good.reencrypted')).mode & 0o777).toBe(statSync(at('file-good')).mode & 0o777);
+  });
+});

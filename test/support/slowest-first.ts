@@ -14,6 +14,10 @@ const SLOWEST = [
     'integration/shared-journal',
     'integration/hosts',
     'integration/sick-workers',
+    'integration/whole-job',
+    'manual/commands',
+    'cli/package',
+    'sequences/search',
     'secrets',
     'recovery/rehearsal-trials',
     'playbook-runs',
@@ -23,11 +27,11 @@ const SLOWEST = [
     'recovery/lost-connections',
     'recovery/kms-storm',
     'sequences/planted-faults',
-    'integration/softhsm-reencryption',
+    'integration/softhsm-much-data',
     'workflows/kms-estimate',
     'cli/whole-migration',
   ].map((name) => `/${name}.long.test.ts`),
-  '/sequences/search.test.ts',
+  
 ];
 
 function rankOf({ moduleId }: TestSpecification): number {
