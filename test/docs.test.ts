@@ -3,16 +3,15 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os';
 import { dirname, join, normalize } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { generateActionDocs } from '../scripts/docs/action-docs.ts';
-import { generateCommandLineDocs } from '../scripts/docs/command-line-docs.ts';
-import { generateDevicesFileDocs } from '../scripts/docs/devices-file-docs.ts';
+import { generateDocuments } from '../scripts/docs/documents.ts';
 import { generateErrorDocs } from '../scripts/docs/error-docs.ts';
 import { EXIT_CODES } from '../scripts/docs/exit-codes.ts';
-import { generatePlaybookDocs } from '../scripts/docs/playbook-docs.ts';
 import { createProgram } from '../src/cli/command-line.ts';
 import type { Shell } from '../src/cli/shell.ts';
 import { ERROR_CODES } from '../src/errors/codes.ts';
 import { loadDevicesFile } from '../src/playbook/devices-file.ts';
+import { commandsOf, PAGES } from './manual/page.ts';
+import { FIXTURES, RUN_ELSEWHERE } from './manual/pages.ts';
 import { ADAPTERS } from './support/adapters.ts';
 import { missingPart } from './support/documented-commands.ts';
 import { readAnchors, readFences, readFileLinks, readHeadingLinks, readShellCommands } from './support/markdown.ts';
@@ -20,19 +19,8 @@ import { readAnchors, readFences, readFileLinks, readHeadingLinks, readShellComm
 const ROOT = join(import.meta.dirname, '..');
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 
-const documents = [
-  ...readdirSync(ROOT).filter((name) => name.endsWith('.md')),
-  ...readdirSync(join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.md'))
-    .map((name) => join('docs', name)),
-];
-
-describe('docs/errors.md', () => {
-  const { path, text } = generateErrorDocs();
-
-  test('matches the table of error codes (npm run generate)', () => {
-    expect(read(path)).toBe(text);
-  });
+describe('docs/8-reference/errors.md', () => {
+  const { path } = generateErrorDocs();
 
   test.each(Object.entries(ERROR_CODES))('lists %s once, with its meaning and what to do', (code, spec) => {
     const rows = read(path)
@@ -44,29 +32,21 @@ describe('docs/errors.md', () => {
   });
 });
 
-describe('docs/command-line.md', () => {
-  test('matches the commands of the program (npm run generate)', () => {
-    const { path, text } = generateCommandLineDocs();
-    expect(read(path)).toBe(text);
-  });
-});
-
 describe('the reference of playbooks, devices files and actions', () => {
-  const pages = [generatePlaybookDocs(), ...generateDevicesFileDocs(ADAPTERS), ...generateActionDocs(ADAPTERS)];
   const headingsOf = (paths: readonly string[]): string[] =>
     paths.flatMap((path) => [...read(path).matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) => heading));
 
-  test.each(pages)('$path matches the shapes and the adapters (npm run generate)', ({ path, text }) => {
+  test.each(generateDocuments())('$path matches the code (npm run generate)', ({ path, text }) => {
     expect(read(path)).toBe(text);
   });
 
   test.each(Object.values(ADAPTERS))('lists every driver and action of $name once', (adapter) => {
     const drivers = Object.keys(adapter.drivers).map((driver) => `${adapter.name} with driver ${driver}`);
-    const settings = headingsOf(['docs/devices-file.md', 'docs/simulated-devices.md']);
+    const settings = headingsOf(['docs/8-reference/settings.md', 'docs/8-reference/simulated-devices.md']);
     expect(drivers.filter((heading) => settings.filter((other) => other === heading).length !== 1)).toEqual([]);
 
     const row =
-      read('docs/actions/README.md')
+      read('docs/8-reference/actions/README.md')
         .split('\n')
         .find((line) => line.startsWith(`| ${adapter.name} |`)) ?? '';
     const [, base] = /all actions of \[([\w-]+)\]/.exec(row) ?? [];
@@ -75,7 +55,7 @@ describe('the reference of playbooks, devices files and actions', () => {
     const own = Object.entries(adapter.actions).filter(([, spec]) => !inherited.has(spec));
     expect(listed.map(([, name]) => name)).toEqual(own.map(([name]) => name));
     for (const [, name, page] of listed)
-      expect(headingsOf([`docs/actions/${page}`]).filter((heading) => heading === name)).toHaveLength(1);
+      expect(headingsOf([`docs/8-reference/actions/${page}`]).filter((heading) => heading === name)).toHaveLength(1);
   });
 });
 
@@ -89,7 +69,7 @@ describe('exit codes', () => {
 describe('the documentation', () => {
   const silent = { write: () => Promise.resolve(), columns: () => 100 };
   const program = createProgram({ io: { stdout: silent, stderr: silent }, exitCode: 0 } as unknown as Shell);
-  const manifest = JSON.parse(read('package.json')) as { readonly scripts: Readonly<Record<string, string>> };
+  const manifest = JSON.parse(read('package.json'));
   const known = { program, npmScripts: Object.keys(manifest.scripts) };
 
   test('has the two commands that CI takes from the README, once each', () => {
@@ -98,43 +78,39 @@ describe('the documentation', () => {
       expect(lines.filter((other) => other === line)).toHaveLength(1);
   });
 
-  test.each(documents)('mentions only existing commands in %s', (path) => {
+  test.each(PAGES)('mentions only existing commands in %s', (path) => {
     const missing = readShellCommands(read(path))
       .map((line) => missingPart(line, known))
       .filter((part) => part !== null);
     expect(missing).toEqual([]);
   });
 
-  test('shows the commands of the main job in the README', () => {
-    const shown = readShellCommands(read('README.md')).map((line) => line.split(' ').slice(0, 2).join(' '));
-    for (const command of [
-      'init',
-      'simulator',
-      'devices',
-      'keys',
-      'validate',
-      'plan',
-      'run',
-      'resume',
-      'status',
-      'verify',
-      'report',
-    ]) {
-      expect(shown).toContain(`keyferry ${command}`);
-    }
+  test('has a test that runs the commands of each page', () => {
+    const withCommands = PAGES.filter((page) => commandsOf(page).length > 0);
+    expect(withCommands.sort()).toEqual([...Object.keys(FIXTURES), ...Object.keys(RUN_ELSEWHERE)].sort());
+    expect(Object.values(RUN_ELSEWHERE).filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
+  });
+
+  test('lists every page in the README', () => {
+    const listed = readFileLinks(read('README.md'));
+    const pages = PAGES.filter((page) => page !== 'README.md' && !/\/(adr|actions)\/(?!README)/.test(page));
+    expect(pages.filter((page) => !listed.includes(page))).toEqual([]);
+  });
+
+  test('names the version of the package in the changelog and in each package file', () => {
+    expect(/^## (.*)/m.exec(read('CHANGELOG.md'))?.[1]).toBe(manifest.version);
+    const named = PAGES.flatMap((page) => [...read(page).matchAll(/-([\d.]+)\.tgz/g)].map(([, version]) => version));
+    const fleet = JSON.parse(read('integrations/temporal/package.json'));
+    expect(new Set([...named, fleet.version, fleet.peerDependencies.keyferry])).toEqual(new Set([manifest.version]));
   });
 });
 
 describe('example devices files', () => {
-  const shown = documents.flatMap((path) =>
+  const shown = PAGES.flatMap((path) =>
     readFences(read(path))
       .filter((fence) => fence.language === 'yaml' && fence.text.startsWith('devices:'))
       .map((fence) => ({ place: `${path}:${fence.line}`, text: fence.text })),
   );
-
-  test('exist in the README', () => {
-    expect(shown.some(({ place }) => place.startsWith('README.md:'))).toBe(true);
-  });
 
   test.each(shown)('are valid: $place', ({ text }) => {
     const folder = mkdtempSync(join(tmpdir(), 'keyferry-docs-'));
@@ -146,6 +122,7 @@ describe('example devices files', () => {
         ['source', 'target'],
         ['source', 'target', 'parcel'],
         ['source', 'parcel'],
+        ['old', 'new'],
       ]).toContainEqual(Object.keys(loadDevicesFile({ path, adapters: ADAPTERS }).devices));
     } finally {
       rmSync(folder, { recursive: true });
@@ -154,14 +131,14 @@ describe('example devices files', () => {
 });
 
 describe('the text of the documentation', () => {
-  test.each(documents)('has only links that lead to files: %s', (path) => {
+  test.each(PAGES)('has only links that lead to files: %s', (path) => {
     const broken = readFileLinks(read(path)).filter(
       (target) => !existsSync(normalize(join(ROOT, dirname(path), target))),
     );
     expect(broken).toEqual([]);
   });
 
-  test.each(documents)('has only links that lead to headings: %s', (path) => {
+  test.each(PAGES)('has only links that lead to headings: %s', (path) => {
     const broken = readHeadingLinks(read(path)).filter(({ file, heading }) => {
       const target = file === '' ? path : normalize(join(dirname(path), file));
       return !readAnchors(read(target)).has(heading);
@@ -169,16 +146,16 @@ describe('the text of the documentation', () => {
     expect(broken).toEqual([]);
   });
 
-  test.each(documents)('has no table that an empty line cuts in two: %s', (path) => {
+  test.each(PAGES)('has no table that an empty line cuts in two: %s', (path) => {
     expect(read(path).match(/\n\n\|.*\n(?!\|[-:| ]+\|\n)/g)).toBeNull();
   });
 
-  test.each(documents)('names only source files that exist: %s', (path) => {
+  test.each(PAGES)('names only source files that exist: %s', (path) => {
     const named = [...read(path).matchAll(/`((?:src|test|scripts)\/[\w./-]+)`/g)].map(([, name = '']) => name);
     expect(named.filter((name) => !existsSync(join(ROOT, name)))).toEqual([]);
   });
 
-  test.each(documents)('closes every code block: %s', (path) => {
+  test.each(PAGES)('closes every code block: %s', (path) => {
     expect(() => readFences(read(path))).not.toThrow();
   });
 
@@ -188,9 +165,12 @@ describe('the text of the documentation', () => {
     expect(listed.sort()).toEqual(present.sort());
   });
 
-  test('describes every helper of the tests', () => {
-    const described = read('test/README.md');
-    const helpers = readdirSync(join(ROOT, 'test/support'));
-    expect(helpers.filter((name) => !new RegExp(`\`${name}[\`/]`).test(described))).toEqual([]);
+  test.each(PAGES)('has no anchor that only redirects, and no commit id: %s', (path) => {
+    expect(read(path)).not.toMatch(/<a id=|\bcommit [0-9a-f]{7}/);
+  });
+
+  test('finds a description at the top of every helper of the tests', () => {
+    const helpers = readdirSync(join(ROOT, 'test/support')).filter((name) => name.includes('.'));
+    expect(helpers.filter((name) => !/^(#!.*\n)?(\/\*|\/\/|"""|#)/.test(read(`test/support/${name}`)))).toEqual([]);
   });
 });

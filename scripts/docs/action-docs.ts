@@ -1,6 +1,6 @@
 /**
- * docs/actions: the actions of each adapter, from their declarations. README.md has the index and the values that
- * several actions take.
+ * docs/8-reference/actions: the actions of each adapter, from their declarations. README.md has the index and the
+ * values that several actions take.
  */
 import { type ActionSpec, FACTS } from '../../src/device/action-spec.ts';
 import type { Adapter } from '../../src/device/adapter.ts';
@@ -32,7 +32,7 @@ export function generateActionDocs(adapters: Readonly<Record<string, Adapter>>):
     return own.length === 0 ? [] : [page({ ...group, summary: summaryOf(group, groups.slice(0, at)) }, own, sections)];
   });
   const index = groups.map((group, at) => `| ${group.name} | ${links(group, groups.slice(0, at), homes)} |`);
-  const readme = withGeneratedParts('docs/actions/README.md', {
+  const readme = withGeneratedParts('docs/8-reference/actions/README.md', {
     index: ['| adapter | actions |', '|---|---|', ...index].join('\n'),
     values: values.map(({ text }) => text).join('\n\n'),
   });
@@ -83,7 +83,7 @@ function page(group: Group, actions: readonly (readonly [string, ActionSpec])[],
     ...(common.size === 0 ? [] : [commonText(common, sections)]),
     ...actions.map(([name, spec]) => actionText(name, spec, common, sections)),
   ];
-  return { path: `docs/actions/${group.name}.md`, text: `${text.join('\n\n')}\n` };
+  return { path: `docs/8-reference/actions/${group.name}.md`, text: `${text.join('\n\n')}\n` };
 }
 
 type Common = ReadonlyMap<string, readonly [name: string, field: Field]>;
@@ -132,7 +132,7 @@ function actionText(name: string, action: ActionSpec, common: Common, sections: 
 const factsOf = (action: ActionSpec): string[] =>
   [
     `Effect: ${action.effect}.`,
-    action.establishes === undefined ? '' : `Tells the [ledger](../proof.md#the-ledger): ${FACTS[action.establishes]}.`,
+    action.establishes === undefined ? '' : `Tells the [ledger](../../4-check/check.md#the-ledger): ${FACTS[action.establishes]}.`,
     action.role?.kind === 'check' ? 'Check.' : '',
     action.exposes === undefined ? '' : `**Exposes keys${action.isForPeople === true ? ' to people' : ''}.**`,
     action.pointOfNoReturn === true ? '**Cannot be undone.**' : '',

@@ -1,6 +1,6 @@
 /**
- * docs/command-line.md: every command and option as the program declares them, the exit codes, and what `--json`
- * prints.
+ * docs/8-reference/command-line.md: every command and option as the program declares them, the exit codes, and what
+ * `--json` prints.
  */
 import type { Argument, Command } from 'commander';
 import { createProgram } from '../../src/cli/command-line.ts';
@@ -16,7 +16,7 @@ const INTRODUCTION = `# The command line
 
 <!-- Generated from src/cli/main-commands.ts by: npm run generate -->
 
-On this page you find every command, exit code and JSON field. Scripts can rely on them: later versions may add names, exit codes and fields,
+This page lists every command, exit code and JSON field. Scripts can rely on them: later versions may add names, exit codes and fields,
 but never change or remove any. \`keyferry COMMAND --help\` shows the same with examples.
 
 Results go to stdout, progress and errors to stderr. A command that needs a confirmation, without a terminal and without \`--yes\`, changes
@@ -65,7 +65,7 @@ export function generateCommandLineDocs(): GeneratedFile {
     jsonFields(),
     csvColumns(),
   ];
-  return { path: 'docs/command-line.md', text: `${parts.join('\n')}` };
+  return { path: 'docs/8-reference/command-line.md', text: `${parts.join('\n')}` };
 }
 
 function sections(command: Command, parent = 'keyferry'): string[] {

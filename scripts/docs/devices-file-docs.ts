@@ -1,6 +1,4 @@
-/**
- * The generated parts of docs/devices-file.md and docs/simulated-devices.md: the settings of every adapter and driver.
- */
+/** The tables of the manual with the settings of every adapter and driver. */
 import type { Adapter } from '../../src/device/adapter.ts';
 import { HOST_SETTINGS } from '../../src/playbook/devices-file.ts';
 import type { ObjectShape, Shape } from '../../src/schema/shape.ts';
@@ -28,12 +26,12 @@ export function generateDevicesFileDocs(adapters: Readonly<Record<string, Adapte
     return chosen.map((driver, index) => driverSection(driver, chosen.slice(0, index), links)).join('\n\n');
   };
   return [
-    withGeneratedParts('docs/devices-file.md', {
-      host: shapeTable(HOST_SETTINGS, new Map(), 'setting'),
+    withGeneratedParts('docs/2-move/other-hosts.md', { host: shapeTable(HOST_SETTINGS, new Map(), 'setting') }),
+    withGeneratedParts('docs/8-reference/settings.md', {
       drivers: sectionsOf(real, ''),
       shared: [...shared].map(sharedSection).join('\n\n'),
     }),
-    withGeneratedParts('docs/simulated-devices.md', { simulated: sectionsOf(simulated, 'devices-file.md') }),
+    withGeneratedParts('docs/8-reference/simulated-devices.md', { simulated: sectionsOf(simulated, 'settings.md') }),
   ];
 }
 

@@ -2,6 +2,7 @@
 
 import { loadAdapters } from '../../src/session/registry.ts';
 import { generateActionDocs } from './action-docs.ts';
+import { generateCatalogue } from './catalogue.ts';
 import { generateCommandLineDocs } from './command-line-docs.ts';
 import { generateDevicesFileDocs } from './devices-file-docs.ts';
 import { type GeneratedFile, generateErrorDocs } from './error-docs.ts';
@@ -9,6 +10,7 @@ import { generateMigrationDocs, generatePlaybookDocs } from './playbook-docs.ts'
 import { generateRouteDocs } from './routes.ts';
 
 const ADAPTERS = await loadAdapters();
+const CATALOGUE = await generateCatalogue();
 
 export function generateDocuments(): readonly GeneratedFile[] {
   return [
@@ -17,6 +19,7 @@ export function generateDocuments(): readonly GeneratedFile[] {
     generatePlaybookDocs(),
     generateMigrationDocs(),
     generateRouteDocs(),
+    CATALOGUE,
     ...generateDevicesFileDocs(ADAPTERS),
     ...generateActionDocs(ADAPTERS),
   ];

@@ -1,4 +1,4 @@
-/** docs/errors.md from the table of error codes: every code, grouped by the exit code it ends with. */
+/** docs/8-reference/errors.md from the table of error codes: every code, grouped by the exit code it ends with. */
 import { ERROR_CODES, type ErrorCodeSpec, type ErrorScope } from '../../src/errors/codes.ts';
 import { EXIT_CODE_PRECEDENCE, EXIT_CODES } from './exit-codes.ts';
 import { cell } from './shape-table.ts';
@@ -19,7 +19,7 @@ const INTRODUCTION = `# Error codes
 
 <!-- Generated from src/errors/codes.ts by: npm run generate -->
 
-On this page you find what each error of keyferry means and what to do about it. Codes do not change between versions, so scripts should use
+This page says what each error of keyferry means and what to do about it. Codes do not change between versions, so scripts should use
 the code and not the message. With \`--json\`, an error is one JSON object on stderr:
 
 \`\`\`json
@@ -37,7 +37,7 @@ export function generateErrorDocs(): GeneratedFile {
   const sections = [...EXIT_CODES]
     .map(([exitCode, meaning]) => section(exitCode, meaning))
     .filter((text) => text !== '');
-  return { path: 'docs/errors.md', text: `${INTRODUCTION}\n${exitCodeTable()}\n${sections.join('\n')}` };
+  return { path: 'docs/8-reference/errors.md', text: `${INTRODUCTION}\n${exitCodeTable()}\n${sections.join('\n')}` };
 }
 
 function exitCodeTable(): string {

@@ -1,6 +1,6 @@
 /**
- * The meaning of each exit code, for docs/errors.md and docs/command-line.md. src/errors/codes.ts assigns the codes
- * to errors, and src/process.ts adds 70 and 130.
+ * The meaning of each exit code, for docs/8-reference/errors.md and docs/8-reference/command-line.md.
+ * src/errors/codes.ts assigns the codes to errors, and src/process.ts adds 70 and 130.
  */
 
 export const EXIT_CODES: ReadonlyMap<number, string> = new Map([
@@ -14,7 +14,7 @@ export const EXIT_CODES: ReadonlyMap<number, string> = new Map([
   [7, 'a device cannot be used, and the error code says why'],
   [
     8,
-    'a problem on this computer: damaged or newer journal, full disk, unsafe home folder, or output that could not be written',
+    'a problem on this computer: damaged or newer journal, full disk, unsafe state directory, or output that could not be written',
   ],
   [70, 'a bug in keyferry, which prints its stack'],
   [130, 'interrupted; the run can be resumed'],

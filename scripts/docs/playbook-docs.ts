@@ -1,4 +1,7 @@
-/** The generated parts of docs/playbooks.md: the fields of a playbook, and the names that expressions can use. */
+/**
+ * The generated parts of docs/7-automate/playbooks.md: the fields of a playbook, and the names that expressions can
+ * use.
+ */
 
 import { CONTRACTS } from '../../src/device/kit/contracts.ts';
 import { MIGRATION } from '../../src/playbook/migration-file.ts';
@@ -14,7 +17,7 @@ export function generatePlaybookDocs(): GeneratedFile {
     [STEP_OR_GROUP, '[step](#steps) or [group](#steps-that-share-a-condition)'],
     [CANARY, '[canary](#the-canary)'],
   ]);
-  return withGeneratedParts('docs/playbooks.md', {
+  return withGeneratedParts('docs/7-automate/playbooks.md', {
     playbook: shapeTable(PLAYBOOK, sections, 'field'),
     step: shapeTable(STEP, new Map(), 'field'),
     canary: shapeTable(CANARY, new Map(), 'field'),
@@ -24,7 +27,7 @@ export function generatePlaybookDocs(): GeneratedFile {
 }
 
 export const generateMigrationDocs = (): GeneratedFile =>
-  withGeneratedParts('docs/migrate.md', { migration: shapeTable(MIGRATION, new Map(), 'field') });
+  withGeneratedParts('docs/1-start/migrate.md', { migration: shapeTable(MIGRATION, new Map(), 'field') });
 
 const list = (all: readonly string[]): string => all.map((name) => `\`${name}\``).join(', ');
 const typed = (fields: Readonly<Record<string, string>>): string =>

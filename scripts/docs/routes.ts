@@ -1,6 +1,6 @@
 /**
- * docs/routes.md: every source by every target by key type. test/integration/routes.long.test.ts runs each cell on
- * simulated devices, and fails if this table says something else.
+ * docs/2-move/routes.md: every source by every target by key type. test/integration/routes.long.test.ts runs each cell
+ * on simulated devices, and fails if this table says something else.
  */
 import type { GeneratedFile } from './error-docs.ts';
 import { withGeneratedParts } from './generated-parts.ts';
@@ -61,5 +61,5 @@ export function generateRouteDocs(): GeneratedFile {
     '',
     ...OBSTACLES.map(({ text }, index) => `${index + 1}. ${text}`),
   ];
-  return withGeneratedParts('docs/routes.md', { routes: table.join('\n') });
+  return withGeneratedParts('docs/2-move/routes.md', { routes: table.join('\n') });
 }

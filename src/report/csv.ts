@@ -26,7 +26,9 @@ const field = (value: unknown, name: string): string | null => {
   return typeof content === 'string' ? content : null;
 };
 
-/** docs/command-line.md lists these columns. Spreadsheets and scripts rely on them, so new ones come last. */
+/**
+ * docs/8-reference/command-line.md lists these columns. Spreadsheets and scripts rely on them, so new ones come last.
+ */
 export const REPORT_COLUMNS: CsvColumns<ReturnType<typeof rowOf>> = {
   run: ({ run }) => run,
   key: ({ stored }) => stored.item.key,

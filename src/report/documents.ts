@@ -1,6 +1,6 @@
 /**
  * The documents that commands print with `--json`, and that the library returns. Fields may be added but never renamed,
- * because other programs read them. docs/command-line.md says what they mean.
+ * because other programs read them. docs/8-reference/command-line.md says what they mean.
  */
 import type { ErrorRecord } from '../errors/keyferry-error.ts';
 

@@ -1,6 +1,6 @@
 /**
- * Tests that --json prints each field that docs/command-line.md promises, and that each output goes to the right
- * stream.
+ * Tests that --json prints each field that docs/8-reference/command-line.md promises, and that each output goes to the
+ * right stream.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';

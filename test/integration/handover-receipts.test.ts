@@ -3,7 +3,7 @@
  * moved. Forged, old and unsigned receipts must never let an old key be destroyed.
  */
 import { execFileSync } from 'node:child_process';
-import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { REPOSITORY } from '../support/built-cli.ts';
@@ -142,9 +142,10 @@ test('old keys are retired and destroyed only with signed receipts, and the last
 
 test('the commands of the recipe work as they are printed', async () => {
   const { london, berlin, folder } = places();
-  const text = readFileSync(join(REPOSITORY, 'docs/recipes.md'), 'utf8');
-  const start = text.indexOf('## Hand keys over');
-  const recipe = text.slice(start, text.indexOf('\n## ', start + 1));
+  const recipe = readFileSync(join(REPOSITORY, 'docs/2-move/air-gapped.md'), 'utf8');
+  execFileSync('sh', ['-ec', readFences(recipe)[0]?.text ?? ''], { cwd: folder });
+  expect(readFileSync(join(folder, 'london.pem'), 'utf8')).toContain('PUBLIC KEY');
+  for (const name of ['signing.key', 'london.pem']) rmSync(join(folder, name));
   const [settings = ''] = readFences(recipe).flatMap(({ language, text: yaml }) => (language === 'yaml' ? [yaml] : []));
   for (const name of ['parcel', 'signing-key', 'signed-by', 'path']) expect(settings).toContain(`${name}:`);
   await london.fixture.fill('source', 3, 0);

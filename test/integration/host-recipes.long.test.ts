@@ -14,7 +14,7 @@ import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../support/softhsm
 import { SshHosts } from '../support/sshd.ts';
 import { TokenOracle } from '../support/token-oracle.ts';
 
-const RECIPES = readFileSync(join(REPOSITORY, 'docs/recipes.md'), 'utf8').split(/^## /m);
+const RECIPES = readFileSync(join(REPOSITORY, 'docs/2-move/other-hosts.md'), 'utf8').split(/^## /m);
 
 /** Returns the code blocks of one language in a recipe. */
 function printed(heading: string, language: string): string[] {
@@ -73,7 +73,7 @@ async function keysOn(device: string): Promise<(readonly [string, string])[]> {
 }
 
 test('secret keys move from an old host, and key pairs stay there', async () => {
-  const recipe = 'Reach the HSM client of an old host';
+  const recipe = 'A host without Node.js 20';
   writeFileSync(join(dir, 'devices.yaml'), printed(recipe, 'yaml').join('\n'), { mode: 0o600 });
   const keys = makeKeys('old');
   const module = PlainModule.load(SOFTHSM_MODULE);
@@ -91,7 +91,7 @@ test('secret keys move from an old host, and key pairs stay there', async () => 
 });
 
 test('keys move between two HSMs whose clients are on two hosts', async () => {
-  const recipe = 'Two HSMs whose clients are on two hosts';
+  const recipe = '# HSM clients on other hosts';
   // Only the installed files have other paths here.
   const program = installCli(
     join(dir, 'opt'),

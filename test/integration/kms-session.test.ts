@@ -10,7 +10,7 @@ import { OPERATIONS } from '../../src/simulators/kms/operation-table.ts';
 import { type Answer, base64, WRAPPING_KEY, wrapFor } from '../support/kms-service-client.ts';
 import { answerProblems, operationOf } from '../support/kms-service-model.ts';
 
-/** Operations that are always refused, as docs/kms-simulator.md describes. */
+/** Operations that are always refused, as docs/8-reference/kms-simulator.md describes. */
 const ALWAYS_REFUSED = ['UpdatePrimaryRegion'];
 
 let service: KmsService;

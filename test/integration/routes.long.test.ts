@@ -1,4 +1,4 @@
-/** Runs every cell of the table in docs/routes.md on simulated devices. */
+/** Runs every cell of the table in docs/2-move/routes.md on simulated devices. */
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';

@@ -1,4 +1,7 @@
-/** The adapter vault against a real server. keyferry has only the policies of docs/vault.md, and the tests are root. */
+/**
+ * The adapter vault against a real server. keyferry has only the policies of docs/2-move/vault.md, and the tests are
+ * root.
+ */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,5 +1,5 @@
 /**
- * Tests the capabilities that docs/yubihsm.md lists for an authentication key. Each playbook runs with these
+ * Tests the capabilities that docs/2-move/yubihsm.md lists for an authentication key. Each playbook runs with these
  * capabilities, and fails if any one of them is missing.
  */
 import { readFileSync } from 'node:fs';
@@ -19,7 +19,7 @@ import { newYubiFixture, openYubiRoute, type YubiFixture, yubiPlaybook } from '.
 
 /** The capabilities in the playbook's row of the table. The word `those` stands for the row before it. */
 function documented(playbook: string): readonly string[] {
-  const text = readFileSync(join(import.meta.dirname, '../../docs/yubihsm.md'), 'utf8');
+  const text = readFileSync(join(import.meta.dirname, '../../docs/2-move/yubihsm.md'), 'utf8');
   const rows = [...text.matchAll(/^\| ([a-z-]+) \| ([a-z, -]+) \|$/gm)].map(([, name = '', list = '']) => ({
     name,
     list,

@@ -40,9 +40,9 @@ const DONE = { state: 'done', exitCode: 0, error: null, leftovers: [] };
 
 /** The playbook that the documentation gives for this. */
 function reimport(): string {
-  const text = readFileSync(join(import.meta.dirname, '../../docs/yubihsm.md'), 'utf8');
+  const text = readFileSync(join(import.meta.dirname, '../../docs/6-back-up/yubihsm-backup.md'), 'utf8');
   const [, playbook] = /```yaml\n(keyferry: 1\nplaybook: reimport-escrow\n[\s\S]*?)```/.exec(text) ?? [];
-  if (playbook === undefined) throw new Error('docs/yubihsm.md has no playbook reimport-escrow');
+  if (playbook === undefined) throw new Error('docs/6-back-up/yubihsm-backup.md has no playbook reimport-escrow');
   return playbook;
 }
 

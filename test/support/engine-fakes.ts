@@ -1,3 +1,4 @@
+/** A source and a target in memory, and runs on them, for tests of the rules of the engine itself. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -63,7 +63,7 @@ export function readHeadingLinks(text: string): { readonly file: string; readonl
   return [...links].map(([, file = '', heading = '']) => ({ file, heading }));
 }
 
-/** The names by which links can reach the headings of a page, as GitHub derives them, and those of `<a id="…">`. */
+/** The names by which links can reach the headings of a page, as GitHub derives them. */
 export function readAnchors(text: string): ReadonlySet<string> {
   const headings = [...text.replace(/^```[\s\S]*?^```/gm, '').matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) =>
     heading
@@ -72,7 +72,7 @@ export function readAnchors(text: string): ReadonlySet<string> {
       .replace(/[^\p{L}\p{N}_ -]/gu, '')
       .replaceAll(' ', '-'),
   );
-  return new Set([...headings, ...[...text.matchAll(/<a id="([^"]+)">/g)].map(([, id = '']) => id)]);
+  return new Set(headings);
 }
 
 /** Lines of the shell fences, without comments and empty ones; `a && b` gives both. */

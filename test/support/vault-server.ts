@@ -104,9 +104,9 @@ export class VaultServer {
     return names.filter((name) => name.startsWith(prefix));
   }
 
-  /** Stores a policy of docs/vault.md for a mount, and returns its name. */
+  /** Stores a policy of docs/2-move/vault.md for a mount, and returns its name. */
   async printedPolicy(role: 'target' | 'source', mount: string): Promise<string> {
-    const page = readFileSync(join(REPOSITORY, 'docs/vault.md'), 'utf8');
+    const page = readFileSync(join(REPOSITORY, 'docs/2-move/vault.md'), 'utf8');
     const [target = '', source = ''] = [...page.matchAll(/```hcl\n(.*?)```/gs)].map(([, policy]) => policy);
     const policy = { target, source }[role].replaceAll('"transit/', `"${mount}/`);
     await this.call('PUT', `sys/policies/acl/${role}-${mount}`, { policy });

@@ -1,4 +1,7 @@
-/** Runs the commands of docs/fleet.md as they are printed, through the whole retirement, and compares their output. */
+/**
+ * Runs the commands of docs/7-automate/fleet.md as they are printed, through the whole retirement, and compares their
+ * output.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -6,7 +9,7 @@ import { readFences } from '../../../test/support/markdown.ts';
 import { DAY_MS, FleetFixture } from './support/fleet-fixture.ts';
 import { searchServer } from './support/history-search.ts';
 
-const fences = readFences(readFileSync(join(import.meta.dirname, '../../../docs/fleet.md'), 'utf8'));
+const fences = readFences(readFileSync(join(import.meta.dirname, '../../../docs/7-automate/fleet.md'), 'utf8'));
 const textsOf = (language: string) => fences.filter((fence) => fence.language === language).map(({ text }) => text);
 const withoutTimes = (text: string): string => text.trim().replace(/\d{4}-\d\d-\d\dT\d\d:\d\dZ/g, 'TIME');
 

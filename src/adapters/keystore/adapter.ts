@@ -1,4 +1,6 @@
-/** The adapter `keystore`: a PKCS#12, JKS, PEM or JWK file as a source of keys. docs/keystores.md describes it. */
+/**
+ * The adapter `keystore`: a PKCS#12, JKS, PEM or JWK file as a source of keys. docs/2-move/keystores.md describes it.
+ */
 import { createPublicKey } from 'node:crypto';
 import type { Adapter } from '../../device/adapter.ts';
 import { ABSENT, applied, blocks, done } from '../../device/kit/action.ts';

@@ -1,6 +1,6 @@
 /**
  * A simulated YubiHSM 2. It takes and returns the same bytes as a device behind Yubico's connector, so every client
- * works with it. docs/yubihsm-simulator.md lists what is not simulated.
+ * works with it. docs/8-reference/yubihsm-simulator.md lists what is not simulated.
  */
 import { randomInt } from 'node:crypto';
 import {

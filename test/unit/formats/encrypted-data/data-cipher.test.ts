@@ -15,7 +15,7 @@ test.each<[string, Uint8Array]>([
     Buffer.from('{"customer":"4711","name":"Müller","iban":"CH93 0076 2011 6238 5295 7","open":true}'),
   ],
   ['a program', readFileSync(process.execPath).subarray(0, 100_000)],
-  ['a picture', readFileSync(new URL('../../../../docs/report.png', import.meta.url))],
+  ['a picture', readFileSync(new URL('picture.png', import.meta.url))],
   ['zeros', Buffer.alloc(64)],
 ])('%s does not look random', (_name, content) => {
   expect(looksRandom(content)).toBe(false);

@@ -1,0 +1,110 @@
+/** Types commands into a folder, as a reader of the manual does. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
+
+import { expect, onTestFinished } from 'vitest';
+import { type CliResult, installCli, startCli } from '../support/built-cli.ts';
+import { runCli } from '../support/cli-in-process.ts';
+
+/** These commands ask before they begin. The reader agrees with `--yes`, which a rollback accepts only with a run. */
+const ASKING = /^keyferry (run|migrate|retire|devices --test)\b(?!.* --(yes|dry-run)\b)/;
+
+export class Reader {
+  readonly #root = mkdtempSync(join(tmpdir(), 'keyferry-manual-'));
+  /** Programs in this folder come first on the PATH. */
+  readonly bin = dirname(installCli(join(this.#root, 'bin')));
+  readonly env: Record<string, string> = {
+    PATH: `${this.bin}:/usr/bin:/bin:${process.env.PATH}`,
+    HOME: this.#root,
+    AWS_EC2_METADATA_DISABLED: 'true',
+  };
+  /** Maps the placeholders of a page to what the reader types instead. */
+  readonly typesInstead = new Map<string, string>();
+  dir = this.#root;
+  /** The stdout and stderr of all commands so far. */
+  seen = '';
+
+  constructor() {
+    onTestFinished(() => rmSync(this.#root, { recursive: true, force: true }));
+  }
+
+  write(name: string, content: string | Uint8Array, mode = 0o600): void {
+    const path = resolve(this.dir, name);
+    mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+    writeFileSync(path, content, { mode });
+  }
+
+  read(name: string): string {
+    return readFileSync(join(this.dir, name), 'utf8');
+  }
+
+  /** Types commands that must succeed, and returns the stdout of the last one. */
+  async do(...commands: readonly string[]): Promise<string> {
+    let stdout = '';
+    for (const command of commands) stdout = await this.type(command, 0);
+    return stdout;
+  }
+
+  /** Returns the stdout of the command. */
+  async type(printed: string, exitCode: number): Promise<string> {
+    let command = printed;
+    for (const [placeholder, value] of this.typesInstead) command = command.replaceAll(placeholder, value);
+    const { code, stdout, stderr } = await this.#run(command);
+    this.seen += stdout + stderr;
+    expect(code, `${command}\n${stdout.slice(-2000)}${stderr.slice(-2000)}`).toBe(exitCode);
+    return stdout;
+  }
+
+  async #run(command: string): Promise<CliResult> {
+    const done = { code: 0, signal: null, stdout: '', stderr: '' };
+    const options = { cwd: this.dir, env: this.env };
+    if (command.startsWith('cd ')) {
+      this.dir = resolve(this.dir, command.slice('cd '.length));
+      return { ...done, code: existsSync(this.dir) ? 0 : 1 };
+    }
+    if (command.startsWith('export ')) {
+      Object.assign(this.env, Object.fromEntries(this.#argumentsOf(command).map((word) => word.split('='))));
+      return done;
+    }
+    if (!command.startsWith('keyferry ')) {
+      const { status, stdout, stderr } = spawnSync('sh', ['-c', command], {
+        cwd: this.dir,
+        env: { ...process.env, ...this.env },
+        encoding: 'utf8',
+      });
+      return { ...done, code: status, stdout, stderr };
+    }
+    const [, words = '', file, ampersand] = /^(.*?)(?: > (\S+)|( &))?$/.exec(command) ?? [];
+    const args = [...this.#argumentsOf(words), ...(ASKING.test(words) ? ['--yes'] : [])];
+    if (ampersand !== undefined) return await this.#serve(args);
+    if (command === 'keyferry rollback')
+      return await startCli(args, { ...options, hasTerminal: true, answers: [['Roll back ', 'y']] }).result;
+    const result = await runCli(args, { ...options, ...(file === undefined ? { columns: 160 } : {}) });
+    if (file !== undefined) this.write(file, result.stdout);
+    return result;
+  }
+
+  /** Starts a server on a free port, which the reader then types in place of the printed one. */
+  async #serve(args: readonly string[]): Promise<CliResult> {
+    const at = args.indexOf('--port') + 1;
+    const { child, result } = startCli(args.with(at, '0'), { cwd: this.dir, env: this.env });
+    onTestFinished(async () => {
+      child.kill();
+      await result;
+    });
+    const ready = once(child.stdout ?? child, 'data').then(([line]): CliResult => {
+      this.typesInstead.set(`http://127.0.0.1:${args[at]}`, JSON.parse(line).url);
+      return { code: 0, signal: null, stdout: line, stderr: '' };
+    });
+    return await Promise.race([ready, result]);
+  }
+
+  /** A real shell splits the words, so quotes and patterns work as they do for the reader. */
+  #argumentsOf(command: string): string[] {
+    const printed = execFileSync('sh', ['-c', `printf '%s\\0' ${command}`], { cwd: this.dir, encoding: 'utf8' });
+    return printed.split('\0').slice(1, -1);
+  }
+}
