@@ -31,7 +31,6 @@ const SLOWEST = [
     'workflows/kms-estimate',
     'cli/whole-migration',
   ].map((name) => `/${name}.long.test.ts`),
-  
 ];
 
 function rankOf({ moduleId }: TestSpecification): number {
