@@ -19,7 +19,7 @@ import { readAnchors, readFences, readFileLinks, readHeadingLinks, readShellComm
 const ROOT = join(import.meta.dirname, '..');
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 
-describe('docs/8-reference/errors.md', () => {
+describe('docs/errors.md', () => {
   const { path } = generateErrorDocs();
 
   test.each(Object.entries(ERROR_CODES))('lists %s once, with its meaning and what to do', (code, spec) => {

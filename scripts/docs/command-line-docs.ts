@@ -104,7 +104,7 @@ function exitCodes(): string {
 |---|---|
 ${rows.join('\n')}
 
-If several exit codes apply, the first one in this list is used: ${EXIT_CODE_PRECEDENCE.join(', ')}. [errors.md](errors.md) lists every error code and what to do.
+If several exit codes apply, the first one in this list is used: ${EXIT_CODE_PRECEDENCE.join(', ')}. [errors.md](../errors.md) lists every error code and what to do.
 `;
 }
 
