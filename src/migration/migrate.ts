@@ -117,7 +117,7 @@ interface FoundStages {
   readonly stages: readonly Stage[];
   /** Null: the migration has no list of keys. */
   readonly listed: ReadonlyMap<string, Listing> | null;
-  /** False for an object besides keys that nobody has to copy. */
+  /** Returns false for a certificate, public key or data object that nobody has to copy. */
   readonly isNeeded: (object: Locator) => boolean;
 }
 

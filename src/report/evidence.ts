@@ -110,7 +110,7 @@ export const foldersOf = (names: Iterable<string>): ReadonlySet<string> =>
 /** Lines are written in blocks of this many characters, because each write is a system call. */
 const BLOCK_CHARACTERS = 65_536;
 
-/** The record of 100,000 keys has 80 MB, so no file is held in memory. */
+/** Joins lines to the parts of a file, so that the record of a large run is never in memory as a whole. */
 export async function* inBlocks(lines: Iterable<string> | AsyncIterable<string>): AsyncIterable<string> {
   let text = '';
   for await (const line of lines) {

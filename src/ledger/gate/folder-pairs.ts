@@ -43,9 +43,10 @@ export async function pairNeeds(
   const look = async (folder: BoundDevice): Promise<void> => {
     const facts = await folder.device.folder?.();
     if (facts === undefined || !(await opens(holder, key, facts))) return;
-    isSeen = true;
     if (facts.isBackup) backups.push(folder.description.label);
     else if (key.class === 'private' && wantsWarnings) warnings.push(...(await arrivalWarnings(folder, holder)));
+    // A folder counts as seen only after its comparison, so that a failure becomes a warning.
+    isSeen = true;
   };
   // The pair of a folder can do nothing but wrap and unwrap.
   const { wrap, sign, verify } = key.attributes;
@@ -111,7 +112,7 @@ async function namesOn(holder: BoundDevice): Promise<ReadonlySet<string>> {
 async function arrivalWarnings(folder: BoundDevice, holder: BoundDevice): Promise<readonly string[]> {
   const { serial } = holder.description;
   const salt = saltBytes(folder.description.salt ?? '');
-  // A search for a missing key can be slow. So after the first doubt, one listing of the device answers for all keys.
+  // A search for a missing key can be slow. So the device is listed once, after the first key that is not the same.
   let names: Promise<ReadonlySet<string>> | undefined;
   const hasName = async ({ locator }: KeyRecord): Promise<boolean> => {
     names ??= namesOn(holder);

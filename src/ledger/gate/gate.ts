@@ -65,7 +65,7 @@ export interface Verdict extends Way {
   readonly file?: string;
   /** True if the ledger has a copy or successor on these devices that does not hold. */
   readonly refutes: boolean;
-  /** They do not block. Empty without `wantsWarnings`. */
+  /** Warnings do not block. The list is empty without `wantsWarnings`. */
   readonly warnings: readonly string[];
 }
 
