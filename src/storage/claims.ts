@@ -103,7 +103,7 @@ export async function claim<Conflict>(
       const modifiedAt = timeOf(path);
       let live = 0;
       let isMeetingKilled = false;
-      for (const { lock, pid, others } of claimsIn(path)) {
+      for (const { lock, pid, others } of claimsIn(folder)) {
         const isOwn = others.has(request.own);
         if (!others.isHeld && (isOwn || others.isForgotten)) deleteClaim(lock);
         if (others.isHeld) live += 1;
@@ -130,8 +130,8 @@ const timeOf = (folder: string): bigint => statSync(folder, { bigint: true }).mt
  * Returns a function that says whether another run has claimed a text since this time, in milliseconds since the epoch.
  * The folder forgets claims after a while, and /run/lock when the computer restarts.
  */
-export function earlierClaims({ path }: ClaimFolder, own: string, since: number): (text: string) => boolean {
-  const claims = [...claimsIn(path, false)].map(({ others }) => others);
+export function earlierClaims(folder: ClaimFolder, own: string, since: number): (text: string) => boolean {
+  const claims = [...claimsIn(folder, false)].map(({ others }) => others);
   const later = claims.filter((others) => others.modifiedAt >= since && !others.has(own));
   return (text) => later.some((others) => others.has(text));
 }
@@ -165,13 +165,14 @@ const unlocked = new Map<string, ReadClaim>();
 
 /** Without the lock of the folder, a claim may be half written. So it counts as held, and is not touched. */
 function* claimsIn(
-  path: string,
+  { path, isShared }: ClaimFolder,
   hasFolderLock = true,
 ): Iterable<{ readonly lock: string; readonly pid: number; readonly others: ReadClaim }> {
   // The age of a file is measured by the clock that wrote its time. The clock of this process may differ.
   const now = statSync(path).mtimeMs;
   const names = readdirSync(path);
-  if (unlocked.size > names.length) unlocked.clear();
+  // A private folder has few files, so its size does not show that remembered claims are gone.
+  if (isShared && unlocked.size > names.length) unlocked.clear();
   for (const name of names) {
     const [, pid] = CLAIM.exec(name) ?? [];
     const lock = join(path, name);

@@ -135,6 +135,17 @@ test('stays as a file if a killed process was using the same, so that its run ca
   expect(earlierClaims(folder, 'another', Date.now() + 1_000)('key two')).toBe(false);
 });
 
+test('the claims of killed processes are opened once, although claims in a private folder come in between', async () => {
+  for (const name of ['keyferry-1-00000000000a', 'keyferry-1-00000000000b'])
+    for (const ending of ['db', 'claim']) writeFileSync(join(folder.path, `${name}.${ending}`), '');
+  await take(['key one']);
+  // A process that opened these claims again would miss their hashes, and delete them.
+  for (const name of ['a', 'b']) rmSync(join(folder.path, `keyferry-1-00000000000${name}.claim`));
+  await take(['key one'], { path: await aFolder(), isShared: false });
+  await take(['key two']);
+  expect(readdirSync(folder.path).filter((name) => name.startsWith('keyferry-1-0000'))).toHaveLength(2);
+});
+
 describe('files that another account has put into the folder', () => {
   const CLAIM = 'keyferry-1-0123456789ab.db';
 
