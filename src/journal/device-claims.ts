@@ -38,6 +38,9 @@ export interface DeviceClaims {
   release(): void;
 }
 
+/** Says that a claim lists the devices of its objects. The claims of older versions do not. */
+const LISTS_DEVICES = 'lists devices';
+
 interface Conflict {
   readonly device: BoundDevice;
   /** The label of a key that both runs use. Null if one of the runs needs the device for itself. */
@@ -70,6 +73,7 @@ export async function claimDevices(options: ClaimOptions, uses: readonly DeviceU
         run,
         own: ownText(run),
         texts: async function* () {
+          yield LISTS_DEVICES;
           if (database !== null) yield database;
           yield* texts();
         },
@@ -80,7 +84,7 @@ export async function claimDevices(options: ClaimOptions, uses: readonly DeviceU
       const answer = await claim(folder, request).catch(async (error: unknown) => {
         if (!folder.isShared || !(error instanceof KeyferryError)) throw error;
         folders.splice(folders.indexOf(folder), 1);
-        await notice(unprotected(home, error.message));
+        await notice(unprotected(home, `${error.message.replace(/\.$/, '')}.`));
         return null;
       });
       if (answer === null) continue;
@@ -113,16 +117,23 @@ export async function claimDevices(options: ClaimOptions, uses: readonly DeviceU
   }
   const textOf = (object: UsedObject): string => textWithId(object, ids.get(object.device));
   return {
-    add: async (objects) =>
-      await claimAll(
+    add: async (objects) => {
+      const devices = new Set<BoundDevice>();
+      for await (const { device } of objects()) devices.add(device);
+      const deviceTexts = [...devices].map((device) => `objects on ${ids.get(device) ?? idOf(device)}`);
+      return await claimAll(
         async function* () {
+          yield* deviceTexts;
           for await (const object of objects()) yield textOf(object);
         },
         async (claims) => {
+          // A comparison needs a hash of each object, and no other run of this computer can start in the meantime.
+          if (claims(LISTS_DEVICES) && !deviceTexts.some(claims)) return null;
           for await (const object of objects()) if (claims(textOf(object))) return object;
           return null;
         },
-      ),
+      );
+    },
     release,
   };
 }

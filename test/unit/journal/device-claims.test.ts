@@ -1,10 +1,11 @@
-/** Tests which devices two runs take for the same one if devices are on other hosts. */
+/** Tests which devices two runs take for the same one, and which claims a run compares with its keys. */
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { BoundDevice } from '../../../src/device/adapter.ts';
-import { claimDevices } from '../../../src/journal/device-claims.ts';
+import { claimDevices, type DeviceClaims } from '../../../src/journal/device-claims.ts';
+import { claim } from '../../../src/storage/claims.ts';
 
 type Trust = BoundDevice['description']['trust'];
 
@@ -40,4 +41,40 @@ test('software tokens with equal serial numbers are different devices if they ar
 
 test('an HSM is the same device from every host', async () => {
   expect(await canBothRun('hardware', 'alice@one', 'alice@two')).toBe(false);
+});
+
+test('a run does not compare each of its keys with each claim on other devices', async () => {
+  const home = join(mkdtempSync(join(tmpdir(), 'keyferry-claims-')), 'home');
+  const held: DeviceClaims[] = [];
+  onTestFinished(() => {
+    for (const each of held) each.release();
+  });
+  /** Claims one key, and returns how often its list was read. */
+  const claimKeyOn = async (host: string): Promise<number> => {
+    const device = deviceOn(host, 'software');
+    const options = { home, run: `run-${held.length}`, notice: async () => undefined, shared: null };
+    const claims = await claimDevices(options, [{ device, isExclusive: false }]);
+    held.push(claims);
+    const objects = vi.fn(() => [{ device, name: 'payments', label: 'payments' }]);
+    await claims.add(objects);
+    return objects.mock.calls.length;
+  };
+  const alone = await claimKeyOn('one');
+  for (const host of ['two', 'three', 'four']) expect(await claimKeyOn(host)).toBe(alone);
+  await expect(claimKeyOn('three')).rejects.toMatchObject({ code: 'target-held' });
+});
+
+test('a run compares its keys with a claim of an older version, which does not list its devices', async () => {
+  const home = join(mkdtempSync(join(tmpdir(), 'keyferry-claims-')), 'home');
+  const shared = { path: mkdtempSync(join(tmpdir(), 'keyferry-claims-')), isShared: true };
+  const texts = () => ['object ["S1"] payments'];
+  const older = await claim(shared, { run: 'older', own: 'run older', texts, findConflict: async () => null });
+  const device = deviceOn('one', 'hardware');
+  const claims = await claimDevices({ home, run: 'newer', notice: async () => undefined, shared }, []);
+  onTestFinished(() => {
+    claims.release();
+    if ('release' in older) older.release();
+  });
+  const added = claims.add(() => [{ device, name: 'payments', label: 'payments' }]);
+  await expect(added).rejects.toMatchObject({ code: 'target-held' });
 });
