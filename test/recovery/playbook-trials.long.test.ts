@@ -15,7 +15,7 @@ const TRIALS = sized(1, 3);
 const SEED = 14;
 /** The officers of a cluster sign outside of keyferry, so no trial can finish the run. */
 const FOR_OFFICERS = 'quorum-create-user.yaml';
-/** Each of these has the adapters and the kind of result of a playbook that CI rehearses. */
+/** Each of these uses the adapters of a playbook that CI rehearses. */
 const ONLY_IN_SOAK = [
   // rehearsal-trials.long.test.ts rehearses these two in CI.
   'classic-to-cloudhsm',
@@ -35,9 +35,16 @@ const ONLY_IN_SOAK = [
   'hsm-restore',
   'kms-reimport',
   'kms-replicate',
+  'kms-rotate',
   'replace-keys',
   'retire-keys-1-stop-encrypting',
   'retire-keys-2-stop-decrypting',
+  'rewrap-data-keys',
+  'split-wrap-roles',
+  'store-certificates',
+  'to-hsm',
+  'to-kms',
+  'vault-to-vault',
   'yubihsm-backup',
   'yubihsm-to-cloud-package',
   'yubihsm-to-kms',

@@ -110,7 +110,7 @@ export async function filmed(
 }
 
 /** So many images of each run are in its sample, even if earlier runs had all their kinds. */
-const FEWEST_IMAGES = 4;
+const FEWEST_IMAGES = 2;
 
 /**
  * Returns a function that chooses some images of a run: one of each kind that no earlier sample had, and random ones up
