@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { openSession } from '../../src/index.ts';
 import type { PlanDocument } from '../../src/report/documents.ts';
+import { startCli } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
 import { MigrationFixture, simulated, waits, work } from '../support/migration-fixture.ts';
 
@@ -295,4 +296,16 @@ test('the plans of run and migrate fit on a terminal of 80 by 24, and a reason s
     expect(screen.join(' ')).toMatch(/rsa-oaep-sha256.* 45 keys/);
   }
   expect(await lines('plan', 'to-hsm', '--verbose')).toContain('For each key:');
+});
+
+test('a Ctrl-C at the very end of a stage keeps the next stage from starting', async () => {
+  const fixture = await aFixture();
+  await fixture.fill('locked-', 1, { isExportable: false });
+  // The second entry of this kind is the last one of the first run.
+  const signals = [{ signal: 'SIGINT', kind: 'owner', nth: 2 }] as const;
+  const ended = await startCli(['migrate', '--yes'], { cwd: fixture.dir, signals }).result;
+  expect(ended).toMatchObject({ code: 130, stderr: expect.stringContaining('has not started its next run') });
+  expect(await fixture.labels('target')).toEqual(['key-0001', 'key-0002', 'key-0003']);
+  await fixture.keyferry('migrate', '--yes');
+  expect(await fixture.labels('target')).toHaveLength(4);
 });

@@ -75,6 +75,19 @@ test('a worker that is stopped returns its keys at once, and another one finishe
   expect(stdout).toContain('No key needs your attention.');
 });
 
+test('a worker ends at a signal that arrives after its last key', async () => {
+  const fixture = await workerFixture(server);
+  const owner = await fixture.startOwner();
+  // The second entry of this kind says that the worker has stopped helping.
+  const signal = { signal: 'SIGTERM', kind: 'helper', nth: 2 } as const;
+  const worker = fixture.start('worker', ['worker', '--once'], LONG, signal);
+  await fixture.database.untilRow(`SELECT FROM keyferry.entries WHERE payload::json->>'kind' = 'helper'`);
+  owner.child.kill('SIGCONT');
+  expect(await worker.result).toMatchObject({ code: 130 });
+  expect(lastJson(await owner.result)).toMatchObject(DONE);
+  await expectWhole(fixture);
+});
+
 test('a worker of another version or with other devices does not touch the run, and says why', async () => {
   const fixture = await workerFixture(server);
   const { dir } = fixture.migration;

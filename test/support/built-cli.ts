@@ -20,7 +20,7 @@ export interface SignalAtEntry {
   readonly signal: NodeJS.Signals;
   readonly nth: number;
   /** Counts only entries of this kind. */
-  readonly kind?: 'intent' | 'outcome' | 'item';
+  readonly kind?: 'intent' | 'outcome' | 'item' | 'helper' | 'owner';
   /** Counts only intents of this action. */
   readonly action?: string;
   /** Delays the signal. Without it, no call to a device and no other entry comes between the entry and the signal. */

@@ -66,6 +66,7 @@ export async function worker(shell: Shell, given: CommonOptions & WorkerOptions)
   for (;;) {
     let isBusy = false;
     for (const { run, isOpen, isHeld } of runs) {
+      if (shell.interrupts.hasSignalledRun()) break;
       if (uptime() < (restingUntil.get(run) ?? 0)) continue;
       try {
         if (isHeld && isOpen) isBusy = (await help(shell, nextOptions(), run)) || isBusy;
@@ -90,6 +91,7 @@ export async function worker(shell: Shell, given: CommonOptions & WorkerOptions)
         await pass(error, run);
       }
     }
+    if (shell.interrupts.hasSignalledRun()) return INTERRUPTED;
     if (once && !isBusy) return 0;
     await sleep(POLL_MS);
     runs = await fetchSharedRuns(home, journal, true).catch(async (error) => {

@@ -23,6 +23,11 @@ export interface Interrupts {
    * Sends signals to this run from now on, until the returned function is called. `say` prints a line for the operator.
    */
   hold(run: Interruptible, say: (text: string) => void): () => void;
+  /**
+   * True if a run has received a signal. A run that had nothing left to do ends as usual, so a command with several
+   * runs must look here before it goes on.
+   */
+  hasSignalledRun(): boolean;
   /** Registers a function to be called when the command is interrupted. Call the returned function to remove it. */
   onInterrupt(close: () => Promise<void>): () => void;
   /** Rejects with Interruption after the `onInterrupt` functions have finished. Never resolves. */
@@ -36,6 +41,7 @@ export function createInterrupts(endNow: () => void): Interrupts {
   const closers = new Set<() => Promise<void>>();
   let current: { readonly run: Interruptible; readonly say: (text: string) => void; signals: number } | null = null;
   let isEnding = false;
+  let hasSignalledRun = false;
   let reject: (reason: Interruption) => void = () => undefined;
   const interrupted = new Promise<never>((_resolve, rejectPromise) => {
     reject = rejectPromise;
@@ -50,6 +56,7 @@ export function createInterrupts(endNow: () => void): Interrupts {
 
   return {
     interrupted,
+    hasSignalledRun: () => hasSignalledRun,
     signal() {
       if (current === null) {
         if (isEnding) return endNow();
@@ -57,6 +64,7 @@ export function createInterrupts(endNow: () => void): Interrupts {
         void end();
         return;
       }
+      hasSignalledRun = true;
       current.signals += 1;
       if (current.signals === 1) {
         const { run, afterwards = `Resume with: keyferry resume ${run}` } = current.run;

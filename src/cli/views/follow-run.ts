@@ -3,6 +3,7 @@
  * cancel and demo.
  */
 
+import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type ContinueOptions, continueRun } from '../../session/continue-run.ts';
 import { shortName } from '../../session/find-run.ts';
 import type { Follow } from '../../session/start-run.ts';
@@ -17,6 +18,10 @@ type Place = Pick<CommonOptions, 'home' | 'json' | 'carried'>;
 const followingUntil =
   (shell: Shell, options: Place, finish: (view: RunView, result: RunResult) => Promise<void>): Follow =>
   async (begin) => {
+    if (shell.interrupts.hasSignalledRun())
+      throw new KeyferryError('interrupted', 'The command was interrupted, so it has not started its next run.', {
+        hint: 'Repeat the command to go on.',
+      });
     const display = await progressDisplay(shell.io, options.json);
     const view = runView(createScreen(shell.io, options.carried), display, options.json);
     try {
