@@ -15,6 +15,7 @@ const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url));
 const DELAY_MS = 200;
 /** Keys that a machine moves at the same time. */
 const CONCURRENCY = 4;
+const MAX_KEYS = 5_000;
 
 const DEVICES = {
   classic: { adapter: 'luna-classic', driver: 'simulated', state: 'classic' },
@@ -70,19 +71,23 @@ async function onMachines<T>(
 
 /**
  * Returns keys per second while all machines were at work. Their start is left out, because it does not matter for a
- * migration of hours.
+ * migration of hours. On slow cores, a short run can end before all machines work. It is repeated with more keys.
  */
 async function speedOf(machines: number, options: Pick<CaseOptions, 'keys' | 'dir'>): Promise<number> {
-  return await onMachines(machines, options, async ({ database, isDone }) => {
+  const speed = await onMachines(machines, options, async ({ database, isDone }) => {
     await isDone;
     const select = "SELECT at, writer FROM keyferry.entries WHERE payload::json ->> 'kind' = 'item' ORDER BY at";
     const ends = (await database.query(select)).map(({ at, writer }) => ({ at: Number(at), writer }));
     const writers = [...new Set(ends.map(({ writer }) => writer))];
-    if (writers.length < machines) throw new Error(`only ${writers.length} of ${machines} machines had anything to do`);
+    if (writers.length < machines) return null;
     const from = Math.max(...writers.map((each) => ends.find(({ writer }) => writer === each)?.at ?? 0));
     const to = Math.min(...writers.map((each) => ends.findLast(({ writer }) => writer === each)?.at ?? 0));
-    return (1000 * ends.filter(({ at }) => at > from && at <= to).length) / (to - from);
+    return to > from ? (1000 * ends.filter(({ at }) => at > from && at <= to).length) / (to - from) : null;
   });
+  if (speed !== null) return speed;
+  const keys = 2 * options.keys;
+  if (keys > MAX_KEYS) throw new Error(`the ${machines} machines never worked at the same time`);
+  return await speedOf(machines, { ...options, keys });
 }
 
 /** The speed of four machines, as a multiple of that of one. */

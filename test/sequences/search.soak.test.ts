@@ -1,7 +1,7 @@
 /**
- * Plays as many generated sequences as fit into 20 minutes. KEYFERRY_SEARCH_SEED repeats a search. With
- * KEYFERRY_SEARCH_MINUTES, the search takes another time, and the number of sequences that it must reach changes with
- * it.
+ * Plays as many generated sequences as fit into 20 minutes, and at least 300 on slow cores. KEYFERRY_SEARCH_SEED
+ * repeats a search. With KEYFERRY_SEARCH_MINUTES, the search takes another time, and the number of sequences that it
+ * must reach changes with it.
  */
 import { randomInt } from 'node:crypto';
 import { expect, it, onTestFinished } from 'vitest';
@@ -15,6 +15,8 @@ const MINUTES = Number(process.env.KEYFERRY_SEARCH_MINUTES ?? 20);
 const MIN_SEQUENCES_PER_MINUTE = 15;
 /** The time to shrink a sequence that fails. */
 const SPARE_MINUTES = 30;
+/** A test must pass on cores that are this many times slower. */
+const SLOWER = 10;
 
 it(
   'loses nothing, and promises nothing false, in a long search',
@@ -27,6 +29,7 @@ it(
       seed: SEED,
       maxSequences: Number.MAX_SAFE_INTEGER,
       maxMs: MINUTES * 60_000,
+      minSequences: MIN_SEQUENCES_PER_MINUTE * MINUTES,
       shrinks: true,
     });
     const { passed, destroying, commands } = result;
@@ -37,5 +40,5 @@ it(
     expect(passed).toBeGreaterThanOrEqual(MIN_SEQUENCES_PER_MINUTE * MINUTES);
     expect(destroying).toBeGreaterThanOrEqual(passed / 3);
   },
-  (MINUTES + SPARE_MINUTES) * 60_000,
+  (SLOWER * MINUTES + SPARE_MINUTES) * 60_000,
 );

@@ -8,8 +8,9 @@ export interface SearchOptions {
   readonly sequences: fc.Arbitrary<Sequence>;
   readonly seed: number;
   readonly maxSequences: number;
-  /** No further sequence begins after this time. */
+  /** No further sequence begins after this time, if `minSequences` have passed. */
   readonly maxMs?: number;
+  readonly minSequences?: number;
   /** True: a sequence that fails is made shorter, which can take minutes. */
   readonly shrinks?: boolean;
   readonly commandLine?: CommandLine;
@@ -26,12 +27,13 @@ export interface SearchResult {
 
 export async function search(player: Player, options: SearchOptions): Promise<SearchResult> {
   const { sequences, seed, maxSequences, maxMs = Number.POSITIVE_INFINITY, shrinks = false, commandLine } = options;
+  const { minSequences = 0 } = options;
   const counts = { passed: 0, destroying: 0, commands: 0 };
   const end = performance.now() + maxMs;
   let hasFailed = false;
   const property = fc.asyncProperty(sequences, async (sequence) => {
     // The time limit of fast-check would leave a sequence running, and would also cut the shrinking short.
-    if (!hasFailed && performance.now() > end) throw new fc.PreconditionFailure(true);
+    if (!hasFailed && counts.passed >= minSequences && performance.now() > end) throw new fc.PreconditionFailure(true);
     const outcome = await player.play(sequence, commandLine).catch((error: unknown) => {
       hasFailed = true;
       throw error;
