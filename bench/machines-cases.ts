@@ -15,6 +15,7 @@ const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url));
 const DELAY_MS = 200;
 /** Keys that a machine moves at the same time. */
 const CONCURRENCY = 4;
+const MIN_KEYS_TOGETHER = 64;
 const MAX_KEYS = 5_000;
 
 const DEVICES = {
@@ -82,11 +83,13 @@ async function speedOf(machines: number, options: Pick<CaseOptions, 'keys' | 'di
     if (writers.length < machines) return null;
     const from = Math.max(...writers.map((each) => ends.find(({ writer }) => writer === each)?.at ?? 0));
     const to = Math.min(...writers.map((each) => ends.findLast(({ writer }) => writer === each)?.at ?? 0));
-    return to > from ? (1000 * ends.filter(({ at }) => at > from && at <= to).length) / (to - from) : null;
+    const together = ends.filter(({ at }) => at > from && at <= to).length;
+    // Keys end in batches, so a short overlap would give any speed.
+    return together < MIN_KEYS_TOGETHER ? null : (1000 * together) / (to - from);
   });
   if (speed !== null) return speed;
   const keys = 2 * options.keys;
-  if (keys > MAX_KEYS) throw new Error(`the ${machines} machines never worked at the same time`);
+  if (keys > MAX_KEYS) throw new Error(`the ${machines} machines worked together for too few keys`);
   return await speedOf(machines, { ...options, keys });
 }
 
