@@ -25,6 +25,7 @@ import { type PlanProgress, planItems } from './plan-items.ts';
 import { mayRun, templateReferences } from './preview-arguments.ts';
 import { deletesOnlyTemporaryObjects, deletesSource, effectivePlaybook, routesOf } from './routes.ts';
 import { previewContext } from './step-preview.ts';
+import { switchedOffWarnings } from './switched-off-keys.ts';
 
 export interface MakePlanOptions {
   readonly playbook: Playbook;
@@ -139,6 +140,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
       ...warnings,
       ...(await roomWarnings(items, playbook)),
       ...openDataWarnings({ playbook, inputs, items }, ledger),
+      ...switchedOffWarnings({ each, items }, ledger),
       ...(options.fingerprint
         ? []
         : [

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { lastJson } from '../support/built-cli.ts';
 import { errorOf } from '../support/canary-refusals.ts';
+import { aFixtureWithKeys, changeKey } from '../support/fixture-changes.ts';
 import {
   atDay,
   filesUnder,
@@ -204,4 +205,18 @@ it('a key is not destroyed while a listed file needs it', async () => {
   // Nothing is assumed about a file that has changed since its commit.
   fixture.write('invoice.bin', 'Nobody knows which key has written this file.');
   expect(await reasons()).toEqual([expect.stringMatching(/nothing proves that the new key reads it/), null]);
+});
+
+it('a plan that moves a key again warns about the uses that its retirement has switched off', async () => {
+  const fixture = await aFixtureWithKeys(['payments-a', 'payments-b']);
+  const warnings = async () => String((await fixture.json('plan', 'hsm-to-hsm.yaml')).warnings);
+  await fixture.json('run', 'hsm-to-hsm.yaml', '--yes');
+  const { run } = await fixture.json('run', STOP_ENCRYPTING, '--yes');
+  expect(await warnings()).not.toContain('retirement');
+  await changeKey(fixture, 'target', 'payments-a', 'delete-key');
+  expect(await warnings()).toMatch(/has switched off encrypt on 1 of these keys \(payments-a\), .* roll back/);
+  await fixture.json('rollback', String(run), '--yes');
+  expect(await warnings()).not.toContain('retirement');
+  await fixture.json('run', 'hsm-to-hsm.yaml', '--yes');
+  expect((await fixture.keyferry('check', 'source', 'target')).code).toBe(0);
 });
