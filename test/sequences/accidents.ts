@@ -55,9 +55,24 @@ function revert(fixture: Fixture, part: string, copy: string): void {
   const before = switchOffs();
   restoreFolder(`${copy}/${part}`, fixture.path(part));
   if (part === 'source') history.isLostListVisible = false;
+  if (part === 'home') forgetSwitchOffs(fixture, copy);
   if (part !== 'home' || !wasListed || knowsList(fixture)) return;
   const usesIn = (dir: string): number => dataKeyIn(`${dir}/source`)?.uses.length ?? 0;
   // A key that only decrypts looks normal to a state directory that has never seen it encrypt.
   const isNoticeable = usesIn(fixture.dir) === 0 || fixture.runs.some(({ playbook }) => playbook === 'replace-keys');
   history.isLostListVisible = switchOffs() < before && usesIn(fixture.dir) < usesIn(copy) && isNoticeable;
+}
+
+/**
+ * The state directory has lost the runs that have switched off uses since the copy was saved. It cannot tell these keys
+ * from keys whose owner has taken the uses away, and their copies rightly lack such uses.
+ */
+function forgetSwitchOffs(fixture: Fixture, copy: string): void {
+  const { uses } = fixture.history;
+  const saved = readDevice(`${copy}/source`).keys;
+  for (const key of readDevice(fixture.path('source')).keys) {
+    const then = saved.find(({ material }) => material === key.material)?.uses ?? [];
+    const known = (uses.get(key.material) ?? []).filter((use) => key.uses.includes(use) || !then.includes(use));
+    uses.set(key.material, known);
+  }
 }

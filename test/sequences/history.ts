@@ -18,7 +18,7 @@ export interface History {
   now: number;
   /** Oldest first. A state directory that has returned to an earlier state lacks some of them. */
   readonly runs: StartedRun[];
-  /** Maps the material of each key to the uses that it had when it was first seen. */
+  /** Maps the material of each old key to the uses that a copy needs: those that are on, or were switched off. */
   readonly uses: Map<string, readonly Use[]>;
   /** Maps the material of an old key to the material of the keys that runs have put in its place. */
   readonly successors: Map<string, readonly string[]>;

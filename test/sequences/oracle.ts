@@ -24,7 +24,7 @@ export function readTruth(fixture: Fixture): Truth {
   const [source, target] = [readDevice(fixture.path('source')), readDevice(fixture.path('target'))];
   const keys = [...source.keys, ...target.keys];
   const { uses, contents } = fixture.history;
-  for (const key of keys) if (!uses.has(key.material)) uses.set(key.material, key.uses);
+  for (const key of source.keys) uses.set(key.material, [...new Set([...(uses.get(key.material) ?? []), ...key.uses])]);
   const dataKeys = keys.filter(({ label }) => label === labelOf(DATA_KEY)).map(({ material }) => material);
   return {
     source: source.keys,

@@ -13,6 +13,7 @@ const STEPS_2_AND_3 = [
   'wait',
   'run retire-keys-3-destroy --skip-blocked',
 ];
+const WEAKER_COPY = ['delete target', 'run hsm-to-hsm'];
 
 export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
   {
@@ -94,5 +95,38 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     start: 3,
     steps: ['write invoice old', 'check', STEP_1, ...STEPS_2_AND_3],
     left: 1,
+  },
+  {
+    name: 'a lost copy is moved again after step 1, so that it cannot encrypt',
+    theme: 'move',
+    victim: 'aes',
+    start: 2,
+    steps: [...WEAKER_COPY, ...STEPS_2_AND_3],
+    left: 1,
+  },
+  {
+    name: 'such a copy is all that is left, and the state directory loses step 1',
+    theme: 'move',
+    victim: 'aes',
+    start: 2,
+    steps: [...WEAKER_COPY, 'revert home 2', ...STEPS_2_AND_3],
+    left: 1,
+  },
+  {
+    name: 'such a copy is all that is left, and the state directory has never seen the key encrypt',
+    theme: 'move',
+    victim: 'aes',
+    start: 2,
+    steps: [...WEAKER_COPY, 'revert home 3', ...STEPS_2_AND_3],
+    // The AES key goes. The HMAC key stays, because nothing can compare it without the record of its move.
+    left: 1,
+  },
+  {
+    name: 'step 1 is rolled back before a lost copy is moved again',
+    theme: 'move',
+    victim: 'aes',
+    start: 2,
+    steps: ['delete target', 'rollback retire-keys-1-stop-encrypting', 'run hsm-to-hsm', STEP_1, ...STEPS_2_AND_3],
+    left: 0,
   },
 ];
