@@ -11,7 +11,12 @@ const OPTIONS = ['-i', 'elsewhere=nothing, says Anna', '--yes'];
 const APPROVERS = ['alice', 'bob'];
 
 /** Runs the last two steps of the retirement. Two people approve the destruction after the waiting time. */
-async function destroyOldKeys(sample: StoredSample, args: readonly string[], count: number): Promise<void> {
+async function destroyOldKeys(
+  sample: StoredSample,
+  args: readonly string[],
+  count: number,
+  total = KEYS,
+): Promise<void> {
   const signers = people();
   onTestFinished(() => signers.remove());
   const person = (name: string) => signers.person(name, 'p-256');
@@ -30,7 +35,7 @@ async function destroyOldKeys(sample: StoredSample, args: readonly string[], cou
       await sample.json('approve', String(run), '--as', approver, '--signature', 'signature');
     }
     expect(await sample.json('resume')).toMatchObject(done(count));
-    expect(await sample.json('overview')).toMatchObject({ total: KEYS, counts: { destroyed: count } });
+    expect(await sample.json('overview')).toMatchObject({ total, counts: { destroyed: count } });
   });
 }
 
@@ -64,5 +69,17 @@ test('a migration of release 5f26468d with successors, files that are not in pla
     { label: 'payments-stays-0001' },
     { label: 'payments-stays-0002' },
   ]);
+  expect(await sample.keyNames('target')).toEqual(onTarget);
+});
+
+test('a migration of release 97c406a7 that was killed in its first stage, with a key that needs a successor', async () => {
+  const sample = await openSample('97c406a7/interrupted');
+  expect(await sample.json('migrate', ...OPTIONS)).toMatchObject({
+    runs: [done(KEYS), { state: 'done', summary: { replaced: 1 } }],
+  });
+  const onTarget = await sample.keyNames('target');
+  expect(await sample.json('retire', '--step', '1', ...OPTIONS)).toMatchObject({ runs: [done(KEYS + 1)] });
+  await destroyOldKeys(sample, [], KEYS + 1, KEYS + 1);
+  expect(await sample.keys('source')).toEqual([]);
   expect(await sample.keyNames('target')).toEqual(onTarget);
 });

@@ -1,4 +1,4 @@
-/** Scripts and playbooks that were written for release 5f26468d still work: entries may be added, but never removed. */
+/** Scripts, playbooks and programs of earlier releases still work: entries may be added, but never removed. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import {
@@ -6,14 +6,15 @@ import {
   commandOptions,
   type Entries,
   errorCodes,
+  exportedTypes,
+  exportedValues,
   outputFields,
   playbookInputs,
 } from '../support/surface.ts';
 
-type Section = 'commands' | 'errorCodes' | 'playbooks' | 'actions' | 'json' | 'csv' | 'required';
-const released: Record<Section, Entries> = JSON.parse(
-  readFileSync(new URL('samples/5f26468d/surface.json', import.meta.url), 'utf8'),
-);
+type Section = 'commands' | 'errorCodes' | 'playbooks' | 'actions' | 'json' | 'csv' | 'required' | 'library' | 'types';
+const surfaceOf = (release: string): Record<Section, Entries> =>
+  JSON.parse(readFileSync(new URL(`samples/${release}/surface.json`, import.meta.url), 'utf8'));
 
 /** Lists the names and entries of `all` that `some` lacks. */
 function missing(all: Entries, some: Entries = {}): readonly string[] {
@@ -24,7 +25,9 @@ function missing(all: Entries, some: Entries = {}): readonly string[] {
   });
 }
 
-describe('the surface of release 5f26468d', () => {
+describe.each(['5f26468d', '97c406a7'])('the surface of release %s', (release) => {
+  const released = surfaceOf(release);
+
   test.each([
     ['commands', commandOptions],
     ['errorCodes', errorCodes],
@@ -45,9 +48,14 @@ describe('the surface of release 5f26468d', () => {
     expect(Object.keys(ofReleased).sort()).toEqual(Object.keys(released.required).sort());
     expect(missing(ofReleased, released.required)).toEqual([]);
   });
+});
 
-  test('is compared so that a removed name or entry is found, and a new one is accepted', () => {
-    const now = { keys: ['--where', '--new'], check: [] };
-    expect(missing({ keys: ['--where', '--no-kcv'], plan: [] }, now)).toEqual(['keys: --no-kcv', 'plan']);
-  });
+test('the package has all values and types that release 97c406a7 exports', async () => {
+  const { library, types } = surfaceOf('97c406a7');
+  expect([...missing(library, await exportedValues()), ...missing(types, exportedTypes())]).toEqual([]);
+});
+
+test('a surface is compared so that a removed name or entry is found, and a new one is accepted', () => {
+  const now = { keys: ['--where', '--new'], check: [] };
+  expect(missing({ keys: ['--where', '--no-kcv'], plan: [] }, now)).toEqual(['keys: --no-kcv', 'plan']);
 });

@@ -1,12 +1,13 @@
-/** Reads the names that scripts and playbooks rely on, in the form of test/stored/samples/5f26468d/surface.json. */
+/** Reads the names that scripts and playbooks rely on, in the form of the files surface.json in test/stored. */
 import { generateKeyPairSync } from 'node:crypto';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command, Option } from 'commander';
 import { parse } from 'yaml';
 import { createProgram } from '../../src/cli/command-line.ts';
 import type { Shell } from '../../src/cli/shell.ts';
 import { ERROR_CODES } from '../../src/errors/codes.ts';
+import { openSession } from '../../src/index.ts';
 import { REPOSITORY } from './built-cli.ts';
 import { runCli } from './cli-in-process.ts';
 import { aFolder } from './journal-folder.ts';
@@ -131,7 +132,12 @@ export async function outputFields(lines: Record<'json' | 'csv', readonly string
     return line.endsWith('(first line)') ? JSON.parse(stdout.split('\n')[0] ?? '') : json;
   };
   const json: Record<string, string[]> = {};
-  for (const line of lines.json) json[line] = Object.keys(await jsonOf(line));
+  for (const line of lines.json) {
+    // The earlier lines must work without a migration in the folder.
+    if (line.startsWith('migrate '))
+      write('migration.yaml', 'keyferry: 1\nmigration: surface\nfrom: source\nto: target\n');
+    json[line] = Object.keys(await jsonOf(line));
+  }
   const csv: Record<string, string[]> = {};
   for (const line of lines.csv) {
     const [heading = ''] = (await run(line)).stdout.split('\n');
@@ -141,4 +147,31 @@ export async function outputFields(lines: Record<'json' | 'csv', readonly string
       .map((column, index) => `${index + 1} ${column}`);
   }
   return { json, csv };
+}
+
+/** The entries of the package, the values that each of them exports, and the methods of a session. Only inside of a test. */
+export async function exportedValues(): Promise<Entries> {
+  const { exports }: { exports: Record<string, { default?: string }> } = JSON.parse(readShipped('package.json'));
+  const entries: Record<string, string[]> = { 'package.json exports': Object.keys(exports) };
+  for (const [name, { default: file }] of Object.entries(exports)) {
+    if (file === undefined) continue;
+    const values = Object.entries(await import(join(REPOSITORY, file)));
+    entries[join('keyferry', name)] = values.map(([key, value]) => `${key}: ${typeof value}`);
+  }
+  const devices = join(await aFolder(), 'devices.yaml');
+  writeFileSync(devices, 'devices:\n  source: { adapter: pkcs11, driver: simulated }\n', { mode: 0o600 });
+  return { ...entries, 'a session': Object.keys(await openSession({ devices })) };
+}
+
+/** The types in each report of api/, and the members of its interfaces. */
+export function exportedTypes(): Entries {
+  const namesIn = (report: string): string[] =>
+    [...report.matchAll(/^export (?:interface|type|class) (\w+)(?:.*\{\n([\s\S]*?)^\})?/gm)].flatMap(
+      ([, name = '', body = '']) => [
+        name,
+        ...[...body.matchAll(/^ {4}(?:readonly )?(\w+)\??[:(<]/gm)].map(([, member]) => `${name}.${member}`),
+      ],
+    );
+  const files = readdirSync(join(REPOSITORY, 'api')).filter((name) => name.endsWith('.api.md'));
+  return Object.fromEntries(files.map((file) => [file, namesIn(readShipped(`api/${file}`).replaceAll('\r', ''))]));
 }
