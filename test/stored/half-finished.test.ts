@@ -79,7 +79,7 @@ test('a migration of release 97c406a7 that was killed in its first stage, with a
   });
   const onTarget = await sample.keyNames('target');
   expect(await sample.json('retire', '--step', '1', ...OPTIONS)).toMatchObject({ runs: [done(KEYS + 1)] });
-  await destroyOldKeys(sample, [], KEYS + 1, KEYS + 1);
+  await destroyOldKeys(sample, ['-i', 'prefix='], KEYS + 1, KEYS + 1);
   expect(await sample.keys('source')).toEqual([]);
   expect(await sample.keyNames('target')).toEqual(onTarget);
 });

@@ -3,8 +3,7 @@ import { chmod, cp, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'vitest';
-import type { CliResult } from './built-cli.ts';
-import { runCli } from './cli-in-process.ts';
+import { runCli, type Said } from './cli-in-process.ts';
 import { aFolder } from './journal-folder.ts';
 
 const SAMPLES = fileURLToPath(new URL('../stored/samples/', import.meta.url));
@@ -21,7 +20,7 @@ export interface StoredSample {
   readonly dir: string;
   /** Runs a command in the folder. It must end with exit code 0, and its output must match. */
   expect(output: RegExp, ...args: readonly string[]): Promise<void>;
-  run(...args: readonly string[]): Promise<CliResult>;
+  run(...args: readonly string[]): Promise<Said>;
   /** Runs a command with `--json`, and returns its result. It must end with exit code 0. */
   json(...args: readonly string[]): Promise<Readonly<Record<string, unknown>>>;
   keys(device: string): Promise<readonly ListedKey[]>;
