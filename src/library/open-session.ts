@@ -32,6 +32,7 @@ import { surveyDevice } from '../survey/survey-device.ts';
 import { surveyJson } from '../survey/survey-json.ts';
 import { countVerdict, NONE_VERIFIED } from '../workflows/checks/verify-run.ts';
 import type { RunResult } from '../workflows/engine.ts';
+import { type Method, requireKnownOptions } from './known-options.ts';
 import { type LibraryCall, withCaller } from './library-caller.ts';
 import type {
   ContinueOptions,
@@ -45,6 +46,7 @@ import type {
 
 /** Checks the devices file, and opens no device. A session holds nothing between its calls, so it has no `close`. */
 export async function openSession(settings: SessionSettings): Promise<Session> {
+  requireKnownOptions('openSession', settings);
   const { journal } = settings;
   const home = resolve(settings.home ?? '.keyferry');
   const places = {
@@ -88,7 +90,7 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
       return asJson((await work(each.caller, options, { confirm, follow: each.follow })).document);
     });
 
-  return {
+  return withOptionsChecked({
     migrate: (file, given = {}) =>
       inMigration(file, given, (caller, options, attendant) =>
         migrate(
@@ -181,7 +183,34 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
           parsed(jsonReport(readRunRecord(stored, isOwned))),
         ),
       ),
-  };
+  });
+}
+
+/** The position of the options among the arguments of each method. */
+const OPTIONS_AT = {
+  migrate: 1,
+  retire: 2,
+  plan: 1,
+  run: 1,
+  resume: 1,
+  retry: 1,
+  cancel: 1,
+  rollback: 1,
+  verify: 1,
+  check: 2,
+  survey: 2,
+} as const satisfies Record<Exclude<Method, 'openSession'>, number>;
+
+function withOptionsChecked(session: Session): Session {
+  const checked = Object.entries(OPTIONS_AT).map(([name, at]) => {
+    const method = name as keyof typeof OPTIONS_AT;
+    const call = async (...args: readonly unknown[]): Promise<unknown> => {
+      requireKnownOptions(method, args[at] ?? {});
+      return await Reflect.apply(session[method], session, args);
+    };
+    return [method, call];
+  });
+  return { ...session, ...Object.fromEntries(checked) };
 }
 
 function sessionOptions({
