@@ -236,6 +236,10 @@ export interface Finding {
   readonly reason: string;
   /** The outputs of the call, if they are known before the run. Later steps are previewed with these values. */
   readonly outputs?: Outputs;
+  /** For a `duplicate` with the name of a successor: how that key is weaker than a new one, such as `is exportable`. */
+  readonly weakness?: string | undefined;
+  /** For `block`: another object is in the way, so the call may work with another name. */
+  readonly isNameTaken?: true;
 }
 
 export interface ActionCall<Args = Readonly<Record<string, unknown>>> {

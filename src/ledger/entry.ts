@@ -147,6 +147,8 @@ export class KeyEntry {
   /** A file for a device that keyferry does not see has the wrapped key. */
   packaged: Dated | undefined;
   receipt: Dated | undefined;
+  /** A run has called the device with this serial number to generate a successor, and has not finished the key. */
+  generation: { readonly run: string; readonly serial: string; readonly isOver: boolean } | undefined;
   /** For a key in a folder: the run that has tried or restored it, on the device with the key pair. */
   trial: Dated | undefined;
   /** A key service got the material of this key. */

@@ -6,7 +6,7 @@ import type { Fact } from '../device/action-spec.ts';
 import { isAlreadyThere, type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { compactLocator } from '../keys/compact-record.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
-import { isKeyRef, isObjectClass, type KeyRecord, type Locator } from '../keys/key-record.ts';
+import { isKeyRef, isObjectClass, type KeyRecord, type Locator, renamed } from '../keys/key-record.ts';
 import { markText } from '../keys/run-mark.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 import { addTo } from '../lists-by-key.ts';
@@ -103,6 +103,8 @@ class RunFacts {
   /** Maps the index of an item to the time at which its key was destroyed. */
   readonly #destroyed = new Map<number | null, number>();
   readonly #compared = new Map<number | null, Fingerprint>();
+  /** The indexes of the items for which a successor may have been generated. */
+  readonly #generating = new Set<number | null>();
   /** The files under each name that the manifest has for a key. */
   readonly #list = new Map<string, string[]>();
   readonly #statement: string | undefined;
@@ -240,6 +242,9 @@ class RunFacts {
       if (entry.kind === 'intent' && entry.compared !== undefined) this.#compared.set(entry.call.item, entry.compared);
     for (const { entry, at } of entries({ kinds: ['outcome'], scopes, steps: ids('destroyed') }))
       if (entry.kind === 'outcome' && entry.result === 'applied') this.#destroyed.set(entry.call.item, at);
+    for (const { entry } of entries({ kinds: ['intent', 'outcome'], scopes, steps: ids('successor') }))
+      if (entry.kind === 'intent') this.#generating.add(entry.call.item);
+      else if (entry.kind === 'outcome' && entry.result === 'not-applied') this.#generating.delete(entry.call.item);
     const certified = new Map<string, number>();
     for (const { entry, at } of entries({ kinds: ['outcome'], scopes, steps: ids('certificate') })) {
       const { id } = ((entry.kind === 'outcome' && entry.outputs?.imported) || {}) as { readonly id?: string };
@@ -361,6 +366,12 @@ class RunFacts {
     const arrived = targetKeyOf(stored)?.locator;
     const target = targets.find((to) => arrived === undefined || to.serial === arrived.serial);
     if (target === undefined) return;
+    const { run, isOver } = this.#record;
+    if (
+      this.#generating.has(stored.item.index) &&
+      (stored.state === 'needs-attention' || (ending === 'pending' && !isOver))
+    )
+      entry.generation = { run, serial: target.serial, isOver };
     const isService = this.#linesOf('service-copy').some(({ device }) => device === target.name);
     const isLost = ending === 'failed' && stored.wasMigrated;
     // Material may have reached the service although the item needs attention.
@@ -387,7 +398,7 @@ class RunFacts {
       // A copy that the plan found has the material of its source, and usually its name.
       locator: compactLocator(
         arrived ?? {
-          ...record.locator,
+          ...(isReplaced ? namesakeOf(stored.item, record) : record.locator),
           serial: target.serial,
           fingerprint: isReplaced ? (stored.item.successor ?? null) : fingerprint,
           uniqueId: undefined,
@@ -464,6 +475,12 @@ class RunFacts {
       entry[field] = newer(entry[field], { by: fact.by, at, state, isOver: this.#record.isOver });
     }
   }
+}
+
+/** The name under which the plan has found the successor of a key. */
+function namesakeOf({ source, successorType }: StoredItem['item'], { locator }: KeyRecord): Locator {
+  const newName = source.kind === 'key' ? source.newName : undefined;
+  return { ...renamed({ kind: 'key', device: '', locator, newName }).locator, type: successorType ?? locator.type };
 }
 
 const OUTCOMES: Readonly<Record<Ending, Outcome['state']>> = {

@@ -27,6 +27,7 @@ export function itemLine(item: PlanItem): string {
     gate: item.gate,
     refutes: item.refutes,
     successor: item.successor,
+    successorType: item.successorType,
     source:
       item.source.kind === 'key'
         ? {

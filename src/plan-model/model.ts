@@ -40,6 +40,8 @@ export interface PlanItem {
   readonly refutes?: true;
   /** The fingerprint of a successor that the plan has found on the target. */
   readonly successor?: Fingerprint;
+  /** The type of that successor, if it differs from that of the old key. */
+  readonly successorType?: KeyRecord['type'];
   readonly source:
     | (Listing & {
         readonly kind: 'key';

@@ -22,7 +22,7 @@ import type { PlanItem } from '../plan-model/model.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { candidatesFor, noCommonMechanism, refusalsInWords } from './choose-mechanism.ts';
-import { gateFindings, noteFoundSuccessor, noteRefutation } from './gate-findings.ts';
+import { gateFindings, noteRefutation, withNamesakeJudged } from './gate-findings.ts';
 import { mayRun, previewArguments } from './preview-arguments.ts';
 import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './routes.ts';
 import { adoptOutputs, compareLocators, itemScope, keyScope } from './sources.ts';
@@ -51,6 +51,7 @@ export interface Draft {
   gate?: PlanItem['gate'];
   refutes?: PlanItem['refutes'];
   successor?: PlanItem['successor'];
+  successorType?: PlanItem['successorType'];
 }
 
 export const newDraft = (scope: Scope, record: KeyRecord | null): Draft => ({
@@ -346,10 +347,14 @@ async function previewStep(
   if (calls.length === 0) {
     return;
   }
-  const findings = await previewCalls(step, calls, askedDrafts, context);
+  let findings = await previewCalls(step, calls, askedDrafts, context);
   if (findings.length !== calls.length) {
     throw new Error(`${step.target} gave ${findings.length} answers to ${calls.length} previews of ${step.action}`);
   }
+  if (step.spec.establishes === 'successor')
+    findings = await inParallel(askedDrafts.entries(), keysAtOnce(context.devices.values()), ([at, draft]) =>
+      withNamesakeJudged(step, draft, findings[at] ?? [], context),
+    );
   const objections = await inParallel(askedDrafts.entries(), keysAtOnce(context.devices.values()), ([at, draft]) =>
     gateFindings(step, calls[at] ?? {}, draft, context),
   );
@@ -365,10 +370,6 @@ async function previewStep(
     applyFindings(draft, stepFindings);
   }
   await noteDifferences(step, askedDrafts, calls, context);
-  if (step.spec.establishes === 'successor')
-    await inParallel(askedDrafts, keysAtOnce(context.devices.values()), (draft) =>
-      noteFoundSuccessor(step, draft, context),
-    );
 }
 
 async function noteDifferences(

@@ -7,6 +7,7 @@ import type { Gate } from '../ledger/gate/gate.ts';
 import type { Step } from '../playbook/model.ts';
 import type { Draft } from './decide-items.ts';
 import { factOf, isArrivalFact, isGated, lossOf, questionOf, stepsBefore } from './gated-steps.ts';
+import { ADOPTION_WARNING, judgeNamesake, namesakeIn } from './namesakes.ts';
 import type { PreviewContext } from './step-preview.ts';
 
 type Arguments = Readonly<Record<string, unknown>>;
@@ -29,10 +30,12 @@ export async function gateFindings(
   return [...findings, { level: 'note', reason: `OVERRIDDEN: ${reason}` }];
 }
 
-function unreadable(error: unknown): string {
+function itemFailure(error: unknown): string {
   if (!(error instanceof KeyferryError) || error.scope !== 'item') throw error;
-  return `nothing shows that it may go: ${error.message.replace(/\.$/, '')}`;
+  return error.message.replace(/\.$/, '');
 }
+
+const unreadable = (error: unknown): string => `nothing shows that it may go: ${itemFailure(error)}`;
 
 interface Asking {
   readonly draft: Draft | null;
@@ -105,14 +108,48 @@ export async function noteRefutation(draft: Draft, { gate, playbook }: PreviewCo
   if (typeof verdict !== 'string' && verdict.refutes) draft.refutes = true;
 }
 
-/** The plan takes a key on the target as the successor by its name. From then on, only this material counts. */
-export async function noteFoundSuccessor(step: Step, draft: Draft, { devices, salt }: PreviewContext): Promise<void> {
-  const holder = devices.get(step.target);
-  const key = Object.values(draft.scope.steps[step.id] ?? {})
-    .filter(isKeyRef)
-    .find(({ locator }) => locator.class !== 'public');
-  if (draft.there === null || holder === undefined || key === undefined || salt === null) return;
+/**
+ * Returns the findings of a step that generates a successor, after the decision about a key that has its name already.
+ * If that key is the successor, only its present material counts from then on.
+ */
+export async function withNamesakeJudged(
+  step: Step,
+  draft: Draft,
+  findings: readonly Finding[],
+  context: PreviewContext,
+): Promise<readonly Finding[]> {
+  const { devices, salt, gate, playbook } = context;
+  const { record: old, scope } = draft;
+  const [holder, finding] = [devices.get(step.target), findings.find(({ level }) => level === 'duplicate')];
+  const key = finding && namesakeIn(finding);
+  if (old === null || holder === undefined || finding === undefined || key === undefined) return findings;
+  const isMigration = context.migration !== undefined;
+  const { kind, reason } = await judgeNamesake({
+    old,
+    holder,
+    finding,
+    playbook,
+    scope,
+    devices,
+    gate,
+    isMigration,
+  }).catch((error: unknown) => ({
+    kind: 'block',
+    reason: `the key with its name cannot be checked: ${itemFailure(error)}`,
+  }));
+  if (kind === 'block') return [{ level: 'block', reason }];
+  if (kind === 'skip') {
+    if (draft.action === 'move') Object.assign(draft, { action: 'skip', reasons: [reason] });
+    return [];
+  }
+  if (kind === 'adopted') {
+    context.warnings?.add(ADOPTION_WARNING);
+    // The adopted key takes the place of a successor that is lost.
+    if (gate?.ledger.find(old)?.successor?.locator.serial === key.locator.serial) draft.refutes = true;
+  }
+  if (key.locator.type !== old.type) draft.successorType = key.locator.type;
   const methods = holder.description.capabilities.fingerprints;
-  const found = await holder.device.fingerprint({ key, salt, methods }).catch(unreadable);
+  const found = salt && (await holder.device.fingerprint({ key, salt, methods }).catch(itemFailure));
   if (typeof found !== 'string' && found !== null) draft.successor = found;
+  return [{ ...finding, reason }];
 }

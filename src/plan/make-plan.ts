@@ -75,6 +75,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     routes: routesOf(playbook),
     ledger,
     override,
+    migration,
     openFolders: options.openFolders,
     warnings: gateWarnings,
     namesDifferences: true,

@@ -77,9 +77,10 @@ function planItem(
   const text = reasons.join('; ').replaceAll('.; ', '; ');
   const reason = action === 'block' && problem === undefined && place !== undefined ? `${place}: ${text}` : text;
   const item = { index, key, label, action, reason: action === 'move' ? null : reason, notes, source };
-  const { gate, refutes, successor } = draft;
+  const { gate, refutes, successor, successorType } = draft;
   const isAsked = gate !== undefined && (action === 'move' || action === 'duplicate');
-  return Object.assign(item, isAsked && { gate }, refutes && { refutes }, successor && { successor });
+  Object.assign(item, successor && { successor }, successorType && { successorType });
+  return Object.assign(item, isAsked && { gate }, refutes && { refutes });
 }
 
 interface Candidates {

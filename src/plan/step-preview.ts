@@ -32,6 +32,8 @@ export interface PreviewContext {
   readonly challengedCopies?: ChallengedCopies;
   /** The reason with which the operator overrides the gate. */
   readonly override?: string | undefined;
+  /** The name of the migration whose stage is planned. */
+  readonly migration?: string | undefined;
   /** True if the devices are also asked which attributes will differ on the copies. */
   readonly namesDifferences?: true;
   /** Gets the warnings of the gate. */

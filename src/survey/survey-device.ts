@@ -1,13 +1,16 @@
 /** Asks a device and its destinations how each key can get there, or what must replace it. Changes nothing. */
 
+import { randomBytes } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import type { AdapterSpec } from '../device/adapter.ts';
 import { type BoundDevice, type DeviceSettings, type Finding, isKind, notYet } from '../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts';
+import { type KeyRecord, type KeyRef, type Locator, locatorName } from '../keys/key-record.ts';
 import { RESTRICTION_NAMES } from '../keys/restrictions.ts';
+import { Gate } from '../ledger/gate/gate.ts';
 import { type MakePlanOptions, makePlan } from '../plan/make-plan.ts';
+import { recordedSuccessor } from '../plan/namesakes.ts';
 import { keyRefOf } from '../plan/sources.ts';
 import { listedRecord } from '../plan-model/digest.ts';
 import type { PlanItem } from '../plan-model/model.ts';
@@ -71,7 +74,7 @@ export async function surveyDevice(
       destinations.push({
         name: target.settings.name,
         cloning: cloning ?? null,
-        successors: await successorsOn(source, target, { keys, certificates }),
+        successors: await successorsOn(source, target, { keys, certificates, ledger }),
         ...(await routesTo(source, target, { keys, ledger, onProgress: display.show })),
       });
     }
@@ -189,37 +192,41 @@ const REPLACEMENTS = [
 async function successorsOn(
   source: BoundDevice,
   target: BoundDevice,
-  { keys, certificates }: Pick<SurveyRequest, 'keys' | 'certificates'>,
+  { keys, certificates, ledger }: Required<Pick<SurveyRequest, 'keys' | 'certificates' | 'ledger'>>,
 ): Promise<Destination['successors']> {
   const successors = new Map<string, Successor>();
   if (!is(source, 'pkcs11') || !is(target, 'pkcs11')) return successors;
+  const devices = new Map([source, target].map((bound) => [bound.role, bound]));
+  const gate = new Gate({ ledger, devices, salt: randomBytes(16).toString('hex'), now: Date.now });
+  const stateOf = async (old: KeyRecord, findings: readonly Finding[], by: string): Promise<Successor> => {
+    const key = await recordedSuccessor(ledger, old, target);
+    if (key !== null) return await certification(target, key, (certificates.get(old.id) ?? []).length > 0);
+    if (findings.some(({ level, isNameTaken }) => level === 'duplicate' || isNameTaken))
+      return (await gate.findCopy(source.role, old)) === null ? { state: 'taken', by } : { state: 'copied' };
+    const refusal = findings.find(({ level }) => level === 'block');
+    return refusal === undefined ? { state: 'possible', by } : { state: 'impossible', reason: refusal.reason };
+  };
   for (const { action, by, isFor } of REPLACEMENTS) {
     const staying = keys.filter(
       (key) => isFor(key) && !key.exportable && (key.type !== 'other' || key.algorithm !== undefined),
     );
     const calls = staying.map((key) => ({ like: keyRefOf(key, source.settings.name) }));
     const answers = await target.device.preview(action, calls, null);
-    const found = await inParallel(staying.entries(), keysAtOnce([target]), async ([index, { id, locator }]) => {
-      const isCertified = (certificates.get(id) ?? []).length > 0;
-      return [locatorName(locator), await successorIn(target, answers[index] ?? [], { by, isCertified })] as const;
+    await inParallel(staying.entries(), keysAtOnce([target]), async ([index, old]) => {
+      successors.set(locatorName(old.locator), await stateOf(old, answers[index] ?? [], by).catch(unreadable));
     });
-    for (const [name, successor] of found) successors.set(name, successor);
   }
   return successors;
 }
 
-/** `isCertified`: the old key has a certificate, so its successor needs one too. */
-async function successorIn(
-  { device }: BoundDevice,
-  findings: readonly Finding[],
-  { by, isCertified }: { readonly by: string; readonly isCertified: boolean },
-): Promise<Successor> {
-  const refusal = findings.find(({ level }) => level === 'block');
-  if (refusal !== undefined) return { state: 'impossible', reason: refusal.reason };
-  const existing = findings.find(({ level }) => level === 'duplicate');
-  if (existing === undefined) return { state: 'possible', by };
-  const key = existing.outputs?.private_key;
-  if (!isCertified || key === undefined) return { state: 'there' };
+function unreadable(error: unknown): Successor {
+  if (!(error instanceof KeyferryError) || error.scope !== 'item') throw error;
+  return { state: 'impossible', reason: error.message };
+}
+
+/** `isCertified`: the old key has a certificate, so its successor `key` needs one too. */
+async function certification({ device }: BoundDevice, key: KeyRef, isCertified: boolean): Promise<Successor> {
+  if (!isCertified || key.locator.class !== 'private') return { state: 'there' };
   const { outputs } = await device.perform({ action: CERTIFICATES, args: { key } });
   if (outputs.pem !== '') return { state: 'there' };
   const [storing = []] = await device.preview('store-certificate', [{ path: notYet('string') }], null);

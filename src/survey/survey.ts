@@ -39,12 +39,13 @@ export interface SurveyedKey extends Choice {
 /**
  * possible: the playbook `by` would generate a successor. impossible: it would not, for this reason. there: the device
  * has the successor. uncertified: it has the successor, but not its certificate, which the playbook `by` stores.
- * certified-elsewhere: it has the successor, and stores no certificates.
+ * certified-elsewhere: it has the successor, and stores no certificates. taken: another key has the name of the
+ * successor, and `by` needs a new name or adopts that key. copied: the key with that name is a copy of the old key.
  */
 export type Successor =
-  | { readonly state: 'possible' | 'uncertified'; readonly by: string }
+  | { readonly state: 'possible' | 'taken' | 'uncertified'; readonly by: string }
   | { readonly state: 'impossible'; readonly reason: string }
-  | { readonly state: 'there' | 'certified-elsewhere' };
+  | { readonly state: 'there' | 'certified-elsewhere' | 'copied' };
 
 /** A device that keys may go to. */
 export interface Destination {
@@ -184,6 +185,7 @@ function existingSuccessor(record: KeyRecord, { destinations, ledger }: SurveyRe
   for (const { name, successors } of destinations) {
     const successor = successors.get(locatorName(locator));
     const reason = `has a successor on ${name}`;
+    if (successor?.state === 'copied') return { route: 'nothing', reason: `the same key is on ${name}`, to: name };
     if (successor?.state === 'there') {
       // Without a run that replaced the key, nobody knows about its data.
       const entry = ledger?.find(record);
@@ -217,6 +219,12 @@ function withSuccessor(record: KeyRecord, choice: Choice, { destinations }: Surv
     const data =
       record.class === 'secret' && record.attributes.decrypt ? '; then reencrypt-data re-encrypts the data' : '';
     return { ...choice, reason: reason + data, to: name, by };
+  }
+  for (const { name, successor } of found) {
+    if (successor.state !== 'taken') continue;
+    const { by } = successor;
+    const taken = `the name of its successor is taken on ${name}, by a key that no run in this state directory has generated`;
+    return { ...choice, reason: `${choice.reason}, but ${taken}; the plan of ${by} says how to go on`, to: name, by };
   }
   if (destinations.length === 0) return choice;
   const [first] = found;

@@ -32,7 +32,7 @@ import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';
 import { suspensionOf } from '../calls/suspension.ts';
 import { whenSettled, withTimeout } from '../calls/timeout.ts';
-import type { Passage } from './pass-gate.ts';
+import { type GatedRun, type Passage, passNamesake } from './pass-gate.ts';
 import type { SequenceEvent } from './sequence.machine.ts';
 import type { SequenceContext } from './sequence-context.ts';
 import { keepResult, recordResult } from './step-result.ts';
@@ -62,7 +62,7 @@ export interface Creation {
 
 /** Steps 1 to 4. Rejects with the device's error if the call had no effect. */
 export async function changeDevice(
-  run: ChangingRun,
+  run: ChangingRun & GatedRun,
   step: Step,
   context: SequenceContext,
   { args, passage }: { readonly args: ActionCall['args']; readonly passage: Passage },
@@ -74,6 +74,7 @@ export async function changeDevice(
     const request = requestFor(run, step, context, { args, expectation });
     const forecast = await withChallengedCopy(run, step, args, await device.expect(request, source));
     if (forecast.already !== null) {
+      await passNamesake(run, step, context, args);
       const outputs = await outputsToFinish(run, step, context, forecast);
       return outputs === null ? 'step.skip' : recordResult(step, context, outputs, [], false);
     }

@@ -12,6 +12,7 @@ import type { Gate, Verdict } from '../../ledger/gate/gate.ts';
 import type { FreshArrival } from '../../ledger/gate/other-ways.ts';
 import { witnessOf } from '../../ledger/run-facts.ts';
 import { factOf, isArrivalFact, isGated, lossOf, questionOf } from '../../plan/gated-steps.ts';
+import { judgeNamesake } from '../../plan/namesakes.ts';
 import { previewArguments } from '../../plan/preview-arguments.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import type { Step } from '../../playbook/model.ts';
@@ -65,6 +66,28 @@ export async function passGate(
     if (loss === 'use' && isItem) passage = { ...passage, ...comparedValue(run, verdict, record) };
   }
   return passage;
+}
+
+/**
+ * For a key that has the name of the successor when the run is about to generate it. That key may be newer than the
+ * plan. Rejects with `key-stale` if the run must not take it for the successor.
+ */
+export async function passNamesake(
+  run: GatedRun,
+  step: Step,
+  { planned, values: scope }: SequenceContext,
+  args: ActionCall['args'],
+): Promise<void> {
+  if (step.spec.establishes !== 'successor' || planned?.source.kind !== 'key') return;
+  const { playbook, devices, gate } = run;
+  const [old, holder] = [planned.source.record, boundDevice(devices, step.target)];
+  const [findings = []] = await holder.device.preview(step.action, [args], run.salt);
+  const finding = findings.find(({ level }) => level === 'duplicate');
+  const asking = { playbook, scope, devices, gate, isMigration: run.plan.migration !== undefined, run: run.id };
+  const { kind, reason } = finding
+    ? await judgeNamesake({ old, holder, finding, ...asking })
+    : { kind: 'block', reason: findings[0]?.reason ?? 'the key with the name of its successor has changed' };
+  if (kind === 'block' || kind === 'skip') throw new KeyferryError('key-stale', `${old.label}: ${reason}`);
 }
 
 /** A step may have waited for approvals since the item began, so the key is read again. */

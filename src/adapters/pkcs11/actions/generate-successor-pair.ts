@@ -28,7 +28,7 @@ import {
   restrictionFindings,
   restrictionTemplate,
 } from './arriving-restrictions.ts';
-import { kindOf, namesakeFinding, replaceableKey } from './generate-successor.ts';
+import { kindOf, namesakeFinding, nameTaken, RENAME, replaceableKey } from './generate-successor.ts';
 import {
   ecKind,
   generatePair,
@@ -110,18 +110,25 @@ async function findingFor(token: Token, args: Args): Promise<Finding> {
   if (existing !== undefined) {
     const name = await token.nameAt(existing, 'private');
     const isNamesake = others.length === 0 && name.label === label;
-    if (!isNamesake) return block(`id ${id} on ${token.name} belongs to another key: the ${inWords(name)}`);
-    const { type, bits } = await token.facts(existing, 'private');
+    if (!isNamesake)
+      return nameTaken(`id ${id} on ${token.name} belongs to another key: the ${inWords(name)}; ${RENAME}`);
+    const facts = await token.facts(existing, 'private');
+    const { type, bits } = facts;
     const isSuccessor = type === successor.kind.type && (bits === 0 || bits >= successor.kind.bits);
     const outputs = { private_key: token.ref(name), public_key: token.ref({ ...name, class: 'public' }) };
-    return namesakeFinding(token, { type, bits }, successor.kind, isSuccessor ? outputs : null);
+    return namesakeFinding(
+      token,
+      facts,
+      { ...successor.kind, attributes: successor.attributes.private },
+      isSuccessor ? outputs : null,
+    );
   }
   // Applications find the public key and the certificate of a private key by its id. They must not find those of the
   // old key.
   const hasPublicKey = (await token.find('public', withId)).length > 0;
   if (hasPublicKey || (await certificatesWithId(token, id)).length > 0) {
     const what = hasPublicKey ? 'a public key' : 'a certificate';
-    return block(
+    return nameTaken(
       `${token.name} has ${what} with id ${id}, but no private key for it; delete the object, or give it another id`,
     );
   }

@@ -1,15 +1,15 @@
 /**
  * generate-successor generates a new key that takes the place of the key in `like`, which is non-exportable.
  * The new key has the same label, id and usage, and other material. It cannot be exported, unless the playbook says
- * otherwise. A key has one successor at most: a key of the same label and id that is on the device already counts as
- * the successor, and no other one is generated.
+ * otherwise. A key has one successor at most, so none is generated if the device has a key with that label and id.
+ * src/plan/namesakes.ts decides whether that key is the successor.
  */
 
 import type { Finding, Outputs } from '../../../device/adapter.ts';
 import { block, done, note } from '../../../device/kit/action.ts';
 import { attributes, key, keyAttributes } from '../../../device/kit/arguments.ts';
 import { CREATES_KEY } from '../../../device/kit/create-object.ts';
-import { type KeyRecord, type KeyRef, type KeyType, usageOf } from '../../../keys/key-record.ts';
+import { type KeyAttributes, type KeyRecord, type KeyRef, type KeyType, usageOf } from '../../../keys/key-record.ts';
 import { addTo } from '../../../lists-by-key.ts';
 import { type LastingArgsOf, object, withDefault } from '../../../schema/shape.ts';
 import type { Handle } from '../module/cryptoki.ts';
@@ -106,16 +106,47 @@ const strengthOf = ({ type, bits }: { readonly type: KeyType; readonly bits: num
 type Kind = { readonly type: KeyType; readonly bits: number };
 export const kindOf = ({ type, bits }: Kind): string => `${type} with ${bits} bits`;
 
+export const nameTaken = (reason: string): Finding => ({ ...block(reason), isNameTaken: true });
+
+interface Described extends Kind {
+  readonly curve?: string | undefined;
+  readonly attributes: KeyAttributes;
+}
+
 /**
- * Decides whether an existing key with the label and id of the successor counts as the successor. It does if it is
- * strong enough, because an earlier run may have been asked for a stronger type than this one. `outputs` is null if the
- * existing key is of another kind.
+ * Describes an existing key with the label and id of the successor. It may be the successor if it is strong enough,
+ * because an earlier run may have been asked for a stronger type than this one. `outputs` is null if it is not.
  */
-export function namesakeFinding(token: Token, existing: Kind, successor: Kind, outputs: Outputs | null): Finding {
+export function namesakeFinding(
+  token: Token,
+  existing: Described,
+  successor: Described,
+  outputs: Outputs | null,
+): Finding {
   const there = `${token.name} already has a key with this label and id`;
-  return outputs !== null
-    ? { level: 'duplicate', reason: `${there}, so it gets no successor`, outputs }
-    : block(`${there}, but it is ${kindOf(existing)}, not ${kindOf(successor)}; find out who uses that key`);
+  if (outputs !== null)
+    return {
+      level: 'duplicate',
+      reason: `${there}, so it gets no successor`,
+      outputs,
+      weakness: weaknessOf(existing, successor),
+    };
+  return nameTaken(
+    `the name of its successor is taken: ${there}, but it is ${kindOf(existing)}, not ${kindOf(successor)}; ${RENAME}`,
+  );
+}
+
+export const RENAME =
+  'find out who uses that key, and rename it, or give the successor another name with the columns new-label and new-id in a list of keys';
+
+/** An attribute that the device does not report counts as the weaker value. */
+function weaknessOf(existing: Described, successor: Described): string | undefined {
+  const { extractable, sensitive } = existing.attributes;
+  if (existing.type !== successor.type) return `is ${kindOf(existing)}, not ${kindOf(successor)}`;
+  if (existing.bits === 0 && existing.type !== 'des3') return 'does not show its length';
+  if (existing.bits === successor.bits && existing.curve !== successor.curve) return `is not on ${successor.curve}`;
+  if (extractable !== false && successor.attributes.extractable !== true) return 'is exportable';
+  return sensitive !== true && successor.attributes.sensitive !== false ? 'is not sensitive' : undefined;
 }
 
 async function findingsFor(token: Token, existing: Existing, args: Args): Promise<readonly Finding[]> {
@@ -126,11 +157,12 @@ async function findingsFor(token: Token, existing: Existing, args: Args): Promis
   const [namesake] = inPlace.filter(([{ label }]) => label === locator.label);
   if (namesake !== undefined) {
     const [name, handle] = namesake;
-    const { type, bits } = await token.facts(handle, 'secret');
+    const facts = await token.facts(handle, 'secret');
+    const { type, bits } = facts;
     const isSameKind = (type === 'generic-secret') === (successor.type === 'generic-secret');
     const isStrongEnough = bits === 0 || strengthOf({ type, bits }) >= strengthOf(successor);
     const isSuccessor = isSameKind && isStrongEnough;
-    return [namesakeFinding(token, { type, bits }, successor, isSuccessor ? { key: token.ref(name) } : null)];
+    return [namesakeFinding(token, facts, successor, isSuccessor ? { key: token.ref(name) } : null)];
   }
   const [other] = inPlace;
   const kind = { class: 'secret', type: successor.type, isGenerated: true } as const;
@@ -141,7 +173,7 @@ async function findingsFor(token: Token, existing: Existing, args: Args): Promis
   const replaced = note(`gets a successor: ${kindOf(successor)}, with new material`);
   if (other === undefined) return [...losses, replaced];
   const taken = `id ${locator.id} on ${token.name} belongs to another key: ${inWords(other[0])}`;
-  return token.uniqueIds ? [block(taken)] : [...losses, replaced, note(taken)];
+  return token.uniqueIds ? [nameTaken(`${taken}; ${RENAME}`)] : [...losses, replaced, note(taken)];
 }
 
 const targetOf = ({ locator }: KeyRef, { type }: Pick<NewSecretKey, 'type'>) =>

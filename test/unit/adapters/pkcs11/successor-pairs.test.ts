@@ -117,7 +117,7 @@ describe(ACTION, () => {
     withDevice({}, async (device) => {
       await makeSigningPair(device, 'P-256', pair);
       expect(await findingsOn(device, oldKey(like))).toEqual([
-        { level: 'block', reason: expect.stringMatching(reason) },
+        { level: 'block', reason: expect.stringMatching(reason), isNameTaken: true },
       ]);
     }),
   );
@@ -127,7 +127,7 @@ describe(ACTION, () => {
       const { privateKey } = await makeSigningPair(device, 'P-256', { label: 'tls', id: '0a' });
       await device.perform({ action: 'delete-key', args: { key: privateKey } });
       const reason = expect.stringMatching(/has a public key with id 0a, but no private key for it/);
-      expect(await findingsOn(device, oldKey())).toEqual([{ level: 'block', reason }]);
+      expect(await findingsOn(device, oldKey())).toEqual([{ level: 'block', reason, isNameTaken: true }]);
     }));
 
   it.each([
