@@ -17,7 +17,7 @@ inputs:
   prefix: { type: string, default: "", description: moves the keys whose label begins with this text }
   exportable: { type: boolean, default: false, description: "with true, Vault can export the new keys, also in plaintext; this cannot be undone" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, because Vault knows none" }
-  without_certificates: { type: boolean, default: false, description: "moves keys that have certificates, which stay behind" }
+  without_certificates: { type: boolean, default: false, description: "leaves out the certificates of the keys, for those that Vault refuses" }
 
 # Of a key pair, only the private key moves, because Vault computes the public key from it.
 keys:
@@ -46,15 +46,6 @@ each:
     with: { key: "${{ key }}", name: extractable, value: true }
     otherwise: skip
 
-  # Vault stores no certificates, so the plan blocks a key that has some.
-  - when: key.class == "private" && !inputs.without_certificates
-    steps:
-      - id: certificates
-        do: source.export-certificates
-        with: { key: "${{ key }}" }
-      - do: target.import-certificates
-        with: { certificates: "${{ steps.certificates.data }}", like: "${{ key }}" }
-
   - id: wrapped
     do: source.wrap-key
     with: { key: "${{ key }}", wrapping-key: "${{ steps.wrapper.key }}", mechanism: auto }
@@ -69,6 +60,15 @@ each:
       allow-lost: "${{ inputs.allow_lost }}"
   - do: verify.same-key
     with: { source: "${{ key }}", target: "${{ steps.copy.key }}" }
+
+  # Vault stores one chain for a key: its newest certificate, and those of the issuers.
+  - when: key.class == "private" && !inputs.without_certificates
+    steps:
+      - id: certificates
+        do: source.export-certificates
+        with: { key: "${{ key }}" }
+      - do: target.set-certificates
+        with: { key: "${{ steps.copy.key }}", certificates: "${{ steps.certificates.data }}" }
 
 finally:
   - do: source.delete-key

@@ -15,6 +15,7 @@ devices:
 inputs:
   prefix: { type: string, default: "", description: moves the keys whose name begins with this text }
   exportable: { type: boolean, default: false, description: "with true, Vault can export the new keys, also in plaintext; this cannot be undone" }
+  without_certificates: { type: boolean, default: false, description: leaves out the certificate chains of the keys }
 
 # The later versions of a key have the labels NAME:v2, NAME:v3 and so on. They move together with the first one.
 keys:
@@ -58,6 +59,14 @@ each:
       exportable: "${{ inputs.exportable }}"
   - do: target.compare-versions
     with: { key: "${{ steps.copy.key }}", proofs: "${{ steps.versions.proofs }}" }
+
+  - when: key.class == "private" && !inputs.without_certificates
+    steps:
+      - id: chains
+        do: source.export-chains
+        with: { key: "${{ key }}" }
+      - do: target.set-certificates
+        with: { key: "${{ steps.copy.key }}", certificates: "${{ steps.chains.data }}" }
 
 finally:
   - do: source.delete-key

@@ -14,8 +14,8 @@ export type {
   StoreDriver,
 } from './device/store/define-adapter.ts';
 export { defineAdapter, defineDriver } from './device/store/define-adapter.ts';
-export type { KeySource } from './device/store/key-source.ts';
-export type { KeyName, KeyStore, ProbeMethod, StoredKey, StoreFacts } from './device/store/key-store.ts';
+export type { Certificates, KeySource } from './device/store/key-source.ts';
+export type { KeyName, KeyStore, ProbeMethod, StoredKey, StoredObject, StoreFacts } from './device/store/key-store.ts';
 export type { KeyTarget } from './device/store/key-target.ts';
 export type { OpenStore } from './device/store/open-store.ts';
 export { actionsIn, creationsIn, type StoreAction } from './device/store/store-actions.ts';

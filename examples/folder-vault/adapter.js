@@ -31,7 +31,7 @@ class FolderVault {
     this.masterKey = masterKey;
   }
 
-  // 1. keyferry reads the device with these four methods.
+  // 1. keyferry reads the device with these five methods.
 
   /** @returns {Promise<StoreFacts>} */
   async describe() {
@@ -51,6 +51,11 @@ class FolderVault {
     const keys = [];
     for (const name of names) keys.push(JSON.parse(await readFile(join(this.folder, name), 'utf8')));
     return keys;
+  }
+
+  /** The vault holds nothing but keys. Without this declaration, `check` says that it has seen only the keys. */
+  async otherObjects() {
+    return [];
   }
 
   /** @param {VaultKey} key @param {ProbeMethod} method */

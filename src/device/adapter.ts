@@ -73,10 +73,18 @@ export interface KeyDevice extends Device {
    */
   repeatedKeys(salt: Uint8Array): Promise<readonly (readonly Locator[])[]>;
   /**
-   * Lists the certificates, the data objects, and the public keys without a private key. With a salt, data objects get
-   * a digest. Absent: the inventory has all objects of the device.
+   * Lists all that the device holds besides its secret keys and key pairs, also what keyferry cannot move or see. With
+   * this method, a device declares that the two lists are complete. With a salt, content that may be a secret gets a
+   * digest. Absent: nobody knows what else the device holds.
    */
   otherObjects?(salt: Uint8Array | null): Promise<readonly OtherObject[]>;
+  /** Returns sentences about what stays behind although the keys move. They block nothing. */
+  notes?(): Promise<readonly string[]>;
+  /**
+   * For a key without a fingerprint: bytes that change if another key gets its name. They mean nothing to another
+   * device, and may help to guess a short secret. Null: the device has no such value for this key.
+   */
+  identity?(key: KeyRef): Promise<Uint8Array | null>;
   /** Finds certificates that a key has more than once. Absent: the device stores no certificates. */
   repeatedCertificates?(): Promise<readonly StoredCertificate[]>;
   /**
@@ -131,19 +139,26 @@ export interface KeyDevice extends Device {
 
 /** An object of a device that is neither a secret key nor a half of a key pair. */
 export interface OtherObject {
-  readonly kind: ObjectClass;
+  /** other: keyferry does not know this kind of object. hidden: a part of the device that the login cannot see. */
+  readonly kind: ObjectClass | 'other' | 'hidden';
   /** In hex. A data object has its application as its id. */
   readonly id: string;
   readonly label: string;
   /** Names the object for people. */
   readonly name: string;
-  /** The SHA-256 of the content, in hex, or null if it was not read. The salt comes before the content of data. */
+  /** The SHA-256 of the content, in hex, or null if it was not read. The salt comes before possible secrets. */
   readonly digest: string | null;
   /** For certificates: the SHA-256 of the certified public key (SPKI), in hex. */
   readonly publicKey?: string;
   /** The ids of the private keys that take the object along when they move. Empty if the object stands alone. */
   readonly owners: readonly string[];
+  /** Stands for content that cannot be read, such as hidden domains. A decision covers only the parts of its time. */
+  readonly parts?: readonly string[];
 }
+
+/** True for certificates and public keys. The content of any other object may be a secret. */
+export const isPublicObject = ({ kind }: Pick<OtherObject, 'kind'>): boolean =>
+  kind === 'certificate' || kind === 'public-key';
 
 export interface FolderFacts {
   /** The public key of the pair that opens the folder (SPKI). */
@@ -178,6 +193,8 @@ export interface DeviceDescription {
   readonly salt?: string;
   /** True if keys with the same name and without a fingerprint are versions, which their `uniqueId` tells apart. */
   readonly keepsVersions?: true;
+  /** Set if the login sees only a part of the product: that part, as the end of "This check speaks only for". */
+  readonly scope?: string;
   /** Only for a device on another host: the destination of ssh, and the versions there. */
   readonly host?: { readonly name: string; readonly keyferry: string; readonly node: string };
 }

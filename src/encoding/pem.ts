@@ -4,7 +4,7 @@ import { elementsOf } from './der.ts';
 /** `label` names the content, for example `CERTIFICATE`. */
 export function pemBlock(label: string, der: Uint8Array): string {
   const lines =
-    Buffer.from(der)
+    Buffer.from(der.buffer, der.byteOffset, der.length)
       .toString('base64')
       .match(/.{1,64}/g) ?? [];
   return `-----BEGIN ${label}-----\n${lines.join('\n')}\n-----END ${label}-----\n`;

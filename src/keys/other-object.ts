@@ -5,7 +5,13 @@ import { type KeyRecord, type Locator, labelText, type ObjectClass } from './key
 import { pemFromSpki } from './public-key.ts';
 import type { Traits } from './traits.ts';
 
-export const OBJECT_NOUNS = { certificate: 'certificate', 'public-key': 'public key', data: 'data object' } as const;
+export const OBJECT_NOUNS = {
+  certificate: 'certificate',
+  'public-key': 'public key',
+  data: 'data object',
+  other: 'unknown object',
+  hidden: 'hidden part',
+} as const;
 
 /** Id and label are hex. */
 export interface ObjectName extends Pick<Locator, 'id' | 'label'> {

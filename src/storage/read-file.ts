@@ -85,7 +85,7 @@ export function pemFrom(bytes: Uint8Array): string {
       .join('');
   const base64 = contentLines(text).join('').replaceAll(/\s/g, '');
   // DER begins with the tag of a sequence (0x30), which is an M in base64.
-  if (/^M[\w+/]+=*$/.test(base64)) return pemOf(Buffer.from(base64, 'base64'));
+  if (/^M[\w+/]+=*$/.test(base64)) return fromBase64(base64, pemOf);
   return bytes[0] === 0x30 && text.includes('\ufffd') ? pemOf(bytes) : (pemFromOpenSsh(text) ?? text);
 }
 
@@ -95,7 +95,17 @@ const pemOf = (der: Uint8Array): string => pemBlock(pemLabelOf(der), der);
 const cleanBlock = (block: string, name: string, body: string): string =>
   body.includes(':')
     ? `${block.replaceAll(/[^\S\r\n]*(\r\n?|\n)[^\S\r\n]*/g, '\n').trim()}\n`
-    : pemBlock(name, Buffer.from(body, 'base64'));
+    : fromBase64(body, (der) => pemBlock(name, der));
+
+/** Wipes the decoded bytes, which may be a private key. */
+function fromBase64(base64: string, write: (der: Uint8Array) => string): string {
+  const der = Buffer.from(base64, 'base64');
+  try {
+    return write(der);
+  } finally {
+    der.fill(0);
+  }
+}
 
 /** Unlike `existsSync`, this throws `file-unreadable` if the file system gives no answer. */
 export function fileExists(path: string): boolean {

@@ -12,14 +12,17 @@ import { type KeyRef, labelHex } from '../../src/keys/key-record.ts';
 import { conformance } from '../conformance/shipped-suite.ts';
 import { lastJson, startCli } from '../support/built-cli.ts';
 import { runCli, type Said } from '../support/cli-in-process.ts';
+import { keystoreFolder, writeCertifiedKeys } from '../support/keystore-files.ts';
 import { runKilling } from '../support/killed-runs.ts';
 import { KnownToken, P256, TOKEN_PIN } from '../support/kms-route-softhsm.ts';
 import { PlaybookFixture } from '../support/playbook-fixture.ts';
 import { sized } from '../support/sizes.ts';
 import { makeSoftHsmToken } from '../support/softhsm.ts';
+import { playChains } from '../support/vault-chains.ts';
 import { NOT_FOR_VAULT, openVault } from '../support/vault-devices.ts';
 import { type Data, type Interceptor, VaultServer } from '../support/vault-server.ts';
 
+const files = keystoreFolder();
 const server = new VaultServer();
 /** Keys leave the mount `old` and arrive in `transit`. Only one mount receives keys, because its RSA key takes long. */
 const env: Record<string, string> = {};
@@ -449,4 +452,62 @@ describe('the connection', () => {
     expect(seen).not.toContain(env.VAULT_TOKEN);
     expect(trace).not.toMatch(/hvs\./);
   });
+});
+
+describe('certificate chains', () => {
+  beforeAll(() => writeCertifiedKeys(files));
+  const chainOf = async (name: string, version: number, mount = 'transit'): Promise<string> =>
+    (await server.call('GET', `${mount}/keys/${name}`)).keys[version].certificate_chain;
+
+  test('move into Vault and out again, and check counts them', async () => {
+    const mount = { asTarget: VAULT, asSource: `${VAULT}, token: { env: BACK_TOKEN }` };
+    await playChains({ fixture: new Fixture({}), files, mount, isSimulated: false, chainOf });
+  });
+
+  test('move from Vault to Vault with their versions, also if the reply to a chain is lost', async () => {
+    await server.call('POST', 'old/keys/signer', { type: 'ecdsa-p256', exportable: true });
+    for (const _rotation of [2, 3]) await server.call('POST', 'old/keys/signer/rotate', {});
+    const { keys } = await server.call('GET', 'old/keys/signer');
+    const leaf = files.write('signer.cnf', 'basicConstraints=CA:false\n');
+    for (const version of [1, 3]) {
+      files.write('signer.pub', keys[version].public_key);
+      const own = files.openssl(
+        `x509 -new -force_pubkey signer.pub -subj /CN=v${version} -CA ca.crt -CAkey ca.pem -extfile ${leaf}`,
+      );
+      await server.call('POST', 'old/keys/signer/set-certificate', {
+        version,
+        certificate_chain: `${own}${files.read('ca.crt')}`,
+      });
+    }
+    let calls = 0;
+    const address = await server.proxy(async ({ url }, forward) => {
+      const answer = await forward();
+      calls += Number(url.endsWith('/set-certificate'));
+      return url.endsWith('/set-certificate') && calls === 1 ? null : answer;
+    });
+    const fixture = new Fixture({ source: OLD, target: behind(address) });
+    const { run } = await fixture.json('run', 'vault-to-vault', '--yes', '-i', 'prefix=signer');
+    for (const version of [1, 2, 3])
+      expect(await chainOf('signer', version)).toBe(await chainOf('signer', version, 'old'));
+    expect(calls).toBe(2);
+    await fixture.json('rollback', String(run), '--yes');
+    expect(await server.names('transit', 'signer')).toEqual([]);
+  });
+});
+
+test('a list that the server cuts into pages is read to its end', async () => {
+  await server.call('POST', 'sys/mounts/paged', { type: 'transit' });
+  const names = ['a', 'b', 'c', 'd', 'e'];
+  for (const name of names) await server.call('POST', `paged/keys/${name}`, {});
+  const address = await server.proxy(async ({ url }, forward) => {
+    if (!url.includes('list=true')) return await forward();
+    const after = new URL(url, 'http://localhost').searchParams.get('after') ?? '';
+    const keys = names.filter((name) => name > after).slice(0, 2);
+    return keys.length === 0
+      ? { status: 404, body: '{"errors":[]}' }
+      : { status: 200, body: JSON.stringify({ data: { keys } }) };
+  });
+  const fixture = new Fixture({ source: `${behind(address)}, mount: paged` });
+  fixture.env.VAULT_TOKEN = server.root;
+  expect((await fixture.keys('source')).map(({ label }) => label)).toEqual(names);
 });

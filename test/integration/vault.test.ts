@@ -6,7 +6,11 @@ import { expect, test } from 'vitest';
 import { identityOf, nameOf, whyUnnamable } from '../../src/adapters/vault/names.ts';
 import { type EngineKey, TransitEngine } from '../../src/simulators/vault/transit-engine.ts';
 import { lastJson } from '../support/built-cli.ts';
+import { keystoreFolder, writeCertifiedKeys } from '../support/keystore-files.ts';
 import { atDay, PlaybookFixture, prepareRetirement, RETIREMENT, withVaults } from '../support/playbook-fixture.ts';
+import { playChains } from '../support/vault-chains.ts';
+
+const files = keystoreFolder();
 
 const OTHER: EngineKey = { type: 'aes256-gcm96', exportable: true, versions: [Buffer.alloc(32, 7).toString('base64')] };
 
@@ -145,4 +149,13 @@ test('old keys that are switched off are destroyed only if Vault still has their
     different: 1,
     notCompared: 0,
   });
+});
+
+test('a certificate chain moves into Vault and out again, and check counts it', async () => {
+  const fixture = new PlaybookFixture();
+  writeCertifiedKeys(files);
+  const settings = 'adapter: vault, driver: simulated, state: state/target';
+  const chainOf = async (name: string, version: number): Promise<string> =>
+    change(fixture, name, (key) => key ?? null)?.chains?.[version] ?? '';
+  await playChains({ fixture, files, mount: { asTarget: settings, asSource: settings }, isSimulated: true, chainOf });
 });

@@ -37,10 +37,9 @@ export class Ber {
 
   /** The content of a string, with its pieces joined. */
   get bytes(): Buffer {
-    const { value } = this.#node;
-    return typeof value === 'string'
-      ? Buffer.from(value, 'latin1')
-      : Buffer.concat(this.children.map(({ bytes }) => bytes));
+    const joined = ({ value }: forge.asn1.Asn1): string =>
+      typeof value === 'string' ? value : value.map(joined).join('');
+    return Buffer.from(joined(this.#node), 'latin1');
   }
 
   /** The text of a BMPString, which node-forge has decoded. */

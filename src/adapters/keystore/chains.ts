@@ -1,8 +1,10 @@
 /** Finds the certificates of a key by its public key and by signatures, because PEM and JWK sets state no links. */
 import type { X509Certificate } from 'node:crypto';
+import type { StoredObject } from '../../device/store/key-store.ts';
 import { certificateFields } from '../../formats/certificates/certificate-fields.ts';
 import type { Certificates } from '../../formats/certificates/certificates.ts';
 import { labelHex, readable } from '../../keys/key-record.ts';
+import { addTo, groupBy } from '../../lists-by-key.ts';
 import type { NamedCertificate } from './contents.ts';
 import { type HeldKey, keyIdentifier } from './file-keys.ts';
 
@@ -22,6 +24,7 @@ export function inWords(names: readonly string[]): string {
 
 export class Chains {
   readonly #links: readonly Link[];
+  readonly #byId: ReadonlyMap<string, readonly Link[]>;
   readonly #issuers = new Map<Link, readonly Link[]>();
 
   constructor(certificates: readonly NamedCertificate[]) {
@@ -34,6 +37,7 @@ export class Chains {
       links.set(certificate.fingerprint256, { certificate, name, id });
     }
     this.#links = [...links.values()];
+    this.#byId = groupBy(this.#links, ({ id }) => id);
   }
 
   /** The certificates of the key get its label, because Java takes the alias of a PKCS#11 key from its certificate. */
@@ -54,9 +58,18 @@ export class Chains {
     return this.#links.filter((link) => !used.has(link)).map(({ name }) => name);
   }
 
+  /** Returns every certificate, with the keys that take it along. */
+  objects(keys: readonly HeldKey[]): readonly StoredObject[] {
+    const owners = new Map<Link, string[]>();
+    for (const key of keys) for (const link of this.#reachedFrom([key])) addTo(owners, link, key.id);
+    return this.#links.map((link) => {
+      const { certificate, name: label, id } = link;
+      return { kind: 'certificate', label, id, content: certificate.raw, owners: owners.get(link) };
+    });
+  }
+
   #reachedFrom(keys: readonly HeldKey[]): ReadonlySet<Link> {
-    const ids = new Set(keys.map(({ id }) => id));
-    const reached = new Set(this.#links.filter(({ id }) => ids.has(id)));
+    const reached = new Set(keys.flatMap(({ id }) => this.#byId.get(id) ?? []));
     // The loop also visits the links that it adds, each once, so authorities that certify each other end it too.
     for (const link of reached) for (const issuer of this.#issuersOf(link)) reached.add(issuer);
     return reached;

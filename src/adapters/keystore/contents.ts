@@ -1,5 +1,5 @@
 /** The contents of a keystore file, whatever its format, and the errors with which its readers refuse a file. */
-import type { KeyObject, X509Certificate } from 'node:crypto';
+import { createPublicKey, createSecretKey, type KeyObject, type X509Certificate } from 'node:crypto';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { readable, type Usage } from '../../keys/key-record.ts';
 
@@ -22,12 +22,44 @@ export interface NamedCertificate {
   readonly certificate: X509Certificate;
 }
 
+/** Anything that is neither a private key, a secret key nor an X.509 certificate. */
+export interface Extra {
+  readonly kind: 'public-key' | 'data';
+  readonly label: string;
+  /** Data may be a secret, so it is kept like a secret key. */
+  readonly content: KeyObject;
+}
+
+/** Wipes the bytes after their use, also if it fails. */
+export function wiping<Bytes extends Uint8Array, Result>(bytes: Bytes, use: (bytes: Bytes) => Result): Result {
+  try {
+    return use(bytes);
+  } finally {
+    bytes.fill(0);
+  }
+}
+
+/** Wipes the bytes. */
+export const dataExtra = (label: string, bytes: Uint8Array): Extra => ({
+  kind: 'data',
+  label,
+  content: wiping(bytes, (each) => createSecretKey(each)),
+});
+
+/** Returns null if Node.js cannot read the public key. */
+export function publicKeyExtra(label: string, source: Parameters<typeof createPublicKey>[0]): Extra | null {
+  try {
+    return { kind: 'public-key', label, content: createPublicKey(source) };
+  } catch {
+    return null;
+  }
+}
+
 export interface Contents {
   readonly format: 'PKCS#12' | 'JKS' | 'PEM' | 'JWK';
   readonly entries: readonly Entry[];
   readonly certificates: readonly NamedCertificate[];
-  /** The names of all other objects, such as public keys and revocation lists. */
-  readonly others: readonly string[];
+  readonly others: readonly Extra[];
 }
 
 /** A password that the devices file does not set is empty. */

@@ -7,6 +7,7 @@ import {
   type Entry,
   type NamedCertificate,
   type Passwords,
+  wiping,
   withAny,
   wrongKeyPassword,
   wrongPassword,
@@ -18,14 +19,16 @@ const DATE_BYTES = 8;
 const TAG = { privateKey: 1, trustedCertificate: 2 } as const;
 
 const sha1 = (password: string, ...parts: readonly Uint8Array[]): Buffer =>
-  createHash('sha1').update(Buffer.from(password, 'utf16le').swap16()).update(Buffer.concat(parts)).digest();
+  wiping(Buffer.from(password, 'utf16le').swap16(), (start) =>
+    parts.reduce((hash, part) => hash.update(part), createHash('sha1').update(start)).digest(),
+  );
 
 export function readJks(bytes: Buffer, passwords: Passwords): Contents {
   const body = bytes.subarray(0, -SHA1_BYTES);
   const { keys, certificates } = recordsOf(body);
   if (!sha1(passwords.store, Buffer.from('Mighty Aphrodite'), body).equals(bytes.subarray(-SHA1_BYTES))) {
     // A wrong password and a changed byte both break the digest. Only the right password decrypts a key.
-    const isRight = keys.some(({ encrypted }) => decrypt(encrypted, passwords.store) !== null);
+    const isRight = keys.some(({ encrypted }) => decrypt(encrypted, passwords.store)?.fill(0) !== undefined);
     throw isRight ? damaged('the password is right, but the checksum does not match') : wrongPassword();
   }
   const entries = keys.map(({ alias, encrypted }): Entry => {
@@ -82,10 +85,13 @@ const javaText = (bytes: Buffer): string =>
 /** The data is a salt, the key XOR a chain of SHA-1 digests, and a checksum. Returns null if the password is wrong. */
 function decrypt(data: Uint8Array, password: string): Buffer | null {
   const key = Buffer.from(data.subarray(SHA1_BYTES, -SHA1_BYTES));
-  let block = data.subarray(0, SHA1_BYTES);
+  let block: Buffer = Buffer.from(data.subarray(0, SHA1_BYTES));
   for (const [index, byte] of key.entries()) {
-    if (index % SHA1_BYTES === 0) block = sha1(password, block);
+    if (index % SHA1_BYTES === 0) block = wiping(block, (last) => sha1(password, last));
     key[index] = byte ^ (block[index % SHA1_BYTES] ?? 0);
   }
-  return sha1(password, key).equals(data.subarray(-SHA1_BYTES)) ? key : null;
+  block.fill(0);
+  if (sha1(password, key).equals(data.subarray(-SHA1_BYTES))) return key;
+  key.fill(0);
+  return null;
 }

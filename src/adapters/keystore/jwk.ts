@@ -1,7 +1,17 @@
 /** Reads a JSON Web Key or a set of them (RFC 7517, RFC 7518 and RFC 8037). */
 import { createSecretKey, type JsonWebKey, X509Certificate } from 'node:crypto';
 import type { Usage } from '../../keys/key-record.ts';
-import { type Contents, damaged, type Entry, quoted, unsupported } from './contents.ts';
+import {
+  type Contents,
+  damaged,
+  dataExtra,
+  type Entry,
+  type Extra,
+  publicKeyExtra,
+  quoted,
+  unsupported,
+  wiping,
+} from './contents.ts';
 import { privateKeyFrom } from './private-keys.ts';
 
 interface Jwk extends JsonWebKey {
@@ -28,14 +38,22 @@ export function readJwk(text: string): Contents {
   const all: readonly Jwk[] = root.keys ?? [root];
   if (all.some(({ kty }) => typeof kty !== 'string')) throw unsupported('JSON that is neither a JWK nor a JWK set');
   const isPublic = (jwk: Jwk): boolean => jwk.kty !== 'oct' && !['d', 'p', 'priv'].some((member) => member in jwk);
+  const members = root.keys === undefined ? [] : Object.entries(root).filter(([name]) => name !== 'keys');
   return {
     format: 'JWK',
     entries: all.filter((jwk) => !isPublic(jwk)).map(entryOf),
     certificates: all
       .flatMap(({ x5c = [] }) => x5c)
       .map((base64) => ({ certificate: new X509Certificate(Buffer.from(base64, 'base64')) })),
-    others: all.filter(isPublic).map((jwk) => `the public key${quoted(aliasOf(jwk))}`),
+    others: [...all.filter(isPublic).map(extraOf), ...members.map(([name, value]) => jsonExtra(name, value))],
   };
+}
+
+const jsonExtra = (label: string, value: unknown): Extra => dataExtra(label, Buffer.from(JSON.stringify(value)));
+
+function extraOf(jwk: Jwk): Extra {
+  const label = aliasOf(jwk) || 'public key';
+  return publicKeyExtra(label, { key: jwk, format: 'jwk' }) ?? jsonExtra(label, jwk);
 }
 
 function parse(text: string): Jwk & { readonly keys?: readonly Jwk[] } {
@@ -79,17 +97,17 @@ function secretOf(jwk: Jwk, uses: readonly Usage[] | undefined): Omit<Entry, 'al
   // Node.js skips characters that are not base64, and would return another key.
   if (!/^[\w+/-]+={0,2}$/.test(k) || k.replaceAll('=', '').length % 4 === 1)
     throw damaged(`"k" of the secret key${quoted(aliasOf(jwk))} is not base64url`);
-  const bytes = Buffer.from(k, 'base64url');
-  const material = createSecretKey(bytes);
+  const material = wiping(Buffer.from(k, 'base64url'), (bytes) => createSecretKey(bytes));
+  const length = material.symmetricKeySize ?? 0;
   // For example, A128CBC-HS256 is two keys in one, and a device cannot use them as one AES key.
   if (alg !== undefined && !/^(HS\d+|A\d+(GCM|KW|GCMKW|CBC|CTR)|dir)$/.test(alg))
     return { material, secretType: 'other', algorithm: alg };
   const statedBits = /^A(\d+)/.exec(alg ?? '')?.[1];
-  if (statedBits !== undefined && Number(statedBits) !== bytes.length * 8)
+  if (statedBits !== undefined && Number(statedBits) !== length * 8)
     throw damaged(`the secret key${quoted(aliasOf(jwk))} does not have the length that its "alg" requires`);
   const isAes =
     statedBits !== undefined ||
-    ([16, 24, 32].includes(bytes.length) && !alg?.startsWith('HS') && !uses?.some((use) => SIGNING.includes(use)));
+    ([16, 24, 32].includes(length) && !alg?.startsWith('HS') && !uses?.some((use) => SIGNING.includes(use)));
   const note = 'its JWK names no use, so it counts as an AES key; for an HMAC key, add "alg": "HS256" to the JWK';
   return { material, secretType: isAes ? 'aes' : 'generic-secret', note: isAes && !uses ? note : undefined };
 }

@@ -15,6 +15,7 @@ import type { ProbeMethod, StoredKey } from '../../device/store/key-store.ts';
 import { wrapKw, wrapKwp } from '../../keys/aes-key-wrap.ts';
 import { PROBE_BLOCKS, PROBE_MESSAGE, PROBE_SESSION_KEY } from '../../keys/fingerprint.ts';
 import { WRAP_MECHANISMS, type WrapMechanism } from '../../keys/wrap-mechanism.ts';
+import { wiping } from './contents.ts';
 import type { HeldKey } from './file-keys.ts';
 import { spkiOf } from './private-keys.ts';
 
@@ -31,7 +32,7 @@ const generatePair = promisify(generateKeyPair);
 export async function generate(key: StoredKey): Promise<HeldKey> {
   if (key.class === 'secret') {
     const bytes = key.type === 'des3' ? randomBytes(24).map(withOddParity) : randomBytes(key.bits / 8);
-    return { ...key, material: createSecretKey(bytes) };
+    return { ...key, material: wiping(bytes, (each) => createSecretKey(each)) };
   }
   const { privateKey } = await (key.curve === undefined
     ? generatePair('rsa', { modulusLength: key.bits })
@@ -43,27 +44,18 @@ export async function generate(key: StoredKey): Promise<HeldKey> {
 const withOddParity = (byte: number): number => (byte.toString(2).replaceAll('0', '').length % 2 ? byte : byte ^ 1);
 
 /** Wipes the copy of the secret, or of the private key as PKCS#8, after its use. */
-function withBytes<Result>(material: KeyObject, use: (bytes: Buffer) => Result): Result {
-  const bytes = material.type === 'secret' ? material.export() : material.export({ type: 'pkcs8', format: 'der' });
-  try {
-    return use(bytes);
-  } finally {
-    bytes.fill(0);
-  }
-}
+export const withBytes = <Result>(material: KeyObject, use: (bytes: Buffer) => Result): Result =>
+  wiping(material.type === 'secret' ? material.export() : material.export({ type: 'pkcs8', format: 'der' }), use);
 
 export function wrap({ material }: HeldKey, wrappingKey: HeldKey, mechanism: string): Uint8Array {
   const { kind, hash } = mechanismNamed(mechanism) ?? {};
   const encrypt = (bytes: Buffer): Buffer => publicEncrypt({ key: wrappingKey.material, oaepHash: hash }, bytes);
   if (kind === 'rsa-oaep') return withBytes(material, encrypt);
-  const ephemeralKey = randomBytes(32);
-  try {
+  return wiping(randomBytes(32), (ephemeralKey) => {
     const wrapped = withBytes(material, (bytes) => wrapKwp(ephemeralKey, bytes));
     if (wrapped === null) throw new Error('the key is empty');
     return Buffer.concat([encrypt(ephemeralKey), wrapped]);
-  } finally {
-    ephemeralKey.fill(0);
-  }
+  });
 }
 
 /**

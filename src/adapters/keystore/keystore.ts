@@ -1,19 +1,25 @@
 /** An opened keystore: the keys of its file, which never change, and the temporary keys of a run in memory. */
-import { createCipheriv } from 'node:crypto';
+import { createCipheriv, createHash } from 'node:crypto';
 import { basename } from 'node:path';
-import type { KeyStore, ProbeMethod, StoreFacts } from '../../device/store/key-store.ts';
+import type { KeyStore, ProbeMethod, StoredObject, StoreFacts } from '../../device/store/key-store.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { EcbSample } from '../../keys/fingerprint.ts';
-import { type Locator, labelHex } from '../../keys/key-record.ts';
+import { type Locator, labelHex, readable } from '../../keys/key-record.ts';
 import { Chains, inWords } from './chains.ts';
-import { type HeldKey, keysOf } from './file-keys.ts';
-import { MECHANISMS, probe } from './key-operations.ts';
+import type { Extra } from './contents.ts';
+import { type HeldKey, keyIdentifier, keysOf } from './file-keys.ts';
+import { MECHANISMS, probe, withBytes } from './key-operations.ts';
 import { currentSerial, type KeystoreFile } from './read-keystore.ts';
+
+const spkiIn = (key: Extra['content']): Buffer => key.export({ type: 'spki', format: 'der' });
 
 export class Keystore implements KeyStore<HeldKey> {
   readonly chains: Chains;
   readonly #file: KeystoreFile;
   readonly #fileKeys: readonly HeldKey[];
+  readonly #extras: readonly Extra[];
+  /** The copies of data that `otherObjects` has handed out. `close` wipes them. */
+  readonly #copies: Buffer[] = [];
   /** Canaries and wrapping keys. A resumed run sees that they no longer exist, and creates new ones. */
   readonly #temporary = new Set<HeldKey>();
 
@@ -21,6 +27,11 @@ export class Keystore implements KeyStore<HeldKey> {
     this.#file = file;
     this.#fileKeys = keysOf(file);
     this.chains = new Chains(file.certificates);
+    // A private key brings its public key along.
+    const pairs = new Set(this.#fileKeys.map(({ id }) => id));
+    this.#extras = file.others.filter(
+      ({ kind, content }) => kind === 'data' || !pairs.has(keyIdentifier(spkiIn(content))),
+    );
   }
 
   async describe(): Promise<StoreFacts> {
@@ -45,6 +56,19 @@ export class Keystore implements KeyStore<HeldKey> {
 
   async keys(): Promise<readonly HeldKey[]> {
     return [...this.#fileKeys, ...this.#temporary];
+  }
+
+  async otherObjects(): Promise<readonly StoredObject[]> {
+    const extras = this.#extras.map(({ kind, label, content }): StoredObject => {
+      const bytes = kind === 'data' ? content.export() : spkiIn(content);
+      if (kind === 'data') this.#copies.push(bytes);
+      return { kind, label: readable(label), id: kind === 'data' ? '' : keyIdentifier(bytes), content: bytes };
+    });
+    return [...this.chains.objects(this.#fileKeys), ...extras];
+  }
+
+  async identity({ material }: HeldKey): Promise<Uint8Array> {
+    return withBytes(material, (bytes) => createHash('sha256').update(bytes).digest());
   }
 
   async probe(key: HeldKey, method: ProbeMethod): Promise<Uint8Array | null> {
@@ -82,10 +106,16 @@ export class Keystore implements KeyStore<HeldKey> {
     this.#temporary.delete(key);
   }
 
+  async close(): Promise<void> {
+    for (const bytes of this.#copies.splice(0)) bytes.fill(0);
+  }
+
   leftBehind(): readonly string[] {
     const groups = {
       'certificates that belong to no key': this.chains.unused(this.#fileKeys),
-      'other objects': this.#file.others,
+      'other objects': this.#extras.map(({ kind, label }) =>
+        kind === 'data' ? readable(label) : `the public key "${readable(label)}"`,
+      ),
     };
     return Object.entries(groups).flatMap(([kind, names]) =>
       names.length === 0 ? [] : `${kind} stay in ${basename(this.#file.path)}: ${inWords(names)}`,

@@ -2,7 +2,7 @@
 import { createDecipheriv, createHash, createHmac, pbkdf2Sync, scryptSync } from 'node:crypto';
 import forge from 'node-forge';
 import { Ber } from './ber.ts';
-import { unreadable, unsupported } from './contents.ts';
+import { unreadable, unsupported, wiping } from './contents.ts';
 
 /** A key derivation cannot be interrupted, so a file must not be able to ask for hours of it. */
 const MAX_ITERATIONS = 2_000_000;
@@ -79,10 +79,12 @@ export class PasswordSchemes {
       const [cipher, key, iv] = derive(password);
       try {
         // One wrong password in 256 gives a valid padding, but hardly ever valid ASN.1.
-        const plaintext = Ber.parse(decrypt(cipher, key, iv, ciphertext));
+        const plaintext = wiping(decrypt(cipher, key, iv, ciphertext), Ber.parse);
         return plaintext.isSequence ? plaintext : null;
       } catch {
         return null;
+      } finally {
+        key.fill(0);
       }
     };
   }
@@ -99,7 +101,7 @@ export class PasswordSchemes {
     const iterations = this.#counted(mac.children[2]?.count ?? 1);
     return (password) => {
       const key = pkcs12Key(hash, password, mac.at(1).bytes, iterations, PURPOSE.mac);
-      return createHmac(hash, key).update(content).digest().equals(mac.at(0, 1).bytes);
+      return wiping(key, () => createHmac(hash, key).update(content).digest().equals(mac.at(0, 1).bytes));
     };
   }
 
@@ -116,9 +118,14 @@ export class PasswordSchemes {
       ];
     return (password) => {
       let block = Buffer.concat([Buffer.from(password ?? ''), salt]);
-      for (let round = 0; round < iterations; round += 1) block = createHash('md5').update(block).digest();
+      for (let round = 0; round < iterations; round += 1)
+        block = wiping(block, (last) => createHash('md5').update(last).digest());
       // Node.js has no single DES. Triple DES with three equal keys is the same cipher.
-      return [cipher, Buffer.alloc(3 * keyBytes, block.subarray(0, keyBytes)), block.subarray(keyBytes)];
+      return [
+        cipher,
+        wiping(block.subarray(0, keyBytes), (key) => Buffer.alloc(3 * keyBytes, key)),
+        block.subarray(keyBytes),
+      ];
     };
   }
 
@@ -154,7 +161,9 @@ export class PasswordSchemes {
 function decrypt(cipher: string, key: Buffer, iv: Buffer, ciphertext: Buffer): Buffer {
   if (cipher !== 'rc2') {
     const decipher = createDecipheriv(cipher, key, iv);
-    return Buffer.concat([decipher.update(ciphertext), decipher.final()]);
+    return wiping(decipher.update(ciphertext), (start) =>
+      wiping(decipher.final(), (end) => Buffer.concat([start, end])),
+    );
   }
   // OpenSSL 3 has RC2 only in its legacy provider, which Node.js does not load.
   const rc2 = forge.rc2.createDecryptionCipher(key.toString('latin1'), key.length * 8);

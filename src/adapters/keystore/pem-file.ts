@@ -1,14 +1,19 @@
 /** Reads PEM (RFC 7468) with any number of keys and certificates, and a single key in DER or bare base64. */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
+import { elementsOf } from '../../encoding/der.ts';
 import { certificatesOfPkcs7 } from '../../formats/certificates/pkcs7.ts';
 import { pemFrom, textFrom } from '../../storage/read-file.ts';
 import {
   type Contents,
   damaged,
+  dataExtra,
   type Entry,
+  type Extra,
   type NamedCertificate,
   type Passwords,
+  publicKeyExtra,
   unsupported,
+  wiping,
   withAny,
   wrongPassword,
 } from './contents.ts';
@@ -18,10 +23,15 @@ import { privateKeyFrom } from './private-keys.ts';
 interface Block {
   readonly label: string;
   readonly pem: string;
-  readonly der: Buffer;
+  /** The lines between the first and the last one. */
+  readonly body: string;
   readonly alias: string | undefined;
 }
 
+/** An object identifier in base64. Each key names its curve itself. */
+const NAMED_CURVE = /^Bg[\w+/=]{1,18}\s*$/;
+/** OpenSSL describes a block with these lines before it, and with the indented lines that follow them. */
+const DESCRIPTION = /^(?:Bag Attributes|Key Attributes|Certificate:|subject=|issuer=).*(?:\r?\n[ \t].*)*/gm;
 const PLAIN_KEY = /^(RSA |EC |DSA )?PRIVATE KEY$/;
 
 /** Returns null if the file has no PEM block. */
@@ -31,12 +41,13 @@ export async function readPem(bytes: Buffer, passwords: Passwords): Promise<Cont
   const encrypted: { readonly alias: string | undefined; open(password: string): KeyObject | null }[] = [];
   const entries: Entry[] = [];
   const certificates: NamedCertificate[] = [];
-  const others: string[] = [];
+  const others: Extra[] = [];
   let schemes: PasswordSchemes | undefined;
-  for (const { label, pem, der, alias } of blocks) {
+  for (const { label, pem, body, alias } of blocks) {
+    const der = (): Buffer => Buffer.from(body, 'base64');
     if (label === 'ENCRYPTED PRIVATE KEY') {
       schemes ??= new (await import('./password-schemes.ts')).PasswordSchemes();
-      const decrypt = schemes.keyDecryption(der);
+      const decrypt = schemes.keyDecryption(der());
       const open = (password: string): KeyObject | null => {
         const info = decrypt(password);
         return info && privateKeyFrom(info.der, alias);
@@ -47,10 +58,17 @@ export async function readPem(bytes: Buffer, passwords: Passwords): Promise<Cont
     else if (PLAIN_KEY.test(label)) entries.push({ alias, isEncrypted: false, material: privateKeyFrom(pem, alias) });
     else if (/PRIVATE|SECRET/.test(label)) throw unsupported(`a block of the type ${label}`);
     else if (label.endsWith('CERTIFICATE')) certificates.push({ alias, certificate: new X509Certificate(pem) });
-    else if (label === 'PKCS7')
-      for (const each of certificatesOfPkcs7(der) ?? []) certificates.push({ certificate: new X509Certificate(each) });
-    else if (label !== 'EC PARAMETERS') others.push(label);
+    else if (label === 'PKCS7') {
+      const bundle = certificatesOfPkcs7(der());
+      for (const each of bundle ?? []) certificates.push({ certificate: new X509Certificate(each) });
+      if (bundle === null || hasMoreThanCertificates(der())) others.push(dataExtra(alias ?? label, der()));
+    } else if (label !== 'EC PARAMETERS' || !NAMED_CURVE.test(body)) {
+      const publicKey = label.endsWith('PUBLIC KEY') ? publicKeyExtra(alias ?? label, pem) : null;
+      others.push(publicKey ?? dataExtra(alias ?? label, body.includes(':') ? Buffer.from(body) : der()));
+    }
   }
+  const text = foreignText(bytes);
+  if (text !== '') others.push(dataExtra('text outside the blocks', Buffer.from(text)));
   for (const { alias, open } of encrypted) {
     const opened = withAny(passwords.keys, open);
     if (opened === null) throw wrongPassword();
@@ -59,18 +77,32 @@ export async function readPem(bytes: Buffer, passwords: Passwords): Promise<Cont
   return { format: 'PEM', entries, certificates, others };
 }
 
+/** People keep passwords and other secrets beside their keys. */
+function foreignText(bytes: Buffer): string {
+  const pieces = textFrom(bytes).split(/-----BEGIN [A-Z0-9 ]+-----.*?-----END [A-Z0-9 ]+-----/s);
+  const rest = pieces.length === 1 ? '' : pieces.join('\n').replaceAll('\\n', '\n').replace(DESCRIPTION, '');
+  return /[\p{L}\p{N}]/u.test(rest) ? rest.trim() : '';
+}
+
+/** True if SignedData (RFC 5652 §5.1) has content, revocation lists or signatures. */
+function hasMoreThanCertificates(der: Uint8Array): boolean {
+  const [, , content, ...sets] = elementsOf(der).slice(1).flatMap(elementsOf).flatMap(elementsOf);
+  const isFilled = (set: Uint8Array): boolean => set[0] !== 0xa0 && elementsOf(set).length > 0;
+  return content === undefined || elementsOf(content).length > 1 || sets.some(isFilled);
+}
+
 function blocksOf(bytes: Buffer): Block[] {
   const text = textFrom(bytes);
   const isArmored = /-----(BEGIN|END) /.test(text);
   // Each piece ends with one block. The text before the block may name it, as `openssl pkcs12` does.
   return (isArmored ? text.split(/(?<=-----END [A-Z0-9 ]{1,64}-----)/) : [text]).flatMap((piece) => {
     const marks = piece.match(/-----(BEGIN|END) /g)?.length ?? 0;
-    const pem = pemFrom(isArmored ? Buffer.from(piece) : bytes);
+    const pem = isArmored ? wiping(Buffer.from(piece), pemFrom) : pemFrom(bytes);
     const [, label, body = ''] = /^-----BEGIN ([A-Z0-9 ]+)-----\n(.*)-----END \1-----\n$/s.exec(pem) ?? [];
     if (marks > 0 && (marks !== 2 || label === undefined)) throw damaged('a PEM block lacks its first or last line');
     if (label === undefined || (isArmored && marks === 0)) return [];
     const alias = /^[ \t]*friendlyName: (.*\S)/m.exec(piece)?.[1];
-    return { label, pem, der: Buffer.from(body, 'base64'), alias };
+    return { label, pem, body, alias };
   });
 }
 

@@ -7,10 +7,13 @@ import { Ber } from './ber.ts';
 import {
   type Contents,
   damaged,
+  dataExtra,
   type Entry,
+  type Extra,
   type NamedCertificate,
   type Passwords,
   unsupported,
+  wiping,
   withAny,
   wrongKeyPassword,
   wrongPassword,
@@ -52,14 +55,17 @@ const formsOf = (password: string): readonly Password[] =>
 export function readPkcs12(bytes: Buffer, passwords: Passwords): Contents {
   const [, authenticated, mac] = Ber.parse(bytes).children;
   if (authenticated?.at(0).oid !== DATA) throw unsupported('a signature in place of a password');
-  const content = authenticated.at(1, 0).bytes;
+  return wiping(authenticated.at(1, 0).bytes, (content) => contentsOf(content, mac, passwords));
+}
+
+function contentsOf(content: Buffer, mac: Ber | undefined, passwords: Passwords): Contents {
   const schemes = new PasswordSchemes();
   const isMacOf = mac && schemes.macCheck(mac, content);
   const parts = Ber.parse(content).children;
   const unknown = parts.find((part) => ![DATA, ENCRYPTED_DATA].includes(part.at(0).oid));
   if (unknown !== undefined) throw unsupported(`the content type ${unknown.at(0).oid}`);
   const ofType = (type: string): Ber[] => parts.filter((part) => part.at(0).oid === type).map((part) => part.at(1, 0));
-  const bags = ofType(DATA).flatMap((data) => bagsOf(Ber.parse(data.bytes), false, schemes));
+  const bags = ofType(DATA).flatMap((data) => bagsOf(wiping(data.bytes, Ber.parse), false, schemes));
   const encrypted = ofType(ENCRYPTED_DATA).map((data) => schemes.decryption(data.at(1, 1), data.at(1, 2).bytes));
 
   const forms = formsOf(passwords.store);
@@ -77,7 +83,7 @@ export function readPkcs12(bytes: Buffer, passwords: Passwords): Contents {
 
   const entries: Entry[] = [];
   const certificates: NamedCertificate[] = [];
-  const others: string[] = [];
+  const others: Extra[] = [];
   for (const { type, value, alias, isEncrypted, decryption } of bags) {
     if (decryption !== null) {
       const opened = withAny(passwords.keys.flatMap(formsOf), decryption);
@@ -88,7 +94,8 @@ export function readPkcs12(bytes: Buffer, passwords: Passwords): Contents {
     } else if (type === BAG.key) entries.push({ alias, isEncrypted, material: privateKeyFrom(value.der, alias) });
     else if (type === BAG.certificate && value.at(0).oid === X509)
       certificates.push({ alias, certificate: new X509Certificate(value.at(1, 0).bytes) });
-    else if (type === BAG.certificate || type === BAG.crl) others.push(alias ?? `a bag of the type ${type}`);
+    else if (type === BAG.certificate || type === BAG.crl)
+      others.push(dataExtra(alias || `a bag of the type ${type}`, value.der));
     // An unknown bag may be a key, and no key may be left out silently.
     else throw unsupported(`a bag of the type ${type === BAG.secret ? value.at(0).oid : type}`);
   }
@@ -112,7 +119,7 @@ function bagsOf(safeContents: Ber, isEncrypted: boolean, schemes: PasswordScheme
 /** `info` has the form of PKCS#8, with the raw key in place of a private key. */
 function secretOf(info: Ber): Pick<Entry, 'material' | 'secretType' | 'algorithm'> {
   const { oid } = info.at(1, 0);
-  const material = createSecretKey(info.at(2).bytes);
+  const material = wiping(info.at(2).bytes, (bytes) => createSecretKey(bytes));
   if (AES.test(oid)) return { material, secretType: 'aes' };
   if (TRIPLE_DES.includes(oid)) return { material, secretType: 'des3' };
   return oid in HMACS ? { material, secretType: 'generic-secret' } : { material, secretType: 'other', algorithm: oid };

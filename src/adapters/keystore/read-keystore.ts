@@ -4,7 +4,7 @@ import { quoted as shellWord } from '../../encoding/shell-word.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { readNamedFile, textFrom } from '../../storage/read-file.ts';
 import { requireTrustworthy } from '../../storage/trusted-file.ts';
-import { type Contents, damaged, type Passwords, quoted, unreadable } from './contents.ts';
+import { type Contents, damaged, type Passwords, quoted, unreadable, wiping } from './contents.ts';
 import { readJks } from './jks.ts';
 import { readJwk } from './jwk.ts';
 import { readPem } from './pem-file.ts';
@@ -22,10 +22,18 @@ const bytesOf = (path: string): Buffer => readNamedFile(path, 'The keystore', MA
 const serialOf = (bytes: Buffer): string => createHash('sha256').update(bytes).digest('hex').slice(0, 32);
 
 /** A file with other content is another device, so a plan never runs with keys that nobody has reviewed. */
-export const currentSerial = (path: string): string => serialOf(bytesOf(path));
+export const currentSerial = (path: string): string => wiping(bytesOf(path), serialOf);
 
 export async function readKeystore(path: string, passwords: Passwords): Promise<KeystoreFile> {
   const bytes = bytesOf(path);
+  try {
+    return await keystoreIn(path, bytes, passwords);
+  } finally {
+    bytes.fill(0);
+  }
+}
+
+async function keystoreIn(path: string, bytes: Buffer, passwords: Passwords): Promise<KeystoreFile> {
   // Somebody who can replace the file can put a key that they know into the HSM.
   requireTrustworthy(path, { isSecret: false });
   const contents = await checkedContents(path, bytes, passwords).catch((error: unknown) => {

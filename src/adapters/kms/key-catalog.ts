@@ -86,9 +86,9 @@ export class KeyCatalog {
     else ids.add(id);
   }
 
-  /** The number of keys that the caller may not read. Nobody can say whether keyferry created them. */
-  get closed(): number {
-    return this.#closed.size;
+  /** The ids of the keys that the caller may not read. Nobody can say whether keyferry created them. */
+  get closed(): ReadonlySet<string> {
+    return this.#closed;
   }
 
   /**

@@ -15,6 +15,7 @@ import type {
   InventoryQuery,
   KeyDevice,
   OpenContext,
+  OtherObject,
   Reconciliation,
   Trust,
 } from '../../device/adapter.ts';
@@ -24,7 +25,7 @@ import { type Arguments, block, markerOf, type Source } from '../../device/kit/a
 import type { Surroundings } from '../../device/twin.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Fingerprint, FingerprintMethod } from '../../keys/fingerprint.ts';
-import { isKeyRef, type KeyRecord, type KeyRef, type Locator } from '../../keys/key-record.ts';
+import { isKeyRef, type KeyRecord, type KeyRef, type Locator, labelHex } from '../../keys/key-record.ts';
 import { KMS_ACTIONS } from './actions/actions.ts';
 import { KmsConnection } from './connection.ts';
 import { repeatedKeys } from './earlier-copies.ts';
@@ -164,6 +165,16 @@ export class KmsDevice extends ActingDevice<KmsConnection> implements KeyDevice 
     return { ...record, locator: { ...record.locator, fingerprint: keyFingerprint } };
   }
 
+  /** KMS holds only keys, but the inventory lacks those whose policy does not let the caller read them. */
+  async otherObjects(): Promise<readonly OtherObject[]> {
+    const { catalog } = this.#kms;
+    await catalog.load();
+    const parts = [...catalog.closed].sort();
+    if (parts.length === 0) return [];
+    const name = `the keys ${parts.slice(0, 5).join(', ')}${parts.length > 5 ? ` and ${parts.length - 5} more` : ''}`;
+    return [{ kind: 'hidden', id: '', label: labelHex('hidden keys'), name, digest: null, owners: [], parts }];
+  }
+
   async fingerprint({ key, salt, methods }: FingerprintRequest): Promise<Fingerprint | null> {
     return await fingerprintKey(this.#kms, await describeKey(this.#kms, key), salt, methods);
   }
@@ -292,6 +303,7 @@ function describe(
     label: account === null ? `${region}, ${unknown}` : `account ${account} in ${region}`,
     ...MAKERS[trust],
     firmware: '',
+    scope: `the customer managed keys of this account in ${region}`,
     capabilities: {
       wrap: [],
       unwrap: IMPORT_MECHANISMS,

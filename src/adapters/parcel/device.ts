@@ -15,14 +15,23 @@ import type {
   InventoryQuery,
   KeyDevice,
   OpenContext,
+  OtherObject,
   Reconciliation,
 } from '../../device/adapter.ts';
 import { ActingDevice } from '../../device/kit/acting-device.ts';
 import type { Arguments, Source } from '../../device/kit/action.ts';
+import { listedObject } from '../../device/kit/listed-object.ts';
 import { groupRepeated } from '../../device/kit/repeated-keys.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
-import { carriesMark, isKeyRef, type KeyRecord, type KeyRef, type Locator } from '../../keys/key-record.ts';
+import {
+  carriesMark,
+  isKeyRef,
+  isObjectClass,
+  type KeyRecord,
+  type KeyRef,
+  type Locator,
+} from '../../keys/key-record.ts';
 import { spkiFromPem } from '../../keys/public-key.ts';
 import { EVIDENCE_CURVES, keyProblem } from '../../keys/signing-key.ts';
 import { pemFrom, readNamedFile } from '../../storage/read-file.ts';
@@ -152,6 +161,27 @@ class ParcelDevice extends ActingDevice<Parcel> implements KeyDevice {
         .slice(start, start + INVENTORY_BATCH)
         .filter(({ record }) => classes?.includes(record.class) ?? true)
         .map(({ record }) => (isKnown ? record : { ...record, locator: { ...record.locator, fingerprint: null } }));
+  }
+
+  /** The value of a data object is encrypted, so nothing compares it. Its file stands for it in decisions. */
+  async otherObjects(): Promise<readonly OtherObject[]> {
+    const parcel = this.#parcel;
+    const objects = parcel.objects.current(true).map((packed): OtherObject => {
+      const { class: kind, id, label } = packed.record.locator;
+      const content = packed.problem === null ? parcel.objects.contentOf(packed).content : null;
+      const bytes = content?.kind === 'object-content' ? content.bytes : null;
+      const object = listedObject({ kind: isObjectClass(kind) ? kind : 'other', id, label, owners: [] }, bytes, null);
+      return bytes === null ? { ...object, parts: [packed.sha256] } : object;
+    });
+    await parcel.load();
+    for (const packed of parcel.index.current()) {
+      const { class: keyClass, id: owner } = packed.record.locator;
+      if (keyClass !== 'private' || packed.problem !== null) continue;
+      const { certificates, issuers } = parcel.contentOf(packed);
+      for (const { der, label, id = owner } of [...certificates, ...issuers])
+        objects.push(listedObject({ kind: 'certificate', id, label, owners: [owner] }, der, null));
+    }
+    return objects;
   }
 
   async read(key: KeyRef): Promise<KeyRecord> {

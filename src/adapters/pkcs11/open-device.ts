@@ -186,6 +186,7 @@ function describe(options: OpenPkcs11Options, token: Token, trust: Trust): Devic
     model: info.model,
     firmware: info.firmware,
     capabilities: capabilitiesOf(options, token),
+    ...(token.profile.scope === undefined ? {} : { scope: token.profile.scope }),
   };
 }
 

@@ -1,5 +1,6 @@
 /** The adapter `vault`: the transit engine of HashiCorp Vault and OpenBao, as a source and as a target. */
 import { type DefinedAdapter, defineAdapter, type StoreDriver } from '../../adapter.ts';
+import { CHAIN_ACTIONS } from './chain-actions.ts';
 import { httpsDriver } from './https.ts';
 import { source, target } from './transfer.ts';
 import type { Transit } from './transit.ts';
@@ -12,7 +13,7 @@ export const vaultWith = (drivers: Readonly<Record<string, StoreDriver<Transit>>
     drivers,
     source,
     target,
-    actions: VERSION_ACTIONS,
+    actions: [...VERSION_ACTIONS, ...CHAIN_ACTIONS],
   });
 
 export const vault: DefinedAdapter = vaultWith({ https: httpsDriver });

@@ -19,7 +19,14 @@ export interface Policy {
   /** Only for the type `hmac`, in bytes. */
   readonly key_size?: number;
   /** By version. A secret key has only its time of creation here. */
-  readonly keys?: Readonly<Record<string, number | { readonly public_key: string }>>;
+  readonly keys?: Readonly<Record<string, number | KeyVersion>>;
+}
+
+interface KeyVersion {
+  readonly public_key: string;
+  readonly creation_time?: string;
+  /** PEM, with the certificate of the version first. Empty if there is none. */
+  readonly certificate_chain?: string;
 }
 
 /** One version of a key. */

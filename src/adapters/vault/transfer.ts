@@ -1,6 +1,7 @@
 /** Makes Vault a source and a target for single keys. */
 import { createPublicKey } from 'node:crypto';
 import type { KeySource, KeyTarget, StoredKey, WrappedKey } from '../../adapter.ts';
+import { certificatesOf } from './chains.ts';
 import { type TransitKey, TYPES_IN_WORDS, typeOf, usesOf, WRAPPING_KEY } from './keys.ts';
 import { idOf, nameOf, temporaryName, whyUnnamable } from './names.ts';
 import { base64, hashOf, type Transit } from './transit.ts';
@@ -22,6 +23,7 @@ export const lossesOf = ({ policy }: TransitKey): readonly string[] => [
     ? ['convergent encryption cannot travel: the copy decrypts old data, but its ciphertexts are random']
     : []),
   ...(policy.auto_rotate_period ? ['its auto_rotate_period does not travel'] : []),
+  ...(policy.min_encryption_version > 1 ? ['its min_encryption_version does not travel'] : []),
 ];
 
 export const source: KeySource<Transit> = {
@@ -44,10 +46,11 @@ export const source: KeySource<Transit> = {
       : null,
   notes: (_transit, key) => [
     ...(key.policy.latest_version > 1
-      ? ['each version of its key in Vault moves as a key of its own: NAME, NAME:v2 and so on']
+      ? ['outside Vault, each version of its key is a key of its own: NAME, NAME:v2 and so on']
       : []),
     ...lossesOf(key),
   ],
+  certificates: async (_transit, key) => certificatesOf(key),
 };
 
 export const target: KeyTarget<Transit> = {

@@ -1,7 +1,16 @@
 /** One mount of the transit engine, as a KeyStore. */
 import { createPublicKey, randomUUID } from 'node:crypto';
-import { type EcbSample, type KeyStore, PROBE_MESSAGE, type ProbeMethod, type StoreFacts } from '../../adapter.ts';
+import {
+  type EcbSample,
+  KeyferryError,
+  type KeyStore,
+  PROBE_MESSAGE,
+  type ProbeMethod,
+  type StoredObject,
+  type StoreFacts,
+} from '../../adapter.ts';
 import { type Api, errorText, type Reply } from './api.ts';
+import { chainObjects } from './chains.ts';
 import { type Policy, type TransitKey, versionsOf, WRAPPING_KEY } from './keys.ts';
 import { namesFor } from './names.ts';
 
@@ -47,6 +56,7 @@ export class Transit implements KeyStore<TransitKey> {
       // The uuid stays when the mount is moved, and changes when it is created again.
       serial: `vault:${cluster}:${await this.#mountId()}`,
       ...{ trust, manufacturer: 'Vault or OpenBao', model: 'transit', label: mount, firmware: String(version) },
+      scope: `the mount ${mount}, and not for other mounts or namespaces of this server`,
       capabilities: {
         ...{ wrap: MECHANISMS, unwrap: MECHANISMS, generate: ['aes', 'generic-secret', 'rsa', 'ec'], sessions },
         ...{ fingerprints: ['mac', 'public-key'], needsChallenges: true, hasNoUsageFlags: true },
@@ -80,15 +90,45 @@ export class Transit implements KeyStore<TransitKey> {
 
   async keys(label?: string, id?: string): Promise<readonly TransitKey[]> {
     if (label === WRAPPING_KEY.label) return [WRAPPING_KEY];
-    const names =
-      label === undefined
-        ? ((await this.#find<{ keys: string[] }>('keys/?list=true'))?.keys ?? [])
-        : namesFor(label, id);
+    const names = label === undefined ? await this.#names() : namesFor(label, id);
     const keys: TransitKey[] = [];
     for (let start = 0; start < names.length; start += BATCH)
       for (const policy of await Promise.all(names.slice(start, start + BATCH).map((name) => this.policy(name))))
         keys.push(...(policy === null ? [] : versionsOf(policy)));
     return keys;
+  }
+
+  /**
+   * OpenBao cuts a list without a warning if a policy has `pagination_limit`, and gives the next page for `after`.
+   * Vault ignores that parameter and repeats its list. So the list ends when a page has no new name.
+   */
+  async #names(): Promise<readonly string[]> {
+    const names = new Set<string>();
+    for (let after = ''; ; ) {
+      const page = (await this.#find<{ keys?: string[] }>(`keys/?${after}list=true`))?.keys ?? [];
+      const known = names.size;
+      for (const name of page) names.add(name);
+      if (names.size === known) return [...names];
+      after = `after=${encodeURIComponent(page.at(-1) ?? '')}&`;
+    }
+  }
+
+  /** Besides its keys, a mount holds only their certificate chains. */
+  async otherObjects(): Promise<readonly StoredObject[]> {
+    return (await this.keys()).flatMap(chainObjects);
+  }
+
+  /** Each version has a random HMAC key. If Vault does not use it, the time of creation must do. */
+  async identity(key: TransitKey): Promise<Uint8Array | null> {
+    try {
+      if (canProduce(key) && key.unusableState === undefined) return bytesOf(await this.authenticate('hmac', key));
+    } catch (error) {
+      if (!(error instanceof KeyferryError) || !['permission-missing', 'device-refused'].includes(error.code))
+        throw error;
+    }
+    const entry = key.policy.keys?.[key.version];
+    const created = typeof entry === 'object' ? entry.creation_time : entry;
+    return created === undefined ? null : Buffer.from(String(created));
   }
 
   /** Returns null if there is no such key. */

@@ -122,9 +122,9 @@ const proveVersions = action({
     const first = await open.locate(ref);
     const reason = whyHeld(first);
     if (reason !== null) return [block(reason)];
-    const { latest_version: latest, min_encryption_version: least } = first.policy;
+    const { latest_version: latest } = first.policy;
     const count = note(latest === 1 ? '' : `moves with all its ${latest} versions`);
-    const notes = [...lossesOf(first), ...(least > 1 ? ['its min_encryption_version does not travel'] : [])].map(note);
+    const notes = lossesOf(first).map(note);
     return [salt === null ? count : { ...count, outputs: { proofs: await proofsOf(open, ref) } }, ...notes];
   },
   perform: async (open, { args }) => done({ proofs: await proofsOf(open, args.key) }),

@@ -11,10 +11,12 @@ import type {
   FingerprintRequest,
   InventoryQuery,
   KeyDevice,
+  OtherObject,
   Trust,
 } from '../../device/adapter.ts';
 import { ActingDevice } from '../../device/kit/acting-device.ts';
 import { type Arguments, block } from '../../device/kit/action.ts';
+import { listedObject } from '../../device/kit/listed-object.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Fingerprint } from '../../keys/fingerprint.ts';
 import {
@@ -24,6 +26,7 @@ import {
   type KeyRef,
   type KeyType,
   type Locator,
+  labelHex,
 } from '../../keys/key-record.ts';
 import { YUBIHSM_ACTIONS } from './actions/actions.ts';
 import { getStorageInfo } from './commands/device.ts';
@@ -38,11 +41,12 @@ import {
   makeChallenge,
   spkiOf,
 } from './objects/fingerprints.ts';
-import { type HsmObject, kindOf, labelHexOf, recordOf } from './objects/key-model.ts';
+import { type HsmObject, kindOf, labelHexOf, locatorOf, recordOf } from './objects/key-model.ts';
 import { locate, refOf } from './objects/locate.ts';
 import { logProblem } from './objects/request-checks.ts';
 import { routesOn } from './objects/wrap-routes.ts';
 import { ALGORITHM } from './wire/algorithms.ts';
+import { ALL_DOMAINS, domainsText, OBJECT_TYPE } from './wire/objects.ts';
 import type { YubiHsm } from './yubihsm.ts';
 
 export interface YubiHsmDeviceOptions {
@@ -104,6 +108,33 @@ export class YubiHsmDevice extends ActingDevice<YubiHsm> implements KeyDevice {
     const keyFingerprint =
       fingerprint === undefined ? null : await fingerprintKey(hsm, object, fingerprint.salt, fingerprint.methods);
     return recordOf(hsm.serial, object, { kcv, fingerprint: keyFingerprint });
+  }
+
+  /** The inventory has every object that shares a domain with the login, and only public wrap keys are no secrets. */
+  async otherObjects(): Promise<readonly OtherObject[]> {
+    const hsm = this.#hsm;
+    const objects: OtherObject[] = [];
+    for (const listed of await hsm.list()) {
+      const info = listed.type === OBJECT_TYPE['public-wrap-key'] ? await hsm.info(listed) : null;
+      if (info === null) continue;
+      const { id, label } = locatorOf(hsm.serial, { info, isHalf: false });
+      const spki = await spkiOf(hsm, { info, isHalf: false });
+      objects.push(listedObject({ kind: 'public-key', id, label, owners: [] }, spki, null));
+    }
+    const hidden = ALL_DOMAINS & ~hsm.authority.domains;
+    if (hidden === 0) return objects;
+    const parts = domainsText(hidden).split(',');
+    const name = `${parts.length === 1 ? 'domain' : 'domains'} ${parts.join(', ')}`;
+    return [
+      ...objects,
+      { kind: 'hidden', id: '', label: labelHex('hidden domains'), name, digest: null, owners: [], parts },
+    ];
+  }
+
+  /** The device counts how often an object with this type and id was written. */
+  async identity(key: KeyRef): Promise<Uint8Array> {
+    const { info } = await this.#locate(key);
+    return Buffer.from([info.type, info.sequence, info.algorithm, info.origin, info.capabilities].join());
   }
 
   /** Each command adds an entry to the device's audit log. If the log may become full, the whole step is blocked. */

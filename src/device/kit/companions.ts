@@ -29,7 +29,7 @@ export function certificateFindings(data: Certificates): readonly Finding[] {
 export interface CertificateSource<Connection> {
   /** Absent: keys have no certificates. */
   readonly read?: (connection: Connection, key: KeyRef) => Promise<Certificates>;
-  /** Returns a sentence for each kind of object that no key takes along. Absent: the inventory has all objects. */
+  /** Returns a sentence for each kind of object that no key takes along. Absent: the plan names none. */
   readonly report?: (connection: Connection) => Promise<readonly string[]>;
 }
 

@@ -116,7 +116,10 @@ export function defineAdapter<Store extends KeyStore>(definition: AdapterDefinit
             })),
         });
         const open = new OpenStore(settings.name, store, await store.describe());
-        return withErrors(new StoreDevice(open, actions, settings, target?.storedAs === undefined), translated);
+        return withErrors(
+          new StoreDevice(open, actions, settings, { source, keepsIds: target?.storedAs === undefined }),
+          translated,
+        );
       } catch (error) {
         await store?.close?.().catch(() => undefined);
         throw translated(error);

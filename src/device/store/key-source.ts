@@ -10,6 +10,8 @@ import type { KeyOf, KeyStore, StoredKey } from './key-store.ts';
 import { keyInWords, type OpenStore } from './open-store.ts';
 import { actionsIn, creationsIn, type StoreAction } from './store-actions.ts';
 
+export type { Certificates };
+
 export interface KeySource<Store extends KeyStore> {
   /** Generates the throw-away key that `key` describes, for the canary. It is exportable if `key` says so. */
   generate(store: Store, key: StoredKey): Promise<void>;
@@ -21,11 +23,11 @@ export interface KeySource<Store extends KeyStore> {
   wrap(store: Store, key: KeyOf<Store>, wrappingKey: KeyOf<Store>, mechanism: string): Promise<Uint8Array>;
   /** Says why the device would not wrap this key with this mechanism, so that the plan tries another. */
   refusal?(store: Store, key: KeyOf<Store>, mechanism: string): string | null;
-  /** Sentences for the plan about this key, for example about a part of it that cannot travel. */
+  /** Sentences for the plan and the check about this key, for example about a part of it that cannot travel. */
   notes?(store: Store, key: KeyOf<Store>): readonly string[];
   /** The certificates of a private key. Absent: the device has none. */
   certificates?(store: Store, key: KeyOf<Store>): Promise<Certificates>;
-  /** Sentences for the plan about the objects that no key takes along. */
+  /** Sentences about the objects that no key takes along, for the plan, and for a check without `otherObjects`. */
   leftBehind?(store: Store): Promise<readonly string[]>;
   /** True if `wrap` sees the key in plaintext. The operator must then allow each run. */
   readonly isPlaintext?: boolean;

@@ -30,6 +30,20 @@ export interface StoredKey extends KeyName {
   readonly unusableState?: string | undefined;
 }
 
+/** Something that a device holds besides its secret keys and key pairs. */
+export interface StoredObject {
+  /** `data` is everything that is neither a certificate nor a public key. */
+  readonly kind: 'certificate' | 'public-key' | 'data';
+  /** People name the object by this label when they leave it behind. */
+  readonly label: string;
+  /** Lower-case hex. */
+  readonly id?: string | undefined;
+  /** The DER of a certificate, the SubjectPublicKeyInfo of a public key, or the value. Null if the device hides it. */
+  readonly content: Uint8Array | null;
+  /** For a certificate: the ids of the private keys that it belongs to, or whose chain it is part of. */
+  readonly owners?: readonly string[] | undefined;
+}
+
 export interface StoreFacts {
   /** Identifies the device for ever. A plan runs only on the device with this serial number. */
   readonly serial: string;
@@ -38,6 +52,8 @@ export interface StoreFacts {
   readonly model: string;
   readonly label?: string;
   readonly firmware?: string;
+  /** Set if the login sees only a part of the product: that part, as the end of "This check speaks only for". */
+  readonly scope?: string;
   /** By default, a device has no mechanisms, no quotas and one session, and shows every change at once. */
   readonly capabilities: Partial<Capabilities> & Pick<Capabilities, 'fingerprints'>;
 }
@@ -54,6 +70,17 @@ export interface KeyStore<Key extends StoredKey = StoredKey> {
   describe(): Promise<StoreFacts>;
   /** Reads the keys from the device, never from a cache. With a label and an id, the other keys may be left out. */
   keys(label?: string, id?: string): Promise<readonly Key[]>;
+  /**
+   * Lists all that the device holds besides `keys`, also what keyferry cannot move. With this method, the adapter
+   * declares that the two lists are complete, so return an empty list if the device holds only keys. Absent: `check`
+   * says that it has seen only keys.
+   */
+  otherObjects?(): Promise<readonly StoredObject[]>;
+  /**
+   * For a key for which `probe` has no method: bytes that change if another key gets its name, such as its time of
+   * creation. A decision to leave the key behind then ends with the key. Null if there is no such value.
+   */
+  identity?(key: Key): Promise<Uint8Array | null>;
   /**
    * Uses a secret key on fixed public data, and returns the result: for example, `encrypt-ecb` encrypts PROBE_BLOCKS.
    * Null if the key cannot do this.

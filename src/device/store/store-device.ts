@@ -1,6 +1,14 @@
 /** Derives the methods of a KeyDevice from a KeyStore. */
 import { type EcbSample, FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
-import { carriesMark, KEY_CLASSES, type KeyRecord, type KeyRef, type Locator } from '../../keys/key-record.ts';
+import { KeyNotes } from '../../keys/key-notes.ts';
+import {
+  carriesMark,
+  KEY_CLASSES,
+  type KeyRecord,
+  type KeyRef,
+  type Locator,
+  labelHex,
+} from '../../keys/key-record.ts';
 import type {
   ChallengeRequest,
   DeviceDescription,
@@ -12,7 +20,9 @@ import type {
 import { inParallel } from '../in-parallel.ts';
 import { ActingDevice } from '../kit/acting-device.ts';
 import type { ActionTable, Arguments } from '../kit/action.ts';
+import { listedObject } from '../kit/listed-object.ts';
 import { groupRepeated } from '../kit/repeated-keys.ts';
+import type { KeySource } from './key-source.ts';
 import type { KeyOf, KeyStore } from './key-store.ts';
 import { keyInWords, type OpenStore } from './open-store.ts';
 
@@ -23,25 +33,35 @@ export class StoreDevice<Store extends KeyStore> extends ActingDevice<OpenStore<
   readonly #open: OpenStore<Store>;
   readonly #settings: DeviceSettings;
   readonly #keepsIds: boolean;
+  readonly #source: KeySource<Store> | undefined;
+  readonly otherObjects?: KeyDevice['otherObjects'];
 
   constructor(
     open: OpenStore<Store>,
     actions: ActionTable<OpenStore<Store>>,
     settings: DeviceSettings,
-    keepsIds: boolean,
+    { source, keepsIds }: { readonly source: KeySource<Store> | undefined; readonly keepsIds: boolean },
   ) {
     super(open, actions);
     this.#keepsIds = keepsIds;
     this.#open = open;
     this.#settings = settings;
+    this.#source = source;
+    const list = open.store.otherObjects?.bind(open.store);
+    if (list !== undefined)
+      this.otherObjects = async (salt) =>
+        (await list()).map(({ kind, label, id = '', owners = [], content }) =>
+          listedObject({ kind, id, label: labelHex(label), owners }, content, salt),
+        );
   }
 
   async describe(): Promise<DeviceDescription> {
     const { name, adapter, driver } = this.#settings;
-    const { serial, trust, manufacturer, model, label = '', firmware = '', capabilities } = this.#open.facts;
+    const { serial, trust, manufacturer, model, label = '', firmware = '', scope, capabilities } = this.#open.facts;
     const none = { wrap: [], unwrap: [], generate: [], uniqueIds: false, capacity: null, rates: {} };
     return {
       ...{ name, adapter, driver, trust, serial, label, manufacturer, model, firmware },
+      ...(scope === undefined ? {} : { scope }),
       capabilities: {
         ...none,
         sessions: 1,
@@ -67,6 +87,20 @@ export class StoreDevice<Store extends KeyStore> extends ActingDevice<OpenStore<
       yield await inParallel(keys.slice(start, start + BATCH), open.parallel, async (key) =>
         open.record(key, fingerprint && (await open.fingerprint(key, fingerprint.salt, fingerprint.methods))),
       );
+  }
+
+  async notes(): Promise<readonly string[]> {
+    const [{ store }, source] = [this.#open, this.#source];
+    const notes = new KeyNotes();
+    for (const key of source?.notes === undefined ? [] : await store.keys())
+      if (key.class !== 'public') notes.add(key.label, source?.notes?.(store, key) ?? []);
+    // A check judges each listed object, and may find it on the target.
+    const unlisted = store.otherObjects === undefined ? await source?.leftBehind?.(store) : [];
+    return [...notes.sentences, ...(unlisted ?? [])];
+  }
+
+  async identity(ref: KeyRef): Promise<Uint8Array | null> {
+    return (await this.#open.store.identity?.(await this.#open.locate(ref))) ?? null;
   }
 
   async read(ref: KeyRef): Promise<KeyRecord> {

@@ -4,6 +4,7 @@
  */
 import * as crypto from 'node:crypto';
 import type { Reply, Request } from '../../adapters/vault/api.ts';
+import { parseChain, pemOf, roleOf } from '../../adapters/vault/chains.ts';
 import { unwrapKwp, wrapKwp } from '../../keys/aes-key-wrap.ts';
 import { newKeyPair } from '../../keys/new-key-pair.ts';
 import { StateFile } from '../state-file.ts';
@@ -16,6 +17,8 @@ export interface EngineKey {
   /** In base64: the bytes of a secret, PKCS#8, or the SPKI of a key without its private part. */
   readonly versions: readonly string[];
   readonly isPublic?: boolean;
+  /** The certificate chains in PEM, by version. */
+  readonly chains?: Readonly<Record<string, string>>;
 }
 
 type Body = Readonly<Record<string, unknown>>;
@@ -84,6 +87,22 @@ function checked(type: string, material: Buffer): Buffer {
     type === privateKey.asymmetricKeyType ||
     (type in CURVES && CURVES[type] === namedCurve);
   return fits ? pkcs8Of({ privateKey }) : refuse(500, `invalid key for key type ${type}`);
+}
+
+function withChain(key: EngineKey, { certificate_chain: pem, version = key.versions.length }: Body): EngineKey {
+  if (isSecret(key.type)) refuse(400, `key type ${key.type} does not support signing`);
+  const chain = parseChain(String(pem));
+  const [leaf = refuse(400, 'provided certificate chain did not contain any valid PEM certificate'), ...issuers] =
+    chain;
+  const fail = (status: number, why: string): never => refuse(status, `failed to persist certificate chain: ${why}`);
+  if (roleOf(leaf) === 'authority') fail(400, 'certificate in the first position is not a leaf certificate');
+  if (issuers.some((each) => roleOf(each) === 'leaf'))
+    fail(400, 'provided certificate chain contains more than one leaf certificate');
+  const material = key.versions[Number(version) - 1] ?? fail(400, 'no such key version');
+  // Vault's text lacks the word "not".
+  if (!leaf.publicKey.equals(publicKeyOf(key, material)))
+    fail(500, 'leaf certificate public key does match the key version selected');
+  return { ...key, chains: { ...key.chains, [Number(version)]: pemOf(chain).trimEnd() } };
 }
 
 export class TransitEngine {
@@ -171,6 +190,10 @@ export class TransitEngine {
             ? { ...key, versions: [...key.versions, this.#unwrap(key.type, body)] }
             : refuse(500, 'the import_version endpoint can only be used with an imported key'),
         );
+      case 'POST keys/set-certificate':
+        return this.update(name, (key) =>
+          withChain(key ?? refuse(400, `key with provided name '${name}' not found`), body),
+        );
       case 'POST keys/rotate':
         return this.update(name, (old) => {
           const key = old ?? refuse(400, 'key not found');
@@ -193,11 +216,14 @@ export class TransitEngine {
     const key = this.key(name);
     if (key === undefined) return null;
     const { type, exportable, versions } = key;
-    const shown = (version: string): unknown => {
+    const shown = (version: string, index: number): unknown => {
       if (isSecret(type)) return 0;
       const publicKey = publicKeyOf(key, version);
       const raw = (): string => publicKey.export({ type: 'spki', format: 'der' }).subarray(-32).toString('base64');
-      return { public_key: type === 'ed25519' ? raw() : publicKey.export({ type: 'spki', format: 'pem' }) };
+      return {
+        certificate_chain: key.chains?.[index + 1] ?? '',
+        public_key: type === 'ed25519' ? raw() : publicKey.export({ type: 'spki', format: 'pem' }),
+      };
     };
     return {
       ...{ name, type, exportable, derived: false, supports_encryption: type in AES_BYTES || type.startsWith('rsa') },
@@ -209,7 +235,7 @@ export class TransitEngine {
       },
       ...(type === 'hmac'
         ? { key_size: bytesOf(versions[0]).length }
-        : { keys: Object.fromEntries(versions.map((each, index) => [index + 1, shown(each)])) }),
+        : { keys: Object.fromEntries(versions.map((each, index) => [index + 1, shown(each, index)])) }),
     };
   }
 
@@ -254,8 +280,12 @@ export class TransitEngine {
     const material = bytesOf(key.versions[version - 1] ?? refuse(400, 'invalid key version'));
     const result = (...parts: readonly Buffer[]): string =>
       `vault:v${version}:${Buffer.concat(parts).toString('base64')}`;
-    if (operation === 'hmac' && key.type === 'hmac')
-      return { hmac: result(crypto.createHmac('sha256', material).update(bytesOf(body.input)).digest()) };
+    if (operation === 'hmac') {
+      // Any other type has a separate HMAC key, which differs from that of a copy in another mount.
+      const mount = Buffer.from(this.#once('mount', crypto.randomUUID));
+      const secret = key.type === 'hmac' ? material : Buffer.concat([mount, material]);
+      return { hmac: result(crypto.createHmac('sha256', secret).update(bytesOf(body.input)).digest()) };
+    }
     if (operation === 'sign' && !isSecret(key.type)) {
       if (key.isPublic) refuse(500, 'requested version for signing does not contain a private part');
       const signer = { key: privateKeyOf(material), padding: crypto.constants.RSA_PKCS1_PSS_PADDING };

@@ -132,7 +132,7 @@ async function copyFindings(
   [copy, ...others]: readonly EarlierCopy[],
 ): Promise<readonly Finding[]> {
   if (copy === undefined) {
-    const { closed } = kms.catalog;
+    const closed = kms.catalog.closed.size;
     if (digestOf(args) === null || closed === 0) return [];
     return [
       note(
@@ -246,9 +246,9 @@ export const createKey = kmsAction({
     const [newKey, ...others] = remaining;
     if (newKey === undefined) {
       // A policy from the playbook may forbid the caller to read the key that it has just created.
-      const mayBeClosed = kms.catalog.closed > 0 && args.policy !== undefined;
+      const mayBeClosed = kms.catalog.closed.size > 0 && args.policy !== undefined;
       return mayBeClosed
-        ? ambiguous(`${kms.catalog.closed} keys are closed to the caller; it may be one of them`)
+        ? ambiguous(`${kms.catalog.closed.size} keys are closed to the caller; it may be one of them`)
         : notSeen(kms);
     }
     if (others.length > 0) {

@@ -6,14 +6,14 @@
  */
 
 import { X509Certificate } from 'node:crypto';
-import type { ActionResult, OtherObject, Violation } from '../../../device/adapter.ts';
+import type { ActionResult, Violation } from '../../../device/adapter.ts';
 import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
 import { artifact, key } from '../../../device/kit/arguments.ts';
 import { certificateFindings, certificateOutputs, certificatesInWords } from '../../../device/kit/companions.ts';
 import { EXPORT_CERTIFICATES } from '../../../device/kit/contracts.ts';
 import { type Certificate, type Certificates, isCertificates } from '../../../formats/certificates/certificates.ts';
 import type { Difference } from '../../../keys/differences.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
+import type { KeyRef, ObjectClass } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
 import {
   allCertificates,
@@ -89,7 +89,7 @@ export const reportCertificates = pkcs11Action({
   perform: async () => done({}),
 });
 
-const LONE_KINDS: Readonly<Record<OtherObject['kind'], string>> = {
+const LONE_KINDS: Readonly<Record<ObjectClass, string>> = {
   certificate: 'certificates without a private key',
   'public-key': 'public keys without a private key',
   data: 'data objects',

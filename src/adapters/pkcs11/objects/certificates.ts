@@ -52,6 +52,9 @@ export const allCertificates = (
   isRecentEnough = false,
 ): Promise<ReadonlyMap<string, readonly Certificate[]>> => listOn(token).all(isRecentEnough ? MAX_AGE_MS : 0);
 
+/** True if the last list of the certificates has this object. */
+export const isListedCertificate = (token: Token, handle: Handle): boolean => listOn(token).has(handle);
+
 /** The SHA-256 digest of a certificate, in hex. */
 export const digestOf = ({ der }: Pick<Certificate, 'der'>): string => createHash('sha256').update(der).digest('hex');
 
@@ -161,6 +164,10 @@ class CertificateList {
     this.#update = update;
     await update;
     return this.#byId;
+  }
+
+  has(handle: Handle): boolean {
+    return this.#certificates.has(handle);
   }
 
   /** `all` must have been called before. */

@@ -6,13 +6,22 @@
 import { createHash } from 'node:crypto';
 import type { OtherObject } from '../../../device/adapter.ts';
 import { inParallel } from '../../../device/in-parallel.ts';
-import { labelText } from '../../../keys/key-record.ts';
+import { listedObject } from '../../../device/kit/listed-object.ts';
+import { labelHex, labelText } from '../../../keys/key-record.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
-import { boolAttribute, hexOf, ulongAttribute } from '../module/attribute-codec.ts';
+import { boolAttribute, hexOf, ulongAttribute, ulongOf } from '../module/attribute-codec.ts';
+import { isGone } from '../module/ckr-errors.ts';
 import { CKA, CKO } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import type { Token } from '../token.ts';
-import { allCertificates, digestOf, issuersOnToken, nameIn, spkiOfCertificate } from './certificates.ts';
+import {
+  allCertificates,
+  digestOf,
+  isListedCertificate,
+  issuersOnToken,
+  nameIn,
+  spkiOfCertificate,
+} from './certificates.ts';
 import { type ObjectName, parseName } from './object-index.ts';
 import { findSpki, privateKeyOf } from './public-half.ts';
 
@@ -80,4 +89,43 @@ async function contentDigest(token: Token, handle: Handle, salt: Uint8Array): Pr
   const digest = createHash('sha256').update(salt).update(value).digest('hex');
   value.fill(0);
   return digest;
+}
+
+/** CKO_HW_FEATURE, CKO_MECHANISM and CKO_PROFILE describe the device, and hold nothing of its users. */
+const DEVICE_CLASSES: readonly number[] = [5, 7, 9];
+const LISTED_CLASSES: readonly number[] = [CKO.DATA, CKO.PUBLIC_KEY, CKO.PRIVATE_KEY, CKO.SECRET_KEY];
+
+/**
+ * Lists the objects that keyferry cannot copy: certificates that are not X.509, domain parameters, OTP keys, and the
+ * classes of vendors. Call it after `otherObjects`. Throws CryptokiError.
+ */
+export async function unknownObjects(token: Token, salt: Uint8Array | null): Promise<readonly OtherObject[]> {
+  const everything = token.pool.use((session) => token.module.findObjects(session, [boolAttribute(CKA.TOKEN, true)]));
+  // Some modules show certificates only to a search for their class.
+  const [all, certificates, data] = await Promise.all([everything, token.find('certificate'), token.find('data')]);
+  const handles = new Set([...all, ...certificates].filter((handle) => !isListedCertificate(token, handle)));
+  for (const handle of data) handles.delete(handle);
+  for (const [, handle] of token.index.entries()) handles.delete(handle);
+  const found = await inParallel([...handles], token.parallel, (handle) =>
+    unknownObject(token, handle, salt).catch((error: unknown) => {
+      if (isGone(error)) return [];
+      throw error;
+    }),
+  );
+  return found.flat();
+}
+
+async function unknownObject(token: Token, handle: Handle, salt: Uint8Array | null): Promise<readonly OtherObject[]> {
+  const attribute = async (type: number) => (await token.read(handle, [type]))[0]?.value ?? null;
+  const objectClass = ulongOf(await attribute(CKA.CLASS));
+  if (LISTED_CLASSES.includes(objectClass) || DEVICE_CLASSES.includes(objectClass)) return [];
+  const [label, id] = [hexOf(await attribute(CKA.LABEL)), hexOf(await attribute(CKA.ID))];
+  const className = `class 0x${objectClass.toString(16)}`;
+  const value = salt === null ? null : await attribute(CKA.VALUE);
+  const content = value && Buffer.concat([Buffer.from(className), value]);
+  // An object without a label gets one, because people need a name to leave it behind.
+  const object = listedObject({ kind: 'other', id, label: label || labelHex(className), owners: [] }, content, salt);
+  value?.fill(0);
+  content?.fill(0);
+  return [object];
 }

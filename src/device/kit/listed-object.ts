@@ -1,0 +1,20 @@
+/** Describes an object besides the keys by its content, in the same way for all devices. */
+import { createHash } from 'node:crypto';
+import { certificateFields } from '../../formats/certificates/certificate-fields.ts';
+import { labelText } from '../../keys/key-record.ts';
+import { spkiSha256 } from '../../keys/public-key.ts';
+import { isPublicObject, type OtherObject } from '../adapter.ts';
+
+/** `content` is null if the device does not show it. Without a salt, a possible secret gets no digest. */
+export function listedObject(
+  object: Pick<OtherObject, 'kind' | 'id' | 'label' | 'owners'>,
+  content: Uint8Array | null,
+  salt: Uint8Array | null,
+): OtherObject {
+  const { kind, id, label } = object;
+  const name = label === '' ? (id === '' ? 'one without a name' : `id ${id}`) : `"${labelText(label) ?? label}"`;
+  const prefix = isPublicObject(object) ? new Uint8Array() : salt;
+  const digest = content && prefix && createHash('sha256').update(prefix).update(content).digest('hex');
+  if (kind !== 'certificate' || content === null) return { ...object, name, digest };
+  return { ...object, name, digest, publicKey: spkiSha256(certificateFields(content).publicKey) };
+}
