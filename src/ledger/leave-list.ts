@@ -34,6 +34,26 @@ interface Row extends Decision {
   readonly id: string;
 }
 
+/** An object as a list names it. `label` and `id` are hex. An object without both is listed under its name. */
+export interface NamedObject {
+  readonly label: string;
+  readonly id: string;
+  readonly name?: string;
+}
+
+/** A decision, with the name and the id by which its row finds objects. */
+export interface NamingRow extends Decision {
+  /** See `formsOfKey`. */
+  readonly form: string;
+  /** Empty if the row has no id. */
+  readonly id: string;
+}
+
+export const formsOfObject = (object: NamedObject): readonly string[] => [
+  ...formsOfKey(object),
+  ...(object.label === '' && object.name ? formsOfName(object.name) : []),
+];
+
 export class LeaveList {
   /** Maps the first form of a name to its rows. */
   readonly #rows = new Map<string, Row[]>();
@@ -51,12 +71,19 @@ export class LeaveList {
     return [...this.#unused].map(({ place, label, id }) => `${place} (${label || `id ${id}`})`);
   }
 
-  /** `label` and `id` are hex. An object without both is listed under its name. A row with both must match both. */
-  find(object: { readonly label: string; readonly id: string; readonly name?: string }): Decision | undefined {
-    const forms = [...formsOfKey(object), ...(object.label === '' && object.name ? formsOfName(object.name) : [])];
-    const rows = forms.flatMap((form) => this.#rows.get(form) ?? []).filter(({ id }) => id === '' || id === object.id);
-    for (const row of rows) this.#unused.delete(row);
-    return rows[0] && { by: rows[0].by, reason: rows[0].reason };
+  /** Goes only by the name. Whether the decision still covers the object is a question for `Decisions`. */
+  find(object: NamedObject): Decision | undefined {
+    const [row] = this.rowsFor(object);
+    return row && { by: row.by, reason: row.reason };
+  }
+
+  /** A row with a label and an id must match both. */
+  rowsFor(object: NamedObject): readonly NamingRow[] {
+    return formsOfObject(object).flatMap((form) => {
+      const rows = (this.#rows.get(form) ?? []).filter(({ id }) => id === '' || id === object.id);
+      for (const row of rows) this.#unused.delete(row);
+      return rows.map(({ by, reason, id }) => ({ by, reason, form, id }));
+    });
   }
 }
 

@@ -30,6 +30,8 @@ export interface CheckSummary extends Dated {
   readonly total: number;
   /** The number of objects for which the device was still needed. */
   readonly open: number;
+  /** Sentences about the limits of the check, and about what stays behind. */
+  readonly notes: readonly string[];
 }
 
 export class Ledger {

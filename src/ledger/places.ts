@@ -2,6 +2,7 @@
  * Gives every object of the old devices exactly one place, from the facts of the ledger. All screens and pages count
  * these places, so they have one total.
  */
+import { isPublicObject } from '../device/adapter.ts';
 import { isOff, type KeyEntry, type ObjectEntry, type Outcome } from './entry.ts';
 import type { Ledger, ReadDevice } from './ledger.ts';
 import { objectName } from './record-facts.ts';
@@ -63,7 +64,7 @@ export function placesIn(ledger: Ledger): Places {
   const destroyed = new Map([...old.keys()].map((serial) => [serial, ledger.destroyedPairs(serial)]));
   const objects = [...ledger.objects.values()]
     .filter(({ serial, object }) => old.has(serial) && !ledger.isTemporary(object))
-    .filter(({ serial, object }) => object.kind === 'data' || destroyed.get(serial)?.has(object.id) !== true)
+    .filter(({ serial, object }) => !isPublicObject(object) || destroyed.get(serial)?.has(object.id) !== true)
     .map(
       (entry): PlacedObject => ({
         entry,

@@ -1,14 +1,14 @@
 /** Turns an inventory, a check or a refusal into facts of the ledger. Add them after the runs, oldest first. */
-import type { OtherObject } from '../device/adapter.ts';
+import { isPublicObject, type OtherObject } from '../device/adapter.ts';
 import { compactLocator } from '../keys/compact-record.ts';
 import { type Dated, type KeyEntry, type KeyView, newer, type ObjectEntry, type Witness } from './entry.ts';
 import { FINDINGS, isCleared } from './gate/findings.ts';
 import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';
-import type { CheckResult, RecordHead, StoredRecord } from './records.ts';
+import { type CheckResult, notesOf, type RecordHead, type StoredRecord } from './records.ts';
 
-/** The digest of a data object has a salt, so it names nothing. */
+/** The digest of a possible secret has a salt, so it names nothing. */
 export const objectName = (serial: string, { kind, id, label, digest }: Omit<OtherObject, 'owners' | 'name'>): string =>
-  [serial, kind, id, label, kind === 'data' ? '' : digest].join('/');
+  [serial, kind, id, label, isPublicObject({ kind }) ? digest : ''].join('/');
 
 export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): Promise<void> {
   const { kind, at, device, others, salt, isComplete, total, simulated = [] } = head;
@@ -54,7 +54,7 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
   read.listed = { ...fact, isComplete };
   ledger.knownAt = Math.max(ledger.knownAt, at);
   if (kind === 'check' && read.isLeaving)
-    ledger.checks.set(device.serial, { ...fact, device, others, simulated, total, open });
+    ledger.checks.set(device.serial, { ...fact, device, others, simulated, total, open, notes: notesOf(head) });
 }
 
 /**

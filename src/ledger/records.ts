@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { readdir } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { OtherObject } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Locator } from '../keys/key-record.ts';
@@ -28,13 +28,19 @@ export interface RecordHead {
   readonly others: readonly NamedDevice[];
   /** The salt of the fingerprints, in hex. */
   readonly salt: string;
-  /** False if the device could not list its objects besides keys. */
+  /** False if the adapter does not declare that it lists everything, or if the device could not list it. */
   readonly isComplete: boolean;
   /** The number of lines after the head. */
   readonly total: number;
   /** For a check: the names of the devices that are simulated. */
   readonly simulated?: readonly string[];
+  /** For a check: sentences about its limits, and about what stays behind. Releases before 0.2.1 have none. */
+  readonly notes?: readonly string[];
 }
+
+/** Returns the sentences that belong to every statement about a check. */
+export const notesOf = ({ device, notes }: RecordHead): readonly string[] =>
+  notes ?? [`An earlier release has checked ${device.name}, and may have missed objects. Check it again.`];
 
 export type ListedObject =
   | { readonly key: KeyView; readonly isCertified: boolean }
@@ -49,6 +55,8 @@ export interface CheckResult {
   /** The path of a listed file that needs the key. */
   readonly file?: string;
   readonly decision?: Decision;
+  /** True if a decision names the object, but is about the object as it was before a change. */
+  readonly isChanged?: true;
 }
 
 export type RecordLine = ListedObject & { readonly result?: CheckResult };
@@ -63,11 +71,19 @@ const BLOCK_CHARACTERS = 65_536;
 
 /** An inventory or a check replaces the earlier one of the device, in one step. */
 export async function writeRecord(home: string, head: RecordHead, lines: Iterable<RecordLine>): Promise<void> {
-  const folder = join(home, FOLDER);
   const subject = head.kind === 'refusal' ? `${head.device.serial}/${head.at}` : head.device.serial;
-  const name = createHash('sha256').update(subject).digest('hex').slice(0, 16);
+  const path = ledgerPath(home, head.kind, subject);
+  await writeLines(path, `The ${head.kind} of ${head.device.name}`, { format: FORMAT, ...head }, lines);
+}
+
+export const ledgerPath = (home: string, kind: string, subject: string): string =>
+  join(home, FOLDER, `${kind}-${createHash('sha256').update(subject).digest('hex').slice(0, 16)}.jsonl`);
+
+/** Replaces a file of the ledger in one step. `what` begins the message of an error. */
+export async function writeLines(path: string, what: string, head: object, lines: Iterable<object>): Promise<void> {
+  const folder = dirname(path);
   function* blocks(): Iterable<string> {
-    let text = `${JSON.stringify({ format: FORMAT, ...head })}\n`;
+    let text = `${JSON.stringify(head)}\n`;
     for (const line of lines) {
       text += `${JSON.stringify(line)}\n`;
       if (text.length < BLOCK_CHARACTERS) continue;
@@ -80,9 +96,9 @@ export async function writeRecord(home: string, head: RecordHead, lines: Iterabl
     await createPrivateFolder(folder).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'EEXIST') throw error;
     });
-    await writeWholeFile(join(folder, `${head.kind}-${name}.jsonl`), blocks());
+    await writeWholeFile(path, blocks());
   } catch (error) {
-    throw fileError(error, `The ${head.kind} of ${head.device.name} cannot be written to ${folder}`);
+    throw fileError(error, `${what} cannot be written to ${folder}`);
   }
 }
 
@@ -119,7 +135,10 @@ async function* linesOf(path: string, { total }: RecordHead): AsyncIterable<Reco
 }
 
 /** Does not use node:readline, because that also ends lines at U+2028, which can be part of a name. */
-async function* valuesIn(path: string): AsyncIterable<object> {
+export async function* valuesIn(
+  path: string,
+  damage = (how: string): KeyferryError => damaged(path, how),
+): AsyncIterable<object> {
   let rest = '';
   try {
     for await (const block of createReadStream(path, 'utf8')) {
@@ -128,9 +147,7 @@ async function* valuesIn(path: string): AsyncIterable<object> {
       for (const line of lines) yield Object(JSON.parse(line));
     }
   } catch (error) {
-    throw error instanceof SyntaxError
-      ? damaged(path, 'a line is not JSON')
-      : fileError(error, `${path} cannot be read`);
+    throw error instanceof SyntaxError ? damage('a line is not JSON') : fileError(error, `${path} cannot be read`);
   }
 }
 

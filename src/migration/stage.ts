@@ -1,6 +1,7 @@
 /** One stage of a migration is one ordinary run of a playbook. This file plans it, runs it and describes it. */
 
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { KeyNotes } from '../keys/key-notes.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { differenceSentences } from '../plan/differences.ts';
 import { deletesSource } from '../plan/routes.ts';
@@ -178,6 +179,8 @@ export const canStart = ({ stage, summary, blocks, exposesPlaintext }: StageDocu
 
 const MAX_REASONS = 8;
 const EXAMPLES = 3;
+/** A warning of a plan begins with the step that has found it. */
+const LEFT_BEHIND = /^\S+ step \S+ \(\S+\.report-certificates\): (.*)$/s;
 
 export function stageDocument({ name }: Stage, { head, items }: Plan): StageDocument {
   const reasonsOf = (action: string): StageDocument['blocked'] =>
@@ -194,15 +197,20 @@ export function stageDocument({ name }: Stage, { head, items }: Plan): StageDocu
         count: all.length,
         examples: all.slice(0, EXAMPLES).map(({ label }) => label),
       }));
+  const noun = items[0]?.source.kind === 'file' ? 'file' : nounOf(head);
+  const notes = new KeyNotes(noun);
+  for (const item of items) if (item.action === 'move') notes.add(item.label, item.notes);
   return {
     stage: name,
     playbook: head.playbook,
-    noun: items[0]?.source.kind === 'file' ? 'file' : nounOf(head),
+    noun,
     will: verbsOf(head).will,
     summary: head.summary,
     renamed: items.filter(({ action, source }) => action === 'move' && source.kind === 'key' && source.newName).length,
     mechanisms: head.mechanisms ?? {},
     differences: differenceSentences(head.differences),
+    notes: notes.sentences,
+    leftBehind: head.warnings.flatMap((warning) => LEFT_BEHIND.exec(warning)?.[1] ?? []),
     exposesPlaintext: head.exposesPlaintext,
     quorum: Math.max(0, ...[...head.prepare, ...head.each].map(({ quorum = 0 }) => quorum)),
     blocks: head.blocks,

@@ -3,6 +3,7 @@
  * arrived with a later run.
  */
 import { createHash } from 'node:crypto';
+import { KeyNotes } from '../keys/key-notes.ts';
 import { reportHeading, reportLine } from './csv.ts';
 import { deviceTable, KEY_COLUMNS, keyRow, simulatedNote } from './html.ts';
 import { itemJson, summaryJson } from './json.ts';
@@ -91,6 +92,8 @@ export async function* allRunsPage(
 ): AsyncIterable<string> {
   const { records, latest } = all;
   const overrides = overrideSentences(records);
+  const notes = new KeyNotes();
+  for (const { stored } of latest.all) if (stored.state === 'migrated') notes.add(stored.item.label, stored.item.notes);
   const list = createHash('sha256');
   for await (const line of allRunsCsv(all)) list.update(`${line}\n`);
   const [first, last] = [records[0], records.at(-1)];
@@ -105,7 +108,10 @@ export async function* allRunsPage(
     sections: [
       [
         'What needs attention',
-        attention([...warnings, ...concernTexts(overview)], [...overrides, ...overview.knowledge]),
+        attention(
+          [...warnings, ...concernTexts(overview)],
+          [...new Set([...overrides, ...notes.sentences, ...overview.knowledge])],
+        ),
       ],
       ['Who approved what', approvalsOfAll(records, overview)],
       ['Keys that did not simply move', exceptionsOf(overview)],

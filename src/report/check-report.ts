@@ -3,7 +3,7 @@
 import { labelText, shownLabel } from '../keys/key-record.ts';
 import type { Decision } from '../ledger/entry.ts';
 import { FINDINGS, type Finding, isCleared } from '../ledger/gate/findings.ts';
-import type { CheckResult, ListedObject, RecordHead } from '../ledger/records.ts';
+import { type CheckResult, type ListedObject, notesOf, type RecordHead } from '../ledger/records.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { count, keys } from './page.ts';
 
@@ -17,6 +17,8 @@ export interface CheckRow {
   readonly decision: Decision | null;
   /** True if the object has another way, or is left behind by a decision. */
   readonly mayGo: boolean;
+  /** True if a decision names the object, but the object has changed since. */
+  readonly changed?: true;
 }
 
 /** The objects with one finding, or those that are left behind. */
@@ -36,6 +38,10 @@ export interface CheckReport {
   readonly groups: readonly CheckGroup[];
   /** Sentences about what keeps the device from going besides its objects. */
   readonly problems: readonly string[];
+  /** False if the old device may hold more than the check has seen. */
+  readonly isComplete: boolean;
+  /** Sentences about the limits of the check, about what stays behind, and about decisions. */
+  readonly notes: readonly string[];
 }
 
 /** `unreadableRuns` may know files or services that need a key, so nothing clears a device while there are any. */
@@ -64,30 +70,58 @@ export function checkReport(
   const open = groups.reduce((sum, group) => sum + (group.mayGo ? 0 : group.rows.length), 0);
   const problems = unreadableRuns.map((run) => `Run ${run} cannot be read, and may know something that needs ${old}.`);
   const canGo = open === 0 && problems.length === 0;
-  return { head, canGo, sentence: sentenceOf(head, open, canGo), open, groups, problems };
+  const hidden = objects.filter(({ finding }) => finding === 'hidden');
+  const isComplete = head.isComplete && head.notes !== undefined && hidden.length === 0;
+  const notes = [...notesOf(head), ...hidden.map((row) => hiddenNote(old, row)), ...changedNotes(objects)];
+  return { head, canGo, sentence: sentenceOf(head, open, canGo), open, groups, problems, isComplete, notes };
+}
+
+function hiddenNote(old: string, { label, reason, mayGo }: CheckRow): string {
+  const way = `Check with a login that can, or leave what is there behind with this row in the list for leave (label,by,reason): ${label},NAME,REASON`;
+  return `On ${old}, ${reason.split(';')[0]}. ${mayGo ? 'A decision leaves behind whatever is there.' : way}`;
+}
+
+function changedNotes(objects: readonly CheckRow[]): readonly string[] {
+  const changed = objects.filter((row) => row.changed === true);
+  const labels = `${changed
+    .slice(0, 3)
+    .map(({ label }) => label)
+    .join(', ')}${changed.length > 3 ? ', …' : ''}`;
+  const [has, it] = changed.length === 1 ? ['has', 'it'] : ['have', 'them'];
+  const note =
+    `${keys(changed.length, 'object')} (${labels}) ${has} changed since the decision to leave ${it} behind. ` +
+    'To decide again, write a new reason into the row of the list for leave, and check with that list. To move an object instead, remove its row.';
+  return changed.length === 0 ? [] : [note];
 }
 
 /** The summary in `check --json` and in the evidence. It has neither the salt nor a fingerprint. */
-export const checkJson = ({ head, canGo, sentence, open, groups, problems }: CheckReport) => ({
+export const checkJson = ({ head, canGo, sentence, open, groups, problems, isComplete, notes }: CheckReport) => ({
   old: head.device.name,
   new: head.others.map(({ name }) => name),
   simulated: head.simulated ?? [],
   checkedAt: new Date(head.at).toISOString(),
-  ...{ canGo, sentence, total: head.total, open, problems },
+  ...{ canGo, sentence, total: head.total, open, problems, complete: isComplete, notes },
   counts: Object.fromEntries(groups.map((group) => [group.name, group.rows.length])),
 });
 
-function sentenceOf({ device: { name }, total }: RecordHead, open: number, canGo: boolean): string {
+function sentenceOf({ device: { name }, total, isComplete }: RecordHead, open: number, canGo: boolean): string {
   if (open > 0) return `${name} cannot go yet: it is still needed for ${count(open)} of ${keys(total, 'object')}.`;
   if (!canGo) return `${name} cannot go yet.`;
+  if (!isComplete) return `${name} can go if it holds only keys: none of its ${keys(total)} needs it.`;
   return total === 0
     ? `${name} can go: it shows no object to this login.`
     : `${name} can go: none of its ${keys(total, 'object')} needs it.`;
 }
 
 export function checkRow(object: ListedObject & { readonly result: CheckResult }): CheckRow {
-  const { finding, reason, decision = null } = object.result;
-  const verdict = { finding, reason, decision, mayGo: isCleared(object.result) };
+  const { finding, reason, decision = null, isChanged } = object.result;
+  const verdict = {
+    finding,
+    reason,
+    decision,
+    mayGo: isCleared(object.result),
+    ...(isChanged && { changed: isChanged }),
+  };
   const { label, id } = 'key' in object ? object.key.locator : object.other;
   const text = labelText(label);
   const shown = shownLabel({ label: text ?? label, labelIsHex: text === undefined });

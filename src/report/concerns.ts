@@ -212,21 +212,40 @@ function unprocessedKeys({ keys: placed, unnamed }: Places, ledger: Ledger): rea
   });
 }
 
+/** These adapters list objects that the playbook copy-objects cannot read. */
+const WITHOUT_COPY_OBJECTS = ['keystore', 'yubihsm'];
+
 function otherObjects({ objects }: Places, ledger: Ledger): readonly Concern[] {
   return ledger.oldDevices.flatMap(({ device, by, listed }): Concern[] => {
-    const all = objects
+    const unplaced = objects
       .filter(({ place, entry }) => place === 'toDo' && entry.serial === device.serial)
       .map(({ entry }) => entry.object);
     const command = checkOf(device, by.devices);
     if (listed?.isComplete === false)
       return [
-        { text: `${device.name} could not list its certificates and data objects.`, keys: [], command, turn: 'never' },
+        {
+          text: `${device.name} has not listed its certificates and data objects, so keyferry has seen only its keys.`,
+          keys: [],
+          command,
+          turn: 'never',
+        },
       ];
+    const hidden = unplaced
+      .filter(({ kind }) => kind === 'hidden')
+      .map(({ name }): Concern => {
+        const text = `The login cannot see ${name} of ${device.name}. Check with a login that can, or say with --leave who has decided against that.`;
+        return { text, keys: [], command, turn: 'never' };
+      });
+    const all = unplaced.filter(({ kind }) => kind !== 'hidden');
     const kinds = [...groupBy(all, ({ kind }) => kind)].map(([kind, { length }]) => keys(length, OBJECT_NOUNS[kind]));
+    const canCopy = all.some(({ kind }) => kind !== 'other') && !WITHOUT_COPY_OBJECTS.includes(device.adapter);
+    const how = canCopy ? 'with the playbook copy-objects' : 'with another tool';
     const text =
-      `No key takes along ${kinds.join(' and ')} on ${device.name}. Copy ${form(all, 'it', 'them')} with the playbook copy-objects, ` +
+      `No key takes along ${kinds.join(' and ')} on ${device.name}. Copy ${form(all, 'it', 'them')} ${how}, ` +
       'or say with --leave who has decided against that.';
-    return all.length === 0 ? [] : [{ text, keys: all.map(({ name }) => name).sort(), command, turn: 'never' }];
+    return all.length === 0
+      ? hidden
+      : [...hidden, { text, keys: all.map(({ name }) => name).sort(), command, turn: 'never' }];
   });
 }
 

@@ -179,6 +179,10 @@ export interface CheckDocument {
   readonly total: number;
   readonly open: number;
   readonly problems: readonly string[];
+  /** False if the old device may hold more than the check has seen. */
+  readonly complete: boolean;
+  /** Sentences about the limits of the check, about what stays behind, and about decisions. They block nothing. */
+  readonly notes: readonly string[];
   readonly counts: Readonly<Record<string, number>>;
   readonly unusedRows: readonly string[];
   readonly items: readonly (Readonly<Record<'label' | 'id' | 'kind' | 'finding' | 'reason', string>> & {
@@ -240,6 +244,10 @@ export interface StageDocument {
   readonly renamed: number;
   readonly mechanisms: Readonly<Record<string, number>>;
   readonly differences: readonly string[];
+  /** The notes of the plan about the keys that move, such as a part of a key that stays behind. */
+  readonly notes: readonly string[];
+  /** Sentences about the objects that no key takes along. */
+  readonly leftBehind: readonly string[];
   readonly exposesPlaintext: boolean;
   /** The number of signatures that the run needs, or 0. */
   readonly quorum: number;

@@ -37,6 +37,7 @@ export function stateOf({ ledger, records }: KnownRuns): MigrationState {
     (open === 0 ? checks : warnings).push(
       `The check of ${time(at)} found ${found} for which ${device.name} was needed.`,
     );
+    checks.push(...check.notes);
     if (simulated.length > 0)
       warnings.push(`The check of ${device.name} has read simulated devices: ${simulated.join(', ')}.`);
     const later = runsAfter(check, records);

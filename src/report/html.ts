@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto';
 import { VERIFY_CHECK } from '../journal/entry.ts';
 import type { StoredItem } from '../journal/journal.ts';
+import { KeyNotes } from '../keys/key-notes.ts';
 import { keyKind, locatorName } from '../keys/key-record.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import { addRun } from '../ledger/run-facts.ts';
@@ -46,6 +47,8 @@ import { targetUri } from './target-uri.ts';
 interface KeyFacts extends Course {
   readonly rows: KeyRow[];
   readonly failed: StoredItem[];
+  /** The notes of the plan about the keys that have arrived. */
+  readonly notes: KeyNotes;
   /** The number of keys that were compared with their sources when they arrived. */
   compared: number;
   /** The `locatorName` of every key that is not in `failed`. */
@@ -91,6 +94,7 @@ async function factsOf(record: RunRecord): Promise<KeyFacts> {
   const found: KeyFacts = {
     rows: [],
     failed: [],
+    notes: new KeyNotes(nounOf(record.plan)),
     arrivals: [],
     failures: [],
     compared: 0,
@@ -113,6 +117,7 @@ function addKey(found: KeyFacts, stored: StoredItem, plan: PlanHead): void {
   const { rows, failed, arrivals, failures, others } = found;
   const { state, at, verification, item } = stored;
   if (state === 'migrated' && verification?.result === 'same') found.compared += 1;
+  if (state === 'migrated') found.notes.add(item.label, item.notes);
   const isFailure = state === 'failed' || state === 'needs-attention';
   const isMissing = isFailure || isMissed(plan, stored);
   rows.push(keyRow(stored, plan, outcomeWord(plan)));
@@ -179,7 +184,7 @@ function concernsBeside({ run }: RunRecord, whole: Overview): readonly Content[]
   ];
 }
 
-function attentionOf(record: RunRecord, { failed }: KeyFacts, whole: Overview | null): Markup {
+function attentionOf(record: RunRecord, { failed, notes: keyNotes }: KeyFacts, whole: Overview | null): Markup {
   const { counts, leftovers, held, checks, plan, state, isOwned } = record;
   const verified = verificationsOf(record).at(-1);
   const problems = [
@@ -216,6 +221,7 @@ function attentionOf(record: RunRecord, { failed }: KeyFacts, whole: Overview | 
             : `${{ key: 'Key bytes were', file: 'The content of the files was', object: 'The values of data objects were' }[nounOf(plan)]} in plaintext on the operator’s computer during this run.`,
         ]
       : []),
+    ...keyNotes.sentences,
     ...machineEvents(record, time),
   ];
   return attention(

@@ -163,6 +163,7 @@ function knowledgeOf(ledger: Ledger): readonly string[] {
       const open = `${count(check.open)} of ${keys(check.total, 'object')}`;
       return [
         `The check of ${time(check.at)} found ${check.open === 0 ? 'no object' : open} for which ${device.name} was needed.`,
+        ...check.notes,
         only,
       ];
     });

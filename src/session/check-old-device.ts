@@ -47,6 +47,7 @@ export async function checkOldDevice(
       spares,
       ledger,
       leave,
+      home: options.home,
       onProgress: display.show,
     }).finally(display.stop);
     await writeRecord(options.home, checked.head, checked.objects);

@@ -34,10 +34,10 @@ export async function takeInventory(
   await writeRecord(home, { kind: 'inventory', at: Date.now(), device, others: [], salt: '', ...size }, lines());
 }
 
-/** Returns null if the device cannot list them. The overview says so, and the run need not fail for it. */
+/** Returns null if the device does not list them, or fails. The overview says so, and the run need not fail for it. */
 async function otherObjectsOf({ device }: BoundDevice) {
   try {
-    return await withRetry(systemClock(), async () => (await device.otherObjects?.(null)) ?? []);
+    return await withRetry(systemClock(), async () => (await device.otherObjects?.(null)) ?? null);
   } catch (error) {
     if (error instanceof KeyferryError) return null;
     throw error;

@@ -190,3 +190,28 @@ test('shows and stores no PIN, no key and no content of a data object', async ()
   ];
   expect(new CanarySearch(secrets.map((bytes, at) => ({ name: `secret ${at}`, bytes }))).in(places)).toEqual([]);
 });
+
+test('objects that keyferry cannot copy are counted, and can be left behind', async () => {
+  const [CERTIFICATE_TYPE, SUBJECT, PRIME, BASE, DOMAIN_PARAMETERS, DH] = [0x80, 0x101, 0x130, 0x132, 6, 2];
+  module.create(OLD, [
+    [CK.CLASS, CLASS.CERTIFICATE],
+    [CERTIFICATE_TYPE, 0],
+    [CK.TOKEN, true],
+    [CK.LABEL, 'garbled'],
+    [SUBJECT, 'nobody'],
+    [CK.VALUE, randomBytes(40)],
+  ]);
+  module.create(OLD, [
+    [CK.CLASS, DOMAIN_PARAMETERS],
+    [CK.KEY_TYPE, DH],
+    [CK.TOKEN, true],
+    [PRIME, randomBytes(128)],
+    [BASE, Buffer.of(2)],
+  ]);
+  expect(await check('cluster')).toEqual([5, { garbled: 'only-here', 'class 0x6': 'unreadable' }]);
+  writeFileSync(
+    join(dir, 'leave.csv'),
+    'label,by,reason\ngarbled,Anna Berg,never used\nclass 0x6,Anna Berg,never used\n',
+  );
+  expect((await check('cluster', '--leave', 'leave.csv'))[0]).toBe(0);
+});

@@ -67,6 +67,7 @@ async function showText(
   if (rows.length > shown.length)
     await screen.result(styles.dim(`… and ${count(rows.length - shown.length)} more; --items shows all`));
   for (const problem of problems) await screen.result(styles.red(escapeControls(problem)));
+  for (const note of report.notes) await screen.result(`${styles.yellow('Note:')} ${escapeControls(note)}`);
   if (unusedRows.length > 0) {
     const more = unusedRows.length > SHOWN ? `, and ${count(unusedRows.length - SHOWN)} more` : '';
     await screen.note(
@@ -75,7 +76,7 @@ async function showText(
       ),
     );
   }
-  if (report.open > 0)
+  if (groups.some(({ name, mayGo }) => !mayGo && name !== 'hidden'))
     await screen.result(
       'Move or replace these objects, or list them in a file for --leave, with who has decided that and why.',
     );

@@ -52,6 +52,9 @@ function blockLines({ stages }: MigrationDocument, styles: Styles): string[] {
   });
 }
 
+const noteLines = (notes: readonly string[], styles: Styles): string[] =>
+  [...new Set(notes)].map((note) => `${styles.yellow('Note:')} ${escapeControls(note)}`);
+
 export async function showMigrationPlan(
   screen: Screen,
   plan: MigrationDocument,
@@ -60,12 +63,17 @@ export async function showMigrationPlan(
   const { styles } = screen;
   const working = plan.stages.filter(({ isLater, summary }) => isLater || summary.move > 0);
   const differences = [...new Set(working.flatMap((stage) => stage.differences))];
+  const copiesObjects = plan.stages.some(({ stage }) => stage === 'objects');
+  const notes = working.flatMap((stage) =>
+    stage.isLater ? [] : [...stage.notes, ...(copiesObjects ? [] : stage.leftBehind)],
+  );
   const lines = [
     ...headLines(plan, styles),
     ...(working.length === 0
       ? ['  There is nothing to do now.']
       : working.map((stage) => escapeControls(stageLine(stage, isCuttingOver)))),
     ...differences.map((sentence) => styles.dim(`Copies differ for ${escapeControls(sentence)}`)),
+    ...noteLines(notes, styles),
     ...blockLines(plan, styles),
   ];
   await screen.result(lines.join('\n'));
@@ -84,6 +92,7 @@ export async function showMigrationResult(
     ...(isPlanShown ? [] : headLines(result, styles)),
     ...idle,
     ...(check === null ? [] : [styles.bold(escapeControls(check.sentence)), ...check.problems.map(escapeControls)]),
+    ...noteLines(check?.notes ?? [], styles),
     ...blockLines(result, styles),
     ...waitingFor.map(({ text }) => `${styles.yellow('Waiting:')} ${escapeControls(text)}`),
   ];

@@ -81,7 +81,10 @@ export class DeviceIndex {
 
   #certificates(): Promise<Certificates> {
     return this.#once('certificates', async () => {
-      const all = ((await this.bound.device.otherObjects?.(null)) ?? []).filter(({ kind }) => kind === 'certificate');
+      // A device without a list proves no certificate of a copy. If it is the old device, the check says that it has
+      // seen only the keys.
+      const listed = await this.bound.device.otherObjects?.(null);
+      const all = listed?.filter(({ kind }) => kind === 'certificate') ?? [];
       const byOwner = new Map<string, OtherObject[]>();
       for (const certificate of all) for (const owner of certificate.owners) addTo(byOwner, owner, certificate);
       const digests = new Set(all.map(({ digest }) => digest));

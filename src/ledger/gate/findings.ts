@@ -31,6 +31,7 @@ const TABLE = {
   'service-need': { words: 'a key service may need the material again' },
   'opens-backup': { words: 'opens a backup' },
   'only-here': { words: 'only on OLD', refutes: true },
+  hidden: { words: 'hidden from this login' },
   unreadable: { words: 'could not be read' },
 } as const satisfies Readonly<Record<string, Properties>>;
 

@@ -4,12 +4,14 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import type { BoundDevice, OtherObject } from '../../device/adapter.ts';
+import { type BoundDevice, isPublicObject, type OtherObject } from '../../device/adapter.ts';
 import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import type { KeyRecord } from '../../keys/key-record.ts';
-import { type Decision, viewOf } from '../../ledger/entry.ts';
+import { contentOfKey, contentsOfObject } from '../../ledger/content-seals.ts';
+import { Decisions, type Subject } from '../../ledger/decisions.ts';
+import { viewOf } from '../../ledger/entry.ts';
 import { FINDINGS } from '../../ledger/gate/findings.ts';
 import type { OpenFolders } from '../../ledger/gate/folder-pairs.ts';
 import { Gate } from '../../ledger/gate/gate.ts';
@@ -19,6 +21,7 @@ import type { LeaveList } from '../../ledger/leave-list.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { objectName } from '../../ledger/record-facts.ts';
 import type { CheckResult, ListedObject, RecordHead } from '../../ledger/records.ts';
+import { addTo } from '../../lists-by-key.ts';
 import { compareLocators } from '../../plan/sources.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
 import { withRetry } from '../calls/retry.ts';
@@ -33,6 +36,8 @@ export interface CheckOptions {
   readonly openFolders?: OpenFolders;
   /** Without a list, the decisions of the last check still count. */
   readonly leave: LeaveList | null;
+  /** The state directory, which remembers the content that each decision is about. */
+  readonly home: string;
   /** `total` is null while the keys are read. */
   readonly onProgress: (count: number, total: number | null) => void;
   readonly clock?: CallClock;
@@ -53,27 +58,37 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   // A folder knows fingerprints with one salt only. The salt of the last check shows whether a decision still fits.
   const fixed = [old, ...others].flatMap(({ description }) => description.salt ?? [])[0];
   const salt = fixed ?? ledger.checks.get(serial)?.by.salt ?? randomBytes(16).toString('hex');
-  const check = new Check(options, salt, clock);
+  const decisions = await Decisions.open(options.home, old, options.leave, salt);
+  const check = new Check(options, salt, clock, decisions);
   const keys = await withRetry(clock, () => check.readKeys());
-  const contentSalt = randomBytes(16);
-  const listOf = ({ device }: BoundDevice) =>
-    withRetry(clock, async () => (await device.otherObjects?.(contentSalt)) ?? []);
-  const all = await listOf(old);
-  const certified = new Set(all.flatMap(({ owners }) => owners));
+  const listOf = ({ device }: BoundDevice): Promise<readonly OtherObject[] | undefined> =>
+    withRetry(clock, async () => await device.otherObjects?.(saltBytes(decisions.salt)));
+  const listed = await listOf(old);
+  const all = listed ?? [];
+  const certificates = new Map<string, string[]>();
+  for (const { owners, digest } of all) for (const owner of owners) addTo(certificates, owner, digest ?? '');
   const destroyed = ledger.destroyedPairs(serial);
-  const isRemnant = ({ kind, id }: OtherObject): boolean => kind !== 'data' && destroyed.has(id);
+  const isRemnant = (object: OtherObject): boolean => isPublicObject(object) && destroyed.has(object.id);
   const lone = all.filter((object) => object.owners.length === 0 && !ledger.isTemporary(object) && !isRemnant(object));
   const objects: CheckedObject[] = [];
   const judge = async (record: KeyRecord): Promise<CheckedObject> => {
-    const isCertified = record.class === 'private' && certified.has(record.id);
-    return { key: viewOf(record), isCertified, result: await check.judgeKey(record) };
+    const own = (record.class === 'private' && certificates.get(record.id)) || [];
+    return { key: viewOf(record), isCertified: own.length > 0, result: await check.judgeKey(record, own) };
   };
   for await (const object of inOrder(keys, keysAtOnce([old, ...others]), judge))
     onProgress(objects.push(object), keys.length);
   const elsewhere = new Map<string, BoundDevice>();
-  for (const other of lone.length === 0 ? [] : others.toReversed())
-    for (const object of await listOf(other)) if (object.digest !== null) elsewhere.set(contentOf(object), other);
-  for (const object of lone) objects.push(check.judgeObject(object, elsewhere.get(contentOf(object))));
+  // A folder takes the place of no device, for these objects as for keys.
+  const holders = others.filter(({ device }) => device.folder === undefined);
+  for (const other of lone.some(({ digest }) => digest !== null) ? holders.toReversed() : [])
+    for (const object of (await listOf(other)) ?? [])
+      if (object.digest !== null) elsewhere.set(contentOf(object), other);
+  const judgeObject = (object: OtherObject) => check.judgeObject(object, elsewhere.get(contentOf(object)));
+  for await (const object of inOrder(lone, OBJECTS_AT_ONCE, judgeObject))
+    onProgress(objects.push(object), keys.length + lone.length);
+  const isComplete = listed !== undefined;
+  const notes = await withRetry(clock, () => notesAbout(old, isComplete));
+  await decisions.save();
   const named = ({ settings, description }: BoundDevice) => ({
     name: settings.name,
     adapter: description.adapter,
@@ -83,21 +98,38 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     description.trust === 'simulated' ? [settings.name] : [],
   );
   const devices = { device: named(old), others: others.map(named), simulated };
-  return { head: { kind: 'check', at, ...devices, salt, isComplete: true, total: objects.length }, objects };
+  return { head: { kind: 'check', at, ...devices, salt, isComplete, total: objects.length, notes }, objects };
+}
+
+/** Node.js computes the tags of decisions in four threads. */
+const OBJECTS_AT_ONCE = 4;
+
+async function notesAbout(
+  { settings: { name }, description, device }: BoundDevice,
+  isComplete: boolean,
+): Promise<string[]> {
+  const { adapter, scope } = description;
+  const unlisted = `keyferry has seen only keys on ${name}, because the adapter ${adapter} does not declare that it lists everything. Look for certificates and other objects with the tools of the device.`;
+  return [
+    ...(isComplete ? [] : [unlisted]),
+    ...(scope === undefined ? [] : [`The check of ${name} speaks only for ${scope}.`]),
+    ...((await device.notes?.()) ?? []),
+  ];
 }
 
 /** Applications find a data object by its name, so the name has to be the same too. */
 const contentOf = ({ kind, id, label, digest }: OtherObject): string =>
-  kind === 'data' ? `${id}/${label}/${digest}` : `${kind}/${digest}`;
+  isPublicObject({ kind }) ? `${kind}/${digest}` : `${kind}/${id}/${label}/${digest}`;
 
 class Check {
   readonly #options: CheckOptions;
   readonly #salt: string;
   readonly #clock: CallClock;
+  readonly #decisions: Decisions;
   readonly #gate: Gate;
   readonly #gateWithSpares: Gate;
 
-  constructor(options: CheckOptions, salt: string, clock: CallClock) {
+  constructor(options: CheckOptions, salt: string, clock: CallClock, decisions: Decisions) {
     const { old, others, spares, ledger, openFolders } = options;
     const gateOver = (devices: readonly BoundDevice[]): Gate =>
       new Gate({
@@ -110,6 +142,7 @@ class Check {
     this.#options = options;
     this.#salt = salt;
     this.#clock = clock;
+    this.#decisions = decisions;
     this.#gate = gateOver([old, ...others]);
     this.#gateWithSpares = gateOver([old, ...others, ...spares]);
   }
@@ -133,20 +166,29 @@ class Check {
     });
   }
 
-  async judgeKey(record: KeyRecord): Promise<CheckResult> {
+  async judgeKey(record: KeyRecord, certificates: readonly string[]): Promise<CheckResult> {
     const result = await this.#ask(record).catch((error: unknown): CheckResult => {
       if (!(error instanceof KeyferryError) || error.scope === 'run') throw error;
       return { finding: 'unreadable', reason: error.message.replace(/\.$/, '') };
     });
-    const earlier = this.#options.ledger.find(record)?.decision;
+    const { old: holder, ledger } = this.#options;
+    const entry = ledger.findOrNamesake(record);
+    const earlier = entry?.decision;
+    const isSameSalt = ledger.checks.get(holder.description.serial)?.by.salt === this.#salt;
     const [then, now] = [earlier?.fingerprint, record.locator.fingerprint];
-    const isAboutOther = then && now && then.method === now.method && then.value !== now.value;
-    return this.#decided(result, record.locator, isAboutOther ? undefined : earlier);
+    const isEarlierAboutOther =
+      entry?.isOther(record) === true ||
+      Boolean(isSameSalt && then && now && then.method === now.method && then.value !== now.value);
+    const key = { holder, record, recordSalt: this.#salt, certificates, isSwitchedOff: entry?.isSwitchedOff === true };
+    const contents = () => [contentOfKey(key, this.#decisions.salt)];
+    return await this.#decided(result, { object: record.locator, earlier, isEarlierAboutOther, contents });
   }
 
-  judgeObject({ owners: _owners, ...object }: OtherObject, holder: BoundDevice | undefined): CheckedObject {
+  async judgeObject(listed: OtherObject, holder: BoundDevice | undefined): Promise<CheckedObject> {
+    const { owners: _owners, parts: _parts, ...object } = listed;
     const { old, ledger } = this.#options;
     const result = ((): CheckResult => {
+      if (object.kind === 'hidden') return { finding: 'hidden', reason: `the login cannot see ${object.name}` };
       if (object.digest === null) return { finding: 'unreadable', reason: 'the device does not show its content' };
       if (holder === undefined) return { finding: 'only-here', reason: 'no other device has the same content' };
       if (isPretence(old, holder)) return { finding: 'simulated', reason: pretenceOf(holder) };
@@ -154,8 +196,9 @@ class Check {
     })();
     const earlier = ledger.objects.get(objectName(old.description.serial, object))?.decision;
     // With its salt, the digest of a data object would let people guess a short secret.
-    const other = object.kind === 'data' ? { ...object, digest: null } : object;
-    return { other, result: this.#decided(result, object, earlier) };
+    const other = isPublicObject(object) ? object : { ...object, digest: null };
+    const contents = () => contentsOfObject(listed, this.#decisions.salt);
+    return { other, result: await this.#decided(result, { object, earlier, contents }) };
   }
 
   async #ask(record: KeyRecord): Promise<CheckResult> {
@@ -172,10 +215,11 @@ class Check {
     };
   }
 
-  #decided(result: CheckResult, object: Parameters<LeaveList['find']>[0], earlier: Decision | undefined): CheckResult {
-    const { leave } = this.#options;
-    const decision = leave === null ? earlier : leave.find(object);
+  /** A row is bound also to an object that needs no decision now, because the object may need one after a change. */
+  async #decided(result: CheckResult, subject: Subject): Promise<CheckResult> {
+    const decision = await withRetry(this.#clock, () => this.#decisions.about(subject));
     if (decision === undefined || FINDINGS[result.finding].mayGo) return result;
-    return { ...result, decision: { by: decision.by, reason: decision.reason } };
+    if (decision !== 'changed') return { ...result, decision };
+    return { ...result, reason: `${result.reason}; it has changed since the decision`, isChanged: true };
   }
 }

@@ -1,0 +1,138 @@
+/**
+ * Binds each decision of the list `leave` to its objects as they were at the first check with that row. A changed
+ * object, or another one with the name, is open until the row changes too. The state directory remembers every row that
+ * has ever named an object of the device, because neither a deletion nor another list may end this memory.
+ */
+import { createHash } from 'node:crypto';
+import type { BoundDevice } from '../device/adapter.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { addTo } from '../lists-by-key.ts';
+import { pathExists } from '../storage/write-file.ts';
+import type { Content, Seal } from './content-seals.ts';
+import type { Decision } from './entry.ts';
+import { formsOfObject, type LeaveList, type NamedObject, type NamingRow } from './leave-list.ts';
+import { ledgerPath, valuesIn, writeLines } from './records.ts';
+
+const FORMAT = 1;
+
+/** A line of the file. `row` and `object` are digests of public names and texts. */
+interface Binding extends Seal {
+  readonly row: string;
+  readonly object: string;
+}
+
+export interface Subject {
+  readonly object: NamedObject;
+  /** The decision that the last check has recorded under the name of the object. */
+  readonly earlier: Decision | undefined;
+  /** True if the record of the last check shows that `earlier` is about other material. */
+  readonly isEarlierAboutOther?: boolean;
+  /** Is called only if a decision names the object. A decision must cover all of the contents. */
+  contents(): readonly Content[];
+}
+
+const digestOf = (...parts: readonly string[]): string =>
+  createHash('sha256').update(JSON.stringify(parts)).digest('base64url').slice(0, 16);
+
+const rowName = ({ form, id, by, reason }: NamingRow): string => digestOf(form, id, by, reason);
+
+/** The serial number of a key file changes with its content, and its decisions must notice that change. */
+const subjectOf = ({ settings, description }: BoundDevice): string =>
+  description.adapter === 'keystore' ? `${settings.name}/${description.label}` : description.serial;
+
+export class Decisions {
+  readonly #path: string;
+  readonly #leave: LeaveList | null;
+  /** The salt of all seals, in hex. */
+  salt: string;
+  /** The rows that were bound before this check. */
+  readonly #bound = new Set<string>();
+  /** Maps a row and an object to the bindings. Several objects can have one name. */
+  readonly #bindings = new Map<string, Binding[]>();
+  readonly #added: Binding[] = [];
+
+  private constructor(path: string, leave: LeaveList | null, salt: string) {
+    this.#path = path;
+    this.#leave = leave;
+    this.salt = salt;
+  }
+
+  /**
+   * Without a list, the decisions of the last check count. The first seals get `salt`, which is that of the check, so
+   * that no key is used twice. Rejects with `journal-damaged` or `journal-newer`.
+   */
+  static async open(home: string, old: BoundDevice, leave: LeaveList | null, salt: string): Promise<Decisions> {
+    const path = ledgerPath(home, 'decisions', subjectOf(old));
+    const decisions = new Decisions(path, leave, salt);
+    if (await pathExists(path)) await decisions.#read();
+    return decisions;
+  }
+
+  /** Returns the decision that covers the object, `changed` if decisions only name it, or else undefined. */
+  async about(subject: Subject): Promise<Decision | 'changed' | undefined> {
+    const { object, earlier, isEarlierAboutOther = false } = subject;
+    const rows = this.#leave?.rowsFor(object) ?? (earlier === undefined ? [] : rowsBehind(earlier, object));
+    if (rows.length === 0) return undefined;
+    const contents = subject.contents();
+    const isBoundElsewhere = this.#leave === null && rows.some((row) => this.#bound.has(rowName(row)));
+    let decision: Decision | undefined;
+    for (const row of rows) {
+      const name = rowName(row);
+      const isEarlier = row.by === earlier?.by && row.reason === earlier.reason;
+      if (this.#bound.has(name) || isBoundElsewhere) {
+        if (!(await this.#covers(name, contents))) continue;
+      } else if (isEarlier && isEarlierAboutOther) {
+        // The row is bound to no content, so that the next check does not bind it to the other material.
+        this.#added.push({ row: name, object: '', method: '', tag: '' });
+        continue;
+      } else
+        for (const content of contents)
+          this.#added.push({ row: name, object: digestOf(content.name), ...(await content.seal()) });
+      decision ??= { by: row.by, reason: row.reason };
+    }
+    return decision ?? 'changed';
+  }
+
+  /** Call this before the check is recorded, so that no recorded decision lacks its binding. */
+  async save(): Promise<void> {
+    if (this.#added.length === 0) return;
+    const all = [...[...this.#bindings.values()].flat(), ...this.#added];
+    await writeLines(this.#path, 'The decisions', { format: FORMAT, salt: this.salt, total: all.length }, all);
+  }
+
+  async #covers(row: string, contents: readonly Content[]): Promise<boolean> {
+    for (const content of contents)
+      if (!(await content.fitsAny(this.#bindings.get(`${row}/${digestOf(content.name)}`) ?? []))) return false;
+    return true;
+  }
+
+  async #read(): Promise<void> {
+    let head: { readonly format?: unknown; readonly salt?: unknown; readonly total?: unknown } | undefined;
+    let count = 0;
+    for await (const value of valuesIn(this.#path, (how) => this.#damaged(how))) {
+      if (head === undefined) {
+        head = value;
+        if (Number(head.format) > FORMAT)
+          throw new KeyferryError('journal-newer', `${this.#path} was written by a newer version of keyferry`);
+        continue;
+      }
+      const binding = value as Binding;
+      const { row, object, method, tag } = binding;
+      if ([row, object, method, tag].every((field) => typeof field === 'string')) count += 1;
+      this.#bound.add(row);
+      addTo(this.#bindings, `${row}/${object}`, binding);
+    }
+    if (typeof head?.salt !== 'string' || head.total !== count) throw this.#damaged('it is not complete');
+    this.salt = head.salt;
+  }
+
+  #damaged(how: string): KeyferryError {
+    return new KeyferryError('journal-damaged', `${this.#path} is damaged: ${how}`, {
+      hint: 'Make sure that the objects in the list for leave may still stay behind. Then delete this file, and check again.',
+    });
+  }
+}
+
+/** The record of a check does not say by which name its row has found the object, so this returns all such rows. */
+const rowsBehind = ({ by, reason }: Decision, object: NamedObject): readonly NamingRow[] =>
+  formsOfObject(object).flatMap((form) => [...new Set(['', object.id])].map((id) => ({ by, reason, form, id })));
