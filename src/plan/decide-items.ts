@@ -235,7 +235,7 @@ function draftOf({ source }: Candidate, context: PreviewContext, mechanism: stri
 
 /**
  * Finds the copies of keys that have no fingerprint, for example because they were retired and have no use left. The
- * fingerprints that earlier runs recorded count then.
+ * fingerprints that earlier runs recorded count then. Also finds the copies that a run has accepted with `verify: weak`.
  */
 async function findEarlierCopies(
   drafts: readonly Draft[],
@@ -246,8 +246,14 @@ async function findEarlierCopies(
   if (gate === undefined || salt === null || over?.kind !== 'keys' || !isMoving) return;
   const findCopy = async (draft: Draft): Promise<void> => {
     const { record } = draft;
-    const arrival = record?.locator.fingerprint === null ? gate.ledger.find(record)?.arrival : undefined;
-    if (record === null || arrival?.kind !== 'copy') return;
+    const entry = record === null ? undefined : gate.ledger.find(record);
+    if (record === null || entry === undefined) return;
+    if (entry.arrivals.some(({ by, kind, state }) => by.isWeak && kind !== 'successor' && state === 'holds')) {
+      const way = await gate.findWayTo(over.from, record);
+      if (way.finding === 'accepted') return conclude(draft, 'duplicate', `already on ${way.on?.bound.settings.name}: ${way.reason}`);
+    }
+    const { arrival } = entry;
+    if (record.locator.fingerprint !== null || arrival?.kind !== 'copy') return;
     const { on, copy } = (await gate.findCopy(over.from, record)) ?? {};
     if (!on || !copy?.fingerprint) return;
     const how = arrival.by.run === null ? 'a check found it there' : `run ${arrival.by.run} moved it there`;

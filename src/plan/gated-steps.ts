@@ -49,6 +49,7 @@ export const isGated = (step: Step, playbook: Steps): boolean =>
 
 /** True if the plan or the run of this playbook depends on what earlier runs have done. */
 export const needsLedger = (playbook: Playbook): boolean =>
+  playbook.verify === 'weak' ||
   [...playbook.prepare, ...playbook.each, ...playbook.afterEach, ...playbook.finally].some(
     (step) => isGated(step, playbook) || step.spec.asksRuns === true || step.spec.establishes === 'result-in-place',
   );

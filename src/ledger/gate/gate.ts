@@ -119,10 +119,15 @@ export class Gate {
 
   /** Returns the usable copy of a key on the other devices, or null. */
   async findCopy(device: string, record: KeyRecord): Promise<Way | null> {
+    const way = await this.findWayTo(device, record);
+    return way.copy === undefined ? null : way;
+  }
+
+  /** Looks for the key on the other devices, without asking what depends on it. */
+  async findWayTo(device: string, record: KeyRecord): Promise<Way> {
     const own = this.#indexOf(device);
     const old = new OldKey(own.bound, record, this.ledger.find(record), this.#options.salt);
-    const way = await findWay({ old, others: this.#others(own) });
-    return way.copy === undefined ? null : way;
+    return await findWay({ old, others: this.#others(own) });
   }
 
   /**
