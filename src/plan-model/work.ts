@@ -148,3 +148,17 @@ export function sourceFate(head: PlanHead): { readonly isDeleted: boolean; reado
 /** For plans without items: says whether no key was chosen, or the playbook only has steps that run once. */
 export const nothingToDo = (plan: Steps): string =>
   plan.each.length === 0 ? 'no keys, only steps that run once' : `no ${nounOf(plan)}s to ${verbsOf(plan).will}`;
+
+/**
+ * Returns the devices that a rollback or a cancellation of the run needs. A run that only switches off uses reads its
+ * other devices, and they may be lost by now.
+ */
+export function devicesToUndo(plan: PlanHead): PlanHead['devices'] {
+  const { prepare, each, afterEach = [], devices } = plan;
+  if (workOf(plan).kind !== 'retire') return devices;
+  const changing = [...prepare, ...each, ...afterEach, ...plan.finally, ...(plan.canary ? [plan.canary] : [])].filter(
+    ({ effect }) => effect !== 'read',
+  );
+  const changed = devices.filter(({ name }) => changing.some(({ device }) => device === name));
+  return changed.length === 1 ? changed : devices;
+}

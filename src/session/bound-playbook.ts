@@ -62,7 +62,7 @@ export interface BindOptions {
   readonly concurrency: number | null;
   /**
    * Set if the command uses a plan file or continues a recorded run. The devices and inputs are then taken from this
-   * plan.
+   * plan. A role that it lacks gets no device.
    */
   readonly plan?: PlanHead;
   /** Default: `needed`. */
@@ -140,7 +140,11 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
   const isAsking = async () => bind.isAlone === true || needsLedger(general) || (await hasRetiredKeys(options.home));
   const ledger = bind.ledger ?? ((await isAsking()) ? await ledgerIn(options.home) : new Ledger());
   const earlier = plan === undefined ? await rolesOfEarlierRuns(caller, general, { file, options }) : {};
-  const bound = bindDevices({ playbook: general, file, overrides: { ...earlier, ...planned, ...options.device } });
+  const isLeftOut = (role: string): boolean => plan !== undefined && role in general.devices && !(role in planned);
+  const needed = (byRole: Readonly<Record<string, string>>) =>
+    Object.fromEntries(Object.entries(byRole).filter(([role]) => !isLeftOut(role)));
+  const overrides = needed({ ...earlier, ...planned, ...options.device });
+  const bound = bindDevices({ playbook: { devices: needed(general.devices) }, file, overrides });
   const playbook = await playbookFor(general, bound, inputs);
   const order = Object.keys(file.devices);
   const open = await deviceOpener(caller, {

@@ -11,6 +11,7 @@ import { openRunStore } from '../journal/run-store.ts';
 import { checkPlanDevices } from '../plan/compare-inventory.ts';
 import { usedObjects } from '../plan/device-use.ts';
 import type { PlanHead, PlanItem } from '../plan-model/model.ts';
+import { devicesToUndo } from '../plan-model/work.ts';
 import { type ResumeOptions, type RunResult, resumeRun } from '../workflows/engine.ts';
 import { bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
 import type { Caller, SessionOptions } from './caller.ts';
@@ -29,6 +30,8 @@ export interface TakeOptions {
   readonly isMoving: boolean;
   /** True if the command deletes what the run created. Then no other run may change the devices at all. */
   readonly isAlone?: boolean;
+  /** True if the command only takes back what the run has done. Default: the value of `isAlone`. */
+  readonly isUndoing?: boolean;
   /** The items that the command works on. Default: those that are not finished. */
   readonly states?: readonly ItemState[];
   /** True if the run keeps its owner, and this process only works on some of its keys. */
@@ -55,7 +58,7 @@ export async function continueRun(
   const { counts, isRollback } = await recordOf(options.home, run);
   const isMoving = mode === 'retry' || (mode === 'resume' && (counts.pending > 0 || isRollback));
   const states: readonly ItemState[] = mode === 'retry' ? ['pending', 'failed', 'needs-attention'] : ['pending'];
-  const take = { run, concurrency, isMoving, isAlone: isRollback, states };
+  const take = { run, concurrency, isMoving, isAlone: isRollback, isUndoing: isRollback || mode === 'cancel', states };
   return await takeRun(caller, options, take, async (ready) => {
     // Other runs may have moved keys since the rollback was interrupted.
     const later = isRollback
@@ -75,7 +78,15 @@ type ReadyToResume = Omit<ResumeOptions, 'observer' | 'mode'>;
 export async function takeRun<Result>(
   caller: Caller,
   given: SessionOptions,
-  { run, concurrency, isMoving, isAlone = false, isHelp = false, states = ['pending'] }: TakeOptions,
+  {
+    run,
+    concurrency,
+    isMoving,
+    isAlone = false,
+    isUndoing = isAlone,
+    isHelp = false,
+    states = ['pending'],
+  }: TakeOptions,
   work: (ready: ReadyToResume) => Promise<Result>,
 ): Promise<Result> {
   const store = await openRunStore(given.home);
@@ -85,7 +96,8 @@ export async function takeRun<Result>(
   // Without this, other machines would wait for a sign of life after the process has ended.
   const release = caller.onInterrupt(() => owned.close());
   try {
-    const plan = owned.journal.head().plan as PlanHead;
+    const whole = owned.journal.head().plan as PlanHead;
+    const plan = isUndoing ? { ...whole, devices: devicesToUndo(whole) } : whole;
     // The steps that need a secret may be finished already. If they are not, the engine reports the missing secret when
     // a step needs it.
     const secrets = { secrets: 'if-given' } as const;

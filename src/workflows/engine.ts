@@ -6,6 +6,7 @@ import type { Journal } from '../journal/journal.ts';
 import type { OwnedRun } from '../journal/owned-run.ts';
 import { type ArrivedCopy, checkPlanDevices } from '../plan/compare-inventory.ts';
 import type { Plan, PlanHead } from '../plan-model/model.ts';
+import { devicesToUndo } from '../plan-model/work.ts';
 import { removeLateObjects } from './cleanup/late-calls.ts';
 import { planRollback, recordRollback } from './cleanup/rollback.ts';
 import type { RollbackItem } from './cleanup/rollback-judgement.ts';
@@ -78,8 +79,10 @@ export async function resumeRun(options: ResumeOptions): Promise<RunHandle> {
   const { mode, owned } = options;
   const { journal } = owned;
   try {
-    checkPlanDevices(journal.head().plan as PlanHead, options.devices);
+    const plan = journal.head().plan as PlanHead;
     const last = lastPhase(journal);
+    const isUndoing = mode === 'rollback' || mode === 'cancel' || last.ending?.state === 'rolled-back';
+    checkPlanDevices(isUndoing ? { devices: devicesToUndo(plan) } : plan, options.devices);
     const hasEnded = ENDED.has(last.state);
     if (last.ending?.state === 'rolled-back' && (mode === 'retry' || mode === 'cancel')) {
       throw new KeyferryError('run-finished', `Run ${journal.run} ${hasEnded ? 'was' : 'is being'} rolled back`, {
