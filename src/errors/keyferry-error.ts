@@ -23,6 +23,8 @@ export interface ErrorDetails {
   readonly hint?: string;
   readonly scope?: ErrorScope;
   readonly diagnostics?: readonly Diagnostic[];
+  /** The call had reported success before this error occurred, so it must never be repeated. */
+  readonly isAfterSuccess?: true | undefined;
   readonly cause?: unknown;
 }
 
@@ -36,6 +38,7 @@ export interface ErrorRecord {
   readonly operation?: string;
   readonly native?: NativeCode;
   readonly hint: string;
+  readonly isAfterSuccess?: true | undefined;
 }
 
 /** Programs decide by `code`. The texts are for people, and may change. */
@@ -52,6 +55,7 @@ export class KeyferryError extends Error {
   readonly native: NativeCode | undefined;
   readonly hint: string;
   readonly diagnostics: readonly Diagnostic[];
+  readonly isAfterSuccess: true | undefined;
 
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause });
@@ -65,6 +69,7 @@ export class KeyferryError extends Error {
     this.native = details.native;
     this.hint = details.hint ?? ERROR_CODES[code].hint;
     this.diagnostics = details.diagnostics ?? [];
+    this.isAfterSuccess = details.isAfterSuccess;
   }
 
   get exitCode(): number {
@@ -81,6 +86,7 @@ export class KeyferryError extends Error {
       operation: this.operation,
       native: this.native,
       hint: this.hint,
+      ...(this.isAfterSuccess && { isAfterSuccess: true }),
     };
   }
 

@@ -12,6 +12,7 @@
  * object is read back (`compare`). How objects are found is the same for all actions of a device, so each adapter
  * declares one ObjectFinder.
  */
+import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { ArgsOf, LastingArgsOf, ObjectShape } from '../../schema/shape.ts';
 import type { ActionSpec } from '../action-spec.ts';
 import type { ActionCall, ActionResult, Forecast, Reconciliation } from '../adapter.ts';
@@ -116,6 +117,17 @@ export const IMPORT_KEY = {
   role: { kind: 'import', like: 'like', key: 'key', method: 'method' },
 } as const;
 
+/** Rethrows an error that has occurred after the device reported success, so that the engine never repeats the call. */
+function afterSuccess(error: unknown): never {
+  if (!(error instanceof KeyferryError)) throw error;
+  throw new KeyferryError(error.code, error.message, {
+    ...error.toRecord(),
+    outcome: 'unknown',
+    isAfterSuccess: true,
+    cause: error,
+  });
+}
+
 /** Returns the function with which an adapter declares the actions that create objects. */
 export const creationsBy =
   <Connection, Target extends { readonly id: unknown }, Answer, Created>(
@@ -140,14 +152,16 @@ export const creationsBy =
       await creation.check?.(connection, call.args);
       const target = await finder.identify(connection, await creation.target(connection, call.args), call);
       const answer = await creation.create(connection, call, target);
-      return await finder.guard(connection, 'checking', 'read the new object back', async () =>
-        creation.compare(
-          connection,
-          call,
-          await finder.created(connection, target, answer),
-          creation.source?.(connection, call) ?? null,
-        ),
-      );
+      return await finder
+        .guard(connection, 'checking', 'read the new object back', async () =>
+          creation.compare(
+            connection,
+            call,
+            await finder.created(connection, target, answer),
+            creation.source?.(connection, call) ?? null,
+          ),
+        )
+        .catch(afterSuccess);
     },
     reconcile: (connection, call, engineSource) =>
       finder.guard(connection, 'reading', 'look for the new object', async () => {

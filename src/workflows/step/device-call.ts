@@ -110,10 +110,12 @@ export async function changeDevice(
     const isUnknown = error.outcome === 'unknown';
     if (!isUnknown) run.creations.delete(context.item);
     const result = { result: error.outcome, settled: !isUnknown, outputs: null, error: error.toRecord() };
-    run.journal.note({ kind: 'outcome', call, ...result });
+    const { isAfterSuccess } = error;
+    if (isAfterSuccess) await run.journal.append({ kind: 'outcome', call, ...result });
+    else run.journal.note({ kind: 'outcome', call, ...result });
     const abandoned = error.code === 'approval-waiting' ? run.approvals.abandonedWait() : null;
     if (!isUnknown) throw abandoned ?? error;
-    context.loseAnswer({ call, args, expectation, end, lostAt: run.clock.now() }, error);
+    context.loseAnswer({ call, args, expectation, end, lostAt: run.clock.now(), isAfterSuccess }, error);
     if (abandoned !== null) throw abandoned;
     if (error.scope === 'run') throw suspensionOf(error);
     return 'step.unknown';

@@ -21,6 +21,7 @@ export type EarlierCall =
       readonly expectation: Expectation | null;
       /** When the journal last mentioned the call, in milliseconds since the epoch. */
       readonly at: number;
+      readonly isAfterSuccess?: true | undefined;
     };
 
 interface CallQuery {
@@ -41,6 +42,7 @@ export async function readEarlierCalls(run: HistoryRun, query: CallQuery): Promi
   // If several machines work on the run, another one may have begun this item.
   if (!run.isResumed && !run.isShared) return calls;
   const undoCalls = new Map<string, EarlierCall>();
+  const earlierGenerations = new Map<string, EarlierCall>();
   const { item, afterSeq = -1 } = query;
   const scopes: readonly EntryScope[] = [...query.scopes, 'undo'];
   for (const { entry, at, seq } of run.journal.entries({
@@ -50,11 +52,14 @@ export async function readEarlierCalls(run: HistoryRun, query: CallQuery): Promi
   })) {
     if (entry.kind !== 'intent' && entry.kind !== 'outcome') continue;
     const { call } = entry;
-    if (call.generation !== run.generation || call.item !== item || seq <= afterSeq) continue;
-    const callsOfKind = call.scope === 'undo' ? undoCalls : calls;
+    if (call.item !== item || seq <= afterSeq) continue;
+    const isEarlier = call.generation !== run.generation;
+    if (isEarlier && call.scope === 'undo') continue;
+    const callsOfKind = isEarlier ? earlierGenerations : call.scope === 'undo' ? undoCalls : calls;
+    if (!isEarlier) earlierGenerations.delete(call.step);
     if (entry.kind === 'intent') {
       callsOfKind.set(call.step, { state: 'open', call, expectation: entry.expectation, at });
-      if (call.scope === 'undo') continue;
+      if (call.scope === 'undo' || isEarlier) continue;
       // The step runs again and creates a new object. Earlier undo calls concern the old object.
       for (const name of undoCalls.keys()) if (name.startsWith(`${call.step}.`)) undoCalls.delete(name);
     } else if (entry.result === 'applied') {
@@ -64,9 +69,17 @@ export async function readEarlierCalls(run: HistoryRun, query: CallQuery): Promi
       callsOfKind.delete(call.step);
     } else {
       const openCall = callsOfKind.get(call.step);
-      if (openCall?.state === 'open') callsOfKind.set(call.step, { ...openCall, at });
+      if (openCall?.state === 'open')
+        callsOfKind.set(call.step, {
+          ...openCall,
+          at,
+          isAfterSuccess: openCall.isAfterSuccess ?? entry.error?.isAfterSuccess,
+        });
     }
   }
+  // A retry looks for the object of a call that has reported success, and does not make that call again.
+  for (const [step, earlier] of earlierGenerations)
+    if (earlier.state === 'open' && earlier.isAfterSuccess) calls.set(step, earlier);
   // A key pair has two undo calls, and both need the outputs of its step.
   const undone: string[] = [];
   for (const [name, undo] of undoCalls) {

@@ -64,6 +64,16 @@ export async function reconcileCall(run: ReconcilingRun, step: Step, context: Se
           : keepResult(run, step, context, call, answer);
       return event === 'step.done' ? 'reconciled.done' : 'step.failed';
     }
+    // The call stays open in the journal, so that a resume or a retry searches again.
+    if (openCall.isAfterSuccess && answer.state !== 'unfinished') {
+      const { name } = boundDevice(run.targets, step.target).settings;
+      const why = answer.state === 'ambiguous' ? answer.reason : 'keyferry cannot find the new object';
+      context.explain(
+        `${step.target} ${step.action} has reported success, but ${why}. A copy may exist on ${name}, possibly under another name, ` +
+          'so this run never repeats the call. Look for it on the device and delete it, then start a new run',
+      );
+      return 'reconciled.ambiguous';
+    }
     const unclear =
       answer.state === 'ambiguous' ? answer.reason : await deleteIncompleteObjects(run, answer, step, context.item);
     const result = unclear === null ? 'not-applied' : 'unknown';

@@ -32,6 +32,8 @@ export interface OpenCall {
   readonly end: Promise<unknown> | null;
   /** When the answer was lost, in milliseconds since the epoch. */
   readonly lostAt: number;
+  /** The device has reported success, and only reading the new object has failed. */
+  readonly isAfterSuccess?: true | undefined;
 }
 
 /** The outputs of a step that created an object. */
@@ -232,9 +234,12 @@ export class SequenceContext {
   }
 
   /** Takes over a call that an earlier process began, so that `reconcileCall` can ask the device about it. */
-  inheritCall({ call, expectation, at }: Extract<EarlierCall, { state: 'open' }>, args: OpenCall['args']): void {
+  inheritCall(
+    { call, expectation, at, isAfterSuccess }: Extract<EarlierCall, { state: 'open' }>,
+    args: OpenCall['args'],
+  ): void {
     this.#earlierCalls.delete(call.step);
-    this.#openCall = { call, expectation, args, end: null, lostAt: at };
+    this.#openCall = { call, expectation, args, end: null, lostAt: at, isAfterSuccess };
   }
 
   /** The device has said what the open call did. */

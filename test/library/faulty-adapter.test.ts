@@ -1,0 +1,51 @@
+/** The example adapter with a device that keeps less than it promises. */
+import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { REPOSITORY } from '../support/built-cli.ts';
+import { MigrationFixture, simulated, work } from '../support/migration-fixture.ts';
+
+const shipped = (path: string): string => readFileSync(join(REPOSITORY, path), 'utf8');
+
+async function withChanges(changes: Readonly<Record<string, string>>): Promise<MigrationFixture> {
+  const target = '  target: { adapter: folder-vault, driver: folder, folder: vault, password: { env: PASSWORD } }\n';
+  const adapters = 'adapters:\n  folder-vault: { file: ./adapter.mjs }\n';
+  const fixture = new MigrationFixture(simulated('source', 'pkcs11') + target + adapters, { PASSWORD: 'sample' });
+  mkdirSync(join(fixture.dir, 'node_modules'), { mode: 0o700 });
+  symlinkSync(REPOSITORY, join(fixture.dir, 'node_modules/keyferry'));
+  let code = shipped('examples/folder-vault/adapter.js');
+  for (const [before, after] of Object.entries(changes)) {
+    expect(code).toContain(before);
+    code = code.replace(before, after);
+  }
+  fixture.write('adapter.mjs', code);
+  await fixture.fill('payments-', 1);
+  return fixture;
+}
+
+test('an import that has reported success is repeated neither by its run nor by a retry', async () => {
+  const fixture = await withChanges({
+    'await this.add(key, material);':
+      "await this.add(key.label.startsWith('payments-') ? { ...key, id: crypto.randomBytes(8).toString('hex') } : key, material);",
+  });
+  for (const command of [
+    ['run', 'to-hsm', '--yes'],
+    ['retry', '--yes'],
+    ['retry', '--yes'],
+  ]) {
+    expect(await fixture.json(1, ...command)).toMatchObject({ summary: { needsAttention: 1 } });
+    expect((await fixture.keyferry('status', '--items', '--json')).stdout).toContain('A copy may exist on target');
+    expect(await fixture.labels('target', 'key.class == "secret"')).toEqual(['payments-0001']);
+  }
+});
+
+test('migrate knows the copy that it has accepted without comparison, and no other key with its name', async () => {
+  const fixture = await withChanges({
+    "fingerprints: ['encrypt-ecb', 'public-key']": "fingerprints: ['mac', 'public-key']",
+    "if (method !== 'encrypt-ecb') return null;": "if (key.type === 'aes') return null;",
+  });
+  fixture.write('to-hsm.yaml', shipped('playbooks/to-hsm.yaml').replace(/^title: .*/m, '$&\nverify: weak'));
+  expect(work(await fixture.migrate(0))).toEqual({ move: 1 });
+  expect(work(await fixture.migrate(0))).toEqual({});
+  await fixture.migrate(3, '--home', 'another');
+});
