@@ -157,8 +157,8 @@ export class KeyEntry {
   encryption: SwitchOff | undefined;
   decryption: SwitchOff | undefined;
   destroyed: Dated | undefined;
-  /** The statement about all data that no list names. */
-  statement: (Dated & { readonly text: string | null }) | undefined;
+  /** The statement about all data that no list names. `migration`: it came from the file of this migration. */
+  statement: (Dated & { readonly text: string | null; readonly migration?: string | undefined }) | undefined;
   /** `fingerprint`: that of the key about which the person has decided, with the salt of the check. */
   decision: (Decision & { readonly fingerprint: Fingerprint | null }) | undefined;
   /** Why the newest check did not clear the key. A run that finishes the key later takes it back. */

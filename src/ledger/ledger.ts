@@ -1,13 +1,16 @@
 /**
  * The ledger knows where each object of the old devices stands, and what proves it. Every object begins as "only on the
  * old device", and only a fact changes that. Facts come from runs (run-facts.ts), and from inventories and checks
- * (records.ts). Screens and pages are views of the ledger, and the gate reads it.
+ * (records.ts). The migrations add what people have written down (current-migration.ts). Screens and pages are views of the ledger, and the gate reads it.
  */
 import { withoutBackupMark } from '../keys/backup-mark.ts';
+import { formsOfKey } from '../keys/key-name.ts';
 import { canReadData, carriesMark, type Locator, locatorName } from '../keys/key-record.ts';
+import type { Choices, CurrentMigration } from './current-migration.ts';
 import { type Dated, KeyEntry, type KeyView, type NamedDevice, type ObjectEntry, type Witness } from './entry.ts';
 import { Folders } from './folders.ts';
-import { isDataDone, ListedFiles, type OldData } from './listed-files.ts';
+import { isDataDone, type ListedFile, ListedFiles, type OldData } from './listed-files.ts';
+import type { ManifestRows } from './manifest-rows.ts';
 
 /** A device whose keys runs or checks have read. */
 export interface ReadDevice {
@@ -54,6 +57,11 @@ export class Ledger {
   knownAt = 0;
   /** True if a service has got the material of any key. */
   hasServices = false;
+  migrations: readonly CurrentMigration[] = [];
+  /** Reads the migrations again if their files have changed. A run can wait for days before it destroys a key. */
+  refresh = (): Promise<void> => Promise.resolve();
+  /** The names that each device has had in devices files, by its serial number. */
+  readonly #deviceNames = new Map<string, Set<string>>();
   /** Maps `locatorName` to the first key with this name. */
   readonly #keys = new Map<string, KeyEntry>();
   /** The other keys of names that several keys have. */
@@ -93,6 +101,52 @@ export class Ledger {
   *keys(): Iterable<KeyEntry> {
     yield* this.#keys.values();
     for (const namesakes of this.#namesakes.values()) yield* namesakes;
+  }
+
+  noteName({ name, serial }: Pick<NamedDevice, 'name' | 'serial'>): void {
+    this.#deviceNames.set(serial, (this.#deviceNames.get(serial) ?? new Set<string>()).add(name));
+  }
+
+  /** Returns the migrations whose old device this is, or could be. */
+  migrationsOf(serial: string): readonly CurrentMigration[] {
+    return this.migrations.filter(({ from }) => from === null || this.#deviceNames.get(serial)?.has(from));
+  }
+
+  manifestsOf(serial: string): readonly ManifestRows[] {
+    return this.migrationsOf(serial).flatMap(({ manifest }) => manifest ?? []);
+  }
+
+  choicesOf(serial: string): readonly Choices[] {
+    return this.migrationsOf(serial).flatMap(({ choices }) => choices ?? []);
+  }
+
+  /** Returns the files that runs have read under this key, and those that a manifest lists for it now. */
+  filesOf(key: Pick<KeyView, 'locator' | 'kcv'>): readonly ListedFile[] {
+    const { locator } = key;
+    const files = new Map(this.files.of(locator).map((file) => [file.path, file]));
+    for (const manifest of this.manifestsOf(locator.serial)) {
+      // People also write the new name of a key into a manifest.
+      const names = [locator, ...(this.find(key)?.arrivals.map((arrival) => arrival.locator) ?? [])];
+      for (const name of manifest.namesOf(names.flatMap(formsOfKey)))
+        for (const row of manifest.byName.get(name) ?? []) {
+          const path = manifest.pathOf(row);
+          const listed = { path, manifest: manifest.path, algorithm: row.algorithm, place: this.files.placeOf(path) };
+          files.set(path, files.has(path) ? { ...listed, isSeen: true } : listed);
+        }
+    }
+    return [...files.values()];
+  }
+
+  /**
+   * Returns the statement about all data that no list names, or null. The statement in a migration counts for its keys
+   * as long as it stands there, although a run may have recorded it.
+   */
+  statementOf(key: Pick<KeyView, 'locator' | 'kcv'>): string | null {
+    const { locator } = key;
+    for (const choices of this.choicesOf(locator.serial))
+      if (choices.statement !== undefined && choices.whyUnlisted(locator) === null) return choices.statement;
+    const { text = null, migration } = this.find(key)?.statement ?? {};
+    return migration !== undefined && this.migrations.some(({ name }) => name === migration) ? null : text;
   }
 
   noteDevice(device: NamedDevice, by: Witness, isLeaving: boolean): ReadDevice {
@@ -171,7 +225,7 @@ export class Ledger {
    */
   openDataOf(entry: KeyEntry | undefined): OldData | null {
     if (entry?.arrival?.kind !== 'successor' || !canReadData(entry.locator.class, entry.uses)) return null;
-    const data = { files: this.files.of(entry.locator), elsewhere: entry.statement?.text ?? null };
+    const data = { files: this.filesOf(entry), elsewhere: this.statementOf(entry) };
     return isDataDone(data) ? null : data;
   }
 

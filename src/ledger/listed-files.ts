@@ -1,10 +1,11 @@
 /**
- * Knows which files and data keys were encrypted with an old key, and which of them still need it. Runs learn this from
- * lists of files. Other data can exist anywhere, so an old key counts as needed until somebody says in the input
+ * Knows which files and data keys were encrypted with an old key, and which of them still need it. This file has the
+ * lists that runs have read, and manifest-rows.ts those of today. Other data can exist anywhere, so an old key counts as needed until somebody says in the input
  * `elsewhere` that nothing else needs it.
  */
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import type { Locator } from '../keys/key-record.ts';
+import { addTo } from '../lists-by-key.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 
 /**
@@ -18,6 +19,15 @@ export interface ListedFile {
   /** The list that names the file, or null if it is not known. */
   readonly manifest: string | null;
   readonly place: FilePlace;
+  /** Empty if the row names none. */
+  readonly algorithm: string;
+  /** True if a run has read the row. Its need then lasts until a run reads the list without it. */
+  readonly isSeen?: true;
+}
+
+/** A row of a list that a run has read. `key` is the name that the row has for its key. */
+export interface SeenRow extends Pick<ListedFile, 'path' | 'algorithm'> {
+  readonly key: string;
 }
 
 export interface OldData {
@@ -43,8 +53,8 @@ export interface FileState {
 
 interface FileList {
   readonly manifest: string | null;
-  /** The paths under each form of a key's name. */
-  readonly paths: ReadonlyMap<string, readonly string[]>;
+  /** The rows under each form of a key's name. */
+  readonly rows: ReadonlyMap<string, readonly SeenRow[]>;
 }
 
 export class ListedFiles {
@@ -53,6 +63,8 @@ export class ListedFiles {
   /** The runs that have written a result for a file, or put it in place, oldest first. */
   readonly #writers = new Map<string, readonly string[]>();
   readonly #states = new Map<string, FileState>();
+  /** Maps the paths in journals to those of today, if their project was moved or copied. */
+  readonly #moves = new Map<string, string>();
 
   get states(): Iterable<FileState> {
     return this.#states.values();
@@ -62,17 +74,39 @@ export class ListedFiles {
     return new Set([...this.#states.values()].map(({ run }) => run));
   }
 
-  /** `paths`: the files under each name that the list has for a key. */
-  addList({ inputs }: Pick<PlanHead, 'inputs'>, paths: ReadonlyMap<string, readonly string[]>): void {
+  /** Without rows, the list only ends the needs of the earlier one. */
+  addList(inputs: PlanHead['inputs'], seen: readonly SeenRow[]): void {
     const { manifest } = inputs;
-    this.#lists.set(JSON.stringify(inputs), {
-      manifest: typeof manifest === 'string' ? manifest : null,
-      paths: byForm(paths),
-    });
+    const rows = new Map<string, SeenRow[]>();
+    const forms = new Map<string, readonly string[]>();
+    for (const row of seen) {
+      if (!forms.has(row.key)) forms.set(row.key, formsOfName(row.key));
+      for (const form of forms.get(row.key) ?? []) addTo(rows, form, row);
+    }
+    this.#lists.set(JSON.stringify(inputs), { manifest: typeof manifest === 'string' ? manifest : null, rows });
+  }
+
+  /** Returns the rows that runs have last read in this manifest. A row can come twice. */
+  seenIn(manifest: string): readonly SeenRow[] {
+    const lists = [...this.#lists.values()].filter((list) => list.manifest === manifest);
+    return lists.flatMap(({ rows }) => [...rows.values()].flat());
+  }
+
+  noteMove(stored: string, path: string): void {
+    this.#moves.set(stored, path);
+  }
+
+  /** Returns where the file is today that has this path in a journal or a check. */
+  pathOf(stored: string): string {
+    return this.#moves.get(stored) ?? stored;
   }
 
   stateOf(path: string): FileState | undefined {
-    return this.#states.get(path);
+    return this.#states.get(this.pathOf(path));
+  }
+
+  placeOf(path: string): FilePlace {
+    return this.#states.get(path)?.place ?? 'old';
   }
 
   note(path: string, state: FileState): void {
@@ -88,9 +122,9 @@ export class ListedFiles {
     if (this.#lists.size === 0) return [];
     const forms = formsOfKey(key);
     const files = new Map<string, ListedFile>();
-    for (const { manifest, paths } of this.#lists.values())
-      for (const path of forms.flatMap((form) => paths.get(form) ?? []))
-        files.set(path, { path, manifest, place: this.#states.get(path)?.place ?? 'old' });
+    for (const { manifest, rows } of this.#lists.values())
+      for (const { path, algorithm } of forms.flatMap((form) => rows.get(form) ?? []))
+        files.set(path, { path, manifest, algorithm, place: this.placeOf(path), isSeen: true });
     return [...files.values()];
   }
 
@@ -106,12 +140,4 @@ export class ListedFiles {
   writersOf(paths: readonly string[]): readonly string[] {
     return [...new Set(paths.flatMap((path) => this.#writers.get(path) ?? []))].sort().reverse();
   }
-}
-
-/** Takes the paths under each name that a list has for a key. */
-function byForm(list: ReadonlyMap<string, readonly string[]>): ReadonlyMap<string, readonly string[]> {
-  const paths = new Map<string, readonly string[]>();
-  for (const [name, named] of list)
-    for (const form of formsOfName(name)) paths.set(form, [...(paths.get(form) ?? []), ...named]);
-  return paths;
 }

@@ -14,6 +14,7 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
   const { kind, at, device, others, salt, isComplete, total, simulated = [] } = head;
   const by: Witness = { run: null, salt, devices: [device, ...others], differs: [], isWeak: false };
   const fact = { by, at };
+  for (const each of by.devices) ledger.noteName(each);
   if (kind === 'refusal') {
     for await (const line of lines()) if ('key' in line) ledger.findOrNamesake(line.key)?.lose(others, at);
     ledger.knownAt = Math.max(ledger.knownAt, at);
@@ -75,13 +76,13 @@ function noteChecked(ledger: Ledger, { device, others }: RecordHead, by: Witness
 }
 
 function addResult(
-  { files }: Ledger,
+  ledger: Ledger,
   { entry, view }: { readonly entry: KeyEntry; readonly view: KeyView },
   result: CheckResult,
   fact: Dated,
 ): void {
   const { finding, reason, copy, file, decision } = result;
-  const { by, at } = fact;
+  const [{ by, at }, { files }] = [fact, ledger];
   entry.decision = decision && { ...decision, fingerprint: view.locator.fingerprint };
   if (FINDINGS[finding].refutes) entry.lose(by.devices, at);
   const earlier = entry.arrivals.find(({ locator }) => locator.serial === copy?.serial);
@@ -104,7 +105,7 @@ function addResult(
       each.state === 'failed' && each.at <= at ? { ...each, state: 'done', reason: null } : each,
     );
   // A run that only switches the key off does nothing for a file that needs it.
-  const isListed = file !== undefined && files.of(entry.locator).some(({ path }) => path === file);
+  const isListed = file !== undefined && ledger.filesOf(entry).some(({ path }) => path === files.pathOf(file));
   const runs = isListed ? [files.stateOf(file) ?? []].flat() : entry.outcomes;
   const isDoneSince = (file !== undefined && !isListed) || runs.some((run) => run.state === 'done' && run.at > at);
   entry.objection = isCleared(result) || isDoneSince ? undefined : { by, at, reason };

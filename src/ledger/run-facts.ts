@@ -2,18 +2,20 @@
  * Turns the journal of a run into facts of the ledger. An item establishes only the facts that its steps declare, and
  * only if it has finished. So a run that declares nothing changes nothing.
  */
+import { existsSync } from 'node:fs';
 import type { Fact } from '../device/action-spec.ts';
 import { isAlreadyThere, type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
-import { compactLocator } from '../keys/compact-record.ts';
+import { lossesIn } from '../keys/allowed-losses.ts';
+import { compactLocator, sharedText } from '../keys/compact-record.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, type Locator, renamed } from '../keys/key-record.ts';
 import { markText } from '../keys/run-mark.ts';
 import { whyNoStatement } from '../keys/statement.ts';
-import { addTo } from '../lists-by-key.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
 import { factLines, namedDifferences } from '../plan-model/facts.ts';
-import type { PlanDevice, PlanHead, PlanStepLine } from '../plan-model/model.ts';
+import { migrationOf, type PlanDevice, type PlanHead, type PlanStepLine } from '../plan-model/model.ts';
 import { workOf } from '../plan-model/work.ts';
+import type { Consent } from './current-migration.ts';
 import {
   type Arrival,
   type Dated,
@@ -26,7 +28,8 @@ import {
   type Witness,
 } from './entry.ts';
 import { type Ledger, Sightings } from './ledger.ts';
-import type { FilePlace } from './listed-files.ts';
+import type { FilePlace, SeenRow } from './listed-files.ts';
+import { type MovedManifest, movedManifest, type Project } from './moved-manifest.ts';
 import { objectName } from './record-facts.ts';
 
 export interface RecordedRun extends Pick<Journal, 'run' | 'items' | 'entries'> {
@@ -41,8 +44,8 @@ export interface RecordedRun extends Pick<Journal, 'run' | 'items' | 'entries'> 
 }
 
 /** Runs must be added from the oldest to the newest. The items are not kept, because they would double the memory. */
-export async function addRun(ledger: Ledger, record: RecordedRun): Promise<void> {
-  const facts = new RunFacts(ledger, record);
+export async function addRun(ledger: Ledger, record: RecordedRun, project?: Project): Promise<void> {
+  const facts = new RunFacts(ledger, record, project && movedManifest(record.plan, project));
   for await (const stored of record.items()) facts.addItem(stored);
   facts.finish();
 }
@@ -66,6 +69,11 @@ export const witnessOf = (run: string, plan: PlanHead): Witness => ({
 /** Returns what the operator says about all data that no list names. Earlier releases accepted placeholders. */
 export const statementIn = ({ elsewhere }: Readonly<Record<string, unknown>>): string | undefined =>
   typeof elsewhere === 'string' && whyNoStatement(elsewhere) === null ? elsewhere : undefined;
+
+export const consentIn = (inputs: Readonly<Record<string, unknown>>): Consent => ({
+  statement: statementIn(inputs),
+  allowedLosses: lossesIn(inputs.allow_lost),
+});
 
 const ARRIVALS = ['successor', 'service-copy', 'copy'] as const;
 const SWITCHES = { 'encryption-off': 'encryption', 'decryption-off': 'decryption' } as const;
@@ -105,12 +113,15 @@ class RunFacts {
   readonly #compared = new Map<number | null, Fingerprint>();
   /** The indexes of the items for which a successor may have been generated. */
   readonly #generating = new Set<number | null>();
-  /** The files under each name that the manifest has for a key. */
-  readonly #list = new Map<string, string[]>();
+  readonly #moved: MovedManifest | null;
+  /** The rows of the run's manifest that stand for rows of the moved one, and all others. */
+  readonly #rows: Readonly<Record<'moved' | 'other', SeenRow[]>> = { moved: [], other: [] };
   readonly #statement: string | undefined;
 
-  constructor(ledger: Ledger, record: RecordedRun) {
+  constructor(ledger: Ledger, record: RecordedRun, moved: MovedManifest | null = null) {
     const { run, plan } = record;
+    this.#moved = moved;
+    for (const device of plan.devices) ledger.noteName(device);
     this.#ledger = ledger;
     this.#record = record;
     this.#sightings = new Sightings(ledger);
@@ -142,12 +153,22 @@ class RunFacts {
 
   finish(): void {
     const { plan } = this.#record;
-    if (this.#list.size > 0) this.#ledger.files.addList(plan, this.#list);
+    if (this.#has('result') || this.#has('result-in-place')) this.#addLists();
     const { inventory } = plan;
     const device = plan.devices.find(({ serial }) => serial === inventory?.serial);
     if (inventory === undefined || device === undefined || !this.#countsKeys(device)) return;
     const known = this.#ledger.noteDevice(device, this.#by, this.#isLeaving(device));
     known.counted = newer(known.counted, { by: this.#by, at: this.#plannedAt, keys: inventory.keys });
+  }
+
+  #addLists(): void {
+    const [{ files }, { inputs }] = [this.#ledger, this.#record.plan];
+    const { moved, other } = this.#rows;
+    const today = this.#moved?.isProven ? { ...inputs, manifest: this.#moved.path } : null;
+    // A row that has left the manifest ends when the new place is read, unless its file is still at the old place.
+    const staying = new Set(other.filter(({ path }) => today === null || existsSync(path)));
+    files.addList(inputs, [...staying]);
+    if (today !== null) files.addList(today, [...moved, ...other.filter((row) => !staying.has(row))]);
   }
 
   #linesOf(fact: Fact): readonly PlanStepLine[] {
@@ -279,10 +300,16 @@ class RunFacts {
   ): void {
     const { files } = this.#ledger;
     const { run, plan } = this.#record;
-    const { path, row } = source;
+    const { row } = source;
     if (workOf(plan).kind === 'other') return;
+    const today = row && this.#moved?.fileOf(row);
+    const path = today ?? source.path;
+    if (path !== source.path) files.noteMove(source.path, path);
     const [isCommit, isData] = [this.#has('result-in-place'), this.#has('result') || this.#has('result-in-place')];
-    if (isData && row !== undefined) addTo(this.#list, row.values.key ?? '', path);
+    if (isData && row !== undefined) {
+      const [key, algorithm] = [sharedText(row.values.key ?? ''), sharedText(row.values.algorithm ?? '')];
+      this.#rows[today ? 'moved' : 'other'].push({ key, path, algorithm });
+    }
     if (isData && ending === 'done') files.noteWriter(path, run);
     const earlier = files.stateOf(path);
     if (earlier !== undefined && (ending === 'pending' || ending === 'left-out')) return;
@@ -449,6 +476,7 @@ class RunFacts {
   }
 
   #addRetirement({ entry, stored, ending, fact }: KeyItem): void {
+    const { plan } = this.#record;
     const { index, gate } = stored.item;
     const isDone = ending === 'done' || ending === 'found';
     const destroyedAt = this.#destroyed.get(index);
@@ -458,7 +486,12 @@ class RunFacts {
       this.#ledger.lastingRuns.add(this.#record.run);
     }
     if (this.#statement !== undefined && (isDone || ending === 'rolled-back'))
-      entry.statement = newer(entry.statement, { by: fact.by, at: fact.at, text: isDone ? this.#statement : null });
+      entry.statement = newer(entry.statement, {
+        by: fact.by,
+        at: fact.at,
+        text: isDone ? this.#statement : null,
+        migration: plan.typedInputs?.includes('elsewhere') ? undefined : migrationOf(plan),
+      });
     // The gate accepts a successor only with its certificate.
     if (gate === 'proven' && entry.certificate?.isMissing)
       entry.certificate = newer(entry.certificate, { by: fact.by, at: this.#plannedAt, isMissing: false });

@@ -108,7 +108,7 @@ export async function migrate(
     if (result.exitCode !== 0) return resultOf(work, { runs, stages: shown() });
   }
   const { check, objects } = await checkOpenObjects(work);
-  const ledger = await ledgerIn(options.home);
+  const ledger = await ledgerIn(options.home, work.options);
   const waitingFor = waitsOf(work, { objects, listed, stages: shown(), ledger, ...options });
   return resultOf(work, { runs, stages: shown(), waitingFor, check });
 }
@@ -126,7 +126,7 @@ async function findKeyStages(work: OpenMigration, leave: LeaveList | null): Prom
   const { migration, options } = work;
   const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] });
   const records = survey.keys.map(({ record }) => record);
-  const [{ serial }, ledger] = [survey.source.description, await ledgerIn(options.home)];
+  const [{ serial }, ledger] = [survey.source.description, await ledgerIn(options.home, options)];
   const listed = listedIn(work, records, { serial, ledger });
   const destroyed = ledger.destroyedPairs(serial);
   const isNeeded = (object: Locator): boolean =>
@@ -143,7 +143,7 @@ async function checkOpenObjects({ caller, migration, options }: OpenMigration): 
   readonly objects: readonly CheckedObject[];
 }> {
   const names = { old: migration.from, others: [migration.to] };
-  const { objects, report } = await checkOldDevice(caller, names, { ...options, leave: migration.leave });
+  const { objects, report } = await checkOldDevice(caller, names, options);
   return { check: checkJson(report), objects: objects.filter(({ result }) => !isCleared(result)) };
 }
 

@@ -17,6 +17,7 @@ import { continueRun } from '../session/continue-run.ts';
 import { runsIn } from '../session/find-run.ts';
 import { namedDevice } from '../session/open-devices.ts';
 import { readDevices } from '../session/read-devices.ts';
+import { recordMigration } from '../session/read-migration.ts';
 import { recordOf } from '../session/read-run.ts';
 import { keyListOf } from '../session/ready-run.ts';
 import type { Follow } from '../session/start-run.ts';
@@ -32,8 +33,9 @@ export interface OpenMigration extends Work {
   readonly mover: string | undefined;
 }
 
-/** Reads and checks all files of the migration, and opens no device. */
-export async function openMigration(caller: Caller, options: MigrationOptions, follow: Follow): Promise<OpenMigration> {
+/** Reads and checks all files of the migration, records where it is, and opens no device. */
+export async function openMigration(caller: Caller, asked: MigrationOptions, follow: Follow): Promise<OpenMigration> {
+  const options = { ...asked, migrationFile: asked.migration };
   const migration = readMigration(options.migration);
   if (Object.keys(options.device).length > 0)
     throw new KeyferryError('usage', `${options.migration} names the devices, so leave out --device.`);
@@ -62,7 +64,9 @@ export async function openMigration(caller: Caller, options: MigrationOptions, f
         hint,
       });
   }
-  return { ...work, from, to, mover, list: await keyListOf({ keys: migration.keys, wave: options.wave }) };
+  const list = await keyListOf({ keys: migration.keys, wave: options.wave });
+  if (!options.dryRun) await recordMigration(options.home, migration);
+  return { ...work, from, to, mover, list };
 }
 
 /** Returns the keys that the list names, or null without a list. Throws `manifest-invalid` for its mistakes. */

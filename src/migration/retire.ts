@@ -38,7 +38,7 @@ import {
   type Work,
   withSteps,
 } from './stage.ts';
-import { examplesOf, isListed, lacksOnlyStatement } from './waits.ts';
+import { examplesOf, isListed } from './waits.ts';
 
 export type RetirementStep = 1 | 2 | 3;
 
@@ -135,9 +135,9 @@ interface FoundStep extends Pick<MigrationDocument, 'standing' | 'waitingTimeEnd
 async function findStep(work: OpenMigration, options: RetireOptions): Promise<FoundStep> {
   const { migration, from } = work;
   const names = { old: migration.from, others: [migration.to] };
-  const { objects, report } = await checkOldDevice(work.caller, names, { ...options, leave: migration.leave });
+  const { objects, report } = await checkOldDevice(work.caller, names, work.options);
   const { serial } = report.head.device;
-  const ledger = await ledgerIn(options.home);
+  const ledger = await ledgerIn(options.home, work.options);
   const all = objects.filter((object) => 'key' in object);
   const listed = listedIn(
     work,
@@ -148,9 +148,7 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   const own = all.filter(
     (each) => isListed(each, listed) && each.result.decision === undefined && !leave?.find(each.key.locator),
   );
-  const isStated = Boolean(givenInputs(work).elsewhere);
-  const isReady = (each: (typeof own)[number]): boolean =>
-    FINDINGS[each.result.finding].mayGo === true || (isStated && lacksOnlyStatement(each, ledger));
+  const isReady = ({ result }: (typeof own)[number]): boolean => FINDINGS[result.finding].mayGo === true;
   const ready = own.filter(isReady).map(({ key }) => ({ key, next: nextStepOf(key, ledger) }));
   const needed = own.filter((each) => !isReady(each));
   const before = (step: RetirementStep): number => ready.filter(({ next }) => next === step).length;

@@ -8,7 +8,7 @@ import { deletesSource } from '../plan/routes.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
 import type { Plan } from '../plan-model/model.ts';
 import { nounOf, verbsOf } from '../plan-model/work.ts';
-import { type Migration, STAGES, type StageName } from '../playbook/migration-file.ts';
+import { inputsOf, type Migration, STAGES, type StageName } from '../playbook/migration-file.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
 import { parsePlaybookDocument } from '../playbook/parse-playbook.ts';
 import type { StageDocument } from '../report/documents.ts';
@@ -112,7 +112,7 @@ export const givenInputs = ({
   migration,
   options,
 }: Pick<Work, 'migration' | 'options'>): Readonly<Record<string, string>> => ({
-  ...Object.fromEntries(Object.entries(migration.inputs ?? {}).map(([name, value]) => [name, String(value)])),
+  ...inputsOf(migration),
   ...options.input,
 });
 
@@ -129,6 +129,7 @@ function optionsFor(work: Work, { name, playbook, input }: Stage) {
     ),
     input: Object.fromEntries(given),
     migration: `${migration.migration}/${name}`,
+    typedInputs: Object.keys(options.input),
     fingerprint: true,
   };
 }

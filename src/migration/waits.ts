@@ -11,7 +11,6 @@ import type { StageDocument, Wait } from '../report/documents.ts';
 import { keys as counted } from '../report/page.ts';
 import type { CheckedObject } from '../workflows/checks/check-device.ts';
 import type { OpenMigration } from './progress.ts';
-import { givenInputs } from './stage.ts';
 
 interface Situation {
   /** The objects for which the old device is still needed. */
@@ -27,11 +26,11 @@ interface Situation {
 export const isListed = (object: CheckedObject, listed: Situation['listed']): boolean =>
   listed === null || ('key' in object && listed.has(locatorName(object.key.locator)));
 
-/** True for a replaced key that lacks only the statement about unlisted data. The first step of `retire` records it. */
-export function lacksOnlyStatement(object: CheckedObject, ledger: Ledger): boolean {
+/** True for a replaced key that lacks only the statement about unlisted data. */
+function lacksOnlyStatement(object: CheckedObject, ledger: Ledger): boolean {
   if (object.result.finding !== 'open-data' || object.result.file !== undefined || !('key' in object)) return false;
   const data = ledger.openDataOf(ledger.find(object.key));
-  return data !== null && isDataDone({ ...data, elsewhere: 'stated' });
+  return data?.elsewhere === null && isDataDone({ ...data, elsewhere: 'stated' });
 }
 
 export function examplesOf(objects: readonly CheckedObject[]): string {
@@ -68,7 +67,7 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
   const kindOf = (object: CheckedObject): Wait['what'] | null => {
     const { finding } = object.result;
     if (finding === 'uncertified') return 'certificates';
-    if (lacksOnlyStatement(object, ledger)) return givenInputs(work).elsewhere ? null : 'data';
+    if (lacksOnlyStatement(object, ledger)) return 'data';
     if (finding === 'open-data' && waits.length > 0) return null;
     const isData = 'other' in object && object.other.kind === 'data';
     return isData && exposing.some(({ stage }) => stage === 'objects') ? null : 'decision';

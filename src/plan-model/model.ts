@@ -196,8 +196,15 @@ export interface PlanHead {
   readonly leftOutByDefault?: number;
   /** The list that has narrowed the playbook, in words. */
   readonly keyList?: string;
-  /** The name of the migration whose command has made the plan. The digest does not cover it. */
+  /** The migration whose command has made the plan, as `NAME/STAGE`. The digest does not cover it. */
   readonly migration?: string;
+  /**
+   * Only in the journal of a stage: the inputs that were given with `-i`. The others came from the file of the
+   * migration. Absent in runs of earlier releases.
+   */
+  readonly typedInputs?: readonly string[];
+  /** Only in a journal: the input `manifest`, relative to the state directory. Absent in runs of earlier releases. */
+  readonly manifestPlace?: string;
   /** The reason that the operator gave with `--override`. */
   readonly override?: string;
   /** How many keys the run destroys that keyferry has not seen on another device. Absent if there are none. */
@@ -239,3 +246,6 @@ export function mechanismSentences({ mechanisms = {} }: PlanHead): readonly stri
   );
   return parts.length === 0 ? [] : [`Wrapping: ${parts.join(', ')}.`];
 }
+
+/** Returns the name of the migration whose command has made the plan. */
+export const migrationOf = ({ migration }: Pick<PlanHead, 'migration'>): string | undefined => migration?.split('/')[0];

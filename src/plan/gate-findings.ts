@@ -76,10 +76,11 @@ async function objectionToItem(
 ): Promise<string | null> {
   const question = { ...questionOf(step, playbook, draft.scope), record, loss };
   // The copy does not exist yet, so only the run can look at it.
-  const arrivals = stepsBefore(step, playbook, draft.scope).flatMap((earlier) => {
+  const arrivals: (string | null)[] = [];
+  for (const earlier of draft.there === null ? stepsBefore(step, playbook, draft.scope) : []) {
     const fact = factOf(earlier, playbook);
-    return isArrivalFact(fact) && draft.there === null ? [gate.judgeArrival(question, fact, earlier.target)] : [];
-  });
+    if (isArrivalFact(fact)) arrivals.push(await gate.judgeArrival(question, fact, earlier.target));
+  }
   if (arrivals.length > 0) return arrivals.includes(null) ? null : (arrivals[0] ?? null);
   const { finding, reason, isBlocked, refutes, warnings } = await gate.judgeKey({ ...question, wantsWarnings: true });
   if (refutes) draft.refutes = true;

@@ -6,7 +6,7 @@ import type { Fact } from '../device/action-spec.ts';
 import { FILES } from '../device/files/adapter.ts';
 import type { KeyQuestion } from '../ledger/gate/gate.ts';
 import type { FreshArrival } from '../ledger/gate/other-ways.ts';
-import { statementIn } from '../ledger/run-facts.ts';
+import { consentIn } from '../ledger/run-facts.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { isTemplateKnown, mayRun, namedSteps, templateReferences, templateValue } from './preview-arguments.ts';
 import { deletesOnlyTemporaryObjects, deletesSource, isKept } from './routes.ts';
@@ -65,11 +65,11 @@ export function questionOf(
   step: Step,
   playbook: Steps,
   scope: Scope,
-): Pick<KeyQuestion, 'device' | 'isClaimed' | 'statement'> {
+): Pick<KeyQuestion, 'device' | 'isClaimed' | 'statement' | 'allowedLosses'> {
   const claims = (earlier: Step): boolean =>
     earlier.spec.claimsCopy === true ||
     earlier.spec.role?.kind === 'compare' ||
     isArrivalFact(factOf(earlier, playbook));
   const isClaimed = stepsBefore(step, playbook, scope).some(claims);
-  return { device: step.target, isClaimed, statement: statementIn(scope.inputs) };
+  return { device: step.target, isClaimed, ...consentIn(scope.inputs) };
 }

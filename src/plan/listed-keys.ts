@@ -75,14 +75,25 @@ function indexOf(keys: readonly Locator[]): ReadonlyMap<string, readonly Locator
   return index;
 }
 
+function formsOfRow({ name, label, id }: KeyRow): readonly string[] {
+  if (name !== undefined) return formsOfName(name);
+  return [[...(label === undefined ? [] : formsOfName(label).slice(0, 1)), ...(id ? [`id ${id}`] : [])].join()];
+}
+
+/** Returns a function that gives the wave of a listed key, an empty text without a wave, and undefined for other keys. */
+export function waveFinder(list: KeyList): (key: Locator) => string | undefined {
+  const waves = new Map<string, string>();
+  for (const row of 'rows' in list ? list.rows : [])
+    for (const form of formsOfRow(row)) waves.set(`${row.class ?? ''}/${form}`, row.wave ?? '');
+  return (key) => {
+    const forms = [formsOfKey(key).join(), ...formsOfKey(key)];
+    return forms.flatMap((form) => waves.get(`${key.class}/${form}`) ?? waves.get(`/${form}`) ?? [])[0];
+  };
+}
+
 /** The two halves of a pair are one key, unless the row asks for the public one. */
 function matchesOf(row: KeyRow, index: ReadonlyMap<string, readonly Locator[]>): readonly Locator[] {
-  const own = [
-    ...(row.label === undefined ? [] : formsOfName(row.label).slice(0, 1)),
-    ...(row.id ? [`id ${row.id}`] : []),
-  ];
-  const forms = row.name === undefined ? [own.join()] : formsOfName(row.name);
-  const all = [...new Set(forms.flatMap((form) => index.get(form) ?? []))].filter(
+  const all = [...new Set(formsOfRow(row).flatMap((form) => index.get(form) ?? []))].filter(
     (key) => (row.class ?? key.class) === key.class,
   );
   const others = all.filter((key) => key.class !== 'public');

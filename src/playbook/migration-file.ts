@@ -90,3 +90,7 @@ export function readMigration(file: string): Migration {
   const diagnostics = problems.list();
   throw new KeyferryError('playbook-invalid', summarise(`The migration ${file}`, diagnostics), { diagnostics });
 }
+
+/** Returns the inputs as they would be written on a command line. */
+export const inputsOf = ({ inputs = {} }: Migration): Readonly<Record<string, string>> =>
+  Object.fromEntries(Object.entries(inputs).map(([name, value]) => [name, String(value)]));

@@ -283,7 +283,7 @@ function openData({ route, keys: all }: Group, { ledger, manifest = 'files.csv' 
     const placed = stages.get(stage) ?? [];
     if (placed.length === 0) return [];
     const files = (place: FilePlace) => placed.flatMap(filesOf).filter((file) => file.place === place);
-    const hasFiles = ({ locator }: KeyEntry): boolean => ledger.files.of(locator).length > 0;
+    const hasFiles = (entry: KeyEntry): boolean => ledger.filesOf(entry).length > 0;
     const [rest, command] = adviceFor(stage, { route, placed, files, hasFiles, manifest });
     const text = `${form(placed, 'was', 'were')} replaced${rest} Keep ${route.source.name} until then.`;
     return [about({ route, keys: placed }, text, command, stage === 'unconfirmed' ? 'compared' : 'now')];

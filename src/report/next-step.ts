@@ -42,7 +42,7 @@ function retirement({ ledger }: KnownRuns, places: Places): string | null {
   if (decrypting !== undefined) return `run ${playbookFor('retire-keys-2-stop-decrypting', decrypting.route)}`;
   const [unused] = groups;
   if (unused === undefined) return null;
-  const statement = old.find(({ entry }) => entry.statement?.text)?.entry.statement?.text;
+  const statement = old.map(({ entry }) => ledger.statementOf(entry)).find(Boolean);
   // The plan says when the waiting time ends and who has to sign. Until then, a run would destroy nothing.
   return `plan ${playbookFor('retire-keys-3-destroy', unused.route, statement ? inputOf('elsewhere', statement) : NOTHING_ELSE)}`;
 }

@@ -138,7 +138,7 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
   else requirePlannedInputs(plan, inputs);
   const file = await readDevices(options);
   const isAsking = async () => bind.isAlone === true || needsLedger(general) || (await hasRetiredKeys(options.home));
-  const ledger = bind.ledger ?? ((await isAsking()) ? await ledgerIn(options.home) : new Ledger());
+  const ledger = bind.ledger ?? ((await isAsking()) ? await ledgerIn(options.home, options) : new Ledger());
   const earlier = plan === undefined ? await rolesOfEarlierRuns(caller, general, { file, options }) : {};
   const isLeftOut = (role: string): boolean => plan !== undefined && role in general.devices && !(role in planned);
   const needed = (byRole: Readonly<Record<string, string>>) =>

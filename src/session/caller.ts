@@ -40,6 +40,8 @@ export interface SessionOptions {
   readonly input: Readonly<Record<string, string>>;
   /** The absolute path of the state directory. */
   readonly home: string;
+  /** Set if the command names the file of a migration. Those in the state directory count in any case. */
+  readonly migrationFile?: string | undefined;
   /** The address of a database. */
   readonly journal?: string;
   readonly retryPin: boolean;

@@ -1,10 +1,14 @@
 /** Opens an old device and those that have its keys now, finds out whether it can go, and records the result. */
 import type { BoundDevice } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { LOSS_NAMES, LOSSES_PATTERN, lossesIn } from '../keys/allowed-losses.ts';
+import { whyNoStatement } from '../keys/statement.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { writeRecord } from '../ledger/records.ts';
+import { consentIn } from '../ledger/run-facts.ts';
 import { type CheckReport, checkReport, checkRow } from '../report/check-report.ts';
+import { suggestion } from '../schema/nearest.ts';
 import { type CheckedObject, checkDevice } from '../workflows/checks/check-device.ts';
 import type { Caller, SessionOptions } from './caller.ts';
 import { folderOpener } from './folder-checks.ts';
@@ -20,7 +24,7 @@ export interface CheckResult {
   readonly unusedRows: readonly string[];
 }
 
-/** `leave` is the path of a list of objects that may stay behind. */
+/** `leave` is the path of a list of objects that may stay behind. Default: that of the device's migration. */
 export async function checkOldDevice(
   caller: Caller,
   names: { readonly old: string; readonly others: readonly string[] },
@@ -28,8 +32,11 @@ export async function checkOldDevice(
 ): Promise<CheckResult> {
   const file = await readDevices(options);
   const settings = new Map([names.old, ...names.others].map((name) => [name, namedDevice(file, name)]));
-  const leave = options.leave === undefined ? null : readLeaveList(options.leave);
-  const ledger = await ledgerIn(options.home);
+  requireConsents(options.input);
+  const ledger = await ledgerIn(options.home, options);
+  const migration = ledger.migrations.find(({ from, choices }) => from === names.old && choices !== undefined);
+  const list = options.leave ?? migration?.choices?.leave;
+  const leave = list === undefined ? null : readLeaveList(list);
   const open = await deviceOpener(caller, { options, order: Object.keys(file.devices) });
   let opened = await openDevices(caller, settings, open);
   try {
@@ -48,6 +55,7 @@ export async function checkOldDevice(
       ledger,
       leave,
       home: options.home,
+      consent: consentIn(options.input),
       onProgress: display.show,
     }).finally(display.stop);
     await writeRecord(options.home, checked.head, checked.objects);
@@ -59,6 +67,20 @@ export async function checkOldDevice(
   } finally {
     await opened.close();
   }
+}
+
+/** Throws `input-invalid` for a placeholder in the statement, and for a loss that has no such name. */
+function requireConsents({ elsewhere = '', allow_lost: losses }: SessionOptions['input']): void {
+  const why = elsewhere === '' ? null : whyNoStatement(elsewhere);
+  if (why !== null)
+    throw new KeyferryError('input-invalid', `The input elsewhere is no statement, because ${why}; nothing was done.`, {
+      hint: 'Write in your own words what is true, and who says so.',
+    });
+  const unknown = lossesIn(losses).find((name) => !new RegExp(LOSSES_PATTERN).test(name));
+  if (unknown !== undefined)
+    throw new KeyferryError('input-invalid', `allow_lost has no use or restriction ${unknown}; nothing was done.`, {
+      hint: suggestion(unknown, LOSS_NAMES) ?? `Choose among: ${LOSS_NAMES.join(', ')}, user:NAME`,
+    });
 }
 
 /** Two names in the devices file can stand for one token. */

@@ -10,6 +10,7 @@ import { AllRuns } from '../report/all-runs.ts';
 import { type KnownRuns, type Overview, overviewOf } from '../report/overview.ts';
 import { type RunRecord, readRunRecord } from '../report/run-record.ts';
 import { findRun, runsIn } from './find-run.ts';
+import { type GivenMigration, readMigrations } from './read-migration.ts';
 import { readRun } from './read-run.ts';
 
 /** Calls `use` for every run, oldest first. Returns the errors of the runs that cannot be read, by their ids. */
@@ -33,12 +34,18 @@ const unreadableRuns = (errors: ReadonlyMap<string, KeyferryError>): string[] =>
   [...errors].map(([run, { message }]) => `Run ${run} cannot be read, and its keys are missing here: ${message}`);
 
 /** `use` gets each run while its journal is open. */
-export async function knownRuns(home: string, use?: (record: RunRecord) => Promise<void>): Promise<KnownRuns> {
-  const ledger = new Ledger();
+export async function knownRuns(
+  home: string,
+  use?: (record: RunRecord) => Promise<void>,
+  given: GivenMigration = {},
+): Promise<KnownRuns> {
+  const ledger = await withMigrations(home, given);
+  const folders = [home, ...ledger.migrations.map(({ file }) => file)].map((path) => dirname(resolve(path)));
+  const project = { home: resolve(home), folders: [...new Set(folders)] };
   const records: RunRecord[] = [];
   const errors = await forEachRun(home, async (record) => {
     records.push(record);
-    await addRun(ledger, record);
+    await addRun(ledger, record, project);
     await use?.(record);
   });
   ledger.unreadable.push(...errors.keys());
@@ -55,7 +62,28 @@ export async function knownRuns(home: string, use?: (record: RunRecord) => Promi
   return { ledger, records, unreadable };
 }
 
-export const ledgerIn = async (home: string): Promise<Ledger> => (await knownRuns(home)).ledger;
+async function withMigrations(home: string, given: GivenMigration): Promise<Ledger> {
+  const ledger = new Ledger();
+  let found = await readMigrations(home, given);
+  let reading: Promise<void> | undefined;
+  const readAgain = async (): Promise<void> => {
+    found = await readMigrations(home, given).finally(() => {
+      reading = undefined;
+    });
+    ledger.migrations = found.migrations;
+  };
+  ledger.migrations = found.migrations;
+  ledger.refresh = async () => {
+    while (found.hasChanged()) {
+      reading ??= readAgain();
+      await reading;
+    }
+  };
+  return ledger;
+}
+
+export const ledgerIn = async (home: string, given: GivenMigration = {}): Promise<Ledger> =>
+  (await knownRuns(home, undefined, given)).ledger;
 
 /** Rejects with `run-unknown` if there is neither a run nor a check. */
 export async function overviewIn(home: string, use?: (record: RunRecord) => Promise<void>): Promise<Overview> {

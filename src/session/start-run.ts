@@ -29,6 +29,8 @@ export interface StartOptions extends Pick<SessionOptions, 'devices' | 'home' | 
   readonly concurrency?: number;
   /** If true, the run waits for missing approvals. Otherwise it ends. */
   readonly wait?: boolean;
+  /** For a stage of a migration: the names of the inputs that do not come from its file. */
+  readonly typedInputs?: readonly string[];
   /** Consent to steps that expose keys or data. Default: false. */
   readonly allowPlaintext?: boolean;
   /** Consent to leave out the items that the plan blocks. Default: false. */
@@ -79,7 +81,7 @@ export async function start(
       concurrency: options.concurrency ?? null,
       wait: options.wait ?? false,
       run,
-      plan,
+      plan: { ...plan, head: journalHead(plan.head, options) },
       playbook: bound.playbook,
       stale,
       finished,
@@ -87,6 +89,12 @@ export async function start(
     releaseItems(plan);
     return handle;
   });
+}
+
+/** Adds what only the start of a run knows. The digest does not cover it, and no plan file can bring it along. */
+function journalHead(head: PlanHead, { home, typedInputs }: StartOptions): PlanHead {
+  const { manifest } = head.inputs;
+  return { ...head, typedInputs, manifestPlace: typeof manifest === 'string' ? relative(home, manifest) : undefined };
 }
 
 function refusalOf(head: PlanHead, options: StartOptions): KeyferryError | null {

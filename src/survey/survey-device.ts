@@ -61,7 +61,7 @@ export async function surveyDevice(
   try {
     const [source, ...targets] = [...devices.values()];
     if (source === undefined) throw new Error(`device "${name}" was opened and is not there`);
-    const ledger = await ledgerIn(options.home);
+    const ledger = await ledgerIn(options.home, options);
     const adapter = await adapterOf(source.settings);
     const keys: KeyRecord[] = [];
     for await (const batch of source.device.inventory({ kcv: false }))

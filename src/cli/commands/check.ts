@@ -2,6 +2,7 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { readMigration } from '../../playbook/migration-file.ts';
 import { checkOldDevice } from '../../session/check-old-device.ts';
+import { recordMigration, USUAL_MIGRATION } from '../../session/read-migration.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { checkView } from '../views/check-view.ts';
@@ -19,10 +20,11 @@ export async function check(
   options: CommonOptions & CheckOptions,
 ): Promise<number> {
   if (old !== undefined && others.length === 0) throw new KeyferryError('usage', "Missing required argument 'NEW'");
-  const { from, to, leave } =
-    old === undefined ? readMigration(options.migration) : { from: old, to: null, leave: undefined };
-  const names = { old: from, others: to === null ? others : [to] };
-  const { report, unusedRows } = await checkOldDevice(shell, names, { leave, ...options });
+  const migration =
+    old === undefined || options.migration !== USUAL_MIGRATION ? readMigration(options.migration) : null;
+  const names = old === undefined ? { old: migration?.from ?? '', others: [migration?.to ?? ''] } : { old, others };
+  const { report, unusedRows } = await checkOldDevice(shell, names, { ...options, migrationFile: migration?.file });
+  if (migration !== null) await recordMigration(options.home, migration);
   await checkView(createScreen(shell.io), options).show(report, unusedRows);
   return report.canGo ? 0 : 5;
 }

@@ -4,6 +4,7 @@
  */
 import type { BoundDevice, OtherObject } from '../../device/adapter.ts';
 import { compactLocator } from '../../keys/compact-record.ts';
+import { formsOfKey } from '../../keys/key-name.ts';
 import type { Locator } from '../../keys/key-record.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
 import { addTo, groupBy } from '../../lists-by-key.ts';
@@ -33,15 +34,21 @@ export class DeviceIndex {
 
   /** Returns the keys with the class, label and id of `key`. If there are none, the label is enough. */
   async namesakes(key: Locator): Promise<readonly Locator[]> {
-    const { byName, byLabel } = await this.#once('names', async () => {
-      const keys: Locator[] = [];
-      for await (const batch of this.bound.device.inventory({ classes: ['secret', 'private'], kcv: false }))
-        keys.push(...batch.map(({ locator }) => compactLocator(locator)));
-      return { byName: groupBy(keys, fullName), byLabel: groupBy(keys, labelName) };
-    });
+    const { byName, byLabel } = await this.#names();
     const labelled = key.label === '' ? [] : (byLabel.get(labelName(key)) ?? []);
     const named = key.label === '' && key.id === '' ? undefined : byName.get(fullName(key));
     return named ?? (labelled.length > MAX_SHARING ? [] : labelled);
+  }
+
+  /** Returns the keys with one of these forms of `formsOfName`. */
+  async named(forms: readonly string[]): Promise<readonly Locator[]> {
+    const byForm = await this.#once('forms', async (): Promise<Keys> => {
+      const found = new Map<string, Locator[]>();
+      for (const keys of (await this.#names()).byName.values())
+        for (const key of keys) for (const form of formsOfKey(key)) addTo(found, form, key);
+      return found;
+    });
+    return [...new Set(forms.flatMap((form) => byForm.get(form) ?? []))];
   }
 
   /** Returns the keys with this material, under any name. */
@@ -77,6 +84,15 @@ export class DeviceIndex {
       publicKeys.size > 0 &&
       publicKeys.has(spkiSha256(await this.bound.device.publicKey(refOn(this.bound, key, material))))
     );
+  }
+
+  #names(): Promise<Readonly<Record<'byName' | 'byLabel', Keys>>> {
+    return this.#once('names', async () => {
+      const keys: Locator[] = [];
+      for await (const batch of this.bound.device.inventory({ classes: ['secret', 'private'], kcv: false }))
+        keys.push(...batch.map(({ locator }) => compactLocator(locator)));
+      return { byName: groupBy(keys, fullName), byLabel: groupBy(keys, labelName) };
+    });
   }
 
   #certificates(): Promise<Certificates> {

@@ -10,28 +10,40 @@
  * | a copy, in a rollback or after a failure | its source, usable and with the same material |
  * | a version of a file, in a rollback | the key that reads the other version |
  *
+ * A need counts from the moment that anybody has written it down, and a migration that cannot be read blocks its keys.
  * All answers are the end of a sentence about the key or file. A call that fails is no answer, so its error is thrown.
  */
 import type { BoundDevice } from '../../device/adapter.ts';
 import { readsOriginal } from '../../device/files/changed-file.ts';
 import { readRecord } from '../../device/files/reencrypted-file.ts';
 import { canReadData, isOtherKcv, type KeyRecord, type KeyRef, usesIn } from '../../keys/key-record.ts';
+import type { Consent } from '../current-migration.ts';
 import { isOff } from '../entry.ts';
 import type { Ledger } from '../ledger.ts';
-import { type Scene, serviceNeed, whyFilesNeed, whyServiceNeeds, whySuccessorIsNeeded } from './dependents.ts';
+import { type Scene, serviceNeed, whyServiceNeeds } from './dependents.ts';
 import { DeviceIndex } from './device-index.ts';
 import { FINDINGS, type Finding } from './findings.ts';
 import { NO_NEEDS, type OpenFolders, pairNeeds } from './folder-pairs.ts';
+import { ListedData, whySuccessorIsNeeded } from './listed-data.ts';
 import { hasMaterial, readIfThere, refOn } from './material.ts';
 import { OldKey } from './old-key.ts';
-import { type FreshArrival, findWay, isPretence, pretenceOf, type Way, whyLost } from './other-ways.ts';
+import {
+  copiesOf,
+  type FreshArrival,
+  findWay,
+  isPretence,
+  pretenceOf,
+  type Way,
+  type WaySearch,
+  whyLost,
+} from './other-ways.ts';
 import { DAY_MS } from './waiting-time.ts';
 
 /** A receipt says nothing about today if it is older than this. */
 const RECEIPT_DAYS = 30;
 
 const NO_STATEMENT =
-  'its successor cannot read its data, and nobody has said that no other data needs it; say so with -i elsewhere=… when you retire it';
+  'its successor cannot read its data, and nobody has said that no other data needs it; say so with elsewhere under inputs in the migration, or with -i elsewhere=… when you retire it';
 
 export interface GateOptions extends Scene {
   /** The salt of the plan or check, in hex. */
@@ -43,7 +55,7 @@ export interface GateOptions extends Scene {
   readonly now: () => number;
 }
 
-export interface KeyQuestion {
+export interface KeyQuestion extends Consent {
   /** The role of its device. */
   readonly device: string;
   /** The key as it was read a moment ago. A fingerprint must have the salt of the gate. */
@@ -52,8 +64,8 @@ export interface KeyQuestion {
   readonly loss: 'use' | 'key' | 'device';
   /** True if somebody relies on a copy or successor, so that the key must have one. */
   readonly isClaimed: boolean;
-  /** The operator's statement about all data that no list names. */
-  readonly statement?: string | undefined;
+  /** True if data must not need the key although it only loses a use. `retire` takes no other keys. */
+  readonly isDataChecked?: boolean;
   readonly fresh?: FreshArrival | undefined;
   /** Only a plan shows warnings, and finding them can compare every key of a folder. */
   readonly wantsWarnings?: true;
@@ -68,6 +80,8 @@ export interface Verdict extends Way {
   /** Warnings do not block. The list is empty without `wantsWarnings`. */
   readonly warnings: readonly string[];
 }
+
+type Need = Pick<Verdict, 'finding' | 'reason' | 'file'>;
 
 export interface CopyQuestion {
   /** The role of the device of the source key. */
@@ -84,13 +98,17 @@ export class Gate {
   readonly ledger: Ledger;
   readonly #options: GateOptions;
   readonly #indexes = new Map<string, DeviceIndex>();
+  readonly #data: ListedData;
 
   constructor(options: GateOptions) {
     this.ledger = options.ledger;
     this.#options = options;
-    for (const bound of options.devices.values())
-      if (!this.#indexes.has(bound.description.serial))
-        this.#indexes.set(bound.description.serial, new DeviceIndex(bound));
+    for (const bound of options.devices.values()) {
+      const { serial } = bound.description;
+      this.ledger.noteName({ name: bound.settings.name, serial });
+      if (!this.#indexes.has(serial)) this.#indexes.set(serial, new DeviceIndex(bound));
+    }
+    this.#data = new ListedData(options, [...this.#indexes.values()]);
   }
 
   async judgeKey(question: KeyQuestion): Promise<Verdict> {
@@ -99,7 +117,8 @@ export class Gate {
     const own = this.#indexOf(question.device);
     if (record.class === 'public') return await this.#judgePublicKey(own.bound, question);
     const old = new OldKey(own.bound, record, ledger.find(record), this.#options.salt);
-    const way = await this.#way(old, own, question);
+    const search = this.#search(old, own, question);
+    const way = await this.#way(search, own, question);
     const isRecorded = ledger
       .findOrNamesake(record)
       ?.arrivals.some(({ state, locator }) => state === 'holds' && this.#indexes.has(locator.serial));
@@ -109,7 +128,9 @@ export class Gate {
         ? NO_NEEDS
         : await pairNeeds(own.bound, record, { ...this.#options, wantsWarnings });
     const need =
-      backup === null ? await this.#need(old, way, question) : ({ finding: 'opens-backup', reason: backup } as const);
+      backup === null
+        ? await this.#need(search, way, question)
+        : ({ finding: 'opens-backup', reason: backup } as const);
     if (need !== null) return { ...way, ...need, isBlocked: true, refutes, warnings };
     const { mayGo, isDecidable } = FINDINGS[way.finding];
     const isDecided = isDecidable === true && old.entry?.decision !== undefined;
@@ -134,14 +155,19 @@ export class Gate {
    * For a plan whose run first brings the key to the device `to`, and then destroys it or switches it off. Returns what
    * will speak against that although the key arrives, or null.
    */
-  judgeArrival(question: KeyQuestion, kind: FreshArrival['kind'], to: string): string | null {
+  async judgeArrival(question: KeyQuestion, kind: FreshArrival['kind'], to: string): Promise<string | null> {
     const { record, loss, statement } = question;
     const [own, target] = [this.#indexOf(question.device).bound, this.#indexOf(to).bound];
     if (isPretence(own, target)) return pretenceOf(target);
     if (kind === 'service-copy') return serviceNeed(target.settings.name, 'this run');
-    if (kind === 'copy' || loss === 'use' || !canReadData(record.class, usesIn(record.attributes))) return null;
-    const [file] = this.ledger.files.of(record.locator);
-    return file === undefined ? (statement === undefined ? NO_STATEMENT : null) : `${file.path} still needs it`;
+    const unknown = this.#whyUnknown(record);
+    if (unknown !== null || loss === 'use') return unknown;
+    const old = new OldKey(own, record, this.ledger.find(record), this.#options.salt);
+    const files = await this.#data.needOf(old, kind === 'copy', async function* () {
+      yield { holder: target, record };
+    });
+    if (files !== null || kind === 'copy' || !canReadData(record.class, old.uses)) return files?.reason ?? null;
+    return (statement ?? this.ledger.statementOf(record)) === null ? NO_STATEMENT : null;
   }
 
   /** Returns null if the key may get a new successor. */
@@ -149,7 +175,7 @@ export class Gate {
     const successor = this.ledger.find(record)?.successor;
     const holder = successor && this.#indexes.get(successor.locator.serial);
     const loss = successor && holder ? await whyLost(holder.bound, successor) : null;
-    return loss === null ? null : await whySuccessorIsNeeded(record.locator, loss, this.#options);
+    return loss === null ? null : await whySuccessorIsNeeded(record, loss, this.#options);
   }
 
   /** Returns null if the copy of this key may be deleted. */
@@ -225,11 +251,15 @@ export class Gate {
     return [...this.#indexes.values()].filter((index) => index !== own);
   }
 
-  async #way(old: OldKey, own: DeviceIndex, { loss, fresh }: KeyQuestion): Promise<Way> {
-    const others = this.#others(own);
-    if (this.#options.mayUseKeys === false) return recordedWay(old, others);
+  #search(old: OldKey, own: DeviceIndex, { loss, fresh }: KeyQuestion): WaySearch {
     const confirmedSince = loss === 'use' ? undefined : this.#options.now() - RECEIPT_DAYS * DAY_MS;
-    const way = await findWay({ old, others, fresh, confirmedSince });
+    return { old, others: this.#others(own), fresh, confirmedSince };
+  }
+
+  async #way(search: WaySearch, own: DeviceIndex, { loss, fresh }: KeyQuestion): Promise<Way> {
+    const { old, others } = search;
+    if (this.#options.mayUseKeys === false) return recordedWay(old, others);
+    const way = await findWay(search);
     const { on, finding } = way;
     if (on === undefined || (finding !== 'replaced' && (finding !== 'same' || loss !== 'device'))) return way;
     const certificates = await own.certificatesOf(old.record.locator);
@@ -249,36 +279,40 @@ export class Gate {
     return { finding: 'uncertified', reason: `its successor on ${on.bound.settings.name} has no certificate yet` };
   }
 
-  /** Returns what depends on the key although no way leads to its material. This blocks without a claim too. */
-  async #need(
-    old: OldKey,
-    way: Way,
-    question: KeyQuestion,
-  ): Promise<Pick<Verdict, 'finding' | 'reason' | 'file'> | null> {
-    const { locator } = old.record;
+  /** Returns what depends on the key, and has no other way. This blocks without a claim too. */
+  async #need(search: WaySearch, way: Way, question: KeyQuestion): Promise<Need | null> {
+    const { old } = search;
     const as = (finding: Finding, reason: string | null) => (reason === null ? null : { finding, reason });
-    if (hasCopy(way) && way.isService !== true) return null;
-    const isGoing = question.loss !== 'use';
-    if (isGoing && this.ledger.folders.get(locator.serial)?.isBackup)
+    const unknown = this.#whyUnknown(old.record);
+    if (unknown !== null) return as('unknown-needs', unknown);
+    const [isGoing, isMoved, isSeeing] = [question.loss !== 'use', hasCopy(way), this.#options.mayUseKeys !== false];
+    const isKept = isMoved && way.isService !== true;
+    if (isGoing && !isKept && this.ledger.folders.get(old.record.locator.serial)?.isBackup)
       return as('opens-backup', 'its file is part of a backup, from which keyferry deletes nothing');
-    if (this.#options.mayUseKeys !== false) {
-      const loss =
-        way.finding === 'lost-successor' ? await whySuccessorIsNeeded(locator, way.reason, this.#options) : null;
+    if (isSeeing && way.finding === 'lost-successor') {
+      const loss = await whySuccessorIsNeeded(old.record, way.reason, this.#options);
       if (loss !== null) return as('lost-successor', loss);
     }
     const isImported = question.fresh?.kind === 'service-copy' && way.on !== undefined;
     const imported = isImported ? serviceNeed(way.on.bound.settings.name, 'this run') : null;
-    const need = as('service-need', imported ?? (await whyServiceNeeds(old, this.ledger)));
-    if (need !== null || !isGoing || hasCopy(way) || this.#options.mayUseKeys === false) return need;
-    const files = await whyFilesNeed(locator, this.#options);
-    if (files !== null) return { finding: way.finding === 'replaced' ? 'open-data' : way.finding, ...files };
+    const service = isKept ? null : (imported ?? (await whyServiceNeeds(old, this.ledger)));
+    if (service !== null) return as('service-need', service);
+    if (!isSeeing || !(isGoing || question.isDataChecked)) return null;
+    const files = await this.#data.needOf(old, isMoved, () => copiesOf(search, way));
+    const { mayGo } = FINDINGS[way.finding];
+    if (files !== null) return { finding: mayGo ? (isMoved ? 'unread-data' : 'open-data') : way.finding, ...files };
     return way.finding === 'replaced' && question.isClaimed ? as('open-data', this.#whyUnlisted(old, question)) : null;
+  }
+
+  #whyUnknown({ locator }: KeyRecord): string | null {
+    const problem = this.ledger.migrationsOf(locator.serial).find((each) => each.problem !== undefined)?.problem;
+    return problem !== undefined && this.ledger.isCounted(locator) ? problem : null;
   }
 
   /** Data that no list names can exist anywhere, so only a person can say that nothing else needs a replaced key. */
   #whyUnlisted({ record, uses, entry, bound }: OldKey, { statement }: KeyQuestion): string | null {
     if (!canReadData(record.class, uses)) return null;
-    if ((statement ?? entry?.statement?.text ?? null) === null) return NO_STATEMENT;
+    if ((statement ?? this.ledger.statementOf(record)) === null) return NO_STATEMENT;
     const [hidden] = this.ledger.unreadable;
     if (hidden !== undefined)
       return `run ${hidden} cannot be read, and may know files that still need it; see keyferry status ${hidden}`;
@@ -286,11 +320,7 @@ export class Gate {
     // Step 2 accepts a key that no longer encrypts, also if no run here has switched that off.
     const lacksFirstStep = couldEncrypt && isOff(decryption) && encryption?.state !== 'off';
     const isSwitchedByOthers = lacksFirstStep || decryption?.state === 'found';
-    if (
-      !isSwitchedByOthers ||
-      bound.description.capabilities.hasFixedUsage ||
-      this.ledger.files.of(record.locator).length > 0
-    )
+    if (!isSwitchedByOthers || bound.description.capabilities.hasFixedUsage || this.ledger.filesOf(record).length > 0)
       return null;
     return 'no run in this state directory has switched it off, so the directory may be outdated and lack the list of its files; use the current directory, or give the list to reencrypt-data; if no list exists, say so with --override';
   }

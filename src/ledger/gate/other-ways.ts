@@ -23,6 +23,8 @@ export interface Way {
   readonly salt?: string;
   /** True if a key service has the copy, which gives no material back. */
   readonly isService?: boolean;
+  /** The copy as it was read just now. Set if it has the same material, or if a run has accepted it. */
+  readonly record?: KeyRecord;
 }
 
 /** A copy or successor that the run has created for the key a moment ago. The ledger does not know it yet. */
@@ -30,12 +32,20 @@ export type FreshArrival = Pick<Arrival, 'by' | 'kind' | 'locator' | 'source' | 
 
 type Known = FreshArrival & Partial<Pick<Arrival, 'at' | 'state'>>;
 
+/** A key with the material of the old one. */
+export interface Copy {
+  readonly holder: BoundDevice;
+  readonly record: KeyRecord;
+}
+
 export interface WaySearch {
   readonly old: OldKey;
   readonly others: readonly DeviceIndex[];
   readonly fresh?: FreshArrival | undefined;
   /** If set, a receipt counts only if it is newer than this time, in milliseconds since the epoch. */
   readonly confirmedSince?: number | undefined;
+  /** True if no further copy is looked for on a device that has a good one. */
+  readonly isOneEnough?: true;
 }
 
 /** If no way leads to the key, the first of these findings says most about the reason. */
@@ -50,16 +60,30 @@ const TELLING: readonly Finding[] = [
   'not-comparable',
 ];
 
-export async function findWay(search: WaySearch): Promise<Way> {
+/** Yields what each candidate on the other devices is worth. Each way costs calls, so stop when you have enough. */
+async function* waysTo(search: WaySearch): AsyncIterable<Way> {
   const { old, others } = search;
+  for (const index of others)
+    for await (const way of waysOn(index, search)) {
+      const isGood = FINDINGS[way.finding].mayGo === true || way.record !== undefined;
+      if (isGood && isPretence(old.bound, index.bound)) yield { finding: 'simulated', reason: pretenceOf(index.bound) };
+      else yield { ...way, on: index };
+    }
+}
+
+/** Yields every key with the material of the old one, whatever it lacks. `first` is a way that is known already. */
+export async function* copiesOf(search: WaySearch, first: Way): AsyncIterable<Copy> {
+  if (first.on !== undefined && first.record !== undefined) yield { holder: first.on.bound, record: first.record };
+  for await (const { on, record } of waysTo(search))
+    if (on !== undefined && record !== undefined) yield { holder: on.bound, record };
+}
+
+export async function findWay(search: WaySearch): Promise<Way> {
+  const { others } = search;
   const ways: Way[] = [];
-  for (const index of others) {
-    const way = await wayOn(index, search);
-    if (way === null) continue;
-    if (isPretence(old.bound, index.bound) && FINDINGS[way.finding].mayGo)
-      ways.push({ finding: 'simulated', reason: pretenceOf(index.bound) });
-    else ways.push({ ...way, on: index });
-    if (ways.at(-1)?.finding === 'same' && way.isService !== true) break;
+  for await (const way of waysTo({ ...search, isOneEnough: true })) {
+    ways.push(way);
+    if (way.finding === 'same' && way.isService !== true) break;
   }
   const good = ways.filter(({ finding }) => FINDINGS[finding].mayGo);
   const names = others.map(({ bound }) => bound.settings.name).join(' or ');
@@ -80,17 +104,17 @@ export const pretenceOf = ({ settings }: BoundDevice): string =>
 const mostTelling = (ways: readonly Way[]): Way | undefined =>
   TELLING.flatMap((finding) => ways.filter((way) => way.finding === finding))[0];
 
-async function wayOn(index: DeviceIndex, search: WaySearch): Promise<Way | null> {
+async function* waysOn(index: DeviceIndex, search: WaySearch): AsyncIterable<Way> {
   const { old, fresh } = search;
   const { serial } = index.bound.description;
-  if (index.bound.device.hasReceipt !== undefined) return await receiptOn(index.bound, search);
+  if (index.bound.device.hasReceipt !== undefined) return yield* [(await receiptOn(index.bound, search)) ?? []].flat();
   const recorded = old.entry?.arrivals.find(({ locator, state }) => locator.serial === serial && state !== 'deleted');
   const known: Known | undefined = fresh?.locator.serial === serial ? fresh : recorded;
-  if (known?.kind !== 'successor') return await copyOn(index, old, known);
+  if (known?.kind !== 'successor') return yield* copiesOn(index, search, known);
   const successor = await successorOn(index, old, known);
-  if (successor.finding !== 'lost-successor') return successor;
-  const copy = await copyOn(index, old, undefined);
-  return copy?.finding === 'same' ? copy : successor;
+  yield successor;
+  if (successor.finding !== 'lost-successor') return;
+  for await (const copy of copiesOn(index, search, undefined)) if (copy.finding === 'same') yield copy;
 }
 
 /** The key that a run has recorded comes first, because it needs no list of the device. */
@@ -102,24 +126,24 @@ async function* candidatesOn(index: DeviceIndex, old: OldKey, known: Known | und
     yield* await index.withMaterial({ fingerprint: mark.fingerprint, salt: mark.by.salt });
 }
 
-async function copyOn(index: DeviceIndex, old: OldKey, known: Known | undefined): Promise<Way | null> {
+async function* copiesOn(index: DeviceIndex, search: WaySearch, known: Known | undefined): AsyncIterable<Way> {
+  const { old, isOneEnough } = search;
   const tried = new Set<string>();
-  const ways: Way[] = [];
   for await (const candidate of candidatesOn(index, old, known)) {
     if (tried.has(locatorName(candidate)) || candidate.class !== old.record.class) continue;
     tried.add(locatorName(candidate));
     const isKnown = known !== undefined && locatorName(known.locator) === locatorName(candidate);
-    const way = await judgeCandidate(index.bound, old, candidate, { known, isKnown });
-    if (way !== null && FINDINGS[way.finding].mayGo) return way;
-    if (way !== null) ways.push(way);
+    const way = await judgeCandidate(index.bound, search, candidate, { known, isKnown });
+    if (way === null) continue;
+    yield way;
+    if (isOneEnough && FINDINGS[way.finding].mayGo) return;
   }
-  return mostTelling(ways) ?? null;
 }
 
 /** `isKnown`: the candidate has the name of the copy that a run has recorded. Returns null if there is no such key. */
 async function judgeCandidate(
   holder: BoundDevice,
-  old: OldKey,
+  { old }: WaySearch,
   candidate: Locator,
   { known, isKnown }: { readonly known: Known | undefined; readonly isKnown: boolean },
 ): Promise<Way | null> {
@@ -139,7 +163,14 @@ async function judgeCandidate(
   const weakness = weaknessOf(copy, { uses: old.uses, restrictions: old.record.restrictions }, known);
   if (weakness !== null) return { finding: weakness.finding, reason: `its copy on ${name} ${weakness.reason}` };
   if (match !== null)
-    return { finding: 'same', reason: `the same key is on ${name}`, copy: key.locator, salt: key.salt, isService };
+    return {
+      finding: 'same',
+      reason: `the same key is on ${name}`,
+      copy: key.locator,
+      salt: key.salt,
+      isService,
+      record: copy,
+    };
   const wasSource = isKnown && known !== undefined && known.state !== 'lost' ? await old.wasSourceOf(known) : undefined;
   if (wasSource === false)
     return { finding: 'other-key', reason: `it has other material than the key that was copied to ${name}` };
@@ -151,9 +182,10 @@ async function judgeCandidate(
       reason: `${run} compared it with the key on ${name}, which still exists`,
       copy: key.locator,
       isService,
+      record: copy,
     };
   if (wasSource !== undefined && known?.by.isWeak)
-    return { finding: 'accepted', reason: `it cannot be compared, and ${run} accepted that`, isService };
+    return { finding: 'accepted', reason: `it cannot be compared, and ${run} accepted that`, isService, record: copy };
   return { finding: 'not-comparable', reason: `nothing can compare it with the key with its name on ${name}` };
 }
 

@@ -12,6 +12,7 @@ import type { KeyRecord } from '../../keys/key-record.ts';
 import { contentOfKey, contentsOfObject } from '../../ledger/content-seals.ts';
 import { Decisions, type Subject } from '../../ledger/decisions.ts';
 import { viewOf } from '../../ledger/entry.ts';
+import type { Consent } from '../../ledger/current-migration.ts';
 import { FINDINGS } from '../../ledger/gate/findings.ts';
 import type { OpenFolders } from '../../ledger/gate/folder-pairs.ts';
 import { Gate } from '../../ledger/gate/gate.ts';
@@ -38,6 +39,7 @@ export interface CheckOptions {
   readonly leave: LeaveList | null;
   /** The state directory, which remembers the content that each decision is about. */
   readonly home: string;
+  readonly consent?: Consent;
   /** `total` is null while the keys are read. */
   readonly onProgress: (count: number, total: number | null) => void;
   readonly clock?: CallClock;
@@ -203,7 +205,8 @@ class Check {
 
   async #ask(record: KeyRecord): Promise<CheckResult> {
     if (record.isUnclear) return { finding: 'unreadable', reason: record.reason ?? 'the device cannot read it' };
-    const question = { device: this.#options.old.role, record, loss: 'device', isClaimed: true } as const;
+    const { old, consent } = this.#options;
+    const question = { ...consent, device: old.role, record, loss: 'device', isClaimed: true } as const;
     const { finding, reason, copy, salt, file } = await withRetry(this.#clock, () => this.#gate.judgeKey(question));
     const found = copy === undefined ? {} : { copy: salt === this.#salt ? copy : { ...copy, fingerprint: null } };
     if (finding !== 'service-need' || copy === undefined || this.#options.spares.length === 0)

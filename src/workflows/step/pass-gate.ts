@@ -37,6 +37,7 @@ export async function passGate(
   args: ActionCall['args'],
 ): Promise<Passage> {
   if (context.scope === 'canary' || !isGated(step, run.playbook)) return {};
+  await run.gate.ledger.refresh();
   const { planned } = context;
   const mayOverride = run.plan.override !== undefined && (planned === null || planned.gate === 'overridden');
   const refuse = (label: string, reason: string): Passage => {

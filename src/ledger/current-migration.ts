@@ -1,0 +1,41 @@
+/**
+ * A migration as its file and its lists say it now. Runs only tell what has happened, so the gate learns from here what
+ * people have written down since. session/read-migration.ts finds and reads the files.
+ */
+import type { Locator } from '../keys/key-record.ts';
+import type { ManifestRows } from './manifest-rows.ts';
+
+/** The inputs with which people let keys go. */
+export interface Consent {
+  /** The statement about all data that no list names. */
+  readonly statement?: string | undefined;
+  /** The names of the uses and restrictions that a copy may lack. */
+  readonly allowedLosses?: readonly string[];
+}
+
+export interface CurrentMigration {
+  /** Null if the file cannot be read, and no record has its name. */
+  readonly name: string | null;
+  /** The path of the file, as messages show it. */
+  readonly file: string;
+  /** The name of the old device in the devices file. Null: it could be any device. */
+  readonly from: string | null;
+  /** Set if the file is missing or cannot be read. It is the end of a sentence about a key, with the way on. */
+  readonly problem?: string;
+  readonly manifest?: ManifestRows | undefined;
+  /** Absent if the file cannot be read, or if another file has taken its place. Its manifest still counts then. */
+  readonly choices?: Choices;
+}
+
+/** Everything in a migration that lets keys go. The inputs of the command line are included. */
+export interface Choices extends Consent {
+  /** The path of the list of objects that stay behind. */
+  readonly leave: string | undefined;
+  /**
+   * Returns null if the list of keys has this key, or if there is no list. Otherwise returns the end of a sentence
+   * about the key. With `planned`, the key must still be in the wave that it had in a plan.
+   */
+  whyUnlisted(key: Locator, planned?: { readonly wave?: string | undefined }): string | null;
+  /** Returns null unless the list under `leave` has this key, or cannot be read. */
+  whyLeft(key: Locator): string | null;
+}

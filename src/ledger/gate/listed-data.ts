@@ -1,0 +1,175 @@
+/** Says which listed file cannot be read without a key that is about to go. */
+import { whyChangedUnreadable } from '../../device/files/changed-file.ts';
+import {
+  isFile,
+  originalPath,
+  readRecord,
+  resultPath,
+  stateOf,
+  statIfThere,
+} from '../../device/files/reencrypted-file.ts';
+import { whyUnreadable } from '../../device/files/result-proof.ts';
+import { formsOfKey, formsOfName } from '../../keys/key-name.ts';
+import { canReadData, type KeyRecord, type Locator, locatorName, usesIn } from '../../keys/key-record.ts';
+import { isOff } from '../entry.ts';
+import type { ListedFile } from '../listed-files.ts';
+import type { ManifestRows } from '../manifest-rows.ts';
+import type { Scene } from './dependents.ts';
+import type { DeviceIndex } from './device-index.ts';
+import type { OldKey } from './old-key.ts';
+import type { Copy } from './other-ways.ts';
+
+/** `reason` is the end of a sentence about the key. `file` is absent if a whole manifest is in doubt. */
+export interface FileNeed {
+  readonly file?: string;
+  readonly reason: string;
+}
+
+/** A row whose key is on no device. It may be a mistyped name of any key. */
+type Stray = ListedFile & { readonly name: string };
+
+const OFF_THE_LIST = 'take it off the list and run reencrypt-data again';
+
+export class ListedData {
+  readonly #scene: Scene;
+  readonly #indexes: readonly DeviceIndex[];
+  readonly #strays = new WeakMap<ManifestRows, Promise<readonly Stray[]>>();
+
+  constructor(scene: Scene, indexes: readonly DeviceIndex[]) {
+    this.#scene = scene;
+    this.#indexes = indexes;
+  }
+
+  /** `copies` is asked only if a file depends on them. `isMoved`: the key has a copy or a receipt. */
+  async needOf(old: OldKey, isMoved: boolean, copies: () => AsyncIterable<Copy>): Promise<FileNeed | null> {
+    const { ledger } = this.#scene;
+    const { locator } = old.record;
+    const isReading = canReadData(locator.class, old.uses) && ledger.isCounted(locator);
+    const manifests = isReading ? ledger.manifestsOf(locator.serial) : [];
+    const unreadable = manifests.find(({ problem }) => problem !== null);
+    if (unreadable !== undefined)
+      return {
+        reason: `the manifest may list files that need it, and has a mistake (${unreadable.problem}); correct it`,
+      };
+    const [known, rest] = [[] as Copy[], copies()[Symbol.asyncIterator]()];
+    const isReadByCopy = async (file: ListedFile): Promise<boolean> => {
+      for (let at = 0; ; at += 1) {
+        if (at === known.length) {
+          const next = await rest.next();
+          if (next.done) return false;
+          known.push(next.value);
+        }
+        const copy = known[at];
+        if (copy !== undefined && (await reads(copy, file))) return true;
+      }
+    };
+    for (const file of ledger.filesOf(old.record)) {
+      if (isMoved && (await isReadByCopy(file))) continue;
+      const reason = await whyNeeded(file, locator, this.#scene);
+      if (reason === null) continue;
+      const advice = `copy the key to a PKCS#11 device that has it, or convert the file yourself and ${file.isSeen ? OFF_THE_LIST : 'take it off the list'}`;
+      const why = isMoved
+        ? `no device with a copy can decrypt it with ${file.algorithm || 'its cipher'}; ${advice}`
+        : reason;
+      return { file: file.path, reason: `${file.path} still needs it: ${why}` };
+    }
+    for (const manifest of manifests)
+      for (const stray of await this.#straysOf(manifest))
+        if (!isMoved || !(await isReadByCopy(stray)))
+          return {
+            reason: `${stray.path} may need it: the manifest gives this file the key ${JSON.stringify(stray.name)}, which no device has; correct that row of ${manifest.path}`,
+          };
+    return null;
+  }
+
+  #straysOf(manifest: ManifestRows): Promise<readonly Stray[]> {
+    const strays = this.#strays.get(manifest) ?? this.#findStrays(manifest);
+    this.#strays.set(manifest, strays);
+    strays.catch(() => this.#strays.delete(manifest));
+    return strays;
+  }
+
+  /** Returns one stray row for each algorithm, because the others have the same answer. */
+  async #findStrays(manifest: ManifestRows): Promise<readonly Stray[]> {
+    const { ledger, devices } = this.#scene;
+    const unknown = new Set(manifest.byName.keys());
+    for (const { locator } of unknown.size === 0 ? [] : ledger.keys())
+      if (locator.class !== 'public') for (const name of manifest.namesOf(formsOfKey(locator))) unknown.delete(name);
+    const strays = new Map<string, Stray>();
+    for (const name of unknown) {
+      if (await this.#isOnDevice(name)) continue;
+      for (const row of manifest.byName.get(name) ?? []) {
+        if (strays.has(row.algorithm)) continue;
+        const path = manifest.pathOf(row);
+        const isConverted =
+          (await stateOf(path)).state === 'committed' && (await whyUnreadable(path, devices)) === null;
+        if (!isConverted) strays.set(row.algorithm, { ...row, name, path, manifest: manifest.path, place: 'old' });
+      }
+    }
+    return [...strays.values()];
+  }
+
+  async #isOnDevice(name: string): Promise<boolean> {
+    for (const index of this.#indexes) if ((await index.named(formsOfName(name))).length > 0) return true;
+    return false;
+  }
+}
+
+/** The largest part of a file that is no ciphertext: the tag of GCM. */
+const TAG_BYTES = 16;
+
+/** Algorithms of data keys about which PKCS#11 devices report nothing. Nearly every module has them. */
+const UNLISTED: readonly string[] = ['aes-ecb', 'aes-cbc-nopad', 'rsa-pkcs1'];
+
+/** A key service says `decrypt` too, but it reads only its own format, so it has no `ciphers`. */
+async function reads({ holder, record }: Copy, { path, algorithm }: ListedFile): Promise<boolean> {
+  const { ciphers, unwrap } = holder.description.capabilities;
+  if (ciphers === undefined || usesIn(record.attributes, ['decrypt', 'unwrap']).length === 0) return false;
+  // A CMS message names its algorithm itself.
+  if (algorithm === '') return true;
+  const limit = Object.hasOwn(ciphers, algorithm) ? ciphers[algorithm as keyof typeof ciphers] : undefined;
+  if (limit === undefined) return unwrap.includes(algorithm) || UNLISTED.includes(algorithm);
+  return limit === null || Number((await statIfThere(path))?.size ?? 0) - TAG_BYTES <= limit;
+}
+
+/** Returns null if another key, which is on its device now, can read the file. */
+async function whyNeeded(
+  { path, manifest, isSeen }: ListedFile,
+  key: Locator,
+  { ledger, devices }: Scene,
+): Promise<string | null> {
+  const { state, record } = await stateOf(path);
+  const advice = isSeen
+    ? `run reencrypt-data and commit-data, or ${OFF_THE_LIST}`
+    : 'run migrate with --allow-plaintext and --cut-over, or take it off the list';
+  if (record === null) return `it has not been re-encrypted; ${advice}`;
+  if (locatorName(record.result.key) === locatorName(key)) {
+    // The old version is another way, as long as it has the same content and its key works.
+    const { destroyed, decryption } = ledger.find({ locator: record.original.key }) ?? {};
+    const isOld = await isFile(state === 'committed' ? originalPath(path) : path, record.original);
+    return isOld && destroyed === undefined && !isOff(decryption) ? null : 'it is encrypted with this key';
+  }
+  if (state === 'ready') return 'its result is not in its place yet; run commit-data first';
+  if (state === 'committed') return await whyUnreadable(path, devices);
+  const isUncommitted = (await statIfThere(resultPath(path))) !== null || (await isFile(path, record.original));
+  if (isUncommitted) return `its result is not complete; ${advice}`;
+  if ((await statIfThere(path)) === null)
+    return (await statIfThere(originalPath(path))) === null ? null : `only ${originalPath(path)} is left of it`;
+  return await whyChangedUnreadable(path, record, { devices, manifest });
+}
+
+/** Returns null unless files were encrypted with a successor that is lost. `loss` says how it is lost. */
+export async function whySuccessorIsNeeded(
+  key: KeyRecord,
+  loss: string,
+  { ledger, devices }: Scene,
+): Promise<string | null> {
+  const files: string[] = [];
+  for (const { path } of ledger.filesOf(key))
+    if (readRecord(path) !== null && (await whyUnreadable(path, devices)) !== null) files.push(path);
+  if (files.length === 0) return null;
+  const which = files.length === 1 ? `${files[0]} is` : `${files.length} files are (the first: ${files[0]})`;
+  const runs = ledger.files.writersOf(files).map((run) => `keyferry rollback ${run}`);
+  const otherwise = runs.length === 0 ? '' : `; if there is none, take the results back with: ${runs.join(', then ')}`;
+  return `${loss}, and ${which} encrypted with it; restore that key from a backup of its device${otherwise}`;
+}

@@ -1,0 +1,66 @@
+/** The rows of a manifest as it is on disk now, by the names of their keys. Each row is a need of its key. */
+import { realpathSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import { readManifest } from '../device/files/manifest.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { sharedText } from '../keys/compact-record.ts';
+import { formsOfName } from '../keys/key-name.ts';
+import { addTo } from '../lists-by-key.ts';
+import { FileNames } from '../storage/file-names.ts';
+
+export interface ManifestEntry {
+  /** The path as the row has it, which begins at the folder of the manifest. */
+  readonly written: string;
+  readonly algorithm: string;
+}
+
+export class ManifestRows {
+  /** The absolute path of the manifest. */
+  readonly path: string;
+  /** Says why nobody can tell which keys the manifest names. Null if every row names a key. */
+  readonly problem: string | null = null;
+  /** Maps each name in the column `key` to its rows. */
+  readonly byName = new Map<string, ManifestEntry[]>();
+  readonly #namesByForm = new Map<string, string[]>();
+  readonly #fileNames = new FileNames();
+
+  constructor(path: string) {
+    this.path = path;
+    try {
+      for (const { place, values, problem, isCutOff } of readManifest(path).rows) {
+        const { key, path: written, algorithm = '' } = values;
+        if (key === undefined || written === undefined || isCutOff) this.problem ??= problem ?? place;
+        else addTo(this.byName, key, { written, algorithm: sharedText(algorithm) });
+      }
+    } catch (error) {
+      if (!(error instanceof KeyferryError)) throw error;
+      this.problem = reasonIn(error);
+    }
+    for (const name of this.byName.keys()) for (const form of formsOfName(name)) addTo(this.#namesByForm, form, name);
+  }
+
+  /** Returns the names in the column `key` that have one of these forms of `formsOfKey`. */
+  namesOf(forms: readonly string[]): ReadonlySet<string> {
+    return new Set(forms.flatMap((form) => this.#namesByForm.get(form) ?? []));
+  }
+
+  pathOf({ written }: Pick<ManifestEntry, 'written'>): string {
+    return listedPath(this.path, written, this.#fileNames);
+  }
+}
+
+/** Returns the path that a plan gives to the file of a row: links are followed, if the file exists. */
+export function listedPath(manifest: string, written: string, names: FileNames): string {
+  const path = resolve(dirname(manifest), written);
+  try {
+    return realpathSync.native(names.find(path));
+  } catch {
+    // The gate reports a file that is missing or cannot be read.
+    return path;
+  }
+}
+
+/** Returns the first mistake of a file that cannot be read, as a part of a sentence. */
+export function reasonIn({ message, diagnostics: [first] }: KeyferryError): string {
+  return first === undefined ? message.replace(/\.$/, '') : `line ${first.line} of ${first.file}: ${first.message}`;
+}

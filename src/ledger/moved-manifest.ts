@@ -1,0 +1,83 @@
+/**
+ * Journals have absolute paths, but a file belongs to its manifest. This file finds the manifest of a run after its
+ * project was moved or copied, and the files that stand for those of the run there.
+ */
+import { existsSync } from 'node:fs';
+import { join, relative, resolve, sep } from 'node:path';
+import { readManifest } from '../device/files/manifest.ts';
+import { readRecord } from '../device/files/reencrypted-file.ts';
+import type { FileRow } from '../device/files/source-files.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import type { PlanHead } from '../plan-model/model.ts';
+import { FileNames } from '../storage/file-names.ts';
+import { listedPath } from './manifest-rows.ts';
+
+export interface Project {
+  /** The absolute path of the state directory. */
+  readonly home: string;
+  /** The folders of the state directory and of its migrations. */
+  readonly folders: readonly string[];
+}
+
+export class MovedManifest {
+  /** Where the manifest is today. */
+  readonly path: string;
+  /** True if the run has recorded this place, or if one of its rows was found there. */
+  isProven: boolean;
+  readonly #isRecorded: boolean;
+  readonly #names = new FileNames();
+  /** Maps the path in each row to its IV. */
+  readonly #rows: ReadonlyMap<string | undefined, string | undefined>;
+
+  constructor(path: string, isRecorded: boolean) {
+    this.path = path;
+    this.isProven = isRecorded;
+    this.#isRecorded = isRecorded;
+    const rows = orNull(() => readManifest(path).rows) ?? [];
+    this.#rows = new Map(rows.map(({ values }) => [values.path, values.iv?.toLowerCase()]));
+  }
+
+  /** Returns the file of today's manifest that stands for the row of a run, or null if that has no such row. */
+  fileOf({ values }: FileRow): string | null {
+    if (values.path === undefined || !this.#rows.has(values.path)) return null;
+    const path = listedPath(this.path, values.path, this.#names);
+    const iv = values.iv?.toLowerCase();
+    // Another manifest can have the same paths, so without a recorded place the IV has to agree too.
+    const isSame =
+      this.#isRecorded || this.#rows.get(values.path) === iv || orNull(() => readRecord(path))?.original.iv === iv;
+    this.isProven ||= isSame;
+    return isSame ? path : null;
+  }
+}
+
+/** Returns null if the run has no manifest, or if nothing suggests that it has another place now. */
+export function movedManifest(
+  { inputs, manifestPlace, migration }: Pick<PlanHead, 'inputs' | 'manifestPlace' | 'migration'>,
+  { home, folders }: Project,
+): MovedManifest | null {
+  const { manifest } = inputs;
+  if (typeof manifest !== 'string') return null;
+  const recorded = manifestPlace === undefined ? undefined : resolve(home, manifestPlace);
+  if (recorded !== undefined && existsSync(recorded))
+    return recorded === manifest ? null : new MovedManifest(recorded, true);
+  // Earlier releases recorded no place, and a state directory can stay behind when its project moves.
+  const mayBeCopied =
+    recorded === undefined &&
+    migration !== undefined &&
+    folders.every((folder) => relative(folder, manifest).startsWith('..'));
+  if (existsSync(manifest) && !mayBeCopied) return null;
+  const parts = manifest.split(sep);
+  const places = parts.flatMap((_, at) => folders.map((folder) => join(folder, ...parts.slice(at))));
+  const found = places.find((place) => place !== manifest && existsSync(place));
+  return found === undefined ? null : new MovedManifest(found, false);
+}
+
+/** The gate reports a manifest or a record that cannot be read. */
+function orNull<Result>(read: () => Result): Result | null {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof KeyferryError) return null;
+    throw error;
+  }
+}
