@@ -7,6 +7,7 @@ import { sharedText } from '../keys/compact-record.ts';
 import { formsOfName } from '../keys/key-name.ts';
 import { addTo } from '../lists-by-key.ts';
 import { FileNames } from '../storage/file-names.ts';
+import type { SeenRow } from './listed-files.ts';
 
 export interface ManifestEntry {
   /** The path as the row has it, which begins at the folder of the manifest. */
@@ -42,6 +43,15 @@ export class ManifestRows {
   /** Returns the names in the column `key` that have one of these forms of `formsOfKey`. */
   namesOf(forms: readonly string[]): ReadonlySet<string> {
     return new Set(forms.flatMap((form) => this.#namesByForm.get(form) ?? []));
+  }
+
+  /** True if one of these rows is not in the manifest, or has another key there. */
+  lacksAny(rows: readonly SeenRow[]): boolean {
+    const paths = new Map<string, ReadonlySet<string>>();
+    return rows.some(({ key, path }) => {
+      if (!paths.has(key)) paths.set(key, new Set(this.byName.get(key)?.map((row) => this.pathOf(row))));
+      return paths.get(key)?.has(path) !== true;
+    });
   }
 
   pathOf({ written }: Pick<ManifestEntry, 'written'>): string {

@@ -91,7 +91,11 @@ function addResult(
     const { fingerprint } = locator;
     const found = { ...fact, kind: 'copy', locator, source: fingerprint, isCompared: true } as const;
     // The run that created the copy knows which differences were meant.
-    entry.arrive({ ...(earlier?.by.run && earlier.state !== 'deleted' ? earlier : found), at, state: 'holds' });
+    const known = earlier?.by.run && earlier.state !== 'deleted' ? earlier : found;
+    // A plan that found the copy has not recorded its name, and people can rename it.
+    const { label, id } = locator;
+    const isRenamed = known.kind === 'copy' && (known.locator.label !== label || known.locator.id !== id);
+    entry.arrive({ ...known, locator: isRenamed ? { ...known.locator, label, id } : known.locator, at, state: 'holds' });
     if (fingerprint !== null) entry.compared = newer(entry.compared, { by, at, fingerprint });
   }
   const { successor } = entry;

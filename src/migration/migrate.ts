@@ -73,11 +73,12 @@ export async function migrate(
   const runs = [...(await resumeOwnRuns(work, (stage) => !stage.startsWith('retire')))];
   if (runs.some(({ state }) => !isOver(state))) return resultOf(work, { runs });
 
-  const { stages: forKeys, listed, isNeeded } = await findKeyStages(work, leave);
+  const { stages: forKeys, listed, isNeeded, hasLostRows } = await findKeyStages(work, leave);
   const stages = [...forKeys, ...(await otherStages(work, isNeeded))];
   const consentFor = ({ name }: Stage) => ({
     allowPlaintext: options.allowPlaintext,
     skipBlocked: name !== 'cut-over',
+    isRereading: name === 'data' && hasLostRows,
   });
   const plans = new Map<Stage, StageDocument>();
   const hasWork = (plan: StageDocument): boolean => plan.isLater === true || plan.summary.move > 0;
@@ -119,6 +120,8 @@ interface FoundStages {
   readonly listed: ReadonlyMap<string, Listing> | null;
   /** Returns false for a certificate, public key or data object that nobody has to copy. */
   readonly isNeeded: (object: Locator) => boolean;
+  /** True if a run has read rows in the manifest that it no longer has. They need their keys until it is read again. */
+  readonly hasLostRows: boolean;
 }
 
 /** The survey and the ledger are local to this function, so that their memory is free for the plans and the check. */
@@ -133,8 +136,10 @@ async function findKeyStages(work: OpenMigration, leave: LeaveList | null): Prom
     !leave?.find(object) && (object.class === 'data' || !destroyed.has(object.id));
   const isChosen = ({ locator }: KeyRecord): boolean =>
     listed?.has(locatorName(locator)) !== false && !leave?.find(locator);
+  const manifest = ledger.manifestsOf(serial).find(({ path }) => path === migration.data);
+  const hasLostRows = manifest?.lacksAny(ledger.files.seenIn(manifest.path)) === true;
   const chosen = survey.keys.filter(({ record }) => isChosen(record));
-  return { stages: await keyStages(work, chosen, listed), listed, isNeeded };
+  return { stages: await keyStages(work, chosen, listed), listed, isNeeded, hasLostRows };
 }
 
 /** Returns only the objects for which the old device is still needed. */
@@ -223,7 +228,7 @@ function dropFinishedData(plans: Map<Stage, StageDocument>): void {
   const [data, cutOver] = [named('data'), named('cut-over')];
   if (data === undefined || cutOver === undefined) return;
   const [stage, { summary }] = data;
-  if (summary.total > 0 && summary.block === summary.total && cutOver[1].summary.duplicate === summary.total)
+  if (summary.block > 0 && summary.move === 0 && cutOver[1].summary.duplicate === summary.total)
     plans.delete(stage);
 }
 

@@ -150,6 +150,8 @@ export async function planStage(work: Work, stage: Stage): Promise<Plan> {
 export interface Consent {
   readonly allowPlaintext: boolean;
   readonly skipBlocked: boolean;
+  /** True if a run starts although no item moves, so that the ledger learns which rows have left the manifest. */
+  readonly isRereading?: boolean;
   /** Gets the plan while the devices are claimed. If it rejects, nothing is changed. */
   readonly confirm?: ((plan: StageDocument) => Promise<void>) | undefined;
 }
@@ -165,7 +167,8 @@ export function runStage(
     const plan = stageDocument(stage, ready.plan);
     if (!canStart(plan, consent)) return { plan, result: null };
     const confirm = async (): Promise<void> => await consent.confirm?.(plan);
-    return { plan, result: await start(ready, { ...options, ...consent }, { confirm, follow: work.follow }) };
+    const allowPlaintext = consent.allowPlaintext || plan.summary.move === 0;
+    return { plan, result: await start(ready, { ...options, ...consent, allowPlaintext }, { confirm, follow: work.follow }) };
   });
 }
 
@@ -173,10 +176,10 @@ export function runStage(
  * A key that only signs has no use left for step 2. A run must still record that step, which starts the waiting time.
  */
 export const canStart = ({ stage, summary, blocks, exposesPlaintext }: StageDocument, consent: Consent): boolean =>
-  (summary.move > 0 || (stage === 'retire-2' && summary.duplicate > 0)) &&
+  (summary.move > 0 || (stage === 'retire-2' && summary.duplicate > 0) || consent.isRereading === true) &&
   blocks.length === 0 &&
   (summary.block === 0 || consent.skipBlocked) &&
-  (!exposesPlaintext || consent.allowPlaintext);
+  (!exposesPlaintext || consent.allowPlaintext || summary.move === 0);
 
 const MAX_REASONS = 8;
 const EXAMPLES = 3;

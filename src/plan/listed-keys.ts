@@ -100,8 +100,10 @@ function matchesOf(row: KeyRow, index: ReadonlyMap<string, readonly Locator[]>):
   return others.length > 0 ? others : all;
 }
 
+/** Both keys of a pair have this text in common. */
+export const pairOf = ({ type, id, label }: Locator): string => `${type}/${id || `label ${label}`}`;
+
 function withHalves(found: ReadonlyMap<string, Listing>, keys: readonly Locator[]): ReadonlyMap<string, Listing> {
-  const pairOf = ({ type, id, label }: Locator): string => `${type}/${id || `label ${label}`}`;
   const pairs = new Set(keys.filter((key) => key.class === 'private' && found.has(locatorName(key))).map(pairOf));
   const halves = keys.filter((key) => key.class === 'public' && pairs.has(pairOf(key)));
   if (halves.length === 0) return found;

@@ -108,7 +108,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const effective = effectivePlaybook(playbook, summary.move > 0);
   const canaries = await moreCanaries(items, context);
   const head: HeadWithoutDigest = {
-    format: choosesMechanisms(playbook) || keyList !== undefined ? PLAN_FORMAT : 1,
+    format: choosesMechanisms(playbook) || keyList !== undefined || items.some(hasNewName) ? PLAN_FORMAT : 1,
     playbook: playbook.name,
     title: playbook.title,
     inputs,
@@ -163,6 +163,8 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const document = digestDocument(head, playbook.document);
   return { head: { ...head, document, digest: documentDigest(document) }, items };
 }
+
+const hasNewName = ({ source }: PlanItem): boolean => source.kind === 'key' && source.newName !== undefined;
 
 function listInWords(list: KeyList): string {
   if ('found' in list) return 'the keys that the migration has chosen';

@@ -10,6 +10,7 @@ import { AMBIGUOUS, type Candidate, type Draft, decideItems, exposesKeys, PREVIE
 import { DifferenceCounter } from './differences.ts';
 import { leftOutByDefault, leftOutWarnings, unselectedWarnings } from './left-out-keys.ts';
 import { keepsNames, listedKeys } from './listed-keys.ts';
+import { namesOnTarget, withNewKeys } from './new-names.ts';
 import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './sources.ts';
 import type { PreviewContext } from './step-preview.ts';
 
@@ -114,13 +115,22 @@ async function keyCandidates(
   const listingOf = ({ locator }: KeyRecord): Listing | undefined => listed?.found.get(locatorName(locator));
   const wanted = listed === undefined ? keys : keys.filter(({ record }) => listingOf(record) !== undefined);
   const itemKey = itemKeys();
+  const nameOf = namesOnTarget(
+    keys.map(({ record }) => record),
+    context,
+  );
+  const sourceOf = (record: KeyRecord): PlanItem['source'] => {
+    const listing = listingOf(record);
+    const newName = nameOf(record, listing?.newName);
+    return newName === listing?.newName ? { kind: 'key', record, ...listing } : { kind: 'key', record, ...listing, newName };
+  };
   const candidates = wanted
     .filter(({ isChosen }) => isChosen)
     .map(
       ({ record, isAmbiguous, isUnclear }): Candidate => ({
         key: itemKey(locatorDigest(record.locator)),
         label: record.label,
-        source: { kind: 'key', record, ...listingOf(record) },
+        source: sourceOf(record),
         // An object of an unknown type is usually no key, so the steps may skip it.
         problem: isAmbiguous ? AMBIGUOUS : (isUnclear && record.type !== 'other' && record.reason) || undefined,
       }),
@@ -156,7 +166,7 @@ async function fileCandidates(
   const { source, files } = await itemFiles(over, context.planScope, onProgress);
   const none = over.isManifest ? `${source} lists no file` : `no file matches ${source}`;
   const itemKey = itemKeys();
-  const candidates = files.map(
+  const candidates = (await withNewKeys(files, context)).map(
     ({ path, name, size, row, problem, place }): Candidate => ({
       key: itemKey(createHash('sha256').update(`file/${path}`).digest().toString('hex', 0, 8)),
       label: name,

@@ -11,6 +11,8 @@ export interface FileRow {
   readonly modified: string;
   /** The columns of the row, as expressions name them. */
   readonly values: Readonly<Record<string, string>>;
+  /** For a row without `new-key`: the other name that the plan has found for the copy or successor of its key. */
+  readonly newKey?: string;
 }
 
 /** A file that the playbook's `items:` names. */

@@ -16,7 +16,8 @@
 import type { BoundDevice } from '../../device/adapter.ts';
 import { readsOriginal } from '../../device/files/changed-file.ts';
 import { readRecord } from '../../device/files/reencrypted-file.ts';
-import { canReadData, isOtherKcv, type KeyRecord, type KeyRef, usesIn } from '../../keys/key-record.ts';
+import { formsOfName } from '../../keys/key-name.ts';
+import { canReadData, isOtherKcv, type KeyRecord, type KeyRef, type Locator, usesIn } from '../../keys/key-record.ts';
 import type { Consent } from '../current-migration.ts';
 import { isOff } from '../entry.ts';
 import type { Ledger } from '../ledger.ts';
@@ -142,6 +143,11 @@ export class Gate {
   async findCopy(device: string, record: KeyRecord): Promise<Way | null> {
     const way = await this.findWayTo(device, record);
     return way.copy === undefined ? null : way;
+  }
+
+  /** Returns the secret and private keys of a device that have this label, or this id in hex. */
+  keysNamed(device: string, name: string): Promise<readonly Locator[]> {
+    return this.#indexOf(device).named(formsOfName(name));
   }
 
   /** Looks for the key on the other devices, without asking what depends on it. */

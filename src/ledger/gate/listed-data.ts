@@ -28,7 +28,7 @@ export interface FileNeed {
 /** A row whose key is on no device. It may be a mistyped name of any key. */
 type Stray = ListedFile & { readonly name: string };
 
-const OFF_THE_LIST = 'take it off the list and run reencrypt-data again';
+const OFF_THE_LIST = 'take it off the list and run migrate or reencrypt-data again';
 
 export class ListedData {
   readonly #scene: Scene;

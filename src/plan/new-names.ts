@@ -1,0 +1,119 @@
+/**
+ * A copy or successor keeps the name that it has got. Later plans take that name from the ledger, because the list that
+ * gave it may have changed, and a manifest names the old key.
+ */
+import type { BoundDevice } from '../device/adapter.ts';
+import type { SourceFile } from '../device/files/source-files.ts';
+import { formsOfKey, formsOfName } from '../keys/key-name.ts';
+import { type KeyRecord, type Locator, labelHex, labelText, type NewName } from '../keys/key-record.ts';
+import type { Gate } from '../ledger/gate/gate.ts';
+import { readIfThere, refOn } from '../ledger/gate/material.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import { addTo } from '../lists-by-key.ts';
+import { pairOf } from './listed-keys.ts';
+import { recordedSuccessor } from './namesakes.ts';
+import type { PreviewContext } from './step-preview.ts';
+
+/** Returns undefined if the two keys have the same name. */
+function newNameOf(old: Locator, { label, id }: Locator): NewName | undefined {
+  const name = { label: label === old.label ? undefined : labelText(label), id: id === old.id ? undefined : id };
+  return name.label === undefined && name.id === undefined ? undefined : name;
+}
+
+const arrivalOn = ({ description }: BoundDevice, entry: ReturnType<Ledger['find']>) =>
+  entry?.arrivals.find(({ state, locator }) => state === 'holds' && locator.serial === description.serial);
+
+type Naming = (record: KeyRecord, listed: NewName | undefined) => NewName | undefined;
+
+/**
+ * Returns the function that gives each key its name on the target, for playbooks that generate successors or look for
+ * them. `listed` is the name in the list of keys. `keys` are all keys of the source.
+ */
+export function namesOnTarget(keys: readonly KeyRecord[], { playbook, devices, gate, migration }: PreviewContext): Naming {
+  const step = playbook.each.find(({ spec }) => spec.establishes === 'successor' || spec.claimsCopy === true);
+  const target = devices.get(step?.target ?? '');
+  if (gate === undefined || target === undefined) return (_, listed) => listed;
+  const isGenerating = step?.spec.establishes === 'successor';
+  const isPublicHalf = (key: KeyRecord): boolean => key.class === 'public';
+  const pairs = new Map(
+    keys.some(isPublicHalf) ? keys.flatMap((key) => (key.class === 'private' ? [[pairOf(key.locator), key]] : [])) : [],
+  );
+  return (record, listed) => {
+    const owner = (isPublicHalf(record) && pairs.get(pairOf(record.locator))) || record;
+    const arrival = arrivalOn(target, gate.ledger.find(owner));
+    if (arrival === undefined) return listed;
+    // Outside a migration, a list can ask for a further successor.
+    if (isGenerating && (arrival.kind !== 'successor' || (listed !== undefined && migration === undefined))) return listed;
+    // Both keys of a new pair have one name. The public key of a copy keeps those parts that were not renamed.
+    if (arrival.kind === 'successor') return newNameOf(record.locator, arrival.locator);
+    return newNameOf(owner.locator, arrival.locator) ?? listed;
+  };
+}
+
+/**
+ * Gives each row without `new-key` the name of the copy or successor of its key, if that is another one. In a migration,
+ * a row is blocked unless its key has one, because any other key on the target could have the name.
+ */
+export async function withNewKeys(files: readonly SourceFile[], context: PreviewContext): Promise<readonly SourceFile[]> {
+  const { playbook, devices, gate, migration } = context;
+  const [source, target] = [devices.get('source'), devices.get('target')];
+  const isConverting = playbook.each.some(({ spec }) => spec.establishes === 'result');
+  if (!isConverting || gate === undefined || source === undefined || target === undefined) return files;
+  const recorded = migration === undefined ? recordedKeys(gate.ledger, source, target) : undefined;
+  const answers = new Map<string, NewKey>();
+  const named: SourceFile[] = [];
+  for (const file of files) {
+    const { key: name, new_key: chosen } = file.row?.values ?? {};
+    if (file.row === undefined || name === undefined || chosen !== undefined || file.problem !== undefined) {
+      named.push(file);
+      continue;
+    }
+    const answer = answers.get(name) ?? recorded?.(name) ?? (await provenKey(name, gate, source, target));
+    answers.set(name, answer);
+    const { newKey, problem } = answer;
+    if (problem !== undefined) named.push({ ...file, problem: `${file.place}: ${problem}` });
+    else named.push(newKey === undefined ? file : { ...file, row: { ...file.row, newKey } });
+  }
+  return named;
+}
+
+/** Both are absent if the name in the row is right, or if the steps will report that it names no single key. */
+interface NewKey {
+  readonly newKey?: string;
+  readonly problem?: string;
+}
+
+function recordedKeys(ledger: Ledger, source: BoundDevice, target: BoundDevice): (name: string) => NewKey {
+  const byForm = new Map<string, { readonly locator: Locator; readonly arrived: Locator }[]>();
+  for (const entry of ledger.keys()) {
+    const { locator } = entry;
+    const arrived = locator.serial === source.description.serial ? arrivalOn(target, entry)?.locator : undefined;
+    if (arrived !== undefined && locator.class !== 'public')
+      for (const form of formsOfKey(locator)) addTo(byForm, form, { locator, arrived });
+  }
+  return (name) => {
+    const [key, other] = formsOfName(name).flatMap((form) => byForm.get(form) ?? []);
+    return key === undefined || (other !== undefined && other.locator !== key.locator) ? {} : nameFor(name, key.locator, key.arrived);
+  };
+}
+
+async function provenKey(name: string, gate: Gate, source: BoundDevice, target: BoundDevice): Promise<NewKey> {
+  const similar = await gate.keysNamed(source.role, name);
+  const exact = similar.filter(({ label, id }) => label === labelHex(name) || id === name.toLowerCase());
+  const [locator, other] = exact.length > 0 ? exact : similar;
+  const old = locator && other === undefined ? await readIfThere(source, refOn(source, locator), true) : null;
+  if (old === null) return {};
+  const arrived = (await recordedSuccessor(gate.ledger, old, target)) ?? (await gate.findWayTo(source.role, old)).record;
+  if (arrived !== undefined) return nameFor(name, old.locator, arrived.locator);
+  return {
+    problem: `the key ${JSON.stringify(name)} has no copy or successor on ${target.settings.name}; let it migrate first, or name another key in the column new-key`,
+  };
+}
+
+/** People name a key by its id if its label is not enough, so the new key is named in the same way. */
+function nameFor(name: string, old: Locator, arrived: Locator): NewKey {
+  const forms = formsOfName(name);
+  if (formsOfKey(arrived).some((form) => forms.includes(form))) return {};
+  const isById = forms.includes(`id ${old.id}`) && arrived.id !== '';
+  return { newKey: (isById ? undefined : labelText(arrived.label)) || arrived.id };
+}
