@@ -285,6 +285,9 @@ export function renamed(key: KeyRef): KeyRef {
   return { ...key, locator: name, ...(record && { record: { ...record, ...text, id, locator: name } }) };
 }
 
+/** Both keys of a pair have this text in common. */
+export const pairOf = ({ type, id, label }: Locator): string => `${type}/${id || `label ${label}`}`;
+
 export function isKeyRef(value: unknown): value is KeyRef {
   return typeof value === 'object' && value !== null && (value as { kind?: unknown }).kind === 'key';
 }

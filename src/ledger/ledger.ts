@@ -5,7 +5,7 @@
  */
 import { withoutBackupMark } from '../keys/backup-mark.ts';
 import { formsOfKey } from '../keys/key-name.ts';
-import { canReadData, carriesMark, type Locator, locatorName } from '../keys/key-record.ts';
+import { canReadData, carriesMark, type Locator, locatorName, pairOf } from '../keys/key-record.ts';
 import type { Choices, CurrentMigration } from './current-migration.ts';
 import { type Dated, KeyEntry, type KeyView, type NamedDevice, type ObjectEntry, type Witness } from './entry.ts';
 import { Folders } from './folders.ts';
@@ -66,6 +66,7 @@ export class Ledger {
   readonly #keys = new Map<string, KeyEntry>();
   /** The other keys of names that several keys have. */
   readonly #namesakes = new Map<string, KeyEntry[]>();
+  #pairs: ReadonlyMap<string, KeyEntry> | undefined;
   #origins: ReadonlyMap<string, KeyEntry> | undefined;
 
   /** Returns the facts about a key, or undefined if there are none, or if they are about another key with its name. */
@@ -200,6 +201,15 @@ export class Ledger {
       ),
     );
     return this.#origins.get(locatorName(key));
+  }
+
+  /** Returns the private key that belongs to a public key. Ask only after all facts are added. */
+  privateKeyOf(publicKey: Locator): KeyEntry | undefined {
+    const nameOf = (key: Locator): string => `${key.serial}/${pairOf(key)}`;
+    this.#pairs ??= new Map(
+      [...this.keys()].filter(({ locator }) => locator.class === 'private').map((key) => [nameOf(key.locator), key]),
+    );
+    return this.#pairs.get(nameOf(publicKey));
   }
 
   /** Undefined if no service has the material of this key, or of a key from which it was copied. */

@@ -95,7 +95,12 @@ function addResult(
     // A plan that found the copy has not recorded its name, and people can rename it.
     const { label, id } = locator;
     const isRenamed = known.kind === 'copy' && (known.locator.label !== label || known.locator.id !== id);
-    entry.arrive({ ...known, locator: isRenamed ? { ...known.locator, label, id } : known.locator, at, state: 'holds' });
+    entry.arrive({
+      ...known,
+      locator: isRenamed ? { ...known.locator, label, id } : known.locator,
+      at,
+      state: 'holds',
+    });
     if (fingerprint !== null) entry.compared = newer(entry.compared, { by, at, fingerprint });
   }
   const { successor } = entry;

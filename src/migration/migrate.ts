@@ -228,8 +228,7 @@ function dropFinishedData(plans: Map<Stage, StageDocument>): void {
   const [data, cutOver] = [named('data'), named('cut-over')];
   if (data === undefined || cutOver === undefined) return;
   const [stage, { summary }] = data;
-  if (summary.block > 0 && summary.move === 0 && cutOver[1].summary.duplicate === summary.total)
-    plans.delete(stage);
+  if (summary.block > 0 && summary.move === 0 && cutOver[1].summary.duplicate === summary.total) plans.delete(stage);
 }
 
 async function makeFolders(folders: readonly string[]): Promise<void> {

@@ -35,7 +35,7 @@ export interface OpenMigration extends Work {
 
 /** Reads and checks all files of the migration, records where it is, and opens no device. */
 export async function openMigration(caller: Caller, asked: MigrationOptions, follow: Follow): Promise<OpenMigration> {
-  const options = { ...asked, migrationFile: asked.migration };
+  const options = { ...asked, migrationFile: asked.migration, migrationInputs: asked.input };
   const migration = readMigration(options.migration);
   if (Object.keys(options.device).length > 0)
     throw new KeyferryError('usage', `${options.migration} names the devices, so leave out --device.`);

@@ -168,7 +168,10 @@ export function runStage(
     if (!canStart(plan, consent)) return { plan, result: null };
     const confirm = async (): Promise<void> => await consent.confirm?.(plan);
     const allowPlaintext = consent.allowPlaintext || plan.summary.move === 0;
-    return { plan, result: await start(ready, { ...options, ...consent, allowPlaintext }, { confirm, follow: work.follow }) };
+    return {
+      plan,
+      result: await start(ready, { ...options, ...consent, allowPlaintext }, { confirm, follow: work.follow }),
+    };
   });
 }
 

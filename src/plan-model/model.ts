@@ -203,6 +203,8 @@ export interface PlanHead {
    * migration. Absent in runs of earlier releases.
    */
   readonly typedInputs?: readonly string[];
+  /** Only in a journal: the names of the migrations that the gate has read when the run started. */
+  readonly gatedBy?: readonly string[];
   /** Only in a journal: the input `manifest`, relative to the state directory. Absent in runs of earlier releases. */
   readonly manifestPlace?: string;
   /** The reason that the operator gave with `--override`. */

@@ -51,7 +51,11 @@ export const isGated = (step: Step, playbook: Steps): boolean =>
 export const needsLedger = (playbook: Playbook): boolean =>
   playbook.verify === 'weak' ||
   [...playbook.prepare, ...playbook.each, ...playbook.afterEach, ...playbook.finally].some(
-    (step) => isGated(step, playbook) || step.spec.asksRuns === true || step.spec.establishes === 'result' || step.spec.establishes === 'result-in-place',
+    (step) =>
+      isGated(step, playbook) ||
+      step.spec.asksRuns === true ||
+      step.spec.establishes === 'result' ||
+      step.spec.establishes === 'result-in-place',
   );
 
 /** Returns the steps that may run for the item before this one. */

@@ -1,6 +1,6 @@
 /** Matches the rows of a list with the keys of a device. A row that does not name exactly one key blocks the plan. */
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
-import { type KeyRecord, type Locator, labelText, locatorName } from '../keys/key-record.ts';
+import { type KeyRecord, type Locator, labelText, locatorName, pairOf } from '../keys/key-record.ts';
 import { addTo } from '../lists-by-key.ts';
 import type { KeyList, KeyRow, Listing } from '../plan-model/key-list.ts';
 import type { Playbook } from '../playbook/model.ts';
@@ -99,9 +99,6 @@ function matchesOf(row: KeyRow, index: ReadonlyMap<string, readonly Locator[]>):
   const others = all.filter((key) => key.class !== 'public');
   return others.length > 0 ? others : all;
 }
-
-/** Both keys of a pair have this text in common. */
-export const pairOf = ({ type, id, label }: Locator): string => `${type}/${id || `label ${label}`}`;
 
 function withHalves(found: ReadonlyMap<string, Listing>, keys: readonly Locator[]): ReadonlyMap<string, Listing> {
   const pairs = new Set(keys.filter((key) => key.class === 'private' && found.has(locatorName(key))).map(pairOf));

@@ -10,7 +10,6 @@ import type { Gate } from '../ledger/gate/gate.ts';
 import { readIfThere, refOn } from '../ledger/gate/material.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { addTo } from '../lists-by-key.ts';
-import { pairOf } from './listed-keys.ts';
 import { recordedSuccessor } from './namesakes.ts';
 import type { PreviewContext } from './step-preview.ts';
 
@@ -27,23 +26,20 @@ type Naming = (record: KeyRecord, listed: NewName | undefined) => NewName | unde
 
 /**
  * Returns the function that gives each key its name on the target, for playbooks that generate successors or look for
- * them. `listed` is the name in the list of keys. `keys` are all keys of the source.
+ * them. `listed` is the name in the list of keys.
  */
-export function namesOnTarget(keys: readonly KeyRecord[], { playbook, devices, gate, migration }: PreviewContext): Naming {
+export function namesOnTarget({ playbook, devices, gate, migration }: PreviewContext): Naming {
   const step = playbook.each.find(({ spec }) => spec.establishes === 'successor' || spec.claimsCopy === true);
   const target = devices.get(step?.target ?? '');
   if (gate === undefined || target === undefined) return (_, listed) => listed;
   const isGenerating = step?.spec.establishes === 'successor';
-  const isPublicHalf = (key: KeyRecord): boolean => key.class === 'public';
-  const pairs = new Map(
-    keys.some(isPublicHalf) ? keys.flatMap((key) => (key.class === 'private' ? [[pairOf(key.locator), key]] : [])) : [],
-  );
   return (record, listed) => {
-    const owner = (isPublicHalf(record) && pairs.get(pairOf(record.locator))) || record;
+    const owner = (record.class === 'public' && gate.ledger.privateKeyOf(record.locator)) || record;
     const arrival = arrivalOn(target, gate.ledger.find(owner));
     if (arrival === undefined) return listed;
     // Outside a migration, a list can ask for a further successor.
-    if (isGenerating && (arrival.kind !== 'successor' || (listed !== undefined && migration === undefined))) return listed;
+    if (isGenerating && (arrival.kind !== 'successor' || (listed !== undefined && migration === undefined)))
+      return listed;
     // Both keys of a new pair have one name. The public key of a copy keeps those parts that were not renamed.
     if (arrival.kind === 'successor') return newNameOf(record.locator, arrival.locator);
     return newNameOf(owner.locator, arrival.locator) ?? listed;
@@ -54,7 +50,10 @@ export function namesOnTarget(keys: readonly KeyRecord[], { playbook, devices, g
  * Gives each row without `new-key` the name of the copy or successor of its key, if that is another one. In a migration,
  * a row is blocked unless its key has one, because any other key on the target could have the name.
  */
-export async function withNewKeys(files: readonly SourceFile[], context: PreviewContext): Promise<readonly SourceFile[]> {
+export async function withNewKeys(
+  files: readonly SourceFile[],
+  context: PreviewContext,
+): Promise<readonly SourceFile[]> {
   const { playbook, devices, gate, migration } = context;
   const [source, target] = [devices.get('source'), devices.get('target')];
   const isConverting = playbook.each.some(({ spec }) => spec.establishes === 'result');
@@ -93,7 +92,9 @@ function recordedKeys(ledger: Ledger, source: BoundDevice, target: BoundDevice):
   }
   return (name) => {
     const [key, other] = formsOfName(name).flatMap((form) => byForm.get(form) ?? []);
-    return key === undefined || (other !== undefined && other.locator !== key.locator) ? {} : nameFor(name, key.locator, key.arrived);
+    return key === undefined || (other !== undefined && other.locator !== key.locator)
+      ? {}
+      : nameFor(name, key.locator, key.arrived);
   };
 }
 
@@ -103,7 +104,8 @@ async function provenKey(name: string, gate: Gate, source: BoundDevice, target: 
   const [locator, other] = exact.length > 0 ? exact : similar;
   const old = locator && other === undefined ? await readIfThere(source, refOn(source, locator), true) : null;
   if (old === null) return {};
-  const arrived = (await recordedSuccessor(gate.ledger, old, target)) ?? (await gate.findWayTo(source.role, old)).record;
+  const arrived =
+    (await recordedSuccessor(gate.ledger, old, target)) ?? (await gate.findWayTo(source.role, old)).record;
   if (arrived !== undefined) return nameFor(name, old.locator, arrived.locator);
   return {
     problem: `the key ${JSON.stringify(name)} has no copy or successor on ${target.settings.name}; let it migrate first, or name another key in the column new-key`,

@@ -115,14 +115,13 @@ async function keyCandidates(
   const listingOf = ({ locator }: KeyRecord): Listing | undefined => listed?.found.get(locatorName(locator));
   const wanted = listed === undefined ? keys : keys.filter(({ record }) => listingOf(record) !== undefined);
   const itemKey = itemKeys();
-  const nameOf = namesOnTarget(
-    keys.map(({ record }) => record),
-    context,
-  );
+  const nameOf = namesOnTarget(context);
   const sourceOf = (record: KeyRecord): PlanItem['source'] => {
     const listing = listingOf(record);
     const newName = nameOf(record, listing?.newName);
-    return newName === listing?.newName ? { kind: 'key', record, ...listing } : { kind: 'key', record, ...listing, newName };
+    return newName === listing?.newName
+      ? { kind: 'key', record, ...listing }
+      : { kind: 'key', record, ...listing, newName };
   };
   const candidates = wanted
     .filter(({ isChosen }) => isChosen)

@@ -42,6 +42,8 @@ export interface SessionOptions {
   readonly home: string;
   /** Set if the command names the file of a migration. Those in the state directory count in any case. */
   readonly migrationFile?: string | undefined;
+  /** The inputs that the command lays over those of that file. */
+  readonly migrationInputs?: Readonly<Record<string, string>>;
   /** The address of a database. */
   readonly journal?: string;
   readonly retryPin: boolean;

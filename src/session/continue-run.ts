@@ -4,16 +4,18 @@
  */
 
 import { relative } from 'node:path';
+import { KeyferryError } from '../errors/keyferry-error.ts';
 import { claimsSince } from '../journal/device-claims.ts';
 import type { ItemState } from '../journal/entry.ts';
 import type { OwnedRun } from '../journal/owned-run.ts';
 import { openRunStore } from '../journal/run-store.ts';
 import { checkPlanDevices } from '../plan/compare-inventory.ts';
 import { usedObjects } from '../plan/device-use.ts';
-import type { PlanHead, PlanItem } from '../plan-model/model.ts';
+import { lossOf } from '../plan/gated-steps.ts';
+import { migrationOf, type PlanHead, type PlanItem } from '../plan-model/model.ts';
 import { devicesToUndo } from '../plan-model/work.ts';
 import { type ResumeOptions, type RunResult, resumeRun } from '../workflows/engine.ts';
-import { bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
+import { type BoundPlaybook, bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
 import type { Caller, SessionOptions } from './caller.ts';
 import { laterCopies } from './key-history.ts';
 import { packageVersion } from './package-files.ts';
@@ -36,14 +38,14 @@ export interface TakeOptions {
   readonly states?: readonly ItemState[];
   /** True if the run keeps its owner, and this process only works on some of its keys. */
   readonly isHelp?: boolean;
+  /** See RunOptions. */
+  readonly isWorker?: boolean;
 }
 
-export interface ContinueOptions extends Pick<TakeOptions, 'run' | 'concurrency'> {
+export interface ContinueOptions extends Pick<TakeOptions, 'run' | 'concurrency' | 'isWorker'> {
   readonly mode: Exclude<ResumeOptions['mode'], 'rollback'>;
   /** If true, the run waits for missing approvals. Otherwise the command ends. */
   readonly wait?: boolean;
-  /** See RunOptions. */
-  readonly isWorker?: boolean;
 }
 
 /** Rejects like `takeRun`, and with `run-finished`. */
@@ -58,7 +60,15 @@ export async function continueRun(
   const { counts, isRollback } = await recordOf(options.home, run);
   const isMoving = mode === 'retry' || (mode === 'resume' && (counts.pending > 0 || isRollback));
   const states: readonly ItemState[] = mode === 'retry' ? ['pending', 'failed', 'needs-attention'] : ['pending'];
-  const take = { run, concurrency, isMoving, isAlone: isRollback, isUndoing: isRollback || mode === 'cancel', states };
+  const take = {
+    run,
+    concurrency,
+    isMoving,
+    isAlone: isRollback,
+    isUndoing: isRollback || mode === 'cancel',
+    states,
+    isWorker,
+  };
   return await takeRun(caller, options, take, async (ready) => {
     // Other runs may have moved keys since the rollback was interrupted.
     const later = isRollback
@@ -85,6 +95,7 @@ export async function takeRun<Result>(
     isAlone = false,
     isUndoing = isAlone,
     isHelp = false,
+    isWorker = false,
     states = ['pending'],
   }: TakeOptions,
   work: (ready: ReadyToResume) => Promise<Result>,
@@ -106,6 +117,7 @@ export async function takeRun<Result>(
     const bound = await bindPlaybook(caller, await pinnedPlaybook(plan, options), bind);
     try {
       checkPlanDevices(plan, bound.devices);
+      if (isMoving && !isAlone) requireMigrations(run, plan, bound, isHelp || isWorker);
       await bound.claimItems(() => itemsOf(owned, states), false);
       return await work({
         store,
@@ -127,6 +139,23 @@ export async function takeRun<Result>(
     release();
     await owned.close();
   }
+}
+
+/**
+ * Throws `usage` if the run takes something from keys, and this machine cannot read a migration that may need them. A
+ * worker then leaves the run to its owner. A person can have given up a migration that is not that of the run.
+ */
+function requireMigrations(run: string, plan: PlanHead, { playbook, ledger }: BoundPlaybook, isWorker: boolean): void {
+  if ([...playbook.each, ...playbook.afterEach].every((step) => lossOf(step, playbook) === null)) return;
+  const missing = [migrationOf(plan) ?? [], isWorker ? (plan.gatedBy ?? []) : []]
+    .flat()
+    .find((wanted) => !ledger.migrations.some(({ name, choices }) => name === wanted && choices !== undefined));
+  if (missing === undefined) return;
+  throw new KeyferryError(
+    'usage',
+    `Run ${run} retires keys that the migration ${missing} may still need, and its file is missing here or cannot be read; nothing was done.`,
+    { hint: 'Name the place of the file, and then repeat this command: keyferry check --migration FILE' },
+  );
 }
 
 /**

@@ -25,7 +25,7 @@ const FOLDER = 'migrations';
 export const USUAL_MIGRATION = 'migration.yaml';
 
 /** The migration that a command names, and the inputs that it lays over those of the file. */
-export type GivenMigration = Partial<Pick<SessionOptions, 'migrationFile' | 'input'>>;
+export type GivenMigration = Pick<SessionOptions, 'migrationFile' | 'migrationInputs'>;
 
 interface MigrationRecord {
   readonly format: typeof FORMAT;
@@ -134,7 +134,7 @@ export async function readMigrations(home: string, given: GivenMigration = {}): 
       (existsSync(place.path) ? migrations : missing).push(unreadable(place, read));
       continue;
     }
-    const typed = given.migrationFile !== undefined && place === places[0] ? given.input : {};
+    const typed = given.migrationFile !== undefined && place === places[0] ? given.migrationInputs : {};
     const isReplaced = migrations.some(({ name }) => name === read.migration);
     migrations.push({
       name: read.migration,

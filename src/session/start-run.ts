@@ -81,7 +81,7 @@ export async function start(
       concurrency: options.concurrency ?? null,
       wait: options.wait ?? false,
       run,
-      plan: { ...plan, head: journalHead(plan.head, options) },
+      plan: { ...plan, head: journalHead(ready, options) },
       playbook: bound.playbook,
       stale,
       finished,
@@ -92,9 +92,13 @@ export async function start(
 }
 
 /** Adds what only the start of a run knows. The digest does not cover it, and no plan file can bring it along. */
-function journalHead(head: PlanHead, { home, typedInputs }: StartOptions): PlanHead {
+function journalHead({ plan: { head }, bound }: ReadyRun, { home, typedInputs }: StartOptions): PlanHead {
   const { manifest } = head.inputs;
-  return { ...head, typedInputs, manifestPlace: typeof manifest === 'string' ? relative(home, manifest) : undefined };
+  const manifestPlace = typeof manifest === 'string' ? relative(home, manifest) : undefined;
+  const names = head.devices.flatMap(({ serial }) =>
+    bound.ledger.migrationsOf(serial).flatMap(({ name }) => name ?? []),
+  );
+  return { ...head, typedInputs, manifestPlace, gatedBy: names.length === 0 ? undefined : [...new Set(names)] };
 }
 
 function refusalOf(head: PlanHead, options: StartOptions): KeyferryError | null {

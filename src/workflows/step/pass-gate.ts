@@ -10,11 +10,12 @@ import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts'
 import { isKeyRef, type KeyRecord, type KeyRef, locatorName } from '../../keys/key-record.ts';
 import type { Gate, Verdict } from '../../ledger/gate/gate.ts';
 import type { FreshArrival } from '../../ledger/gate/other-ways.ts';
-import { witnessOf } from '../../ledger/run-facts.ts';
+import { whyWithdrawn } from '../../ledger/gate/withdrawn.ts';
+import { consentIn, statementIn, witnessOf } from '../../ledger/run-facts.ts';
 import { factOf, isArrivalFact, isGated, lossOf, questionOf } from '../../plan/gated-steps.ts';
 import { judgeNamesake } from '../../plan/namesakes.ts';
 import { previewArguments } from '../../plan/preview-arguments.ts';
-import type { PlanItem } from '../../plan-model/model.ts';
+import { migrationOf, type PlanHead, type PlanItem } from '../../plan-model/model.ts';
 import type { Step } from '../../playbook/model.ts';
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
@@ -29,13 +30,18 @@ export interface GatedRun extends Pick<RunBasis, 'id' | 'plan' | 'playbook' | 'd
 /** The intent of a call records this about its passage. */
 export type Passage = Pick<Extract<Entry, { kind: 'intent' }>, 'compared' | 'overridden'>;
 
+/** The item of a migration that no longer lets its key go is skipped with this reason. */
+export interface Withdrawal {
+  readonly withdrawn: string;
+}
+
 /** Rejects with `data-at-risk` if the gate refuses the call. */
 export async function passGate(
   run: GatedRun,
   step: Step,
   context: SequenceContext,
   args: ActionCall['args'],
-): Promise<Passage> {
+): Promise<Passage | Withdrawal> {
   if (context.scope === 'canary' || !isGated(step, run.playbook)) return {};
   await run.gate.ledger.refresh();
   const { planned } = context;
@@ -50,6 +56,9 @@ export async function passGate(
     const reason = item && (await run.gate.judgeSuccessor(item));
     return item === null || reason === null ? {} : refuse(item.label, reason);
   }
+  const isRetiring = item !== null && migrationOf(run.plan) !== undefined;
+  const withdrawn = isRetiring ? whyNoLongerChosen(run, context, loss) : null;
+  if (withdrawn !== null) return { withdrawn };
   const canary = context.item === CANARY_ITEM && context.source !== null && locatorName(context.source.ref.locator);
   let passage: Passage = {};
   for (const key of Object.values(args).filter(isKeyRef)) {
@@ -58,11 +67,16 @@ export async function passGate(
     if (locatorName(key.locator) === canary) continue;
     const record = await readNow(run, step, key);
     const isItem = item !== null && locatorName(item.locator) === locatorName(key.locator);
-    const question = questionOf(step, run.playbook, context.values);
+    const question = {
+      ...questionOf(step, run.playbook, context.values),
+      // The gate reads the inputs of a migration's file as they are now.
+      ...(isRetiring && { ...consentIn(typedInputs(run.plan)), isDataChecked: isItem }),
+    };
     // The operator has agreed to a plan in which the key had another way.
     const isClaimed = isItem && (question.isClaimed || planned?.gate === 'proven');
     const fresh = isItem ? freshArrival(run, context) : undefined;
     const verdict = await run.gate.judgeKey({ ...question, record, loss, isClaimed, fresh });
+    if (isRetiring && verdict.isBlocked && isAboutLists(verdict)) return { withdrawn: verdict.reason };
     passage = { ...passage, ...(verdict.isBlocked ? refuse(record.label, verdict.reason) : {}) };
     if (loss === 'use' && isItem) passage = { ...passage, ...comparedValue(run, verdict, record) };
   }
@@ -89,6 +103,25 @@ export async function passNamesake(
     ? await judgeNamesake({ old, holder, finding, ...asking })
     : { kind: 'block', reason: findings[0]?.reason ?? 'the key with the name of its successor has changed' };
   if (kind === 'block' || kind === 'skip') throw new KeyferryError('key-stale', `${old.label}: ${reason}`);
+}
+
+const typedInputs = ({ inputs, typedInputs: names = [] }: PlanHead): PlanHead['inputs'] =>
+  Object.fromEntries(Object.entries(inputs).filter(([name]) => names.includes(name)));
+
+/** Other refusals show that something has happened to a device, so the item fails. */
+const isAboutLists = ({ finding }: Verdict): boolean => ['open-data', 'unread-data', 'unknown-needs'].includes(finding);
+
+function whyNoLongerChosen({ plan, gate }: GatedRun, { planned }: SequenceContext, loss: string): string | null {
+  if (planned?.source.kind !== 'key') return null;
+  const { record } = planned.source;
+  const isPublic = record.class === 'public';
+  const isSigned = loss === 'key' && plan.typedInputs?.includes('elsewhere') !== true;
+  return whyWithdrawn(gate.ledger, {
+    migration: migrationOf(plan) ?? '',
+    key: (isPublic && gate.ledger.privateKeyOf(record.locator)) || record,
+    listing: isPublic ? undefined : planned.source,
+    signed: isSigned ? statementIn(plan.inputs) : undefined,
+  });
 }
 
 /** A step may have waited for approvals since the item began, so the key is read again. */

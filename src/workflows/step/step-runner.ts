@@ -17,6 +17,7 @@ import type { Step } from '../../playbook/model.ts';
 import type { ApprovalGate } from '../calls/approval-gate.ts';
 import type { RateLimiter } from '../calls/quotas.ts';
 import { attemptsOf } from '../calls/retry.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice, requireDevicesAfter } from '../calls/run-devices.ts';
 import { Suspension, suspensionOf } from '../calls/suspension.ts';
 import { withTimeout } from '../calls/timeout.ts';
@@ -40,10 +41,11 @@ import type { OpenCall, SequenceContext } from './sequence-context.ts';
 import { recordResult, violationError } from './step-result.ts';
 import { deleteCreatedObject, undo } from './undo.ts';
 
-export type StepRun = ReconcilingRun & {
-  readonly approvals: Pick<ApprovalGate, 'pass'>;
-  readonly limiter: Pick<RateLimiter, 'acquire'>;
-};
+export type StepRun = ReconcilingRun &
+  Pick<RunBasis, 'observer'> & {
+    readonly approvals: Pick<ApprovalGate, 'pass'>;
+    readonly limiter: Pick<RateLimiter, 'acquire'>;
+  };
 
 /** Errors that mean an input has expired. The steps that produced it run again where possible. */
 const EXPIRED_INPUT: ReadonlySet<ErrorCode> = new Set(['import-parameters-expired', 'quorum-token-ended']);
@@ -147,8 +149,13 @@ async function runStep(run: StepRun, step: Step, context: SequenceContext): Prom
     await run.limiter.acquire(step.spec, bound.description);
     if (run.stop.isInterrupted) throw new Suspension('stopped', null);
     if (hasExpired(args, run.clock.now()) && context.renewInputs(step)) return 'step.renew';
-    if (step.spec.effect !== 'read')
-      return await changeDevice(run, step, context, { args, passage: await passGate(run, step, context, args) });
+    if (step.spec.effect !== 'read') {
+      const passage = await passGate(run, step, context, args);
+      if (!('withdrawn' in passage)) return await changeDevice(run, step, context, { args, passage });
+      context.explain(passage.withdrawn);
+      run.observer.notice(`${context.planned?.label} stays: ${passage.withdrawn}`);
+      return 'step.skip';
+    }
     const reading = bound.device.perform({ action: step.action, args, salt: run.salt });
     const { outputs, violations } = await withTimeout(step, reading);
     if (violations.length > 0) throw violationError(step, violations, 'not-applied');
