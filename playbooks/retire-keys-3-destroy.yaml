@@ -23,6 +23,7 @@ inputs:
     type: string
     minimum: 1
     description: "what else is encrypted under these keys, such as backups and archives, and why nobody needs it any more"
+  allow_lost: { type: string, default: "", description: "uses that the copies may lack, with commas between them; keyferry check names them" }
   without_successor: { type: boolean, default: false, description: also destroys keys that have no copy or successor on the target }
 
 # Public keys and certificates stay. They contain no secret, and old signatures can still be verified with them.

@@ -2,7 +2,7 @@
 import { USAGE_ATTRIBUTES } from './key-record.ts';
 import { RESTRICTION_NAMES } from './restrictions.ts';
 
-export const LOSS_NAMES: readonly string[] = [...RESTRICTION_NAMES, ...USAGE_ATTRIBUTES];
+export const LOSS_NAMES: readonly string[] = [...RESTRICTION_NAMES, ...USAGE_ATTRIBUTES, 'sign-recover'];
 
 /** `user:NAME` stands for a user with whom the old key is shared. */
 const NAME = `(${LOSS_NAMES.join('|')}|user:[^, ]+)`;

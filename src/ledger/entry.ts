@@ -104,7 +104,7 @@ export const viewOf = (record: KeyRecord): KeyView => ({
 /** Thousands of keys have the same few uses, so each list is kept in memory only once. */
 const SHARED_USES = new Map<string, readonly Usage[]>();
 
-function sharedUses(...lists: readonly (readonly Usage[])[]): readonly Usage[] {
+function sharedUses(...lists: readonly (readonly string[])[]): readonly Usage[] {
   const uses = USAGE_ATTRIBUTES.filter((use) => lists.some((list) => list.includes(use)));
   const shared = SHARED_USES.get(uses.join()) ?? uses;
   SHARED_USES.set(uses.join(), shared);
@@ -128,8 +128,8 @@ export class KeyEntry {
   isLogin = false;
   /** The uses that the key had before its retirement began. */
   uses: readonly Usage[] = NONE;
-  /** True if somebody has ever seen that the key can encrypt. */
-  couldEncrypt = false;
+  /** All uses that somebody has ever seen. A state directory may lack the run that has switched one off. */
+  everUses: readonly Usage[] = NONE;
   /** When somebody last saw the key on its device. */
   seenAt = Number.NEGATIVE_INFINITY;
   /** Undefined if no inventory says whether the key has a certificate. */
@@ -198,7 +198,7 @@ export class KeyEntry {
   see(view: KeyView, { by, at }: Dated, isRetiring = false): void {
     const { fingerprint } = view.locator;
     if (fingerprint !== null) this.mark = newer(this.mark, { by, at, fingerprint });
-    this.couldEncrypt ||= view.uses.includes('encrypt') || view.uses.includes('wrap');
+    this.noteUses(view.uses);
     if (at < this.seenAt) return;
     this.seenAt = at;
     this.kind = sharedText(view.kind);
@@ -207,6 +207,11 @@ export class KeyEntry {
     this.isLogin = view.isLogin === true;
     this.uses = sharedUses(view.uses, isRetiring || this.isSwitchedOff ? this.uses : NONE);
     if (this.destroyed !== undefined && this.destroyed.at < at) this.destroyed = undefined;
+  }
+
+  /** Ignores names that are no uses. */
+  noteUses(names: readonly string[]): void {
+    this.everUses = sharedUses(this.everUses, names);
   }
 
   arrive(arrival: Arrival): void {

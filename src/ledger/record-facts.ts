@@ -84,7 +84,9 @@ function addResult(
   const { finding, reason, copy, file, decision } = result;
   const [{ by, at }, { files }] = [fact, ledger];
   entry.decision = decision && { ...decision, fingerprint: view.locator.fingerprint };
-  if (FINDINGS[finding].refutes) entry.lose(by.devices, at);
+  // This check replaces the one that may have seen these uses.
+  entry.noteUses(result.lost ?? []);
+  if (FINDINGS[finding].refutes && result.lost === undefined) entry.lose(by.devices, at);
   const earlier = entry.arrivals.find(({ locator }) => locator.serial === copy?.serial);
   if (copy !== undefined) {
     const locator = compactLocator(copy, view.locator);

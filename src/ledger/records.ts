@@ -52,6 +52,8 @@ export interface CheckResult {
   readonly reason: string;
   /** The same key on another device, with the fingerprint that both have. */
   readonly copy?: Locator;
+  /** The uses that its copies lack, by their names in `allow_lost`. */
+  readonly lost?: readonly string[] | undefined;
   /** The path of a listed file that needs the key. */
   readonly file?: string;
   readonly decision?: Decision;

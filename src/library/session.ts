@@ -145,7 +145,7 @@ export interface Session {
   check(
     old: string,
     others: readonly string[],
-    options?: CallOptions & { readonly leave?: string },
+    options?: CallOptions & Pick<PlaybookOptions, 'inputs'> & { readonly leave?: string },
   ): Promise<CheckDocument>;
   survey(device: string, to?: readonly string[], options?: CallOptions): Promise<SurveyDocument>;
   status(run: string): Promise<StatusDocument>;

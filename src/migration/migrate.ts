@@ -110,7 +110,7 @@ export async function migrate(
   }
   const { check, objects } = await checkOpenObjects(work);
   const ledger = await ledgerIn(options.home, work.options);
-  const waitingFor = waitsOf(work, { objects, listed, stages: shown(), ledger, ...options });
+  const waitingFor = waitsOf(work, { objects, listed, stages: shown(), ledger, lostUses: check?.lostUses, ...options });
   return resultOf(work, { runs, stages: shown(), waitingFor, check });
 }
 

@@ -164,8 +164,10 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   if (needed.length > 0)
     waitingFor.push({
       what: 'migration',
-      text: `${from.name} is still needed for ${counted(needed.length, 'key')} (${examplesOf(needed)}), which retire leaves alone. To see what is missing, run: keyferry migrate`,
+      text: `${from.name} is still needed for ${counted(needed.length, 'key')} (${examplesOf(needed)}), which retire leaves alone. To see what is missing, run: keyferry ${needed.some(({ result }) => result.finding === 'unknown-needs') ? 'check' : 'migrate'}`,
     });
+  if (report.lostUses !== undefined && needed.some(({ result }) => result.lost !== undefined))
+    waitingFor.push({ what: 'uses', text: report.lostUses.text });
   const switchedOff = ready.flatMap(({ key, next }) => (next === 3 ? key : []));
   const waitingTimeEnds = await endOfWaitingTime(work, switchedOff, ledger);
   const found = { standing, waitingTimeEnds, waitingFor, check: checkJson(report) };

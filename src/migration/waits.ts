@@ -7,6 +7,7 @@ import { labelText, locatorName } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { isDataDone } from '../ledger/listed-files.ts';
 import { groupBy } from '../lists-by-key.ts';
+import type { LostUses } from '../report/check-report.ts';
 import type { StageDocument, Wait } from '../report/documents.ts';
 import { keys as counted } from '../report/page.ts';
 import type { CheckedObject } from '../workflows/checks/check-device.ts';
@@ -19,6 +20,7 @@ interface Situation {
   readonly listed: ReadonlyMap<string, unknown> | null;
   readonly stages: readonly StageDocument[];
   readonly ledger: Ledger;
+  readonly lostUses: LostUses | undefined;
   readonly allowPlaintext: boolean;
   readonly cutOver: boolean;
 }
@@ -67,6 +69,7 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
   const kindOf = (object: CheckedObject): Wait['what'] | null => {
     const { finding } = object.result;
     if (finding === 'uncertified') return 'certificates';
+    if (finding === 'lost-use' && object.result.lost !== undefined) return 'uses';
     if (lacksOnlyStatement(object, ledger)) return 'data';
     if (finding === 'open-data' && waits.length > 0) return null;
     const isData = 'other' in object && object.other.kind === 'data';
@@ -78,6 +81,11 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
   );
   for (const [what, group] of groups) {
     const which = `${counted(group.length, what === 'decision' ? 'object' : 'replaced key')} (${examplesOf(group)})`;
+    if (what === 'uses')
+      waits.push({
+        what,
+        text: `${from.name} is still needed for ${counted(group.length, 'key')} (${examplesOf(group)}). ${situation.lostUses?.text}`,
+      });
     if (what === 'certificates')
       waits.push({
         what,

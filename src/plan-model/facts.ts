@@ -53,7 +53,7 @@ export const factLines = (block: readonly PlanStepLine[], fact: Fact): readonly 
  * the playbook: the attributes of its steps, and the input `allow_lost`.
  */
 export function namedDifferences({ each, inputs, document }: PlanHead): readonly string[] {
-  if (each.every(({ establishes }) => establishes !== undefined)) return each.flatMap(({ differs = [] }) => differs);
+  if (each.every(({ establishes }) => establishes !== undefined)) return each.flatMap(chosenDifferences);
   const steps = (document as { readonly playbook?: { readonly each?: readonly EarlierStep[] } }).playbook?.each ?? [];
   const allowed = [inputs.allow_lost, ...steps.map((step) => step.with?.['allow-lost'])];
   return [
@@ -61,6 +61,15 @@ export function namedDifferences({ each, inputs, document }: PlanHead): readonly
     ...allowed.flatMap((names) => (typeof names === 'string' ? names.split(/[\s,]+/) : [])),
   ];
 }
+
+/** Release 0.2.0 put all uses after the others if the target has no usage flags. Nobody has consented to those. */
+function chosenDifferences({ differs = [] }: PlanStepLine): readonly string[] {
+  const hasAllUses = differs.slice(-ALL_USES.length).join() === ALL_USES.join();
+  return hasAllUses ? differs.slice(0, -ALL_USES.length) : differs;
+}
+
+/** In the order of that release. */
+const ALL_USES = ['encrypt', 'decrypt', 'sign', 'verify', 'wrap', 'unwrap', 'derive'];
 
 interface EarlierStep {
   readonly with?: { readonly attributes?: object; readonly 'allow-lost'?: unknown } | null;

@@ -82,9 +82,14 @@ async function objectionToItem(
     if (isArrivalFact(fact)) arrivals.push(await gate.judgeArrival(question, fact, earlier.target));
   }
   if (arrivals.length > 0) return arrivals.includes(null) ? null : (arrivals[0] ?? null);
-  const { finding, reason, isBlocked, refutes, warnings } = await gate.judgeKey({ ...question, wantsWarnings: true });
+  const { finding, reason, isBlocked, refutes, warnings, lost } = await gate.judgeKey({
+    ...question,
+    wantsWarnings: true,
+  });
   if (refutes) draft.refutes = true;
   for (const warning of warnings) warned.add(warning);
+  if (isBlocked && finding === 'lost-use' && lost !== undefined)
+    return `${reason}; if nobody needs that, pass -i allow_lost=${[...(question.allowedLosses ?? []), ...lost].join(',')}`;
   if (isBlocked) return reason;
   if (FINDINGS[finding].mayGo) {
     if (salt !== null) draft.gate ??= 'proven';

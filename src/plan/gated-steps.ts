@@ -4,6 +4,8 @@
  */
 import type { Fact } from '../device/action-spec.ts';
 import { FILES } from '../device/files/adapter.ts';
+import { lossesIn } from '../keys/allowed-losses.ts';
+import { RESTRICTION_NAMES } from '../keys/restrictions.ts';
 import type { KeyQuestion } from '../ledger/gate/gate.ts';
 import type { FreshArrival } from '../ledger/gate/other-ways.ts';
 import { consentIn } from '../ledger/run-facts.ts';
@@ -26,12 +28,13 @@ export function factOf(step: Step, playbook: Steps): Fact | null {
   return wraps.some(({ id }) => namedSteps(step).includes(id)) ? establishes : null;
 }
 
-/** Returns the uses and restrictions that the step changes or may lose on purpose. */
+/** Returns the attributes that the step sets, and the restrictions that it may lose. The gate reads other consent itself. */
 export function differencesOf({ with: { attributes, 'allow-lost': allowed } }: Step, scope: Scope): readonly string[] {
   const literal = attributes?.kind === 'literal' ? attributes.value : undefined;
-  const changed = Object.keys(attributes?.kind === 'map' ? attributes.entries : (literal ?? {}));
+  // Sorted, because the uses in their usual order have another meaning in stored plans; see plan-model/facts.ts.
+  const changed = Object.keys(attributes?.kind === 'map' ? attributes.entries : (literal ?? {})).sort();
   const lost = allowed !== undefined && isTemplateKnown(allowed, scope) ? String(templateValue(allowed, scope)) : '';
-  return [...changed, ...lost.split(/, */).filter((name) => name !== '')];
+  return [...changed, ...RESTRICTION_NAMES.filter((name) => lossesIn(lost).includes(name))];
 }
 
 export const isArrivalFact = (fact: Fact | null): fact is FreshArrival['kind'] =>

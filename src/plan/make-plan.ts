@@ -5,7 +5,6 @@ import type { Fact } from '../device/action-spec.ts';
 import type { BoundDevice } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
-import { USAGE_ATTRIBUTES } from '../keys/key-record.ts';
 import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import { digestDocument, documentDigest, type HeadWithoutDigest, hashItems, planDevice } from '../plan-model/digest.ts';
@@ -193,9 +192,7 @@ export function stepLine(
   const object = destroyedObjects(step);
   const establishes = factOf(step, playbook);
   const work = workOf(step, playbook);
-  // The plan names the uses that such a device changes, and nobody can correct them there.
-  const uses = devices.get(step.target)?.description.capabilities.hasNoUsageFlags ? USAGE_ATTRIBUTES : [];
-  const differs = isArrivalFact(establishes) ? [...differencesOf(step, { inputs, steps: {} }), ...uses] : [];
+  const differs = isArrivalFact(establishes) ? differencesOf(step, { inputs, steps: {} }) : [];
   return {
     id: step.id,
     do: `${step.target}.${step.action}`,

@@ -1,5 +1,6 @@
 /** Sums up the result of `keyferry check`, for its screen and for the evidence of a whole migration. */
 
+import { quoted } from '../encoding/shell-word.ts';
 import { labelText, shownLabel } from '../keys/key-record.ts';
 import type { Decision } from '../ledger/entry.ts';
 import { FINDINGS, type Finding, isCleared } from '../ledger/gate/findings.ts';
@@ -42,6 +43,32 @@ export interface CheckReport {
   readonly isComplete: boolean;
   /** Sentences about the limits of the check, about what stays behind, and about decisions. */
   readonly notes: readonly string[];
+  /** Set if copies lack uses to whose loss nobody has consented. */
+  readonly lostUses?: LostUses | undefined;
+}
+
+export interface LostUses {
+  /** The value of `allow_lost` that settles all of them. It includes the names that are allowed already. */
+  readonly allowLost: string;
+  /** Says what is lost, and ends with the line that consents to it. */
+  readonly text: string;
+}
+
+/** `migration` is the path of the file that names the device, if there is one. */
+export function lostUsesOf(
+  results: Iterable<CheckResult>,
+  { allowed, migration }: { readonly allowed: readonly string[]; readonly migration: string | undefined },
+): LostUses | undefined {
+  const lost = new Set<string>();
+  for (const result of results)
+    if (result.finding === 'lost-use' && !isCleared(result)) for (const name of result.lost ?? []) lost.add(name);
+  if (lost.size === 0) return undefined;
+  const allowLost = [...new Set([...allowed, ...lost])].join(',');
+  const line =
+    migration === undefined
+      ? `pass this to check and to the retirement: -i ${quoted(`allow_lost=${allowLost}`)}`
+      : `write this under inputs in ${migration}: allow_lost: ${JSON.stringify(allowLost)}`;
+  return { allowLost, text: `Copies lack ${[...lost].join(', ')}. If no application needs that, ${line}` };
 }
 
 /** `unreadableRuns` may know files or services that need a key, so nothing clears a device while there are any. */
@@ -95,12 +122,23 @@ function changedNotes(objects: readonly CheckRow[]): readonly string[] {
 }
 
 /** The summary in `check --json` and in the evidence. It has neither the salt nor a fingerprint. */
-export const checkJson = ({ head, canGo, sentence, open, groups, problems, isComplete, notes }: CheckReport) => ({
+export const checkJson = ({
+  head,
+  canGo,
+  sentence,
+  open,
+  groups,
+  problems,
+  isComplete,
+  notes,
+  lostUses,
+}: CheckReport) => ({
   old: head.device.name,
   new: head.others.map(({ name }) => name),
   simulated: head.simulated ?? [],
   checkedAt: new Date(head.at).toISOString(),
   ...{ canGo, sentence, total: head.total, open, problems, complete: isComplete, notes },
+  ...(lostUses === undefined ? {} : { lostUses }),
   counts: Object.fromEntries(groups.map((group) => [group.name, group.rows.length])),
 });
 

@@ -183,6 +183,8 @@ export interface CheckDocument {
   readonly complete: boolean;
   /** Sentences about the limits of the check, about what stays behind, and about decisions. They block nothing. */
   readonly notes: readonly string[];
+  /** Only if copies lack uses: the value of `allow_lost` that consents to all these losses, and a sentence about it. */
+  readonly lostUses?: { readonly allowLost: string; readonly text: string } | undefined;
   readonly counts: Readonly<Record<string, number>>;
   readonly unusedRows: readonly string[];
   readonly items: readonly (Readonly<Record<'label' | 'id' | 'kind' | 'finding' | 'reason', string>> & {
@@ -268,6 +270,15 @@ export interface StageDocument {
 
 /** Something that people must do. */
 export interface Wait {
-  readonly what: 'signatures' | 'plaintext' | 'certificates' | 'data' | 'cut-over' | 'decision' | 'migration' | 'step';
+  readonly what:
+    | 'signatures'
+    | 'plaintext'
+    | 'certificates'
+    | 'data'
+    | 'cut-over'
+    | 'decision'
+    | 'uses'
+    | 'migration'
+    | 'step';
   readonly text: string;
 }

@@ -7,7 +7,7 @@ import { readLeaveList } from '../ledger/leave-list.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { writeRecord } from '../ledger/records.ts';
 import { consentIn } from '../ledger/run-facts.ts';
-import { type CheckReport, checkReport, checkRow } from '../report/check-report.ts';
+import { type CheckReport, checkReport, checkRow, lostUsesOf } from '../report/check-report.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { type CheckedObject, checkDevice } from '../workflows/checks/check-device.ts';
 import type { Caller, SessionOptions } from './caller.ts';
@@ -59,8 +59,12 @@ export async function checkOldDevice(
       onProgress: display.show,
     }).finally(display.stop);
     await writeRecord(options.home, checked.head, checked.objects);
+    const lostUses = lostUsesOf(
+      checked.objects.map(({ result }) => result),
+      { allowed: migration?.choices?.allowedLosses ?? lossesIn(options.input.allow_lost), migration: migration?.file },
+    );
     return {
-      report: checkReport(checked.head, checked.objects.map(checkRow), ledger.unreadable),
+      report: { ...checkReport(checked.head, checked.objects.map(checkRow), ledger.unreadable), lostUses },
       objects: checked.objects,
       unusedRows: leave?.unused ?? [],
     };

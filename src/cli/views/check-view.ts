@@ -76,7 +76,8 @@ async function showText(
       ),
     );
   }
-  if (groups.some(({ name, mayGo }) => !mayGo && name !== 'hidden'))
+  if (report.lostUses !== undefined) await screen.result(escapeControls(report.lostUses.text));
+  if (groups.some(({ name, mayGo }) => !mayGo && name !== 'hidden' && name !== 'unknown-needs'))
     await screen.result(
       'Move or replace these objects, or list them in a file for --leave, with who has decided that and why.',
     );

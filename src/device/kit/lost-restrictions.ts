@@ -3,6 +3,7 @@
  * them in `allow-lost`. Devices of a kind that knows no restrictions, such as a cloud service, lose all of them.
  * PKCS#11 devices find out which ones they keep.
  */
+import { LOSSES_PATTERN, lossesIn } from '../../keys/allowed-losses.ts';
 import { type Difference, foreignDifferences } from '../../keys/differences.ts';
 import { isKeyRef } from '../../keys/key-record.ts';
 import { namesOf, RESTRICTION_NAMES, type RestrictionName, type Restrictions } from '../../keys/restrictions.ts';
@@ -11,16 +12,14 @@ import { type ActionSpec, arrivalOf } from '../action-spec.ts';
 import type { Finding } from '../adapter.ts';
 import { type Arguments, block, note } from './action.ts';
 
-const NAME = `(${RESTRICTION_NAMES.join('|')})`;
-
 /** Text with commas, because an input of a playbook can only be text. */
 export const allowLost = optional({
   kind: 'string',
-  pattern: `^(${NAME}(, *${NAME})*)?$`,
-  description: `Restrictions that the new key may lack, with commas between them: ${RESTRICTION_NAMES.join(', ')}`,
+  pattern: LOSSES_PATTERN,
+  description: `Restrictions that the new key may lack, with commas between them: ${RESTRICTION_NAMES.join(', ')}. The names of uses are accepted, and count only for the gate`,
 });
 
-export const allowedLosses = (text = ''): ReadonlySet<string> => new Set(text.split(/, */));
+export const allowedLosses = (text = ''): ReadonlySet<string> => new Set(lossesIn(text));
 
 /**
  * Names the argument, and the input that sets it in the playbooks that come with keyferry. The value keeps what the

@@ -17,7 +17,15 @@ import type { BoundDevice } from '../../device/adapter.ts';
 import { readsOriginal } from '../../device/files/changed-file.ts';
 import { readRecord } from '../../device/files/reencrypted-file.ts';
 import { formsOfName } from '../../keys/key-name.ts';
-import { canReadData, isOtherKcv, type KeyRecord, type KeyRef, type Locator, usesIn } from '../../keys/key-record.ts';
+import {
+  canReadData,
+  isOtherKcv,
+  type KeyRecord,
+  type KeyRef,
+  type Locator,
+  USAGE_ATTRIBUTES,
+  usesIn,
+} from '../../keys/key-record.ts';
 import type { Consent } from '../current-migration.ts';
 import { isOff } from '../entry.ts';
 import type { Ledger } from '../ledger.ts';
@@ -123,7 +131,7 @@ export class Gate {
     const isRecorded = ledger
       .findOrNamesake(record)
       ?.arrivals.some(({ state, locator }) => state === 'holds' && this.#indexes.has(locator.serial));
-    const refutes = isRecorded === true && FINDINGS[way.finding].refutes === true;
+    const refutes = isRecorded === true && FINDINGS[way.finding].refutes === true && way.lost === undefined;
     const { backup, warnings } =
       loss === 'use' || hasCopy(way)
         ? NO_NEEDS
@@ -154,7 +162,8 @@ export class Gate {
   async findWayTo(device: string, record: KeyRecord): Promise<Way> {
     const own = this.#indexOf(device);
     const old = new OldKey(own.bound, record, this.ledger.find(record), this.#options.salt);
-    return await findWay({ old, others: this.#others(own) });
+    // The key has arrived, whatever uses its copy lacks.
+    return await findWay({ old, others: this.#others(own), allowedLosses: USAGE_ATTRIBUTES });
   }
 
   /**
@@ -257,9 +266,10 @@ export class Gate {
     return [...this.#indexes.values()].filter((index) => index !== own);
   }
 
-  #search(old: OldKey, own: DeviceIndex, { loss, fresh }: KeyQuestion): WaySearch {
+  #search(old: OldKey, own: DeviceIndex, { loss, fresh, allowedLosses: given = [] }: KeyQuestion): WaySearch {
     const confirmedSince = loss === 'use' ? undefined : this.#options.now() - RECEIPT_DAYS * DAY_MS;
-    return { old, others: this.#others(own), fresh, confirmedSince };
+    const written = this.ledger.choicesOf(old.record.locator.serial).flatMap(({ allowedLosses = [] }) => allowedLosses);
+    return { old, others: this.#others(own), fresh, confirmedSince, allowedLosses: [...given, ...written] };
   }
 
   async #way(search: WaySearch, own: DeviceIndex, { loss, fresh }: KeyQuestion): Promise<Way> {
@@ -301,8 +311,9 @@ export class Gate {
     }
     const isImported = question.fresh?.kind === 'service-copy' && way.on !== undefined;
     const imported = isImported ? serviceNeed(way.on.bound.settings.name, 'this run') : null;
-    const service = isKept ? null : (imported ?? (await whyServiceNeeds(old, this.ledger)));
-    if (service !== null) return as('service-need', service);
+    const service = imported ?? (await whyServiceNeeds(old, this.ledger));
+    if (service !== null && !(isSeeing ? await canFeedService(search, way) : isKept))
+      return as('service-need', service);
     if (!isSeeing || !(isGoing || question.isDataChecked)) return null;
     const files = await this.#data.needOf(old, isMoved, () => copiesOf(search, way));
     const { mayGo } = FINDINGS[way.finding];
@@ -322,7 +333,8 @@ export class Gate {
     const [hidden] = this.ledger.unreadable;
     if (hidden !== undefined)
       return `run ${hidden} cannot be read, and may know files that still need it; see keyferry status ${hidden}`;
-    const { encryption, decryption, couldEncrypt = false } = entry ?? {};
+    const { encryption, decryption, everUses = [] } = entry ?? {};
+    const couldEncrypt = everUses.some((use) => use === 'encrypt' || use === 'wrap');
     // Step 2 accepts a key that no longer encrypts, also if no run here has switched that off.
     const lacksFirstStep = couldEncrypt && isOff(decryption) && encryption?.state !== 'off';
     const isSwitchedByOthers = lacksFirstStep || decryption?.state === 'found';
@@ -343,8 +355,14 @@ export class Gate {
 }
 
 /** True if the material of the key is somewhere else, whatever else is wrong there. */
-const hasCopy = ({ finding, copy }: Way): boolean =>
-  copy !== undefined || ['same', 'confirmed', 'accepted', 'lost-restriction'].includes(finding);
+const hasCopy = ({ finding, record }: Way): boolean =>
+  record !== undefined || ['same', 'confirmed', 'accepted', 'lost-restriction'].includes(finding);
+
+/** Only a copy that can be exported now could be imported into a key service again. */
+async function canFeedService(search: WaySearch, way: Way): Promise<boolean> {
+  for await (const { record } of copiesOf(search, way)) if (record.exportable) return true;
+  return false;
+}
 
 /** Says what the ledger knows, without asking a device. */
 function recordedWay({ entry }: OldKey, others: readonly DeviceIndex[]): Way {

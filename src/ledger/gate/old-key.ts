@@ -5,7 +5,15 @@
  */
 import type { BoundDevice } from '../../device/adapter.ts';
 import { FINGERPRINT_METHODS, type FingerprintMethod, sameFingerprint } from '../../keys/fingerprint.ts';
-import { isOtherKcv, type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../../keys/key-record.ts';
+import {
+  isOtherKcv,
+  type KeyRecord,
+  type KeyRef,
+  type Locator,
+  USAGE_ATTRIBUTES,
+  type Usage,
+  usesIn,
+} from '../../keys/key-record.ts';
 import type { Arrival, KeyEntry, Mark } from '../entry.ts';
 import { crossCompare, hasMaterial, type Material, needsChallenge, readIfThere, refOn, saltBytes } from './material.ts';
 
@@ -35,10 +43,9 @@ export class OldKey {
     if (fingerprint !== null) this.#own.set(fingerprint.method, { fingerprint, salt });
   }
 
-  /** The uses that applications rely on: those that the key has now, and those that its retirement has switched off. */
+  /** The uses that applications may rely on: those that the key has now, and those that it has ever had. */
   get uses(): readonly Usage[] {
-    const now = usesIn(this.record.attributes);
-    return this.entry?.isSwitchedOff ? [...new Set([...this.entry.uses, ...now])] : now;
+    return USAGE_ATTRIBUTES.filter((use) => this.record.attributes[use] === true || this.entry?.everUses.includes(use));
   }
 
   get isSwitchedOff(): boolean {

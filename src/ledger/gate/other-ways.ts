@@ -3,13 +3,14 @@
  * successor. Every key that it relies on is read just now.
  */
 import type { BoundDevice } from '../../device/adapter.ts';
-import { type KeyRecord, type Locator, locatorName, type Usage, usesIn } from '../../keys/key-record.ts';
-import { namesOf } from '../../keys/restrictions.ts';
+import { idleUses } from '../../keys/idle-uses.ts';
+import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '../../keys/key-record.ts';
 import type { Arrival } from '../entry.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { FINDINGS, type Finding } from './findings.ts';
 import { hasCode, hasMaterial, type Material, readIfThere, refOn, saltBytes } from './material.ts';
 import type { Match, OldKey } from './old-key.ts';
+import { lacking, weaknessOf } from './weakness.ts';
 
 export interface Way {
   readonly finding: Finding;
@@ -25,6 +26,8 @@ export interface Way {
   readonly isService?: boolean;
   /** The copy as it was read just now. Set if it has the same material, or if a run has accepted it. */
   readonly record?: KeyRecord;
+  /** Set if the copy is fine, except that it lacks these uses. People can consent to each name in `allow_lost`. */
+  readonly lost?: readonly string[];
 }
 
 /** A copy or successor that the run has created for the key a moment ago. The ledger does not know it yet. */
@@ -44,6 +47,8 @@ export interface WaySearch {
   readonly fresh?: FreshArrival | undefined;
   /** If set, a receipt counts only if it is newer than this time, in milliseconds since the epoch. */
   readonly confirmedSince?: number | undefined;
+  /** The names of the uses and restrictions that a copy may lack. */
+  readonly allowedLosses?: readonly string[];
   /** True if no further copy is looked for on a device that has a good one. */
   readonly isOneEnough?: true;
 }
@@ -81,8 +86,12 @@ export async function* copiesOf(search: WaySearch, first: Way): AsyncIterable<Co
 export async function findWay(search: WaySearch): Promise<Way> {
   const { others } = search;
   const ways: Way[] = [];
-  for await (const way of waysTo({ ...search, isOneEnough: true })) {
-    ways.push(way);
+  let partial: Way | undefined;
+  for await (const found of waysTo({ ...search, isOneEnough: true })) {
+    if (found.lost !== undefined) partial = together(partial, found);
+    const way = found.lost !== undefined && partial !== undefined ? partial : found;
+    // The newest partial way includes the earlier ones.
+    ways.splice(way === partial ? 0 : ways.length, 0, way);
     if (way.finding === 'same' && way.isService !== true) break;
   }
   const good = ways.filter(({ finding }) => FINDINGS[finding].mayGo);
@@ -93,6 +102,17 @@ export async function findWay(search: WaySearch): Promise<Way> {
     good[0] ??
     mostTelling(ways) ?? { finding: 'only-here', reason: none }
   );
+}
+
+/** A use is not lost if another copy has it. */
+function together(earlier: Way | undefined, next: Way): Way {
+  if (earlier === undefined) return next;
+  const lost = (earlier.lost ?? []).filter((name) => next.lost?.includes(name));
+  const [main, other] = earlier.isService === true ? [next, earlier] : [earlier, next];
+  const names = [...new Set([main, other].map(({ on }) => on?.bound.settings.name))].join(' and ');
+  if (lost.length > 0) return { ...main, lost, reason: `each of its copies on ${names} ${lacking(lost)}` };
+  const finding = main.copy === undefined || other.copy === undefined ? 'accepted' : 'same';
+  return { ...main, finding, lost: undefined, reason: `its copies on ${names} have all its uses between them` };
 }
 
 export const isPretence = (old: BoundDevice, other: BoundDevice): boolean =>
@@ -143,7 +163,7 @@ async function* copiesOn(index: DeviceIndex, search: WaySearch, known: Known | u
 /** `isKnown`: the candidate has the name of the copy that a run has recorded. Returns null if there is no such key. */
 async function judgeCandidate(
   holder: BoundDevice,
-  { old }: WaySearch,
+  { old, allowedLosses }: WaySearch,
   candidate: Locator,
   { known, isKnown }: { readonly known: Known | undefined; readonly isKnown: boolean },
 ): Promise<Way | null> {
@@ -159,61 +179,48 @@ async function judgeCandidate(
   if (copy === null) return null;
   if (match?.isSame === false || copy === undefined)
     return { finding: 'other-key', reason: `the key with its name on ${name} has other material` };
-  const isService = known?.kind === 'service-copy';
-  const weakness = weaknessOf(copy, { uses: old.uses, restrictions: old.record.restrictions }, known);
-  if (weakness !== null) return { finding: weakness.finding, reason: `its copy on ${name} ${weakness.reason}` };
+  const expected = {
+    uses: old.uses.filter((use) => !idleUses(old.record).includes(use)),
+    restrictions: old.record.restrictions,
+  };
+  const weakness = weaknessOf(copy, expected, [...(known?.by.differs ?? []), ...(allowedLosses ?? [])]);
+  const way = await sameness(old, { name, key, match, known: isKnown ? known : undefined });
+  const seen = FINDINGS[way.finding].mayGo ? { ...way, isService: known?.kind === 'service-copy', record: copy } : null;
+  if (weakness === null) return seen ?? way;
+  const reason = `its copy on ${name} ${weakness.reason}`;
+  if (weakness.lost === undefined)
+    return { ...weakness, reason, record: copy.unusableState ? undefined : seen?.record };
+  // Consent would not help a key that nothing proves to be the copy.
+  return seen === null ? way : { ...seen, ...weakness, reason };
+}
+
+interface Candidate {
+  /** The name of its device. */
+  readonly name: string;
+  readonly key: KeyRef;
+  readonly match: Match;
+  /** Set if a run has recorded this key as the copy. */
+  readonly known: Known | undefined;
+}
+
+/** Says what proves that the candidate has the material of the old key. */
+async function sameness(old: OldKey, { name, key, match, known }: Candidate): Promise<Way> {
   if (match !== null)
-    return {
-      finding: 'same',
-      reason: `the same key is on ${name}`,
-      copy: key.locator,
-      salt: key.salt,
-      isService,
-      record: copy,
-    };
-  const wasSource = isKnown && known !== undefined && known.state !== 'lost' ? await old.wasSourceOf(known) : undefined;
+    return { finding: 'same', reason: `the same key is on ${name}`, copy: key.locator, salt: key.salt };
+  const wasSource = known !== undefined && known.state !== 'lost' ? await old.wasSourceOf(known) : undefined;
   if (wasSource === false)
     return { finding: 'other-key', reason: `it has other material than the key that was copied to ${name}` };
   const run = `run ${known?.by.run}${known?.at === undefined ? '' : ` on ${new Date(known.at).toISOString().slice(0, 10)}`}`;
   // A service lets nobody compare some keys later, but it also lets nobody change their material.
-  if (wasSource !== undefined && isService && known?.isCompared)
+  if (wasSource !== undefined && known?.kind === 'service-copy' && known.isCompared)
     return {
       finding: 'same',
       reason: `${run} compared it with the key on ${name}, which still exists`,
       copy: key.locator,
-      isService,
-      record: copy,
     };
   if (wasSource !== undefined && known?.by.isWeak)
-    return { finding: 'accepted', reason: `it cannot be compared, and ${run} accepted that`, isService, record: copy };
+    return { finding: 'accepted', reason: `it cannot be compared, and ${run} accepted that` };
   return { finding: 'not-comparable', reason: `nothing can compare it with the key with its name on ${name}` };
-}
-
-interface Expected extends Pick<KeyRecord, 'restrictions'> {
-  readonly uses: readonly Usage[];
-}
-
-/**
- * Says what a copy or successor lacks, as the end of a sentence about it. Differences that the plan of its run has
- * named do not count. A key service gives each key one purpose, so its uses always differ.
- */
-export function weaknessOf(
-  copy: KeyRecord,
-  { uses, restrictions = {} }: Expected,
-  known: (Pick<Arrival, 'kind'> & { readonly by: Pick<Arrival['by'], 'differs'> }) | undefined,
-): Pick<Way, 'finding' | 'reason'> | null {
-  const named = known?.by.differs ?? [];
-  if (copy.unusableState !== undefined)
-    return { finding: 'lost-use', reason: `cannot be used (${copy.unusableState})` };
-  const compared = known?.kind === 'service-copy' ? [] : uses;
-  const lost = compared.filter((use) => copy.attributes[use] === false && !named.includes(use));
-  if (lost.length > 0) return { finding: 'lost-use', reason: `cannot ${lost.join(', ')}` };
-  const dropped = namesOf(restrictions).filter(
-    (each) => copy.restrictions?.[each] !== restrictions[each] && !named.includes(each),
-  );
-  return dropped.length === 0
-    ? null
-    : { finding: 'lost-restriction', reason: `lacks the restriction ${dropped.join(', ')}` };
 }
 
 /** Returns null if the successor is on its device with the material that its run has recorded. */
@@ -247,7 +254,7 @@ async function successorOn(index: DeviceIndex, old: OldKey, known: Known): Promi
   const successor = await holder.device.read(refOn(holder, known.locator, materialOfSuccessor(known)), { kcv: false });
   // A successor may have another type, which knows other uses. So only the main use of the old key is compared.
   const main = old.uses.find((use) => use === 'decrypt') ?? old.uses.find((use) => use === 'sign');
-  const weakness = weaknessOf(successor, { uses: main === undefined ? [] : [main] }, known);
+  const weakness = weaknessOf(successor, { uses: main === undefined ? [] : [main] }, known.by.differs);
   if (weakness !== null || usesIn(successor.attributes).length === 0)
     return { finding: 'lost-successor', reason: `its successor on ${name} ${weakness?.reason ?? 'has no use left'}` };
   return { finding: 'replaced', reason: `its successor is on ${name}` };

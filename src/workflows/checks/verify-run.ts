@@ -15,7 +15,7 @@ import { isOtherKcv, type KeyRecord, type KeyRef, type Locator, type Usage, uses
 import type { Mark, Witness } from '../../ledger/entry.ts';
 import type { Gate } from '../../ledger/gate/gate.ts';
 import { hasCode, hasMaterial, needsChallenge, readIfThere, refOn, saltBytes } from '../../ledger/gate/material.ts';
-import { weaknessOf } from '../../ledger/gate/other-ways.ts';
+import { weaknessOf } from '../../ledger/gate/weakness.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { witnessOf } from '../../ledger/run-facts.ts';
 import { type ArrivedCopy, copiesOnTarget } from '../../plan/compare-inventory.ts';
@@ -362,7 +362,9 @@ async function whyWeak(
   const kind = isReplaced ? 'successor' : (['service-copy', 'copy'] as const).find(has);
   if (kind === undefined || hasMovedOn(ledger, target.locator)) return null;
   const arrived = await holder.device.read({ ...target, salt: plan.salt }, { kcv: false });
-  const uses = usesIn(planned?.attributes ?? {});
+  // The run could not choose the uses on such a device. Whether their loss matters is a question for `check`.
+  const isFixed = kind === 'service-copy' || holder.description.capabilities.hasNoUsageFlags === true;
+  const uses = isFixed ? [] : usesIn(planned?.attributes ?? {}).filter((use) => arrived.attributes[use] !== undefined);
   const expected =
     planned !== null && isReplaced
       ? { uses: usesOfSuccessor(arrived, planned) }
@@ -371,7 +373,7 @@ async function whyWeak(
   const creator =
     planned && ledger?.find(planned)?.arrivals.find(({ locator }) => locator.serial === target.locator.serial);
   const differs = [...witness.differs, ...(creator?.by.differs ?? [])];
-  return weaknessOf(arrived, expected, { kind, by: { differs } })?.reason ?? null;
+  return weaknessOf(arrived, expected, differs)?.reason ?? null;
 }
 
 /** A successor must decrypt and sign as the old key does. But a pair of another type, such as EC, cannot decrypt. */

@@ -1,0 +1,37 @@
+/** Says what a copy or successor lacks. A notice in a plan is no consent, so only names that people have given count. */
+import type { KeyRecord, Usage } from '../../keys/key-record.ts';
+import { namesOf } from '../../keys/restrictions.ts';
+
+interface Expected extends Pick<KeyRecord, 'restrictions'> {
+  readonly uses: readonly Usage[];
+}
+
+export interface Weakness {
+  readonly finding: 'lost-use' | 'lost-restriction';
+  /** The end of a sentence about the copy. */
+  readonly reason: string;
+  /** Set if the copy lacks nothing but these uses. */
+  readonly lost?: readonly string[] | undefined;
+}
+
+/** Returns the end of a sentence about a copy that lacks these uses. */
+export const lacking = (lost: readonly string[]): string => `cannot ${lost.join(', ')}`;
+
+/** `allowed` has the uses and restrictions that the copy may lack. A use that its device does not show is lost. */
+export function weaknessOf(
+  copy: KeyRecord,
+  { uses, restrictions = {} }: Expected,
+  allowed: readonly string[],
+): Weakness | null {
+  if (copy.unusableState !== undefined)
+    return { finding: 'lost-use', reason: `cannot be used (${copy.unusableState})` };
+  const lost = uses.filter((use) => copy.attributes[use] !== true && !allowed.includes(use));
+  const dropped = namesOf(restrictions).filter(
+    (each) => copy.restrictions?.[each] !== restrictions[each] && !allowed.includes(each),
+  );
+  if (lost.length > 0)
+    return { finding: 'lost-use', reason: lacking(lost), lost: dropped.length === 0 ? lost : undefined };
+  return dropped.length === 0
+    ? null
+    : { finding: 'lost-restriction', reason: `lacks the restriction ${dropped.join(', ')}` };
+}
