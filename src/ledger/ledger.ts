@@ -1,7 +1,8 @@
 /**
  * The ledger knows where each object of the old devices stands, and what proves it. Every object begins as "only on the
  * old device", and only a fact changes that. Facts come from runs (run-facts.ts), and from inventories and checks
- * (records.ts). The migrations add what people have written down (current-migration.ts). Screens and pages are views of the ledger, and the gate reads it.
+ * (records.ts). The migrations add what people have written down (current-migration.ts). Screens and pages are views of
+ * the ledger, and the gate reads it.
  */
 import { withoutBackupMark } from '../keys/backup-mark.ts';
 import { formsOfKey } from '../keys/key-name.ts';

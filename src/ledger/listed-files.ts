@@ -1,7 +1,7 @@
 /**
  * Knows which files and data keys were encrypted with an old key, and which of them still need it. This file has the
- * lists that runs have read, and manifest-rows.ts those of today. Other data can exist anywhere, so an old key counts as needed until somebody says in the input
- * `elsewhere` that nothing else needs it.
+ * lists that runs have read, and manifest-rows.ts those of today. Other data can exist anywhere, so an old key counts
+ * as needed until somebody says in the input `elsewhere` that nothing else needs it.
  */
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import type { Locator } from '../keys/key-record.ts';

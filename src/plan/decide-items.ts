@@ -235,7 +235,8 @@ function draftOf({ source }: Candidate, context: PreviewContext, mechanism: stri
 
 /**
  * Finds the copies of keys that have no fingerprint, for example because they were retired and have no use left. The
- * fingerprints that earlier runs recorded count then. Also finds the copies that a run has accepted with `verify: weak`.
+ * fingerprints that earlier runs recorded count then. Also finds the copies that a run has accepted with `verify:
+ * weak`.
  */
 async function findEarlierCopies(
   drafts: readonly Draft[],
@@ -250,7 +251,8 @@ async function findEarlierCopies(
     if (record === null || entry === undefined) return;
     if (entry.arrivals.some(({ by, kind, state }) => by.isWeak && kind !== 'successor' && state === 'holds')) {
       const way = await gate.findWayTo(over.from, record);
-      if (way.finding === 'accepted') return conclude(draft, 'duplicate', `already on ${way.on?.bound.settings.name}: ${way.reason}`);
+      if (way.finding === 'accepted')
+        return conclude(draft, 'duplicate', `already on ${way.on?.bound.settings.name}: ${way.reason}`);
     }
     const { arrival } = entry;
     if (record.locator.fingerprint !== null || arrival?.kind !== 'copy') return;

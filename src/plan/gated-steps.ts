@@ -28,7 +28,10 @@ export function factOf(step: Step, playbook: Steps): Fact | null {
   return wraps.some(({ id }) => namedSteps(step).includes(id)) ? establishes : null;
 }
 
-/** Returns the attributes that the step sets, and the restrictions that it may lose. The gate reads other consent itself. */
+/**
+ * Returns the attributes that the step sets, and the restrictions that it may lose. The gate reads other consent
+ * itself.
+ */
 export function differencesOf({ with: { attributes, 'allow-lost': allowed } }: Step, scope: Scope): readonly string[] {
   const literal = attributes?.kind === 'literal' ? attributes.value : undefined;
   // Sorted, because the uses in their usual order have another meaning in stored plans; see plan-model/facts.ts.

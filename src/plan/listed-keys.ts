@@ -80,7 +80,9 @@ function formsOfRow({ name, label, id }: KeyRow): readonly string[] {
   return [[...(label === undefined ? [] : formsOfName(label).slice(0, 1)), ...(id ? [`id ${id}`] : [])].join()];
 }
 
-/** Returns a function that gives the wave of a listed key, an empty text without a wave, and undefined for other keys. */
+/**
+ * Returns a function that gives the wave of a listed key, an empty text without a wave, and undefined for other keys.
+ */
 export function waveFinder(list: KeyList): (key: Locator) => string | undefined {
   const waves = new Map<string, string>();
   for (const row of 'rows' in list ? list.rows : [])

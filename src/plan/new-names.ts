@@ -47,8 +47,8 @@ export function namesOnTarget({ playbook, devices, gate, migration }: PreviewCon
 }
 
 /**
- * Gives each row without `new-key` the name of the copy or successor of its key, if that is another one. In a migration,
- * a row is blocked unless its key has one, because any other key on the target could have the name.
+ * Gives each row without `new-key` the name of the copy or successor of its key, if that is another one. In a
+ * migration, a row is blocked unless its key has one, because any other key on the target could have the name.
  */
 export async function withNewKeys(
   files: readonly SourceFile[],

@@ -59,9 +59,12 @@ test.each(['', 'my_x20_key', 'key:v2', ':wrapping_key', `keyferry-${'0'.repeat(3
   },
 );
 
+/** An AES key in Vault only encrypts and decrypts. */
+const CONSENT = ['-i', 'allow_lost=sign,verify,wrap,unwrap,derive'];
+
 test('plan, verify, check and rollback notice another key under the name of a copy, and a rollback keeps a new version', async () => {
   const fixture = await migrated(3);
-  expect((await fixture.keyferry('check', 'source', 'target')).code).toBe(0);
+  expect((await fixture.keyferry('check', 'source', 'target', ...CONSENT)).code).toBe(0);
   change(fixture, 'payments-0001', () => OTHER);
   change(fixture, 'payments-0002', (key = OTHER) => ({ ...key, versions: [...key.versions, ...OTHER.versions] }));
   expect(await actions(fixture, 'to-vault')).toEqual(['block', 'duplicate', 'duplicate']);
@@ -131,13 +134,13 @@ test('old keys that are switched off are destroyed only if Vault still has their
   const { run } = await atDay(-31, async () => {
     const move = await fixture.run('to-vault.yaml');
     const copy = change(fixture, 'payments-0001', () => OTHER);
-    expect(await actions(fixture, RETIREMENT[0])).toEqual(['block', 'move']);
+    expect(await actions(fixture, RETIREMENT[0], ...CONSENT)).toEqual(['block', 'move']);
     change(fixture, 'payments-0001', () => copy ?? null);
     for (const step of RETIREMENT)
-      expect((await fixture.json('run', step, '--yes')).summary).toMatchObject({ migrated: 2 });
+      expect((await fixture.json('run', step, '--yes', ...CONSENT)).summary).toMatchObject({ migrated: 2 });
     return move;
   });
-  const destroy = ['retire-keys-3-destroy.yaml', '-i', 'elsewhere=nothing'];
+  const destroy = ['retire-keys-3-destroy.yaml', '-i', 'elsewhere=nothing', ...CONSENT];
   const copy = change(fixture, 'payments-0001', () => OTHER);
   expect(await actions(fixture, ...destroy)).toEqual(['block', 'move']);
   change(fixture, 'payments-0001', () => copy ?? null);

@@ -149,7 +149,10 @@ export async function outputFields(lines: Record<'json' | 'csv', readonly string
   return { json, csv };
 }
 
-/** The entries of the package, the values that each of them exports, and the methods of a session. Only inside of a test. */
+/**
+ * The entries of the package, the values that each of them exports, and the methods of a session. Only inside of a
+ * test.
+ */
 export async function exportedValues(): Promise<Entries> {
   const { exports }: { exports: Record<string, { default?: string }> } = JSON.parse(readShipped('package.json'));
   const entries: Record<string, string[]> = { 'package.json exports': Object.keys(exports) };

@@ -1,4 +1,6 @@
-/** Says what a copy or successor lacks. A notice in a plan is no consent, so only names that people have given count. */
+/**
+ * Says what a copy or successor lacks. A notice in a plan is no consent, so only names that people have given count.
+ */
 import type { KeyRecord, Usage } from '../../keys/key-record.ts';
 import { namesOf } from '../../keys/restrictions.ts';
 

@@ -40,7 +40,7 @@ async function warningsOf(
       others.map((key) => arrived(key, 'replaced')),
     ),
     recordedRun(3, 'result', FILES, { inputs }),
-    recordedRun(4, 'result-in-place', inPlace, { inputs }),
+    ...(inPlace.length === 0 ? [] : [recordedRun(4, 'result-in-place', inPlace, { inputs })]),
     recordedRun(
       5,
       'encryption-off',
