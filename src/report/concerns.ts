@@ -54,6 +54,7 @@ export function concernsOf(runs: KnownRuns, places: Places): readonly Concern[] 
   const isLeaving = ({ entry }: PlacedKey): boolean => ledger.devices.get(entry.locator.serial)?.isLeaving === true;
   return [
     ...runs.unreadable.map((text) => ({ text, keys: [], command: null, turn: 'never' as const })),
+    ...unknownNeeds(places, ledger),
     ...runs.records.filter(({ isOver }) => !isOver).map(unfinishedRun),
     ...failures(runs, (byPlace.get('needsAttention') ?? []).filter(hasFailed).map(failedKey), 'key'),
     ...failures(
@@ -264,6 +265,16 @@ function serviceNeeds({ keys: placed }: Places, ledger: Ledger): readonly Concer
       `${form(all, 'is', 'are')} on ${route.target?.name}, which needs the material again after a loss or an expiry. ` +
       `Keep ${route.source.name} until another HSM or a tried backup has ${form(all, 'it', 'them')}.`;
     return about(group, rest, null, 'never');
+  });
+}
+
+/** A migration or a manifest that cannot be read may need any key that still exists. */
+function unknownNeeds({ keys: placed }: Places, ledger: Ledger): readonly Concern[] {
+  const serials = new Set(placed.flatMap(({ entry }) => (entry.destroyed === undefined ? entry.locator.serial : [])));
+  const migrations = new Set([...serials].flatMap((serial) => ledger.migrationsOf(serial)));
+  return [...migrations].flatMap(({ problem, manifest }) => {
+    const reason = problem ?? (manifest?.problem && `the manifest has a mistake (${manifest.problem}); correct it`);
+    return reason ? { text: `Keep every old key: ${reason}.`, keys: [], command: null, turn: 'never' as const } : [];
   });
 }
 

@@ -11,6 +11,7 @@ const WAITS: Readonly<Record<Wait['what'], string>> = {
   certificates: 'certificates',
   data: 'a list of the encrypted data',
   'cut-over': 'the cut-over',
+  uses: 'consent to the uses that copies lack, with allow_lost in the migration',
   decision: 'a decision about objects that still need the old device',
   migration: 'keys that have not moved',
   step: 'keys for which the step is not possible yet',

@@ -132,8 +132,9 @@ export class Gate {
       .findOrNamesake(record)
       ?.arrivals.some(({ state, locator }) => state === 'holds' && this.#indexes.has(locator.serial));
     const refutes = isRecorded === true && FINDINGS[way.finding].refutes === true && way.lost === undefined;
+    // Only a copy that can unwrap opens a backup, whatever losses people have allowed.
     const { backup, warnings } =
-      loss === 'use' || hasCopy(way)
+      loss === 'use' || (hasCopy(way) && way.record?.attributes.unwrap !== false)
         ? NO_NEEDS
         : await pairNeeds(own.bound, record, { ...this.#options, wantsWarnings });
     const need =
@@ -302,7 +303,7 @@ export class Gate {
     const unknown = this.#whyUnknown(old.record);
     if (unknown !== null) return as('unknown-needs', unknown);
     const [isGoing, isMoved, isSeeing] = [question.loss !== 'use', hasCopy(way), this.#options.mayUseKeys !== false];
-    const isKept = isMoved && way.isService !== true;
+    const isKept = isMoved && way.isService !== true && way.finding !== 'lost-use';
     if (isGoing && !isKept && this.ledger.folders.get(old.record.locator.serial)?.isBackup)
       return as('opens-backup', 'its file is part of a backup, from which keyferry deletes nothing');
     if (isSeeing && way.finding === 'lost-successor') {
