@@ -79,7 +79,7 @@ export async function compareInventory(
   plan: Plan,
   devices: ReadonlyMap<string, BoundDevice>,
   playbook: Playbook,
-  onInventory?: (keys: readonly KeyRecord[]) => void,
+  { onInventory, ledger }: Pick<MakePlanOptions, 'onInventory' | 'ledger'> = {},
 ): Promise<InventoryComparison> {
   const { over } = playbook;
   if (over === null) return UNCHANGED;
@@ -91,7 +91,9 @@ export async function compareInventory(
   // The source key may have changed since it was moved, for example because it was retired. Its copy is still good.
   const unchanged = planned.filter(({ index }) => changes[index]?.isSameKey !== false);
   const copies =
-    over.kind === 'keys' ? await copiesOnTarget(plan.head, unchanged, { devices, playbook }) : UNCHANGED.finished;
+    over.kind === 'keys'
+      ? await copiesOnTarget(plan.head, unchanged, { devices, playbook, ledger })
+      : UNCHANGED.finished;
   // If no step brings the key to the target, for example because the plan retires it, the run itself finds out what is
   // left to do.
   const finished = new Map([...copies].filter(([index, { key }]) => key !== null || (changes[index] ?? null) !== null));

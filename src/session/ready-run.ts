@@ -19,6 +19,7 @@ import { bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
 import type { Caller, SessionOptions } from './caller.ts';
 import { readPlaybook } from './named-playbook.ts';
 import { namedPlaybook, packageVersion } from './package-files.ts';
+import { ledgerIn } from './read-ledger.ts';
 import type { ReadyRun } from './start-run.ts';
 
 export interface ListOptions {
@@ -151,8 +152,14 @@ async function withPlanFile<Result>(
     checkPlanDevices(plan.head, bound.devices);
     requirePlannedPlugIns(plan.head, bound);
     await bound.claimItems(() => plan.items);
-    const since = await compareInventory(plan, bound.devices, bound.playbook, (keys) => {
-      bound.inventory.keys = keys;
+    const since = await compareInventory(plan, bound.devices, bound.playbook, {
+      onInventory: (keys) => {
+        bound.inventory.keys = keys;
+      },
+      // Only the ledger knows whether a run has generated the key that has a successor's name.
+      ledger: playbook.each.some(({ spec }) => spec.establishes === 'successor')
+        ? await ledgerIn(options.home)
+        : undefined,
     });
     return await use({ bound, run, plan, ...since });
   } finally {
