@@ -2,7 +2,7 @@
 import { isPublicObject, type OtherObject } from '../device/adapter.ts';
 import { compactLocator } from '../keys/compact-record.ts';
 import { type Dated, type KeyEntry, type KeyView, newer, type ObjectEntry, type Witness } from './entry.ts';
-import { FINDINGS, isCleared } from './gate/findings.ts';
+import { FINDINGS, isCleared, NO_STATEMENT } from './gate/findings.ts';
 import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';
 import { type CheckResult, notesOf, type RecordHead, type StoredRecord } from './records.ts';
 
@@ -119,5 +119,6 @@ function addResult(
   const isListed = file !== undefined && ledger.filesOf(entry).some(({ path }) => path === files.pathOf(file));
   const runs = isListed ? [files.stateOf(file) ?? []].flat() : entry.outcomes;
   const isDoneSince = (file !== undefined && !isListed) || runs.some((run) => run.state === 'done' && run.at > at);
-  entry.objection = isCleared(result) || isDoneSince ? undefined : { by, at, reason };
+  // The ledger itself knows whether the statement about other data is still missing.
+  entry.objection = isCleared(result) || isDoneSince || reason === NO_STATEMENT ? undefined : { by, at, reason };
 }

@@ -16,9 +16,9 @@ test('the page of the whole migration shows each stage only when it is reached, 
   const fixture = new MigrationFixture();
   await fixture.fill('pay-', 3);
   await fixture.fill('data-', 1, { isExportable: false });
-  fixture.describe('inputs: { wrapping_bits: 2048, elsewhere: "no data of R&D, says Anna Berg" }');
+  fixture.describe('inputs: { wrapping_bits: 2048 }');
   expect((await fixture.keyferry('overview')).stderr).toContain('keyferry migrate');
-  const { runs } = await fixture.migrate(0);
+  const { runs } = await fixture.migrate(4);
   expect(await pageOf(fixture)).toMatchObject({
     headline: '4 of 4 keys are moved or replaced, but 1 still waits for data or a certificate.',
     stages: [4, 3, 0, 0, 0],
@@ -28,6 +28,8 @@ test('the page of the whole migration shows each stage only when it is reached, 
   expect(oldReport).toContain('the whole migration has 1 open point');
   expect(oldReport).not.toContain('List this data');
 
+  fixture.describe('inputs: { wrapping_bits: 2048, elsewhere: "no data of R&D, says Anna Berg" }');
+  expect((await pageOf(fixture)).stages).toEqual([4, 4, 0, 0, 0]);
   await fixture.retire(0, 1);
   expect((await pageOf(fixture)).stages).toEqual([4, 4, 4, 0, 0]);
   await fixture.retire(0, 2);

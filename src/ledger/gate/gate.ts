@@ -31,7 +31,7 @@ import { isOff } from '../entry.ts';
 import type { Ledger } from '../ledger.ts';
 import { type Scene, serviceNeed, whyServiceNeeds } from './dependents.ts';
 import { DeviceIndex } from './device-index.ts';
-import { FINDINGS, type Finding } from './findings.ts';
+import { FINDINGS, type Finding, NO_STATEMENT } from './findings.ts';
 import { NO_NEEDS, type OpenFolders, pairNeeds } from './folder-pairs.ts';
 import { ListedData, whySuccessorIsNeeded } from './listed-data.ts';
 import { hasMaterial, readIfThere, refOn } from './material.ts';
@@ -50,9 +50,6 @@ import { DAY_MS } from './waiting-time.ts';
 
 /** A receipt says nothing about today if it is older than this. */
 const RECEIPT_DAYS = 30;
-
-const NO_STATEMENT =
-  'its successor cannot read its data, and nobody has said that no other data needs it; say so with elsewhere under inputs in the migration, or with -i elsewhere=… when you retire it';
 
 export interface GateOptions extends Scene {
   /** The salt of the plan or check, in hex. */
