@@ -112,9 +112,11 @@ test.each(['another copy', 'a tried backup'])('a key whose material KMS has clea
   await fixture.json('run', 'to-kms.yaml', '--yes', '--device', 'cluster=source');
   const all = (finding: string) => ({ 'payments-0001': finding, 'payments-0002': finding });
   expect(await check(fixture, 'source', 'account')).toEqual([5, all('service-need')]);
-  if (way === 'another copy') await fixture.json('run', 'hsm-to-hsm.yaml', '--yes');
+  if (way === 'another copy') await fixture.json('run', 'hsm-to-hsm.yaml', '--yes', '-i', 'extractable=true');
   else await fixture.json('run', 'hsm-backup-trial.yaml', '--yes', '-i', 'name=spare');
-  expect(await check(fixture, 'source', 'account')).toEqual([0, all('same')]);
+  // No application can use a backup, so it does not make up for the uses that KMS lacks.
+  const consent = way === 'another copy' ? [] : ['-i', 'allow_lost=sign,verify,wrap,unwrap'];
+  expect(await check(fixture, 'source', 'account', ...consent)).toEqual([0, all('same')]);
 });
 
 describe('the stored result', () => {

@@ -185,7 +185,12 @@ describe('a migration', () => {
     await fixture.json(0, 'verify');
     const { next } = await fixture.json<{ next: string }>(0, 'overview');
     expect(next).toContain('run retire-keys-1-stop-encrypting');
-    await fixture.json(0, ...next.split(' ').slice(1), '--yes');
+    const command = [...next.split(' ').slice(1), '--yes'];
+    expect(await fixture.keyferry(...command)).toMatchObject({
+      code: 3,
+      stdout: expect.stringContaining('allow_lost'),
+    });
+    await fixture.json(0, ...command, '-i', 'allow_lost=sign,verify,wrap,unwrap');
     expect(await fixture.labels('source', 'key.encrypt')).toEqual([]);
   });
 
@@ -262,7 +267,10 @@ describe('a migration', () => {
     const result = await fixture.migrate(4);
     expect([work(result), result.waitingFor]).toEqual([
       { move: 3 },
-      [{ what: 'decision', text: expect.stringContaining('From pkcs11 to yubihsm, no stage replaces keys') }],
+      [
+        { what: 'decision', text: expect.stringContaining('From pkcs11 to yubihsm, no stage replaces keys') },
+        { what: 'uses', text: expect.stringContaining('allow_lost') },
+      ],
     ]);
   });
 

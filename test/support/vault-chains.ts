@@ -28,7 +28,9 @@ export async function playChains({ fixture, files, mount, isSimulated, chainOf }
   };
   const run = (...args: string[]) => fixture.keyferry('run', '--yes', '--allow-plaintext', ...args);
   const findings = async (): Promise<string[]> => {
-    const { items } = JSON.parse((await fixture.keyferry('check', 'source', 'target', '--json', '--items')).stdout);
+    // A key from a file may also derive, which no transit key does.
+    const options = ['--json', '--items', '-i', 'allow_lost=derive'];
+    const { items } = JSON.parse((await fixture.keyferry('check', 'source', 'target', ...options)).stdout);
     return (items as { label: string; finding: string }[]).flatMap(({ label, finding }) =>
       label.startsWith('chained') ? finding : [],
     );
