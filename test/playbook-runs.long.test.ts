@@ -34,6 +34,7 @@ import {
   twoClusters,
   withAccount,
   withCertificates,
+  withKeyToShare,
   withPrimaryKeys,
   withSigningKeys,
   withTokens,
@@ -646,6 +647,12 @@ const SCENARIOS: Readonly<Record<string, (fixture: PlaybookFixture) => Promise<v
     expect(summary).toMatchObject({ total: 3, migrated: 3 });
     expect(readdirSync(join(fixture.dir, 'keys'))).toEqual([]);
     expect(await fixture.keys('cluster')).toHaveLength(3);
+  },
+  'share-keys.yaml': async (fixture) => {
+    await withKeyToShare(fixture);
+    await fixture.run('share-keys.yaml', '-i', 'user=crypto_user4');
+    expect((await fixture.keys('unwrapper')).map(({ label }) => label)).toEqual(['shared']);
+    expect(await fixture.keys('wrapper')).toEqual([]);
   },
   'split-wrap-roles.yaml': async (fixture) => {
     fixture.devices = 'devices.cluster.yaml';

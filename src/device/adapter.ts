@@ -63,7 +63,7 @@ export interface KeyDevice extends Device {
   /** Lists every key in batches. Each call reads the device again and refreshes what locators resolve to. */
   inventory(query: InventoryQuery): AsyncIterable<readonly KeyRecord[]>;
   /** Reads the key's attributes from the device. Rejects with `key-not-found` or `key-ambiguous`. */
-  read(key: KeyRef, options?: { readonly kcv?: boolean }): Promise<KeyRecord>;
+  read(key: KeyRef, options?: { readonly kcv?: boolean; readonly sharing?: boolean }): Promise<KeyRecord>;
   /** The public key, or the public key of a private key, as SubjectPublicKeyInfo (DER). */
   publicKey(key: KeyRef): Promise<Uint8Array>;
   /**

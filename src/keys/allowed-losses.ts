@@ -9,4 +9,15 @@ const NAME = `(${LOSS_NAMES.join('|')}|user:[^, ]+)`;
 export const LOSSES_PATTERN = `^(${NAME}(, *${NAME})*)?$`;
 
 export const lossesIn = (text: unknown): readonly string[] =>
-  typeof text === 'string' ? text.split(/[\s,]+/).filter((name) => name !== '') : [];
+  typeof text === 'string'
+    ? text
+        .toLowerCase()
+        .split(/[\s,]+/)
+        .filter((name) => name !== '')
+    : [];
+
+/** CloudHSM ignores the case of user names. */
+export const userLoss = (user: string): string => `user:${user.toLowerCase()}`;
+
+export const usersIn = (losses: readonly string[]): readonly string[] =>
+  losses.flatMap((name) => /^user:(.+)$/.exec(name)?.[1] ?? []);

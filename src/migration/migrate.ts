@@ -32,6 +32,7 @@ import {
   resultOf,
   resumeOwnRuns,
 } from './progress.ts';
+import { sharingStages } from './sharing.ts';
 import {
   canStart,
   type MigrationOptions,
@@ -41,7 +42,7 @@ import {
   type Stage,
   stageDocument,
 } from './stage.ts';
-import { waitsOf } from './waits.ts';
+import { isListed, waitsOf } from './waits.ts';
 
 export interface MigrateOptions extends MigrationOptions {
   readonly allowPlaintext: boolean;
@@ -51,7 +52,7 @@ export interface MigrateOptions extends MigrationOptions {
 
 export interface Attendant {
   readonly follow: Follow;
-  /** Called once, if there is work. If it rejects, no new run starts. */
+  /** Called if there is work, and once more before keys are shared. If it rejects, no new run starts. */
   readonly confirm?: ((plan: MigrationDocument) => Promise<void>) | undefined;
 }
 
@@ -92,23 +93,38 @@ export async function migrate(
     (plan.isLater === true ? stage.name !== 'data' || options.allowPlaintext : canStart(plan, consentFor(stage)));
   const startable = [...plans].filter(([stage, plan]) => isAllowed(stage, plan)).map(([stage]) => stage);
   const shown = (): StageDocument[] => [...plans.values()];
-  const planned = (): MigrationResult =>
-    resultOf({ ...work, options: { ...options, dryRun: true } }, { runs, stages: shown() });
-  if (options.dryRun) return planned();
-  if (startable.some((stage) => plans.get(stage)?.isLater !== true)) await confirm?.(planned().document);
+  const planned = (shownStages: readonly StageDocument[]): MigrationResult =>
+    resultOf({ ...work, options: { ...options, dryRun: true } }, { runs, stages: shownStages });
+  if (options.dryRun) return planned(shown());
+  if (startable.some((stage) => plans.get(stage)?.isLater !== true)) await confirm?.(planned(shown()).document);
   else startable.length = 0;
 
-  for (const stage of startable) {
-    const isPairs = stage.name === 'replace-pairs';
-    if (isPairs) await makeFolders([migration.requests, migration.certificates]);
-    const now = isPairs ? { ...stage, input: { folder: migration.requests } } : stage;
-    const { plan, result } = await runStage(work, now, consentFor(stage));
-    plans.set(stage, { ...plan, ...(result === null ? {} : { run: result.run }) });
-    if (result === null) continue;
-    runs.push(result);
-    if (result.exitCode !== 0) return resultOf(work, { runs, stages: shown() });
+  /** Returns false if a run has not ended well. */
+  const runAll = async (chosen: readonly Stage[]): Promise<boolean> => {
+    for (const stage of chosen) {
+      const isPairs = stage.name === 'replace-pairs';
+      if (isPairs) await makeFolders([migration.requests, migration.certificates]);
+      const now = isPairs ? { ...stage, input: { folder: migration.requests } } : stage;
+      const { plan, result } = await runStage(work, now, consentFor(stage));
+      plans.set(stage, { ...plan, ...(result === null ? {} : { run: result.run }) });
+      if (result === null) continue;
+      runs.push(result);
+      if (result.exitCode !== 0) return false;
+    }
+    return true;
+  };
+  if (!(await runAll(startable))) return resultOf(work, { runs, stages: shown() });
+
+  let { check, objects } = await checkOpenObjects(work);
+  const listedObjects = objects.filter((object) => isListed(object, listed));
+  for (const stage of await sharingStages(work, listedObjects))
+    plans.set(stage, stageDocument(stage, await planStage(work, stage)));
+  const sharing = new Map([...plans].filter(([stage, plan]) => stage.name === 'share' && isAllowed(stage, plan)));
+  if (sharing.size > 0) {
+    await confirm?.(planned([...sharing.values()]).document);
+    if (!(await runAll([...sharing.keys()]))) return resultOf(work, { runs, stages: shown() });
+    ({ check, objects } = await checkOpenObjects(work));
   }
-  const { check, objects } = await checkOpenObjects(work);
   const ledger = await ledgerIn(options.home, work.options);
   const waitingFor = waitsOf(work, { objects, listed, stages: shown(), ledger, lostUses: check?.lostUses, ...options });
   return resultOf(work, { runs, stages: shown(), waitingFor, check });

@@ -118,7 +118,9 @@ export const givenInputs = ({
 
 function optionsFor(work: Work, { name, playbook, input }: Stage) {
   const { migration, options } = work;
-  const from = playbook.over?.kind === 'keys' ? playbook.over.from : 'source';
+  const keysRole = playbook.over?.kind === 'keys' ? playbook.over.from : 'source';
+  // Only this stage works on the keys of the new device.
+  const from = name === 'share' ? null : keysRole;
   const given = Object.entries({ ...givenInputs(work), ...input }).filter(([each]) =>
     Object.hasOwn(playbook.inputs, each),
   );

@@ -20,6 +20,7 @@ export const STAGES = {
   certificates: 'store-certificates',
   data: 'reencrypt-data',
   'cut-over': 'commit-data',
+  share: 'share-keys',
   'retire-1': 'retire-keys-1-stop-encrypting',
   'retire-2': 'retire-keys-2-stop-decrypting',
   'retire-3': 'retire-keys-3-destroy',

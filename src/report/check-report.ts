@@ -1,6 +1,7 @@
 /** Sums up the result of `keyferry check`, for its screen and for the evidence of a whole migration. */
 
 import { quoted } from '../encoding/shell-word.ts';
+import { usersIn } from '../keys/allowed-losses.ts';
 import { labelText, shownLabel } from '../keys/key-record.ts';
 import type { Decision } from '../ledger/entry.ts';
 import { FINDINGS, type Finding, isCleared } from '../ledger/gate/findings.ts';
@@ -68,7 +69,11 @@ export function lostUsesOf(
     migration === undefined
       ? `pass this to check and to the retirement: -i ${quoted(`allow_lost=${allowLost}`)}`
       : `write this under inputs in ${migration}: allow_lost: ${JSON.stringify(allowLost)}`;
-  return { allowLost, text: `Copies lack ${[...lost].join(', ')}. If no application needs that, ${line}` };
+  const sharing =
+    usersIn([...lost]).length === 0
+      ? ''
+      : ' If the new cluster has such a user, keyferry migrate or the playbook share-keys shares the keys.';
+  return { allowLost, text: `Copies lack ${[...lost].join(', ')}.${sharing} If no application needs that, ${line}` };
 }
 
 /** `unreadableRuns` may know files or services that need a key, so nothing clears a device while there are any. */

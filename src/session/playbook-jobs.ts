@@ -11,7 +11,7 @@ const JOBS = {
   'check or retire': /^(check|retire)-/,
   'back up': /backup|restore/,
   'hand over': /^handover-/,
-  administer: /-(rotate|reimport|replicate)$|^(quorum|split|external)-/,
+  administer: /-(rotate|reimport|replicate)$|^(quorum|share|split|external)-/,
   other: /^/,
 } as const;
 

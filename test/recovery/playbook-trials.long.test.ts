@@ -40,6 +40,7 @@ const ONLY_IN_SOAK = [
   'retire-keys-1-stop-encrypting',
   'retire-keys-2-stop-decrypting',
   'rewrap-data-keys',
+  'share-keys',
   'split-wrap-roles',
   'store-certificates',
   'to-hsm',

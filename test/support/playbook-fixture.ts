@@ -144,6 +144,14 @@ export function twoClusters(fixture: PlaybookFixture): void {
   fixture.write('devices.yaml', `devices:\n${cluster('old')}${cluster('new')}`);
 }
 
+/** A cluster with several crypto users, whose first one owns the key `shared`. */
+export async function withKeyToShare(fixture: PlaybookFixture): Promise<void> {
+  fixture.devices = 'devices.cluster.yaml';
+  const step = '{ do: owner.generate-key, with: { type: aes, bits: 256, label: shared } }';
+  fixture.write('make.yaml', `keyferry: 1\nplaybook: make\ndevices: { owner: cloudhsm }\nprepare:\n  - ${step}\n`);
+  await fixture.run('make.yaml');
+}
+
 /** A simulated Vault as the device `target`, and a source with this adapter. */
 export function withVaults(fixture: PlaybookFixture, adapter: string): void {
   const device = (name: string, kind: string): string =>

@@ -29,6 +29,7 @@ import {
   withAccount,
   withCertificates,
   withKeysToRotate,
+  withKeyToShare,
   withPrimaryKeys,
   withSigningKeys,
   withSpareHsm,
@@ -247,6 +248,7 @@ export const PLAYBOOK_RUNS: Readonly<Record<string, PlaybookRun>> = {
     },
     args: ['-i', 'files=keys/*.key', '-i', 'after=shred', '--allow-plaintext'],
   },
+  'share-keys.yaml': { prepare: withKeyToShare, args: ['-i', 'user=crypto_user4'] },
   'split-wrap-roles.yaml': {
     prepare: (fixture) => {
       fixture.devices = 'devices.cluster.yaml';

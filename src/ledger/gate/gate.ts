@@ -161,7 +161,7 @@ export class Gate {
     const own = this.#indexOf(device);
     const old = new OldKey(own.bound, record, this.ledger.find(record), this.#options.salt);
     // The key has arrived, whatever uses its copy lacks.
-    return await findWay({ old, others: this.#others(own), allowedLosses: USAGE_ATTRIBUTES });
+    return await findWay({ old, others: this.#others(own), allowedLosses: USAGE_ATTRIBUTES, ignoresUsers: true });
   }
 
   /**

@@ -8,6 +8,7 @@ import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '
 import type { Arrival } from '../entry.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { FINDINGS, type Finding } from './findings.ts';
+import { lostUsers } from './lost-users.ts';
 import { hasCode, hasMaterial, type Material, readIfThere, refOn, saltBytes } from './material.ts';
 import type { Match, OldKey } from './old-key.ts';
 import { lacking, weaknessOf } from './weakness.ts';
@@ -28,6 +29,8 @@ export interface Way {
   readonly record?: KeyRecord;
   /** Set if the copy is fine, except that it lacks these uses. People can consent to each name in `allow_lost`. */
   readonly lost?: readonly string[];
+  /** The copy or successor, if `lost` names users with whom it is not shared. */
+  readonly unshared?: Locator;
 }
 
 /** A copy or successor that the run has created for the key a moment ago. The ledger does not know it yet. */
@@ -49,6 +52,8 @@ export interface WaySearch {
   readonly confirmedSince?: number | undefined;
   /** The names of the uses and restrictions that a copy may lack. */
   readonly allowedLosses?: readonly string[];
+  /** True if only the arrival of the key matters, so that nobody asks with whom it is shared. */
+  readonly ignoresUsers?: true;
   /** True if no further copy is looked for on a device that has a good one. */
   readonly isOneEnough?: true;
 }
@@ -70,7 +75,7 @@ async function* waysTo(search: WaySearch): AsyncIterable<Way> {
   const { old, others } = search;
   for (const index of others)
     for await (const way of waysOn(index, search)) {
-      const isGood = FINDINGS[way.finding].mayGo === true || way.record !== undefined;
+      const isGood = FINDINGS[way.finding].mayGo === true || way.record !== undefined || way.lost !== undefined;
       if (isGood && isPretence(old.bound, index.bound)) yield { finding: 'simulated', reason: pretenceOf(index.bound) };
       else yield { ...way, on: index };
     }
@@ -88,8 +93,9 @@ export async function findWay(search: WaySearch): Promise<Way> {
   const ways: Way[] = [];
   let partial: Way | undefined;
   for await (const found of waysTo({ ...search, isOneEnough: true })) {
-    if (found.lost !== undefined) partial = together(partial, found);
-    const way = found.lost !== undefined && partial !== undefined ? partial : found;
+    const isPartialCopy = found.lost !== undefined && found.record !== undefined;
+    if (isPartialCopy) partial = together(partial, found);
+    const way = isPartialCopy && partial !== undefined ? partial : found;
     // The newest partial way includes the earlier ones.
     ways.splice(way === partial ? 0 : ways.length, 0, way);
     if (way.finding === 'same' && way.isService !== true) break;
@@ -131,7 +137,7 @@ async function* waysOn(index: DeviceIndex, search: WaySearch): AsyncIterable<Way
   const recorded = old.entry?.arrivals.find(({ locator, state }) => locator.serial === serial && state !== 'deleted');
   const known: Known | undefined = fresh?.locator.serial === serial ? fresh : recorded;
   if (known?.kind !== 'successor') return yield* copiesOn(index, search, known);
-  const successor = await successorOn(index, old, known);
+  const successor = await successorOn(index, search, known);
   yield successor;
   if (successor.finding !== 'lost-successor') return;
   for await (const copy of copiesOn(index, search, undefined)) if (copy.finding === 'same') yield copy;
@@ -163,11 +169,11 @@ async function* copiesOn(index: DeviceIndex, search: WaySearch, known: Known | u
 /** `isKnown`: the candidate has the name of the copy that a run has recorded. Returns null if there is no such key. */
 async function judgeCandidate(
   holder: BoundDevice,
-  { old, allowedLosses }: WaySearch,
+  search: WaySearch,
   candidate: Locator,
   { known, isKnown }: { readonly known: Known | undefined; readonly isKnown: boolean },
 ): Promise<Way | null> {
-  const { name } = holder.settings;
+  const [{ old, allowedLosses = [] }, { name }] = [search, holder.settings];
   const match: Match = await old.compare(holder, candidate);
   const material = match?.isSame ? match.material : undefined;
   const key = refOn(holder, { ...candidate, fingerprint: null }, material);
@@ -182,8 +188,9 @@ async function judgeCandidate(
   const expected = {
     uses: old.uses.filter((use) => !idleUses(old.record).includes(use)),
     restrictions: old.record.restrictions,
+    lostUsers: await usersWithout(search, holder, key),
   };
-  const weakness = weaknessOf(copy, expected, [...(known?.by.differs ?? []), ...(allowedLosses ?? [])]);
+  const weakness = weaknessOf(copy, expected, [...(known?.by.differs ?? []), ...allowedLosses]);
   const way = await sameness(old, { name, key, match, known: isKnown ? known : undefined });
   const seen = FINDINGS[way.finding].mayGo ? { ...way, isService: known?.kind === 'service-copy', record: copy } : null;
   if (weakness === null) return seen ?? way;
@@ -191,7 +198,13 @@ async function judgeCandidate(
   if (weakness.lost === undefined)
     return { ...weakness, reason, record: copy.unusableState ? undefined : seen?.record };
   // Consent would not help a key that nothing proves to be the copy.
-  return seen === null ? way : { ...seen, ...weakness, reason };
+  if (seen === null) return way;
+  return { ...seen, ...weakness, reason, ...(expected.lostUsers.length > 0 && { unshared: key.locator }) };
+}
+
+async function usersWithout(search: WaySearch, holder: BoundDevice, key: KeyRef): Promise<readonly string[]> {
+  const lost = search.ignoresUsers ? [] : await lostUsers(search.old, holder, key);
+  return lost.filter((name) => !search.allowedLosses?.includes(name));
 }
 
 interface Candidate {
@@ -241,8 +254,8 @@ export async function whyLost(holder: BoundDevice, { by, locator }: Known): Prom
 const materialOfSuccessor = ({ by, locator: { fingerprint } }: Pick<Known, 'by' | 'locator'>): Material | undefined =>
   fingerprint === null ? undefined : { fingerprint, salt: by.salt };
 
-async function successorOn(index: DeviceIndex, old: OldKey, known: Known): Promise<Way> {
-  const holder = index.bound;
+async function successorOn(index: DeviceIndex, search: WaySearch, known: Known): Promise<Way> {
+  const [{ old }, holder] = [search, index.bound];
   const { name } = holder.settings;
   const loss = await whyLost(holder, known);
   if (loss !== null) return { finding: 'lost-successor', reason: loss };
@@ -251,12 +264,16 @@ async function successorOn(index: DeviceIndex, old: OldKey, known: Known): Promi
       finding: 'lost-successor',
       reason: `it has other material than the key that run ${known.by.run} replaced`,
     };
-  const successor = await holder.device.read(refOn(holder, known.locator, materialOfSuccessor(known)), { kcv: false });
+  const key = refOn(holder, known.locator, materialOfSuccessor(known));
+  const successor = await holder.device.read(key, { kcv: false });
   // A successor may have another type, which knows other uses. So only the main use of the old key is compared.
   const main = old.uses.find((use) => use === 'decrypt') ?? old.uses.find((use) => use === 'sign');
   const weakness = weaknessOf(successor, { uses: main === undefined ? [] : [main] }, known.by.differs);
   if (weakness !== null || usesIn(successor.attributes).length === 0)
     return { finding: 'lost-successor', reason: `its successor on ${name} ${weakness?.reason ?? 'has no use left'}` };
+  const lost = await usersWithout(search, holder, key);
+  if (lost.length > 0)
+    return { finding: 'lost-use', reason: `its successor on ${name} ${lacking(lost)}`, lost, unshared: key.locator };
   return { finding: 'replaced', reason: `its successor is on ${name}` };
 }
 

@@ -1,11 +1,14 @@
 /**
  * Says what a copy or successor lacks. A notice in a plan is no consent, so only names that people have given count.
  */
+import { usersIn } from '../../keys/allowed-losses.ts';
 import type { KeyRecord, Usage } from '../../keys/key-record.ts';
 import { namesOf } from '../../keys/restrictions.ts';
 
 interface Expected extends Pick<KeyRecord, 'restrictions'> {
   readonly uses: readonly Usage[];
+  /** The users who have the old key and lack the copy, by their names in `allow_lost`. */
+  readonly lostUsers?: readonly string[];
 }
 
 export interface Weakness {
@@ -17,17 +20,23 @@ export interface Weakness {
 }
 
 /** Returns the end of a sentence about a copy that lacks these uses. */
-export const lacking = (lost: readonly string[]): string => `cannot ${lost.join(', ')}`;
+export function lacking(lost: readonly string[]): string {
+  const users = usersIn(lost).map((user) => `the user ${user}`);
+  const uses = lost.filter((name) => usersIn([name]).length === 0);
+  const parts = [uses.length > 0 && `cannot ${uses.join(', ')}`, users.length > 0 && `lacks ${users.join(' and ')}`];
+  return parts.filter(Boolean).join(', and ');
+}
 
 /** `allowed` has the uses and restrictions that the copy may lack. A use that its device does not show is lost. */
 export function weaknessOf(
   copy: KeyRecord,
-  { uses, restrictions = {} }: Expected,
+  { uses, restrictions = {}, lostUsers = [] }: Expected,
   allowed: readonly string[],
 ): Weakness | null {
   if (copy.unusableState !== undefined)
     return { finding: 'lost-use', reason: `cannot be used (${copy.unusableState})` };
-  const lost = uses.filter((use) => copy.attributes[use] !== true && !allowed.includes(use));
+  const lacked = [...uses.filter((use) => copy.attributes[use] !== true), ...lostUsers];
+  const lost = lacked.filter((name) => !allowed.includes(name));
   const dropped = namesOf(restrictions).filter(
     (each) => copy.restrictions?.[each] !== restrictions[each] && !allowed.includes(each),
   );

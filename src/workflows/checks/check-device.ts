@@ -207,12 +207,12 @@ class Check {
     if (record.isUnclear) return { finding: 'unreadable', reason: record.reason ?? 'the device cannot read it' };
     const { old, consent } = this.#options;
     const question = { ...consent, device: old.role, record, loss: 'device', isClaimed: true } as const;
-    const { finding, reason, copy, salt, file, lost } = await withRetry(this.#clock, () =>
+    const { finding, reason, copy, salt, file, lost, unshared } = await withRetry(this.#clock, () =>
       this.#gate.judgeKey(question),
     );
     const found = copy === undefined ? {} : { copy: salt === this.#salt ? copy : { ...copy, fingerprint: null } };
     if (finding !== 'service-need' || copy === undefined || this.#options.spares.length === 0)
-      return { finding, reason, lost, ...found, ...(file === undefined ? {} : { file }) };
+      return { finding, reason, lost, unshared, ...found, ...(file === undefined ? {} : { file }) };
     const spare = await withRetry(this.#clock, () => this.#gateWithSpares.judgeKey(question));
     return {
       ...(spare.finding === 'same' || spare.finding === 'lost-use'

@@ -52,6 +52,17 @@ export function administeredDevice(options: AdministeredDeviceOptions): KeyDevic
 
   return {
     ...methodsOf(device),
+    async read(key, wanted) {
+      const record = await device.read(key, wanted);
+      if (wanted?.sharing !== true) return record;
+      const sharing = rights === null ? { owners: [], users: [] } : await rights.sharingOf(key);
+      return sharing === undefined ? record : { ...record, sharing };
+    },
+    async notes() {
+      const unread = `Without cloudhsm-cli and a crypto user, keyferry has not read with whom the keys on ${name} are shared. Share the new keys with the same users.`;
+      const isRead = rights === null || admin?.has('crypto-user') === true;
+      return [...((await device.notes?.()) ?? []), ...(isRead ? [] : [unread])];
+    },
     async surroundings() {
       const ofToken = (await device.surroundings?.()) ?? {};
       return admin === null ? ofToken : { ...ofToken, ...(await clusterSurroundings(admin)) };

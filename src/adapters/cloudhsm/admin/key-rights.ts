@@ -7,7 +7,7 @@
 import type { Finding } from '../../../device/adapter.ts';
 import { type Arguments, block, note } from '../../../device/kit/action.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { isKeyRef, type KeyRef, labelHex } from '../../../keys/key-record.ts';
+import { isKeyRef, type KeyRecord, type KeyRef, labelHex } from '../../../keys/key-record.ts';
 import { addTo } from '../../../lists-by-key.ts';
 import { sameUser, type ToolKey } from './admin-tool.ts';
 import { type Administration, idOf } from './administration.ts';
@@ -54,12 +54,31 @@ export class KeyRights {
     return findings;
   }
 
+  /** Returns undefined if there is no tool that can list keys. Rejects if the tool fails. */
+  async sharingOf(key: KeyRef): Promise<KeyRecord['sharing']> {
+    const admin = this.#admin;
+    if (typeof admin === 'string' || !admin.has('crypto-user')) return undefined;
+    const [listing, { locator }] = [await this.#listed(admin), key];
+    const listed =
+      typeof listing === 'string' ? undefined : listing.get([locator.class, locator.id, locator.label].join('/'));
+    // The key may be newer than the list.
+    const namesakes = listed ?? [await admin.key(key)];
+    return {
+      owners: namesakes.flatMap(({ owners }) => owners),
+      users: [...new Set(namesakes.flatMap(({ sharedWith }) => sharedWith))],
+    };
+  }
+
+  #listed(admin: Administration): Promise<Listing> {
+    if (this.#listing === null || performance.now() - this.#listing.sinceMs > MAX_AGE_MS)
+      this.#listing = { keys: list(admin), sinceMs: performance.now() };
+    return this.#listing.keys;
+  }
+
   async #findingsOf({ locator }: KeyRef, need: Need): Promise<readonly Finding[]> {
     const admin = this.#admin;
     if (typeof admin === 'string') return unknown(need, admin);
-    if (this.#listing === null || performance.now() - this.#listing.sinceMs > MAX_AGE_MS)
-      this.#listing = { keys: list(admin), sinceMs: performance.now() };
-    const listing = await this.#listing.keys;
+    const listing = await this.#listed(admin);
     if (typeof listing === 'string') return unknown(need, listing);
     const namesakes = listing.get([locator.class, locator.id, locator.label].join('/')) ?? [];
     if (namesakes.length === 0) return unknown(need, 'cloudhsm-cli does not list a key with this id and label');

@@ -1,0 +1,24 @@
+/** Shares the keys of a new CloudHSM cluster with the users of the old keys. */
+import { usersIn } from '../keys/allowed-losses.ts';
+import type { Locator } from '../keys/key-record.ts';
+import { addTo } from '../lists-by-key.ts';
+import type { CheckedObject } from '../workflows/checks/check-device.ts';
+import { chosenKeys } from './progress.ts';
+import { playbookOf, type Stage, type Work } from './stage.ts';
+
+/**
+ * Returns one stage for each user. The keys come from a check, so that a key is shared only if it is proven to be the
+ * copy or the successor.
+ */
+export async function sharingStages(work: Work, objects: readonly CheckedObject[]): Promise<readonly Stage[]> {
+  const keysOfUsers = new Map<string, Locator[]>();
+  for (const { lost = [], unshared } of objects.map(({ result }) => result)) {
+    if (unshared !== undefined) for (const user of usersIn(lost)) addTo(keysOfUsers, user, unshared);
+  }
+  const stages: Stage[] = [];
+  for (const [user, keys] of keysOfUsers) {
+    const playbook = await playbookOf(work, 'share');
+    stages.push({ name: 'share', playbook, keyList: chosenKeys(keys, null), input: { user } });
+  }
+  return stages;
+}

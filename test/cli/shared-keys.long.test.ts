@@ -1,0 +1,39 @@
+import { expect, test } from 'vitest';
+import { MigrationFixture, simulated, waits, work } from '../support/migration-fixture.ts';
+
+const cluster = (name: string, users: string): string =>
+  simulated(name, 'cloudhsm', `, nodes: 2, crypto-users: [${users}], user: owner`);
+
+/** `application` is the user app on the new cluster. */
+async function sharedKeys(newUsers: string): Promise<MigrationFixture> {
+  const application = cluster('target', newUsers).replace('target:', 'application:').replace('r: owner', 'r: app');
+  const fixture = new MigrationFixture(cluster('source', 'owner, app') + cluster('target', newUsers) + application);
+  await fixture.fill('shared-moved-', 1);
+  await fixture.fill('shared-pair-', 1, { type: 'ec-p256' });
+  await fixture.fill('shared-fixed-', 1, { isExportable: false });
+  await fixture.fill('own-', 1);
+  const sharing = ['-i', 'user=app', '-i', 'prefix=shared-', '--device', 'cluster=source', '--home', 'setup'];
+  await fixture.json(0, 'run', 'share-keys', '--yes', ...sharing);
+  await fixture.json(0, 'run', 'replace-keys', '--yes', '-i', 'prefix=shared-');
+  fixture.describe('inputs: { wrapping_bits: 2048, elsewhere: "no data, says Anna Berg" }');
+  return fixture;
+}
+
+test('migrate shares copies and successors with the users of the old keys', async () => {
+  const fixture = await sharedKeys('owner, app');
+  expect(work(await fixture.migrate(0))).toEqual({ move: 3, share: 3 });
+  expect(await fixture.labels('application')).toEqual(['shared-fixed-0001', 'shared-moved-0001', 'shared-pair-0001']);
+  expect(await fixture.json(0, 'check')).toMatchObject({ canGo: true });
+  expect(work(await fixture.migrate(0))).toEqual({});
+});
+
+test('a user that the new cluster lacks keeps the old keys until somebody consents', async () => {
+  const fixture = await sharedKeys('owner');
+  const result = await fixture.migrate(3);
+  expect([work(result), waits(result)]).toEqual([{ move: 3 }, ['uses']]);
+  const { code, stdout } = await fixture.keyferry('check');
+  expect([code, stdout]).toEqual([5, expect.stringMatching(/lacks the user app.*allow_lost: "user:app"/s)]);
+  await fixture.keyferry('retire', '--yes', '--step', '1');
+  expect(await fixture.labels('source', 'key.label.startsWith("shared-") && key.encrypt')).toHaveLength(2);
+  expect(await fixture.json(0, 'check', '-i', 'allow_lost=user:App')).toMatchObject({ canGo: true });
+});
