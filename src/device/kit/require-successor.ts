@@ -23,12 +23,22 @@ export function successorAction<Connection extends ActingConnection>(
   holder: KeyHolder<Connection>,
 ): Action<Connection> {
   const isOnItself = (connection: Connection, key: KeyRef): boolean => key.locator.serial === holder.serial(connection);
+  // Most of these devices keep a public key only as a part of its pair.
+  const successors: KeyHolder<Connection>['successors'] = async (connection, old, salt) => {
+    const found = [...(await holder.successors(connection, old, salt))];
+    const halves = [...old.entries()].filter(([at, { locator }]) => found[at] === null && locator.class === 'public');
+    if (halves.length === 0) return found;
+    const pairs = halves.map(([, key]): KeyRef => ({ ...key, locator: { ...key.locator, class: 'private' } }));
+    const ofPairs = await holder.successors(connection, pairs, salt);
+    for (const [index, [at]] of halves.entries()) found[at] = ofPairs[index] ?? null;
+    return found;
+  };
   return actionsOver<Connection>()({
     spec: REQUIRE_SUCCESSOR,
     async previewAll(connection, calls, salt) {
       const { name = 'the device' } = connection;
       const old = calls.flatMap(({ like }) => like ?? []);
-      const found = await holder.successors(connection, old, salt);
+      const found = await successors(connection, old, salt);
       const lacking = new Set(old.filter((_, index) => found[index] === null));
       return calls.map(({ like }): readonly Finding[] => {
         if (like === undefined) return [];
@@ -38,7 +48,7 @@ export function successorAction<Connection extends ActingConnection>(
     },
     async perform(connection, { args: { like } }) {
       if (isOnItself(connection, like)) throw connection.fail('argument-invalid', `${ON_ITSELF}.`);
-      const [key] = await holder.successors(connection, [like], connection.salt ?? null);
+      const [key] = await successors(connection, [like], connection.salt ?? null);
       if (!key) throw connection.fail('key-not-found', `there is ${NO_SUCCESSOR}.`);
       return done({ key });
     },
