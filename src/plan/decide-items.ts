@@ -16,7 +16,8 @@ import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
-import type { KeyRecord } from '../keys/key-record.ts';
+import { isKeyRef, type KeyRecord } from '../keys/key-record.ts';
+import { rollbacksOf, switchingRuns } from '../ledger/way-back.ts';
 import { groupBy } from '../lists-by-key.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
@@ -223,8 +224,25 @@ async function previewGroup<Item extends Candidate>(
       return false;
     });
   }
+  for (const draft of drafts.values()) if (draft.action === 'block') addWayBack(draft, context);
   return [...drafts].map(([candidate, draft]) => ({ candidate, draft }));
 }
+
+/** A device only says that a key lacks a use. The ledger knows the runs that have switched it off. */
+function addWayBack({ record, scope, reasons }: Draft, { gate, playbook }: PreviewContext): void {
+  const isConverting = playbook.each.some(({ spec }) => spec.establishes === 'result');
+  const isUncompared = record?.locator.fingerprint === null && isMoving(playbook);
+  if (gate === undefined || !(isConverting || isUncompared)) return;
+  const outputs = Object.values(scope.steps ?? {}).flatMap((step) => Object.values(step ?? {}));
+  for (const { locator } of record === null ? outputs.filter(isKeyRef) : [record]) {
+    const { decryption, encryption } = gate.ledger.find({ locator }) ?? {};
+    const runs = switchingRuns(decryption, isConverting ? undefined : encryption);
+    if (runs.length > 0) addOnce(reasons, `the old key is retired; switch it on again first: ${rollbacksOf(runs)}`);
+  }
+}
+
+const isMoving = (playbook: Playbook): boolean =>
+  playbook.each.some((step) => step.spec.role?.kind !== 'replace' && makesCopy(step, playbook));
 
 function draftOf({ source }: Candidate, context: PreviewContext, mechanism: string | undefined): Draft {
   const [{ inputs }, { over }] = [context.planScope, context.playbook];
@@ -242,9 +260,8 @@ async function findEarlierCopies(
   drafts: readonly Draft[],
   { playbook, gate, salt, devices }: PreviewContext,
 ): Promise<void> {
-  const { over, each } = playbook;
-  const isMoving = each.some((step) => step.spec.role?.kind !== 'replace' && makesCopy(step, playbook));
-  if (gate === undefined || salt === null || over?.kind !== 'keys' || !isMoving) return;
+  const { over } = playbook;
+  if (gate === undefined || salt === null || over?.kind !== 'keys' || !isMoving(playbook)) return;
   const findCopy = async (draft: Draft): Promise<void> => {
     const { record } = draft;
     const entry = record === null ? undefined : gate.ledger.find(record);

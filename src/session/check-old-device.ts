@@ -3,13 +3,16 @@ import type { BoundDevice } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { LOSS_NAMES, LOSSES_PATTERN, lossesIn } from '../keys/allowed-losses.ts';
 import { whyNoStatement } from '../keys/statement.ts';
+import { isCleared } from '../ledger/gate/findings.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { writeRecord } from '../ledger/records.ts';
 import { consentIn } from '../ledger/run-facts.ts';
+import { rollbacksOf, runsOf, type WayBack, wayBackFor } from '../ledger/way-back.ts';
 import { type CheckReport, checkReport, checkRow, lostUsesOf } from '../report/check-report.ts';
+import { keys } from '../report/page.ts';
 import { suggestion } from '../schema/nearest.ts';
-import { type CheckedObject, checkDevice } from '../workflows/checks/check-device.ts';
+import { type CheckedDevice, type CheckedObject, checkDevice } from '../workflows/checks/check-device.ts';
 import type { Caller, SessionOptions } from './caller.ts';
 import { folderOpener } from './folder-checks.ts';
 import { deviceOpener, namedDevice, openDevices } from './open-devices.ts';
@@ -63,14 +66,35 @@ export async function checkOldDevice(
       checked.objects.map(({ result }) => result),
       { allowed: migration?.choices?.allowedLosses ?? lossesIn(options.input.allow_lost), migration: migration?.file },
     );
+    const report = checkReport(checked.head, checked.objects.map(checkRow), ledger.unreadable);
     return {
-      report: { ...checkReport(checked.head, checked.objects.map(checkRow), ledger.unreadable), lostUses },
+      report: { ...report, notes: [...report.notes, ...wayBackNotes(checked, ledger)], lostUses },
       objects: checked.objects,
       unusedRows: leave?.unused ?? [],
     };
   } finally {
     await opened.close();
   }
+}
+
+/** Names the rollbacks for keys that are needed again after their retirement has begun. */
+function wayBackNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
+  const serials = head.others.map(({ serial }) => serial);
+  const ways: WayBack[] = [];
+  const labels: string[] = [];
+  for (const object of objects) {
+    if (!('key' in object) || isCleared(object.result)) continue;
+    const entry = ledger.find(object.key);
+    const way = entry?.isSwitchedOff ? wayBackFor(entry, object.key, object.result, serials) : {};
+    if (runsOf([way]).length === 0) continue;
+    ways.push(way);
+    labels.push(checkRow(object).label);
+  }
+  if (labels.length === 0) return [];
+  const which = `${keys(labels.length)} (${labels.slice(0, 3).join(', ')}${labels.length > 3 ? ', …' : ''})`;
+  return [
+    `The retirement has switched off uses of ${which} that the migration needs again. To copy such a key with all its uses, or to re-encrypt its files, first run: ${rollbacksOf(runsOf(ways))}`,
+  ];
 }
 
 /** Throws `input-invalid` for a placeholder in the statement, and for a loss that has no such name. */

@@ -34,7 +34,9 @@ describe.each(KINDS)('%s under a lost key', (_kind, playbook, bytes) => {
     expect((await fixture.keyferry('verify', String(run))).code).toBe(5);
     for (const { action, reason } of await items(fixture, 'commit-data.yaml', COMMITTING)) {
       expect(action).toBe('block');
-      expect(reason).toMatch(/result cannot be used: the key .* but is another key; run \S+ again$/);
+      expect(reason).toMatch(
+        /result cannot be used: the key .* but is another key; (roll back .* and )?run \S+ again$/,
+      );
     }
     for (const { action, notes } of await items(fixture, playbook, args)) {
       expect(action).toBe('move');

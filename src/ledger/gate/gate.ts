@@ -6,7 +6,7 @@
  * |---|---|
  * | a use of a key | its copy, receipt or successor, if the playbook claims one |
  * | a key | the same, and no listed file, key service or backup that needs it |
- * | a successor that is generated again | no file under the lost one |
+ * | a successor that is generated again | no file under the lost one, and an old key whose uses are on |
  * | a copy, in a rollback or after a failure | its source, usable and with the same material |
  * | a version of a file, in a rollback | the key that reads the other version |
  *
@@ -29,6 +29,7 @@ import {
 import type { Consent } from '../current-migration.ts';
 import { isOff } from '../entry.ts';
 import type { Ledger } from '../ledger.ts';
+import { rollbacksOf, switchingRuns } from '../way-back.ts';
 import { type Scene, serviceNeed, whyServiceNeeds } from './dependents.ts';
 import { DeviceIndex } from './device-index.ts';
 import { FINDINGS, type Finding, NO_STATEMENT } from './findings.ts';
@@ -185,10 +186,14 @@ export class Gate {
 
   /** Returns null if the key may get a new successor. */
   async judgeSuccessor(record: KeyRecord): Promise<string | null> {
-    const successor = this.ledger.find(record)?.successor;
+    const { successor, decryption, encryption, uses = [] } = this.ledger.find(record) ?? {};
     const holder = successor && this.#indexes.get(successor.locator.serial);
     const loss = successor && holder ? await whyLost(holder.bound, successor) : null;
-    return loss === null ? null : await whySuccessorIsNeeded(record, loss, this.#options);
+    if (holder !== undefined && loss === null) return null;
+    const need = loss === null ? null : await whySuccessorIsNeeded(record, loss, this.#options);
+    const runs = switchingRuns(decryption, encryption);
+    if (need !== null || runs.length === 0 || uses.every((use) => record.attributes[use] === true)) return need;
+    return `a successor would lack the uses that the retirement has switched off; switch them on again first: ${rollbacksOf(runs)}`;
   }
 
   /** Returns null if the copy of this key may be deleted. */
@@ -201,10 +206,8 @@ export class Gate {
     const off = usesIn(planned.attributes).filter((use) => source.attributes[use] === false);
     if (needsUses && off.length > 0) {
       const { decryption, encryption } = this.ledger.find(planned) ?? {};
-      const runs = [decryption, encryption].flatMap((step) =>
-        step?.state === 'off' ? [`keyferry rollback ${step.by.run}`] : [],
-      );
-      const remedy = runs.length === 0 ? '' : `; switch it on again first: ${runs.join(', then ')}`;
+      const runs = switchingRuns(decryption, encryption);
+      const remedy = runs.length === 0 ? '' : `; switch it on again first: ${rollbacksOf(runs)}`;
       return `its source key can no longer ${off.join(', ')}, so applications need the copy${remedy}`;
     }
     const isSame = material === undefined ? null : await hasMaterial(bound, planned.locator, material);

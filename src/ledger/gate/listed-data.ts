@@ -14,6 +14,7 @@ import { canReadData, type KeyRecord, type Locator, locatorName, usesIn } from '
 import { isOff } from '../entry.ts';
 import type { ListedFile } from '../listed-files.ts';
 import type { ManifestRows } from '../manifest-rows.ts';
+import { rollbacksOf } from '../way-back.ts';
 import type { Scene } from './dependents.ts';
 import type { DeviceIndex } from './device-index.ts';
 import type { OldKey } from './old-key.ts';
@@ -150,7 +151,12 @@ async function whyNeeded(
     return isOld && destroyed === undefined && !isOff(decryption) ? null : 'it is encrypted with this key';
   }
   if (state === 'ready') return 'its result is not in its place yet; run commit-data first';
-  if (state === 'committed') return await whyUnreadable(path, devices);
+  if (state === 'committed') {
+    const why = await whyUnreadable(path, devices);
+    const commit = ledger.files.writersOf([path]).slice(0, 1);
+    if (why === null || commit.length === 0) return why;
+    return `${why}; if that key is lost for good, put the old file back with: ${rollbacksOf(commit)}`;
+  }
   const isUncommitted = (await statIfThere(resultPath(path))) !== null || (await isFile(path, record.original));
   if (isUncommitted) return `its result is not complete; ${advice}`;
   if ((await statIfThere(path)) === null)
@@ -169,7 +175,7 @@ export async function whySuccessorIsNeeded(
     if (readRecord(path) !== null && (await whyUnreadable(path, devices)) !== null) files.push(path);
   if (files.length === 0) return null;
   const which = files.length === 1 ? `${files[0]} is` : `${files.length} files are (the first: ${files[0]})`;
-  const runs = ledger.files.writersOf(files).map((run) => `keyferry rollback ${run}`);
-  const otherwise = runs.length === 0 ? '' : `; if there is none, take the results back with: ${runs.join(', then ')}`;
+  const runs = ledger.files.writersOf(files);
+  const otherwise = runs.length === 0 ? '' : `; if there is none, take the results back with: ${rollbacksOf(runs)}`;
   return `${loss}, and ${which} encrypted with it; restore that key from a backup of its device${otherwise}`;
 }

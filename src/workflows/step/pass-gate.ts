@@ -109,7 +109,8 @@ const typedInputs = ({ inputs, typedInputs: names = [] }: PlanHead): PlanHead['i
   Object.fromEntries(Object.entries(inputs).filter(([name]) => names.includes(name)));
 
 /** Other refusals show that something has happened to a device, so the item fails. */
-const isAboutLists = ({ finding }: Verdict): boolean => ['open-data', 'unread-data', 'unknown-needs'].includes(finding);
+const isAboutLists = ({ finding, lost }: Verdict): boolean =>
+  lost !== undefined || ['open-data', 'unread-data', 'unknown-needs'].includes(finding);
 
 function whyNoLongerChosen({ plan, gate }: GatedRun, { planned }: SequenceContext, loss: string): string | null {
   if (planned?.source.kind !== 'key') return null;

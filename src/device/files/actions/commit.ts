@@ -102,7 +102,9 @@ async function findings(path: string, sha256: string, { devices }: FileServices)
       : [block('its result is not complete; run reencrypt-data again')];
   }
   const why = await whyUnreadable(path, devices, { sha256 });
-  const remedy = isOpen(record, devices) ? `run ${playbookFor(record)} again` : 'add this HSM to the devices file';
+  const undo = state === 'committed' ? 'roll back the run that put the result in place, and ' : '';
+  const again = `${undo}run ${playbookFor(record)} again`;
+  const remedy = isOpen(record, devices) ? again : `add this HSM to the devices file; if it is lost, ${again}`;
   if (why !== null) return [block(`its result cannot be used: ${why}; ${remedy}`)];
   if (state === 'committed') return [{ level: 'duplicate', reason: 'its result has already replaced it' }];
   // A commit that was interrupted leaves the old file under both names.

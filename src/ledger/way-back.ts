@@ -1,0 +1,53 @@
+/**
+ * A retirement can begin before a copy is lost, or before a file joins the manifest. The old key is then needed again,
+ * but cannot be copied with its uses or read the file. This file names the rollbacks that let the work go on.
+ */
+import type { KeyEntry, KeyView, SwitchOff } from './entry.ts';
+import type { Finding } from './gate/findings.ts';
+import type { CheckResult } from './records.ts';
+
+/** Returns the runs that have switched off these uses, and that nobody has rolled back. */
+export const switchingRuns = (...steps: readonly (SwitchOff | undefined)[]): readonly string[] =>
+  steps.flatMap((step) => (step?.state === 'off' ? (step.by.run ?? []) : []));
+
+export const rollbacksOf = (runs: readonly string[]): string =>
+  runs.map((run) => `keyferry rollback ${run}`).join(', then ');
+
+/** With these findings, the key has to be copied or replaced again. */
+const WITHOUT_COPY: readonly Finding[] = ['only-here', 'other-key', 'not-comparable', 'lost-successor'];
+
+/** The runs to roll back for a key, in this order. */
+export interface WayBack {
+  readonly moves?: readonly string[];
+  readonly decryption?: SwitchOff | undefined;
+  readonly encryption?: SwitchOff | undefined;
+}
+
+/** Says what to roll back before anything can end the need for this key. `serials`: the devices that were checked. */
+export function wayBackFor(
+  entry: KeyEntry,
+  key: KeyView,
+  { finding, file, lost = [] }: CheckResult,
+  serials: readonly string[],
+): WayBack {
+  const { decryption, encryption } = entry;
+  if (WITHOUT_COPY.includes(finding) || (finding === 'unread-data' && key.uses.length === 0))
+    return { decryption, encryption };
+  if (finding === 'open-data' && file !== undefined) return { decryption };
+  // A copy gets the uses that its source has at that time. The ids of runs sort by their start.
+  const isLate = (run: string): boolean => switchingRuns(decryption, encryption).some((each) => each < run);
+  const moves = entry.arrivals.flatMap(({ kind, state, locator, by: { run } }) =>
+    kind === 'copy' && state === 'holds' && serials.includes(locator.serial) && run !== null && isLate(run) ? run : [],
+  );
+  const isInherited = entry.everUses.some((use) => lost.includes(use) && !key.uses.includes(use));
+  return isInherited && moves.length > 0 ? { moves, decryption, encryption } : {};
+}
+
+/** Returns each run once, in the order in which to roll them back. */
+export const runsOf = (ways: readonly WayBack[]): readonly string[] => [
+  ...new Set([
+    ...ways.flatMap(({ moves = [] }) => moves),
+    ...ways.flatMap(({ decryption }) => switchingRuns(decryption)),
+    ...ways.flatMap(({ encryption }) => switchingRuns(encryption)),
+  ]),
+];
