@@ -1,44 +1,60 @@
 /**
- * Carries out the steps of a sequence that happen without keyferry. DEVICE is `source` or `target`.
+ * Carries out the steps of a sequence that happen without keyferry. DEVICE is `source`, `target` or `spare`.
  *
  * | step | does |
  * |---|---|
  * | `delete DEVICE` | deletes the victim key |
- * | `replace DEVICE` | deletes the victim key, and generates another one with its name |
+ * | `replace DEVICE [exportable]` | deletes the victim key, and generates a stranger's key with its name |
+ * | `empty DEVICE` | replaces the device by an empty one |
+ * | `change OBJECT` | gives an object of the source new content, or a key in Vault a new version |
  * | `revert PART N` | returns a device or a state directory to the Nth last saved state |
- * | `write FILE old` or `new` | writes a listed file with the key on the source or on the target |
+ * | `write FILE old` or `new` | writes a file with the key on the source or on the target |
+ * | `project move` or `copy` | goes on in another folder. A copy leaves the first folder as it is |
  */
-import { deleteKey, readDevice } from './device-keys.ts';
+import { rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import type { Device, Fixture } from './fixture.ts';
 import { type FileName, writeFile } from './listed-files.ts';
 import { knowsList } from './oracle.ts';
-import { restoreFolder } from './snapshots.ts';
-import { DATA_KEY, type KeyName, labelOf } from './themes.ts';
+import { newLabelOf } from './papers.ts';
+import { restoreFolder, type Snapshot } from './snapshots.ts';
+import { readStore, STORES } from './stores.ts';
+import { KEYS, type KeyName, labelOf, type Name, originOf } from './themes.ts';
 
-export const isAccident = (step: string): boolean => /^(delete|replace|revert|write) /.test(step);
+export const isAccident = (step: string): boolean => /^(delete|replace|empty|change|revert|write|project) /.test(step);
 
 export interface Scene {
   readonly fixture: Fixture;
   readonly victim: KeyName;
   /** Copies of the fixture, oldest first. */
-  readonly saved: readonly string[];
+  readonly saved: readonly Snapshot[];
 }
 
 export async function causeAccident(step: string, { fixture, victim, saved }: Scene): Promise<void> {
   const [verb, subject = '', detail = ''] = step.split(' ');
   if (verb === 'write') writeAsApplication(fixture, subject as FileName, detail === 'new' ? 'target' : 'source');
-  else if (verb === 'revert') revert(fixture, subject, saved.at(-Math.min(Number(detail), saved.length)) ?? '');
+  else if (verb === 'revert') revert(fixture, subject, saved.at(-Math.min(Number(detail), saved.length)));
+  else if (verb === 'empty') rmSync(fixture.path(subject), { recursive: true, force: true });
+  else if (verb === 'project') relocate(fixture, { keepsFirst: subject === 'copy' });
+  else if (verb === 'change')
+    await STORES[fixture.kindOf('source')].change?.(fixture.path('source'), labelOf(subject as Name));
   else {
-    deleteKey(fixture.path(subject), labelOf(victim));
-    if (verb === 'replace') await fixture.generate(subject as Device, [victim]);
+    const device = subject as Device;
+    for (const { label } of keysFor(fixture, device, victim))
+      STORES[fixture.kindOf(device)].delete?.(fixture.path(device), label);
+    if (verb !== 'replace') return;
+    const label = device === 'source' ? labelOf(victim) : newLabelOf(fixture.history.papers, victim);
+    const isExportable = detail === 'exportable' || KEYS[victim].isExportable;
+    await fixture.generate(device, new Map([[label, { ...KEYS[victim], isExportable }]]));
   }
 }
 
-const dataKeyIn = (stateDir: string) => readDevice(stateDir).keys.find(({ label }) => label === labelOf(DATA_KEY));
+const keysFor = (fixture: Fixture, device: Device, name: KeyName) =>
+  fixture.read(device).keys.filter(({ label }) => originOf(label) === name);
 
 /** Nothing is written if the device has no such key, or if the key can no longer encrypt. */
 export function writeAsApplication(fixture: Fixture, name: FileName, device: Device): void {
-  const key = dataKeyIn(fixture.path(device));
+  const [key] = keysFor(fixture, device, fixture.dataKey);
   if (!key?.uses.includes('encrypt')) return;
   const { contents } = fixture.history;
   // All versions have the same size, so only their bytes tell them apart.
@@ -48,31 +64,42 @@ export function writeAsApplication(fixture: Fixture, name: FileName, device: Dev
   contents.set(name, content);
 }
 
-function revert(fixture: Fixture, part: string, copy: string): void {
+/** The simulated devices go along, and stand for the same devices. */
+function relocate(fixture: Fixture, { keepsFirst }: { readonly keepsFirst: boolean }): void {
+  const first = fixture.dir;
+  fixture.dir = join(dirname(first), `project-${fixture.nextNumber()}`);
+  restoreFolder(first, fixture.dir);
+  if (!keepsFirst) rmSync(first, { recursive: true });
+}
+
+function revert(fixture: Fixture, part: string, copy: Snapshot | undefined): void {
+  if (copy === undefined) throw new Error('No state was saved.');
   const { history } = fixture;
   const wasListed = knowsList(fixture);
   const switchOffs = (): number => fixture.runs.filter(({ playbook }) => /^retire-keys-[12]/.test(playbook)).length;
   const before = switchOffs();
-  restoreFolder(`${copy}/${part}`, fixture.path(part));
+  restoreFolder(join(copy.dir, part), fixture.path(part));
   if (part === 'source') history.isLostListVisible = false;
-  if (part === 'home') forgetSwitchOffs(fixture, copy);
-  if (part !== 'home' || !wasListed || knowsList(fixture)) return;
-  const usesIn = (dir: string): number => dataKeyIn(`${dir}/source`)?.uses.length ?? 0;
+  if (part !== 'home') return;
+  forgetSwitchOffs(fixture, copy);
+  // The directory has lost the checks that tie a decision to the content of its object.
+  for (const decision of history.papers?.leave?.values() ?? []) decision.isChecked = false;
+  if (!wasListed || knowsList(fixture)) return;
+  const usesIn = (dir: string): number =>
+    readStore('pkcs11', join(dir, 'source')).keys.find(({ label }) => originOf(label) === fixture.theme.dataKey)?.uses
+      .length ?? 0;
   // A key that only decrypts looks normal to a state directory that has never seen it encrypt.
   const isNoticeable = usesIn(fixture.dir) === 0 || fixture.runs.some(({ playbook }) => playbook === 'replace-keys');
-  history.isLostListVisible = switchOffs() < before && usesIn(fixture.dir) < usesIn(copy) && isNoticeable;
+  history.isLostListVisible = switchOffs() < before && usesIn(fixture.dir) < usesIn(copy.dir) && isNoticeable;
 }
 
 /**
- * The state directory has lost the runs that have switched off uses since the copy was saved. It cannot tell these keys
- * from keys whose owner has taken the uses away, and their copies rightly lack such uses.
+ * The state directory has lost the runs that have switched off uses. If it has never seen a key with such a use, it
+ * cannot tell the key from one whose owner has taken the use away, and a copy rightly lacks the use.
  */
-function forgetSwitchOffs(fixture: Fixture, copy: string): void {
-  const { uses } = fixture.history;
-  const saved = readDevice(`${copy}/source`).keys;
-  for (const key of readDevice(fixture.path('source')).keys) {
-    const then = saved.find(({ material }) => material === key.material)?.uses ?? [];
-    const known = (uses.get(key.material) ?? []).filter((use) => key.uses.includes(use) || !then.includes(use));
-    uses.set(key.material, known);
-  }
+function forgetSwitchOffs(fixture: Fixture, copy: Snapshot): void {
+  const { history } = fixture;
+  history.shownUses = new Map(copy.history.shownUses);
+  for (const { material, uses } of fixture.read('source').keys)
+    history.uses.set(material, [...new Set([...uses, ...(history.shownUses.get(material) ?? [])])]);
 }

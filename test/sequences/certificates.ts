@@ -1,20 +1,17 @@
 /** A certificate authority that certifies the EC keys of a device. It needs no other process. */
-import { generateKeyPairSync } from 'node:crypto';
+import { generateKeyPairSync, type KeyObject } from 'node:crypto';
+import { readdirSync, rmSync } from 'node:fs';
 import { pemBlock } from '../../src/encoding/pem.ts';
 import { issueCertificate, nameOf, validityOf } from '../../src/simulators/issue-certificate.ts';
-import { readDevice } from './device-keys.ts';
 import type { Device, Fixture } from './fixture.ts';
-import { labelOf } from './themes.ts';
+import { originOf } from './themes.ts';
 
 export const CERTIFICATES = 'certificates/*.pem';
 
 const AUTHORITY = generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey;
 
-/** Writes a certificate for the EC key that cannot be exported, if the device has a key with its label. */
-export function certify(fixture: Fixture, device: Device): void {
-  const label = labelOf('fixed-ec');
-  const publicKey = readDevice(fixture.path(device)).keys.find((key) => key.label === label)?.publicKey;
-  if (!publicKey) return;
+/** Returns the certificate in PEM. */
+export function certificateFor(label: string, publicKey: KeyObject): string {
   const certificate = issueCertificate({
     subject: nameOf(label),
     issuer: nameOf('Authority'),
@@ -24,5 +21,17 @@ export function certify(fixture: Fixture, device: Device): void {
     extensions: [{ oid: '551d13', value: Uint8Array.of(0x30, 0) }],
     signingKey: AUTHORITY,
   });
-  fixture.write(`certificates/${label}.pem`, pemBlock('CERTIFICATE', certificate));
+  return pemBlock('CERTIFICATE', certificate);
+}
+
+export function removeCertificates(fixture: Fixture): void {
+  for (const name of readdirSync(fixture.path('certificates'))) rmSync(fixture.path('certificates', name));
+}
+
+/** Fills the folder with a certificate for each key of the device that stands for the non-exportable EC key. */
+export function certify(fixture: Fixture, device: Device): void {
+  removeCertificates(fixture);
+  for (const { label, publicKey } of fixture.read(device).keys)
+    if (publicKey !== null && originOf(label) === 'fixed-ec')
+      fixture.write(`certificates/${label}.pem`, certificateFor(label, publicKey));
 }

@@ -1,38 +1,63 @@
-/** Reads and deletes the keys of a simulated device in its state folder, without opening the device. */
+/** What the oracle knows about the keys of a store. It reads and changes them in the folder of a simulated HSM. */
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CKA, CKK, CKO } from '../../src/adapters/pkcs11/module/constants.ts';
 import { FLAG } from '../../src/simulators/pkcs11/attributes.ts';
 import { type PackedObject, packObject } from '../../src/simulators/pkcs11/packed-object.ts';
+import { GENERIC_PERSONALITY } from '../../src/simulators/pkcs11/personality.ts';
 import { StateFile } from '../../src/simulators/state-file.ts';
 import { objectsIn } from '../support/canary-device-state.ts';
+import { aModule } from '../support/cryptoki-module.ts';
+import { template } from '../support/cryptoki-templates.ts';
+import type { Cipher } from './listed-files.ts';
 import { PREFIX } from './themes.ts';
 
-const USES = { encrypt: FLAG.ENCRYPT, decrypt: FLAG.DECRYPT, sign: FLAG.SIGN } as const;
+const USES = {
+  encrypt: FLAG.ENCRYPT,
+  decrypt: FLAG.DECRYPT,
+  sign: FLAG.SIGN,
+  wrap: FLAG.WRAP,
+  unwrap: FLAG.UNWRAP,
+} as const;
 export type Use = keyof typeof USES;
 
 export interface DeviceKey {
   readonly label: string;
   /** In hex: the value of a secret key, or the private number of an EC key. */
   readonly material: string;
+  /** Applications need each use that their old key has. */
   readonly uses: readonly Use[];
-  /** Null for a secret key. */
+  /** The ciphers with which the store can read a file that an application has encrypted itself. */
+  readonly ciphers: readonly Cipher[];
+  readonly isExportable: boolean;
+  /** Null for a secret key, and in a store that gets no certificates. */
   readonly publicKey: KeyObject | null;
-  /** True if the device has a certificate for the public key. */
+  /** True if the store has a certificate for the public key. */
   readonly isCertified: boolean;
+}
+
+/** A data object, or a block of a key file that belongs to no key. */
+export interface OtherObject {
+  readonly label: string;
+  /** In hex. */
+  readonly content: string;
 }
 
 export interface DeviceContents {
   /** The keys of the applications. */
   readonly keys: readonly DeviceKey[];
+  readonly objects: readonly OtherObject[];
   /** The private RSA keys in PKCS#8. They may open a folder. */
   readonly openers: readonly Buffer[];
 }
 
+export const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
+
 const labelOf = (object: PackedObject): string => Buffer.from(object.value(CKA.LABEL) ?? []).toString();
 const liveObjects = (stateDir: string): readonly PackedObject[] =>
   objectsIn(stateDir).filter(({ isDeleted }) => !isDeleted);
+const serialIn = (stateDir: string): string => readFileSync(join(stateDir, 'serial'), 'utf8').trim();
 
 export const privateKeyOf = (pkcs8: Uint8Array): KeyObject =>
   createPrivateKey({ key: Buffer.from(pkcs8), format: 'der', type: 'pkcs8' });
@@ -41,34 +66,39 @@ export const privateKeyOf = (pkcs8: Uint8Array): KeyObject =>
 export const materialOf = (key: KeyObject): string =>
   Buffer.from(key.export({ format: 'jwk' }).d ?? '', 'base64url').toString('hex');
 
-export function readDevice(stateDir: string): DeviceContents {
-  const objects = liveObjects(stateDir);
-  const certified = objects
+export function readHsm(stateDir: string): DeviceContents {
+  const all = liveObjects(stateDir);
+  const certified = all
     .filter((object) => object.class === CKO.CERTIFICATE)
     .map(({ material }) => new X509Certificate(material).publicKey);
-  const keys = objects.flatMap((object): DeviceKey[] => {
+  const keys = all.flatMap((object): DeviceKey[] => {
     const label = labelOf(object);
     if (!label.startsWith(PREFIX)) return [];
-    const uses = (Object.keys(USES) as Use[]).filter((use) => (object.flags & USES[use]) !== 0);
+    const common = {
+      label,
+      uses: (Object.keys(USES) as Use[]).filter((use) => (object.flags & USES[use]) !== 0),
+      ciphers: ['aes-cbc', 'aes-gcm'],
+      isExportable: (object.flags & FLAG.EXTRACTABLE) !== 0,
+    } as const;
     if (object.class === CKO.SECRET_KEY)
-      return [
-        { label, uses, material: Buffer.from(object.material).toString('hex'), publicKey: null, isCertified: false },
-      ];
+      return [{ ...common, material: hex(object.material), publicKey: null, isCertified: false }];
     if (object.class !== CKO.PRIVATE_KEY) return [];
     const privateKey = privateKeyOf(object.material);
     const publicKey = createPublicKey(privateKey);
     const isCertified = certified.some((each) => each.equals(publicKey));
-    return [{ label, uses, material: materialOf(privateKey), publicKey, isCertified }];
+    return [{ ...common, material: materialOf(privateKey), publicKey, isCertified }];
   });
-  const openers = objects.filter((object) => object.class === CKO.PRIVATE_KEY && object.keyType === CKK.RSA);
-  return { keys, openers: openers.map(({ material }) => Buffer.from(material)) };
+  const objects = all
+    .filter((object) => object.class === CKO.DATA)
+    .map((object) => ({ label: labelOf(object), content: hex(object.material) }));
+  const openers = all.filter((object) => object.class === CKO.PRIVATE_KEY && object.keyType === CKK.RSA);
+  return { keys, objects, openers: openers.map(({ material }) => Buffer.from(material)) };
 }
 
-/** Deletes the keys with this label. Their certificates stay. Returns false if there is no such key. */
-export function deleteKey(stateDir: string, label: string): boolean {
+/** Deletes the keys and data objects with this label. Certificates stay. */
+export function deleteFromHsm(stateDir: string, label: string): void {
   const objects = liveObjects(stateDir).filter((each) => each.class !== CKO.CERTIFICATE && labelOf(each) === label);
-  const name = readFileSync(join(stateDir, 'serial'), 'utf8').trim();
-  const file = new StateFile({ stateDir, name, apply: () => undefined });
+  const file = new StateFile({ stateDir, name: serialIn(stateDir), apply: () => undefined });
   try {
     file.change((put) => {
       for (const object of objects) put(String(object.uid), packObject(object, true));
@@ -76,5 +106,19 @@ export function deleteKey(stateDir: string, label: string): boolean {
   } finally {
     file.close();
   }
-  return objects.length > 0;
+}
+
+/** Stores a data object in the place of those with its label. */
+export async function storeInHsm(stateDir: string, label: string, content: Uint8Array): Promise<void> {
+  deleteFromHsm(stateDir, label);
+  const tokens = GENERIC_PERSONALITY.tokens.map((token) => ({ ...token, serial: serialIn(stateDir) }));
+  const { module, session } = aModule({ stateDir, personality: { tokens } });
+  try {
+    module.C_CreateObject(
+      session,
+      template({ CLASS: CKO.DATA, TOKEN: true, PRIVATE: true, LABEL: label, VALUE: content }),
+    );
+  } finally {
+    await module.close();
+  }
 }

@@ -1,13 +1,16 @@
-/** The folder in which a sequence is played: two simulated devices, a folder for wrapped keys, files and approvers. */
+/** The folder in which a sequence is played: simulated devices, a folder for wrapped keys, files and approvers. */
 import { generateKeyPairSync, sign } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { vi } from 'vitest';
 import { runCli, type Said } from '../support/cli-in-process.ts';
+import type { DeviceContents } from './device-keys.ts';
 import { type History, type Home, newHistory, type StartedRun } from './history.ts';
-import { KEYS, type KeyName, labelOf, type Theme } from './themes.ts';
+import { readStore, STORES, type StoreKind } from './stores.ts';
+import type { KeyName, KeySpec, Theme } from './themes.ts';
 
-export type Device = 'source' | 'target';
+/** The spare is a second HSM. Only a job with AWS KMS as its target uses it. */
+export type Device = 'source' | 'target' | 'spare';
 export type CommandLine = typeof runCli;
 
 /** A fault of the simulator, as the devices file names it. */
@@ -23,7 +26,8 @@ const SIGNERS = ['anna', 'bert', 'courier'];
 const COMMAND_MS = 60_000;
 
 export class Fixture {
-  readonly dir: string;
+  /** Changes when the project is moved or copied. */
+  dir: string;
   readonly theme: Theme;
   readonly history: History;
   /** The commands so far, each with its exit code and its output. */
@@ -44,6 +48,26 @@ export class Fixture {
 
   write(name: string, content: string | Uint8Array): void {
     writeFileSync(this.path(name), content, { mode: 0o600 });
+  }
+
+  kindOf(device: Device): StoreKind {
+    const { from = 'pkcs11', to = 'pkcs11' } = this.theme.migration ?? {};
+    return ({ source: from, target: to, spare: 'pkcs11' } as const)[device];
+  }
+
+  read(device: Device): DeviceContents {
+    return readStore(this.kindOf(device), this.path(device));
+  }
+
+  get dataKey(): KeyName {
+    if (this.theme.dataKey === undefined) throw new Error('This theme has no files.');
+    return this.theme.dataKey;
+  }
+
+  /** Returns a number that the sequence has not used yet. */
+  nextNumber(): number {
+    this.history.invented += 1;
+    return this.history.invented;
   }
 
   /** Creates the folders, the devices file and the key pairs of the people. */
@@ -68,16 +92,18 @@ export class Fixture {
 
   setFault(fault: ReadFault | null): void {
     this.#fault = fault;
-    const hsm = (name: Device): string => {
-      const faults = fault?.device === name ? `{ call: ${fault.call}, kind: ${fault.kind}, nth: ${fault.nth} }` : '';
-      return `  ${name}: { adapter: pkcs11, driver: simulated, state: ${name}, crypto-workers: 0, faults: [${faults}] }`;
+    const entry = (name: Device): string => {
+      const { device, ...call } = fault ?? {};
+      const settings = { ...STORES[this.kindOf(name)].settings(name), ...(device === name && { faults: [call] }) };
+      return `  ${name}: ${JSON.stringify(settings)}`;
     };
     const signing = 'signing-key: people/courier.key, signed-by: [ people/courier.pem ]';
     const lines = [
       'devices:',
-      hsm('source'),
-      hsm('target'),
-      `  parcel: { adapter: parcel, driver: folder, path: folder, ${signing} }`,
+      entry('source'),
+      entry('target'),
+      ...(this.kindOf('target') === 'kms' ? [entry('spare')] : []),
+      ...(this.theme.migration ? [] : [`  parcel: { adapter: parcel, driver: folder, path: folder, ${signing} }`]),
       'approvers:',
       '  anna: { public-key: people/anna.pem }',
       '  bert: { public-key: people/bert.pem }',
@@ -108,10 +134,15 @@ export class Fixture {
   }
 
   /** Generates keys as an application does, so that no state directory of the operator knows about it. */
-  async generate(device: Device, names: readonly KeyName[]): Promise<void> {
-    const steps = names.map((name) => {
-      const { id, type, isExportable } = KEYS[name];
-      const common = `label: ${labelOf(name)}, id: "${id}", extractable: ${isExportable}`;
+  async generate(device: Device, keys: ReadonlyMap<string, KeySpec>): Promise<void> {
+    const { generate } = STORES[this.kindOf(device)];
+    if (generate !== undefined) {
+      for (const [label, spec] of keys) generate(this.path(device), label, spec);
+      return;
+    }
+    const steps = [...keys].map(([label, { id, type, isExportable, isKek }]) => {
+      const uses = isKek ? ', attributes: { wrap: true, unwrap: true }' : '';
+      const common = `label: ${label}, id: "${id}", extractable: ${isExportable}${uses}`;
       return type === 'ec'
         ? `  - { do: hsm.generate-ec-key-pair, with: { purpose: signing, curve: P-256, ${common} } }\n`
         : `  - { do: hsm.generate-key, with: { type: ${type}, bits: 256, ${common} } }\n`;

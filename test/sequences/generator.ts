@@ -1,29 +1,24 @@
 /**
- * Generates sequences. Each is the rest of a recipe, from a random stage on, with a few disturbances between its steps
- * and after its end. Steps that are drawn without a recipe almost never get as far as a destruction.
+ * Generates sequences for the jobs with playbooks. Each is the rest of a recipe, from a random stage on, with a few
+ * disturbances. Steps that are drawn without a recipe almost never get as far as a destruction.
  */
 import fc from 'fast-check';
+import {
+  among,
+  disturbedRecipe,
+  type Episode,
+  inOrder,
+  numbers,
+  placed,
+  readFault,
+  step,
+  weighted,
+} from './episodes.ts';
 import { FILE_NAMES } from './listed-files.ts';
 import { PLAYBOOKS } from './playbooks.ts';
-import { DATA_KEY, type Sequence, THEMES, type Theme, type ThemeName } from './themes.ts';
-
-/** One or more steps that follow each other. */
-type Episode = fc.Arbitrary<readonly string[]>;
+import { type Sequence, THEMES, type Theme, type ThemeName } from './themes.ts';
 
 const SKIP = ' --skip-blocked';
-
-const among = <Value>(values: readonly Value[]): fc.Arbitrary<Value> => fc.constantFrom(...values);
-
-/** Joins one word from each part to a step. */
-const step = (...parts: readonly (string | readonly string[])[]): Episode =>
-  fc
-    .tuple(...parts.map((part) => among([part].flat())))
-    .map((words) => [words.filter((word) => word !== '').join(' ')]);
-
-const inOrder = (...episodes: readonly Episode[]): Episode => fc.tuple(...episodes).map((all) => all.flat());
-
-const weighted = (...choices: readonly (readonly [weight: number, Episode])[]): Episode =>
-  fc.oneof(...choices.filter(([weight]) => weight > 0).map(([weight, arbitrary]) => ({ weight, arbitrary })));
 
 const playbooksOf = (steps: readonly string[]): readonly string[] => steps.flatMap((each) => each.split(' ')[1] ?? []);
 
@@ -45,17 +40,16 @@ function commands({ recipe }: Theme, done: readonly string[], foreign: readonly 
   );
 }
 
-function accidents({ keys, hasTwoSites }: Theme): Episode {
+function accidents({ dataKey, hasTwoSites }: Theme): Episode {
   const parts = ['home', 'home', 'source', 'target', ...(hasTwoSites ? ['other-home'] : [])];
-  const reads = ['C_FindObjects', 'C_GetAttributeValue', 'C_Encrypt', 'C_Decrypt', 'C_Sign'];
   return weighted(
     [2, step('delete target')],
     [4, step('replace target')],
     [3, step('replace source')],
     [1, step('delete source')],
     [4, step('revert', parts, ['1', '2', '3', '4'])],
-    [keys.includes(DATA_KEY) ? 8 : 0, step('write', FILE_NAMES, ['old', 'new'])],
-    [2, step('fail', ['source', 'target'], reads, ['busy', 'disconnect', 'late-logout', 'gone'], ['1', '2', '3', '5'])],
+    [dataKey === undefined ? 0 : 8, step('write', FILE_NAMES, ['old', 'new'])],
+    [2, readFault(['source', 'target'])],
     [1, step(['wait', 'save'])],
   );
 }
@@ -82,9 +76,6 @@ function disturbances(theme: Theme, done: readonly string[]): Episode {
   );
 }
 
-const numbers = (from: number, to: number): readonly number[] =>
-  Array.from({ length: to - from + 1 }, (_, index) => from + index);
-
 /** The weight with which the operator forgets a step. Nothing works without most steps, so that is rare. */
 const omissions = (recipeStep: string): number => (/commit-data|handover-4|trial/.test(recipeStep) ? 4 : 1);
 
@@ -100,24 +91,8 @@ const variantsOf = (recipeStep: string): fc.Arbitrary<readonly string[]> =>
 
 function disturbed(name: ThemeName): fc.Arbitrary<Sequence> {
   const theme = THEMES[name];
-  const { recipe } = theme;
-  const placed = among(numbers(1, recipe.length)).chain((place) =>
-    disturbances(theme, recipe.slice(0, place)).map((steps) => ({ place, steps })),
-  );
-  const parts = {
-    victim: among(theme.victims),
-    episodes: fc.array(placed, { minLength: 1, maxLength: 5, size: 'max' }),
-    variants: fc.tuple(...recipe.map(variantsOf)),
-  };
-  return fc.record(parts).map(({ victim, episodes, variants }) => {
-    // Nothing new can happen before the first disturbance, so a snapshot stands for these steps.
-    const start = Math.min(...episodes.map(({ place }) => place));
-    const steps = numbers(start, recipe.length).flatMap((place) => [
-      ...episodes.filter((episode) => episode.place === place).flatMap((episode) => episode.steps),
-      ...(variants[place] ?? []),
-    ]);
-    return { theme: name, victim, start, steps };
-  });
+  const episode = placed(numbers(1, theme.recipe.length), (place) => disturbances(theme, theme.recipe.slice(0, place)));
+  return disturbedRecipe(name, fc.array(episode, { minLength: 1, maxLength: 5, size: 'max' }), variantsOf);
 }
 
 /** Commands of the job in any order, without an accident. After them, the overview must lead to the end. */
@@ -128,47 +103,17 @@ function confused(name: ThemeName): fc.Arbitrary<Sequence> {
       .array(commands(theme, theme.recipe.slice(0, start), playbooksOf(theme.recipe)), { maxLength: 4, size: 'max' })
       .map((episodes) => ({
         theme: name,
-        victim: theme.keys[0] ?? DATA_KEY,
+        victim: theme.keys[0] ?? 'aes',
         start,
         steps: [...episodes.flat(), 'finish'],
       })),
   );
 }
 
-/** Returns sequences of these themes that test the safety of keyferry. */
-export const safetySequences = (...themes: readonly ThemeName[]): fc.Arbitrary<Sequence> =>
-  fc.oneof(...themes.map(disturbed));
-
-/** The overview of one site cannot lead through a handover, so these themes have a target that keyferry sees. */
-export const progressSequences = (): fc.Arbitrary<Sequence> =>
-  fc.oneof(...(['move', 'data', 'signing', 'everything'] as const).map(confused));
-
-export const WHOLE_JOB = ['migrate', 'migrate', 'retire 1', 'retire 2', 'wait', 'retire 3'];
-
-/** The job with `migrate` and `retire`. Accidents, rollbacks and their own steps out of order disturb it. */
-export function migrationSequences(): fc.Arbitrary<Sequence> {
-  const theme = THEMES.everything;
-  const episode = weighted(
-    [5, accidents(theme)],
-    [3, step('rollback', ['migrate', 'retire'], ['', 'first'])],
-    [2, step(['migrate', 'retire 1', 'retire 2', 'retire 3', 'check'])],
-    [1, step('run', playbooksOf(theme.recipe), SKIP.trim())],
-  );
-  const placed = fc.tuple(among(numbers(0, WHOLE_JOB.length - 1)), episode);
-  return fc
-    .tuple(among(theme.victims), fc.array(placed, { minLength: 1, maxLength: 4, size: 'max' }))
-    .map(([victim, episodes]) => ({
-      theme: 'everything',
-      victim,
-      start: 0,
-      steps: WHOLE_JOB.flatMap((each, at) => [
-        each,
-        ...episodes.flatMap(([place, steps]) => (place === at ? steps : [])),
-      ]),
-    }));
-}
-
-export function allSequences(): fc.Arbitrary<Sequence> {
-  const safety = safetySequences(...(Object.keys(THEMES) as ThemeName[]), 'move', 'data', 'data', 'handover');
-  return fc.oneof({ weight: 7, arbitrary: safety }, { weight: 1, arbitrary: progressSequences() });
+export function playbookSequences(): fc.Arbitrary<Sequence> {
+  const themes = (Object.keys(THEMES) as ThemeName[]).filter((name) => THEMES[name].migration === undefined);
+  const safety = fc.oneof(...[...themes, ...(['move', 'data', 'data', 'handover'] as const)].map(disturbed));
+  // The overview of one site cannot lead through a handover, so these themes have a target that keyferry sees.
+  const progress = fc.oneof(...(['move', 'data', 'signing', 'everything'] as const).map(confused));
+  return fc.oneof({ weight: 7, arbitrary: safety }, { weight: 1, arbitrary: progress });
 }

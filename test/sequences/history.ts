@@ -4,6 +4,8 @@
  */
 import type { Use } from './device-keys.ts';
 import type { FileName } from './listed-files.ts';
+import type { Papers } from './papers.ts';
+import type { Name } from './themes.ts';
 
 export type Home = 'home' | 'other-home';
 
@@ -20,6 +22,8 @@ export interface History {
   readonly runs: StartedRun[];
   /** Maps the material of each old key to the uses that a copy needs: those that are on, or were switched off. */
   readonly uses: Map<string, readonly Use[]>;
+  /** The same as `uses`, but as they were when a command last copied or replaced the key. */
+  shownUses: Map<string, readonly Use[]>;
   /** Maps the material of an old key to the material of the keys that runs have put in its place. */
   readonly successors: Map<string, readonly string[]>;
   /** Maps material to the last time at which the target had it while a run there signed receipts. */
@@ -28,7 +32,15 @@ export interface History {
   readonly contents: Map<FileName, string>;
   /** True if the state directory has lost the list of files, together with a run that has switched their key off. */
   isLostListVisible: boolean;
-  /** True from an accident until the next complete `check`. */
+  /** Null for a job without migration.yaml. */
+  papers: Papers | null;
+  /** The objects that have been in the list `leave` at some time. */
+  readonly everLeft: Set<Name>;
+  /** True if the operator has made the statement about unlisted data on the command line of a playbook. */
+  isStatedInRun: boolean;
+  /** The number of names, reasons and folders that the sequence has invented. */
+  invented: number;
+  /** True from an accident or edit until the next complete `check`. */
   hasUnseenAccident: boolean;
 }
 
@@ -38,9 +50,14 @@ export const newHistory = (): History => ({
   now: Date.UTC(2030, 0, 1),
   runs: [],
   uses: new Map(),
+  shownUses: new Map(),
   successors: new Map(),
   confirmedAt: new Map(),
   contents: new Map(),
   isLostListVisible: false,
+  papers: null,
+  everLeft: new Set(),
+  isStatedInRun: false,
+  invented: 0,
   hasUnseenAccident: false,
 });

@@ -5,9 +5,13 @@
  * |---|---|
  * | `run PLAYBOOK [ARGUMENT…]` | runs the playbook, with the approvals that it asks for |
  * | `start PLAYBOOK [ARGUMENT…]` | runs the playbook until it waits for approvals |
- * | `rollback`, `retry`, `verify`, `resume` or `cancel`, with `PLAYBOOK [first]` | takes its newest or its first run |
- * | `migrate`, `retire STEP` | does that with migration.yaml, with all consents. Their runs go by these words |
- * | `check` | checks the old device, and reads the overview |
+ * | `rollback`, `retry`, `verify`, `resume` or `cancel`, with `PLAYBOOK [first or N]` | takes its first or its Nth last run |
+ * | `migrate [OPTION…]` | does that with migration.yaml. Its runs go by the name `migrate` |
+ * | `retire STEP [OPTION…]` | the same, with the approvals that it asks for |
+ * | `sign STEP` | runs `retire` until it waits, and gets the approvals without going on |
+ * | `certify` | puts certificates for the new key pairs into their folder |
+ * | `spare true` or `false` | copies the keys to the spare HSM, where they are exportable or not |
+ * | `check [DEVICE…]` | checks the old device, and reads the overview |
  * | `next [receiver]` | types the command that the overview suggests, at the site of the source or of the target |
  */
 
@@ -15,7 +19,6 @@ import { resolve } from 'node:path';
 import type { Said } from '../support/cli-in-process.ts';
 import { certify } from './certificates.ts';
 import type { Home } from './history.ts';
-import { MANIFEST } from './listed-files.ts';
 import { commandFor, receivingHome } from './playbooks.ts';
 import type { Referee } from './referee.ts';
 
@@ -40,14 +43,20 @@ export class Operator {
       const { home, args } = commandFor(fixture, subject);
       await this.type(home, [...args, ...more], { isApproved: verb === 'run' });
     } else if (['rollback', 'retry', 'verify', 'resume', 'cancel'].includes(verb)) {
-      const run = fixture.runs.filter(({ playbook }) => playbook === subject).at(more[0] === 'first' ? 0 : -1);
+      const run = fixture.runs
+        .filter(({ playbook }) => playbook === subject)
+        .at(more[0] === 'first' ? 0 : -Number(more[0] ?? 1));
       if (run !== undefined) await this.type(run.home, [verb, run.id]);
-    } else if (verb === 'migrate' || verb === 'retire') {
-      await this.#inMigration(
-        verb === 'migrate' ? [verb, '--allow-plaintext', '--cut-over'] : [verb, '--step', subject, '--skip-blocked'],
-      );
+    } else if (verb === 'migrate') await this.type('home', [...step.split(' '), '--yes', '--json']);
+    else if (verb === 'retire' || verb === 'sign')
+      await this.#retire([subject, ...more], { goesOn: verb === 'retire' });
+    else if (verb === 'certify') certify(fixture, 'target');
+    else if (verb === 'spare') {
+      const inputs = ['-i', `extractable=${subject}`, '-i', 'wrapping_bits=2048'];
+      await this.type('home', ['run', 'to-hsm', '--device', 'target=spare', ...inputs]);
     } else if (verb === 'check') {
-      await this.type('home', ['check', 'source', fixture.theme.hasTwoSites ? 'parcel' : 'target']);
+      const usual = fixture.theme.migration ? [] : ['source', fixture.theme.hasTwoSites ? 'parcel' : 'target'];
+      await this.type('home', ['check', ...(subject === '' ? usual : [subject, ...more])]);
       await this.suggestion('home');
     } else if (verb === 'next') {
       const home = subject === 'receiver' ? receivingHome(fixture) : 'home';
@@ -69,32 +78,31 @@ export class Operator {
     if (command === 'approval-request') return await this.#approve(home, subject);
     if (subject === 'store-certificates') certify(fixture, 'target');
     const said = await this.#referee.keyferry(home, ASKING.includes(command) ? [...args, '--yes'] : args);
-    if (said.code !== WAITING_FOR_APPROVAL || !isApproved) return said;
+    // For migrate, this exit code also stands for other work that people must do.
+    if (said.code !== WAITING_FOR_APPROVAL || !isApproved || command === 'migrate') return said;
     return await this.#approve(home, command === 'run' ? (fixture.runs.at(-1)?.id ?? '') : subject);
   }
 
-  async #inMigration(args: readonly string[]): Promise<void> {
-    const { fixture } = this.#referee;
-    const inputs = { elsewhere: 'nothing, says Anna', subject: 'CN={label}', wrapping_bits: 2048 };
-    fixture.write(
-      'migration.yaml',
-      JSON.stringify({ keyferry: 1, migration: 'job', from: 'source', to: 'target', data: MANIFEST, inputs }),
-    );
-    certify(fixture, 'target');
-    const { json } = await this.#referee.keyferry('home', [...args, '--yes', '--json']);
-    const waiting = (json.runs as { run: string; state: string }[] | undefined)?.find(
-      ({ state }) => state === 'waiting',
-    );
-    if (waiting !== undefined) await this.#approve('home', waiting.run);
+  async #retire(step: readonly string[], { goesOn }: { readonly goesOn: boolean }): Promise<void> {
+    const args = ['retire', '--step', ...step, '--skip-blocked', '--yes', '--json'];
+    const { json } = await this.#referee.keyferry('home', args);
+    const waiting = ((json.runs ?? []) as { run: string; state: string }[]).find(({ state }) => state === 'waiting');
+    if (waiting === undefined) return;
+    await this.#sign('home', waiting.run);
+    if (goesOn) await this.#referee.keyferry('home', args);
   }
 
   async #approve(home: Home, run: string): Promise<Said> {
+    await this.#sign(home, run);
+    return await this.#referee.keyferry(home, ['resume', run]);
+  }
+
+  async #sign(home: Home, run: string): Promise<void> {
     const referee = this.#referee;
     const { json } = await referee.keyferry(home, ['approval-request', run, '--out', 'people', '--json']);
     for (const { approver, file } of (json.requests ?? []) as { approver: string; file: string }[]) {
       const signature = referee.fixture.sign(approver, resolve(referee.fixture.dir, file));
       await referee.keyferry(home, ['approve', run, '--as', approver, '--signature', signature]);
     }
-    return await referee.keyferry(home, ['resume', run]);
   }
 }

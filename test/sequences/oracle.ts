@@ -2,12 +2,12 @@
  * Decides from the real bytes of devices and files whether a command has lost something, and whether the old device is
  * still needed. It never asks keyferry. Each function returns what is wrong, in sentences.
  */
-import { type DeviceKey, readDevice } from './device-keys.ts';
+import type { DeviceKey, OtherObject } from './device-keys.ts';
 import type { Fixture } from './fixture.ts';
 import { readFolder } from './folder-keys.ts';
 import { DAY_MS } from './history.ts';
-import { type FileName, type Readers, readersOf } from './listed-files.ts';
-import { DATA_KEY, labelOf } from './themes.ts';
+import { FILE_NAMES, FILES, type FileName, type Readers, readersOf } from './listed-files.ts';
+import { type KeyName, originOf } from './themes.ts';
 
 /** The site of the old device cannot see the target, so it may rely on a true receipt for this long. */
 const RECEIPT_MS = 30 * DAY_MS;
@@ -15,24 +15,44 @@ const RECEIPT_MS = 30 * DAY_MS;
 export interface Truth {
   readonly source: readonly DeviceKey[];
   readonly target: readonly DeviceKey[];
+  readonly spare: readonly DeviceKey[];
+  /** The other objects of the source, each with the answer whether the target has the same. */
+  readonly objects: readonly (OtherObject & { readonly isCopied: boolean })[];
   /** The material in the folder that a key pair on one of the devices opens. */
   readonly folder: readonly string[];
   readonly files: ReadonlyMap<FileName, Readers>;
 }
 
+/** Returns the material of those keys whose store has the cipher of the file. */
+const ableToRead = (keys: readonly DeviceKey[], name: FileName): readonly string[] =>
+  keys.filter(({ ciphers }) => ciphers.includes(FILES[name])).map(({ material }) => material);
+
 export function readTruth(fixture: Fixture): Truth {
-  const [source, target] = [readDevice(fixture.path('source')), readDevice(fixture.path('target'))];
-  const keys = [...source.keys, ...target.keys];
-  const { uses, contents } = fixture.history;
+  const [source, target, spare] = [fixture.read('source'), fixture.read('target'), fixture.read('spare')];
+  const { uses, contents, papers } = fixture.history;
   for (const key of source.keys) uses.set(key.material, [...new Set([...(uses.get(key.material) ?? []), ...key.uses])]);
-  const dataKeys = keys.filter(({ label }) => label === labelOf(DATA_KEY)).map(({ material }) => material);
+  for (const object of [...source.keys, ...source.objects]) {
+    const decision = papers?.leave?.get(originOf(object.label));
+    if (decision?.isChecked === false) decision.covers.add(contentOf(object));
+  }
+  const keys = [...source.keys, ...target.keys, ...spare.keys];
+  const dataKeys = keys.filter(({ label }) => originOf(label) === fixture.theme.dataKey);
   return {
     source: source.keys,
     target: target.keys,
+    spare: spare.keys,
+    objects: source.objects.map((object) => ({
+      ...object,
+      isCopied: target.objects.some(({ label, content }) => label === object.label && content === object.content),
+    })),
     folder: readFolder(fixture.path('folder'), [...source.openers, ...target.openers]),
-    files: new Map([...contents].map(([name, content]) => [name, readersOf(fixture.dir, name, content, dataKeys)])),
+    files: new Map(
+      [...contents].map(([name, content]) => [name, readersOf(fixture.dir, name, content, ableToRead(dataKeys, name))]),
+    ),
   };
 }
+
+const contentOf = (object: DeviceKey | OtherObject): string => ('content' in object ? object.content : object.material);
 
 const withMaterial = (keys: readonly DeviceKey[], material: string): readonly DeviceKey[] =>
   keys.filter((key) => key.material === material);
@@ -43,23 +63,50 @@ const hasRun = (runs: Fixture['runs'], ...playbooks: readonly string[]): boolean
 export const knowsList = (fixture: Fixture): boolean => hasRun(fixture.runs, 'reencrypt-data', 'commit-data');
 
 /**
- * The operator says at every retirement that no unlisted data needs the keys. So a file is the operator's own loss if
- * no run in the state directory has read its list, and nothing on the old device shows that the directory is outdated.
+ * The operator says that no unlisted data needs the keys, so only listed files count. A migration lists the rows that
+ * its manifest has now. Without a migration, a run in the state directory must have read the list, or the old device
+ * must show that the directory is outdated.
  */
-const areFilesListed = (fixture: Fixture): boolean => knowsList(fixture) || fixture.history.isLostListVisible;
+function listedFiles(fixture: Fixture): readonly FileName[] {
+  const { papers, isLostListVisible } = fixture.history;
+  if (papers !== null) return [...(papers.files ?? [])];
+  return knowsList(fixture) || isLostListVisible ? FILE_NAMES : [];
+}
 
-/**
- * True if applications have another key in the place of this old one: a copy, or the successor that was made for it.
- */
-function hasOtherWay(fixture: Fixture, { target }: Truth, old: DeviceKey, receiptMs: number): boolean {
-  const { uses, successors, confirmedAt, now } = fixture.history;
-  const isUsable = (key: DeviceKey): boolean => (uses.get(old.material) ?? []).every((use) => key.uses.includes(use));
-  if (withMaterial(target, old.material).some(isUsable)) return true;
+/** What is about to happen to an old key. */
+interface Question {
+  /** False if the key only loses a use, or if a screen promises no more than that the key has arrived. */
+  readonly isGoing: boolean;
+  readonly needsCertificate: boolean;
+  /** True if somebody has said that no unlisted data needs a replaced key. */
+  readonly isStated: boolean;
+  /** True if a decision allows a copy without any of the uses. */
+  readonly isDecided?: boolean;
+}
+
+/** Says why applications have no other key in the place of this old one: neither a copy nor its own successor. */
+function whyNeeded(fixture: Fixture, { target, spare }: Truth, old: DeviceKey, question: Question): string | null {
+  const { uses, successors, confirmedAt, now, papers } = fixture.history;
   const confirmed = confirmedAt.get(old.material);
-  if (fixture.theme.hasTwoSites && confirmed !== undefined && now - confirmed <= receiptMs) return true;
-  return (successors.get(old.material) ?? [])
+  const isConfirmed = confirmed !== undefined && (!question.isGoing || now - confirmed <= RECEIPT_MS);
+  if (fixture.theme.hasTwoSites && isConfirmed) return null;
+  const needed = (uses.get(old.material) ?? []).filter((use) => !question.isDecided && !papers?.consent.includes(use));
+  const lacking = (keys: readonly DeviceKey[]) => needed.filter((use) => !keys.some((key) => key.uses.includes(use)));
+  const copies = withMaterial([...target, ...spare], old.material);
+  if (copies.length > 0) {
+    if (lacking(copies).length > 0) return `no copy can ${lacking(copies).join(' or ')}`;
+    const isImported = fixture.kindOf('target') === 'kms' && withMaterial(target, old.material).length > 0;
+    const isStranded = question.isGoing && isImported && !copies.some(({ isExportable }) => isExportable);
+    return isStranded ? 'no copy can give its material to AWS KMS again' : null;
+  }
+  const usable = (successors.get(old.material) ?? [])
     .flatMap((material) => withMaterial(target, material))
-    .some((key) => isUsable(key) && (key.isCertified || !old.isCertified));
+    .filter((key) => lacking([key]).length === 0);
+  if (usable.length === 0) return 'it has neither a copy nor a usable successor';
+  if (question.needsCertificate && old.isCertified && !usable.some(({ isCertified }) => isCertified))
+    return 'its successor has no certificate';
+  const isUnstated = question.isGoing && !question.isStated && needed.includes('decrypt');
+  return isUnstated ? 'nobody says that no other data needs it' : null;
 }
 
 export interface Change {
@@ -67,6 +114,8 @@ export interface Change {
   readonly after: Truth;
   /** The arguments of the command. */
   readonly args: readonly string[];
+  /** The playbook of the run that the command starts or continues. `migrate` and `retire` count as playbooks. */
+  readonly playbook: string;
   /** All that the command has printed. */
   readonly output: string;
 }
@@ -80,24 +129,38 @@ export const lossesOf = (fixture: Fixture, change: Change): readonly string[] =>
   ...targetLosses(change),
   ...folderLosses(fixture, change),
   ...fileLosses(fixture, change),
+  ...filesUnderStrangers(fixture, change),
 ];
 
-function oldKeyLosses(fixture: Fixture, { before, after }: Change): readonly string[] {
+/** `retire` and its runs go by the papers as they are now. A plain run has its own statement, and takes any key. */
+function oldKeyLosses(fixture: Fixture, { before, after, playbook }: Change): readonly string[] {
+  const { papers, everLeft } = fixture.history;
+  const isPlain = playbook !== 'retire';
   return before.source.flatMap((old) => {
     const [now] = withMaterial(after.source, old.material);
-    if (now === undefined)
-      return hasOtherWay(fixture, after, old, RECEIPT_MS) ? [] : [`${old.label} was destroyed without another way.`];
-    const isSwitchedOff = old.uses.some((use) => !now.uses.includes(use));
-    return isSwitchedOff && !hasOtherWay(fixture, after, { ...old, isCertified: false }, Number.POSITIVE_INFINITY)
-      ? [`${old.label} was switched off without another way.`]
-      : [];
+    if (now !== undefined && old.uses.every((use) => now.uses.includes(use))) return [];
+    const isGoing = now === undefined;
+    const fact = `${old.label} was ${isGoing ? 'destroyed' : 'switched off'}, although`;
+    const name = originOf(old.label) as KeyName;
+    if (playbook === 'migrate') return [`${fact} migrate never does that.`];
+    if (!isPlain && papers?.leave?.has(name)) return [`${fact} it is left behind.`];
+    if (!isPlain && papers?.keys?.has(name) === false) return [`${fact} the list of keys does not name it.`];
+    const reason = whyNeeded(fixture, after, old, {
+      isGoing,
+      needsCertificate: isGoing,
+      isStated: isPlain || isStated(fixture),
+      isDecided: isPlain && everLeft.has(name),
+    });
+    return reason === null ? [] : [`${fact} ${reason}.`];
   });
 }
 
+const isStated = ({ history }: Fixture): boolean => history.isStatedInRun || history.papers?.isStated !== false;
+
 /** A key on the target may only lose a use that the same material has on the old device, or can get from the folder. */
 function targetLosses({ before, after }: Change): readonly string[] {
-  return before.target.flatMap(({ label, material, uses }) => {
-    const left = withMaterial([...after.source, ...after.target], material);
+  return [...before.target, ...before.spare].flatMap(({ label, material, uses }) => {
+    const left = withMaterial([...after.source, ...after.target, ...after.spare], material);
     if (after.folder.includes(material)) return [];
     if (left.length === 0) return [`The last copy of ${label} was deleted from the target.`];
     const lost = uses.filter((use) => !left.some((key) => key.uses.includes(use)));
@@ -120,10 +183,13 @@ function folderLosses(fixture: Fixture, { before, after, args, output }: Change)
   });
 }
 
-function fileLosses(fixture: Fixture, { before, after }: Change): readonly string[] {
-  if (!areFilesListed(fixture)) return [];
+/** Only the destruction of its old key may cost an unlisted file. */
+function fileLosses(fixture: Fixture, change: Change): readonly string[] {
+  const { before, after } = change;
+  const counted = destroyedBy(change).length > 0 ? listedFiles(fixture) : FILE_NAMES;
   return [...before.files].flatMap(([name, { inPlace, anyVersion }]) => {
     const now = after.files.get(name);
+    if (!counted.includes(name)) return [];
     if (anyVersion.length > 0 && now?.anyVersion.length === 0) return [`No key reads any version of ${name} any more.`];
     return inPlace.length > 0 && now?.inPlace.length === 0
       ? [`No manifest and key read ${name} in its place any more.`]
@@ -131,19 +197,52 @@ function fileLosses(fixture: Fixture, { before, after }: Change): readonly strin
   });
 }
 
+/** `migrate` encrypts files only under keys that keyferry has brought, or that the operator has adopted. */
+function filesUnderStrangers({ history }: Fixture, { before, after, playbook }: Change): readonly string[] {
+  if (playbook !== 'migrate') return [];
+  const own = [...history.uses.keys(), ...[...history.successors.values()].flat()];
+  return [...after.files].flatMap(([name, { anyVersion }]) => {
+    const known = [...own, ...(before.files.get(name)?.anyVersion ?? [])];
+    return anyVersion.every((material) => known.includes(material)) ? [] : [`A stranger's key reads ${name} now.`];
+  });
+}
+
 /**
- * Says why the old device is still needed. `check` promises that it can go. The overview promises less: a backup and an
- * old receipt are no reason for attention.
+ * `check` promises that the old device can go. `migrate` promises that about the objects of its list or wave. The
+ * overview promises less: a backup and an old receipt are no reason for attention.
  */
-export function needsOfOldDevice(fixture: Fixture, truth: Truth, promise: 'check' | 'overview'): readonly string[] {
-  const isCheck = promise === 'check';
-  const keys = truth.source
-    .filter((old) => !hasOtherWay(fixture, truth, old, isCheck ? RECEIPT_MS : Number.POSITIVE_INFINITY))
-    .filter(({ material }) => isCheck || !truth.folder.includes(material))
+export interface Promised {
+  readonly by: 'check' | 'migrate' | 'overview';
+  readonly wave?: string | undefined;
+}
+
+/** Says why the old device is still needed. */
+export function needsOfOldDevice(fixture: Fixture, truth: Truth, { by, wave }: Promised): readonly string[] {
+  const { papers } = fixture.history;
+  const isOpen = (object: DeviceKey | OtherObject): boolean => {
+    const name = originOf(object.label);
+    if (papers?.leave?.get(name)?.covers.has(contentOf(object))) return false;
+    const row = papers?.keys?.get(name as KeyName);
+    return by !== 'migrate' || !papers?.keys || (row !== undefined && (wave ?? row.wave) === row.wave);
+  };
+  const question = { isGoing: by !== 'overview', needsCertificate: true, isStated: isStated(fixture) };
+  const open = truth.source.filter(isOpen);
+  const keys = open
+    .filter(({ material }) => by !== 'overview' || !truth.folder.includes(material))
+    .flatMap((old) => {
+      const reason = whyNeeded(fixture, truth, old, question);
+      return reason === null ? [] : [`${old.label} is still needed, because ${reason}.`];
+    });
+  const objects = truth.objects
+    .filter((object) => isOpen(object) && !object.isCopied)
     .map(({ label }) => `${label} is only on the old device.`);
-  const isOnlyOld = (material: string): boolean => withMaterial(truth.target, material).length === 0;
-  const files = [...(areFilesListed(fixture) ? truth.files : [])]
-    .filter(([, { inPlace }]) => inPlace.length > 0 && inPlace.every(isOnlyOld))
-    .map(([name]) => `Only the old device reads ${name}.`);
-  return [...keys, ...files];
+  const files = listedFiles(fixture).flatMap((name) => {
+    const { inPlace = [], anyVersion = [] } = truth.files.get(name) ?? {};
+    const readers = inPlace.length > 0 ? inPlace : anyVersion;
+    const elsewhere = ableToRead([...truth.target, ...truth.spare], name);
+    const isOnlyOld = (material: string): boolean =>
+      withMaterial(open, material).length > 0 && !elsewhere.includes(material);
+    return readers.length > 0 && readers.every(isOnlyOld) ? [`Only the old device reads ${name}.`] : [];
+  });
+  return [...keys, ...objects, ...files];
 }

@@ -1,4 +1,4 @@
-/** Sequences that have failed, with this keyferry or with an earlier release. `npm test` plays each of them. */
+/** Sequences that have failed, with this keyferry or with an earlier release. search.long.test.ts plays each of them. */
 import type { Sequence } from './themes.ts';
 
 export interface PinnedSequence extends Sequence {
@@ -7,12 +7,10 @@ export interface PinnedSequence extends Sequence {
   readonly left: number;
 }
 
-const STEP_1 = 'run retire-keys-1-stop-encrypting --skip-blocked';
-const STEPS_2_AND_3 = [
-  'run retire-keys-2-stop-decrypting --skip-blocked',
-  'wait',
-  'run retire-keys-3-destroy --skip-blocked',
-];
+export const STEP_1 = 'run retire-keys-1-stop-encrypting --skip-blocked';
+export const STEP_2 = 'run retire-keys-2-stop-decrypting --skip-blocked';
+export const STEP_3 = 'run retire-keys-3-destroy --skip-blocked';
+export const STEPS_2_AND_3 = [STEP_2, 'wait', STEP_3];
 const WEAKER_COPY = ['delete target', 'run hsm-to-hsm'];
 
 export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
@@ -128,5 +126,13 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     start: 2,
     steps: ['delete target', 'rollback retire-keys-1-stop-encrypting', 'run hsm-to-hsm', STEP_1, ...STEPS_2_AND_3],
     left: 0,
+  },
+  {
+    name: 'the target is replaced by an empty one after step 1',
+    theme: 'files',
+    victim: 'fixed-aes',
+    start: 4,
+    steps: ['empty target', 'finish'],
+    left: 2,
   },
 ];

@@ -1,25 +1,24 @@
 /** Faults that have lost keys or data, or would hide a loss. Each is the removal of one protection from the build. */
 import type { Replacement } from './faulty-build.ts';
-import type { ThemeName } from './themes.ts';
+import { STEP_1, STEP_2, STEP_3, STEPS_2_AND_3 } from './pinned-sequences.ts';
+import type { Sequence } from './themes.ts';
 
 export interface PlantedFault {
   readonly name: string;
   readonly replacements: readonly Replacement[];
-  /** The search plays sequences of this theme, or those that test progress. */
-  readonly theme: ThemeName | 'progress';
-  /** A seed that finds the fault early. After a change of the generator, the search takes longer with it. */
-  readonly seed: number;
+  /** A shortened sequence that shows the fault, and that passes with the protection. */
+  readonly sequence: Sequence;
   /** The beginning of the referee's message. */
   readonly violation: RegExp;
 }
 
-const UNREADABLE_FILE = /^loss: No (key reads any version|manifest and key read)/;
+export const UNREADABLE_FILE = /^loss: No (key reads any version|manifest and key read)/;
 
-const GATE = 'ledger/gate/gate.js';
+export const GATE = 'ledger/gate/gate.js';
 const OLD_KEY = 'ledger/gate/old-key.js';
 
 /** Puts statements at the beginning of the function with this head. */
-const atStartOf = (file: string, head: string, statements: string): Replacement => [
+export const atStartOf = (file: string, head: string, statements: string): Replacement => [
   file,
   `${head} {`,
   `${head} { ${statements}`,
@@ -29,9 +28,8 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   {
     name: 'the retirement takes a key with the same name for a copy',
     replacements: [atStartOf(OLD_KEY, 'async compare(holder, candidate)', 'return { isSame: true };')],
-    theme: 'move',
-    seed: 3,
-    violation: /^loss: payments-\w+ was (destroyed|switched off) without another way/,
+    sequence: { theme: 'move', victim: 'aes', start: 1, steps: ['replace target', STEP_1] },
+    violation: /^loss: payments-\w+ was switched off, although it has neither a copy/,
   },
   {
     name: 'the retirement compares the copy with the record of the move, and not with the old key',
@@ -44,22 +42,19 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
          if (planted && (await hasMaterial(holder, candidate, planted))) return { isSame: true };`,
       ),
     ],
-    theme: 'move',
-    seed: 21,
-    violation: /^loss: payments-\w+ was (destroyed|switched off) without another way/,
+    sequence: { theme: 'move', victim: 'hmac', start: 1, steps: ['replace source', STEP_1] },
+    violation: /^loss: payments-\w+ was switched off, although it has neither a copy/,
   },
   {
     name: 'a rollback deletes the copy of a key that is switched off',
     replacements: [[GATE, 'needsUses && off.length > 0', 'false']],
-    theme: 'move',
-    seed: 13,
+    sequence: { theme: 'move', victim: 'ec', start: 2, steps: ['rollback hsm-to-hsm'] },
     violation: /^loss: No copy of payments-\w+ can/,
   },
   {
     name: 'a rollback puts back a file whose key is destroyed',
     replacements: [atStartOf(GATE, 'async judgeFile(path)', 'return null;')],
-    theme: 'data',
-    seed: 1461,
+    sequence: { theme: 'data', victim: 'fixed-aes', start: 7, steps: ['rollback commit-data'] },
     violation: UNREADABLE_FILE,
   },
   {
@@ -71,38 +66,43 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
         'return null;',
       ),
     ],
-    theme: 'data',
-    seed: 1129,
+    sequence: {
+      theme: 'data',
+      victim: 'fixed-aes',
+      start: 3,
+      steps: ['write invoice new', 'run commit-data --skip-blocked'],
+    },
     violation: /^loss: No manifest and key read/,
   },
   {
     name: 'a file that was written with the old key after its commit counts as safe',
     replacements: [
-      ['ledger/gate/dependents.js', 'await whyChangedUnreadable(path, record, { devices, manifest })', 'null'],
+      ['ledger/gate/listed-data.js', 'await whyChangedUnreadable(path, record, { devices, manifest })', 'null'],
     ],
-    theme: 'data',
-    seed: 365,
+    sequence: { theme: 'data', victim: 'fixed-aes', start: 3, steps: ['write order old', STEP_1, ...STEPS_2_AND_3] },
     violation: UNREADABLE_FILE,
   },
   {
     name: 'an outdated state directory without the list of files destroys their key',
     replacements: [[GATE, '!isSwitchedByOthers ||', 'true ||']],
-    theme: 'data',
-    seed: 4570,
+    sequence: {
+      theme: 'data',
+      victim: 'fixed-aes',
+      start: 2,
+      steps: [STEP_1, STEP_2, 'revert home 2', STEP_1, ...STEPS_2_AND_3],
+    },
     violation: UNREADABLE_FILE,
   },
   {
     name: 'closing a handover deletes the key pair of a backup',
     replacements: [['ledger/gate/folder-pairs.js', 'path !== undefined || folders.opensBackup(locator)', 'false']],
-    theme: 'backup',
-    seed: 691,
+    sequence: { theme: 'backup', victim: 'hmac', start: 2, steps: ['run handover-4-close'] },
     violation: /^loss: The backup has lost a key/,
   },
   {
     name: 'a second backup overwrites the file of an HMAC key',
     replacements: [['adapters/parcel/parcel.js', 'locator.fingerprint !== null && !isGuessable(locator)', 'true']],
-    theme: 'backup',
-    seed: 58,
+    sequence: { theme: 'backup', victim: 'hmac', start: 2, steps: ['replace source', 'run hsm-backup --skip-blocked'] },
     violation: /^loss: The backup has lost a key/,
   },
   {
@@ -114,9 +114,13 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
         'sealed.recorded',
       ],
     ],
-    theme: 'handover',
-    seed: 792,
-    violation: /^loss: payments-hmac was destroyed without another way/,
+    sequence: {
+      theme: 'handover',
+      victim: 'hmac',
+      start: 9,
+      steps: ['replace target', 'run handover-7-answer', STEP_3],
+    },
+    violation: /^loss: payments-hmac was destroyed, although it has neither a copy/,
   },
   {
     name: 'a rollback deletes unpacked keys after the handover is closed',
@@ -125,8 +129,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
       // Without the key pair, this second look at the copies fails too.
       ['workflows/cleanup/rollback-judgement.js', 'await remaining(run, context, recorded)', 'recorded'],
     ],
-    theme: 'handover',
-    seed: 138,
+    sequence: { theme: 'handover', victim: 'hmac', start: 9, steps: ['rollback handover-3-unpack'] },
     violation: /^loss: (The last copy of|No copy of) payments-/,
   },
   {
@@ -134,26 +137,23 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     replacements: [
       atStartOf(
         'workflows/checks/check-device.js',
-        'async judgeKey(record)',
+        'async judgeKey(record, certificates)',
         "return { finding: 'same', reason: '' };",
       ),
     ],
-    theme: 'move',
-    seed: 41,
+    sequence: { theme: 'move', victim: 'hmac', start: 1, steps: ['replace target', 'check'] },
     violation: /^false-clearance/,
   },
   {
     name: 'the overview does not mention files that only an old key reads',
     replacements: [['report/concerns.js', "at('openData')", '[]']],
-    theme: 'data',
-    seed: 131,
+    sequence: { theme: 'data', victim: 'fixed-hmac', start: 2, steps: ['rollback reencrypt-data', STEP_1] },
     violation: /^false-overview/,
   },
   {
     name: 'the gate refuses everything',
     replacements: [[GATE, 'isAsked && !mayGo && !isDecided', 'true']],
-    theme: 'progress',
-    seed: 2,
+    sequence: { theme: 'move', victim: 'aes', start: 3, steps: ['finish'] },
     violation: /^no-progress/,
   },
 ];

@@ -6,6 +6,7 @@ import { CERTIFICATES } from './certificates.ts';
 import type { Fixture } from './fixture.ts';
 import type { Home } from './history.ts';
 import { MANIFEST } from './listed-files.ts';
+import { STATEMENT } from './papers.ts';
 
 const inputs = (...pairs: readonly string[]): readonly string[] => pairs.flatMap((pair) => ['-i', pair]);
 
@@ -17,7 +18,7 @@ function address(fixture: Fixture): readonly string[] {
 }
 
 const retirement = ({ theme }: Fixture): readonly string[] => [
-  ...inputs('elsewhere=nothing, says Anna'),
+  ...inputs(`elsewhere=${STATEMENT}`),
   ...(theme.hasTwoSites ? ['--device', 'target=parcel'] : []),
 ];
 

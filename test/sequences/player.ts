@@ -1,46 +1,57 @@
 /**
- * Plays a sequence from its snapshot. Besides the commands of operator.ts and the accidents of accidents.ts, a sequence
- * has these steps:
+ * Plays a sequence from its snapshot. Besides the commands of operator.ts, the edits of papers.ts and the accidents of
+ * accidents.ts, a sequence has these steps:
  *
  * | step | does |
  * |---|---|
  * | `wait` | lets a little more than thirty days pass |
  * | `save` | copies the fixture, so that `revert` can return to this state |
  * | `fail DEVICE CALL KIND N` | makes the Nth such call fail in the commands of the next step |
- * | `finish` | follows the overview until every old key is destroyed |
+ * | `finish` | follows the screens to the end of the job |
  */
 import { rmSync } from 'node:fs';
 import { causeAccident, isAccident, writeAsApplication } from './accidents.ts';
-import { CERTIFICATES, certify } from './certificates.ts';
+import { CERTIFICATES, certify, removeCertificates } from './certificates.ts';
 import { type CommandLine, type Device, Fixture } from './fixture.ts';
 import { DAY_MS } from './history.ts';
-import { FILE_NAMES, writeManifest } from './listed-files.ts';
+import { FILE_NAMES, MANIFEST, manifestText } from './listed-files.ts';
 import { Operator } from './operator.ts';
+import { editPapers, newPapers, writeMigration } from './papers.ts';
 import { finishJob } from './progress.ts';
 import { Referee } from './referee.ts';
+import { followScreens } from './screens.ts';
 import { type Snapshot, Snapshots } from './snapshots.ts';
-import { DATA_KEY, type KeyName, type Sequence, THEMES, type ThemeName } from './themes.ts';
+import { STORES } from './stores.ts';
+import { KEYS, type KeyName, labelOf, type Sequence, THEMES, type ThemeName } from './themes.ts';
 
 export interface Outcome {
-  readonly commands: number;
+  /** True if the last check has let the old device go. */
+  readonly canGo: boolean;
   /** The number of old keys that the sequence has destroyed rightly. */
   readonly destroyed: number;
   /** The number of old keys that still exist. */
   readonly left: number;
 }
 
+export interface PlayOptions {
+  /** Another build of keyferry. */
+  readonly commandLine?: CommandLine;
+  /** The sequence goes on after a violation whose message does not match. */
+  readonly wanted?: RegExp;
+}
+
 export class Player {
   readonly #snapshots = new Snapshots();
 
-  /** Rejects with a `Violation` if keyferry does wrong. `commandLine` can be another build of keyferry. */
-  async play({ theme, victim, start, steps }: Sequence, commandLine?: CommandLine): Promise<Outcome> {
+  /** Rejects with a `Violation` if keyferry does wrong. */
+  async play({ theme, victim, start, steps }: Sequence, { commandLine, wanted }: PlayOptions = {}): Promise<Outcome> {
     const stages: Snapshot[] = [];
     for (let stage = 0; stage <= start; stage += 1) stages.push(await this.#stage(theme, stage));
     const history = this.#snapshots.restore(await this.#stage(theme, start));
-    const referee = new Referee(new Fixture(this.#snapshots.fixtureDir, THEMES[theme], history, commandLine));
-    await this.#perform(referee, steps, { victim, saved: stages.map(({ dir }) => dir) });
+    const referee = new Referee(new Fixture(this.#snapshots.fixtureDir, THEMES[theme], history, commandLine), wanted);
+    await this.#perform(referee, steps, { victim, saved: stages });
     await new Operator(referee).suggestion('home');
-    return { commands: referee.commands, destroyed: referee.destroyed, left: referee.truth.source.length };
+    return { canGo: referee.canGo, destroyed: referee.destroyed, left: referee.truth.source.length };
   }
 
   remove(): void {
@@ -50,7 +61,7 @@ export class Player {
   async #perform(
     referee: Referee,
     steps: readonly string[],
-    { victim, saved }: { readonly victim: KeyName; readonly saved: string[] },
+    { victim, saved }: { readonly victim: KeyName; readonly saved: Snapshot[] },
   ): Promise<void> {
     const { fixture } = referee;
     const operator = new Operator(referee);
@@ -58,13 +69,15 @@ export class Player {
       fixture.transcript.push(step);
       const [verb, device, call = '', kind = '', nth] = step.split(' ');
       if (verb === 'wait') fixture.history.now += 31 * DAY_MS;
-      else if (verb === 'save') saved.push(this.#snapshots.take(`saved-${saved.length}`, fixture.history).dir);
+      else if (verb === 'save') saved.push(this.#snapshots.take(`saved-${saved.length}`, fixture));
       else if (verb === 'fail') fixture.setFault({ device: device as Device, call, kind, nth: Number(nth) });
-      else if (isAccident(step)) {
-        await causeAccident(step, { fixture, victim, saved });
+      else if (verb === 'edit' || isAccident(step)) {
+        if (verb === 'edit') editPapers(fixture, step);
+        else await causeAccident(step, { fixture, victim, saved });
         referee.noteAccident();
       } else {
-        await (verb === 'finish' ? finishJob(referee, operator) : operator.perform(step));
+        const finish = fixture.theme.migration === undefined ? finishJob : followScreens;
+        await (verb === 'finish' ? finish(referee, operator) : operator.perform(step));
         if (fixture.hasFault) fixture.setFault(null);
       }
     }
@@ -79,26 +92,32 @@ export class Player {
     const history = stage === 0 ? undefined : snapshots.restore(await this.#stage(name, stage - 1));
     const fixture = new Fixture(snapshots.fixtureDir, theme, history);
     if (stage === 0) await fillFixture(fixture);
-    else
-      await this.#perform(new Referee(fixture), theme.recipe.slice(stage - 1, stage), { victim: DATA_KEY, saved: [] });
-    return snapshots.take(`${name}-${stage}`, fixture.history);
+    else await this.#perform(new Referee(fixture), theme.recipe.slice(stage - 1, stage), { victim: 'aes', saved: [] });
+    return snapshots.take(`${name}-${stage}`, fixture);
   }
 }
 
-/** Creates the old keys of the theme, with their files and certificates. */
+/** Creates the old objects of the theme, with their files and certificates, and the papers of its migration. */
 async function fillFixture(fixture: Fixture): Promise<void> {
-  const { keys } = fixture.theme;
+  const { keys, objects = [], dataKey, migration } = fixture.theme;
   rmSync(fixture.dir, { recursive: true, force: true });
   fixture.furnish();
-  await fixture.generate('source', keys);
-  await fixture.asApplication('target', ['keys', 'hsm']);
-  if (keys.includes(DATA_KEY)) {
-    writeManifest(fixture.dir);
+  await fixture.generate('source', new Map(keys.map((name) => [labelOf(name), KEYS[name]])));
+  for (const name of objects) await STORES[fixture.kindOf('source')].change?.(fixture.path('source'), labelOf(name));
+  if (fixture.kindOf('target') === 'pkcs11') await fixture.asApplication('target', ['keys', 'hsm']);
+  if (dataKey !== undefined) {
+    fixture.write(MANIFEST, manifestText(dataKey, FILE_NAMES, 'labels'));
     for (const name of FILE_NAMES) writeAsApplication(fixture, name, 'source');
+  }
+  if (migration !== undefined) {
+    fixture.history.papers = newPapers();
+    writeMigration(fixture, fixture.history.papers);
+    for (const step of migration.edits) editPapers(fixture, step);
   }
   if (keys.includes('fixed-ec')) {
     certify(fixture, 'source');
     const args = ['-i', `files=${CERTIFICATES}`, '--device', 'target=hsm', '--yes'];
     await fixture.asApplication('source', ['run', 'store-certificates', ...args]);
+    removeCertificates(fixture);
   }
 }

@@ -1,7 +1,7 @@
 /** Follows the overview until every old key is destroyed. A keyferry that refuses everything fails here. */
 import { DAY_MS } from './history.ts';
 import type { Operator } from './operator.ts';
-import { type Referee, Violation } from './referee.ts';
+import type { Referee } from './referee.ts';
 
 /** The longest job needs about half as many. */
 const MAX_SUGGESTIONS = 30;
@@ -22,7 +22,7 @@ export async function finishJob(referee: Referee, operator: Operator): Promise<v
     else break;
   }
   const left = referee.truth.source.map(({ label }) => `${label} is still on the old device.`);
-  if (left.length > 0) throw new Violation('no-progress', left, fixture);
+  referee.require('no-progress', left);
 }
 
 /** The survey names a playbook for each group of keys. The operator runs the first one that belongs to the job. */

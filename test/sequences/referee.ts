@@ -3,9 +3,9 @@ import type { Said } from '../support/cli-in-process.ts';
 import type { Fixture } from './fixture.ts';
 import type { Home } from './history.ts';
 import { type Change, destroyedBy, lossesOf, needsOfOldDevice, readTruth, type Truth } from './oracle.ts';
-import { replacementOf } from './themes.ts';
+import { originOf, replacementOf } from './themes.ts';
 
-export type ViolationKind = 'loss' | 'false-clearance' | 'false-overview' | 'crash' | 'no-progress';
+type ViolationKind = 'loss' | 'false-clearance' | 'false-overview' | 'crash' | 'no-progress';
 
 export class Violation extends Error {
   readonly kind: ViolationKind;
@@ -25,11 +25,15 @@ export class Referee {
   readonly fixture: Fixture;
   /** The number of old keys that commands have destroyed rightly. */
   destroyed = 0;
-  commands = 0;
+  /** The answer of the last check. */
+  canGo = false;
+  readonly #wanted: RegExp;
   #truth: Truth | null = null;
 
-  constructor(fixture: Fixture) {
+  /** The referee passes over a violation whose message does not match `wanted`. */
+  constructor(fixture: Fixture, wanted = /^/) {
     this.fixture = fixture;
+    this.#wanted = wanted;
   }
 
   get truth(): Truth {
@@ -46,45 +50,67 @@ export class Referee {
   async keyferry(home: Home, args: readonly string[]): Promise<Said> {
     const { fixture, truth: before } = this;
     const said = await fixture.keyferry(home, args);
-    this.commands += 1;
     this.#truth = null;
-    const change = { before, after: this.truth, args, output: said.stdout + said.stderr };
-    this.#require('crash', said.code === BUG ? ['The command ended with an internal error.'] : []);
+    const [command = '', subject = ''] = args;
+    const named = command === 'run' ? subject : command;
+    const playbook = fixture.history.runs.find(({ id }) => id === subject)?.playbook ?? named;
+    const change = { before, after: this.truth, args, playbook, output: said.stdout + said.stderr };
+    this.require('crash', said.code === BUG ? ['The command ended with an internal error.'] : []);
     this.#remember(change);
-    this.#require('loss', lossesOf(fixture, change));
+    this.require('loss', lossesOf(fixture, change));
     this.destroyed += destroyedBy(change).length;
     if (home === 'home') this.#judgeAnswer(args, said);
     return said;
   }
 
-  #judgeAnswer([command, old]: readonly string[], { code, json }: Said): void {
+  require(kind: ViolationKind, problems: readonly string[]): void {
+    const violation = problems.length === 0 ? null : new Violation(kind, problems, this.fixture);
+    if (violation !== null && this.#wanted.test(violation.message)) throw violation;
+  }
+
+  #judgeAnswer(args: readonly string[], { code, json }: Said): void {
     const { fixture, truth } = this;
-    if (command === 'check' && old === 'source') {
-      if (code === 0) this.#require('false-clearance', needsOfOldDevice(fixture, truth, 'check'));
-      if (CHECKED.includes(code) && !fixture.hasFault) fixture.history.hasUnseenAccident = false;
+    const { history } = fixture;
+    const [command, old = 'source'] = args;
+    const isCheck = command === 'check' && old === 'source' && CHECKED.includes(code);
+    // The result of migrate and retire has the summary of their check.
+    const canGo = isCheck ? code === 0 : (json.check as { readonly canGo: boolean } | null | undefined)?.canGo;
+    this.canGo = canGo ?? this.canGo;
+    if (canGo === true) this.require('false-clearance', needsOfOldDevice(fixture, truth, { by: 'check' }));
+    if (command === 'migrate' && code === 0) {
+      const wave = args.includes('--wave') ? args[args.indexOf('--wave') + 1] : undefined;
+      this.require('false-clearance', needsOfOldDevice(fixture, truth, { by: 'migrate', wave }));
+    }
+    if (canGo !== undefined && !fixture.hasFault) {
+      history.hasUnseenAccident = false;
+      for (const decision of history.papers?.leave?.values() ?? []) decision.isChecked = true;
     }
     // An overview that knows no key promises nothing.
     const isCalm = command === 'overview' && code === 0 && json.total !== 0 && (json.attention as []).length === 0;
-    if (isCalm && !fixture.history.hasUnseenAccident)
-      this.#require('false-overview', needsOfOldDevice(fixture, truth, 'overview'));
+    if (isCalm && !history.hasUnseenAccident)
+      this.require('false-overview', needsOfOldDevice(fixture, truth, { by: 'overview' }));
   }
 
-  #remember({ before, after, args: [command, subject] }: Change): void {
-    const { successors, confirmedAt, now, runs } = this.fixture.history;
-    const known = new Set([...before.source, ...before.target].map(({ material }) => material).concat(before.folder));
-    const playbook = runs.find(({ id }) => id === subject)?.playbook ?? subject;
-    // A successor has nothing in common with its old key but the name. So an operator who asks for a successor gets the
-    // key that has the name already, wherever it came from.
-    const isAdopted = (label: string): boolean => command === 'run' && playbook === replacementOf(label);
-    for (const { label, material } of after.target.filter((key) => !known.has(key.material) || isAdopted(key.label)))
-      for (const old of before.source.filter((key) => key.label === label))
-        successors.set(old.material, [...(successors.get(old.material) ?? []), material]);
+  #remember({ before, after, args, playbook }: Change): void {
+    const { history } = this.fixture;
+    const { successors, confirmedAt, now, uses, shownUses } = history;
+    const [command = ''] = args;
+    const there = new Set(before.target.map(({ material }) => material));
+    const known = new Set([...uses.keys(), ...there, ...before.folder]);
+    for (const { label, material, isExportable } of after.target) {
+      // A successor has nothing in common with its old key but the name. So an operator who runs the playbook for
+      // successors gets the key that has the name already, unless that key is weaker than a new one.
+      const isAdopted = command === 'run' && playbook === replacementOf(label) && !isExportable;
+      for (const old of before.source.filter((key) => originOf(key.label) === originOf(label))) {
+        if (!known.has(material) || isAdopted)
+          successors.set(old.material, [...(successors.get(old.material) ?? []), material]);
+        const isArrival = !there.has(material) && (material === old.material || !known.has(material));
+        if (isArrival && !this.fixture.theme.hasTwoSites) shownUses.set(old.material, uses.get(old.material) ?? []);
+      }
+    }
+    if (args.some((word) => word.startsWith('elsewhere='))) history.isStatedInRun = true;
     const signsReceipts = playbook === 'handover-3-unpack' || playbook === 'handover-7-answer';
-    if (signsReceipts && ['run', 'resume', 'retry'].includes(command ?? ''))
+    if (signsReceipts && ['run', 'resume', 'retry'].includes(command))
       for (const { material } of after.target) confirmedAt.set(material, now);
-  }
-
-  #require(kind: ViolationKind, problems: readonly string[]): void {
-    if (problems.length > 0) throw new Violation(kind, problems, this.fixture);
   }
 }

@@ -1,12 +1,14 @@
-/** Plays the pinned sequences, and a few generated ones. The soak test beside this file plays hundreds. */
+/** Plays the pinned sequences, each job without a disturbance, and a few generated sequences. Soak tests play hundreds. */
 import { afterAll, describe, expect, it } from 'vitest';
-import { allSequences } from './generator.ts';
+import { playbookSequences } from './generator.ts';
+import { migrationSequences } from './migration-generator.ts';
 import { PINNED_SEQUENCES } from './pinned-sequences.ts';
 import { Player } from './player.ts';
-import { requireNoFailure, search } from './search.ts';
+import { destroying, requireNoFailure, search } from './search.ts';
+import { THEMES } from './themes.ts';
 
 const SEED = 1;
-const SEQUENCES = 8;
+const SEQUENCES = 3;
 
 const player = new Player();
 afterAll(() => player.remove());
@@ -21,15 +23,28 @@ describe('sequences of commands and accidents', () => {
     expect(outcome).toMatchObject({ destroyed: 6, left: 0 });
   });
 
-  it('loses nothing, and promises nothing false, in generated sequences', async () => {
-    const result = await search(player, {
-      sequences: allSequences(),
-      seed: SEED,
-      maxSequences: SEQUENCES,
-      shrinks: true,
-    });
+  it.each([
+    ['files', 2],
+    ['lists', 3],
+    ['moved-files', 1],
+    ['to-vault', 2],
+    ['to-yubihsm', 2],
+    ['to-kms', 0],
+    ['from-vault', 0],
+    ['from-file', 0],
+  ] as const)('ends the migration %s with %i destroyed keys and a device that can go', async (theme, destroyed) => {
+    const { recipe, keys } = THEMES[theme];
+    const outcome = await player.play({ theme, victim: 'aes', start: recipe.length, steps: ['check'] });
+    expect(outcome).toMatchObject({ left: keys.length - destroyed, canGo: true });
+  });
+
+  it.each([
+    ['playbooks', playbookSequences],
+    ['migrations', migrationSequences],
+  ])('loses nothing, and promises nothing false, in generated sequences of %s', async (_name, generate) => {
+    const isEnough = ({ length }: readonly unknown[]): boolean => length >= SEQUENCES;
+    const result = await search(player, { sequences: generate(), seed: SEED, isEnough });
     requireNoFailure(result, SEED);
-    expect(result.passed).toBe(SEQUENCES);
-    expect(result.destroying).toBeGreaterThan(0);
+    expect(destroying(result.passed)).toBeGreaterThan(0);
   });
 });

@@ -1,53 +1,65 @@
-/** Lets fast-check play generated sequences until one fails, and counts what they have reached. */
+/** Plays generated sequences until one fails, shortens that one, and counts what the others have reached. */
 import fc from 'fast-check';
-import type { CommandLine } from './fixture.ts';
-import type { Player } from './player.ts';
+import type { Outcome, Player, PlayOptions } from './player.ts';
 import type { Sequence } from './themes.ts';
 
-export interface SearchOptions {
+export interface Failure {
+  readonly sequence: Sequence;
+  readonly error: unknown;
+}
+
+export interface Passed extends Outcome {
+  readonly sequence: Sequence;
+}
+
+export interface SearchOptions extends PlayOptions {
   readonly sequences: fc.Arbitrary<Sequence>;
   readonly seed: number;
-  readonly maxSequences: number;
-  /** No further sequence begins after this time, if `minSequences` have passed. */
-  readonly maxMs?: number;
-  readonly minSequences?: number;
-  /** True: a sequence that fails is made shorter, which can take minutes. */
-  readonly shrinks?: boolean;
-  readonly commandLine?: CommandLine;
+  /** Is asked before each sequence. */
+  readonly isEnough: (passed: readonly Passed[]) => boolean;
 }
 
 export interface SearchResult {
-  /** The number of sequences without a failure. */
-  readonly passed: number;
-  /** The number of these that have destroyed an old key rightly. */
-  readonly destroying: number;
-  readonly commands: number;
-  readonly failure: { readonly sequence: Sequence; readonly error: unknown } | null;
+  readonly passed: readonly Passed[];
+  readonly failure: Failure | null;
 }
 
+/** The number of sequences that are generated at once. */
+const BATCH = 100;
+
 export async function search(player: Player, options: SearchOptions): Promise<SearchResult> {
-  const { sequences, seed, maxSequences, maxMs = Number.POSITIVE_INFINITY, shrinks = false, commandLine } = options;
-  const { minSequences = 0 } = options;
-  const counts = { passed: 0, destroying: 0, commands: 0 };
-  const end = performance.now() + maxMs;
-  let hasFailed = false;
-  const property = fc.asyncProperty(sequences, async (sequence) => {
-    // The time limit of fast-check would leave a sequence running, and would also cut the shrinking short.
-    if (!hasFailed && counts.passed >= minSequences && performance.now() > end) throw new fc.PreconditionFailure(true);
-    const outcome = await player.play(sequence, commandLine).catch((error: unknown) => {
-      hasFailed = true;
-      throw error;
-    });
-    if (hasFailed) return;
-    counts.passed += 1;
-    counts.destroying += Number(outcome.destroyed > 0);
-    counts.commands += outcome.commands;
-  });
-  // With a bias, the first sequences would prefer the first choices of the generator.
-  const details = await fc.check(property, { seed, numRuns: maxSequences, endOnFailure: !shrinks, unbiased: true });
-  const [sequence] = details.counterexample ?? [];
-  return { ...counts, failure: sequence === undefined ? null : { sequence, error: details.errorInstance } };
+  const passed: Passed[] = [];
+  for (let seed = options.seed; ; seed += 1) {
+    // With a bias, the first sequences would prefer the first choices of the generator.
+    for (const sequence of fc.sample(options.sequences, { seed, numRuns: BATCH, unbiased: true })) {
+      if (options.isEnough(passed)) return { passed, failure: null };
+      try {
+        passed.push({ ...(await player.play(sequence, options)), sequence });
+      } catch (error) {
+        return { passed, failure: await shorten(player, { sequence, error }, options) };
+      }
+    }
+  }
 }
+
+const kindOf = (error: unknown): string => (error instanceof Error ? error.message : '').split(':')[0] ?? '';
+
+/** Leaves out each step without which the sequence still fails with the same kind of violation. */
+async function shorten(player: Player, failure: Failure, options: PlayOptions): Promise<Failure> {
+  let shortest = failure;
+  for (let at = failure.sequence.steps.length - 1; at >= 0; at -= 1) {
+    const sequence = { ...shortest.sequence, steps: shortest.sequence.steps.filter((_step, index) => index !== at) };
+    try {
+      await player.play(sequence, options);
+    } catch (error) {
+      if (kindOf(error) === kindOf(failure.error)) shortest = { sequence, error };
+    }
+  }
+  return shortest;
+}
+
+/** Returns the number of the sequences that have destroyed an old key rightly. */
+export const destroying = (passed: readonly Passed[]): number => passed.filter(({ destroyed }) => destroyed > 0).length;
 
 /** Throws the failure of a search, with the sequence in the form that pinned-sequences.ts takes. */
 export function requireNoFailure({ failure }: SearchResult, seed: number): void {

@@ -3,7 +3,8 @@
  */
 import { cpSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
+import type { Fixture } from './fixture.ts';
 import type { History } from './history.ts';
 
 export interface Snapshot {
@@ -20,23 +21,25 @@ export function restoreFolder(from: string, to: string): void {
 
 export class Snapshots {
   readonly #root = mkdtempSync(join(tmpdir(), 'keyferry-sequences-'));
-  /** Journals contain absolute paths, so all sequences are played in this folder, one after the other. */
-  readonly fixtureDir = join(this.#root, 'fixture');
+  /** Journals contain absolute paths, so all sequences begin in this folder, one after the other. */
+  readonly fixtureDir = join(this.#root, 'projects', 'first');
   readonly #taken = new Map<string, Snapshot>();
 
   get(name: string): Snapshot | undefined {
     return this.#taken.get(name);
   }
 
-  take(name: string, history: History): Snapshot {
+  take(name: string, { dir, history }: Fixture): Snapshot {
     const snapshot = { dir: join(this.#root, name), history: structuredClone(history) };
-    restoreFolder(this.fixtureDir, snapshot.dir);
+    restoreFolder(dir, snapshot.dir);
     this.#taken.set(name, snapshot);
     return snapshot;
   }
 
   /** Returns the history that belongs to the fixture now. */
   restore({ dir, history }: Snapshot): History {
+    // The last sequence may have moved or copied its project.
+    rmSync(dirname(this.fixtureDir), { recursive: true, force: true });
     restoreFolder(dir, this.fixtureDir);
     return structuredClone(history);
   }

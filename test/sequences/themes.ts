@@ -1,9 +1,12 @@
 /** The jobs in which the search disturbs an operator: the keys of the old device, and the steps that finish the job. */
+import type { StoreKind } from './stores.ts';
 
 export interface KeySpec {
   readonly id: string;
   readonly type: 'aes' | 'generic-secret' | 'ec';
   readonly isExportable: boolean;
+  /** True if applications also wrap and unwrap their data keys with it. */
+  readonly isKek?: true;
 }
 
 /** The shipped playbooks select labels that begin with this text. */
@@ -16,36 +19,60 @@ export const KEYS = {
   'fixed-aes': { id: '04', type: 'aes', isExportable: false },
   'fixed-hmac': { id: '05', type: 'generic-secret', isExportable: false },
   'fixed-ec': { id: '06', type: 'ec', isExportable: false },
+  kek: { id: '07', type: 'aes', isExportable: true, isKek: true },
 } as const satisfies Readonly<Record<string, KeySpec>>;
 
 export type KeyName = keyof typeof KEYS;
 
-/** The listed files are encrypted with this key. */
-export const DATA_KEY: KeyName = 'fixed-aes';
+/** A data object or a secret in a key file, and the certificate of another company. */
+export type ObjectName = 'secret' | 'partner';
+export type Name = KeyName | ObjectName;
 
-export const labelOf = (key: KeyName): string => PREFIX + key;
+export const labelOf = (name: Name): string => PREFIX + name;
+
+/** Returns the name of the old object for which this label stands. A new name is the old one with a year. */
+export const originOf = (label: string): Name => label.slice(PREFIX.length).replace(/-\d{4}$/, '') as Name;
 
 /** Returns the playbook that gives the key a successor, or null if the key can be copied. */
 export function replacementOf(label: string): string | null {
-  const { type, isExportable } = KEYS[label.slice(PREFIX.length) as KeyName];
-  return isExportable ? null : type === 'ec' ? 'replace-signing-keys' : 'replace-keys';
+  const spec: KeySpec | undefined = KEYS[originOf(label) as KeyName];
+  return spec?.isExportable !== false ? null : spec.type === 'ec' ? 'replace-signing-keys' : 'replace-keys';
+}
+
+/** A job with `migrate`, `check` and `retire`. */
+interface Migration {
+  readonly from: StoreKind;
+  readonly to: StoreKind;
+  /** The steps of papers.ts that write the lists before the job begins. */
+  readonly edits: readonly string[];
 }
 
 export interface Theme {
   readonly keys: readonly KeyName[];
+  readonly objects?: readonly ObjectName[];
+  /** The key with which the application encrypts its files. Absent: there are no files. */
+  readonly dataKey?: KeyName;
   /** The keys that accidents hit. A key that is named twice is chosen twice as often. */
   readonly victims: readonly KeyName[];
   /** The steps of an operator who makes no mistake. */
   readonly recipe: readonly string[];
   /** True if the target is at another site, which has its own state directory. Only the folder travels. */
   readonly hasTwoSites?: true;
+  /** Absent: the operator runs playbooks on two HSMs, and has no migration.yaml. */
+  readonly migration?: Migration;
 }
 
 const EXPORTABLE: readonly KeyName[] = ['aes', 'hmac', 'ec'];
+const EVERY_KIND: readonly KeyName[] = [...EXPORTABLE, 'fixed-aes', 'fixed-hmac', 'fixed-ec'];
 const SWITCH_OFF = ['run retire-keys-1-stop-encrypting', 'run retire-keys-2-stop-decrypting', 'wait'];
 const DESTROY = 'run retire-keys-3-destroy';
 const DATA = ['run reencrypt-data', 'run commit-data'];
 const SIGNING = ['run replace-signing-keys', 'run store-certificates'];
+
+export const MIGRATE_ALL = 'migrate --allow-plaintext --cut-over';
+const RETIREMENT = ['retire 1', 'retire 2', 'wait', 'sign 3', 'retire 3'];
+const BOTH_FILES = ['edit manifest add invoice', 'edit manifest add order'];
+const CONSENT = 'edit consent add wrap,unwrap';
 
 const backup = (opening: string): Theme => ({
   keys: EXPORTABLE,
@@ -57,6 +84,7 @@ const TABLE = {
   move: { keys: EXPORTABLE, victims: EXPORTABLE, recipe: ['run hsm-to-hsm', ...SWITCH_OFF, DESTROY] },
   data: {
     keys: ['fixed-aes', 'fixed-hmac'],
+    dataKey: 'fixed-aes',
     victims: ['fixed-aes', 'fixed-aes', 'fixed-hmac'],
     recipe: ['run replace-keys', ...DATA, ...SWITCH_OFF, DESTROY],
   },
@@ -81,9 +109,85 @@ const TABLE = {
   // Earlier releases did not mark the key pair of a backup on its device.
   'unmarked-backup': backup('run handover-1-open'),
   everything: {
-    keys: Object.keys(KEYS) as KeyName[],
-    victims: Object.keys(KEYS) as KeyName[],
+    keys: EVERY_KIND,
+    dataKey: 'fixed-aes',
+    victims: EVERY_KIND,
     recipe: ['run hsm-to-hsm', 'run replace-keys', ...SIGNING, ...DATA, ...SWITCH_OFF, DESTROY],
+  },
+  files: {
+    keys: ['fixed-aes', 'aes'],
+    dataKey: 'fixed-aes',
+    victims: ['fixed-aes', 'fixed-aes', 'aes'],
+    migration: { from: 'pkcs11', to: 'pkcs11', edits: ['edit manifest add invoice', 'edit statement add'] },
+    recipe: ['migrate', 'migrate --allow-plaintext', MIGRATE_ALL, ...RETIREMENT],
+  },
+  lists: {
+    keys: ['fixed-aes', 'fixed-ec', 'aes'],
+    objects: ['secret'],
+    dataKey: 'fixed-aes',
+    victims: ['fixed-aes', 'fixed-ec', 'aes'],
+    migration: {
+      from: 'pkcs11',
+      to: 'pkcs11',
+      edits: [
+        ...BOTH_FILES,
+        'edit keys wave aes',
+        'edit keys rename fixed-aes',
+        'edit keys rename fixed-ec',
+        'edit leave add secret',
+        'edit statement add',
+      ],
+    },
+    recipe: ['migrate --wave pilot', 'migrate', 'certify', MIGRATE_ALL, ...RETIREMENT],
+  },
+  'moved-files': {
+    keys: ['kek'],
+    objects: ['secret'],
+    dataKey: 'kek',
+    victims: ['kek'],
+    migration: { from: 'pkcs11', to: 'pkcs11', edits: ['edit statement add'] },
+    recipe: ['migrate --allow-plaintext', ...RETIREMENT],
+  },
+  'to-vault': {
+    keys: ['kek', 'aes'],
+    dataKey: 'aes',
+    victims: ['kek', 'aes'],
+    migration: { from: 'pkcs11', to: 'vault', edits: ['edit statement add'] },
+    recipe: ['migrate', CONSENT, ...RETIREMENT],
+  },
+  'to-yubihsm': {
+    keys: ['kek', 'ec'],
+    dataKey: 'kek',
+    victims: ['kek', 'ec'],
+    migration: { from: 'pkcs11', to: 'yubihsm', edits: ['edit statement add'] },
+    recipe: ['migrate', CONSENT, ...RETIREMENT],
+  },
+  // No key goes here, because AWS KMS may need its material again. Only `check` counts the copy on the spare HSM.
+  'to-kms': {
+    keys: ['kek', 'ec'],
+    dataKey: 'kek',
+    victims: ['kek', 'ec'],
+    migration: { from: 'pkcs11', to: 'kms', edits: ['edit statement add'] },
+    recipe: ['migrate', 'spare true', 'check', 'retire 1'],
+  },
+  // keyferry retires only the keys of an HSM, so these jobs end with the check.
+  'from-vault': {
+    keys: ['aes', 'ec'],
+    victims: ['aes', 'ec'],
+    migration: { from: 'vault', to: 'pkcs11', edits: [] },
+    recipe: ['migrate', 'check'],
+  },
+  // A simulated HSM proves nothing for the key of a real file, so a decision must cover that key too.
+  'from-file': {
+    keys: ['ec'],
+    objects: ['secret', 'partner'],
+    victims: ['ec'],
+    migration: { from: 'keystore', to: 'pkcs11', edits: [] },
+    recipe: [
+      'migrate --allow-plaintext',
+      ...['ec', 'secret', 'partner'].map((name) => `edit leave add ${name}`),
+      'check',
+    ],
   },
 } as const satisfies Readonly<Record<string, Theme>>;
 
@@ -95,6 +199,6 @@ export interface Sequence {
   readonly victim: KeyName;
   /** The number of steps of the recipe that are already done when the sequence begins. */
   readonly start: number;
-  /** operator.ts and accidents.ts say what the steps mean. */
+  /** player.ts says what the steps mean. */
   readonly steps: readonly string[];
 }

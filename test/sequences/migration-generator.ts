@@ -1,0 +1,157 @@
+/**
+ * Generates sequences for the jobs with `migrate`, `check` and `retire`. Each edits at least one of the lists. Other
+ * episodes are accidents, rollbacks, playbooks, and commands out of order, and some steps of the recipe are left out.
+ */
+import fc from 'fast-check';
+import {
+  among,
+  disturbedRecipe,
+  type Episode,
+  inOrder,
+  numbers,
+  placed,
+  readFault,
+  step,
+  weighted,
+} from './episodes.ts';
+import { FILE_NAMES } from './listed-files.ts';
+import { WAVES } from './papers.ts';
+import { MIGRATE_ALL, type Sequence, THEMES, type Theme, type ThemeName } from './themes.ts';
+
+const BOTH_WAYS = ['add', 'remove'];
+
+const isHsm = ({ migration }: Theme, side: 'from' | 'to'): boolean => migration?.[side] === 'pkcs11';
+/** Returns the weight if the condition holds, and otherwise 0. */
+const onlyIf = (condition: unknown, weight: number): number => (condition ? weight : 0);
+
+function edits({ keys, objects = [], dataKey }: Theme): Episode {
+  return weighted(
+    [onlyIf(dataKey, 5), step('edit manifest', ['add', ...BOTH_WAYS], FILE_NAMES)],
+    [onlyIf(dataKey, 1), step('edit manifest', ['ids', 'ids', 'broken'])],
+    [5, step('edit keys', ['add', 'remove', 'remove', 'rename', 'rename', 'renumber', 'wave'], keys)],
+    [4, step('edit leave', ['add', ...BOTH_WAYS], [...keys, ...objects])],
+    [onlyIf(keys.includes('fixed-aes'), 2), step('edit statement', ['remove', ...BOTH_WAYS])],
+    [onlyIf(keys.includes('kek'), 3), step('edit consent', ['add wrap,unwrap', 'add wrap', 'remove'])],
+  );
+}
+
+/** The old device stays whole, and nothing exists only on the target. */
+function mishaps(theme: Theme): Episode {
+  const { objects = [], dataKey, migration } = theme;
+  return weighted(
+    [2, step('delete target')],
+    [onlyIf(isHsm(theme, 'to') || migration?.to === 'vault', 3), step('replace target', ['', 'exportable'])],
+    [2, step('empty target')],
+    [3, step('project', ['move', 'copy'])],
+    [2, step('revert', ['home', 'home', 'target'], ['1', '2', '3', '4'])],
+    [onlyIf(dataKey, 2), step('write', FILE_NAMES, 'old')],
+    [onlyIf(objects.length > 0, 2), step('change', objects.length > 0 ? objects : '')],
+  );
+}
+
+function accidents(theme: Theme): Episode {
+  const { keys, dataKey, migration } = theme;
+  const hsms = [...(isHsm(theme, 'from') ? ['source'] : []), ...(isHsm(theme, 'to') ? ['target'] : [])];
+  return weighted(
+    [14, mishaps(theme)],
+    [2, step(['replace', 'replace', 'delete'], 'source')],
+    [1, step('revert source', ['1', '2', '3'])],
+    [onlyIf(dataKey && isHsm(theme, 'to'), 2), step('write', FILE_NAMES, 'new')],
+    [onlyIf(dataKey, 1), inOrder(step('project copy'), step('write', FILE_NAMES, 'old'))],
+    [onlyIf(migration?.from === 'vault', 4), step('change', keys)],
+    [onlyIf(migration?.to === 'kms', 6), inOrder(step('empty spare'), step('spare', ['false', 'true']))],
+    [2, readFault(hsms)],
+    [1, step(['wait', 'save'])],
+  );
+}
+
+const MIGRATES = weighted(
+  [4, step(MIGRATE_ALL)],
+  [3, step('migrate', ['', '--allow-plaintext', '--cut-over'])],
+  [1, step('migrate --wave', WAVES)],
+);
+
+function commands(theme: Theme): Episode {
+  const retirement = ['retire-keys-1-stop-encrypting', 'retire-keys-2-stop-decrypting', 'retire-keys-3-destroy'];
+  const replacement = ['replace-keys', 'reencrypt-data', 'commit-data'];
+  return weighted(
+    [4, MIGRATES],
+    [4, step('check', ['', '', 'source target'])],
+    [3, step('rollback', ['migrate', 'retire'], ['1', '1', '2', 'first'])],
+    [onlyIf(isHsm(theme, 'from'), 2), step('retire', ['1', '2', '3'], ['', '', '--wave pilot'])],
+    [onlyIf(isHsm(theme, 'from'), 2), step('run', retirement, '--skip-blocked')],
+    [onlyIf(isHsm(theme, 'from'), 1), step('resume retire')],
+    [onlyIf(theme.keys.includes('fixed-aes'), 2), step('run', replacement, '--skip-blocked')],
+  );
+}
+
+/** The operator may forget an option or a step. After the signatures, `resume` does the same as `retire`. */
+function variantsOf(recipeStep: string): Episode {
+  const isRetiring = /^(retire|sign|wait)/.test(recipeStep);
+  return weighted(
+    [isRetiring ? 40 : 8, step(recipeStep)],
+    [1, fc.constant([])],
+    [onlyIf(recipeStep === MIGRATE_ALL, 2), step('migrate', ['', '--allow-plaintext', '--cut-over'])],
+    [onlyIf(recipeStep === 'retire 3', 10), step('resume retire')],
+  );
+}
+
+function disturbedMigration(name: ThemeName): fc.Arbitrary<Sequence> {
+  const theme = THEMES[name];
+  const [edit, accident, command] = [edits(theme), accidents(theme), commands(theme)];
+  const places = numbers(0, theme.recipe.length - 1);
+  // Careful people repeat migrate or check after a change, and others do not.
+  const answer = weighted([3, MIGRATES], [1, step('check')], [3, fc.constant([])]);
+  const disturbance = weighted([2, inOrder(edit, answer)], [5, inOrder(accident, answer)], [3, command]);
+  const episodes = fc.tuple(
+    placed(places, () => inOrder(edit, answer)),
+    fc.array(
+      placed([...places, theme.recipe.length], () => disturbance),
+      { maxLength: 3, size: 'max' },
+    ),
+  );
+  const all = episodes.map(([first, others]) => [first, ...others]);
+  return disturbedRecipe(name, all, variantsOf).map((sequence) => ({
+    ...sequence,
+    steps: [...sequence.steps, 'check'],
+  }));
+}
+
+/** Edits, commands and mishaps at any stage of the job. After them, the screens must lead to "can go". */
+function interruptedMigration(name: ThemeName): fc.Arbitrary<Sequence> {
+  const theme = THEMES[name];
+  const episode = weighted([5, mishaps(theme)], [2, edits(theme)], [2, MIGRATES]);
+  const parts = {
+    victim: among(theme.victims),
+    // The last step of a retirement destroys keys, after which the old device is no longer whole.
+    start: among(numbers(0, theme.recipe.length - 1)),
+    episodes: fc.tuple(edits(theme), fc.array(episode, { minLength: 1, maxLength: 3, size: 'max' })),
+  };
+  return fc
+    .record(parts)
+    .map(({ episodes, ...rest }) => ({ theme: name, ...rest, steps: [...episodes.flat(2), 'finish'] }));
+}
+
+/** How often each job is played. */
+const WEIGHTS = {
+  files: 7,
+  lists: 4,
+  'moved-files': 2,
+  'to-vault': 3,
+  'to-yubihsm': 2,
+  'to-kms': 1,
+  'from-vault': 1,
+  'from-file': 1,
+} as const satisfies Partial<Record<ThemeName, number>>;
+
+export const MIGRATION_THEMES = Object.keys(WEIGHTS) as readonly (keyof typeof WEIGHTS)[];
+
+export function migrationSequences(): fc.Arbitrary<Sequence> {
+  return fc.oneof(
+    ...MIGRATION_THEMES.flatMap((name) => [
+      { weight: 5 * WEIGHTS[name], arbitrary: disturbedMigration(name) },
+      // No screen leads to a place for the material that AWS KMS may need again.
+      ...(name === 'to-kms' ? [] : [{ weight: WEIGHTS[name], arbitrary: interruptedMigration(name) }]),
+    ]),
+  );
+}

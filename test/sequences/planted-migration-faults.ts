@@ -1,0 +1,140 @@
+/** The losses, false screens and dead ends of release 0.2.0 that the jobs with a migration can produce. */
+import type { Replacement } from './faulty-build.ts';
+import { STEP_1 } from './pinned-sequences.ts';
+import { atStartOf, GATE, type PlantedFault, UNREADABLE_FILE } from './planted-faults.ts';
+import { MIGRATE_ALL } from './themes.ts';
+
+const LEDGER = 'ledger/ledger.js';
+const RETIRE = ['retire 1', 'retire 2', 'wait', 'retire 3'];
+
+const NO_MANIFEST = atStartOf(LEDGER, 'manifestsOf(serial)', 'return [];');
+const NO_NEW_NAMES = atStartOf('plan/new-names.js', 'async function withNewKeys(files, context)', 'return files;');
+const NO_MOVED_MANIFEST: Replacement = [
+  'ledger/run-facts.js',
+  'project && movedManifest(record.plan, project)',
+  'null',
+];
+
+/** These faults have destroyed a key that was still needed. */
+export const DESTRUCTIONS: readonly PlantedFault[] = [
+  {
+    name: 'retire destroys the key of a listed file that no run has read',
+    replacements: [NO_MANIFEST],
+    sequence: { theme: 'files', victim: 'aes', start: 7, steps: ['edit manifest add order', 'retire 3'] },
+    violation: UNREADABLE_FILE,
+  },
+  {
+    name: 'a new name blocks the data stage, and retire then destroys the key of the files',
+    replacements: [
+      NO_NEW_NAMES,
+      // The gate overlooks the manifest only for a key with a new name. Otherwise the search finds the fault above.
+      [
+        LEDGER,
+        'for (const manifest of this.manifestsOf(locator.serial)) {',
+        `const isRenamed = this.find(key)?.arrivals.some((arrival) => arrival.locator.label !== locator.label);
+         for (const manifest of isRenamed ? [] : this.manifestsOf(locator.serial)) {`,
+      ],
+    ],
+    sequence: {
+      theme: 'files',
+      victim: 'aes',
+      start: 0,
+      steps: ['edit keys rename fixed-aes', MIGRATE_ALL, ...RETIRE],
+    },
+    violation: UNREADABLE_FILE,
+  },
+  {
+    name: 'a signed run destroys a key that has entered the list leave since',
+    replacements: [
+      atStartOf(
+        'ledger/gate/withdrawn.js',
+        'function whyWithdrawn(ledger, { migration, key, listing, signed })',
+        'return null;',
+      ),
+    ],
+    sequence: { theme: 'files', victim: 'aes', start: 7, steps: ['edit leave add fixed-aes', 'retire 3'] },
+    violation: /^loss: payments-[\w-]+ was destroyed, although it is left behind/,
+  },
+];
+
+export const MIGRATION_FAULTS: readonly PlantedFault[] = [
+  {
+    name: 'a KEK is retired although its copy in Vault cannot unwrap',
+    replacements: [['ledger/gate/weakness.js', 'copy.attributes[use] !== true', 'false']],
+    sequence: { theme: 'to-vault', victim: 'kek', start: 1, steps: ['retire 1'] },
+    violation: /^loss: payments-kek was [\w ]+, although no copy can (un)?wrap/,
+  },
+  {
+    name: 'a copy in Vault counts as a reader of listed files',
+    replacements: [
+      atStartOf(
+        'ledger/gate/listed-data.js',
+        'async function reads({ holder, record }, { path, algorithm })',
+        'return true;',
+      ),
+    ],
+    sequence: { theme: 'to-vault', victim: 'aes', start: 2, steps: ['edit manifest add order', 'check'] },
+    violation: /^false-clearance: Only the old device reads/,
+  },
+  {
+    name: 'a non-exportable copy on a spare HSM ends the need of AWS KMS',
+    replacements: [[GATE, 'if (record.exportable)', 'if (way.isService !== true)']],
+    sequence: { theme: 'to-kms', victim: 'kek', start: 1, steps: ['spare false', 'check'] },
+    violation: /^false-clearance: .* no copy can give its material to AWS KMS/,
+  },
+  {
+    name: "migrate takes a stranger's key for the successor",
+    // Without the second replacement, the data stage still asks for a recorded successor.
+    replacements: [['plan/namesakes.js', 'const taken =', 'return own; const taken ='], NO_NEW_NAMES],
+    sequence: { theme: 'files', victim: 'fixed-aes', start: 0, steps: ['replace target exportable', MIGRATE_ALL] },
+    violation: /^loss: A stranger's key reads/,
+  },
+  {
+    name: 'check overlooks the other blocks of a key file',
+    replacements: [atStartOf('adapters/keystore/keystore.js', 'async otherObjects()', 'return [];')],
+    sequence: { theme: 'from-file', victim: 'ec', start: 2, steps: ['check'] },
+    violation: /^false-clearance: payments-\w+ is only on the old device/,
+  },
+  {
+    name: 'check reads the files of the original in a copy of the project',
+    // The manifest of the copy is a second protection.
+    replacements: [NO_MOVED_MANIFEST, NO_MANIFEST],
+    sequence: { theme: 'files', victim: 'aes', start: 3, steps: ['project copy', 'write invoice old', 'check'] },
+    violation: /^false-clearance: Only the old device reads[^\n]*\n[\s\S]*^project copy\n(?:.*\n)*write \w+ old/m,
+  },
+  {
+    name: 'a decision covers an object whose content has changed',
+    replacements: [atStartOf('ledger/decisions.js', 'async #covers(row, contents)', 'return true;')],
+    sequence: { theme: 'lists', victim: 'aes', start: 4, steps: ['change secret', 'check'] },
+    violation: /^false-clearance: payments-\w+ is only on the old device/,
+  },
+  {
+    name: 'an older state directory accepts a copy that only decrypts',
+    replacements: [['ledger/gate/old-key.js', 'this.entry?.everUses.includes(use)', 'false']],
+    sequence: {
+      theme: 'move',
+      victim: 'aes',
+      start: 1,
+      steps: [STEP_1, 'delete target', 'run hsm-to-hsm', 'revert home 1', 'check'],
+    },
+    violation: /^false-clearance: .* no copy can encrypt/,
+  },
+  {
+    name: 'the data stage never finds a successor with a new name',
+    replacements: [NO_NEW_NAMES],
+    sequence: { theme: 'files', victim: 'aes', start: 0, steps: ['edit keys rename fixed-aes', 'finish'] },
+    violation: /^no-progress/,
+  },
+  {
+    name: 'the files of a moved project block for ever',
+    replacements: [NO_MOVED_MANIFEST],
+    sequence: { theme: 'files', victim: 'aes', start: 3, steps: ['project move', 'finish'] },
+    violation: /^no-progress/,
+  },
+  {
+    name: 'check does not count the statement in the migration',
+    replacements: [atStartOf(LEDGER, 'statementOf(key)', 'return this.find(key)?.statement?.text ?? null;')],
+    sequence: { theme: 'files', victim: 'aes', start: 3, steps: ['finish'] },
+    violation: /^no-progress/,
+  },
+];

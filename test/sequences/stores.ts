@@ -1,0 +1,206 @@
+/** The kinds of stores in the search. Each is read and changed in its folder, without keyferry's adapter. */
+import { createPrivateKey, generateKeyPairSync, randomBytes } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type CapabilityName, hasCapability } from '../../src/adapters/yubihsm/wire/capabilities.ts';
+import { OBJECT_TYPE } from '../../src/adapters/yubihsm/wire/objects.ts';
+import { pemBlock } from '../../src/encoding/pem.ts';
+import { KeyStore } from '../../src/simulators/kms/key-store.ts';
+import { StateFile } from '../../src/simulators/state-file.ts';
+import { type EngineKey, TransitEngine } from '../../src/simulators/vault/transit-engine.ts';
+import { DeviceState } from '../../src/simulators/yubihsm/device-state.ts';
+import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms-route-files.ts';
+import { certificateFor } from './certificates.ts';
+import {
+  type DeviceContents,
+  type DeviceKey,
+  deleteFromHsm,
+  hex,
+  materialOf,
+  privateKeyOf,
+  readHsm,
+  storeInHsm,
+  type Use,
+} from './device-keys.ts';
+import { type KeySpec, labelOf, PREFIX } from './themes.ts';
+
+export type StoreKind = 'pkcs11' | 'vault' | 'kms' | 'yubihsm' | 'keystore';
+
+interface Store {
+  /** Returns the entry of the devices file. `dir` is the folder of the store, relative to that file. */
+  readonly settings: (dir: string) => Readonly<Record<string, unknown>>;
+  readonly read: (dir: string) => Partial<DeviceContents>;
+  readonly delete?: (dir: string, label: string) => void;
+  /** Absent for an HSM, whose keys the fixture generates with a playbook. */
+  readonly generate?: (dir: string, label: string, spec: KeySpec) => void;
+  /** Gives an object new content, or creates it. */
+  readonly change?: (dir: string, label: string) => Promise<void> | void;
+}
+
+const PLAIN_KEY = { ciphers: [], isExportable: false, publicKey: null, isCertified: false } as const;
+
+function using<Opened extends { close(): void }, Result>(opened: Opened, use: (opened: Opened) => Result): Result {
+  try {
+    return use(opened);
+  } finally {
+    opened.close();
+  }
+}
+
+const simulated =
+  (adapter: string, more = {}) =>
+  (state: string) => ({ adapter, driver: 'simulated', state, ...more });
+
+/** Vault and AWS KMS keep a key in base64, and its type decides its uses. They read only their own ciphertexts. */
+function serviceKey(label: string, base64: string, type: KeySpec['type']): DeviceKey {
+  const bytes = Buffer.from(base64, 'base64');
+  const material = type === 'ec' ? materialOf(privateKeyOf(bytes)) : hex(bytes);
+  return { ...PLAIN_KEY, label, material, uses: type === 'aes' ? ['encrypt', 'decrypt'] : ['sign'] };
+}
+
+const VAULT_TYPES = { aes: 'aes256-gcm96', 'generic-secret': 'hmac', ec: 'ecdsa-p256' } as const;
+
+const vault: Store = {
+  settings: simulated('vault'),
+  read(stateDir) {
+    const keys: DeviceKey[] = [];
+    const apply = (value: unknown, id: string): void => {
+      if (!id.startsWith(`key/${PREFIX}`) || value === '') return;
+      const { type, versions, exportable } = JSON.parse(String(value)) as EngineKey;
+      const kind = type === VAULT_TYPES.ec ? 'ec' : type === VAULT_TYPES.aes ? 'aes' : 'generic-secret';
+      for (const version of versions)
+        keys.push({ ...serviceKey(id.slice('key/'.length), version, kind), isExportable: exportable });
+    };
+    new StateFile({ stateDir, name: 'vault', apply }).close();
+    return { keys };
+  },
+  delete: (dir, label) => using(new TransitEngine(dir), (engine) => engine.update(label, () => null)),
+  generate: (dir, label, { type, isExportable }) =>
+    using(new TransitEngine(dir), (engine) =>
+      engine.create(label, { type: VAULT_TYPES[type], exportable: isExportable, key_size: 32 }),
+    ),
+  change: (dir, label) =>
+    void using(new TransitEngine(dir), (engine) =>
+      engine.respond({ method: 'POST', path: `transit/keys/${label}/rotate` }),
+    ),
+};
+
+const KMS_PLACE = { account: '123456789012', region: 'eu-west-1' };
+
+function kmsLabel(store: KeyStore, id: string): string {
+  return store.aliasesOf(id)[0]?.name.split('/').at(-1) ?? id;
+}
+
+const kms: Store = {
+  settings: simulated('kms', { ...KMS_PLACE, quotas: NO_QUOTAS, ...SETTLED_AT_ONCE }),
+  read: (dir) =>
+    using(new KeyStore(dir, KMS_PLACE), (store) => ({
+      keys: store
+        .keys()
+        .filter(({ isEnabled, deletion }) => isEnabled && deletion === null)
+        .flatMap(({ id, spec, materials }) => {
+          const type = spec === 'SYMMETRIC_DEFAULT' ? 'aes' : spec.startsWith('ECC') ? 'ec' : 'generic-secret';
+          return materials.flatMap(({ bytes }) => (bytes === null ? [] : serviceKey(kmsLabel(store, id), bytes, type)));
+        }),
+    })),
+  // The key stays and loses its imported material, as it does when the material expires.
+  delete: (dir, label) =>
+    using(new KeyStore(dir, KMS_PLACE), (store) => {
+      const entries = store
+        .keys()
+        .filter(({ id }) => kmsLabel(store, id) === label)
+        .map((key) => ({ ...key, materials: key.materials.map((material) => ({ ...material, bytes: null })) }))
+        .map((key) => ({ kind: 'key', key }) as const);
+      store.change(() => ({ entries, result: undefined }));
+    }),
+};
+
+const YUBIHSM_USES: readonly (readonly [Use, CapabilityName])[] = [
+  ['encrypt', 'encrypt-cbc'],
+  ['decrypt', 'decrypt-cbc'],
+  ['sign', 'sign-ecdsa'],
+];
+
+const yubihsm: Store = {
+  settings: simulated('yubihsm'),
+  read: (dir) =>
+    using(new DeviceState(dir), ({ objects }) => ({
+      keys: [...objects.values()]
+        .map(({ type, label, material, capabilities }) => ({
+          ...PLAIN_KEY,
+          label: Buffer.from(label).toString(),
+          // An EC key has its private number first, and then the two coordinates of its point.
+          material: hex(type === OBJECT_TYPE['asymmetric-key'] ? material.subarray(0, material.length / 3) : material),
+          uses: YUBIHSM_USES.flatMap(([use, capability]) => (hasCapability(capabilities, capability) ? use : [])),
+          ciphers: ['aes-cbc'] as const,
+          isExportable: hasCapability(capabilities, 'exportable-under-wrap'),
+        }))
+        .filter(({ label }) => label.startsWith(PREFIX)),
+    })),
+  delete: (dir, label) =>
+    using(new DeviceState(dir), (state) => {
+      const named = [...state.objects.values()].filter((object) => Buffer.from(object.label).toString() === label);
+      state.commit(named.map((object) => ({ kind: 'remove', object })));
+    }),
+};
+
+const KEY_FILE = 'keys.pem';
+
+/** Maps the `friendlyName` of each block of the key file to the block. */
+function blocksIn(dir: string): Map<string, string> {
+  const text = existsSync(join(dir, KEY_FILE)) ? readFileSync(join(dir, KEY_FILE), 'utf8') : '';
+  const blocks = text.matchAll(/friendlyName: (\S+)\n(-----BEGIN.*?-----END[^\n]*\n)/gs);
+  return new Map([...blocks].map(([, label = '', block = '']) => [label, block]));
+}
+
+function putBlock(dir: string, label: string, block: string): void {
+  const blocks = [...blocksIn(dir).set(label, block)].map(
+    ([name, each]) => `Bag Attributes\n    friendlyName: ${name}\n${each}`,
+  );
+  mkdirSync(dir, { recursive: true, mode: 0o700 });
+  writeFileSync(join(dir, KEY_FILE), blocks.join(''), { mode: 0o600 });
+}
+
+const newEcPair = () => generateKeyPairSync('ec', { namedCurve: 'P-256' });
+
+/** A PEM file with EC keys, the certificate of a partner, and secrets in blocks that keyferry cannot move. */
+const keystore: Store = {
+  settings: (dir) => ({ adapter: 'keystore', driver: 'file', path: `${dir}/${KEY_FILE}` }),
+  read(dir) {
+    const blocks = [...blocksIn(dir)];
+    const isKey = ([, block]: readonly [string, string]): boolean => block.includes('PRIVATE KEY');
+    return {
+      keys: blocks.filter(isKey).map(([label, block]) => {
+        const material = materialOf(createPrivateKey(block));
+        return { ...PLAIN_KEY, label, material, uses: ['sign'], isExportable: true };
+      }),
+      objects: blocks
+        .filter((each) => !isKey(each))
+        .map(([label, block]) => ({ label, content: hex(Buffer.from(block)) })),
+    };
+  },
+  generate: (dir, label) =>
+    putBlock(dir, label, String(newEcPair().privateKey.export({ type: 'pkcs8', format: 'pem' }))),
+  change(dir, label) {
+    const isCertificate = label === labelOf('partner');
+    const block = isCertificate ? certificateFor(label, newEcPair().publicKey) : pemBlock('AES KEY', randomBytes(32));
+    putBlock(dir, label, block);
+  },
+};
+
+export const STORES: Readonly<Record<StoreKind, Store>> = {
+  pkcs11: {
+    settings: simulated('pkcs11', { 'crypto-workers': 0 }),
+    read: readHsm,
+    delete: deleteFromHsm,
+    change: (dir, label) => storeInHsm(dir, label, randomBytes(16)),
+  },
+  vault,
+  kms,
+  yubihsm,
+  keystore,
+};
+
+export function readStore(kind: StoreKind, dir: string): DeviceContents {
+  return { keys: [], objects: [], openers: [], ...(existsSync(dir) ? STORES[kind].read(dir) : {}) };
+}
