@@ -3,13 +3,14 @@
  * project was moved or copied, and the files that stand for those of the run there.
  */
 import { existsSync } from 'node:fs';
-import { join, relative, resolve, sep } from 'node:path';
+import { dirname, join, relative, resolve, sep } from 'node:path';
 import { readManifest } from '../device/files/manifest.ts';
 import { readRecord } from '../device/files/reencrypted-file.ts';
 import type { FileRow } from '../device/files/source-files.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import { FileNames } from '../storage/file-names.ts';
+import type { CurrentMigration } from './current-migration.ts';
 import { listedPath } from './manifest-rows.ts';
 
 export interface Project {
@@ -17,7 +18,24 @@ export interface Project {
   readonly home: string;
   /** The folders of the state directory and of its migrations. */
   readonly folders: readonly string[];
+  /** The absolute paths of the manifests that its migrations name. */
+  readonly manifests: readonly string[];
 }
+
+export const projectOf = (home: string, migrations: readonly CurrentMigration[]): Project => ({
+  home: resolve(home),
+  folders: [...new Set([home, ...migrations.map(({ file }) => file)].map((path) => dirname(resolve(path))))],
+  manifests: migrations.flatMap(({ manifest }) => manifest?.path ?? []),
+});
+
+export const isInside = (folder: string, path: string): boolean => relative(folder, path).split(sep)[0] !== '..';
+
+/** Returns where a path of a run is if it has moved with the state directory. Undefined for earlier releases. */
+export const placeToday = (
+  { stateDirectory }: Pick<PlanHead, 'stateDirectory'>,
+  home: string,
+  path: string,
+): string | undefined => (stateDirectory === undefined ? undefined : resolve(home, relative(stateDirectory, path)));
 
 export class MovedManifest {
   /** Where the manifest is today. */
@@ -50,25 +68,25 @@ export class MovedManifest {
   }
 }
 
-/** Returns null if the run has no manifest, or if nothing suggests that it has another place now. */
+/**
+ * Returns null if the run has no manifest, or if nothing suggests that it has another place now. `mayBeCopied`: a
+ * manifest in the project can stand for one outside it that still exists.
+ */
 export function movedManifest(
-  { inputs, manifestPlace, migration }: Pick<PlanHead, 'inputs' | 'manifestPlace' | 'migration'>,
-  { home, folders }: Project,
+  plan: Pick<PlanHead, 'inputs' | 'stateDirectory' | 'migration'>,
+  { home, folders, manifests }: Project,
+  mayBeCopied = plan.migration !== undefined,
 ): MovedManifest | null {
-  const { manifest } = inputs;
-  if (typeof manifest !== 'string') return null;
-  const recorded = manifestPlace === undefined ? undefined : resolve(home, manifestPlace);
+  const { manifest } = plan.inputs;
+  if (typeof manifest !== 'string' || (manifests.includes(manifest) && existsSync(manifest))) return null;
+  const recorded = placeToday(plan, home, manifest);
   if (recorded !== undefined && existsSync(recorded))
     return recorded === manifest ? null : new MovedManifest(recorded, true);
-  // Earlier releases recorded no place, and a state directory can stay behind when its project moves.
-  const mayBeCopied =
-    recorded === undefined &&
-    migration !== undefined &&
-    folders.every((folder) => relative(folder, manifest).startsWith('..'));
-  if (existsSync(manifest) && !mayBeCopied) return null;
+  // Earlier releases recorded no place, a state directory can stay behind, and data can move within its project.
+  if (existsSync(manifest) && (!mayBeCopied || folders.some((folder) => isInside(folder, manifest)))) return null;
   const parts = manifest.split(sep);
   const places = parts.flatMap((_, at) => folders.map((folder) => join(folder, ...parts.slice(at))));
-  const found = places.find((place) => place !== manifest && existsSync(place));
+  const found = [...manifests, ...places].find((place) => place !== manifest && existsSync(place));
   return found === undefined ? null : new MovedManifest(found, false);
 }
 

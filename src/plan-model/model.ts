@@ -205,8 +205,8 @@ export interface PlanHead {
   readonly typedInputs?: readonly string[];
   /** Only in a journal: the names of the migrations that the gate has read when the run started. */
   readonly gatedBy?: readonly string[];
-  /** Only in a journal: the input `manifest`, relative to the state directory. Absent in runs of earlier releases. */
-  readonly manifestPlace?: string;
+  /** Only in a journal: the absolute path of the state directory at the start. Absent in runs of earlier releases. */
+  readonly stateDirectory?: string;
   /** The reason that the operator gave with `--override`. */
   readonly override?: string;
   /** How many keys the run destroys that keyferry has not seen on another device. Absent if there are none. */

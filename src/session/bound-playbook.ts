@@ -1,6 +1,7 @@
 /** Prepares a playbook for plan, run, resume and verify: resolves its inputs and opens its devices. */
 
 import type { AdapterSpec, BoundDevice, DeviceSettings } from '../device/adapter.ts';
+import type { MovedFiles } from '../device/files/moved-files.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { claimDevices, type DeviceClaims } from '../journal/device-claims.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
@@ -65,6 +66,7 @@ export interface BindOptions {
    * plan. A role that it lacks gets no device.
    */
   readonly plan?: PlanHead;
+  readonly moved?: MovedFiles | undefined;
   /** Default: `needed`. */
   readonly secrets?: SecretsMode;
   /**
@@ -156,7 +158,7 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
   const declared = await openDevices(caller, bound, open);
   const opened = await withResultDevices(caller, declared, {
     playbook,
-    inputs,
+    inputs: bind.moved?.valuesToday(inputs) ?? inputs,
     known: file.devices,
     open,
     isRollback: bind.isAlone === true,

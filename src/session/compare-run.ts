@@ -12,6 +12,7 @@ import { type VerifiedItem, verifyRun } from '../workflows/checks/verify-run.ts'
 import { otherRunsWithArrivals } from './arrived-items.ts';
 import { bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
 import { type Caller, type SessionOptions, withProgress } from './caller.ts';
+import { findMovedFiles } from './find-moved-files.ts';
 import { runsIn } from './find-run.ts';
 import { knownRuns } from './read-ledger.ts';
 import { annotateRun, withDevicesOf } from './read-run.ts';
@@ -51,13 +52,23 @@ export async function withComparison<Shown>(
     const without = absentRole(pinned, options);
     const plan = { ...planned, devices: planned.devices.filter(({ role }) => role !== without) };
     const present = Object.fromEntries(Object.entries(pinned.devices).filter(([role]) => role !== without));
-    const bind = { options: withDevices, concurrency: null, plan, ledger };
+    const moved = await findMovedFiles(caller, options.home, journal, pinned);
+    const bind = { options: withDevices, concurrency: null, plan, moved, ledger };
     const bound = await bindPlaybook(caller, { ...pinned, devices: present }, { ...bind, secrets: 'unused' });
     try {
       checkPlanDevices(plan, bound.devices);
       const notice = (text: string) => void caller.notice(text);
       const { playbook, devices } = bound;
-      const items = verifyRun({ journal, playbook, devices, ledger: bound.ledger, isRecorded, isChosen, notice });
+      const items = verifyRun({
+        journal,
+        playbook,
+        devices,
+        moved,
+        ledger: bound.ledger,
+        isRecorded,
+        isChosen,
+        notice,
+      });
       const noun = nounOf(plan);
       const display = await caller.showReading(`${noun}s`);
       const { migrated, replaced = 0 } = journal.counts();

@@ -17,6 +17,7 @@ import { devicesToUndo } from '../plan-model/work.ts';
 import { type ResumeOptions, type RunResult, resumeRun } from '../workflows/engine.ts';
 import { type BoundPlaybook, bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
 import type { Caller, SessionOptions } from './caller.ts';
+import { findMovedFiles } from './find-moved-files.ts';
 import { laterCopies } from './key-history.ts';
 import { packageVersion } from './package-files.ts';
 import { recordOf, withDevicesOf } from './read-run.ts';
@@ -113,8 +114,11 @@ export async function takeRun<Result>(
     // a step needs it.
     const secrets = { secrets: 'if-given' } as const;
     const options = isHelp ? given : await withDevicesOf(caller, given, owned.journal);
-    const bind = { options, concurrency, plan, ...secrets, ...(isMoving ? { run, isAlone } : {}) };
-    const bound = await bindPlaybook(caller, await pinnedPlaybook(plan, options), bind);
+    const pinned = await pinnedPlaybook(plan, options);
+    // All machines that share a run must see its files at the same paths.
+    const moved = owned.sharedWork ? undefined : await findMovedFiles(caller, options.home, owned.journal, pinned);
+    const bind = { options, concurrency, plan, moved, ...secrets, ...(isMoving ? { run, isAlone } : {}) };
+    const bound = await bindPlaybook(caller, pinned, bind);
     try {
       checkPlanDevices(plan, bound.devices);
       if (isMoving && !isAlone) requireMigrations(run, plan, bound, isHelp || isWorker);
@@ -126,6 +130,7 @@ export async function takeRun<Result>(
         devices: bound.devices,
         secretInputs: bound.secretInputs,
         inputs: bound.inputs,
+        moved,
         ledger: bound.ledger,
         openFolders: bound.openFolders,
         devicesFile: relative(options.home, options.devices),

@@ -3,6 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { Ledger } from '../ledger/ledger.ts';
+import { projectOf } from '../ledger/moved-manifest.ts';
 import { addRecord } from '../ledger/record-facts.ts';
 import { readRecord, recordPaths, type StoredRecord } from '../ledger/records.ts';
 import { addRun } from '../ledger/run-facts.ts';
@@ -40,8 +41,7 @@ export async function knownRuns(
   given: GivenMigration = {},
 ): Promise<KnownRuns> {
   const ledger = await withMigrations(home, given);
-  const folders = [home, ...ledger.migrations.map(({ file }) => file)].map((path) => dirname(resolve(path)));
-  const project = { home: resolve(home), folders: [...new Set(folders)] };
+  const project = projectOf(home, ledger.migrations);
   const records: RunRecord[] = [];
   const errors = await forEachRun(home, async (record) => {
     records.push(record);

@@ -1,6 +1,6 @@
 /** The only way to start a run. It refuses a plan that needs a consent which the operator has not given. */
 
-import { relative } from 'node:path';
+import { relative, resolve } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { openRunStore } from '../journal/run-store.ts';
 import type { InventoryComparison } from '../plan/compare-inventory.ts';
@@ -93,12 +93,15 @@ export async function start(
 
 /** Adds what only the start of a run knows. The digest does not cover it, and no plan file can bring it along. */
 function journalHead({ plan: { head }, bound }: ReadyRun, { home, typedInputs }: StartOptions): PlanHead {
-  const { manifest } = head.inputs;
-  const manifestPlace = typeof manifest === 'string' ? relative(home, manifest) : undefined;
   const names = head.devices.flatMap(({ serial }) =>
     bound.ledger.migrationsOf(serial).flatMap(({ name }) => name ?? []),
   );
-  return { ...head, typedInputs, manifestPlace, gatedBy: names.length === 0 ? undefined : [...new Set(names)] };
+  return {
+    ...head,
+    typedInputs,
+    stateDirectory: resolve(home),
+    gatedBy: names.length === 0 ? undefined : [...new Set(names)],
+  };
 }
 
 function refusalOf(head: PlanHead, options: StartOptions): KeyferryError | null {

@@ -1,5 +1,5 @@
 /** A migration that an earlier release has begun can be finished, up to the destruction of the old keys. */
-import { appendFile, readFile, writeFile } from 'node:fs/promises';
+import { appendFile, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { people } from '../support/approval-people.ts';
@@ -62,13 +62,10 @@ test('a migration of release 5f26468d with successors, files that are not in pla
   const sample = await openSample('5f26468d/migration');
   const onTarget = await sample.keyNames('target');
   expect(await sample.json('run', 'commit-data', '-i', 'manifest=data/files.csv', '--yes')).toMatchObject(done(2));
-  // The journals name the files of the two replaced keys by the absolute paths of another computer. keyferry cannot see
-  // that these files are in place, so only the two copied keys may be destroyed.
-  await destroyOldKeys(sample, ['-i', 'prefix=payments-moves-'], 2);
-  expect(await sample.keys('source')).toMatchObject([
-    { label: 'payments-stays-0001' },
-    { label: 'payments-stays-0002' },
-  ]);
+  // The journals name the files by the absolute paths of another computer.
+  expect(await sample.run('run', 'retire-keys-1-stop-encrypting', ...OPTIONS)).toMatchObject({ code: 0 });
+  await destroyOldKeys(sample, [], KEYS);
+  expect(await sample.keys('source')).toEqual([]);
   expect(await sample.keyNames('target')).toEqual(onTarget);
 });
 
@@ -83,3 +80,16 @@ test('a migration of release 97c406a7 that was killed in its first stage, with a
   expect(await sample.keys('source')).toEqual([]);
   expect(await sample.keyNames('target')).toEqual(onTarget);
 });
+
+test.each(['c665038d/reencrypted', '5f26468d/migration'])(
+  'the data run of %s is rolled back in another folder',
+  async (name) => {
+    const sample = await openSample(name);
+    const results = async () =>
+      (await readdir(join(sample.dir, 'data'))).filter((file) => file.includes('.reencrypted'));
+    const { runs } = (await sample.json('runs')) as { runs: { run: string; playbook: string }[] };
+    expect(await results()).toHaveLength(4);
+    await sample.json('rollback', runs.find(({ playbook }) => playbook === 'reencrypt-data')?.run ?? '', '--yes');
+    expect(await results()).toEqual([]);
+  },
+);

@@ -3,10 +3,10 @@
  */
 import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished } from 'vitest';
+import { afterAll, expect, onTestFinished } from 'vitest';
 import type { MigrationDocument } from '../../src/report/documents.ts';
 import type { CliResult } from './built-cli.ts';
 import { CertificateAuthority } from './certificate-authority.ts';
@@ -33,6 +33,13 @@ export class MigrationFixture {
     const approvers = APPROVERS.map((name) => `  ${name}: { public-key: ${name}.pem }\n`).join('');
     this.write('devices.yaml', `devices:\n${devices}approvers:\n${approvers}`);
     this.describe('');
+  }
+
+  /** Returns a fixture with the content of another folder. The copy keeps the times of its files. */
+  static copyOf(folder: string): MigrationFixture {
+    const copy = new MigrationFixture();
+    cpSync(folder, copy.dir, { recursive: true, preserveTimestamps: true });
+    return copy;
   }
 
   write(name: string, content: string | Uint8Array): void {
@@ -142,3 +149,20 @@ export const waits = ({ waitingFor }: MigrationDocument): string[] => waitingFor
 /** Maps the stages that have got a run to the number of their items. */
 export const work = ({ stages }: MigrationDocument): Record<string, number> =>
   Object.fromEntries(stages.flatMap(({ stage, run, summary }) => (run === undefined ? [] : [[stage, summary.move]])));
+
+/**
+ * To be called at the top of a test file. The returned function gives a test its own copy of a fixture that is prepared
+ * once. The folder in which it was prepared no longer exists then, as if the project had been moved.
+ */
+export function preparedOnce(prepare: () => Promise<MigrationFixture>): () => Promise<MigrationFixture> {
+  let kept: string | undefined;
+  afterAll(() => kept && rmSync(kept, { recursive: true, force: true }));
+  return async () => {
+    if (kept === undefined) {
+      const { dir } = await prepare();
+      kept = `${dir}-prepared`;
+      renameSync(dir, kept);
+    }
+    return MigrationFixture.copyOf(kept);
+  };
+}

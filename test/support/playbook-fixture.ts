@@ -287,18 +287,20 @@ export async function filesToReencrypt(fixture: PlaybookFixture, bytes = 1000): 
 /** Reads the keys of the simulated devices `source` and `target`, so that a test can encrypt files with them. */
 export function filesUnder(fixture: Pick<PlaybookFixture, 'dir'>): EncryptedFiles {
   const files = new EncryptedFiles(fixture.dir);
-  const valuesOn = (device: string): ReadonlyMap<string, Buffer> =>
-    new Map(
-      objectsIn(join(fixture.dir, 'simulated', device)).map((object) => [
-        Buffer.from(object.values.get(CKA.LABEL) ?? []).toString(),
-        Buffer.from(object.material),
-      ]),
-    );
-  const successors = valuesOn('target');
-  for (const [label, old] of valuesOn('source'))
+  const successors = materialsOn(fixture, 'target');
+  for (const [label, old] of materialsOn(fixture, 'source'))
     files.keys.set(label, { old, new: successors.get(label) ?? Buffer.alloc(0) });
   return files;
 }
+
+/** Maps the label of each object on a simulated device to its material. */
+export const materialsOn = ({ dir }: Pick<PlaybookFixture, 'dir'>, device: string): ReadonlyMap<string, Buffer> =>
+  new Map(
+    objectsIn(join(dir, 'simulated', device)).map((object) => [
+      Buffer.from(object.values.get(CKA.LABEL) ?? []).toString(),
+      Buffer.from(object.material),
+    ]),
+  );
 
 export const REENCRYPTING: readonly string[] = ['-i', 'manifest=files.csv', '--allow-plaintext'];
 

@@ -27,6 +27,7 @@ import { writeManifest } from './actions/write-manifest.ts';
 import { writePackage } from './actions/write-package.ts';
 import { writePlaintext } from './actions/write-plaintext.ts';
 import type { FileAction, FileServices, FilesConnection } from './connection.ts';
+import type { MovedFiles } from './moved-files.ts';
 
 const FILE_ACTIONS: readonly FileAction[] = [
   checkFolder,
@@ -93,10 +94,10 @@ const OF_PLANS: Omit<FileServices, 'devices' | 'judgeRetirement'> = {
 };
 
 type Services = Pick<FileServices, 'devices' | 'judgeRetirement'> &
-  Partial<FileServices> & { readonly isWriting?: boolean };
+  Partial<FileServices> & { readonly isWriting?: boolean; readonly moved?: MovedFiles | undefined };
 
 /** Adds the files to the devices of a plan or a run. */
-export function withFiles(services: Services): ReadonlyMap<string, BoundDevice<Device>> {
+export function withFiles({ moved, ...services }: Services): ReadonlyMap<string, BoundDevice<Device>> {
   const connection: FilesConnection = {
     ...OF_PLANS,
     isWriting: false,
@@ -125,7 +126,10 @@ export function withFiles(services: Services): ReadonlyMap<string, BoundDevice<D
   const roles = Object.keys(BUILT_INS).map(
     (role) => [role, { role, settings: SETTINGS, description: DESCRIPTION, device }] as const,
   );
-  return new Map<string, BoundDevice<Device>>([...services.devices, ...roles]);
+  const all = [...services.devices, ...roles];
+  return new Map<string, BoundDevice<Device>>(
+    moved === undefined ? all : all.map(([role, bound]) => [role, { ...bound, device: moved.around(bound.device) }]),
+  );
 }
 
 const SETTINGS: BoundDevice['settings'] = { name: 'keyferry', adapter: 'files', driver: 'files', values: {} };

@@ -13,9 +13,10 @@
  * A need counts from the moment that anybody has written it down, and a migration that cannot be read blocks its keys.
  * All answers are the end of a sentence about the key or file. A call that fails is no answer, so its error is thrown.
  */
+import { dirname } from 'node:path';
 import type { BoundDevice } from '../../device/adapter.ts';
 import { readsOriginal } from '../../device/files/changed-file.ts';
-import { readRecord } from '../../device/files/reencrypted-file.ts';
+import { readRecord, statIfThere } from '../../device/files/reencrypted-file.ts';
 import { formsOfName } from '../../keys/key-name.ts';
 import {
   canReadData,
@@ -223,7 +224,10 @@ export class Gate {
   /** Returns null if the re-encrypted version of the file may be deleted, or replaced by the old one. */
   async judgeFile(path: string): Promise<string | null> {
     const record = readRecord(path);
-    if (record === null) return null;
+    if (record === null)
+      return (await statIfThere(dirname(path))) === null
+        ? `the folder ${dirname(path)} is missing; if it was moved, move it back for the rollback`
+        : null;
     const { key } = record.original;
     const holder = this.#indexes.get(key.serial)?.bound;
     if (holder === undefined)

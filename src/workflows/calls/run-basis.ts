@@ -3,6 +3,7 @@
  * that picks from these values and adds the other parts that it calls. The run's context satisfies all of them.
  */
 import type { BoundDevice, Device } from '../../device/adapter.ts';
+import type { MovedFiles } from '../../device/files/moved-files.ts';
 import type { Journal } from '../../journal/journal.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
 import type { Playbook } from '../../playbook/model.ts';
@@ -17,6 +18,8 @@ export interface RunBasis {
   readonly devices: ReadonlyMap<string, BoundDevice>;
   /** Everything that a step can name as its target: these devices, and the files of the run. */
   readonly targets: ReadonlyMap<string, BoundDevice<Device>>;
+  /** Set if the files of the run are no longer at the paths of its plan. */
+  readonly moved?: MovedFiles | undefined;
   /** Values of all inputs, including the secret ones. */
   readonly inputs: Readonly<Record<string, unknown>>;
   /** Salt of the fingerprints, from the plan. */

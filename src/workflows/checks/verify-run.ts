@@ -42,7 +42,7 @@ export interface VerifiedItem {
 
 type Result = Omit<VerifiedItem, 'key' | 'label'>;
 
-type VerifyOptions = Pick<RunBasis, 'journal' | 'playbook' | 'devices'> & {
+type VerifyOptions = Pick<RunBasis, 'journal' | 'playbook' | 'devices' | 'moved'> & {
   /** What earlier runs have done. Default: nothing. */
   readonly ledger?: Ledger;
   /** False if another process owns the run, because only the owner may write to the journal. */
@@ -98,14 +98,14 @@ const BEYOND_RETRY: ReadonlySet<ErrorCode | undefined> = new Set(['attribute-mis
  * has recorded such an error and it still holds, this records it again and returns it. Otherwise it returns null.
  */
 export async function keepLastingFailure(
-  run: Pick<RunBasis, 'journal' | 'playbook' | 'devices'> & { readonly gate: Pick<Gate, 'ledger'> },
+  run: Pick<RunBasis, 'journal' | 'playbook' | 'devices' | 'moved'> & { readonly gate: Pick<Gate, 'ledger'> },
   item: PlanItem,
 ): Promise<KeyferryError | null> {
-  const { journal, playbook, devices, gate } = run;
+  const { journal, playbook, devices, moved, gate } = run;
   const last = [...journal.entries({ kinds: ['item'], item: item.index })].at(-1)?.entry;
   if (last?.kind !== 'item' || !last.wasMigrated || !BEYOND_RETRY.has(last.error?.code)) return null;
   const stored = { ...last, item, at: null, wasMigrated: true, isRetried: true };
-  const verifying = verifyingOf({ journal, playbook, devices, ledger: gate.ledger, isRecorded: true });
+  const verifying = verifyingOf({ journal, playbook, devices, moved, ledger: gate.ledger, isRecorded: true });
   const verified = await verifyStored(verifying, stored, await earlierCopies(verifying, [stored]));
   if (!BEYOND_RETRY.has(verified.error?.code)) return null;
   noteVerdict(journal, stored, verified);
@@ -256,7 +256,10 @@ async function verifyItem(run: Verifying, stored: StoredItem): Promise<Result> {
   const isData = each.some(({ spec }) => spec.establishes === 'result' || spec.establishes === 'result-in-place');
   try {
     if (source.kind === 'file' && target === null && isData)
-      return { verification: await verifyResult(run.devices, source.path), error: null };
+      return {
+        verification: await verifyResult(run.devices, run.moved?.today(source.path) ?? source.path),
+        error: null,
+      };
     if (target === null || (source.kind === 'key' && over?.kind !== 'keys')) return { verification: null, error: null };
     return await verifyKey(run, stored, target);
   } catch (error) {

@@ -133,7 +133,9 @@ export async function judgeItem(run: JudgedRun, stored: StoredItem, options: Jud
     await requireDevicesAfter(error, run);
     stays = error.message;
   }
-  const objects = creations.toReversed().flatMap(({ step, outputs }) => objectsOf(step, outputs));
+  const objects = creations
+    .toReversed()
+    .flatMap(({ step, outputs }) => objectsOf(step, run.moved?.valuesToday(outputs) ?? outputs));
   const { index, key, label } = item;
   const more = overridden === null || stays !== null ? {} : { overridden };
   return { item: { index, key, label, objects, stays, ...more }, context: newContext(), creations };

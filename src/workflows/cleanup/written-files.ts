@@ -6,10 +6,13 @@ import type { Journal } from '../../journal/journal.ts';
 export class WrittenFiles implements FileOwner {
   readonly run: string;
   readonly #journal: Journal;
+  readonly #planned: (path: string) => string;
   readonly #versions = new Set<string>();
   #lastEntry = 0;
 
-  constructor(journal: Journal) {
+  /** `planned` returns the path that a file had before its project was moved. */
+  constructor(journal: Journal, planned: (path: string) => string) {
+    this.#planned = planned;
     this.run = journal.run;
     this.#journal = journal;
   }
@@ -20,6 +23,6 @@ export class WrittenFiles implements FileOwner {
       this.#lastEntry = seq;
       if (entry.kind === 'intent' && entry.expectation?.kind === 'named') this.#versions.add(entry.expectation.name);
     }
-    return this.#versions.has(versionOf({ path, bytes }));
+    return [path, this.#planned(path)].some((each) => this.#versions.has(versionOf({ path: each, bytes })));
   }
 }

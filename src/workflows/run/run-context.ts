@@ -39,6 +39,7 @@ export class RunContext implements RunBasis {
   readonly playbook: Playbook;
   readonly devices: ReadonlyMap<string, BoundDevice>;
   readonly targets: ReadonlyMap<string, BoundDevice<Device>>;
+  readonly moved: RunOptions['moved'];
   readonly inputs: Readonly<Record<string, unknown>>;
   readonly observer: RunObserver;
   readonly clock: CallClock;
@@ -90,12 +91,18 @@ export class RunContext implements RunBasis {
     this.generation = generation;
     this.concurrency = options.concurrency ?? options.playbook.policy.concurrency;
     this.laterCopies = options.laterCopies ?? new Map();
-    const { ledger, devices, openFolders } = options;
+    const { ledger, devices, openFolders, moved } = options;
+    this.moved = moved;
+    const planned = (path: string): string => moved?.planned(path) ?? path;
     this.gate = new Gate({ ledger, devices, openFolders, salt: this.plan.salt, now: () => this.clock.now() });
     this.targets = withFiles({
       devices: options.devices,
-      writtenFiles: new WrittenFiles(journal),
-      progress: this.fileBytes,
+      writtenFiles: new WrittenFiles(journal, planned),
+      moved,
+      progress: {
+        begin: (path) => this.fileBytes.begin(planned(path)),
+        add: (path, bytes) => this.fileBytes.add(planned(path), bytes),
+      },
       notice: (text) => this.observer.notice(text),
       requireRunning: () => {
         if (this.stop.isInterrupted) throw new Suspension('stopped', null);

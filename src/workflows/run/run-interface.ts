@@ -1,6 +1,7 @@
 /** The values that a run gets from its caller, and those that it gives back. */
 
 import type { BoundDevice } from '../../device/adapter.ts';
+import type { MovedFiles } from '../../device/files/moved-files.ts';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Counts, SkippedBy, StoredItem } from '../../journal/journal.ts';
 import type { RunStore } from '../../journal/owned-run.ts';
@@ -67,6 +68,8 @@ export interface RunOptions {
   readonly inputs: Readonly<Record<string, unknown>>;
   /** The devices file, as a path from the state directory. The journal records it. */
   readonly devicesFile?: string;
+  /** Set if the project was moved or copied since the run began. */
+  readonly moved?: MovedFiles | undefined;
   /** The value of `--concurrency`. null: the playbook decides. */
   readonly concurrency: number | null;
   /** True with `--wait`: the run waits for missing approvals. By default it ends with `approval-waiting`. */

@@ -23,7 +23,7 @@ import { boundDevice } from '../calls/run-devices.ts';
 import { sourceRole } from '../step/item-context.ts';
 import type { SequenceContext } from '../step/sequence-context.ts';
 
-export interface GatedRun extends Pick<RunBasis, 'id' | 'plan' | 'playbook' | 'devices' | 'salt' | 'clock'> {
+export interface GatedRun extends Pick<RunBasis, 'id' | 'plan' | 'playbook' | 'devices' | 'salt' | 'clock' | 'moved'> {
   readonly gate: Gate;
 }
 
@@ -185,7 +185,7 @@ export async function whyResultsStay(
   if (source.kind === 'file') {
     if (!isRollback || results.length === 0) return null;
     if (!facts.has('result') && !facts.has('result-in-place')) return 'it came from a file that may no longer exist';
-    return await withRetry(run.clock, () => run.gate.judgeFile(source.path));
+    return await withRetry(run.clock, () => run.gate.judgeFile(run.moved?.today(source.path) ?? source.path));
   }
   const copy = results.find(({ step }) =>
     ['copy', 'service-copy', 'packed'].includes(factOf(step, run.playbook) ?? ''),
