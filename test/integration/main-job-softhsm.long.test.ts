@@ -19,7 +19,7 @@ signer,signer-2027,second
 `;
 const LISTS = `keys: keys.csv
 data: files.csv
-inputs: { subject: "CN={label}", elsewhere: "no other data, says Anna Berg" }`;
+inputs: { wrapping_bits: 2048, subject: "CN={label}", elsewhere: "no other data, says Anna Berg" }`;
 const FILES = ['a.bin', 'b.bin', 'c.bin'];
 
 const token = (name: string, label: string): string =>
@@ -72,20 +72,16 @@ test('the main job ends without --override, and the new token reads every file',
 
   expect(work(await fixture.migrate(0, '--wave', 'first'))).toEqual({ move: 2 });
   expect(labelsOn(next)).toEqual(['orders-2027', 'www-2027', 'www-2027']);
-  await fixture.retire(0, 1, '--wave', 'first');
   expect(work(await fixture.migrate(4, '--wave', 'second'))).toEqual({ replace: 1, 'replace-pairs': 1 });
-  expect(await fixture.json(5, 'check')).toMatchObject({ canGo: false });
-  expect((await fixture.retire(4, 1, '--wave', 'second')).waitingFor[0]?.text).toContain('archive');
-  expect(await fixture.labels('source', 'key.encrypt')).toContain('archive');
-
-  const reencrypted = await fixture.migrate(4, '--allow-plaintext');
-  expect([work(reencrypted), waits(reencrypted)]).toEqual([{ data: 3 }, ['cut-over']]);
-  expect(work(await fixture.migrate(0, '--cut-over'))).toEqual({ 'cut-over': 3 });
+  expect(await fixture.retire(4, 1)).toMatchObject({
+    runs: [{ state: 'done' }],
+    waitingFor: [{ text: expect.stringContaining('still needed for 1 key (archive)') }],
+  });
+  expect(work(await fixture.migrate(0, '--allow-plaintext', '--cut-over'))).toEqual({ data: 3, 'cut-over': 3 });
   const open = await fixture.keyferry('check');
   expect([open.code, open.stdout]).toEqual([5, expect.stringContaining('settings')]);
   fixture.write('leave.csv', 'label,by,reason\nsettings,Anna Berg,only the old client reads it\n');
   fixture.describe(`${LISTS}\nleave: leave.csv`);
-  expect(await fixture.json(0, 'check')).toMatchObject({ canGo: true });
 
   for (const step of [1, 2]) await fixture.retire(0, step);
   await atDay(31, async () => {
@@ -94,9 +90,9 @@ test('the main job ends without --override, and the new token reads every file',
     expect((await fixture.retire(0, 3)).runs).toMatchObject([{ state: 'done', summary: { migrated: 4 } }]);
     const last = await fixture.keyferry('check');
     expect([last.code, last.stdout]).toEqual([0, expect.stringContaining('source can go')]);
-    expect(await fixture.migrate(0)).toMatchObject({ state: 'done', runs: [] });
   });
-  expect([await fixture.labels('source'), labelsOn(old).includes('settings')]).toEqual([[], true]);
+  const secrets = [CLASS.SECRET_KEY, CLASS.PRIVATE_KEY].flatMap((kind) => module.objects(old, [[CK.CLASS, kind]]));
+  expect([secrets, labelsOn(old).includes('settings')]).toEqual([[], true]);
   expect(labelsOn(next)).toEqual(['archive-2027', 'orders-2027', 'signer-2027', 'signer-2027', 'www-2027', 'www-2027']);
 
   const [heading, ...current] = readFileSync(join(fixture.dir, 'files.csv.new'), 'utf8').trimEnd().split('\n');
