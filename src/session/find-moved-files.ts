@@ -7,7 +7,7 @@ import type { Journal } from '../journal/journal.ts';
 import { listedPath } from '../ledger/manifest-rows.ts';
 import { isInside, movedManifest, placeToday, projectOf } from '../ledger/moved-manifest.ts';
 import { templateValue } from '../plan/preview-arguments.ts';
-import type { PlanHead } from '../plan-model/model.ts';
+import type { Plan, PlanHead, PlanItem } from '../plan-model/model.ts';
 import type { Playbook } from '../playbook/model.ts';
 import { FileNames } from '../storage/file-names.ts';
 import type { Caller } from './caller.ts';
@@ -23,10 +23,8 @@ export async function findMovedFiles(
   playbook: Playbook,
 ): Promise<MovedFiles | undefined> {
   const plan = journal.head().plan as PlanHead;
-  const { over } = playbook;
-  const isListing = over?.kind === 'files' && over.isManifest;
-  const manifest = isListing ? String(templateValue(over.files, { inputs: plan.inputs, steps: {} })) : undefined;
-  const files: Moves = manifest === undefined ? new Map() : await movedRows(home, journal, manifest);
+  const manifest = manifestOf(plan, playbook);
+  const files = await movedRows(home, { name: `run ${journal.run}`, plan, manifest, items: itemsIn(journal) });
   const folders: Moves = new Map();
   for (const [name, path] of Object.entries(plan.inputs)) {
     if (playbook.inputs[name]?.type !== 'path' || typeof path !== 'string' || path === manifest) continue;
@@ -41,20 +39,44 @@ export async function findMovedFiles(
   return new MovedFiles(files, folders);
 }
 
-/** A path outside the project stays where it is, and so does one that the state directory has left behind. */
+/** Returns undefined for a path that was outside the project. */
+const inProjectToday = (plan: PlannedRows['plan'], home: string, path: string): string | undefined =>
+  plan.stateDirectory !== undefined && isInside(dirname(plan.stateDirectory), path)
+    ? placeToday(plan, home, path)
+    : undefined;
+
 function movedPlace(plan: PlanHead, home: string, path: string): string | undefined {
-  const { stateDirectory } = plan;
-  if (stateDirectory === undefined || !isInside(dirname(stateDirectory), path)) return undefined;
-  const today = placeToday(plan, home, path);
-  const isLeftBehind = existsSync(path) && !existsSync(stateDirectory);
+  const today = inProjectToday(plan, home, path);
+  // A state directory can also move alone.
+  const isLeftBehind = existsSync(path) && !existsSync(plan.stateDirectory ?? '');
   return today === undefined || today === path || isLeftBehind || !existsSync(today) ? undefined : today;
 }
 
+/** A plan file runs only with the paths that people have reviewed. Rejects with `usage` in a copy of its project. */
+export async function requirePlannedFiles(home: string, { head, items }: Plan, playbook: Playbook): Promise<void> {
+  const plan = { inputs: head.inputs };
+  await movedRows(home, { name: 'the plan', plan, manifest: manifestOf(head, playbook), items });
+}
+
+const manifestOf = ({ inputs }: PlanHead, { over }: Playbook): string | undefined =>
+  over?.kind === 'files' && over.isManifest ? String(templateValue(over.files, { inputs, steps: {} })) : undefined;
+
+async function* itemsIn(journal: Journal): AsyncIterable<PlanItem> {
+  for await (const { item } of journal.items()) yield item;
+}
+
+interface PlannedRows {
+  /** Names the run or the plan in messages. */
+  readonly name: string;
+  readonly plan: Pick<PlanHead, 'inputs' | 'stateDirectory' | 'migration'>;
+  readonly manifest: string | undefined;
+  readonly items: AsyncIterable<PlanItem> | Iterable<PlanItem>;
+}
+
 /** Maps the manifest and the files of all its rows, also of those that it has lost since. */
-async function movedRows(home: string, journal: Journal, manifest: string): Promise<Moves> {
-  const plan = journal.head().plan as PlanHead;
-  const { migrations } = await readMigrations(home);
-  const project = projectOf(home, migrations);
+async function movedRows(home: string, { name, plan, manifest, items }: PlannedRows): Promise<Moves> {
+  if (manifest === undefined) return new Map();
+  const project = projectOf(home, (await readMigrations(home)).migrations);
   if (project.manifests.includes(manifest) && existsSync(manifest)) return new Map();
   const mayBeCopied = plan.migration !== undefined || plan.stateDirectory === undefined;
   const moved = movedManifest({ ...plan, inputs: { manifest } }, project, mayBeCopied);
@@ -63,34 +85,39 @@ async function movedRows(home: string, journal: Journal, manifest: string): Prom
   if (place === undefined || place === manifest) return new Map();
   const [moves, names] = [new Map([[manifest, place]]), new FileNames()];
   let isProven = moved?.isProven === true;
-  for await (const { item } of journal.items()) {
-    const { source } = item;
+  for await (const { source } of items) {
     if (source.kind !== 'file' || source.row?.values.path === undefined) continue;
-    const path = listedPath(place, source.row.values.path, names);
-    if (path === source.path) continue;
-    moves.set(source.path, path);
-    isProven ||= (moved === null || moved.fileOf(source.row) !== null) && existsSync(path);
+    const isListed = moved === null || moved.fileOf(source.row) !== null;
+    const listed = listedPath(place, source.row.values.path, names);
+    // People correct an absolute path in the manifest when they move its file.
+    const path = (listed === source.path && !isListed && inProjectToday(plan, home, listed)) || listed;
+    if (path !== source.path) moves.set(source.path, path);
+    // A second manifest that lists the same files is no copy of the project.
+    const isInstead = path !== source.path || !existsSync(manifest);
+    isProven ||= isListed && isInstead && existsSync(path);
   }
   if (!isProven) {
-    requireOwnFiles(journal.run, plan, manifest);
+    requireOwnFiles(name, plan, manifest);
     return new Map();
   }
   if (plan.stateDirectory !== undefined || plan.migration !== undefined || !existsSync(manifest)) return moves;
   throw new KeyferryError(
     'usage',
-    `Run ${journal.run} was planned for ${manifest}, and ${place} lists copies of its files. An earlier release has not recorded which of them belong to this state directory; nothing was done.`,
-    { hint: 'Rename the manifest that you do not mean until this command has ended.' },
+    `The files of ${name} are those of ${manifest}, but this project has copies of them in ${place}; nothing was done.`,
+    {
+      hint: 'Rename the manifest that you do not mean, and repeat the command. For the copies, a plan file must be made again.',
+    },
   );
 }
 
 /** Throws `usage` in a copy that lacks the files, because those at the planned paths belong to the original. */
-function requireOwnFiles(run: string, { stateDirectory }: PlanHead, manifest: string): void {
+function requireOwnFiles(name: string, { stateDirectory }: PlannedRows['plan'], manifest: string): void {
   if (stateDirectory === undefined || !existsSync(stateDirectory) || !existsSync(manifest)) return;
   const original = dirname(stateDirectory);
   if (!isInside(original, manifest) || isInside(original, resolve('.'))) return;
   throw new KeyferryError(
     'usage',
-    `The state directory is a copy of ${stateDirectory}, but the files of run ${run} were not copied with it; nothing was done.`,
+    `The state directory is a copy of ${stateDirectory}, but the files of ${name} were not copied with it; nothing was done.`,
     { hint: `Copy ${manifest} and its files too, or run this command in ${original}.` },
   );
 }

@@ -1,5 +1,5 @@
 /** A project that was moved works, and a copied one works on its own files and never on those of the original. */
-import { cpSync, readdirSync, renameSync, rmSync, utimesSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, renameSync, rmSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { startCli } from '../support/built-cli.ts';
@@ -143,6 +143,31 @@ describe('a copy', () => {
       expect(await copy.json(2, 'rollback', run, '--yes')).toMatchObject({
         error: { message: expect.stringContaining('were not copied with it') },
       });
+    });
+  });
+
+  test('refuses a plan file that names the files of the original', async () => {
+    const original = await replaced();
+    await original.keyferry('plan', 'reencrypt-data', '-i', `manifest=${MANIFEST}`, '--out', 'friday.plan');
+    await inCopy(original, async (copy) => {
+      expect(await copy.json(2, 'run', 'friday.plan', '--allow-plaintext', '--yes')).toMatchObject({
+        error: { message: expect.stringContaining('this project has copies of them') },
+      });
+    });
+    await original.json(0, 'run', 'friday.plan', '--allow-plaintext', '--yes');
+  });
+
+  test('whose absolute paths are corrected rolls back its own files', async () => {
+    const original = await replaced();
+    const rows = readFileSync(join(original.dir, MANIFEST), 'utf8');
+    const list = (project: MigrationFixture) =>
+      project.write(MANIFEST, rows.replaceAll(/^\w\.bin/gm, `${project.dir}/data/$&`));
+    list(original);
+    const run = await reencrypt(original);
+    await inCopy(original, async (copy) => {
+      list(copy);
+      await copy.json(0, 'rollback', run, '--yes');
+      expect(namesIn(copy)).toEqual([...BOTH, 'files.csv']);
     });
   });
 
