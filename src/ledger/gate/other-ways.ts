@@ -30,7 +30,7 @@ export interface Way {
   /** Set if the copy is fine, except that it lacks these uses. People can consent to each name in `allow_lost`. */
   readonly lost?: readonly string[];
   /** The copy or successor, if `lost` names users with whom it is not shared. */
-  readonly unshared?: Locator;
+  readonly unshared?: Locator | undefined;
 }
 
 /** A copy or successor that the run has created for the key a moment ago. The ledger does not know it yet. */
@@ -271,9 +271,13 @@ async function successorOn(index: DeviceIndex, search: WaySearch, known: Known):
   const weakness = weaknessOf(successor, { uses: main === undefined ? [] : [main] }, known.by.differs);
   if (weakness !== null || usesIn(successor.attributes).length === 0)
     return { finding: 'lost-successor', reason: `its successor on ${name} ${weakness?.reason ?? 'has no use left'}` };
-  const lost = await usersWithout(search, holder, key);
-  if (lost.length > 0)
-    return { finding: 'lost-use', reason: `its successor on ${name} ${lacking(lost)}`, lost, unshared: key.locator };
+  // A secret key that was generated like a retired one could read, but no application could write with it.
+  const writing = successor.class === 'secret' ? old.uses.filter((use) => use === 'encrypt' || use === 'wrap') : [];
+  const users = await usersWithout(search, holder, key);
+  const expected = { uses: writing.filter((use) => !idleUses(old.record).includes(use)), lostUsers: users };
+  const lack = weaknessOf(successor, expected, [...known.by.differs, ...(search.allowedLosses ?? [])]);
+  const unshared = users.length > 0 ? key.locator : undefined;
+  if (lack !== null) return { ...lack, reason: `its successor on ${name} ${lack.reason}`, unshared };
   return { finding: 'replaced', reason: `its successor is on ${name}` };
 }
 
