@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { MigrationFixture, simulated, waits } from '../support/migration-fixture.ts';
 
@@ -72,4 +73,20 @@ test('a successor that can no longer encrypt keeps the old key', async () => {
   await fixture.json(0, ...STEP_1, ...backwards, '-i', 'without_successor=true');
   expect(await fixture.json(5, 'check')).toMatchObject({ counts: { 'lost-use': 1 } });
   await fixture.json(0, 'check', '-i', 'allow_lost=encrypt,wrap');
+});
+
+test('a decision covers a key whose copy lacks uses', async () => {
+  const fixture = await movedTo('vault');
+  fixture.write('leave.csv', 'label,by,reason\npayments-0001,Anna Berg,only encrypts\n');
+  expect(await fixture.json(0, 'check', '--leave', 'leave.csv')).toMatchObject({ counts: { 'left-behind': 1 } });
+});
+
+test('the attributes of a playbook are consent to the uses that they switch off', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('payments-', 1);
+  const shipped = readFileSync(new URL('../../playbooks/to-hsm.yaml', import.meta.url), 'utf8');
+  fixture.write('own.yaml', shipped.replace('attributes: { extractable', 'attributes: { unwrap: false, extractable'));
+  await fixture.json(0, 'run', 'own.yaml', '--yes', '-i', 'wrapping_bits=2048');
+  expect(await fixture.labels('target', 'key.unwrap')).toEqual([]);
+  await fixture.json(0, 'check');
 });
