@@ -28,9 +28,9 @@ export class ManifestRows {
   constructor(path: string) {
     this.path = path;
     try {
-      for (const { place, values, problem, isCutOff } of readManifest(path).rows) {
+      for (const { place, values, problem, mayHideRows } of readManifest(path).rows) {
         const { key, path: written, algorithm = '' } = values;
-        if (key === undefined || written === undefined || isCutOff) this.problem ??= problem ?? place;
+        if (key === undefined || written === undefined || mayHideRows) this.problem ??= problem ?? place;
         else addTo(this.byName, key, { written, algorithm: sharedText(algorithm) });
       }
     } catch (error) {

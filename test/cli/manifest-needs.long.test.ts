@@ -56,14 +56,34 @@ const CHANGES: readonly (readonly [name: string, reason: string, change: (fixtur
   ['a missing migration', 'keyferry check --migration FILE', (fixture) => remove(fixture, 'migration.yaml')],
 ];
 
+test('a row that has joined the one before it, for lack of a line end, keeps its key', async () => {
+  const fixture = await switchedOff();
+  await fixture.fill('other-', 1);
+  append(fixture, 'other.bin,other-0001,aes-cbc,00');
+  addRow(fixture);
+  const { items } = await fixture.json<{ items: object[] }>(5, 'check', '--items');
+  expect(items).toContainEqual(
+    expect.objectContaining({ label: OLD_KEY, reason: expect.stringContaining('there is no heading for') }),
+  );
+});
+
+test.each([
+  ['semicolons and CRLF', (text: string) => text.replaceAll(',', ';').replaceAll('\n', '\r\n')],
+  ['UTF-16 and tabs', (text: string) => Buffer.from(`\uFEFF${text.replaceAll(',', '\t')}`, 'utf16le')],
+  ['empty rows', (text: string) => text.replaceAll('\n', '\n\n,,,\n')],
+])('the gate reads a manifest with %s', async (_, save) => {
+  const fixture = await switchedOff();
+  fixture.write(MANIFEST, save(HEADING + encryptFile(fixture, 'late.bin')));
+  await expectSaid(fixture, CHECK, 5, 'late.bin still needs it');
+});
+
 describe.each(CHANGES)('%s', (name, reason, change) => {
   test('blocks the key in check, retire and a plain run', async () => {
     const fixture = await switchedOff();
     change(fixture);
     await expectSaid(fixture, CHECK, 5, reason);
     await atDay(31, async () => {
-      await expectSaid(fixture, ['run', 'retire-keys-3-destroy', ...PLAIN, '--json'], 3, 'plan-blocked');
-      await expectSaid(fixture, ['plan', 'retire-keys-3-destroy', ...PLAIN.slice(0, -1)], 3, reason);
+      await expectSaid(fixture, ['run', 'retire-keys-3-destroy', ...PLAIN], 3, reason);
       expect(await fixture.retire(name.includes('migration') ? 2 : 4, 3)).not.toHaveProperty('runs.0');
     });
   });

@@ -31,8 +31,8 @@ export interface ManifestRow {
   readonly values: Readonly<Record<string, string>>;
   /** Says where the row has a mistake, and which. Null if the row is correct. */
   readonly problem: string | null;
-  /** True if the file ends in the middle of this row, so that later rows may be missing. */
-  readonly isCutOff?: true;
+  /** True if the file ends in the middle of this row, or if a missing line end may have joined two rows. */
+  readonly mayHideRows?: true;
   /** The row as it is in the file, without the line end. */
   readonly text: string;
 }
@@ -119,7 +119,7 @@ function readCsv(text: string, file: string, problems: Problems): Manifest {
         `${name}:${nameless.line}:${nameless.column}: there is no heading for ${JSON.stringify(shownCell(nameless.text))}`;
     return {
       ...rowOf(name, { line, column: 1 }, new Map(values.filter(([column]) => column !== '')), problem ?? null),
-      ...(isCutOff ? { isCutOff } : {}),
+      ...(isCutOff || nameless !== undefined ? { mayHideRows: true } : {}),
       text:
         cells.length === columns.length
           ? rowText
