@@ -3,7 +3,7 @@
  * project was moved or copied, and the files that stand for those of the run there.
  */
 import { existsSync } from 'node:fs';
-import { dirname, join, relative, resolve, sep } from 'node:path';
+import { dirname, isAbsolute, join, relative, resolve, sep } from 'node:path';
 import { readManifest } from '../device/files/manifest.ts';
 import { readRecord } from '../device/files/reencrypted-file.ts';
 import type { FileRow } from '../device/files/source-files.ts';
@@ -55,10 +55,13 @@ export class MovedManifest {
     this.#rows = new Map(rows.map(({ values }) => [values.path, values.iv?.toLowerCase()]));
   }
 
-  /** Returns the file of today's manifest that stands for the row of a run, or null if that has no such row. */
+  /** Returns the file of today's manifest that stands for the row of a run, or null if there is none. */
   fileOf({ values }: FileRow): string | null {
-    if (values.path === undefined || !this.#rows.has(values.path)) return null;
+    if (values.path === undefined) return null;
     const path = listedPath(this.path, values.path, this.#names);
+    // A file that has moved with its manifest still belongs to it after its row was removed.
+    if (!this.#rows.has(values.path))
+      return this.#isRecorded && !isAbsolute(values.path) && existsSync(path) ? path : null;
     const iv = values.iv?.toLowerCase();
     // Another manifest can have the same paths, so without a recorded place the IV has to agree too.
     const isSame =

@@ -3,7 +3,15 @@ import { cpSync, readdirSync, readFileSync, renameSync, rmSync, utimesSync } fro
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { startCli } from '../support/built-cli.ts';
-import { filesReadBy, LISTED, MANIFEST, OLD_KEY, snapshotOf, withListedFiles } from '../support/listed-data.ts';
+import {
+  filesReadBy,
+  HEADING,
+  LISTED,
+  MANIFEST,
+  OLD_KEY,
+  snapshotOf,
+  withListedFiles,
+} from '../support/listed-data.ts';
 import { MigrationFixture, preparedOnce, work } from '../support/migration-fixture.ts';
 import { filesUnder } from '../support/playbook-fixture.ts';
 
@@ -121,6 +129,16 @@ describe('a copy', () => {
     cpSync(join(original.dir, '.keyferry'), join(copy.dir, '.keyferry'), { recursive: true });
     const { code, stdout } = await copy.keyferry('check', '--json', '--items');
     expect([code, stdout]).toEqual([5, expect.stringContaining(`${copy.dir}/data/a.bin still needs it`)]);
+  });
+
+  test('no longer needs the key for a file that is taken off its list', async () => {
+    const original = await replaced();
+    await reencrypt(original);
+    await inCopy(original, async (copy) => {
+      copy.write(MANIFEST, HEADING);
+      await copy.json(5, 'check');
+      await copy.migrate(0);
+    });
   });
 
   test('verifies its own results', async () => {
