@@ -1,14 +1,20 @@
 /** Searches through migrations with edited lists, with a random seed. KEYFERRY_SEARCH_SEED repeats a search. */
 import { randomInt } from 'node:crypto';
+import type { Arbitrary } from 'fast-check';
 import { afterAll, expect, it } from 'vitest';
 import { faultyBuild } from './faulty-build.ts';
+import { playbookSequences } from './generator.ts';
 import { migrationSequences } from './migration-generator.ts';
-import { DESTRUCTIONS } from './planted-migration-faults.ts';
+import type { PlantedFault } from './planted-faults.ts';
+import { DESTRUCTIONS, MIGRATION_FAULTS } from './planted-migration-faults.ts';
 import { Player } from './player.ts';
 import { destroying, type Passed, requireNoFailure, search } from './search.ts';
+import { type Sequence, THEMES } from './themes.ts';
 
 const SEED = Number(process.env.KEYFERRY_SEARCH_SEED ?? randomInt(2 ** 31));
 const SEQUENCES = 300;
+const REPORT_EVERY = 25;
+const MAX_FAILURES = 20;
 /** The search ends at its first failure, so only a fault that it misses takes this many. */
 const MAX_SEQUENCES_FOR_FAULT = 1000;
 /** A test must pass on cores that are ten times slower. */
@@ -23,19 +29,29 @@ const report = (text: string): boolean => process.stdout.write(`Seed ${SEED}: ${
 const editsAndMigrates = ({ sequence: { steps } }: Passed): boolean =>
   steps.some((step) => step.startsWith('edit')) && steps.some((step) => /^(migrate|finish)/.test(step));
 
+function figuresOf(passed: readonly Passed[]): string {
+  const counted = passed.filter(editsAndMigrates);
+  return `${passed.length} sequences passed. ${counted.length} of them edit a list and run migrate, and ${destroying(counted)} of those destroyed an old key rightly.`;
+}
+
 it(
   'loses nothing, and promises nothing false, in 300 migrations with edited lists',
   async () => {
-    report('the search begins.');
+    let failures = 0;
     const result = await search(player, {
       sequences: migrationSequences(),
       seed: SEED,
-      isEnough: (passed) => passed.filter(editsAndMigrates).length >= SEQUENCES,
+      isEnough(passed) {
+        if (passed.length % REPORT_EVERY === 0) report(figuresOf(passed));
+        return failures >= MAX_FAILURES || passed.filter(editsAndMigrates).length >= SEQUENCES;
+      },
+      onFailure({ sequence, error }) {
+        failures += 1;
+        report(`${JSON.stringify(sequence)} fails with ${String(error).split('\n')[0]}`);
+      },
     });
     const counted = result.passed.filter(editsAndMigrates);
-    report(
-      `${result.passed.length} sequences passed. ${counted.length} of them edit a list and run migrate, and ${destroying(counted)} of those destroyed an old key rightly.`,
-    );
+    report(figuresOf(result.passed));
     requireNoFailure(result, SEED);
     expect(counted.length).toBeGreaterThanOrEqual(SEQUENCES);
     expect(destroying(counted)).toBeGreaterThanOrEqual(counted.length / 3);
@@ -43,21 +59,35 @@ it(
   TIMEOUT_MS,
 );
 
-it.each(DESTRUCTIONS)(
-  'finds that $name',
-  async ({ name, replacements, violation }) => {
-    const { passed, failure } = await search(player, {
-      sequences: migrationSequences(),
-      seed: SEED,
-      isEnough: ({ length }) => length >= MAX_SEQUENCES_FOR_FAULT,
-      commandLine: await faultyBuild(replacements),
-      wanted: violation,
-    });
-    if (failure === null) expect.fail(`With the seed ${SEED}, ${passed.length} sequences have passed.`);
-    report(`sequence ${passed.length + 1} shows that ${name}: ${JSON.stringify(failure.sequence)}`);
-    expect(failure.error).toHaveProperty('message', expect.stringMatching(violation));
-    // The same sequence passes with the protection, so the planted fault is the cause.
-    await expect(player.play(failure.sequence)).resolves.toBeDefined();
+async function findFault(
+  { name, replacements, violation }: PlantedFault,
+  sequences: Arbitrary<Sequence>,
+): Promise<void> {
+  const { passed, failure } = await search(player, {
+    sequences,
+    seed: SEED,
+    isEnough: ({ length }) => length >= MAX_SEQUENCES_FOR_FAULT,
+    commandLine: await faultyBuild(replacements),
+    wanted: violation,
+  });
+  if (failure === null) expect.fail(`With the seed ${SEED}, ${passed.length} sequences have passed.`);
+  report(`sequence ${passed.length + 1} shows that ${name}: ${JSON.stringify(failure.sequence)}`);
+  expect(failure.error).toHaveProperty('message', expect.stringMatching(violation));
+  // The same sequence passes with the protection, so the planted fault is the cause.
+  await expect(player.play(failure.sequence)).resolves.toBeDefined();
+}
+
+it.each(DESTRUCTIONS)('finds among all jobs that $name', (fault) => findFault(fault, migrationSequences()), TIMEOUT_MS);
+
+// These faults need a certain store or the step `finish`, and the other sequences would only cost time.
+it.each(MIGRATION_FAULTS)(
+  'finds in its job that $name',
+  (fault) => {
+    const { theme, steps } = fault.sequence;
+    const all = THEMES[theme].migration === undefined ? playbookSequences() : migrationSequences();
+    const isAlike = (each: Sequence): boolean =>
+      each.theme === theme && each.steps.includes('finish') === steps.includes('finish');
+    return findFault(fault, all.filter(isAlike));
   },
   TIMEOUT_MS,
 );

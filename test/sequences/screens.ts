@@ -2,6 +2,7 @@
  * Follows the screens of `migrate` and `check` until the old device can go. The operator leaves behind only what the
  * target cannot hold, and consents only to the loss of uses that it does not have.
  */
+import { rmSync } from 'node:fs';
 import type { Operator } from './operator.ts';
 import { editPapers } from './papers.ts';
 import type { Referee } from './referee.ts';
@@ -24,8 +25,9 @@ export async function followScreens(referee: Referee, operator: Operator): Promi
     for (const step of steps) {
       fixture.transcript.push(step);
       if (step.startsWith('keyferry ')) await operator.type('home', step.split(' ').slice(1));
-      else if (step.startsWith('edit ')) {
-        editPapers(fixture, step);
+      else if (/^(edit|discard) /.test(step)) {
+        if (step.startsWith('edit')) editPapers(fixture, step);
+        else rmSync(step.slice('discard '.length));
         referee.noteAccident();
       } else await operator.perform(step);
     }
@@ -49,6 +51,7 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
   const [, uses] = /allow_lost: "((?:(?:un)?wrap,? ?)+)"/.exec(screen) ?? [];
   if (uses !== undefined && fixture.kindOf('target') !== 'pkcs11')
     steps.push(`edit consent add ${uses.replaceAll(' ', '')}`);
+  for (const path of new Set(screen.match(FILE_IN_THE_WAY))) steps.push(`discard ${path}`);
   if (screen.includes('No certificate yet')) steps.push('certify');
   if (screen.includes('elsewhere') && papers?.isStated === false) steps.push('edit statement add');
   // Only the owners of a file can bring it into the format of another kind of store. It then leaves the manifest.
@@ -59,3 +62,4 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
 }
 
 const TAKEN_NAME = /is taken|has other material|another key/;
+const FILE_IN_THE_WAY = /\/\S+(?= is left from an earlier re-encryption; delete it| already exists, but is not a CSR)/g;
