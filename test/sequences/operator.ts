@@ -5,7 +5,7 @@
  * |---|---|
  * | `run PLAYBOOK [ARGUMENT…]` | runs the playbook, with the approvals that it asks for |
  * | `start PLAYBOOK [ARGUMENT…]` | runs the playbook until it waits for approvals |
- * | `rollback`, `retry`, `verify`, `resume` or `cancel`, with `PLAYBOOK [first or N]` | takes its first or its Nth last run |
+ * | `rollback PLAYBOOK [first or N]` | takes its first or Nth last run; also `retry`, `verify`, `resume`, `cancel` |
  * | `migrate [OPTION…]` | does that with migration.yaml. Its runs go by the name `migrate` |
  * | `retire STEP [OPTION…]` | the same, with the approvals that it asks for |
  * | `sign STEP` | runs `retire` until it waits, and gets the approvals without going on |

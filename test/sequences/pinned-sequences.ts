@@ -1,4 +1,4 @@
-/** Sequences that have failed, with this keyferry or with an earlier release. search.long.test.ts plays each of them. */
+/** Sequences that have failed, with this keyferry or with an earlier release. */
 import type { Sequence } from './themes.ts';
 
 export interface PinnedSequence extends Sequence {

@@ -1,4 +1,4 @@
-/** Plays the pinned sequences, each job without a disturbance, and a few generated sequences. Soak tests play hundreds. */
+/** Plays the pinned sequences, each job without a disturbance, and a few generated sequences. */
 import { afterAll, describe, expect, it } from 'vitest';
 import { playbookSequences } from './generator.ts';
 import { migrationSequences } from './migration-generator.ts';
