@@ -21,6 +21,7 @@ jobs:
     name: Everything holds (${{ matrix.runner }})
     if: github.event_name == 'push' || github.event_name == 'pull_request'
     runs-on: ${{ matrix.runner }}
+    # .ci/run may take 40 minutes. The rest is for the steps before it, and for a slow runner.
     timeout-minutes: 50
     strategy:
       fail-fast: false
@@ -28,7 +29,7 @@ jobs:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     container:
       # scripts/test-programs.mjs names packages of Debian. Ubuntu 24.04 has the AWS command line and Chromium only as snaps.
-      # 20.19.0 is the oldest Node that keyferry supports. .ci/run installs a current one itself.
+      # 20.19.0 is the oldest Node that keyferry supports. .ci/run fetches a current one from conda-forge.
       image: node:20.19.0-bookworm
       # The tests keep their files in /dev/shm and load modules from there. Docker's own is too small and forbids that.
       # --init collects the children of killed processes.
@@ -66,10 +67,17 @@ jobs:
             npm run test:soak
           '
       # .ci/run gives the current Node only the tests that depend on the version.
-      - name: Run npm test on the current Node without root
+      - name: Run npm test and three more long suites on the current Node without root
         run: |
-          npm install --no-save --prefix /opt/current node@24
-          runuser -u node -- env PATH="/opt/current/node_modules/.bin:$PATH" npm test
+          runuser -u node -- bash -euo pipefail -c '
+            work=$(mktemp -d)
+            source .ci/require-program.sh
+            require_program vault vault
+            require_current_node
+            on_current_node npm test
+            on_current_node npm run test:long -- \
+              test/{integration/remote-devices,integration/second-computer,cli/overlapping-runs}.long.test.ts
+          '
       - name: Run the fleet on Temporal at full size without root
         run: |
           runuser -u node -- bash -euo pipefail -c '
