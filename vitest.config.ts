@@ -8,6 +8,7 @@ import { SlowestFirst } from './test/support/slowest-first.ts';
 const SRC = join(import.meta.dirname, 'src/');
 const DIST = join(import.meta.dirname, 'dist/');
 const COSTLY_CRYPTO = new URL('test/support/costly-crypto.mjs', import.meta.url);
+const QUICK_IMPORTS = new URL('test/support/quick-imports.mjs', import.meta.url);
 
 /**
  * Tests import `src/….ts` and get the built file, so they test what is published, and Node.js loads it without a
@@ -26,7 +27,8 @@ const builtSource: Plugin = {
 /** Runs once, whatever tests run. */
 export const once: ViteUserConfig['test'] = {
   globalSetup: 'test/support/global-setup.ts',
-  maxWorkers: 2,
+  // Many tests wait for a lease, a time limit or a server, so two workers would not keep two cores busy.
+  maxWorkers: 3,
   sequence: { sequencer: SlowestFirst },
   ...(process.env.CI === undefined ? {} : { reporters: ['default', new FileTimes()] }),
 };
@@ -41,7 +43,7 @@ export const shared: ViteUserConfig = {
     unstubEnvs: true,
     env: {
       AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true',
-      NODE_OPTIONS: `--import=${COSTLY_CRYPTO}?command=0`,
+      NODE_OPTIONS: `--import=${QUICK_IMPORTS} --import=${COSTLY_CRYPTO}?command=0`,
     },
     // Only a test that hangs may meet these. On a loaded machine everything takes ten times longer than usual.
     testTimeout: 600_000,

@@ -16,6 +16,8 @@ export default defineConfig({
   test: {
     ...shared.test,
     ...once,
+    // At full size the tests compute far more than they wait.
+    maxWorkers: 2,
     include: ['test/**/*.soak.test.ts', ...filesWithFullSize],
     env: { ...shared.test?.env, KEYFERRY_TEST_SIZE: 'full' },
     testTimeout: HOUR_MS,

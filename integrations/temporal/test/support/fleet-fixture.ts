@@ -15,6 +15,7 @@ import { simulatedPair } from './token-pairs.ts';
 
 export const MAIN = join(import.meta.dirname, '../../dist/main.js');
 export const DAY_MS = 86_400_000;
+const PRELOADED = ['../../../../test/support/quick-imports.mjs', 'disturb-task.mjs'];
 
 export class FleetFixture {
   readonly folder: string;
@@ -83,7 +84,7 @@ export class FleetFixture {
       SITE_PIN: this.#sites.get(words[0] ?? '')?.pin,
       SOFTHSM2_CONF: 'softhsm2.conf',
       WRAP_LOG: 'wrapped.log',
-      NODE_OPTIONS: `--import=${new URL('disturb-task.mjs', import.meta.url)}`,
+      NODE_OPTIONS: PRELOADED.map((path) => `--import=${new URL(path, import.meta.url)}`).join(' '),
       ...env,
     });
     this.#workers.push(worker);
