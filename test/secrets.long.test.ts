@@ -13,6 +13,7 @@ import { CanaryFixture } from './support/canary-fixture.ts';
 import { canaryModule } from './support/canary-module.ts';
 import { type Canary, CanarySearch, filesBelow, formsOf } from './support/canary-search.ts';
 import { simulatedKeys } from './support/canary-simulated-keys.ts';
+import { sized } from './support/sizes.ts';
 import { makeSoftHsmToken, useSoftHsm } from './support/softhsm.ts';
 import { TokenOracle } from './support/token-oracle.ts';
 
@@ -205,7 +206,7 @@ describe('with SoftHSM', () => {
       make(`${way}-des3`, 24, true);
       make(`${way}-fixed`, 32, false);
     }
-    for (let n = 0; n < 80; n += 1) make(`killed-${n}`, 32, true);
+    for (let n = 0; n < sized(24, 80); n += 1) make(`killed-${n}`, 32, true);
     oracle.close();
     module = canaryModule(join(dir, 'softhsm'));
     mkdirSync(join(dir, 'pins'), { mode: 0o700 });
@@ -215,7 +216,8 @@ describe('with SoftHSM', () => {
     hsm = { SOFTHSM2_CONF: source.conf, WRAP_LOG: join(dir, 'wrapped.log') };
   });
 
-  test.each(Object.entries(WAYS))(
+  // The tests below take their PINs from files too.
+  test.each(Object.entries(WAYS).filter(([way]) => sized(way !== 'file', true)))(
     'a migration with PINs from %s leaves no PIN and no key anywhere',
     async (way, pin) => {
       const before = blobs();

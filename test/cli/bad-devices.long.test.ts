@@ -10,6 +10,7 @@ import { lastJson } from '../support/built-cli.ts';
 import { errorOf, expectRefused } from '../support/canary-refusals.ts';
 import { runCli } from '../support/cli-in-process.ts';
 import { type SimulatedMigration, simulatedMigration } from '../support/simulated-migration.ts';
+import { sized } from '../support/sizes.ts';
 import { makeSoftHsmToken } from '../support/softhsm.ts';
 import { type SoftHsmMigration, softHsmMigration } from '../support/softhsm-migration.ts';
 
@@ -60,7 +61,8 @@ describe('keyferry reports a module', () => {
     await expectRefused(bench, RUN, { exit: 7, code: 'device-lost', says, device: 'cluster' });
   });
 
-  test.each(['C_Initialize', 'C_GetTokenInfo', 'C_Login'])('that hangs in %s', async (call) => {
+  // In CI, host-bad-modules.long.test.ts lets all three calls hang.
+  test.each(sized(['C_Login'], ['C_Initialize', 'C_GetTokenInfo', 'C_Login']))('that hangs in %s', async (call) => {
     target(badModule('bad-module'), `hang:${call}`, '3s');
     const says =
       /Device cluster: the process of module \S*bad-module\.so gave no answer to "opening" for 3 s and was ended/;

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { lastJson, REPOSITORY, type SignalAtEntry, startCli } from '../support/built-cli.ts';
+import { sized } from '../support/sizes.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'keyferry-package-'));
 afterAll(() => rmSync(dir, { recursive: true }));
@@ -78,7 +79,7 @@ test('strict TypeScript programs use the library, which leaves their process alo
   );
 });
 
-test('the example adapter, as a package of its own, has strict types, conforms, and gets 200 keys through kills', async () => {
+test('the example adapter, as a package of its own, has strict types, conforms, and gets its keys through kills', async () => {
   const fixture = join(dir, 'with-adapter');
   mkdirSync(fixture, { mode: 0o755 });
   const example = run(dir, 'npm pack --silent ./node_modules/keyferry/examples/folder-vault').trim();
@@ -99,20 +100,26 @@ test('the example adapter, as a package of its own, has strict types, conforms, 
   // The signals come from a hook in the modules of the checkout. The adapter imports the installed copy of keyferry.
   const keyferry = (args: string[], signals: SignalAtEntry[] = []) =>
     startCli([...args, '--json'], { cwd: fixture, env: { VAULT_PASSWORD: 'correct horse' }, signals }).result;
-  await keyferry(['simulator', 'fill', 'source', '--count', '200', '--nonextractable-share', '0']);
+  const count = sized(60, 200);
+  await keyferry(['simulator', 'fill', 'source', '--count', String(count), '--nonextractable-share', '0']);
   let command = ['run', 'to-hsm', '--yes'];
-  for (const [nth, afterMs] of [
+  const kills = [
     [1, 0],
     [2, 1],
     [30, 2],
     [30, 5],
     [40, 9],
-  ] as const) {
+  ] as const;
+  for (const [nth, afterMs] of kills.slice(0, sized(3, 5))) {
     const kill = { signal: 'SIGKILL', kind: 'intent', action: 'unwrap-key', nth, afterMs, isStored: true } as const;
     expect((await keyferry(command, [kill])).signal).toBe('SIGKILL');
     command = ['resume'];
   }
-  expect(lastJson(await keyferry(command))).toMatchObject({ state: 'done', summary: { migrated: 200 }, leftovers: [] });
-  expect(readdirSync(join(fixture, 'vault')).filter((name) => name.endsWith('.key'))).toHaveLength(200);
+  expect(lastJson(await keyferry(command))).toMatchObject({
+    state: 'done',
+    summary: { migrated: count },
+    leftovers: [],
+  });
+  expect(readdirSync(join(fixture, 'vault')).filter((name) => name.endsWith('.key'))).toHaveLength(count);
   expect(lastJson(await keyferry(['check', 'source', 'target']))).toMatchObject({ canGo: true });
 });

@@ -9,8 +9,9 @@ import { type RunningCli, startCli, untilStopped } from '../support/built-cli.ts
 import { type Canary, CanarySearch, filesBelow, text } from '../support/canary-search.ts';
 import { DataKeyFixture, type Place } from '../support/data-key-fixture.ts';
 import { memoryOf } from '../support/kms-route-memory.ts';
+import { sized } from '../support/sizes.ts';
 
-const FILES = 12;
+const FILES = sized(6, 12);
 let fixture: DataKeyFixture;
 
 beforeAll(() => {
@@ -60,7 +61,7 @@ it.each([
     canaries.push({ name: path, bytes: fixture.add(path, algorithm) });
   }
   fixture.writeManifest();
-  const looks = [1, 2, 6, FILES];
+  const looks = sized([FILES], [1, 2, 6, FILES]);
   const running = startCli(
     ['run', 'rewrap-data-keys.yaml', '-i', 'manifest=keys.csv', '--yes', '--json', '--concurrency', '1'],
     {

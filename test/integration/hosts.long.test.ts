@@ -19,7 +19,7 @@ import { statusOfEnded, withoutEmptyObjects } from '../support/killed-runs.ts';
 import { aPair, aSecret, type PairKind, type SecretKind, type Seen, see, write } from '../support/object-kinds.ts';
 import { KEY, PlainModule } from '../support/plain-module.ts';
 import { keyName, simulatedMigration } from '../support/simulated-migration.ts';
-import { sized } from '../support/sizes.ts';
+import { sized, soakTest } from '../support/sizes.ts';
 import { makeSoftHsmToken, type SoftHsmToken } from '../support/softhsm.ts';
 import { descendantsOf, SshHosts } from '../support/sshd.ts';
 
@@ -117,11 +117,12 @@ async function simulatedHosts(count: number) {
   return { at: { cwd: migration.dir, env: { PATH: hosts.path } }, namesOn };
 }
 
-test('a migration to CloudHSM moves each simulated key once, although processes are killed', async () => {
-  const count = sized(30, 60);
+// CI has the same kills with SoftHSM below.
+soakTest('a migration to CloudHSM moves each simulated key once, although processes are killed', async () => {
+  const count = 60;
   const { at, namesOn } = await simulatedHosts(count);
   const before = await namesOn('classic');
-  await runKilling(['run', 'playbook.yaml', '-d', 'remote.yaml', '--yes'], count, sized(FEWEST_KILLS, 20), at);
+  await runKilling(['run', 'playbook.yaml', '-d', 'remote.yaml', '--yes'], count, 20, at);
   expect(await namesOn('classic')).toEqual(before);
   expect(await namesOn('cluster')).toEqual(before);
   rmSync(at.cwd, { recursive: true, force: true });

@@ -9,6 +9,7 @@ import { newKeyPair } from '../../src/keys/new-key-pair.ts';
 import { type SignalAtEntry, startCli } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
 import { keystoreFolder } from '../support/keystore-files.ts';
+import { everyNth } from '../support/sizes.ts';
 
 const folder = keystoreFolder();
 const keys = [
@@ -53,7 +54,7 @@ const MOMENTS: readonly Moment[] = [
   { action: 'unwrap-key', nth: 4 },
 ];
 
-describe.each(MOMENTS)('to-hsm, killed at call $nth of $action', (moment) => {
+describe.each(everyNth(2, MOMENTS, 1))('to-hsm, killed at call $nth of $action', (moment) => {
   it('is resumed, and a second plan finds every key', async () => {
     const { cwd, succeeds, labels, inputs } = await killed('to-hsm', moment);
     expect(await succeeds('resume')).toMatchObject({ state: 'done', summary: { migrated: 2 }, leftovers: [] });

@@ -9,10 +9,11 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { installCli, REPOSITORY, startCli } from '../support/built-cli.ts';
 import { statusOfEnded, withoutEmptyObjects } from '../support/killed-runs.ts';
+import { sized } from '../support/sizes.ts';
 import { SOFTHSM_MODULE } from '../support/softhsm.ts';
 import { SOURCE_PIN, softHsmMigration, TARGET_PIN } from '../support/softhsm-migration.ts';
 
-const KEYS = 40;
+const KEYS = sized(8, 40);
 
 test('a run pauses when ssh is killed, and a resume moves each key once', async () => {
   const { dir, env, source, reopen } = softHsmMigration();
@@ -31,7 +32,7 @@ test('a run pauses when ssh is killed, and a resume moves each key once', async 
   );
   const here = { FAKE_SSH: dir, PATH: `${join(dir, 'bin')}:${process.env.PATH}`, SOURCE_PIN, TARGET_PIN };
   const cli = (args: readonly string[], more = {}) => startCli(args, { cwd: dir, env: { ...here, ...more } });
-  const running = cli(['run', 'playbook.yaml', '--yes'], { FAKE_SSH_DIE: '20' });
+  const running = cli(['run', 'playbook.yaml', '--yes'], { FAKE_SSH_DIE: String(KEYS / 2) });
   const broken = await running.result;
   expect(broken, broken.stderr).toMatchObject({ code: 7 });
   expect(broken.stderr + broken.stdout).toContain('This command must work without a question: ssh b env ');

@@ -1,4 +1,4 @@
-/** Runs every cell of the table in docs/2-move/routes.md on simulated devices. */
+/** Runs the cells of the table in docs/2-move/routes.md on simulated devices. The soak tests run all of them. */
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -11,6 +11,7 @@ import { openHere } from '../../src/session/open-devices.ts';
 import { readDevicesFile } from '../../src/session/read-devices.ts';
 import { openContext } from '../support/pkcs11-devices.ts';
 import { PlaybookFixture } from '../support/playbook-fixture.ts';
+import { everyNth } from '../support/sizes.ts';
 
 const SETTINGS: Readonly<Record<string, string>> = {
   'luna-classic': ', key-export: true',
@@ -79,59 +80,58 @@ const USES = { AES: 'encrypt-ecb', HMAC: 'mac', RSA: 'public-key', EC: 'public-k
 const TYPES = { AES: 'aes', HMAC: 'generic-secret', RSA: 'rsa', EC: 'ec' } as const;
 const salt = new Uint8Array(16);
 
-test.each(SOURCES.flatMap((source) => TARGETS.map((target) => ({ source, target }))))(
-  'from $source to $target',
-  async ({ source, target }) => {
-    const fixture = await aFixture(source, target);
-    // An RSA key of Vault both signs and decrypts, and a KMS key has only one usage.
-    const usage = source === 'vault' && target === 'kms' ? ['-i', 'usage=SIGN_VERIFY'] : [];
-    const planning = await fixture.keyferry('plan', playbookTo(target), ...usage, '--out', 'all.plan', '--json');
-    const plan: PlanDocument = JSON.parse(planning.stdout);
-    expect([plan.blocks, plan.exposesPlaintext]).toEqual([[], source === 'keystore']);
-    const moving = KINDS.filter((kind) => obstacleOf({ source, target, kind }) === undefined);
-    for (const kind of KINDS) {
-      const obstacle = obstacleOf({ source, target, kind });
-      const { action, reason, mechanism } = plan.items.find(({ label }) => label.split(/[ :]/)[0] === kind) ?? {};
-      if (obstacle === undefined)
-        expect([kind, reason, mechanism]).toEqual([kind, null, expect.stringMatching(/^rsa-/)]);
-      else expect([action, reason]).toEqual(['block', expect.stringMatching(obstacle.inPlan)]);
-    }
+// CI has every source and every target, and half of their combinations.
+const ROUTES = SOURCES.flatMap((source, turn) => everyNth(2, TARGETS, turn).map((target) => ({ source, target })));
 
-    const running = await fixture.keyferry(
-      'run',
-      'all.plan',
-      '--yes',
-      '--skip-blocked',
-      ...(source === 'keystore' ? ['--allow-plaintext'] : []),
-      '--json',
-    );
-    expect(JSON.parse(running.stdout)).toMatchObject({
-      summary: { migrated: moving.length, failed: 0 },
-      leftovers: [],
+test.each(ROUTES)('from $source to $target', async ({ source, target }) => {
+  const fixture = await aFixture(source, target);
+  // An RSA key of Vault both signs and decrypts, and a KMS key has only one usage.
+  const usage = source === 'vault' && target === 'kms' ? ['-i', 'usage=SIGN_VERIFY'] : [];
+  const planning = await fixture.keyferry('plan', playbookTo(target), ...usage, '--out', 'all.plan', '--json');
+  const plan: PlanDocument = JSON.parse(planning.stdout);
+  expect([plan.blocks, plan.exposesPlaintext]).toEqual([[], source === 'keystore']);
+  const moving = KINDS.filter((kind) => obstacleOf({ source, target, kind }) === undefined);
+  for (const kind of KINDS) {
+    const obstacle = obstacleOf({ source, target, kind });
+    const { action, reason, mechanism } = plan.items.find(({ label }) => label.split(/[ :]/)[0] === kind) ?? {};
+    if (obstacle === undefined) expect([kind, reason, mechanism]).toEqual([kind, null, expect.stringMatching(/^rsa-/)]);
+    else expect([action, reason]).toEqual(['block', expect.stringMatching(obstacle.inPlan)]);
+  }
+
+  const running = await fixture.keyferry(
+    'run',
+    'all.plan',
+    '--yes',
+    '--skip-blocked',
+    ...(source === 'keystore' ? ['--allow-plaintext'] : []),
+    '--json',
+  );
+  expect(JSON.parse(running.stdout)).toMatchObject({
+    summary: { migrated: moving.length, failed: 0 },
+    leftovers: [],
+  });
+  const { items } = (await fixture.json('report')) as { items: { label: string; verification: unknown }[] };
+  const [here, there] = [await opened(fixture, 'source'), await opened(fixture, 'target')];
+  const usable = there.keys.filter(({ record }) => record?.unusableState === undefined);
+  expect([here.keys.length, usable.length]).toEqual([KINDS.length, moving.length]);
+  for (const kind of moving) {
+    expect(items.find(({ label }) => label.split(/[ :]/)[0] === kind)?.verification).toMatchObject({
+      strength: 'strong',
+      result: 'same',
     });
-    const { items } = (await fixture.json('report')) as { items: { label: string; verification: unknown }[] };
-    const [here, there] = [await opened(fixture, 'source'), await opened(fixture, 'target')];
-    const usable = there.keys.filter(({ record }) => record?.unusableState === undefined);
-    expect([here.keys.length, usable.length]).toEqual([KINDS.length, moving.length]);
-    for (const kind of moving) {
-      expect(items.find(({ label }) => label.split(/[ :]/)[0] === kind)?.verification).toMatchObject({
-        strength: 'strong',
-        result: 'same',
+    // KMS uses an AES key only in a format of its own. It has proven the material by accepting a second import.
+    if (target === 'kms' && kind === 'AES') continue;
+    const [key, copy] = [here.keys, usable].map((keys) => keys.find(({ locator }) => locator.type === TYPES[kind]));
+    if (key === undefined || copy === undefined) throw new Error(`${kind} is missing`);
+    const use = { salt, methods: [USES[kind]], byUse: true };
+    const [ours, theirs] = [
+      await here.bound.device.fingerprint({ ...use, key }),
+      await there.bound.device.fingerprint({ ...use, key: copy }),
+    ];
+    if (ours !== null && theirs !== null) expect(theirs).toEqual(ours);
+    else
+      expect(await crossCompare({ bound: here.bound, key }, { bound: there.bound, key: copy })).toMatchObject({
+        isSame: true,
       });
-      // KMS uses an AES key only in a format of its own. It has proven the material by accepting a second import.
-      if (target === 'kms' && kind === 'AES') continue;
-      const [key, copy] = [here.keys, usable].map((keys) => keys.find(({ locator }) => locator.type === TYPES[kind]));
-      if (key === undefined || copy === undefined) throw new Error(`${kind} is missing`);
-      const use = { salt, methods: [USES[kind]], byUse: true };
-      const [ours, theirs] = [
-        await here.bound.device.fingerprint({ ...use, key }),
-        await there.bound.device.fingerprint({ ...use, key: copy }),
-      ];
-      if (ours !== null && theirs !== null) expect(theirs).toEqual(ours);
-      else
-        expect(await crossCompare({ bound: here.bound, key }, { bound: there.bound, key: copy })).toMatchObject({
-          isSame: true,
-        });
-    }
-  },
-);
+  }
+});

@@ -14,7 +14,7 @@ import { expectInKms } from '../support/kms-route-oracle.ts';
 import { CREDENTIALS } from '../support/kms-service-served.ts';
 import { PostgresServer, type TestDatabase } from '../support/postgres.ts';
 import { COUNT, finishForDead, restartDuringRun, restoreDuringRun, sharedFixture } from '../support/shared-fixture.ts';
-import { sized } from '../support/sizes.ts';
+import { everyNth, sized, soakTest } from '../support/sizes.ts';
 import { type SoftHsmMigration, softHsmMigration } from '../support/softhsm-migration.ts';
 import type { SeenKey } from '../support/token-oracle.ts';
 
@@ -137,18 +137,19 @@ describe('a migration between SoftHSM tokens', () => {
     };
   }
 
-  test('moves each key once, although three computers are killed again and again', async () => {
-    const count = sized(60, 400);
+  // CI has the same kills with KMS below, and killed workers with SoftHSM in workers.long.test.ts.
+  soakTest('moves each key once, although three computers are killed again and again', async () => {
+    const count = 400;
     const expectMoved = fill('many-', count);
     const { dir: cwd, env } = migration;
     const shared = { url: database.url(SHORT), homes: ['first', 'first', 'second', 'second', 'third'] };
     const run = [...RUN, '-i', 'prefix=many-'];
-    const status = await runKilling({ cwd, env, run, shared, kills: sized(4, 9), seed: 20261221, concurrency: 4 });
+    const status = await runKilling({ cwd, env, run, shared, kills: 9, seed: 20261221, concurrency: 4 });
     expect(withoutEmptyObjects(status)).toMatchObject(done(count));
     expectMoved();
   });
 
-  test.each(MOMENTS)('creates no key twice if a process is stopped $moment', async ({ isStored }) => {
+  test.each(everyNth(2, MOMENTS, 1))('creates no key twice if a process is stopped $moment', async ({ isStored }) => {
     const prefix = `stopped-${isStored}-`;
     const expectMoved = fill(prefix, SOFTHSM_KEYS);
     const at = { cwd: migration.dir, env: migration.env };
@@ -189,7 +190,7 @@ describe('a migration into KMS', () => {
     await expectMoved();
   });
 
-  test.each(MOMENTS)('creates no key twice if a process is stopped $moment', async ({ isStored }) => {
+  test.each(everyNth(2, MOMENTS))('creates no key twice if a process is stopped $moment', async ({ isStored }) => {
     const { at, expectMoved } = await aFixture();
     const signals = [{ signal: 'SIGSTOP', kind: 'intent', action: 'create-key', nth: 10, isStored }] as const;
     await loseRun(at, { count: KMS_KEYS, run: RUN, signals });

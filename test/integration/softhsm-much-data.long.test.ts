@@ -63,13 +63,13 @@ it('no file is lost or half written if the run is killed again and again', async
   expect(fixture.wrongFiles('small.csv.new')).toEqual([]);
 });
 
-it('a large file needs at most 200 MB of memory in each process, and survives 3 kills', async () => {
+it('a large file needs at most 200 MB of memory in each process, and survives kills', async () => {
   fixture.clear();
   fixture.addLarge('large', LARGE_MIB * 1024 ** 2 + 5);
   fixture.writeManifest('large.csv');
-  for (const kill of [1, 2, 3]) {
+  for (const kill of sized([1], [1, 2, 3])) {
     const signals = [
-      { signal: 'SIGKILL', nth: 1, kind: 'intent', action: 'reencrypt', afterMs: sized(50, 1500) * kill },
+      { signal: 'SIGKILL', nth: 1, kind: 'intent', action: 'reencrypt', afterMs: sized(150, 1500) * kill },
     ] as const;
     const args = kill === 1 ? reencrypt('large.csv') : ['resume'];
     expect((await startCli([...args, '--json'], { ...at(), signals }).result).signal).toBe('SIGKILL');

@@ -12,6 +12,7 @@ import { canaryModule } from '../support/canary-module.ts';
 import { runCli } from '../support/cli-in-process.ts';
 import { aPair, aSecret, type PairKind, type SecretKind, see, write } from '../support/object-kinds.ts';
 import { KEY, PlainModule } from '../support/plain-module.ts';
+import { sized } from '../support/sizes.ts';
 import { makeSoftHsmToken, useSoftHsm } from '../support/softhsm.ts';
 
 const PIN = 'pin-48151623';
@@ -70,7 +71,7 @@ describe('a rollback on SoftHSM', () => {
     expect(seeOn('old')).toEqual(before);
   }, 120_000);
 
-  test.each(['before', 'after'])(
+  test.each(sized(['after'], ['before', 'after']))(
     'is resumed when it was killed %s the token deleted a key',
     async (moment) => {
       const { run, before, seeOn } = await migrated(moment);

@@ -20,6 +20,7 @@ import {
   writeCertificate,
 } from '../support/object-kinds.ts';
 import { CK, CLASS, type Handle, KEY, PlainModule } from '../support/plain-module.ts';
+import { sized } from '../support/sizes.ts';
 import { makeSoftHsmToken, useSoftHsm } from '../support/softhsm.ts';
 import { type KeyPlace, visitServer } from '../support/tls-application.ts';
 
@@ -27,21 +28,22 @@ vi.setConfig({ testTimeout: 300_000 });
 
 const PIN = 'pin-48151623';
 
-const OBJECTS = 60;
+const OBJECTS = sized(26, 60);
 
 /** Secret keys, key pairs of every size, and certificates: as many objects as OBJECTS says. */
 function objects(prefix: string): (SecretKind | PairKind)[] {
   const secrets = [16, 24, 32].flatMap((bytes) =>
-    [1, 2, 3, 4].map((n) => aSecret(`${prefix}-aes-${bytes}-${n}`, KEY.AES, bytes)),
+    sized([1], [1, 2, 3, 4]).map((n) => aSecret(`${prefix}-aes-${bytes}-${n}`, KEY.AES, bytes)),
   );
-  const triple = [1, 2, 3, 4, 5].map((n) => aSecret(`${prefix}-des3-${n}`, KEY.DES3, 24));
-  const generic = [16, 20, 20, 32, 33, 33, 64, 64].map((bytes, n) =>
+  const triple = sized([1], [1, 2, 3, 4, 5]).map((n) => aSecret(`${prefix}-des3-${n}`, KEY.DES3, 24));
+  const generic = sized([16, 20, 32, 33, 64], [16, 20, 20, 32, 33, 33, 64, 64]).map((bytes, n) =>
     aSecret(`${prefix}-hmac-${bytes}-${n}`, KEY.GENERIC_SECRET, bytes),
   );
   const rsa = ['rsa-2048', 'rsa-2048', 'rsa-4096'] as const;
-  const pairs = [...rsa, ...(['P-256', 'P-384', 'P-521'] as const).flatMap((curve) => [curve, curve, curve])].map(
-    (type, n) => aPair(`${prefix}-${type}-${n}`, type, { certificates: n % 3, hasPublicObject: n !== 4 }),
-  );
+  const pairs = [
+    ...rsa,
+    ...(['P-256', 'P-384', 'P-521'] as const).flatMap((curve) => sized([curve], [curve, curve, curve])),
+  ].map((type, n) => aPair(`${prefix}-${type}-${n}`, type, { certificates: n % 3, hasPublicObject: n !== 4 }));
   return [...secrets, ...triple, ...generic, ...pairs];
 }
 
@@ -98,7 +100,8 @@ describe('a migration between SoftHSM and NSS', () => {
   afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
   test.each([
-    ['soft', 'other'],
+    // In CI, softhsm-rollback.long.test.ts moves objects between two tokens of SoftHSM.
+    ...sized([], [['soft', 'other'] as const]),
     ['soft', 'nss'],
     ['nss', 'soft'],
   ] as const)(

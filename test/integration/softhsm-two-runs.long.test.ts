@@ -11,6 +11,7 @@ import { type CliResult, lastJson, REPOSITORY, startCli, untilStopped } from '..
 import { runCli } from '../support/cli-in-process.ts';
 import { aPair, aSecret, write, writeCertificate } from '../support/object-kinds.ts';
 import { CK, CLASS, type Handle, KEY, MECHANISM, PlainModule, type Template } from '../support/plain-module.ts';
+import { sized } from '../support/sizes.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../support/softhsm.ts';
 
 const PIN = 'pin-48151623';
@@ -134,7 +135,10 @@ test.each(Object.entries(KINDS))('a %s arrives once, and the second person is re
   expect(count(kind.class, label)).toBe(1);
 });
 
-test.each(Object.entries(KINDS))('a %s that exists twice is reported until one copy is left', async (name, kind) => {
+// In CI, cli/two-runs.long.test.ts has secret keys that exist twice.
+const DOUBLED = Object.entries(KINDS).filter(([name]) => sized(name !== 'secret', true));
+
+test.each(DOUBLED)('a %s that exists twice is reported until one copy is left', async (name, kind) => {
   const label = `${name}-unseen`;
   const signals = [{ signal: 'SIGSTOP', kind: 'intent', action: kind.call, nth: kind.nth }] as const;
   const home = `three-${name}`;

@@ -8,7 +8,7 @@ import { MigrationFixture, waits, work } from '../support/migration-fixture.ts';
 import { aPair, aSecret, see, write } from '../support/object-kinds.ts';
 import { CK, CLASS, KEY, PlainModule } from '../support/plain-module.ts';
 import { atDay, filesUnder } from '../support/playbook-fixture.ts';
-import { sized } from '../support/sizes.ts';
+import { sized, soakTest } from '../support/sizes.ts';
 import { SOFTHSM_MODULE } from '../support/softhsm.ts';
 import { SOURCE_PIN, softHsmMigration, TARGET_PIN } from '../support/softhsm-migration.ts';
 
@@ -79,7 +79,8 @@ test('simulated keys, some of them not exportable, with data and certificates, u
   await retireAll(fixture, moving + staying + pairs, (code) => fixture.retire(code, 3, '--skip-wait'));
 });
 
-test('mixed keys on two SoftHSM tokens, with new names and a shifted clock', async () => {
+// CI has the whole job on SoftHSM in main-job-softhsm.long.test.ts.
+soakTest('mixed keys on two SoftHSM tokens, with new names and a shifted clock', async () => {
   const { dir, env } = softHsmMigration();
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const token = (name: string, label: string) =>
@@ -156,7 +157,7 @@ test('migrate and retire, killed again and again and simply repeated, end with e
     expect(killed).toBeGreaterThan(1);
     expect(await fixture.json(0, ...args, '--yes')).toMatchObject({ state: 'done' });
   };
-  await throughKills(['migrate'], sized(8, 40));
+  await throughKills(['migrate'], sized(5, 40));
   const labels = await fixture.labels('source');
   expect([await fixture.labels('target'), labels.filter((label) => /transit|canary/.test(label))]).toEqual([
     labels,

@@ -17,7 +17,7 @@ import { newKmsFixture } from '../support/kms-route-fixture.ts';
 import { expectInKms, keysInKms } from '../support/kms-route-oracle.ts';
 import { CREDENTIALS } from '../support/kms-service-served.ts';
 import { PostgresServer, type TestDatabase } from '../support/postgres.ts';
-import { sized } from '../support/sizes.ts';
+import { sized, soakTest } from '../support/sizes.ts';
 import { softHsmMigration } from '../support/softhsm-migration.ts';
 import type { SeenKey } from '../support/token-oracle.ts';
 
@@ -46,7 +46,7 @@ interface Drain {
 }
 
 /** Each worker is killed so often in the first half of the run. Afterwards it may work in peace. */
-const KILLS = 2;
+const KILLS = sized(1, 2);
 
 /**
  * Starts a run whose owner is killed, and workers that are killed, stopped and started again, as systemd would. Nobody
@@ -72,7 +72,7 @@ async function drain({ at, count, entriesPerKey, action, seed }: Drain): Promise
   const owner = start(
     'owner',
     ['run', 'playbook.yaml', '--yes'],
-    [{ signal: 'SIGKILL', kind: 'item', nth: count / 10 }],
+    [{ signal: 'SIGKILL', kind: 'item', nth: Math.max(16, count / 10) }],
   );
   await untilOpen(database);
   const [stopping = ''] = WORKERS;
@@ -140,7 +140,7 @@ async function untilLost(database: TestDatabase, { child }: RunningCli): Promise
 }
 
 test('several workers move keys between SoftHSM tokens', async () => {
-  const count = sized(160, 2_000);
+  const count = sized(100, 2_000);
   const migration = softHsmMigration();
   onTestFinished(() => rmSync(migration.dir, { recursive: true, force: true }));
   for (let n = 0; n < count; n += 1)
@@ -160,25 +160,29 @@ test('several workers move keys between SoftHSM tokens', async () => {
   expect(names(source.seeFinished())).toEqual(before);
 });
 
-// At full size, this takes 20 minutes of CPU time.
-test('several workers move keys into KMS', { timeout: 7_200_000 }, async () => {
-  const count = sized(160, 20_000);
-  const fixture = await newKmsFixture('classic-to-kms', { aes: count });
-  const before = keysOn(fixture, fixture.source);
-  const close = await serveAccount(fixture);
-  // With `re-import`, KMS would compare each key with its source, which doubles the time. This test compares all of
-  // them at the end.
-  writeKmsPlaybook(fixture, (text) => text.replace('default: re-import', 'default: functional'));
-  await drain({
-    at: { cwd: fixture.dir, env: CREDENTIALS },
-    count,
-    entriesPerKey: 11,
-    action: 'create-key',
-    seed: 20261222,
-  });
-  await close();
-  await expectInKms(fixture, before, 'any');
-});
+// This takes 20 minutes of CPU time. CI has the test above, and workers with KMS below and in workers-kms.long.test.ts.
+soakTest(
+  'several workers move keys into KMS',
+  async () => {
+    const count = 20_000;
+    const fixture = await newKmsFixture('classic-to-kms', { aes: count });
+    const before = keysOn(fixture, fixture.source);
+    const close = await serveAccount(fixture);
+    // With `re-import`, KMS would compare each key with its source, which doubles the time. This test compares all of
+    // them at the end.
+    writeKmsPlaybook(fixture, (text) => text.replace('default: re-import', 'default: functional'));
+    await drain({
+      at: { cwd: fixture.dir, env: CREDENTIALS },
+      count,
+      entriesPerKey: 11,
+      action: 'create-key',
+      seed: 20261222,
+    });
+    await close();
+    await expectInKms(fixture, before, 'any');
+  },
+  7_200_000,
+);
 
 /** Passes connections on to the server. Returns the port, and a function that makes the next connection fail. */
 async function interruptibleWay(): Promise<{ readonly port: number; readonly interrupt: () => void }> {

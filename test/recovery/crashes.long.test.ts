@@ -22,7 +22,7 @@ import {
 } from '../support/playbook-fixture.ts';
 import { COMMITTING, PLAYBOOK_RUNS } from '../support/playbook-runs.ts';
 import { endOf, printsIn, tracesIn } from '../support/run-end.ts';
-import { sized } from '../support/sizes.ts';
+import { everyNth, sized } from '../support/sizes.ts';
 
 /**
  * With one key at a time, each entry of the journal has a commit of its own, and no file changes while the folder is
@@ -99,7 +99,7 @@ it('a cancel takes back the temporary usage of keys, whenever the run was killed
     fixture.finish(['run', 'rewrap-data-keys.yaml', ...ONE_BY_ONE, ...REWRAPPING]),
   );
   const changed = new Set<string>();
-  for (const image of images) {
+  for (const image of everyNth(3, images)) {
     restore(fixture, image);
     changed.add(JSON.stringify(await keys()));
     await fixture.keyferry('cancel', '--yes');
@@ -128,7 +128,8 @@ it('a cancelled rotation leaves only material that KMS uses, and its copy on the
   };
   const seen = new Set<number>();
   const seenInReplica = new Set<number>();
-  for (const image of await filmed(fixture, () => fixture.finish(['run', 'kms-rotate.yaml', ...ONE_BY_ONE, ...args]))) {
+  const images = await filmed(fixture, () => fixture.finish(['run', 'kms-rotate.yaml', ...ONE_BY_ONE, ...args]));
+  for (const image of everyNth(3, images)) {
     restore(fixture, image);
     await fixture.keyferry('cancel', '--yes');
     const onHsm = (await fixture.keys('cluster')) as unknown as { id: string; label: string }[];

@@ -12,7 +12,7 @@ import { keysOn, newFixture, type Role } from '../support/engine-fixture.ts';
 import { journalOf, mainPlaybook, resume, run } from '../support/engine-harness.ts';
 import type { ModuleOptions } from '../support/engine-modules.ts';
 import { type Modules, runOn } from '../support/engine-runs.ts';
-import { sized } from '../support/sizes.ts';
+import { everyNth, sized } from '../support/sizes.ts';
 
 /** The main playbook with short deadlines and delays, so that a test can wait for them. */
 function impatient(): Playbook {
@@ -65,8 +65,13 @@ const withFault = ({ role, call, earlier = 0 }: FaultCase, kind: FaultKind, nth:
   [role]: { faults: [{ call, kind, nth: earlier + nth, ms: 1_000 }] },
 });
 
-describe.each([...CREATING, ...DELETING])('a fault in $call on the $role', (fault) => {
-  it.each(['lost-reply', 'late-reply', 'busy'] as const)(
+const CASES = [...CREATING, ...DELETING];
+
+describe.each(CASES)('a fault in $call on the $role', (fault) => {
+  // In CI, every call loses a reply, and the calls share the other kinds of fault.
+  const turn = CASES.indexOf(fault);
+
+  it.each(['lost-reply', ...everyNth(2, ['late-reply', 'busy'] as const, turn)] as const)(
     'of the kind %s does no harm: every key arrives once, and nothing is left',
     async (kind) => {
       let nth = 1;
@@ -89,7 +94,7 @@ describe.each([...CREATING, ...DELETING])('a fault in $call on the $role', (faul
     },
   );
 
-  it.each(['disconnect', 'late-disconnect'] as const)(
+  it.each(everyNth(2, ['disconnect', 'late-disconnect'] as const, turn))(
     'of the kind %s leads to a new login: every key arrives once, and nothing is left',
     async (kind) => {
       for (let nth = 1; nth <= fault.times; nth += 1) {

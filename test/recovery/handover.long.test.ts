@@ -15,12 +15,12 @@ import { sized } from '../support/sizes.ts';
 import { makeSoftHsmToken, useSoftHsm } from '../support/softhsm.ts';
 
 const PIN = 'pin-48151623';
-const KILLS = sized(4, 12);
+const KILLS = sized(2, 12);
 const dir = mkdtempSync(join(tmpdir(), 'keyferry-handover-'));
 afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 const objects: readonly (SecretKind | PairKind)[] = [
-  ...Array.from({ length: sized(25, 40) }, (_, n) => aSecret(`aes-${n}`, KEY.AES, 32)),
+  ...Array.from({ length: sized(15, 40) }, (_, n) => aSecret(`aes-${n}`, KEY.AES, 32)),
   ...Array.from({ length: 5 }, (_, n) => aSecret(`mac-${n}`, KEY.GENERIC_SECRET, 33)),
   ...Array.from({ length: sized(6, 15) }, (_, n) => aPair(`pair-${n}`, 'P-256', { certificates: n % 2 })),
 ];

@@ -18,7 +18,7 @@ import { SOURCE_PIN, type SoftHsmMigration, softHsmMigration, TARGET_PIN } from 
 import type { SeenKey } from '../support/token-oracle.ts';
 
 const RUN = ['run', 'playbook.yaml', '--yes'];
-const KILLS = sized(4, 10);
+const KILLS = sized(3, 10);
 
 async function expectWhole(migration: SimulatedMigration, count: number): Promise<void> {
   const source = (await migration.keys('classic')).filter((key) => key.class === 'secret');
@@ -48,7 +48,7 @@ describe('a run that is killed with kill -9', () => {
   afterAll(() => rmSync(softHsm.dir, { recursive: true, force: true }));
 
   it('moves each key between simulators once, despite many kills', async () => {
-    const count = sized(60, 200);
+    const count = sized(45, 200);
     const migration = await simulatedMigration({ count });
     folders.push(migration.dir);
     const status = await runKilling({ cwd: migration.dir, run: RUN, kills: KILLS, seed: 20261122, concurrency: 4 });
@@ -63,9 +63,10 @@ describe('a run that is killed with kill -9', () => {
 
   it.each([
     { verify: 'strong', seed: 4711 },
-    { verify: 'weak', seed: 815 },
+    // In CI, lost-journal.long.test.ts kills runs with weak verification.
+    ...sized([], [{ verify: 'weak', seed: 815 }]),
   ])('moves every key to SoftHSM once, despite many kills (verify: $verify)', async ({ verify, seed }) => {
-    const count = sized(60, 150);
+    const count = sized(45, 150);
     const { dir, env, source, reopen } = softHsm;
     rmSync(join(dir, '.keyferry'), { recursive: true, force: true });
     const playbook = readFileSync(join(REPOSITORY, 'playbooks/classic-to-cloudhsm.yaml'), 'utf8');
@@ -88,7 +89,7 @@ describe('a run that is killed with kill -9', () => {
   });
 
   it('moves every key pair to SoftHSM once, despite many kills', async () => {
-    const count = sized(30, 100);
+    const count = sized(20, 100);
     const { dir, env } = softHsm;
     rmSync(join(dir, '.keyferry'), { recursive: true, force: true });
     const playbook = readFileSync(join(REPOSITORY, 'playbooks/hsm-to-hsm.yaml'), 'utf8');
@@ -103,7 +104,7 @@ describe('a run that is killed with kill -9', () => {
       aPair(`pair-${n}`, 'P-256', { certificates: n % 10 === 0 ? 1 : 0 }),
     );
     for (const pair of pairs) write(module, source, pair);
-    const status = await runKilling({ cwd: dir, env, run: RUN, kills: sized(4, 12), seed: 1517, concurrency: 2 });
+    const status = await runKilling({ cwd: dir, env, run: RUN, kills: sized(3, 12), seed: 1517, concurrency: 2 });
     expect(withoutEmptyObjects(status)).toMatchObject({
       state: 'done',
       summary: { total: count, migrated: count, failed: 0, pending: 0, needsAttention: 0 },

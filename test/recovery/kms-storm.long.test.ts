@@ -17,7 +17,7 @@ import { writeKmsDevices, writeKmsPlaybook } from '../support/kms-route-files.ts
 import { kmsPlaybook, newKmsFixture } from '../support/kms-route-fixture.ts';
 import { expectInKms, expectKmsMigrated, keysInKms, printOfSource } from '../support/kms-route-oracle.ts';
 import { resumeKmsRoute, runKmsRoute } from '../support/kms-route-runs.ts';
-import { sized } from '../support/sizes.ts';
+import { sized, soakTest } from '../support/sizes.ts';
 
 const MANY = sized(32, 200);
 
@@ -80,7 +80,9 @@ describe.each([
     expect(unknown.length).toBeGreaterThan(0);
   });
 
-  it('moves many keys once, killed five times', async () => {
+  // In CI, only the route that has both secret keys and key pairs is killed.
+  const define = route === 'cloudhsm-to-kms' ? it : soakTest;
+  define('moves many keys once, killed five times', async () => {
     const fixture = await newKmsFixture(route, many);
     const before = keysOn(fixture, fixture.source);
     writeKmsDevices(fixture, { faults: STORM, seed: 20261122 });

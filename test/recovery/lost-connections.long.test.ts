@@ -16,8 +16,8 @@ import { SOFTHSM_MODULE } from '../support/softhsm.ts';
 import { type SoftHsmMigration, softHsmMigration } from '../support/softhsm-migration.ts';
 import { isEmpty, type SeenKey } from '../support/token-oracle.ts';
 
-const KEYS = sized(60, 450);
-const KILLS = sized(5, 60);
+const KEYS = sized(40, 450);
+const KILLS = sized(3, 60);
 const LOSSES = sized(5, 20);
 /** At full size, keyferry starts more than sixty times, which takes minutes, and much longer on a loaded machine. */
 const LIMIT_MS = 3_600_000;

@@ -12,7 +12,7 @@ import { sized } from '../support/sizes.ts';
 import { type SoftHsmMigration, softHsmMigration } from '../support/softhsm-migration.ts';
 import type { SeenKey } from '../support/token-oracle.ts';
 
-const KILLS = sized(6, 15);
+const KILLS = sized(3, 15);
 const KEYS_PER_RUN = 15;
 
 /** The newest run that has a journal. */

@@ -7,7 +7,7 @@ import { expect, it } from 'vitest';
 import { filmed, imageSampler, restore } from '../support/crash-images.ts';
 import { loseKeys } from '../support/lost-keys.ts';
 import { filesToReencrypt, PlaybookFixture, REENCRYPTING } from '../support/playbook-fixture.ts';
-import { sized } from '../support/sizes.ts';
+import { everyNth, sized } from '../support/sizes.ts';
 
 const COMMITTING = ['-i', 'manifest=files.csv'];
 const ONE_BY_ONE = ['--yes', '--concurrency', '1'];
@@ -29,8 +29,8 @@ it.each(RUNS)('%s is finished by a resume, and can be cancelled', async (playboo
   if (playbook === 'commit-data.yaml') await fixture.run('reencrypt-data.yaml', ...REENCRYPTING);
   const images = await filmed(fixture, () => fixture.keyferry('run', playbook, ...ONE_BY_ONE, ...args));
   expect(images.length).toBeGreaterThan(10);
-  for (const image of sized(sample(images), images)) {
-    for (const ending of ['resume', 'cancel']) {
+  for (const [turn, image] of sized(sample(images), images).entries()) {
+    for (const ending of everyNth(2, ['resume', 'cancel'], turn)) {
       restore(fixture, image);
       await fixture.keyferry(ending, ...(ending === 'cancel' ? ['--yes'] : []));
       const name = `killed ${image.name}, then ${ending}`;

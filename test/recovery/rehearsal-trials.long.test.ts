@@ -25,12 +25,14 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(dir, { recursive: true }));
 
-const MANY = sized(3, 50);
+const MANY = sized(1, 50);
+/** The first trial of the seed 14 is killed at any speed (playbook-trials.long.test.ts). */
+const SEED = sized(14, 1);
 
 test.each(['hsm-to-hsm.yaml', 'classic-to-cloudhsm.yaml'])(
   'every key is in its place after many kills and faults: %s',
   async (playbook) => {
-    const done = await rehearsePlaybook(playbook, MANY);
+    const done = await rehearsePlaybook(playbook, MANY, SEED);
     expect(done).toMatchObject({ code: 0, trials: 1 + MANY, problems: [] });
     expect(done.kills).toBeGreaterThan(MANY / 2);
   },

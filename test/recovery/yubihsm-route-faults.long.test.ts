@@ -10,6 +10,7 @@ import { openedDevices } from '../support/engine-fixture.ts';
 import { journalOf, planOf, runPlan } from '../support/engine-harness.ts';
 import { openAccount } from '../support/kms-route-fixture.ts';
 import { keysInKms } from '../support/kms-route-oracle.ts';
+import { everyNth } from '../support/sizes.ts';
 import {
   labelOf,
   newYubiFixture,
@@ -88,20 +89,25 @@ async function expectMoved({ fixture, before }: Scene, result: RunResult): Promi
   expect(proofs).toEqual(before.map(() => expect.objectContaining({ result: 'same', strength: 'strong' })));
 }
 
+const KINDS = ['lose-reply', 'drop-before', 'corrupt-reply', 'outer-error'] as const;
 const COMMANDS = ['put-public-wrap-key', 'get-rsa-wrapped-key', 'delete-object'];
 const PLACES = COMMANDS.flatMap((command) => [1, 2].map((nth) => [command, nth] as const));
 
 describe.each(ROUTES)('%s', (route) => {
-  describe.each(['lose-reply', 'drop-before', 'corrupt-reply', 'outer-error'] as const)('with the fault %s', (kind) => {
-    it.each(PLACES)('at %s %i moves every key and leaves nothing on the device', async (command, nth) => {
-      const scene = await aScene(route);
-      let result = await runFaulty(scene, route, { token: [{ command, kind, nth }] });
-      if (result.state === 'paused') {
-        expect(result).toMatchObject({ exitCode: 7, error: { code: 'device-lost' } });
-        result = await resumeYubiRoute(scene.fixture, result.run);
-      }
-      await expectMoved(scene, result);
-    });
+  describe.each(KINDS)('with the fault %s', (kind) => {
+    // In CI, the two routes share the places of each fault.
+    it.each(everyNth(2, PLACES, ROUTES.indexOf(route) + KINDS.indexOf(kind)))(
+      'at %s %i moves every key and leaves nothing on the device',
+      async (command, nth) => {
+        const scene = await aScene(route);
+        let result = await runFaulty(scene, route, { token: [{ command, kind, nth }] });
+        if (result.state === 'paused') {
+          expect(result).toMatchObject({ exitCode: 7, error: { code: 'device-lost' } });
+          result = await resumeYubiRoute(scene.fixture, result.run);
+        }
+        await expectMoved(scene, result);
+      },
+    );
   });
 
   it.each<[string, KmsFault]>([

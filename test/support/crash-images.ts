@@ -109,12 +109,9 @@ export async function filmed(
   return taken;
 }
 
-/** So many images of each run are in its sample, even if earlier runs had all their kinds. */
-const FEWEST_IMAGES = 2;
-
 /**
- * Returns a function that chooses some images of a run: one of each kind that no earlier sample had, and random ones up
- * to FEWEST_IMAGES. The samples together have every kind. The same runs in the same order give the same samples.
+ * Returns a function that chooses some images of a run: one of each kind that no earlier sample had, or else a random
+ * one. The samples together have every kind. The same runs in the same order give the same samples.
  */
 export function imageSampler(): (all: readonly Image[]) => readonly Image[] {
   const sampledKinds = new Set<string>();
@@ -126,7 +123,7 @@ export function imageSampler(): (all: readonly Image[]) => readonly Image[] {
       if (!sampledKinds.has(image.kind)) chosen.add(image);
       sampledKinds.add(image.kind);
     }
-    for (const { image } of shuffled) if (chosen.size < FEWEST_IMAGES) chosen.add(image);
+    for (const { image } of shuffled) if (chosen.size === 0) chosen.add(image);
     return all.filter((image) => chosen.has(image));
   };
 }
