@@ -100,11 +100,13 @@ function disturbedMigration(name: ThemeName): fc.Arbitrary<Sequence> {
   const theme = THEMES[name];
   const [edit, accident, command] = [edits(theme), accidents(theme), commands(theme)];
   const places = numbers(0, theme.recipe.length - 1);
+  // A signed run waits for days, so the lists often change before it goes on.
+  const signed = places.filter((place) => theme.recipe[place - 1] === 'sign 3');
   // Careful people repeat migrate or check after a change, and others do not.
   const answer = weighted([3, MIGRATES], [1, step('check')], [3, fc.constant([])]);
   const disturbance = weighted([2, inOrder(edit, answer)], [5, inOrder(accident, answer)], [3, command]);
   const episodes = fc.tuple(
-    placed(places, () => inOrder(edit, answer)),
+    placed([...places, ...signed, ...signed, ...signed], () => inOrder(edit, answer)),
     fc.array(
       placed([...places, theme.recipe.length], () => disturbance),
       { maxLength: 3, size: 'max' },
