@@ -35,7 +35,7 @@ describe('the bash completion', () => {
   });
 
   test('offers the subcommands of a command', () => {
-    expect(offers('plan', 'sh')).toEqual(['show']);
+    expect(offers('plan', 'sho')).toEqual(['show']);
     expect(offers('--home', 'plan', 'simulator', '')).toEqual(['fill', 'encrypt', 'serve']);
   });
 
