@@ -95,7 +95,9 @@ it('a retired key does not count as a successor', async () => {
   const fixture = await prepared();
   const retired = ['-i', 'without_successor=true', '--device', 'source=target'];
   await fixture.json('run', STOP_ENCRYPTING, '--yes', ...retired);
-  expect(await reasonsOf(fixture, STOP_ENCRYPTING)).toEqual([null, null]);
+  expect(await reasonsOf(fixture, STOP_ENCRYPTING)).toEqual(
+    Array(2).fill(expect.stringMatching(/its successor on target cannot encrypt, wrap/)),
+  );
   await fixture.json('run', STOP_DECRYPTING, '--yes', ...retired);
   expect(await reasonsOf(fixture, STOP_ENCRYPTING)).toEqual(
     Array(2).fill(expect.stringMatching(/no usable successor/)),
