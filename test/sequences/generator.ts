@@ -61,6 +61,7 @@ function disturbances(theme: Theme, done: readonly string[]): Episode {
   const last = playbooksOf(done).slice(-2);
   const retirements = done.filter((each) => each.includes('-stop-')).map((each) => each + SKIP);
   const outdated = inOrder(step('revert home', ['2', '3', '4']), fc.subarray(retirements));
+  const moveAgain = step('run', playbooksOf(theme.recipe.slice(0, 1)), SKIP.trim());
   return weighted(
     [4, command],
     [3, accident],
@@ -71,6 +72,11 @@ function disturbances(theme: Theme, done: readonly string[]): Episode {
     [2, step('rollback', playbooksOf(done).slice(-5))],
     // An operator with an outdated state directory repeats the steps that it does not know.
     [retirements.length > 0 ? 2 : 0, outdated],
+    // A lost copy is made again after a retirement, and then the state directory comes back from a backup.
+    [
+      retirements.length > 0 ? 2 : 0,
+      inOrder(step('delete target'), moveAgain, step('revert home', ['1', '2', '3']), step('check')),
+    ],
     // The devices can change while a run waits for its approvals.
     [done.includes('wait') ? 1 : 0, inOrder(step('start', destroy, SKIP.trim()), accident, step('resume', destroy))],
   );
