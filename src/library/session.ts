@@ -114,7 +114,10 @@ export interface MigrationOptions extends Omit<PlaybookOptions, 'roles'> {
   readonly wave?: string;
   /** Only plans. */
   readonly dryRun?: boolean;
-  /** Gets the plan before anything changes. Any answer but true rejects with `confirmation-required`. */
+  /**
+   * Gets the plan before anything changes, and a second plan before keys are shared with other users. Any answer but
+   * true rejects with `confirmation-required`.
+   */
   readonly confirm?: (plan: MigrationDocument) => boolean | Promise<boolean>;
 }
 

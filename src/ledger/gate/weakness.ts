@@ -23,7 +23,10 @@ export interface Weakness {
 export function lacking(lost: readonly string[]): string {
   const users = usersIn(lost).map((user) => `the user ${user}`);
   const uses = lost.filter((name) => usersIn([name]).length === 0);
-  const parts = [uses.length > 0 && `cannot ${uses.join(', ')}`, users.length > 0 && `lacks ${users.join(' and ')}`];
+  const parts = [
+    uses.length > 0 && `cannot ${uses.join(', ')}`,
+    users.length > 0 && `is not shared with ${users.join(' and ')}`,
+  ];
   return parts.filter(Boolean).join(', and ');
 }
 

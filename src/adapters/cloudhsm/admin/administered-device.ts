@@ -59,7 +59,7 @@ export function administeredDevice(options: AdministeredDeviceOptions): KeyDevic
       return sharing === undefined ? record : { ...record, sharing };
     },
     async notes() {
-      const unread = `Without cloudhsm-cli and a crypto user, keyferry has not read with whom the keys on ${name} are shared. Share the new keys with the same users.`;
+      const unread = `keyferry has not read with whom the keys on ${name} are shared, because that needs cloudhsm-cli and the PIN of a crypto user. Share the new keys with the same users.`;
       const isRead = rights === null || admin?.has('crypto-user') === true;
       return [...((await device.notes?.()) ?? []), ...(isRead ? [] : [unread])];
     },

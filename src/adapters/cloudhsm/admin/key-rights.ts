@@ -61,12 +61,12 @@ export class KeyRights {
     const [listing, { locator }] = [await this.#listed(admin), key];
     const listed =
       typeof listing === 'string' ? undefined : listing.get([locator.class, locator.id, locator.label].join('/'));
-    // The key may be newer than the list.
-    const namesakes = listed ?? [await admin.key(key)];
-    return {
-      owners: namesakes.flatMap(({ owners }) => owners),
-      users: [...new Set(namesakes.flatMap(({ sharedWith }) => sharedWith))],
-    };
+    const [first, ...namesakes] = listed ?? [];
+    const usersOf = ({ owners, sharedWith }: ToolKey): string => JSON.stringify([owners, sharedWith.toSorted()]);
+    // The key may be newer than the list. If namesakes have different users, the tool refuses to choose one.
+    const isClear = first !== undefined && namesakes.every((other) => usersOf(other) === usersOf(first));
+    const { owners, sharedWith } = isClear ? first : await admin.key(key);
+    return { owners, users: sharedWith };
   }
 
   #listed(admin: Administration): Promise<Listing> {

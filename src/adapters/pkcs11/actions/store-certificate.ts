@@ -87,7 +87,7 @@ async function certificateIn(token: Token, file: string): Promise<KeyCertificate
   const [match, other] = matches.values();
   const [first] = all;
   if (match === undefined)
-    return `no private key on ${token.name} belongs to the certificate of ${first === undefined ? 'nobody' : subjectOf(first)}; move this file away, and have the current CSR of its key signed if it needs one`;
+    return `no private key on ${token.name} belongs to the certificate of ${first === undefined ? 'nobody' : subjectOf(first)}; remove this file from the folder, and have the current CSR signed instead`;
   if (other !== undefined)
     return `has certificates of ${matches.size} keys on ${token.name}; write each into a file of its own`;
   const { certificate, key } = match;

@@ -62,7 +62,6 @@ function sharing(verb: 'share' | 'unshare', summary: string, who: string) {
       if (name !== undefined && (await admin.user(name.toLowerCase(), 'crypto-user')) === undefined) {
         return [block(`${admin.device} has no crypto-user ${name}`)];
       }
-      if (key?.locator.class === 'public') return [block('every crypto user may use a public key')];
       if (key === undefined || !admin.has('crypto-user')) return [];
       const toolKey = await admin.key(key);
       const { owners } = toolKey;
