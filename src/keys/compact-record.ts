@@ -82,6 +82,7 @@ export function compactRecord(record: KeyRecord, handle = ''): KeyRecord {
     exportable: record.exportable,
     reason: record.reason,
     ...(record.isLogin === undefined ? {} : { isLogin: record.isLogin }),
+    ...(record.versionOf === undefined ? {} : { versionOf: record.versionOf }),
     ...(record.restrictions === undefined ? {} : { restrictions: record.restrictions }),
     ...(record.traits === undefined ? {} : { traits: sharedTraits(record.traits) }),
   };

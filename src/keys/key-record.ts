@@ -246,6 +246,8 @@ export interface KeyRecord {
   readonly isLogin?: true;
   /** Set if the key cannot be used in spite of its attributes: the state that its device reports. */
   readonly unusableState?: string;
+  /** Set for a later version of a key that has several: the label of its oldest version. */
+  readonly versionOf?: string;
   /** The crypto users who own the key, and those with whom it is shared. Only if `read` was asked for it. */
   readonly sharing?: Readonly<Record<'owners' | 'users', readonly string[]>>;
   readonly exportable: boolean;

@@ -74,7 +74,7 @@ export async function migrate(
   const runs = [...(await resumeOwnRuns(work, (stage) => !stage.startsWith('retire')))];
   if (runs.some(({ state }) => !isOver(state))) return resultOf(work, { runs });
 
-  const { stages: forKeys, listed, isNeeded, hasLostRows } = await findKeyStages(work, leave);
+  const { stages: forKeys, listed, unlistedVersions, isNeeded, hasLostRows } = await findKeyStages(work, leave);
   const stages = [...forKeys, ...(await otherStages(work, isNeeded))];
   const consentFor = ({ name }: Stage) => ({
     allowPlaintext: options.allowPlaintext,
@@ -126,7 +126,8 @@ export async function migrate(
     ({ check, objects } = await checkOpenObjects(work));
   }
   const ledger = await ledgerIn(options.home, work.options);
-  const waitingFor = waitsOf(work, { objects, listed, stages: shown(), ledger, lostUses: check?.lostUses, ...options });
+  const situation = { objects, listed, unlistedVersions, stages: shown(), ledger, lostUses: check?.lostUses };
+  const waitingFor = waitsOf(work, { ...situation, ...options });
   return resultOf(work, { runs, stages: shown(), waitingFor, check });
 }
 
@@ -134,6 +135,8 @@ interface FoundStages {
   readonly stages: readonly Stage[];
   /** Null: the migration has no list of keys. */
   readonly listed: ReadonlyMap<string, Listing> | null;
+  /** The names of later versions of listed keys that have no row of their own. */
+  readonly unlistedVersions: ReadonlySet<string>;
   /** Returns false for a certificate, public key or data object that nobody has to copy. */
   readonly isNeeded: (object: Locator) => boolean;
   /** True if a run has read rows in the manifest that it no longer has. They need their keys until it is read again. */
@@ -155,7 +158,12 @@ async function findKeyStages(work: OpenMigration, leave: LeaveList | null): Prom
   const manifest = ledger.manifestsOf(serial).find(({ path }) => path === migration.data);
   const hasLostRows = manifest?.lacksAny(ledger.files.seenIn(manifest.path)) === true;
   const chosen = survey.keys.filter(({ record }) => isChosen(record));
-  return { stages: await keyStages(work, chosen, listed), listed, isNeeded, hasLostRows };
+  const labels = new Set(chosen.map(({ record }) => record.label));
+  const versions = records.filter(
+    (each) => each.versionOf !== undefined && labels.has(each.versionOf) && !isChosen(each),
+  );
+  const unlistedVersions = new Set(versions.map(({ locator }) => locatorName(locator)));
+  return { stages: await keyStages(work, chosen, listed), listed, unlistedVersions, isNeeded, hasLostRows };
 }
 
 /** Returns only the objects for which the old device is still needed. */

@@ -18,6 +18,7 @@ interface Situation {
   readonly objects: readonly CheckedObject[];
   /** Null: the migration is about all objects. */
   readonly listed: ReadonlyMap<string, unknown> | null;
+  readonly unlistedVersions: ReadonlySet<string>;
   readonly stages: readonly StageDocument[];
   readonly ledger: Ledger;
   readonly lostUses: LostUses | undefined;
@@ -25,7 +26,7 @@ interface Situation {
   readonly cutOver: boolean;
 }
 
-export const isListed = (object: CheckedObject, listed: Situation['listed']): boolean =>
+export const isListed = (object: CheckedObject, listed: { has(name: string): boolean } | null): boolean =>
   listed === null || ('key' in object && listed.has(locatorName(object.key.locator)));
 
 /** True for a replaced key that lacks only the statement about unlisted data. */
@@ -115,5 +116,11 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
       });
     }
   }
+  const versions = objects.filter((object) => isListed(object, situation.unlistedVersions));
+  if (versions.length > 0)
+    waits.push({
+      what: 'decision',
+      text: `Listed keys have ${counted(versions.length, 'later version')} that only ${from.name} has (${examplesOf(versions)}). Give each version a row of its own in the list of keys, or in the list under leave. Then run: ${again}`,
+    });
   return waits;
 }

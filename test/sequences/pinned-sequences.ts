@@ -135,4 +135,12 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     steps: ['empty target', 'finish'],
     left: 2,
   },
+  {
+    name: 'a listed transit key has a later version without a row',
+    theme: 'from-vault',
+    victim: 'aes',
+    start: 0,
+    steps: ['edit keys add ec', 'change ec', 'migrate'],
+    left: 3,
+  },
 ];

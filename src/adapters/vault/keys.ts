@@ -114,10 +114,11 @@ function kindOf({ type, derived, key_size: bytes, supports_encryption: encrypts 
 export function versionsOf(policy: Policy): TransitKey[] {
   const oldest = Math.max(1, policy.min_available_version);
   const kind = kindOf(policy);
+  const first = identityOf(policy.name, oldest, true).label;
   return Array.from({ length: policy.latest_version - oldest + 1 }, (_, index): TransitKey => {
     const version = oldest + index;
     const { isPublic, ...name } = identityOf(policy.name, version, index === 0);
-    const key = { ...kind, ...name, policy, version };
+    const key = { ...kind, ...name, policy, version, ...(index > 0 && { versionOf: first }) };
     if (isPublic) return { ...key, class: 'public', attributes: { wrap: true } };
     // Vault shows an exportable key in plaintext to everybody with the right on `export/`.
     const attributes = { ...kind.attributes, extractable: policy.exportable, sensitive: !policy.exportable };

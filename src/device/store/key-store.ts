@@ -28,6 +28,8 @@ export interface StoredKey extends KeyName {
   readonly reason?: string | undefined;
   /** Set if the device lets nobody use the key: its state, in a few words. keyferry then does not try the key. */
   readonly unusableState?: string | undefined;
+  /** Set for a later version of a key that has several: the label of its oldest version. */
+  readonly versionOf?: string | undefined;
 }
 
 /** Something that a device holds besides its secret keys and key pairs. */

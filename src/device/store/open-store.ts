@@ -150,6 +150,7 @@ export class OpenStore<Store extends KeyStore = KeyStore> {
       ...(algorithm === undefined ? {} : { algorithm }),
       ...(curve === undefined ? {} : { curve }),
       ...(key.unusableState === undefined ? {} : { unusableState: key.unusableState }),
+      ...(key.versionOf === undefined ? {} : { versionOf: key.versionOf }),
       kcv: null,
       attributes,
       exportable: reason === null,
