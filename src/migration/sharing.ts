@@ -18,7 +18,8 @@ export async function sharingStages(work: Work, objects: readonly CheckedObject[
   const stages: Stage[] = [];
   for (const [user, keys] of keysOfUsers) {
     const playbook = await playbookOf(work, 'share');
-    stages.push({ name: 'share', playbook, keyList: chosenKeys(keys, null), input: { user } });
+    const note = `The old keys are shared with the crypto user ${user}, so this stage shares the new keys with that user.`;
+    stages.push({ name: 'share', playbook, keyList: chosenKeys(keys, null), input: { user }, note });
   }
   return stages;
 }

@@ -42,6 +42,8 @@ export interface Stage {
   readonly keyList?: KeyList | undefined;
   /** The inputs that the stage itself sets. */
   readonly input?: Readonly<Record<string, string>>;
+  /** A sentence that the operator must read before the stage starts. */
+  readonly note?: string;
 }
 
 type Fields = Readonly<Record<string, Json>>;
@@ -191,7 +193,7 @@ const EXAMPLES = 3;
 /** A warning of a plan begins with the step that has found it. */
 const LEFT_BEHIND = /^\S+ step \S+ \(\S+\.report-certificates\): (.*)$/s;
 
-export function stageDocument({ name }: Stage, { head, items }: Plan): StageDocument {
+export function stageDocument({ name, note }: Stage, { head, items }: Plan): StageDocument {
   const reasonsOf = (action: string): StageDocument['blocked'] =>
     [
       ...groupBy(
@@ -218,7 +220,7 @@ export function stageDocument({ name }: Stage, { head, items }: Plan): StageDocu
     renamed: items.filter(({ action, source }) => action === 'move' && source.kind === 'key' && source.newName).length,
     mechanisms: head.mechanisms ?? {},
     differences: differenceSentences(head.differences),
-    notes: notes.sentences,
+    notes: note === undefined ? notes.sentences : [note, ...notes.sentences],
     leftBehind: head.warnings.flatMap((warning) => LEFT_BEHIND.exec(warning)?.[1] ?? []),
     exposesPlaintext: head.exposesPlaintext,
     quorum: Math.max(0, ...[...head.prepare, ...head.each].map(({ quorum = 0 }) => quorum)),
