@@ -143,4 +143,20 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     steps: ['edit keys add ec', 'change ec', 'migrate'],
     left: 3,
   },
+  {
+    name: 'a successor pair is lost, and its certificate stays on the target',
+    theme: 'lists',
+    victim: 'fixed-ec',
+    start: 6,
+    steps: ['delete target', 'finish'],
+    left: 3,
+  },
+  {
+    name: "a stranger's key in Vault has the new name of a copy",
+    theme: 'to-vault',
+    victim: 'kek',
+    start: 1,
+    steps: ['edit keys rename kek', 'replace target', 'revert home 1', 'finish'],
+    left: 2,
+  },
 ];

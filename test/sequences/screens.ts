@@ -52,7 +52,7 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
   if (uses !== undefined && fixture.kindOf('target') !== 'pkcs11')
     steps.push(`edit consent add ${uses.replaceAll(' ', '')}`);
   for (const path of new Set(screen.match(FILE_IN_THE_WAY))) steps.push(`discard ${path}`);
-  if (screen.includes('No certificate yet')) steps.push('certify');
+  if (/No certificate yet|remove this file from the folder/.test(screen)) steps.push('certify');
   if (screen.includes('elsewhere') && papers?.isStated === false) steps.push('edit statement add');
   // Only the owners of a file can bring it into the format of another kind of store. It then leaves the manifest.
   for (const file of fixture.kindOf('target') === 'pkcs11' ? [] : (papers?.files ?? []))

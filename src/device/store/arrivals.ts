@@ -126,6 +126,7 @@ export async function arrivalFindings<Store extends KeyStore>(
     const isCompared =
       salt !== null && open.facts.capabilities.fingerprints.some((method) => method === fingerprint?.method);
     const why = isCompared ? 'it is another key' : 'nothing shows that it is the same key';
-    return [block(`${open.name} has a ${keyInWords(taken)} already, and ${why}`)];
+    const remedy = 'the name is taken, so give the copy another one with the column new-label in a list of keys';
+    return [block(`${open.name} has a ${keyInWords(taken)} already, and ${why}; ${remedy}`)];
   });
 }

@@ -129,7 +129,7 @@ async function findingFor(token: Token, args: Args): Promise<Finding> {
   if (hasPublicKey || (await certificatesWithId(token, id)).length > 0) {
     const what = hasPublicKey ? 'a public key' : 'a certificate';
     return nameTaken(
-      `${token.name} has ${what} with id ${id}, but no private key for it; delete the object, or give it another id`,
+      `${token.name} has ${what} with id ${id}, but no private key for it; the id is taken, so delete that object, or give the successor another id with the column new-id in a list of keys`,
     );
   }
   const generator = await pairGenerator(token, successor.kind);
