@@ -39,7 +39,7 @@ export const shared: ViteUserConfig = {
   test: {
     server: { deps: { external: [/\/dist\//] } },
     pool: 'forks',
-    setupFiles: [fileURLToPath(COSTLY_CRYPTO), 'test/support/extra-certificates.ts'],
+    setupFiles: [fileURLToPath(COSTLY_CRYPTO), 'test/support/extra-certificates.ts', 'test/support/property-seed.ts'],
     unstubEnvs: true,
     env: {
       AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true',
