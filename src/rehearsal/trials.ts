@@ -55,6 +55,9 @@ const MAX_KILLS = 3;
  * killed.
  */
 const LATEST_KILL = 0.8;
+/** The factor by which the kills come earlier when a trial is repeated. */
+const EARLIER = 3;
+const MAX_ATTEMPTS = 4;
 /** The share of kills that meet a change of a device. The others come at any time. */
 const KILLS_AT_CHANGES = 0.7;
 /** Commands in a row that end by themselves and bring the run no further. */
@@ -95,14 +98,25 @@ export async function* runTrials(request: TrialsRequest): AsyncIterable<Trial> {
       return { afterMs: share * LATEST_KILL * calm.trial.seconds * 1000 };
     });
     const seed = options.faults ? options.seed + number : null;
-    const { trial } = await runTrial(request, { number, kills, seed, rehearsed }, (after, results) => [
+    yield await runUntilKilled(request, { number, kills, seed, rehearsed }, (after, results) => [
       ...check(after, results),
       ...deviations(before, calm.after, after),
       ...changedResults(calm.results, results),
     ]);
-    yield trial;
   }
 }
+
+/** A trial that is over before its kill has tested nothing, so it is repeated with earlier kills. */
+async function runUntilKilled(request: TrialsRequest, plan: TrialPlan, check: TrialCheck): Promise<Trial> {
+  const earlier = (kill: Kill): Kill =>
+    'moment' in kill ? { moment: Math.ceil(kill.moment / EARLIER) } : { afterMs: kill.afterMs / EARLIER };
+  for (let { kills } = plan, attempt = 1; ; kills = kills.map(earlier), attempt += 1) {
+    const { trial } = await runTrial(request, { ...plan, kills }, check);
+    if (trial.kills > 0 || trial.problems.length > 0 || attempt === MAX_ATTEMPTS) return trial;
+  }
+}
+
+type TrialCheck = (after: DeviceKeys, results: RunResults | null) => readonly string[];
 
 interface TrialPlan {
   readonly number: number;
@@ -115,7 +129,7 @@ interface TrialPlan {
 async function runTrial(
   request: TrialsRequest,
   { number, kills, seed, rehearsed }: TrialPlan,
-  check: (after: DeviceKeys, results: RunResults | null) => readonly string[],
+  check: TrialCheck,
 ): Promise<TrialResult> {
   const dir = await freshFolder(join(request.dir, `trial-${number}`));
   let isKept = false;

@@ -8,10 +8,7 @@ import { rehearsePlaybook } from '../support/playbook-trials.ts';
 import { sized } from '../support/sizes.ts';
 
 const TRIALS = sized(1, 3);
-/**
- * The first trial of this seed has two kills, both at changes and not after some time. So a single trial is killed at
- * any speed, even if its first command only asks for approvals.
- */
+/** The first trial of this seed has two kills, both at changes if the playbook changes a device. */
 const SEED = 14;
 /** The officers of a cluster sign outside of keyferry, so no trial can finish the run. */
 const FOR_OFFICERS = 'quorum-create-user.yaml';
