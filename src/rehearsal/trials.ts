@@ -55,8 +55,9 @@ const MAX_KILLS = 3;
  * killed.
  */
 const LATEST_KILL = 0.8;
-/** The factor by which the kills come earlier when a trial is repeated. */
+/** When a trial is repeated, the time or moment of each kill is divided by this number. */
 const EARLIER = 3;
+/** After this many attempts, the trial is reported as over before it was killed. */
 const MAX_ATTEMPTS = 4;
 /** The share of kills that meet a change of a device. The others come at any time. */
 const KILLS_AT_CHANGES = 0.7;

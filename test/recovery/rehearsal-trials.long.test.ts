@@ -26,7 +26,7 @@ beforeAll(async () => {
 afterAll(() => rmSync(dir, { recursive: true }));
 
 const MANY = sized(1, 50);
-/** The first trial of the seed 14 is killed at any speed (playbook-trials.long.test.ts). */
+/** The first trial of the seed 14 is killed at changes of a device, so its kills do not depend on speed. */
 const SEED = sized(14, 1);
 
 test.each(['hsm-to-hsm.yaml', 'classic-to-cloudhsm.yaml'])(
