@@ -8,8 +8,8 @@ import { closeSync, fsyncSync, mkdtempSync, openSync, readSync, rmSync, writeFil
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { recordPath, resultPath } from '../src/adapters/files/reencrypted-file.ts';
 import { CALL_BYTES } from '../src/adapters/pkcs11/operations/data-encryption.ts';
-import { recordPath, resultPath } from '../src/device/files/reencrypted-file.ts';
 import type { RunDocument } from '../src/report/documents.ts';
 import { CK, CLASS, type Handle, KEY, PlainModule } from '../test/support/plain-module.ts';
 import { SOFTHSM_MODULE } from '../test/support/softhsm.ts';

@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { BUILT_INS } from '../src/device/files/adapter.ts';
+import { BUILT_INS } from '../src/adapters/files/adapter.ts';
 import {
   type ArchitectureExceptions,
   checkCommentWidths,
@@ -89,7 +89,7 @@ describe('the architecture', () => {
     ]);
     // Plans of earlier releases record no facts, so their converter has to know the names.
     const others = [...files].filter(
-      ([path]) => !path.startsWith('src/device/files/') && path !== 'src/plan-model/facts.ts',
+      ([path]) => !path.startsWith('src/adapters/files/') && path !== 'src/plan-model/facts.ts',
     );
     expect(
       others.flatMap(([path, text]) =>

@@ -2,9 +2,10 @@
  * docs/8-reference/actions: the actions of each adapter, from their declarations. README.md has the index and the
  * values that several actions take.
  */
+
+import { BUILT_INS } from '../../src/adapters/files/adapter.ts';
 import { type ActionSpec, FACTS } from '../../src/device/action-spec.ts';
 import type { Adapter } from '../../src/device/adapter.ts';
-import { BUILT_INS } from '../../src/device/files/adapter.ts';
 import type { Field, Shape } from '../../src/schema/shape.ts';
 import type { GeneratedFile } from './error-docs.ts';
 import { withGeneratedParts } from './generated-parts.ts';

@@ -1,8 +1,8 @@
 /** schema/playbook.schema.json: the playbook's shape, and the arguments of every action that a step may name. */
 
+import { BUILT_INS } from '../../src/adapters/files/adapter.ts';
 import type { ActionSpec } from '../../src/device/action-spec.ts';
 import type { AdapterSpec } from '../../src/device/adapter.ts';
-import { BUILT_INS } from '../../src/device/files/adapter.ts';
 import { CONTRACTS } from '../../src/device/kit/contracts.ts';
 import { CANARY, PLAYBOOK, STEP } from '../../src/playbook/shape.ts';
 import type { ObjectShape } from '../../src/schema/shape.ts';

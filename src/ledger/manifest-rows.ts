@@ -1,7 +1,7 @@
 /** The rows of a manifest as it is on disk now, by the names of their keys. Each row is a need of its key. */
 import { realpathSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { readManifest } from '../device/files/manifest.ts';
+import { readManifest } from '../adapters/files/manifest.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { sharedText } from '../keys/compact-record.ts';
 import { formsOfName } from '../keys/key-name.ts';

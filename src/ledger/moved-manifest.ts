@@ -4,9 +4,9 @@
  */
 import { existsSync } from 'node:fs';
 import { dirname, isAbsolute, join, relative, resolve, sep } from 'node:path';
-import { readManifest } from '../device/files/manifest.ts';
-import { readRecord } from '../device/files/reencrypted-file.ts';
-import type { FileRow } from '../device/files/source-files.ts';
+import { readManifest } from '../adapters/files/manifest.ts';
+import { readRecord } from '../adapters/files/reencrypted-file.ts';
+import type { FileRow } from '../adapters/files/source-files.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import { FileNames } from '../storage/file-names.ts';

@@ -10,8 +10,8 @@
  *    for its id if ids are unique there. Otherwise the key gets a note.
  */
 
+import { SamePaths } from '../adapters/files/same-path.ts';
 import type { Finding } from '../device/adapter.ts';
-import { SamePaths } from '../device/files/same-path.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Difference } from '../keys/differences.ts';

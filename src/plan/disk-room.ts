@@ -1,7 +1,7 @@
 /** Warns before a run whose results do not fit on their disk. */
 import { statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { statIfThere } from '../device/files/reencrypted-file.ts';
+import { statIfThere } from '../adapters/files/reencrypted-file.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import type { Playbook } from '../playbook/model.ts';
 

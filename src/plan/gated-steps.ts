@@ -2,8 +2,9 @@
  * Says which fact a step establishes in its playbook, and which steps have to pass the gate. Plans and runs both use
  * this file, so they ask the gate the same question.
  */
+
+import { FILES } from '../adapters/files/adapter.ts';
 import type { Fact } from '../device/action-spec.ts';
-import { FILES } from '../device/files/adapter.ts';
 import { lossesIn } from '../keys/allowed-losses.ts';
 import { RESTRICTION_NAMES } from '../keys/restrictions.ts';
 import type { KeyQuestion } from '../ledger/gate/gate.ts';

@@ -2,8 +2,9 @@
  * A copy or successor keeps the name that it has got. Later plans take that name from the ledger, because the list that
  * gave it may have changed, and a manifest names the old key.
  */
+
+import type { SourceFile } from '../adapters/files/source-files.ts';
 import type { BoundDevice } from '../device/adapter.ts';
-import type { SourceFile } from '../device/files/source-files.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import { type KeyRecord, type Locator, labelHex, labelText, type NewName } from '../keys/key-record.ts';
 import type { Gate } from '../ledger/gate/gate.ts';

@@ -4,8 +4,8 @@
  */
 
 import { basename } from 'node:path';
+import { manifestFiles, type SourceFile, sourceFiles } from '../adapters/files/source-files.ts';
 import type { BoundDevice, InventoryQuery, Outputs } from '../device/adapter.ts';
-import { manifestFiles, type SourceFile, sourceFiles } from '../device/files/source-files.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { compactRecord } from '../keys/compact-record.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, type KeyRef, type Locator, locatorName } from '../keys/key-record.ts';

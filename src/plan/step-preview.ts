@@ -1,7 +1,7 @@
 /** Lets the devices of a plan say what each step would do. */
 
+import { withFiles } from '../adapters/files/adapter.ts';
 import type { BoundDevice, Device, Finding } from '../device/adapter.ts';
-import { withFiles } from '../device/files/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { sameFingerprint } from '../keys/fingerprint.ts';

@@ -3,10 +3,11 @@
  * keys may use an id or name that must be unique. Keys from `prepare` stay for the whole run. Each item adds the keys
  * that `each` creates and does not delete.
  */
+
+import { writtenFiles } from '../adapters/files/adapter.ts';
+import type { SamePaths } from '../adapters/files/same-path.ts';
 import { arrivalOf } from '../device/action-spec.ts';
 import type { BoundDevice } from '../device/adapter.ts';
-import { writtenFiles } from '../device/files/adapter.ts';
-import type { SamePaths } from '../device/files/same-path.ts';
 import { isKeyRef, type KeyRecord, renamed } from '../keys/key-record.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { isTemplateKnown, mayRun, previewArguments, templateValue } from './preview-arguments.ts';

@@ -3,9 +3,9 @@
  * among the built-in actions.
  */
 
+import { BUILT_INS } from '../adapters/files/adapter.ts';
 import type { ActionSpec } from '../device/action-spec.ts';
 import type { AdapterSpec } from '../device/adapter.ts';
-import { BUILT_INS } from '../device/files/adapter.ts';
 import { CONTRACTS, isContract } from '../device/kit/contracts.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { ACTION_PATTERN } from './shape.ts';

@@ -1,6 +1,7 @@
 /** Writes a step of a playbook as lines of a runbook, in the words and commands of the adapter's tools. */
+
+import { byHand } from '../adapters/files/adapter.ts';
 import type { Adapter } from '../device/adapter.ts';
-import { byHand } from '../device/files/adapter.ts';
 import { isRunbookKey, type RunbookCall, type RunbookKey, type RunbookLine, words } from '../device/runbook.ts';
 import { isKnown, mayRun, previewArguments, templateReferences } from '../plan/preview-arguments.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';

@@ -2,14 +2,15 @@
  * Opens the devices that prove re-encrypted files before they replace the old ones. Playbooks need not declare these
  * devices, because the records of the files name them by their serial numbers.
  */
-import type { DeviceSettings } from '../device/adapter.ts';
+
 import {
   isUntouched,
   type ReencryptionRecord,
   readRecord,
   resultPath,
   statIfThere,
-} from '../device/files/reencrypted-file.ts';
+} from '../adapters/files/reencrypted-file.ts';
+import type { DeviceSettings } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { itemFiles } from '../plan/sources.ts';
 import type { Json, Playbook } from '../playbook/model.ts';

@@ -35,7 +35,7 @@ const DEVICE_DATA = ['certificates', 'encrypted-data'];
 const ROOMS: Readonly<Record<string, string>> = {
   'src/device/kit/': 'kit',
   'src/device/store/': 'store',
-  'src/device/files/': 'files',
+  'src/adapters/files/': 'files',
   'src/device/hosting/': 'hosting',
   'src/adapters/pkcs11/': 'pkcs11',
   'src/formats/certificates/': 'certificates',

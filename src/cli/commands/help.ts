@@ -1,7 +1,7 @@
 /** `keyferry help NAME` for the playbooks and actions that come with keyferry. Commander explains the commands. */
 import { fileURLToPath } from 'node:url';
+import { BUILT_INS } from '../../adapters/files/adapter.ts';
 import type { ActionSpec } from '../../device/action-spec.ts';
-import { BUILT_INS } from '../../device/files/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { factOf } from '../../plan/gated-steps.ts';

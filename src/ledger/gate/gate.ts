@@ -14,9 +14,9 @@
  * All answers are the end of a sentence about the key or file. A call that fails is no answer, so its error is thrown.
  */
 import { dirname } from 'node:path';
+import { readsOriginal } from '../../adapters/files/changed-file.ts';
+import { readRecord, statIfThere } from '../../adapters/files/reencrypted-file.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
-import { readsOriginal } from '../../device/files/changed-file.ts';
-import { readRecord, statIfThere } from '../../device/files/reencrypted-file.ts';
 import { formsOfName } from '../../keys/key-name.ts';
 import {
   canReadData,

@@ -1,5 +1,5 @@
 /** Says which listed file cannot be read without a key that is about to go. */
-import { whyChangedUnreadable } from '../../device/files/changed-file.ts';
+import { whyChangedUnreadable } from '../../adapters/files/changed-file.ts';
 import {
   isFile,
   originalPath,
@@ -7,8 +7,8 @@ import {
   resultPath,
   stateOf,
   statIfThere,
-} from '../../device/files/reencrypted-file.ts';
-import { whyUnreadable } from '../../device/files/result-proof.ts';
+} from '../../adapters/files/reencrypted-file.ts';
+import { whyUnreadable } from '../../adapters/files/result-proof.ts';
 import { formsOfKey, formsOfName } from '../../keys/key-name.ts';
 import { canReadData, type KeyRecord, type Locator, locatorName, usesIn } from '../../keys/key-record.ts';
 import { isOff } from '../entry.ts';

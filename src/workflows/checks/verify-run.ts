@@ -2,9 +2,9 @@
  * Compares all keys of a run with their sources again, for `keyferry verify`, and records the result in the journal.
  */
 
+import { verifyResult } from '../../adapters/files/reencryption.ts';
 import type { Fact } from '../../device/action-spec.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
-import { verifyResult } from '../../device/files/reencryption.ts';
 import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
 import type { ErrorCode } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';

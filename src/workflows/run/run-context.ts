@@ -4,8 +4,8 @@
  */
 
 import { hostname, userInfo } from 'node:os';
+import { withFiles } from '../../adapters/files/adapter.ts';
 import type { ActionCall, BoundDevice, Device } from '../../device/adapter.ts';
-import { withFiles } from '../../device/files/adapter.ts';
 import type { Journal } from '../../journal/journal.ts';
 import type { OwnedRun } from '../../journal/owned-run.ts';
 import { clockError } from '../../journal/shared-work.ts';

@@ -1,0 +1,117 @@
+/**
+ * commit puts a result in the place of its file, if the new key that is on its device now can read it. The old file
+ * stays as NAME.original.
+ */
+
+import type { ActionResult, Finding } from '../../../device/adapter.ts';
+import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/kit/action.ts';
+import { object, optional, path, required } from '../../../schema/shape.ts';
+import { type FileServices, fileAction } from '../connection.ts';
+import { withoutFileLock } from '../file-lock.ts';
+import { folderFindings } from '../paths.ts';
+import {
+  isFile,
+  originalPath,
+  playbookFor,
+  type ReencryptionRecord,
+  readRecord,
+  resultPath,
+  stateOf,
+  statIfThere,
+} from '../reencrypted-file.ts';
+import { isOpen } from '../result-findings.ts';
+import { whyUnreadable } from '../result-proof.ts';
+import { alone, forecastResult } from '../results.ts';
+import { failed, swap } from '../swap.ts';
+import { text } from './arguments.ts';
+import { whyNotRestorable } from './restore.ts';
+
+const resultOf = (path: string, { result: { algorithm, iv } }: ReencryptionRecord): ActionResult =>
+  done({ original: originalPath(path), algorithm, iv });
+
+const isCommitted = async (path: string, record: ReencryptionRecord): Promise<boolean> =>
+  (await statIfThere(resultPath(path))) === null && (await isFile(path, record.result));
+
+export const commitFile = fileAction({
+  spec: {
+    name: 'commit',
+    summary: 'Replace a file by its result of file.reencrypt. The old file stays as NAME.original',
+    effect: 'create',
+    establishes: 'result-in-place',
+    undo: [{ action: 'restore', argument: 'path', output: 'original' }],
+    input: object({
+      path: required(path('the file')),
+      sha256: optional({
+        kind: 'string',
+        description:
+          'the SHA-256 of the content or data key in plaintext, in hex; it proves the result if the old key is retired',
+      }),
+    }),
+    outputs: {
+      original: text('the old file'),
+      algorithm: text('how the new file is encrypted'),
+      iv: text('the initialisation vector of the new file, in hex'),
+    },
+  },
+  preview: (connection, { path: file, sha256 = '' }) => (file === undefined ? [] : findings(file, sha256, connection)),
+  expect: (_connection, { args }) => forecastResult(args.path),
+  perform: (connection, { args: { path: file, sha256 = '' } }) =>
+    alone(connection, file, async () => {
+      const record = readRecord(file);
+      if (record === null) throw failed(`${file} has no result yet`, 'Run the playbook reencrypt-data first.');
+      if (await isCommitted(file, record)) return resultOf(file, record);
+      const why = await whyUnreadable(file, connection.devices, { sha256 });
+      if (why !== null) {
+        const hint = `Run the playbook ${playbookFor(record)} again.`;
+        throw failed(`the result for ${file} was not put in place: ${why}`, hint);
+      }
+      const [old, next, unreadable] = [record.original, record.result, record.replaces?.result];
+      await swap({ path: file, old, oldPath: originalPath(file), next, nextPath: resultPath(file), unreadable });
+      return resultOf(file, record);
+    }),
+  reconcile: (connection, { args: { path: file }, wasAnswered }) =>
+    alone(
+      connection,
+      file,
+      async () => {
+        const record = readRecord(file);
+        const isInPlace = record !== null && (await isCommitted(file, record));
+        // A rollback asks about a call that was answered, and needs the old file and the record too.
+        const why = wasAnswered && (isInPlace || record === null) ? await whyNotRestorable(file) : null;
+        if (why !== null) return ambiguous(why);
+        if (isInPlace) return applied(resultOf(file, record));
+        if (record !== null && (await statIfThere(resultPath(file))) === null)
+          return ambiguous(`${file} has changed since then`);
+        // The old file had this name before the call already.
+        if (record?.replaces !== undefined && (await isFile(file, record.replaces.result))) return ABSENT;
+        const isKept = record !== null && (await isFile(originalPath(file), record.original));
+        return isKept ? { state: 'unfinished', outputs: { original: originalPath(file) } } : ABSENT;
+      },
+      withoutFileLock,
+    ),
+  byHand: ({ path: file }) => [
+    `Stop the applications that use ${file}. Rename it to ${file}.original, and ${file}.reencrypted to ${file}. Give the applications the new key and IV.`,
+  ],
+});
+
+async function findings(path: string, sha256: string, { devices }: FileServices): Promise<readonly Finding[]> {
+  const { state, record } = await stateOf(path);
+  if (state === 'none') {
+    if (record === null) return [block('it has no result yet; run reencrypt-data first')];
+    return (await isFile(resultPath(path), record.result))
+      ? [block('it has changed since it was re-encrypted; run reencrypt-data again')]
+      : [block('its result is not complete; run reencrypt-data again')];
+  }
+  const why = await whyUnreadable(path, devices, { sha256 });
+  const undo = state === 'committed' ? 'roll back the run that put the result in place, and ' : '';
+  const again = `${undo}run ${playbookFor(record)} again`;
+  const remedy = isOpen(record, devices) ? again : `add this HSM to the devices file; if it is lost, ${again}`;
+  if (why !== null) return [block(`its result cannot be used: ${why}; ${remedy}`)];
+  if (state === 'committed') return [{ level: 'duplicate', reason: 'its result has already replaced it' }];
+  // A commit that was interrupted leaves the old file under both names.
+  const isFree =
+    (await statIfThere(originalPath(path))) === null || (await isFile(originalPath(path), record.original));
+  if (!isFree) return [block(`${originalPath(path)} already exists; delete it if nobody needs it any more`)];
+  const doubt = 'not authenticated: the old key may have been the wrong one, so open it before you delete the old file';
+  return [...(await folderFindings(path)), ...(record.proof === 'none' ? [note(doubt)] : [])];
+}

@@ -1,0 +1,60 @@
+/**
+ * discard deletes a result, or only what an interrupted call has left of it. An earlier result then stays as it was.
+ * Runs call it to undo other actions; playbooks cannot.
+ */
+import { rm } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { ABSENT, applied, done } from '../../../device/kit/action.ts';
+import { object, path, required } from '../../../schema/shape.ts';
+import { syncToDisk } from '../../../storage/write-file.ts';
+import { fileAction } from '../connection.ts';
+import { withoutFileLock } from '../file-lock.ts';
+import {
+  originalPath,
+  partPath,
+  recordInPlace,
+  recordPath,
+  removeParts,
+  resultPath,
+  statIfThere,
+  writeRecord,
+} from '../reencrypted-file.ts';
+import { alone } from '../results.ts';
+import { failed } from '../swap.ts';
+
+const fileOf = (result: string): string => result.slice(0, -resultPath('').length);
+
+export const discardResult = fileAction({
+  spec: {
+    name: 'discard',
+    summary: 'Delete the result of a file',
+    effect: 'destroy',
+    input: object({ path: required(path('the result')) }),
+    outputs: {},
+  },
+  perform: (connection, { args: { path: result } }) => {
+    const file = fileOf(result);
+    return alone(connection, file, async () => {
+      const isUnfinished = (await statIfThere(partPath(file))) !== null;
+      const isThere = (await statIfThere(result)) !== null;
+      const inPlace = await recordInPlace(file);
+      const isReplacing = inPlace !== null && isThere;
+      if (!isUnfinished && !isReplacing && (await statIfThere(originalPath(file))) !== null)
+        throw failed(`${result} was not deleted, because it has replaced ${file}`);
+      // The record goes first: after a crash, `reconcile` looks for the result to find out whether something is left.
+      if (inPlace !== null) await writeRecord(file, inPlace);
+      else if (!isUnfinished || !isThere) await rm(recordPath(file), { force: true });
+      if (!isUnfinished) await rm(result, { force: true });
+      await removeParts(file);
+      await syncToDisk(dirname(file));
+      return done({});
+    });
+  },
+  reconcile: (connection, { args: { path: result } }) =>
+    alone(
+      connection,
+      fileOf(result),
+      async () => ((await statIfThere(result)) === null ? applied(done({})) : ABSENT),
+      withoutFileLock,
+    ),
+});

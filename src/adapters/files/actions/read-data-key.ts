@@ -1,0 +1,34 @@
+/** read-data-key reads the encrypted data key of a file. */
+
+import { done } from '../../../device/kit/action.ts';
+import { DATA_KEY_ALGORITHMS } from '../../../formats/encrypted-data/data-key.ts';
+import { object, optional, path, required } from '../../../schema/shape.ts';
+import { fileAction } from '../connection.ts';
+import { dataKeyFindings, dataKeyOutputs, readDataKey } from '../data-key-source.ts';
+import { key } from './arguments.ts';
+
+export const readDataKeyOfFile = fileAction({
+  spec: {
+    name: 'read-data-key',
+    summary: 'Read the encrypted data key of a file: the bytes, the same in base64 or hex, or a CMS message',
+    effect: 'read',
+    input: object({
+      path: required(path('the file')),
+      key: required(key('the key that decrypts the data key')),
+      algorithm: optional({
+        kind: 'string',
+        description: `how the data key is encrypted: ${Object.keys(DATA_KEY_ALGORITHMS).join(', ')} or aes-gcm; a CMS message names its own algorithm`,
+      }),
+      iv: optional({ kind: 'string', description: 'the initialisation vector of the data key, in hex' }),
+    }),
+    outputs: {
+      data: { type: 'artifact', lifetime: 'run', description: 'the encrypted data key' },
+      algorithm: { type: 'string', lifetime: 'run', description: 'how it is encrypted' },
+    },
+  },
+  preview: (_connection, args) => (args.path === undefined ? [] : dataKeyFindings(args.path, args)),
+  perform: async (_connection, { args }) => done(dataKeyOutputs(await readDataKey(args.path, args))),
+  byHand: ({ path: file }) => [
+    `${file} holds the encrypted data key: as bytes, as base64 or hex, or inside a CMS message.`,
+  ],
+});

@@ -1,0 +1,65 @@
+/**
+ * retired checks that a key has had no use for some days. It reads the key, because somebody may have switched its
+ * usage on again.
+ */
+
+import { done } from '../../../device/kit/action.ts';
+import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import type { KeyRecord, KeyRef } from '../../../keys/key-record.ts';
+import { object, required } from '../../../schema/shape.ts';
+import { boundDevice, type FilesConnection, fileAction, type RetirementVerdict } from '../connection.ts';
+import { key } from './arguments.ts';
+
+/**
+ * A copy that only receipts know may have been lost since. So a receipt has to answer a question that was asked after
+ * the waiting time.
+ */
+async function judge(
+  { judgeRetirement, devices }: FilesConnection,
+  key: KeyRef,
+  record: KeyRecord,
+  days: number,
+): Promise<Omit<RetirementVerdict, 'end'>> {
+  const verdict = judgeRetirement(record, days);
+  if (!verdict.isReady) return verdict;
+  for (const { device, settings } of devices.values()) {
+    const at = (await device.confirmedAt?.(key)) ?? null;
+    if (at === null || at >= verdict.end) continue;
+    const reason = `${verdict.reason}, but nobody was asked since ${new Date(verdict.end).toISOString().slice(0, 10)} whether its copy still exists; ask with handover-6-ask, and bring the answer back to ${settings.name}`;
+    return { isReady: false, reason };
+  }
+  return verdict;
+}
+
+export const retired = fileAction({
+  spec: {
+    name: 'retired',
+    summary: 'Check that a key has had no use for some days, according to an earlier run in this state directory',
+    effect: 'read',
+    role: { kind: 'check' },
+    asksRuns: true,
+    input: object({
+      key: required(key('the retired key')),
+      days: required({
+        kind: 'integer',
+        minimum: 1,
+        description: 'the waiting time since its last use was switched off',
+      }),
+    }),
+    outputs: {},
+  },
+  async preview(connection, { key: old, days }) {
+    if (old?.record === undefined || days === undefined) return [];
+    const { isReady, reason } = await judge(connection, old, old.record, days);
+    return [{ level: isReady ? 'note' : 'skip', reason }];
+  },
+  async perform(connection, { args: { key: old, days } }) {
+    const { device, settings } = boundDevice(connection, old);
+    const record = await device.read(old, { kcv: false });
+    const { isReady, reason } = await judge(connection, old, record, days);
+    if (isReady) return done({});
+    const message = `"${record.label}" stays on ${settings.name}: ${reason}`;
+    throw new KeyferryError('key-not-permitted', message, { device: settings.name });
+  },
+  byHand: ({ days }) => [`See in the records of step 2 that nobody has used this key for ${days} days.`],
+});

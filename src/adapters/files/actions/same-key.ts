@@ -1,0 +1,23 @@
+/**
+ * same-key compares two keys. The engine carries it out, because it knows what it has read from the source key already.
+ */
+
+import type { ActionSpec } from '../../../device/action-spec.ts';
+import { object, required } from '../../../schema/shape.ts';
+import { key } from './arguments.ts';
+
+export const SAME_KEY: ActionSpec = {
+  name: 'same-key',
+  summary: 'Compare two keys. Neither key leaves its device',
+  effect: 'read',
+  role: { kind: 'compare', source: 'source', target: 'target' },
+  input: object({ source: required(key('the source key')), target: required(key('the new key')) }),
+  outputs: {
+    method: { type: 'string', lifetime: 'run', description: 'the method of the comparison' },
+    strength: {
+      type: 'string',
+      lifetime: 'run',
+      description: 'strong, or weak if only the check values could be compared',
+    },
+  },
+};

@@ -1,0 +1,92 @@
+/**
+ * write-manifest writes a manifest again, with the keys, algorithms and IVs that its files have now. If no row has to
+ * change, the old manifest is right, and a new one from earlier is deleted.
+ */
+import { rm } from 'node:fs/promises';
+import { ABSENT, block, done } from '../../../device/kit/action.ts';
+import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { object, path, required } from '../../../schema/shape.ts';
+import { systemReason } from '../../../storage/read-file.ts';
+import { writeArtifact } from '../artifact.ts';
+import { type FilesConnection, fileAction } from '../connection.ts';
+import { currentRows, type ManifestFile } from '../current-rows.ts';
+import { attempt, exists, failure } from '../key-file.ts';
+import { changedManifest, readManifest } from '../manifest.ts';
+import { folderFindings } from '../paths.ts';
+import { alone } from '../results.ts';
+import { text } from './arguments.ts';
+
+/** The number of files that a notice names. */
+const NAMED_FILES = 10;
+
+const FOREIGN = 'already exists and cannot be read as a manifest';
+
+export const writeManifest = fileAction({
+  spec: {
+    name: 'write-manifest',
+    summary: 'Write a manifest again with the keys, algorithms and IVs that its files have now',
+    effect: 'change',
+    isRewritten: true,
+    input: object({ manifest: required(path('the old manifest')), path: required(path('the new manifest')) }),
+    outputs: { path: text('the new manifest') },
+  },
+  async preview(_connection, { path: file }) {
+    if (file === undefined) return [];
+    if ((await earlierManifest(file)) !== 'foreign') return await folderFindings(file);
+    return [block(`${file} ${FOREIGN}, so it cannot get the new IVs; correct it, or give it another name`)];
+  },
+  // Runs over different rows of one manifest can end at the same time.
+  perform: (connection, { args: { manifest: old, path: file } }) =>
+    alone(connection, file, async () => {
+      const earlier = await earlierManifest(file);
+      if (earlier !== 'foreign') return done({ path: await write(connection, old, file, earlier) });
+      // The file has appeared since the plan. Files are replaced by now, so their IVs have to be somewhere.
+      const written = await write(connection, old, `${file}.${connection.writtenFiles.run}`, null);
+      throw failure(`${file} ${FOREIGN}, so it was left as it is; the keys and IVs of the files are in ${written}`);
+    }),
+  /** The manifest gets its name when it is complete, and writing it again gives the same. */
+  reconcile: async () => ABSENT,
+  byHand: ({ path: file, manifest }) => [
+    `Write ${file}: the rows of ${manifest}, with the new key, algorithm and IV of each file.`,
+  ],
+});
+
+/** Returns the path of the manifest that is right now. */
+async function write(
+  { notice, devices }: FilesConnection,
+  old: string,
+  file: string,
+  earlier: ManifestFile | null,
+): Promise<string> {
+  const manifest = readManifest(old);
+  const { rows, changes, unproven } = await currentRows({ path: old, manifest }, earlier, devices);
+  if (changes.size === 0) {
+    // A playbook may write the manifest in its own place.
+    if (file !== old) await attempt(file, 'delete', () => rm(file, { force: true }));
+    return old;
+  }
+  const bytes = Buffer.from(changedManifest({ ...manifest, rows }, changes));
+  await writeArtifact({ path: file, bytes, replace: true });
+  notice(`The new keys, algorithms and IVs of the files are in ${file}`);
+  if (unproven.length > 0) {
+    const more = unproven.length > NAMED_FILES ? ` and ${unproven.length - NAMED_FILES} more` : '';
+    notice(
+      `Check the rows of these files. They keep the key and IV from an earlier commit, which keyferry could not prove again: ${unproven.slice(0, NAMED_FILES).join(', ')}${more}`,
+    );
+  }
+  return file;
+}
+
+/** Returns null if there is no such file, and `foreign` if writing a manifest there would destroy something else. */
+async function earlierManifest(file: string): Promise<ManifestFile | 'foreign' | null> {
+  if (!(await exists(file))) return null;
+  try {
+    const manifest = readManifest(file);
+    const isList = manifest.rows.length === 0 || manifest.rows.some(({ values }) => values.path !== undefined);
+    return isList ? { path: file, manifest } : 'foreign';
+  } catch (error) {
+    const isFile = !['EISDIR', 'not a regular file'].includes(systemReason((error as Error).cause));
+    if (error instanceof KeyferryError && (error.code !== 'file-unreadable' || !isFile)) return 'foreign';
+    throw error;
+  }
+}

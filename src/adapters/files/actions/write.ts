@@ -1,0 +1,55 @@
+/** write writes a public key, certificates or a wrapped key to a file. */
+
+import { block, note } from '../../../device/kit/action.ts';
+import { object, optional, path, required } from '../../../schema/shape.ts';
+import { readRegularFile } from '../../../storage/read-file.ts';
+import { artifactBytes, type FileContent, forecastOf, reconcileArtifacts, writeArtifacts } from '../artifact.ts';
+import { fileAction } from '../connection.ts';
+import { exists } from '../key-file.ts';
+import { folderFindings } from '../paths.ts';
+import { artifact, text } from './arguments.ts';
+import { contentProblem } from './read.ts';
+
+const filesOf = (args: { path: string; data: unknown; replace?: boolean | undefined }): readonly [FileContent] => [
+  { path: args.path, bytes: artifactBytes(args.data), replace: args.replace },
+];
+
+function hasCertificate(file: string): boolean {
+  const start = '-----BEGIN CERTIFICATE-----';
+  try {
+    return readRegularFile(file, start.length).toString('latin1').startsWith(start);
+  } catch {
+    return false;
+  }
+}
+
+export const writeFile = fileAction({
+  spec: {
+    name: 'write',
+    summary:
+      'Write a public key, certificates or a wrapped key to a file. A file that another run or person has written stays as it is',
+    effect: 'change',
+    unique: ['path'],
+    establishes: 'package',
+    leaves: 'path',
+    input: object({
+      path: required(path('the file to write')),
+      data: required(artifact('the content of the file')),
+      replace: optional({ kind: 'boolean', description: 'whether to replace a file that existed before the run' }),
+    }),
+    outputs: { path: text('the path of the new file') },
+  },
+  writes: ({ path: file }) => (file === undefined ? [] : [file]),
+  async preview(_connection, { path: file, replace }) {
+    if (file === undefined) return [];
+    if (replace === true || !(await exists(file))) return await folderFindings(file);
+    const there = `${file} already exists, and keyferry never replaces it`;
+    // Whoever exports a public key or a certificate again gets the same file.
+    return contentProblem(file, 'public-key') === null || hasCertificate(file)
+      ? [note(`${there}; the step fails if the new key is another one`)]
+      : [block(`${there}; move it, or choose another folder`)];
+  },
+  expect: async (_connection, { args }) => forecastOf(filesOf(args)),
+  perform: (connection, { args }) => writeArtifacts(connection, filesOf(args)),
+  reconcile: (connection, { args, expectation }) => reconcileArtifacts(connection, expectation, [args.path]),
+});

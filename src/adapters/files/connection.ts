@@ -1,0 +1,74 @@
+/**
+ * Lists what the actions on files need from the plan or run that calls them: its open devices, and some services of the
+ * engine.
+ */
+
+import type { BoundDevice } from '../../device/adapter.ts';
+import type { ActingConnection } from '../../device/kit/acting-device.ts';
+import type { Action } from '../../device/kit/action.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { KeyRecord, KeyRef } from '../../keys/key-record.ts';
+import type { ArgsOf, ObjectShape } from '../../schema/shape.ts';
+
+export interface RetirementVerdict {
+  readonly isReady: boolean;
+  readonly reason: string;
+  /** The end of the waiting time, in milliseconds since the epoch. 0 if it has not begun. */
+  readonly end: number;
+}
+
+/** A run offers all of these. A plan only asks questions, so it offers the first two. */
+export interface FileServices {
+  /** Maps roles to open devices. */
+  readonly devices: ReadonlyMap<string, BoundDevice>;
+  /**
+   * Says whether a retired key has been without use for so many days, and why, as the end of a sentence about the key.
+   */
+  judgeRetirement(key: KeyRecord, days: number): RetirementVerdict;
+  /** Throws if the run has to stop. */
+  requireRunning(): void;
+  /** Counts the bytes of a large file while it is re-encrypted. */
+  readonly progress: FileProgress;
+  readonly writtenFiles: FileOwner;
+  /** Shows one line of text to the operator. */
+  notice(text: string): void;
+}
+
+export interface FileProgress {
+  /** A file may begin again, for example after a device was busy. */
+  begin(path: string): void;
+  add(path: string, bytes: number): void;
+}
+
+/** Knows which files a run has written, so that it can write them again after a crash or a retry. */
+export interface FileOwner {
+  readonly run: string;
+  hasWritten(path: string, bytes: Uint8Array): boolean;
+}
+
+export interface FilesConnection extends ActingConnection, FileServices {
+  salt: Uint8Array | null;
+  /**
+   * Remembers what the devices have said about the keys of files. Thousands of files have the same few keys, so a plan
+   * reads each key once.
+   */
+  readonly keys: Map<string, Promise<KeyRecord | string>>;
+  /** True if the playbook writes a file and reads one later. A plan can then not know which files the run will find. */
+  readonly isWriting: boolean;
+}
+
+/** An action on files. */
+export interface FileAction<Input extends ObjectShape = ObjectShape> extends Action<FilesConnection, Input> {
+  /** Says in sentences what a person does instead of keyferry. Absent: the summary says it. */
+  readonly byHand?: (args: Readonly<Record<string, unknown>>) => readonly string[];
+  /** For actions that write files for one key: their paths, as far as they are known before the run. */
+  readonly writes?: (args: Partial<ArgsOf<Input>>) => readonly string[];
+}
+
+export const fileAction = <Input extends ObjectShape>(action: FileAction<Input>): FileAction<Input> => action;
+
+export function boundDevice({ devices }: Pick<FileServices, 'devices'>, { device: role }: KeyRef): BoundDevice {
+  const device = devices.get(role);
+  if (device === undefined) throw new KeyferryError('device-unknown', `no device is bound to ${role}`);
+  return device;
+}

@@ -1,0 +1,83 @@
+/** Reads the encrypted data key of a file, for the plan and for the run. */
+
+import type { Finding, Outputs } from '../../device/adapter.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { DATA_CIPHERS, type DataCipherName } from '../../formats/encrypted-data/data-cipher.ts';
+import { DATA_KEY_ALGORITHMS, dataKeyAlgorithm, lengthProblem } from '../../formats/encrypted-data/data-key.ts';
+import { behindIv, type DataKeyFile, HEAD_BYTES, readDataKeyFile } from '../../formats/encrypted-data/data-key-file.ts';
+import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
+import type { WrappedKey } from '../../keys/wrapped-key.ts';
+import { suggestion } from '../../schema/nearest.ts';
+import { readRegularFile } from '../../storage/read-file.ts';
+import { oldFilePath, statIfThere } from './reencrypted-file.ts';
+
+type Arguments = Readonly<Record<string, unknown>>;
+
+/**
+ * If a device cannot unwrap or wrap data keys with these algorithms, it may still decrypt and encrypt them as data,
+ * with the given cipher.
+ */
+export const IN_CLEAR: Readonly<Record<string, DataCipherName | undefined>> = {
+  'aes-gcm': 'aes-gcm',
+  'aes-cbc': 'aes-cbc',
+  'aes-cbc-nopad': 'aes-cbc',
+};
+
+/** Rejects with `data-invalid` if the file holds no data key that `key` can have encrypted. */
+export async function readDataKey(path: string, args: Arguments): Promise<WrappedKey & { readonly iv: Uint8Array }> {
+  const { key } = args;
+  if (!isKeyRef(key)) throw new KeyferryError('argument-invalid', 'file.read-data-key needs the old key');
+  const iv = Buffer.from(String(args.iv ?? ''), 'hex');
+  const { algorithm: ownAlgorithm, bytes, bits } = await dataKeyFile(path, key, iv);
+  const mechanism = ownAlgorithm ?? String(args.algorithm ?? '');
+  const problem = formProblem(mechanism, bytes.length, iv.length);
+  if (problem !== null) throw invalid(path, problem);
+  const payload = bits === 0 ? null : ({ class: 'secret', type: 'aes', bits } as const);
+  return { kind: 'wrapped-key', mechanism, bytes, payload, iv };
+}
+
+/** Reads the old file, also if a result has taken its place. `head` is read again if it is absent. */
+export async function dataKeyFile(path: string, key: KeyRef, iv?: Uint8Array, head?: Uint8Array): Promise<DataKeyFile> {
+  const oldPath = await oldFilePath(path);
+  const beginning = head ?? readRegularFile(oldPath, HEAD_BYTES);
+  const size = Number((await statIfThere(oldPath))?.size ?? 0);
+  const names = [key.locator.id, key.locator.label].map((text) => Buffer.from(text, 'hex'));
+  const file = readDataKeyFile(beginning, size, names);
+  if (typeof file === 'string') throw invalid(path, file);
+  return behindIv(file, iv);
+}
+
+const invalid = (path: string, problem: string): KeyferryError =>
+  new KeyferryError('data-invalid', `keyferry cannot read a data key in ${path}: ${problem}`);
+
+function formProblem(algorithm: string, bytes: number, ivBytes: number): string | null {
+  const known = [...new Set([...Object.keys(DATA_KEY_ALGORITHMS), ...Object.keys(IN_CLEAR)])];
+  if (Object.hasOwn(DATA_CIPHERS, algorithm) && !known.includes(algorithm))
+    return `data keys under ${algorithm} are not re-wrapped; use the playbook reencrypt-data for this file`;
+  if (!known.includes(algorithm)) {
+    const hint = suggestion(algorithm, known);
+    const problem =
+      algorithm === '' ? 'the row names no algorithm' : `keyferry does not know the algorithm ${algorithm}`;
+    return `${problem}${hint === undefined ? '' : `; ${hint}`}`;
+  }
+  const needed = dataKeyAlgorithm(algorithm)?.iv;
+  if (needed === undefined ? ivBytes === 0 : needed > 0 && ivBytes !== needed)
+    return `${algorithm} needs an IV${needed === undefined ? '' : ` of ${needed} bytes`}, and the row has ${ivBytes === 0 ? 'none' : `${ivBytes} bytes`}`;
+  return lengthProblem(algorithm, bytes);
+}
+
+/** The later steps of the plan get the data key as the run will read it. */
+export async function dataKeyFindings(path: string, args: Arguments): Promise<readonly Finding[]> {
+  // If the key was not found, the step that looks for it has already reported this.
+  if (!isKeyRef(args.key)) return [];
+  try {
+    return [{ level: 'duplicate', reason: 'it was read', outputs: dataKeyOutputs(await readDataKey(path, args)) }];
+  } catch (error) {
+    if (error instanceof KeyferryError) return [{ level: 'block', reason: error.message }];
+    const code = error instanceof Error && 'code' in error ? String(error.code) : null;
+    if (code === null) throw error;
+    return [{ level: 'block', reason: `${path} cannot be read (${code})` }];
+  }
+}
+
+export const dataKeyOutputs = (data: WrappedKey): Outputs => ({ data, algorithm: data.mechanism });

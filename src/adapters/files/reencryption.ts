@@ -1,0 +1,288 @@
+/**
+ * Re-encrypts files: an old key decrypts the content on its device, and a new key encrypts it on another device. The
+ * content passes through the memory of this process in pieces, and never reaches a disk in plaintext.
+ */
+import { createHash } from 'node:crypto';
+import { constants } from 'node:fs';
+import { type FileHandle, open } from 'node:fs/promises';
+import { discardBytes } from '../../device/kit/bulk-bytes.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import {
+  beginsWithIv,
+  DATA_CIPHERS,
+  looksRandom,
+  newIv,
+  requireIvLength,
+} from '../../formats/encrypted-data/data-cipher.ts';
+import { ignoreFixedMode, publishFile } from '../../storage/write-file.ts';
+import type { FileServices, FilesConnection } from './connection.ts';
+import { type ContentKey, contentDigest, crypt, decrypted, PIECE_BYTES } from './encrypted-content.ts';
+import {
+  type Encryption,
+  type FileMark,
+  fileStampOf,
+  isFile,
+  isSameMark,
+  oldFilePath,
+  partPath,
+  type ReencryptionRecord,
+  recordInPlace,
+  removeParts,
+  resultPath,
+  statIfThere,
+  writeRecord,
+} from './reencrypted-file.ts';
+import { markOfKey, proveResult } from './result-proof.ts';
+
+export interface Reencryption {
+  readonly path: string;
+  /** When the file was last changed according to the plan, or an empty text. */
+  readonly modified: string;
+  readonly from: ContentKey;
+  /** The IV is new for every file. */
+  readonly to: Omit<ContentKey, 'iv'>;
+  /** SHA-256 of the content in hex, or an empty text. */
+  readonly sha256: string;
+}
+
+/**
+ * Writes the result beside the file, decrypts it again and compares it. Rejects with `file-changed`, `data-invalid`,
+ * `verification-failed` or `disk-full`, and with the error of `requireRunning` if the run has to stop.
+ */
+export async function reencrypt(
+  { requireRunning, progress, salt }: FilesConnection,
+  request: Reencryption,
+): Promise<ReencryptionRecord> {
+  const { path } = request;
+  progress.begin(path);
+  const onPiece = (data: Uint8Array): void => {
+    requireRunning();
+    // Each byte is encrypted once and checked once.
+    progress.add(path, data.length / 2);
+  };
+  const gcmBytes = DATA_CIPHERS[request.from.algorithm].block === 0 ? PIECE_BYTES : 0;
+  return await writeResult(path, request.modified, async ({ source, size, result, onRead, append }) => {
+    const ivBytes = request.from.iv.length;
+    const { buffer: beginning } = await source.read(Buffer.alloc(ivBytes), 0, ivBytes, 0);
+    // Programs that take the old IV from the beginning of the file look for the new one there.
+    const isIvInFront = beginsWithIv(beginning, request.from.iv);
+    const [from, to] = [
+      { ...request.from, isIvInFront },
+      { ...request.to, isIvInFront },
+    ];
+    let isBeginning = true;
+    const digest = createHash('sha256');
+    let iv = newIv(to.algorithm, isIvInFront ? ivBytes : undefined);
+    let next = iv;
+    const knownProof = from.algorithm === 'aes-gcm' ? 'gcm-tag' : request.sha256 === '' ? null : 'sha256';
+    let guessedProof: 'readable' | 'none' | null = null;
+    for await (const { data, isLast } of decrypted(source, size, from, onRead)) {
+      onPiece(data);
+      if (knownProof === null) guessedProof ??= looksRandom(data) ? 'none' : 'readable';
+      digest.update(data);
+      const encrypted = await encryptPiece({ ...to, iv: next }, data, isLast);
+      if (gcmBytes > 0) iv = Uint8Array.from(encrypted.iv);
+      else next = Uint8Array.from(encrypted.data.subarray(-DATA_CIPHERS[to.algorithm].block));
+      if (isIvInFront && isBeginning) {
+        if (to.algorithm === from.algorithm) requireIvLength(iv, from.iv);
+        await append(iv);
+      }
+      isBeginning = false;
+      await append(encrypted.data);
+      discardBytes(encrypted.data);
+    }
+    const content = digest.digest('hex');
+    return {
+      original: encryptionOf(from),
+      result: encryptionOf({ ...to, iv }),
+      oldKey: await markOfKey(from.device, from.key, salt ?? new Uint8Array(0)),
+      newKey: await markOfKey(to.device, to.key, salt ?? new Uint8Array(0)),
+      proof: knownProof ?? guessedProof ?? 'none',
+      check: async (resultSize) => {
+        if (request.sha256 !== '' && content !== request.sha256.toLowerCase())
+          throw new KeyferryError(
+            'data-invalid',
+            `${path} was decrypted, but its content does not have the SHA-256 of the manifest`,
+          );
+        if ((await contentDigest(result, resultSize, { ...to, iv }, onPiece)).sha256 !== content)
+          throw new KeyferryError('verification-failed', `the result for ${path} does not decrypt to the same content`);
+      },
+    };
+  });
+}
+
+interface ResultFiles {
+  readonly source: FileHandle;
+  /** The size of the source in bytes. */
+  readonly size: number;
+  readonly result: FileHandle;
+  /** Takes everything that is read from the source, in order. */
+  readonly onRead: (bytes: Uint8Array) => void;
+  readonly append: (bytes: Uint8Array) => Promise<void>;
+}
+
+interface WrittenResult
+  extends Required<Pick<ReencryptionRecord, 'oldKey' | 'newKey'>>,
+    Pick<ReencryptionRecord, 'proof' | 'isDataKey'> {
+  readonly original: Encryption;
+  readonly result: Encryption;
+  /** Rejects if the complete result is wrong. */
+  readonly check?: (size: number) => Promise<void>;
+}
+
+/**
+ * Creates a result beside a file. `write` writes its content, and the result gets its name when it is complete and
+ * checked. Until then, an earlier result stays. The file itself is never changed. `modified` says when the file was
+ * last changed according to the plan, or is an empty text.
+ */
+export async function writeResult(
+  path: string,
+  modified: string,
+  write: (files: ResultFiles) => Promise<WrittenResult>,
+): Promise<ReencryptionRecord> {
+  const part = partPath(path);
+  return await withFiles(path, async (openFile) => {
+    const replaces = await recordInPlace(path);
+    const oldPath = await oldFilePath(path);
+    const source = await openFile(oldPath, constants.O_RDONLY);
+    const before = await source.stat({ bigint: true });
+    const { mtimeMs = 0n } = (await statIfThere(path)) ?? {};
+    if (modified !== '' && new Date(Number(mtimeMs)).toISOString() !== modified)
+      throw changed(path, 'it was changed after the plan was made');
+    if (replaces !== null && !(await isFile(oldPath, replaces.original)))
+      throw changed(oldPath, 'it has changed since it was re-encrypted');
+    await removeParts(path);
+    try {
+      const result = await openFile(part, constants.O_RDWR | constants.O_CREAT | constants.O_EXCL);
+      const digests = { source: createHash('sha256'), result: createHash('sha256') };
+      const requireUnchanged = async (): Promise<void> => {
+        if (!isSameMark(fileStampOf(before), fileStampOf(await source.stat({ bigint: true }))))
+          throw changed(path, 'it changed while it was read');
+      };
+      const written = await write({
+        source,
+        size: Number(before.size),
+        result,
+        onRead: (bytes) => digests.source.update(bytes),
+        append: async (bytes) => {
+          digests.result.update(bytes);
+          await result.appendFile(bytes);
+        },
+      }).catch(async (error: unknown) => {
+        // Pieces of two versions of a file look like damage.
+        if (error instanceof KeyferryError && error.code === 'data-invalid') await requireUnchanged();
+        throw error;
+      });
+      await requireUnchanged();
+      const original: FileMark = { ...fileStampOf(before), sha256: digests.source.digest('hex') };
+      await takeAttributes(result, before, path);
+      await result.sync();
+      const mark = fileStampOf(await result.stat({ bigint: true }));
+      await written.check?.(mark.size);
+      const record: ReencryptionRecord = {
+        format: 2,
+        original: { ...original, ...written.original },
+        result: { ...mark, sha256: digests.result.digest('hex'), ...written.result },
+        proof: written.proof,
+        oldKey: written.oldKey,
+        newKey: written.newKey,
+        ...(written.isDataKey === true ? { isDataKey: true } : {}),
+        ...(replaces === null ? {} : { replaces: { ...replaces, replaces: undefined } }),
+      };
+      await writeRecord(path, record);
+      await publishFile(part, resultPath(path));
+      return record;
+    } catch (error) {
+      await removeParts(path);
+      throw error;
+    }
+  });
+}
+
+export const changed = (path: string, how: string): KeyferryError =>
+  new KeyferryError('file-changed', `${path}: ${how}`);
+
+const encryptionOf = ({ key, algorithm, iv, aad, isIvInFront }: Omit<ContentKey, 'device'>): Encryption => ({
+  key: key.locator,
+  algorithm,
+  iv: Buffer.from(iv).toString('hex'),
+  aad: Buffer.from(aad).toString('hex'),
+  ...(isIvInFront === true ? { isIvInFront } : {}),
+});
+
+/** The result takes the place of the file later, so the same programs must be able to read it. */
+async function takeAttributes(
+  result: FileHandle,
+  { uid, gid, mode }: { readonly uid: bigint; readonly gid: bigint; readonly mode: bigint },
+  path: string,
+): Promise<void> {
+  const own = await result.stat({ bigint: true });
+  if (own.uid !== uid || own.gid !== gid) {
+    await result.chown(Number(uid), Number(gid)).catch((cause: unknown) => {
+      const message = `the result for ${path} cannot get the owner and group of the file (${uid}:${gid})`;
+      throw new KeyferryError('file-unreadable', message, {
+        scope: 'item',
+        cause,
+        hint: 'Run keyferry as their owner.',
+      });
+    });
+  }
+  await result.chmod(Number(mode) & 0o777).catch(ignoreFixedMode);
+}
+
+/** Opens files for `work`, closes them afterwards, and turns errors of the file system into errors of this item. */
+async function withFiles<T>(
+  path: string,
+  work: (open: (path: string, flags: number) => Promise<FileHandle>) => Promise<T>,
+): Promise<T> {
+  const files: FileHandle[] = [];
+  try {
+    return await work(async (file, flags) => {
+      const handle = await open(file, flags | constants.O_NOFOLLOW | constants.O_NONBLOCK, 0o600);
+      files.push(handle);
+      return handle;
+    });
+  } catch (cause) {
+    throw fileFailure(path, cause);
+  } finally {
+    for (const file of files) await file.close();
+  }
+}
+
+/** A full disk concerns only this file, because smaller ones may still fit. */
+export function fileFailure(path: string, cause: unknown): unknown {
+  const code = cause instanceof Error && 'syscall' in cause ? (cause as NodeJS.ErrnoException).code : undefined;
+  if (code === undefined) return cause;
+  const isFull = code === 'ENOSPC' || code === 'EDQUOT';
+  const message = isFull
+    ? `the disk has no room for the result for ${path}`
+    : `keyferry cannot access ${path} or a file beside it (${code})`;
+  return new KeyferryError(isFull ? 'disk-full' : 'file-unreadable', message, { scope: 'item', cause });
+}
+
+async function encryptPiece(to: ContentKey, data: Uint8Array, isLast: boolean) {
+  const { block } = DATA_CIPHERS[to.algorithm];
+  if (!isLast || block === 0) return await crypt(to, 'encrypt', data, to.iv);
+  const count = block - (data.length % block);
+  const padded = Buffer.concat([data, Buffer.alloc(count, count)]);
+  const encrypted = await crypt(to, 'encrypt', padded, to.iv);
+  padded.fill(0);
+  return encrypted;
+}
+
+/**
+ * Checks for `keyferry verify` that the result, or the file that it has replaced, can be read with the key that is on
+ * the device now, and has the content of the old file. Rejects if this is not so.
+ */
+export async function verifyResult(devices: FileServices['devices'], path: string) {
+  try {
+    return { ...(await proveResult(path, devices, { isThorough: true })), result: 'same' } as const;
+  } catch (error) {
+    const isUntested = error instanceof KeyferryError && UNTESTED.has(error.code);
+    if (isUntested) return { method: 'record', strength: 'none', result: 'not-compared' } as const;
+    throw error;
+  }
+}
+
+/** The device is not open, or cannot show whether it has the right key. */
+const UNTESTED: ReadonlySet<string> = new Set(['device-unknown', 'capability-missing']);

@@ -1,0 +1,224 @@
+/**
+ * Previews the steps that write results beside files. Reads a few facts about each file, never its content in
+ * plaintext.
+ */
+
+import type { BoundDevice, Finding } from '../../device/adapter.ts';
+import { block, note } from '../../device/kit/action.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { DATA_CIPHERS, type DataCipherName, GCM_TAG_BYTES } from '../../formats/encrypted-data/data-cipher.ts';
+import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
+import {
+  isKeyRef,
+  type KeyAttributes,
+  type KeyRecord,
+  type KeyRef,
+  type KeyType,
+  labelText,
+  locatorName,
+} from '../../keys/key-record.ts';
+import { isWrappedKey } from '../../keys/wrapped-key.ts';
+import { suggestion } from '../../schema/nearest.ts';
+import { nameProblem } from '../../storage/write-file.ts';
+import type { FileServices, FilesConnection } from './connection.ts';
+import { IN_CLEAR } from './data-key-source.ts';
+import { folderFindings } from './paths.ts';
+import {
+  isFile,
+  oldFilePath,
+  originalPath,
+  type ReencryptionRecord,
+  readRecord,
+  recordInPlace,
+  recordPartPath,
+  resultPath,
+  stateOf,
+  statIfThere,
+} from './reencrypted-file.ts';
+import { whyUnreadable } from './result-proof.ts';
+
+type Arguments = Readonly<Record<string, unknown>>;
+
+/** The new key uses the same mode. If an AES key replaces a 3DES key, the cipher changes with it. */
+export const newCipher = (old: DataCipherName, type: KeyType): DataCipherName =>
+  old === 'des3-cbc' && type === 'aes' ? 'aes-cbc' : old;
+
+export async function reencryptionFindings(context: FilesConnection, args: Arguments): Promise<readonly Finding[]> {
+  const path = String(args.path);
+  const { 'old-key': oldKey, 'new-key': newKey } = args;
+  // If a key was not found, the step that looks for it has already reported this.
+  if (!isKeyRef(oldKey) || !isKeyRef(newKey)) return [];
+  const earlier = await earlierFindings(path, args, context);
+  if (earlier.some(({ level }) => level !== 'note')) return earlier;
+  const algorithm = String(args.algorithm ?? '');
+  if (!isCipher(algorithm)) {
+    const hint = suggestion(algorithm, Object.keys(DATA_CIPHERS));
+    const problem =
+      algorithm === '' ? 'the row names no algorithm' : `keyferry does not know the algorithm ${algorithm}`;
+    return [block(`${problem}${hint === undefined ? '' : `; ${hint}`}`)];
+  }
+  const stats = await statIfThere(await oldFilePath(path));
+  const size = Number(stats?.size ?? 0);
+  const reasons = [
+    ...formProblems(algorithm, size, String(args.iv ?? ''), String(args.aad ?? '')),
+    ...(await keyProblems(context, oldKey, algorithm, ['decrypt'], size)),
+    ...(await keyProblems(context, newKey, newCipher(algorithm, newKey.locator.type), ['encrypt', 'decrypt'], size)),
+  ];
+  const user = process.getuid?.() ?? 0;
+  if (stats !== null && user !== 0 && Number(stats.uid) !== user)
+    reasons.push(`the file belongs to another user, and only that user or root can replace it`);
+  if (reasons.length > 0) return reasons.map(block);
+  if (algorithm === 'aes-gcm' || args.sha256) return earlier;
+  return [...earlier, note('not authenticated: the manifest has no SHA-256')];
+}
+
+const isCipher = (name: string): name is DataCipherName => Object.hasOwn(DATA_CIPHERS, name);
+
+/**
+ * A file must not be decrypted with its old key again after it was re-encrypted: with CBC, that could look like a
+ * success. So a result that can be read counts as done. If the new key is lost, the old file is re-encrypted once more.
+ * Returns only notes if there is something to do.
+ */
+async function earlierFindings(path: string, args: Arguments, { devices }: FileServices): Promise<readonly Finding[]> {
+  if (nameProblem(recordPartPath(path)) !== null)
+    return [block('its name is too long for the files that keyferry writes beside it; give it a shorter name')];
+  const { state, record } = await stateOf(path);
+  if (state !== 'none') {
+    const why = await whyUnreadable(path, devices, { sha256: String(args.sha256 ?? '') });
+    if (why !== null) return [await unusableFinding(path, record, why, args, devices)];
+    const newKey = args['new-key'];
+    const isSameKey = isKeyRef(newKey) && locatorName(record.result.key) === locatorName(newKey.locator);
+    const reason =
+      state === 'ready' ? 'it already has a result for this key' : 'it is already encrypted with the new key';
+    if (isSameKey) return [{ level: 'duplicate', reason }];
+  }
+  const original = originalPath(path);
+  if ((await statIfThere(original)) !== null)
+    return [block(`${original} is left from an earlier re-encryption; delete it if nobody needs it any more`)];
+  // Another run may have written both files since the record was read. It writes the record first.
+  return record === null && (await statIfThere(resultPath(path))) !== null && readRecord(path) === null
+    ? [block(`${resultPath(path)} already exists, and keyferry did not write it`)]
+    : await folderFindings(path);
+}
+
+/**
+ * For a file whose new key may be lost. If its result has been put in place, only `NAME.original` can be re-encrypted.
+ */
+async function unusableFinding(
+  path: string,
+  record: ReencryptionRecord,
+  why: string,
+  { iv }: Arguments,
+  devices: FileServices['devices'],
+): Promise<Finding> {
+  const inPlace = await recordInPlace(path);
+  if (inPlace === null) return note(`re-encrypted once more, because its result cannot be used: ${why}`);
+  const original = originalPath(path);
+  if (!isOpen(record, devices))
+    return block(`a result has replaced it, and ${why}; roll back the run that put the result in place first`);
+  if (!(await isFile(original, inPlace.original)))
+    return block(
+      `it cannot be used (${why}), and ${original} is missing or has changed; restore the lost key from a backup of its HSM, or ${original} from a backup`,
+    );
+  if (String(iv ?? '').toLowerCase() !== inPlace.original.iv)
+    return block(
+      `it cannot be used (${why}), and the row has another IV than ${original}; use the manifest from before the commit`,
+    );
+  return note(`re-encrypted once more from ${original}, because it cannot be used: ${why}`);
+}
+
+/** True if the device with the new key is open. */
+export const isOpen = ({ result }: ReencryptionRecord, devices: FileServices['devices']): boolean =>
+  [...devices.values()].some(({ description }) => description.serial === result.key.serial);
+
+function formProblems(algorithm: DataCipherName, size: number, iv: string, aad: string): string[] {
+  const { block: blockBytes, iv: ivBytes } = DATA_CIPHERS[algorithm];
+  const actual = iv.length / 2;
+  const problems: string[] = [];
+  if (actual === 0 || (ivBytes !== null && actual !== ivBytes))
+    problems.push(
+      `${algorithm} needs an IV${ivBytes === null ? '' : ` of ${ivBytes} bytes`}, and the row has ${actual === 0 ? 'none; if the file begins with its IV, repeat it in the row' : `${actual} bytes`}`,
+    );
+  if (aad !== '' && blockBytes > 0) problems.push(`${algorithm} has no additional authenticated data`);
+  if (blockBytes === 0 ? size < GCM_TAG_BYTES : size === 0 || size % blockBytes !== 0)
+    problems.push(
+      `the file has ${size} bytes, which is not a possible length for ${algorithm}; the file may be cut off`,
+    );
+  return problems;
+}
+
+async function keyProblems(
+  context: FilesConnection,
+  key: KeyRef,
+  algorithm: DataCipherName,
+  usage: readonly ('encrypt' | 'decrypt')[],
+  size: number,
+): Promise<string[]> {
+  const bound = context.devices.get(key.device);
+  if (bound === undefined) return [];
+  const { name } = bound.settings;
+  const limit = bound.description.capabilities.ciphers?.[algorithm];
+  if (limit === undefined) return [`${name} cannot use ${algorithm}`];
+  const record = await recordOf(context, bound, key);
+  const what = `the key "${labelText(key.locator.label) ?? key.locator.id}" on ${name}`;
+  if (typeof record === 'string') return [record];
+  if (record.type !== DATA_CIPHERS[algorithm].keyType)
+    return [`${what} is ${record.type}, which ${algorithm} cannot use`];
+  const missing = usage.filter((use) => record.attributes[use as keyof KeyAttributes] !== true);
+  return [
+    ...(missing.length === 0 ? [] : [`${what} may not ${missing.join(' or ')}`]),
+    ...(limit !== null && size - GCM_TAG_BYTES > limit
+      ? [`${name} accepts at most ${limit.toLocaleString('en-US')} bytes of ${algorithm} in one call`]
+      : []),
+  ];
+}
+
+function recordOf(
+  { keys: records }: FilesConnection,
+  { device }: BoundDevice,
+  key: KeyRef,
+): Promise<KeyRecord | string> {
+  const name = `${key.device}/${locatorName(key.locator)}`;
+  const record =
+    records.get(name) ??
+    device.read(key, { kcv: false }).catch((error: unknown) => {
+      if (error instanceof KeyferryError && error.scope === 'item') return error.message;
+      throw error;
+    });
+  records.set(name, record);
+  return record;
+}
+
+/**
+ * Says which way the data key takes, and whether the result will be right. `because`: why it takes the way in
+ * plaintext, or null.
+ */
+export async function dataKeyResultFindings(
+  context: FilesConnection,
+  args: Arguments,
+  because: string | null,
+): Promise<readonly Finding[]> {
+  const { from, 'old-key': oldKey, 'new-key': newKey, sha256 } = args;
+  const path = String(args.path);
+  if (!isWrappedKey(from) || !isKeyRef(oldKey) || !isKeyRef(newKey)) return [];
+  const earlier = await earlierFindings(path, { ...args, iv: Buffer.from(from.iv ?? []).toString('hex') }, context);
+  if (earlier.some(({ level }) => level !== 'note')) return earlier;
+  const { mechanism } = from;
+  const isProven = mechanism === 'aes-gcm' || dataKeyAlgorithm(mechanism)?.isAuthenticated === true || Boolean(sha256);
+  const doubt = isProven
+    ? []
+    : [note(`${mechanism} does not detect a wrong key; add the SHA-256 of the data key to the manifest`)];
+  if (because === null) return [...earlier, note('its data key stays inside the devices'), ...doubt];
+  const cipher = IN_CLEAR[mechanism];
+  if (cipher === undefined) return [block(because)];
+  const problems = [
+    ...(await keyProblems(context, oldKey, cipher, ['decrypt'], 0)),
+    ...(await keyProblems(context, newKey, cipher, ['encrypt', 'decrypt'], 0)),
+  ];
+  return [
+    ...earlier,
+    ...problems.map(block),
+    note(`its data key passes through the memory of this computer IN PLAINTEXT: ${because}`),
+    ...doubt,
+  ];
+}

@@ -1,0 +1,352 @@
+/**
+ * Proves that a file that was re-encrypted can be read with the key that is on its device now. The name of a key is
+ * no proof: if the new key is lost, the next `replace-keys` generates another one with the same name.
+ */
+import { constants } from 'node:fs';
+import { open } from 'node:fs/promises';
+import type { BoundDevice, KeyDevice } from '../../device/adapter.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { DataCipherName } from '../../formats/encrypted-data/data-cipher.ts';
+import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
+import { HEAD_BYTES, readDataKeyFile } from '../../formats/encrypted-data/data-key-file.ts';
+import {
+  FINGERPRINT_METHODS,
+  type Fingerprint,
+  type FingerprintMethod,
+  sameFingerprint,
+} from '../../keys/fingerprint.ts';
+import { type KeyRef, labelText, locatorName } from '../../keys/key-record.ts';
+import { isWrappedKey } from '../../keys/wrapped-key.ts';
+import { readRegularFile } from '../../storage/read-file.ts';
+import { type ContentDigest, contentDigest, oneByOne } from './encrypted-content.ts';
+import {
+  type Encryption,
+  type FileMark,
+  isFile,
+  type KeyMark,
+  originalPath,
+  type ReencryptionRecord,
+  resultPath,
+  stateOf,
+  statIfThere,
+} from './reencrypted-file.ts';
+
+/** Maps roles to open devices. */
+type OpenDevices = ReadonlyMap<string, BoundDevice>;
+
+interface ProofOptions {
+  /** The SHA-256 of the content or the data key from the manifest, in hex, or an empty text. */
+  readonly sha256?: string;
+  /** True: compares the content of both files again, although the fingerprint of the new key would be enough. */
+  readonly isThorough?: boolean;
+}
+
+/** The proof that a result can be read: a method of fingerprints, or one of the words in this file. */
+export interface ResultProof {
+  readonly method: string;
+  readonly strength: 'strong' | 'weak';
+}
+
+const strong = (method: string): ResultProof => ({ method, strength: 'strong' });
+
+/**
+ * Returns null if the file, as applications will use it from now on, can be read with the new key that is on its device
+ * now. That is the committed file, or else the result that is ready. Otherwise returns the reason, as the end of a
+ * sentence. Rejects if a device does not answer.
+ */
+export async function whyUnreadable(
+  path: string,
+  devices: OpenDevices,
+  options: ProofOptions = {},
+): Promise<string | null> {
+  try {
+    await proveResult(path, devices, options);
+    return null;
+  } catch (error) {
+    if (error instanceof KeyferryError && error.scope === 'item') return error.message.replace(/\.$/, '');
+    throw error;
+  }
+}
+
+/** Like `whyUnreadable`, but rejects with the reason, and says what has proven that the file can be read. */
+export async function proveResult(
+  path: string,
+  devices: OpenDevices,
+  { sha256 = '', isThorough = false }: ProofOptions = {},
+): Promise<ResultProof> {
+  const { state, record } = await stateOf(path);
+  if (record === null) throw failure('file-changed', 'it has not been re-encrypted');
+  if (state === 'none') throw failure('file-changed', 'it has changed since it was re-encrypted');
+  const result = encryptedFile(state === 'committed' ? path : resultPath(path), record.result, devices);
+  if (result === null)
+    throw failure('device-unknown', `no open device has the serial number of its new key, ${record.result.key.serial}`);
+  const isKeySame = await hasMark(result, record.newKey ?? null);
+  if (isKeySame === false)
+    throw failure('data-invalid', `${inWords(result)} has the name of the key that encrypted it, but is another key`);
+  const ofKey = isKeySame && record.newKey ? strong(record.newKey.method) : null;
+  // The result was decrypted and compared when it was written, and neither the file nor the key has changed since.
+  if (ofKey !== null && (record.isDataKey === true || !isThorough)) return ofKey;
+  const old = await oldFile(path, record, devices, isThorough);
+  const proof = await (record.isDataKey === true ? proveDataKey : proveContent)(result, old, sha256);
+  const best = proof?.strength === 'strong' ? proof : (ofKey ?? proof);
+  if (best !== null) return best;
+  throw failure('capability-missing', `nothing proves that ${inWords(result)} is the key that encrypted it`);
+}
+
+const failure = (code: KeyferryError['code'], message: string): KeyferryError =>
+  new KeyferryError(code, message, { scope: 'item' });
+
+/** A file with the key that decrypts it. */
+interface EncryptedFile {
+  readonly path: string;
+  readonly encryption: FileMark & Encryption;
+  readonly key: KeyRef;
+  readonly device: BoundDevice;
+}
+
+/** Returns null if the device of the key is not open. */
+function encryptedFile(
+  path: string,
+  encryption: EncryptedFile['encryption'],
+  devices: OpenDevices,
+): EncryptedFile | null {
+  const { key: locator } = encryption;
+  const device = [...devices.values()].find(({ description }) => description.serial === locator.serial);
+  return device === undefined
+    ? null
+    : {
+        path,
+        encryption,
+        device,
+        key: { kind: 'key', device: device.role, locator: { ...locator, fingerprint: null } },
+      };
+}
+
+const inWords = ({ key, device }: EncryptedFile): string =>
+  `the key "${labelText(key.locator.label) ?? key.locator.id}" on ${device.settings.name}`;
+
+/** Returns null if the old file no longer exists, or if the device of its key is not open. */
+async function oldFile(
+  path: string,
+  { original }: ReencryptionRecord,
+  devices: OpenDevices,
+  isThorough: boolean,
+): Promise<EncryptedFile | null> {
+  for (const place of [path, originalPath(path)])
+    if (await isFile(place, original)) return encryptedFile(place, original, devices);
+  if (isThorough && (await statIfThere(originalPath(path))) !== null)
+    throw failure('file-changed', `${originalPath(path)} has changed since it was re-encrypted`);
+  return null;
+}
+
+/** Says which key reads a file, and with which IV in hex. */
+interface Reading {
+  readonly key: 'old' | 'new';
+  readonly iv: string;
+}
+
+/**
+ * Tries both keys on a file that has changed since its commit, each with its own IV or with the IV at the beginning of
+ * the file. Returns null if neither key reads it better than the other. A key whose device is not open reads nothing.
+ * CBC cannot show a wrong IV, because it only spoils the first block. Rejects if a device does not answer.
+ */
+export async function tryKeys(path: string, record: ReencryptionRecord, devices: OpenDevices): Promise<Reading | null> {
+  const attempt = (encryption: ReencryptionRecord['result']) => tryKey(path, { encryption, record, devices });
+  const next = await attempt(record.result);
+  if (next.certainty === CERTAIN) return { key: 'new', iv: next.iv };
+  const old = await attempt(record.original);
+  if (old.certainty === next.certainty) return null;
+  return old.certainty > next.certainty ? { key: 'old', iv: old.iv } : { key: 'new', iv: next.iv };
+}
+
+interface Attempt {
+  readonly encryption: ReencryptionRecord['result'];
+  readonly record: ReencryptionRecord;
+  readonly devices: OpenDevices;
+  /** The SHA-256 that the content or the data key has according to a manifest, in hex. */
+  readonly sha256?: string | undefined;
+}
+
+/** Tries one key on a file as it is now. `certainty` is 0 if the key does not read the file, or cannot be tried. */
+export async function tryKey(
+  path: string,
+  { encryption, record, devices, sha256 = '' }: Attempt,
+): Promise<{ readonly iv: string; readonly certainty: number }> {
+  const stats = await statIfThere(path);
+  if (stats === null || !stats.isFile()) return { iv: encryption.iv, certainty: 0 };
+  const iv =
+    encryption.isIvInFront === true
+      ? readRegularFile(path, encryption.iv.length / 2 - 1).toString('hex')
+      : encryption.iv;
+  const file = encryptedFile(path, { ...encryption, iv, size: Number(stats.size) }, devices);
+  const certainty = file && (await certaintyOf(file, record.isDataKey === true, sha256).catch(nullForItem));
+  return { iv, certainty: certainty ?? 0 };
+}
+
+/** A wrong key gives a valid padding in one of 256 cases, so padding alone makes the key only likely. */
+export const [LIKELY, CERTAIN] = [1, 2];
+
+/** Rejects if the key does not read the file. Returns null if its device cannot try it. */
+async function certaintyOf(file: EncryptedFile, isDataKey: boolean, sha256: string): Promise<number | null> {
+  const { algorithm } = file.encryption;
+  if (!isDataKey) {
+    const content = await digestOf(file);
+    return !content.isRandom || algorithm === 'aes-gcm' || content.sha256 === sha256.toLowerCase() ? CERTAIN : LIKELY;
+  }
+  if ((await openInside(file, null, sha256)) === null) return null;
+  return dataKeyAlgorithm(algorithm)?.isAuthenticated === true || sha256 !== '' ? CERTAIN : LIKELY;
+}
+
+/** A key that may decrypt is recognised by that use. So its fingerprint also shows that it can still read the file. */
+const MARK_METHODS: readonly FingerprintMethod[] = ['decrypt-ecb', ...FINGERPRINT_METHODS];
+
+/** Returns null if the device cannot compute a fingerprint of this key. */
+export async function markOfKey({ device }: BoundDevice, key: KeyRef, salt: Uint8Array): Promise<KeyMark | null> {
+  const fingerprint = await sharedFingerprint(device, key, salt, MARK_METHODS);
+  return fingerprint === null ? null : { ...fingerprint, salt: Buffer.from(salt).toString('hex') };
+}
+
+/**
+ * True if the old key on its device is still the key that has decrypted the old file. Null: the record cannot show it.
+ */
+export async function isOldKeySame(
+  path: string,
+  record: ReencryptionRecord,
+  devices: OpenDevices,
+): Promise<boolean | null> {
+  const old = encryptedFile(path, record.original, devices);
+  return old && (await hasMark(old, record.oldKey ?? null).catch(nullForItem));
+}
+
+/** Returns null if this cannot be found out. */
+async function hasMark({ device, key }: EncryptedFile, mark: KeyMark | null): Promise<boolean | null> {
+  if (mark === null) return null;
+  const { salt, ...fingerprint } = mark;
+  // If several keys have the name, the device chooses the one with this fingerprint.
+  const marked = { ...key, locator: { ...key.locator, fingerprint } };
+  const now = await sharedFingerprint(device.device, marked, Buffer.from(salt, 'hex'), [mark.method]);
+  return now === null ? null : sameFingerprint(now, fingerprint);
+}
+
+const PENDING = new WeakMap<KeyDevice, Map<string, Promise<Fingerprint | null>>>();
+
+/**
+ * Thousands of files have the same few keys. Requests at the same time share one answer, which is never older than the
+ * oldest of them.
+ */
+function sharedFingerprint(
+  device: KeyDevice,
+  key: KeyRef,
+  salt: Uint8Array,
+  methods: readonly FingerprintMethod[],
+): Promise<Fingerprint | null> {
+  const pending = PENDING.get(device) ?? new Map<string, Promise<Fingerprint | null>>();
+  PENDING.set(device, pending);
+  const name = `${locatorName(key.locator)} ${key.locator.fingerprint?.value} ${methods} ${Buffer.from(salt).toString('hex')}`;
+  const answer =
+    pending.get(name) ?? device.fingerprint({ key, salt, methods, byUse: true }).finally(() => pending.delete(name));
+  pending.set(name, answer);
+  return answer;
+}
+
+/**
+ * Compares the content of both files. If the old key can no longer decrypt, the strongest proof that is left counts.
+ */
+async function proveContent(
+  result: EncryptedFile,
+  old: EncryptedFile | null,
+  sha256: string,
+): Promise<ResultProof | null> {
+  const content = await digestOf(result);
+  // The old key may be retired, deleted or replaced.
+  const expected = old === null ? null : await digestOf(old).catch(nullForItem);
+  if (expected?.sha256 === content.sha256) return strong('decryption');
+  if (expected !== null) throw failure('verification-failed', 'it does not have the same content as the old file');
+  if (sha256 !== '') {
+    if (sha256.toLowerCase() === content.sha256) return strong('sha256');
+    throw failure('data-invalid', 'its content does not have the SHA-256 of the manifest');
+  }
+  if (result.encryption.algorithm === 'aes-gcm') return strong('gcm-tag');
+  return content.isRandom ? null : { method: 'readable', strength: 'weak' };
+}
+
+function nullForItem(error: unknown): null {
+  if (error instanceof KeyferryError && error.scope === 'item') return null;
+  throw error;
+}
+
+/**
+ * The fingerprint makes this unnecessary for nearly all files. So the files can wait for each other, and the memory
+ * never holds many of them.
+ */
+function digestOf({ path, encryption, key, device }: EncryptedFile): Promise<ContentDigest> {
+  const [iv, aad] = [Buffer.from(encryption.iv, 'hex'), Buffer.from(encryption.aad, 'hex')];
+  const algorithm = encryption.algorithm as DataCipherName;
+  return oneByOne(async () => {
+    const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+    try {
+      return await contentDigest(file, encryption.size, {
+        key,
+        device,
+        algorithm,
+        iv,
+        aad,
+        isIvInFront: encryption.isIvInFront === true,
+      });
+    } finally {
+      await file.close();
+    }
+  });
+}
+
+/** Both devices open the data key inside and compare it, as in the re-wrap, so it never appears in plaintext. */
+async function proveDataKey(
+  result: EncryptedFile,
+  old: EncryptedFile | null,
+  sha256: string,
+): Promise<ResultProof | null> {
+  const { algorithm } = result.encryption;
+  const isAuthenticated = dataKeyAlgorithm(algorithm)?.isAuthenticated === true;
+  const before = isAuthenticated || old === null ? null : await openInside(old, null, '').catch(nullForItem);
+  const expected = before?.fingerprint ?? null;
+  const opened = await openInside(result, expected, isAuthenticated || expected !== null ? '' : sha256);
+  if (opened === null) return null;
+  if (isAuthenticated) return strong('key-wrap');
+  if (expected !== null) return sameFingerprint(opened.fingerprint, expected) ? strong(expected.method) : null;
+  return sha256 === '' ? null : strong('sha256');
+}
+
+/** Errors of devices that cannot open data keys inside, or not with this key. */
+const UNABLE: ReadonlySet<string> = new Set(['argument-invalid', 'capability-missing', 'key-not-permitted']);
+
+/**
+ * Lets the device unwrap the data key, compare it and wrap it again under the same key. Returns null if the device
+ * cannot do this. Rejects if the data key is wrong.
+ */
+async function openInside(
+  { path, encryption, key, device }: EncryptedFile,
+  expected: Fingerprint | null,
+  sha256: string,
+): Promise<{ readonly fingerprint: Fingerprint | null } | null> {
+  const names = [key.locator.id, key.locator.label].map((text) => Buffer.from(text, 'hex'));
+  const file = readDataKeyFile(readRegularFile(path, HEAD_BYTES), encryption.size, names);
+  if (typeof file === 'string') throw failure('data-invalid', file);
+  const { algorithm: mechanism, iv } = encryption;
+  const payload = file.bits === 0 ? null : ({ class: 'secret', type: 'aes', bits: file.bits } as const);
+  const wrapped = { kind: 'wrapped-key', mechanism, bytes: file.bytes, payload, iv: Buffer.from(iv, 'hex') } as const;
+  const args = {
+    'wrapped-key': { ...wrapped, fingerprint: expected },
+    'unwrapping-key': key,
+    'wrapping-key': key,
+    mechanism,
+    iv,
+    sha256,
+  };
+  try {
+    const { outputs } = await device.device.perform({ action: 'rewrap-key', args });
+    return { fingerprint: isWrappedKey(outputs.data) ? (outputs.data.fingerprint ?? null) : null };
+  } catch (error) {
+    if (error instanceof KeyferryError && UNABLE.has(error.code)) return null;
+    throw error;
+  }
+}

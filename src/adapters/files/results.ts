@@ -1,0 +1,118 @@
+/** Shared code of the actions that write a result beside a file: reencrypt, write-data-key and rewrap-in-clear. */
+
+import type { ActionSpec } from '../../device/action-spec.ts';
+import type { ActionCall, ActionResult, Forecast, Outputs, Reconciliation } from '../../device/adapter.ts';
+import { ABSENT, ambiguous, applied, done } from '../../device/kit/action.ts';
+import { isKeyRef, type KeyRef, locatorName } from '../../keys/key-record.ts';
+import type { LastingArgsOf, ObjectShape } from '../../schema/shape.ts';
+import { text } from './actions/arguments.ts';
+import type { FilesConnection } from './connection.ts';
+import { withFileLock, withoutFileLock } from './file-lock.ts';
+import {
+  isFile,
+  partPath,
+  type ReencryptionRecord,
+  readRecord,
+  recordInPlace,
+  resultPath,
+  stateOf,
+  statIfThere,
+} from './reencrypted-file.ts';
+import { fileFailure } from './reencryption.ts';
+import { whyUnreadable } from './result-proof.ts';
+
+export const RESULT = {
+  effect: 'create',
+  establishes: 'result',
+  role: { kind: 'prove', method: 'proof', strength: 'strength' },
+  undo: [{ action: 'discard', argument: 'path', output: 'path' }],
+  outputs: {
+    path: text('the result'),
+    algorithm: text('how the result is encrypted'),
+    iv: text('the initialisation vector of the result, in hex'),
+    proof: text('gcm-tag, key-wrap, sha256, readable or not authenticated'),
+    strength: text('strong; weak if only the key is proven to be right; or none'),
+  },
+} as const satisfies Partial<ActionSpec>;
+
+/** Without `path` if another run has written the result. Then a rollback of this run leaves it there. */
+const outputsOf = (
+  path: string,
+  { result, proof, newKey }: ReencryptionRecord,
+  { salt }: Pick<FilesConnection, 'salt'>,
+): Outputs => ({
+  ...(newKey && newKey.salt !== Buffer.from(salt ?? []).toString('hex') ? {} : { path: resultPath(path) }),
+  algorithm: result.algorithm,
+  iv: result.iv,
+  proof: proof === 'none' ? 'not authenticated' : proof,
+  strength: proof === 'none' ? 'none' : proof === 'readable' ? 'weak' : 'strong',
+});
+
+/** Works on the file while no other run does, and turns errors of the file system into errors of this file. */
+export async function alone<T>(
+  connection: FilesConnection,
+  path: string,
+  work: () => Promise<T>,
+  lock = withFileLock,
+): Promise<T> {
+  try {
+    return await lock(path, connection, work);
+  } catch (error) {
+    throw fileFailure(path, error);
+  }
+}
+
+/** Creates a result, unless another run has done so since the plan was made. */
+export const resultFor = (
+  connection: FilesConnection,
+  { path, 'new-key': newKey }: { readonly path: string; readonly 'new-key': KeyRef },
+  create: () => Promise<ReencryptionRecord>,
+): Promise<ActionResult> =>
+  alone(connection, path, async () => {
+    const { state, record } = await stateOf(path);
+    const isDone =
+      state === 'ready' &&
+      isKeyRef(newKey) &&
+      locatorName(record.result.key) === locatorName(newKey.locator) &&
+      (await whyUnreadable(path, connection.devices)) === null;
+    return done(outputsOf(path, isDone ? record : await create(), connection));
+  });
+
+const NO_RESULT = 'none';
+const IN_PLACE = 'in place ';
+
+/** Tells the results of different calls apart. */
+async function resultVersion(path: string): Promise<string> {
+  const stats = await statIfThere(resultPath(path));
+  if (stats !== null) return `${stats.mtimeNs}`;
+  const committed = await recordInPlace(path);
+  return committed === null ? NO_RESULT : `${IN_PLACE}${committed.result.sha256}`;
+}
+
+export const forecastResult = async (path: string): Promise<Forecast> => ({
+  expectation: { kind: 'named', name: await resultVersion(path), count: 0 },
+  already: null,
+});
+
+/** Says what an interrupted call has done. After a crash, the results of all these actions look alike. */
+export const reconcileResult = <Input extends ObjectShape>(
+  connection: FilesConnection,
+  { args, expectation }: ActionCall<LastingArgsOf<Input>>,
+): Promise<Reconciliation> => {
+  const path = String((args as { readonly path?: unknown }).path);
+  const earlier = expectation?.kind === 'named' ? expectation.name : NO_RESULT;
+  const look = async (): Promise<Reconciliation> => {
+    const record = readRecord(path);
+    const version = await resultVersion(path);
+    if ((await statIfThere(partPath(path))) !== null)
+      return { state: 'unfinished', outputs: { path: resultPath(path) } };
+    // A result that existed before the call belongs to an older version of the file, or to a key that is lost.
+    if (record === null || version === NO_RESULT || version === earlier) return ABSENT;
+    if (version.startsWith(IN_PLACE))
+      return ambiguous(`the result has already replaced ${path}; roll back the run that replaced it first`);
+    return (await isFile(resultPath(path), record.result))
+      ? applied(done(outputsOf(path, record, connection)))
+      : ambiguous(`${resultPath(path)} was changed after it was written`);
+  };
+  return alone(connection, path, look, withoutFileLock);
+};
