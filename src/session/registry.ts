@@ -89,3 +89,6 @@ export async function driverOf(settings: DeviceSettings): Promise<Driver> {
     throw new Error(`no ${settings.adapter} with driver ${settings.driver} behind checked settings`);
   return driver;
 }
+
+export const loadFiles = async (): Promise<typeof import('../adapters/files/adapter.ts')> =>
+  await import('../adapters/files/adapter.ts');
