@@ -8,7 +8,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { withoutBackupMark } from '../keys/backup-mark.ts';
 import { FINGERPRINT_METHODS } from '../keys/fingerprint.ts';
 import { isOtherKcv, type KeyRecord, keyKind } from '../keys/key-record.ts';
-import { refOn, saltBytes } from './gate/material.ts';
+import { refOn, saltBytes } from '../proof/material.ts';
 
 export interface Seal {
   /** A fingerprint method, `identity` or `content`. Empty if the device has shown nothing. */

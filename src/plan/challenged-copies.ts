@@ -5,8 +5,8 @@
 import type { BoundDevice, Finding } from '../device/adapter.ts';
 import { isKeyRef, type KeyRef, labelText } from '../keys/key-record.ts';
 import { DeviceIndex } from '../ledger/gate/device-index.ts';
-import { crossCompare, hasCode, needsChallenge, refOn } from '../ledger/gate/material.ts';
 import type { Step } from '../playbook/model.ts';
+import { crossCompare, hasCode, needsChallenge, refOn } from '../proof/material.ts';
 
 type Devices = ReadonlyMap<string, BoundDevice>;
 

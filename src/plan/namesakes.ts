@@ -6,10 +6,10 @@ import type { BoundDevice, Finding } from '../device/adapter.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { isKeyRef, type KeyRecord, type KeyRef } from '../keys/key-record.ts';
 import type { Gate } from '../ledger/gate/gate.ts';
-import { refOn } from '../ledger/gate/material.ts';
 import { whyLost } from '../ledger/gate/other-ways.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { Playbook, Scope } from '../playbook/model.ts';
+import { refOn } from '../proof/material.ts';
 
 /** Returns the successor that a run has recorded for the key, if this device still has it. */
 export async function recordedSuccessor(ledger: Ledger, old: KeyRecord, holder: BoundDevice): Promise<KeyRef | null> {

@@ -8,9 +8,9 @@ import type { BoundDevice } from '../device/adapter.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import { type KeyRecord, type Locator, labelHex, labelText, type NewName } from '../keys/key-record.ts';
 import type { Gate } from '../ledger/gate/gate.ts';
-import { readIfThere, refOn } from '../ledger/gate/material.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { addTo } from '../lists-by-key.ts';
+import { readIfThere, refOn } from '../proof/material.ts';
 import { recordedSuccessor } from './namesakes.ts';
 import type { PreviewContext } from './step-preview.ts';
 

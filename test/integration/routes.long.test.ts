@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { KINDS, obstacleOf, playbookTo, SOURCES, TARGETS } from '../../scripts/docs/routes.ts';
 import type { BoundDevice } from '../../src/device/adapter.ts';
 import type { KeyRef } from '../../src/keys/key-record.ts';
-import { crossCompare } from '../../src/ledger/gate/material.ts';
+import { crossCompare } from '../../src/proof/material.ts';
 import type { PlanDocument } from '../../src/report/documents.ts';
 import { openHere } from '../../src/session/open-devices.ts';
 import { readDevicesFile } from '../../src/session/read-devices.ts';

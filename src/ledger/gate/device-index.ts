@@ -8,7 +8,7 @@ import { formsOfKey } from '../../keys/key-name.ts';
 import type { Locator } from '../../keys/key-record.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
 import { addTo, groupBy } from '../../lists-by-key.ts';
-import { type Material, refOn, saltBytes } from './material.ts';
+import { type Material, refOn, saltBytes } from '../../proof/material.ts';
 
 type Keys = ReadonlyMap<string, readonly Locator[]>;
 

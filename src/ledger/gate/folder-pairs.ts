@@ -7,8 +7,8 @@ import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts';
 import { type KeyRecord, type Locator, locatorName, readable, shownLabel } from '../../keys/key-record.ts';
+import { refOn, saltBytes } from '../../proof/material.ts';
 import type { Ledger } from '../ledger.ts';
-import { refOn, saltBytes } from './material.ts';
 
 /** Calls `look` for every folder of the devices file. Returns the names of unreadable ones, with why. */
 export type OpenFolders = (

@@ -2,7 +2,7 @@
 import type { BoundDevice } from '../../device/adapter.ts';
 import { userLoss } from '../../keys/allowed-losses.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
-import { refOn } from './material.ts';
+import { refOn } from '../../proof/material.ts';
 import type { OldKey } from './old-key.ts';
 
 /**

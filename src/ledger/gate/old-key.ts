@@ -14,8 +14,16 @@ import {
   type Usage,
   usesIn,
 } from '../../keys/key-record.ts';
+import {
+  crossCompare,
+  hasMaterial,
+  type Material,
+  needsChallenge,
+  readIfThere,
+  refOn,
+  saltBytes,
+} from '../../proof/material.ts';
 import type { Arrival, KeyEntry, Mark } from '../entry.ts';
-import { crossCompare, hasMaterial, type Material, needsChallenge, readIfThere, refOn, saltBytes } from './material.ts';
 
 /** `material` is the fingerprint that was compared. A comparison by encryption or by the check value has none. */
 export type Match = { readonly isSame: boolean; readonly material?: Material } | null;

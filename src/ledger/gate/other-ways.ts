@@ -5,11 +5,11 @@
 import type { BoundDevice } from '../../device/adapter.ts';
 import { idleUses } from '../../keys/idle-uses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '../../keys/key-record.ts';
+import { hasCode, hasMaterial, type Material, readIfThere, refOn, saltBytes } from '../../proof/material.ts';
 import type { Arrival } from '../entry.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { FINDINGS, type Finding } from './findings.ts';
 import { lostUsers } from './lost-users.ts';
-import { hasCode, hasMaterial, type Material, readIfThere, refOn, saltBytes } from './material.ts';
 import type { Match, OldKey } from './old-key.ts';
 import { lacking, weaknessOf } from './weakness.ts';
 

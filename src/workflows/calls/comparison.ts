@@ -9,7 +9,7 @@ import {
   sameFingerprint,
 } from '../../keys/fingerprint.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
-import { crossCompare } from '../../ledger/gate/material.ts';
+import { crossCompare } from '../../proof/material.ts';
 import type { RunBasis } from './run-basis.ts';
 import { boundDevice } from './run-devices.ts';
 

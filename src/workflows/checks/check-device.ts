@@ -16,7 +16,6 @@ import { viewOf } from '../../ledger/entry.ts';
 import { FINDINGS } from '../../ledger/gate/findings.ts';
 import type { OpenFolders } from '../../ledger/gate/folder-pairs.ts';
 import { Gate } from '../../ledger/gate/gate.ts';
-import { saltBytes } from '../../ledger/gate/material.ts';
 import { isPretence, pretenceOf } from '../../ledger/gate/other-ways.ts';
 import type { LeaveList } from '../../ledger/leave-list.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
@@ -25,6 +24,7 @@ import type { CheckResult, ListedObject, RecordHead } from '../../ledger/records
 import { addTo } from '../../lists-by-key.ts';
 import { compareLocators } from '../../plan/sources.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
+import { saltBytes } from '../../proof/material.ts';
 import { withRetry } from '../calls/retry.ts';
 import { type CallClock, systemClock } from '../clock.ts';
 

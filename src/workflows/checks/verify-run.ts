@@ -14,7 +14,6 @@ import { FINGERPRINT_METHODS, type Fingerprint, sameFingerprint } from '../../ke
 import { isOtherKcv, type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../../keys/key-record.ts';
 import type { Mark, Witness } from '../../ledger/entry.ts';
 import type { Gate } from '../../ledger/gate/gate.ts';
-import { hasCode, hasMaterial, needsChallenge, readIfThere, refOn, saltBytes } from '../../ledger/gate/material.ts';
 import { weaknessOf } from '../../ledger/gate/weakness.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { witnessOf } from '../../ledger/run-facts.ts';
@@ -22,6 +21,7 @@ import { type ArrivedCopy, copiesOnTarget } from '../../plan/compare-inventory.t
 import { keyRefOf } from '../../plan/sources.ts';
 import { factLines } from '../../plan-model/facts.ts';
 import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
+import { hasCode, hasMaterial, needsChallenge, readIfThere, refOn, saltBytes } from '../../proof/material.ts';
 import { compareKeys, verdict } from '../calls/comparison.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice, requireDevicesAfter } from '../calls/run-devices.ts';
