@@ -1,7 +1,7 @@
 /**
  * Fingerprints show whether two devices hold the same key. The key processes fixed public data, and the value is hex
  * SHA-256(salt ‖ method ‖ result). Only fingerprints of the same method can be compared. The shorter KCV (24 bits) is
- * only shown to people.
+ * a last resort: src/proof/prove.ts says where it counts.
  */
 import { createHash } from 'node:crypto';
 

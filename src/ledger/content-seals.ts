@@ -8,7 +8,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { withoutBackupMark } from '../keys/backup-mark.ts';
 import { FINGERPRINT_METHODS } from '../keys/fingerprint.ts';
 import { isOtherKcv, type KeyRecord, keyKind } from '../keys/key-record.ts';
-import { refOn, saltBytes } from '../proof/material.ts';
+import { materialOf, refOn, saltBytes } from '../proof/material.ts';
 
 export interface Seal {
   /** A fingerprint method, `identity` or `content`. Empty if the device has shown nothing. */
@@ -114,7 +114,7 @@ async function shownBy(
 ): Promise<string | null> {
   const { fingerprint } = record.locator;
   if (fingerprint?.method === method && recordSalt === salt) return fingerprint.value;
-  const key = refOn(holder, record.locator, fingerprint === null ? undefined : { fingerprint, salt: recordSalt });
+  const key = refOn(holder, record.locator, materialOf(record.locator, recordSalt));
   const methods = FINGERPRINT_METHODS.filter((each) => each === method);
   try {
     if (methods.length > 0)

@@ -6,7 +6,8 @@ import type { BoundDevice, Finding } from '../device/adapter.ts';
 import { isKeyRef, type KeyRef, labelText } from '../keys/key-record.ts';
 import { DeviceIndex } from '../ledger/gate/device-index.ts';
 import type { Step } from '../playbook/model.ts';
-import { crossCompare, hasCode, needsChallenge, refOn } from '../proof/material.ts';
+import { hasCode, needsChallenge, refOn } from '../proof/material.ts';
+import { prove } from '../proof/prove.ts';
 
 type Devices = ReadonlyMap<string, BoundDevice>;
 
@@ -23,8 +24,9 @@ export const bringsOneKey = ({ action }: Step): boolean => action === 'unwrap-ke
 /** False also if nothing can compare the keys. */
 export async function isCopyOf(source: KeyRef, copy: KeyRef, devices: Devices): Promise<boolean> {
   const [from, to] = [devices.get(source.device), devices.get(copy.device)];
-  if (from === undefined || to === undefined || copy.locator.type !== source.locator.type) return false;
-  return (await crossCompare({ bound: from, key: source }, { bound: to, key: copy }))?.isSame === true;
+  if (from === undefined || to === undefined) return false;
+  const proof = await prove('namesake', { source: { bound: from, key: source }, copy: { bound: to, key: copy } });
+  return proof?.isSame === true;
 }
 
 export class ChallengedCopies {

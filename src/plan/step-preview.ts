@@ -4,7 +4,6 @@ import { withFiles } from '../adapters/files/adapter.ts';
 import type { BoundDevice, Device, Finding } from '../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { sameFingerprint } from '../keys/fingerprint.ts';
 import { isKeyRef, type KeyRecord } from '../keys/key-record.ts';
 import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
 import { Gate } from '../ledger/gate/gate.ts';
@@ -12,6 +11,7 @@ import { judgeRetirement } from '../ledger/gate/waiting-time.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { needsChallenge } from '../proof/material.ts';
+import { prove } from '../proof/prove.ts';
 import { ChallengedCopies } from './challenged-copies.ts';
 import type { Draft } from './decide-items.ts';
 import { arrivalDevices, commonFingerprints, type Route, writesReceipt } from './routes.ts';
@@ -141,22 +141,13 @@ async function askOnce(
  */
 async function comparisonPreview(draft: Draft, target: unknown, context: PreviewContext): Promise<readonly Finding[]> {
   const { salt, devices } = context;
-  const sourceFingerprint = draft.record?.locator.fingerprint ?? null;
+  const planned = draft.record?.locator.fingerprint ?? null;
   const isThere = draft.there !== null && draft.missing.length === 0 && isKeyRef(target);
-  if (!isThere || sourceFingerprint === null || salt === null) return findingsIfNotComparable(draft, context);
-  if (sameFingerprint(sourceFingerprint, target.locator.fingerprint)) return [];
-  const device = devices.get(target.device)?.device;
-  const targetFingerprint =
-    (await device?.fingerprint({ key: target, salt, methods: [sourceFingerprint.method] })) ?? null;
-  if (targetFingerprint === null) return findingsIfNotComparable(draft, context);
-  return sameFingerprint(sourceFingerprint, targetFingerprint)
-    ? []
-    : [
-        {
-          level: 'block',
-          reason: `${draft.there}, but with different key material (${sourceFingerprint.method}); find out which of the two is right`,
-        },
-      ];
+  if (!isThere || planned === null || salt === null) return findingsIfNotComparable(draft, context);
+  const proof = await prove('plan', { planned, key: target, holder: devices.get(target.device), salt });
+  if (proof === null) return findingsIfNotComparable(draft, context);
+  const reason = `${draft.there}, but with different key material (${planned.method}); find out which of the two is right`;
+  return proof.isSame ? [] : [{ level: 'block', reason }];
 }
 
 /**

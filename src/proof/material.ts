@@ -3,13 +3,16 @@ import { randomBytes } from 'node:crypto';
 import type { BoundDevice, ChallengeKind } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type Fingerprint, sameFingerprint } from '../keys/fingerprint.ts';
-import type { KeyRecord, KeyRef, Locator } from '../keys/key-record.ts';
+import { isOtherKcv, type KeyRecord, type KeyRef, type Locator } from '../keys/key-record.ts';
 
 export interface Material {
   readonly fingerprint: Fingerprint;
   /** In hex. */
   readonly salt: string;
 }
+
+export const materialOf = ({ fingerprint }: Locator, salt: string): Material | undefined =>
+  fingerprint === null ? undefined : { fingerprint, salt };
 
 export const saltBytes = (salt: string): Uint8Array => new Uint8Array(Buffer.from(salt, 'hex'));
 
@@ -24,17 +27,17 @@ export const refOn = ({ role }: BoundDevice, locator: Locator, material?: Materi
 export const hasCode = (error: unknown, code: KeyferryError['code']): boolean =>
   error instanceof KeyferryError && error.code === code;
 
-/** Returns null if the key cannot compute this kind of fingerprint. A private key must also be able to sign for it. */
-export async function hasMaterial(holder: BoundDevice, locator: Locator, material: Material): Promise<boolean | null> {
+/**
+ * False also if the key is missing, or if a private key does not belong to its public key. Returns null if there is no
+ * `material`, if the key can neither compute its fingerprint nor answer its sample, or if its name is ambiguous.
+ */
+export async function hasMaterial(holder: BoundDevice, locator: Locator, material?: Material): Promise<boolean | null> {
+  if (material === undefined) return null;
   const { fingerprint, salt } = material;
   const key = refOn(holder, locator, material);
   try {
-    const now = await holder.device.fingerprint({
-      key,
-      salt: saltBytes(salt),
-      methods: [fingerprint.method],
-      byUse: true,
-    });
+    const methods = [fingerprint.method];
+    const now = await holder.device.fingerprint({ key, salt: saltBytes(salt), methods, byUse: true });
     if (now !== null) return sameFingerprint(now, fingerprint);
     if (fingerprint.sample === undefined) return null;
     const sample = Buffer.from(fingerprint.sample, 'hex');
@@ -57,6 +60,20 @@ export async function readIfThere(holder: BoundDevice, key: KeyRef, hasKcv = fal
   }
 }
 
+/** True if another key has taken the name of a planned key. False if the key is missing, or nothing shows a change. */
+export async function hasOtherMaterial(from: BoundDevice, planned: KeyRecord, salt: string): Promise<boolean> {
+  const { locator, kcv } = planned;
+  const isSame = await hasMaterial(from, locator, materialOf(locator, salt));
+  if (isSame === true) return false;
+  try {
+    const now = await readIfThere(from, refOn(from, { ...locator, fingerprint: null, uniqueId: undefined }), true);
+    return now !== null && (isSame === false || isOtherKcv(kcv, now.kcv));
+  } catch (error) {
+    if (hasCode(error, 'key-ambiguous')) return isSame === false;
+    throw error;
+  }
+}
+
 const CHALLENGE_BYTES = 32;
 
 /**
@@ -73,7 +90,7 @@ function challengeBlocks(): Uint8Array {
 export const needsChallenge = ({ type }: Locator, ...devices: readonly (BoundDevice | undefined)[]): boolean =>
   type === 'aes' && devices.some((each) => each?.description.capabilities.needsChallenges === true);
 
-interface Side {
+export interface Side {
   readonly bound: BoundDevice;
   readonly key: KeyRef;
 }
@@ -85,7 +102,7 @@ interface Side {
 export async function crossCompare(
   one: Side,
   other: Side,
-): Promise<{ readonly kind: ChallengeKind; readonly isSame: boolean; readonly sample: string } | null> {
+): Promise<{ readonly method: `cross-${ChallengeKind}`; readonly isSame: boolean; readonly sample: string } | null> {
   for (const kind of ['encrypt', 'wrap'] as const) {
     for (const [maker, answerer] of [
       [one, other],
@@ -96,7 +113,8 @@ export async function crossCompare(
       if (result === null) continue;
       const { data, encrypted: challenge } = 'encrypted' in result ? result : { data: offered, encrypted: result };
       const isSame = await answerer.bound.device.answer({ key: answerer.key, kind, challenge, data });
-      if (isSame !== null) return { kind, isSame, sample: Buffer.concat([data, challenge]).toString('hex') };
+      if (isSame !== null)
+        return { method: `cross-${kind}`, isSame, sample: Buffer.concat([data, challenge]).toString('hex') };
     }
   }
   return null;

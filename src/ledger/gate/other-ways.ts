@@ -5,12 +5,13 @@
 import type { BoundDevice } from '../../device/adapter.ts';
 import { idleUses } from '../../keys/idle-uses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '../../keys/key-record.ts';
-import { hasCode, hasMaterial, type Material, readIfThere, refOn, saltBytes } from '../../proof/material.ts';
+import type { Proof } from '../../proof/evidence.ts';
+import { hasCode, hasMaterial, materialOf, readIfThere, refOn, saltBytes } from '../../proof/material.ts';
 import type { Arrival } from '../entry.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { FINDINGS, type Finding } from './findings.ts';
 import { lostUsers } from './lost-users.ts';
-import type { Match, OldKey } from './old-key.ts';
+import type { OldKey } from './old-key.ts';
 import { lacking, weaknessOf } from './weakness.ts';
 
 export interface Way {
@@ -174,7 +175,7 @@ async function judgeCandidate(
   { known, isKnown }: { readonly known: Known | undefined; readonly isKnown: boolean },
 ): Promise<Way | null> {
   const [{ old, allowedLosses = [] }, { name }] = [search, holder.settings];
-  const match: Match = await old.compare(holder, candidate);
+  const match = await old.compare(holder, candidate);
   const material = match?.isSame ? match.material : undefined;
   const key = refOn(holder, { ...candidate, fingerprint: null }, material);
   const copy = await readIfThere(holder, key).catch((error: unknown) => {
@@ -211,7 +212,7 @@ interface Candidate {
   /** The name of its device. */
   readonly name: string;
   readonly key: KeyRef;
-  readonly match: Match;
+  readonly match: Proof | null;
   /** Set if a run has recorded this key as the copy. */
   readonly known: Known | undefined;
 }
@@ -239,8 +240,7 @@ async function sameness(old: OldKey, { name, key, match, known }: Candidate): Pr
 /** Returns null if the successor is on its device with the material that its run has recorded. */
 export async function whyLost(holder: BoundDevice, { by, locator }: Known): Promise<string | null> {
   const { name } = holder.settings;
-  const material = materialOfSuccessor({ by, locator });
-  const isSame = material === undefined ? null : await hasMaterial(holder, locator, material);
+  const isSame = await hasMaterial(holder, locator, materialOf(locator, by.salt));
   if (isSame === true) return null;
   // Two runs may both have created a successor. Then the run reports the copies, and neither is lost.
   const found = await readIfThere(holder, refOn(holder, { ...locator, fingerprint: null })).catch((error: unknown) => {
@@ -250,9 +250,6 @@ export async function whyLost(holder: BoundDevice, { by, locator }: Known): Prom
   if (found === null) return `its successor from run ${by.run} no longer exists on ${name}`;
   return isSame === false ? `the key with its name on ${name} is not the successor from run ${by.run}` : null;
 }
-
-const materialOfSuccessor = ({ by, locator: { fingerprint } }: Pick<Known, 'by' | 'locator'>): Material | undefined =>
-  fingerprint === null ? undefined : { fingerprint, salt: by.salt };
 
 async function successorOn(index: DeviceIndex, search: WaySearch, known: Known): Promise<Way> {
   const [{ old }, holder] = [search, index.bound];
@@ -264,7 +261,7 @@ async function successorOn(index: DeviceIndex, search: WaySearch, known: Known):
       finding: 'lost-successor',
       reason: `it has other material than the key that run ${known.by.run} replaced`,
     };
-  const key = refOn(holder, known.locator, materialOfSuccessor(known));
+  const key = refOn(holder, known.locator, materialOf(known.locator, known.by.salt));
   const successor = await holder.device.read(key, { kcv: false });
   // A successor may have another type, which knows other uses. So only the main use of the old key is compared.
   const main = old.uses.find((use) => use === 'decrypt') ?? old.uses.find((use) => use === 'sign');

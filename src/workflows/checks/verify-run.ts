@@ -4,14 +4,13 @@
 
 import { verifyResult } from '../../adapters/files/reencryption.ts';
 import type { Fact } from '../../device/action-spec.ts';
-import type { BoundDevice } from '../../device/adapter.ts';
 import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
 import type { ErrorCode } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { VERIFY_CHECK, type Verification, type VerifiedCounts } from '../../journal/entry.ts';
 import { type Journal, type StoredItem, targetKeyOf } from '../../journal/journal.ts';
-import { FINGERPRINT_METHODS, type Fingerprint, sameFingerprint } from '../../keys/fingerprint.ts';
-import { isOtherKcv, type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../../keys/key-record.ts';
+import type { Fingerprint } from '../../keys/fingerprint.ts';
+import { type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../../keys/key-record.ts';
 import type { Mark, Witness } from '../../ledger/entry.ts';
 import type { Gate } from '../../ledger/gate/gate.ts';
 import { weaknessOf } from '../../ledger/gate/weakness.ts';
@@ -21,8 +20,10 @@ import { type ArrivedCopy, copiesOnTarget } from '../../plan/compare-inventory.t
 import { keyRefOf } from '../../plan/sources.ts';
 import { factLines } from '../../plan-model/facts.ts';
 import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
-import { hasCode, hasMaterial, needsChallenge, readIfThere, refOn, saltBytes } from '../../proof/material.ts';
-import { compareKeys, verdict } from '../calls/comparison.ts';
+import { materialIn } from '../../proof/known-key.ts';
+import { hasOtherMaterial, saltBytes } from '../../proof/material.ts';
+import { prove } from '../../proof/prove.ts';
+import { compareKeys, sideOf, verificationOf } from '../calls/comparison.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice, requireDevicesAfter } from '../calls/run-devices.ts';
 import { systemClock } from '../clock.ts';
@@ -205,7 +206,7 @@ async function verifyEarlierCopy(run: Verifying, stored: StoredItem, copy: Earli
     return await verifyItem(run, { ...stored, target: { ...copy.key, isReplaced: copy.isReplaced } });
   // The preview finds a copy with another name only by its fingerprint.
   const method = copy.comparedBy ?? (source.kind === 'key' ? source.record.locator.fingerprint?.method : undefined);
-  return { verification: method === undefined ? null : verdict(method, 'strong', true), error: null };
+  return { verification: method === undefined ? null : verificationOf({ method, isSame: true }), error: null };
 }
 
 /**
@@ -282,9 +283,7 @@ async function verifyKey(run: Verifying, stored: StoredItem, { device, locator }
   const planned = source.kind === 'key' ? source.record : null;
   const isReplaced = (stored.target as { readonly isReplaced?: boolean }).isReplaced === true;
   const comparing =
-    planned === null
-      ? compareRecorded(run, target, locator.fingerprint)
-      : compareMaterial(run, planned, target, isReplaced);
+    planned === null ? byRecords(run, target, locator.fingerprint) : compareMaterial(run, planned, target, isReplaced);
   const compared = await comparing.catch((error: unknown) => failureOf(run, error));
   if (compared.verification?.result === 'different' || compared.error?.code === 'key-not-found') return compared;
   // A lost use can be the reason why the comparison has failed.
@@ -313,12 +312,8 @@ async function compareMaterial(
   if (from !== undefined && !isReplaced) {
     const source = keyRefOf(planned, from.role);
     // The source key may have been retired or deleted since the run. An error about the copy is seen again below.
-    verification = await compareKeys(run, {
-      source,
-      target,
-      sourceFingerprint: null,
-      mayBeWeak: verify === 'weak',
-    }).catch((error: unknown) => failureOf(run, error).then(() => null));
+    const comparing = compareKeys('verify', run, { source, target, mayBeWeak: verify === 'weak' });
+    verification = await comparing.catch((error: unknown) => failureOf(run, error).then(() => null));
   }
   const isSame = verification?.result === 'same';
   if (isSame && (recorded === null || entry?.isSwitchedOff !== true)) return { verification, error: null };
@@ -333,23 +328,8 @@ async function compareMaterial(
     );
   if (verification?.result === 'different')
     return failure('verification-failed', `"${planned.label}" on ${target.device} does not match its source`);
-  const sampled = isReplaced ? undefined : entry?.compared;
-  const result = (await compareSample(run, target, sampled)) ?? (await compareRecorded(run, target, recorded));
+  const result = await byRecords(run, target, recorded, isReplaced ? undefined : entry?.compared);
   return isReplaced ? { verification: null, error: result.error, isReplaced } : result;
-}
-
-/** True if another key has taken the name of the source key. False if the key is gone, or nothing shows a change. */
-async function hasOtherMaterial(from: BoundDevice, { locator, kcv }: KeyRecord, salt: string): Promise<boolean> {
-  const { fingerprint } = locator;
-  const isSame = fingerprint && (await hasMaterial(from, locator, { fingerprint, salt }));
-  if (isSame === true) return false;
-  try {
-    const now = await readIfThere(from, refOn(from, { ...locator, fingerprint: null, uniqueId: undefined }), true);
-    return now !== null && (isSame === false || isOtherKcv(kcv, now.kcv));
-  } catch (error) {
-    if (hasCode(error, 'key-ambiguous')) return isSame === false;
-    throw error;
-  }
 }
 
 /** Says which use or restriction of the planned key the arrived key lacks, or returns null. */
@@ -391,34 +371,12 @@ export function hasMovedOn(ledger: Ledger | undefined, locator: Locator): boolea
   return entry?.arrival !== undefined && (entry.isSwitchedOff || entry.destroyed !== undefined);
 }
 
-/** Compares a key with a fingerprint from the journal, because its source may no longer exist. */
-async function compareRecorded(
-  { devices, salt }: Verifying,
-  key: KeyRef,
-  recorded: Fingerprint | null,
-): Promise<Result> {
-  const { device } = boundDevice(devices, key.device);
-  const current = recorded && (await device.fingerprint({ key, salt, methods: [recorded.method], byUse: true }));
-  if (recorded === null || current === null) {
-    // Without a fingerprint, keyferry can only check that the key exists and can be used.
-    await device.read(key, { kcv: false });
-    await device.fingerprint({ key, salt, methods: FINGERPRINT_METHODS });
-    return { verification: null, error: null };
-  }
-  return resultByRecord(key, verdict(current.method, 'strong', sameFingerprint(current, recorded)));
-}
-
-function resultByRecord(key: KeyRef, verification: Verification): Result {
+/** Compares a key with the records of its run and of the retirement, because its source may no longer exist. */
+async function byRecords(run: Verifying, key: KeyRef, recorded: Fingerprint | null, mark?: Mark): Promise<Result> {
+  const sampled = mark && materialIn(mark);
+  const proof = await prove('verifyByRecord', { copy: sideOf(run, key), salt: run.salt, recorded, sampled });
+  if (proof === null) return { verification: null, error: null };
   const message = `the key on ${key.device} does not match the key that the run recorded`;
-  const error = verification.result === 'same' ? null : new KeyferryError('verification-failed', message);
-  return { verification, error, isByRecord: true };
-}
-
-/** A copy without a fingerprint is compared with the sample that was recorded before its source was switched off. */
-async function compareSample({ devices }: Verifying, key: KeyRef, mark: Mark | undefined): Promise<Result | null> {
-  const holder = boundDevice(devices, key.device);
-  if (mark?.fingerprint.sample === undefined || !needsChallenge(key.locator, holder)) return null;
-  await holder.device.read(key, { kcv: false });
-  const isSame = await hasMaterial(holder, key.locator, { fingerprint: mark.fingerprint, salt: mark.by.salt });
-  return isSame === null ? null : resultByRecord(key, verdict('cross-encrypt', 'strong', isSame));
+  const error = proof.isSame ? null : new KeyferryError('verification-failed', message);
+  return { verification: verificationOf(proof), error, isByRecord: true };
 }

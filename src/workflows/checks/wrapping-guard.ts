@@ -87,7 +87,7 @@ async function comparePublicKeys(
 /** Checks a transit KEK. It is a secret key that exists on both devices, and both copies must be the same. */
 async function compareSecretKeys(run: GuardedRun, wrapping: KeyRef, unwrapping: KeyRef): Promise<unknown> {
   const verification = await withRetry(run.clock, () =>
-    compareKeys(run, { source: wrapping, target: unwrapping, sourceFingerprint: null, mayBeWeak: true }),
+    compareKeys('run', run, { source: wrapping, target: unwrapping, mayBeWeak: true }),
   );
   if (verification.result === 'different') {
     throw new KeyferryError(

@@ -16,8 +16,8 @@ import { adoptOutputs } from '../../plan/sources.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import { workOf } from '../../plan-model/work.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
-import { hasMaterial } from '../../proof/material.ts';
-import { compareKeys } from '../calls/comparison.ts';
+import { prove } from '../../proof/prove.ts';
+import { compareKeys, sideOf, verificationOf } from '../calls/comparison.ts';
 import { describeObject } from '../calls/leftovers.ts';
 import { withRetry } from '../calls/retry.ts';
 import { boundDevice, requireDevices, requireDevicesAfter } from '../calls/run-devices.ts';
@@ -328,13 +328,7 @@ async function requireCopies(run: JudgedRun, context: SequenceContext, copies: C
 
 /** If the source cannot be compared, for example because its folder hides the fingerprint, the journal counts. */
 async function comparisonOf(run: JudgedRun, source: SourceKey | null, target: KeyRef): Promise<Verification['result']> {
-  const comparison = source && { source: source.ref, target, sourceFingerprint: source.fingerprint, mayBeWeak: false };
-  const result = comparison === null ? 'not-compared' : (await compareKeys(run, comparison)).result;
-  const { fingerprint } = target.locator;
-  if (result !== 'not-compared' || fingerprint === null) return result;
-  const isSame = await hasMaterial(boundDevice(run.devices, target.device), target.locator, {
-    fingerprint,
-    salt: run.plan.salt,
-  });
-  return isSame === null ? result : isSame ? 'same' : 'different';
+  if (source !== null)
+    return (await compareKeys('rollback', run, { source: source.ref, target, known: source.fingerprint })).result;
+  return verificationOf(await prove('rollbackByRecord', { copy: sideOf(run, target), salt: run.salt })).result;
 }

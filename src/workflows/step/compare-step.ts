@@ -18,8 +18,8 @@ export async function sameKey(
   if (!isKeyRef(source) || !isKeyRef(target))
     throw new KeyferryError('argument-invalid', `${operation} compares two keys`);
   const mayBeWeak = run.playbook.verify === 'weak';
-  const sourceFingerprint = context.source?.ref.device === source.device ? context.source.fingerprint : null;
-  const verification = await compareKeys(run, { source, target, sourceFingerprint, mayBeWeak });
+  const known = context.source?.ref.device === source.device ? context.source.fingerprint : null;
+  const verification = await compareKeys('run', run, { source, target, known, mayBeWeak });
   context.recordVerification(verification);
   const { method, strength, result } = verification;
   if (result === 'different') {

@@ -1,0 +1,130 @@
+/**
+ * The kinds of evidence that two keys are the same: fresh fingerprints, recorded fingerprints, challenges and KCVs.
+ * The fingerprint of a private key is that of its public key. With `byUse`, the device also uses the private key once,
+ * to prove that the two belong together. The table in prove.ts says which evidence counts for which purpose.
+ */
+import type { BoundDevice, ChallengeKind } from '../device/adapter.ts';
+import { FINGERPRINT_METHODS, type Fingerprint, type FingerprintMethod, sameFingerprint } from '../keys/fingerprint.ts';
+import type { KeyRef } from '../keys/key-record.ts';
+import type { KnownKey } from './known-key.ts';
+import { crossCompare, hasMaterial, type Material, needsChallenge, readIfThere, type Side } from './material.ts';
+
+export interface Proof {
+  readonly isSame: boolean;
+  readonly method: FingerprintMethod | `cross-${ChallengeKind}` | 'kcv' | 'type' | 'absence';
+  /** The value with which the copy was compared, if it can be compared with that value again later. */
+  readonly material?: Material;
+}
+
+/** Null: this evidence says nothing about the keys. */
+export type Answer = Promise<Proof | null>;
+
+type Pair = Readonly<Record<'source' | 'copy', Side>>;
+type Copy = Readonly<{ copy: Side; salt: Uint8Array }>;
+type Planned = Readonly<{ planned: Fingerprint; key: KeyRef; holder: BoundDevice | undefined; salt: Uint8Array }>;
+/** `missingCopy` sets `copyKcv`, so that the copy is read only once. */
+type Gated = Pair & { readonly old: KnownKey; copyKcv?: string | null };
+
+const byFingerprints = (expected: Fingerprint, actual: Fingerprint | null): Proof | null =>
+  actual && { isSame: sameFingerprint(expected, actual), method: actual.method };
+
+const byKcvs = (one: string | null, other: string | null): Proof | null =>
+  one === null || other === null ? null : { isSame: one === other, method: 'kcv' };
+
+async function byMaterials({ bound, key }: Side, materials: AsyncIterable<Material> | readonly Material[]): Answer {
+  for await (const material of materials) {
+    const isSame = await hasMaterial(bound, key.locator, material);
+    if (isSame !== null) return { isSame, method: material.fingerprint.method, material };
+  }
+  return null;
+}
+
+/** Both keys compute a fingerprint with the first method that they share. The source has computed `known` already. */
+export async function freshFingerprints(facts: Pair & Copy & { readonly known: Fingerprint | null }): Answer {
+  const { source, copy, salt, known } = facts;
+  for (const method of new Set([...(known === null ? [] : [known.method]), ...FINGERPRINT_METHODS])) {
+    const request = { key: source.key, salt, methods: [method] };
+    const own = known?.method === method ? known : await source.bound.device.fingerprint(request);
+    if (own === null) continue;
+    const arrived = await copy.bound.device.fingerprint({ ...request, key: copy.key, byUse: true });
+    if (arrived !== null) return { isSame: sameFingerprint(own, arrived), method };
+  }
+  return null;
+}
+
+/** The same for the gate, which compares one old key with many candidates. A missing or broken candidate differs. */
+export const oldKeyFingerprints = ({ old, copy }: Gated): Answer => byMaterials(copy, old.materials(copy.bound));
+
+/** Both devices have shown the same fingerprint to this plan. A difference may only be one of methods. */
+export const listedFingerprints = async ({ planned, key }: Planned): Answer =>
+  sameFingerprint(planned, key.locator.fingerprint) ? { isSame: true, method: planned.method } : null;
+
+/** The copy computes the fingerprint that the source has shown to this plan. */
+export const plannedFingerprint = async ({ planned, key, holder, salt }: Planned): Answer =>
+  byFingerprints(planned, (await holder?.device.fingerprint({ key, salt, methods: [planned.method] })) ?? null);
+
+/** The copy computes the fingerprint that its run has recorded. Rejects if the copy is missing or broken. */
+export async function recordedFingerprint(facts: Copy & { readonly recorded: Fingerprint | null }): Answer {
+  const { copy, salt, recorded } = facts;
+  if (recorded === null) return null;
+  const request = { key: copy.key, salt, methods: [recorded.method], byUse: true };
+  return byFingerprints(recorded, await copy.bound.device.fingerprint(request));
+}
+
+/** The copy computes the fingerprint that it had when it arrived. A missing or broken copy differs. */
+export async function arrivalFingerprint({ copy, salt }: Copy): Answer {
+  const { fingerprint } = copy.key.locator;
+  return fingerprint && (await byMaterials(copy, [{ fingerprint, salt: Buffer.from(salt).toString('hex') }]));
+}
+
+/** The copy agrees with a fingerprint or a sample that the ledger has of the old key. */
+export const ledgerRecords = ({ old, copy }: Gated): Answer => byMaterials(copy, old.records(copy.bound));
+
+/** A copy without fingerprints answers the challenge that was recorded before its source was switched off. */
+export async function recordedSample({ copy, sampled }: Copy & { readonly sampled: Material | undefined }): Answer {
+  if (sampled?.fingerprint.sample === undefined || !needsChallenge(copy.key.locator, copy.bound)) return null;
+  await requirePresent({ copy });
+  const proof = await byMaterials(copy, [sampled]);
+  return proof && { isSame: proof.isSame, method: 'cross-encrypt' };
+}
+
+/** One key encrypts or wraps random data, and the other key must get that data back. */
+export const challenge = ({ source, copy }: Pair): Answer => crossCompare(source, copy);
+
+/** A challenge whose data and ciphertext are kept as a sample. The step that switches the old key off records it. */
+export async function sampledChallenge({ old, source, copy }: Gated): Answer {
+  const proof = await crossCompare(source, copy);
+  const { fingerprint } = old.record.locator;
+  if (!proof?.isSame || fingerprint === null) return proof;
+  return { ...proof, material: { fingerprint: { ...fingerprint, sample: proof.sample }, salt: old.salt } };
+}
+
+/** A KCV has only 24 bits, so the caller must allow it, as a playbook does with `verify: weak`. */
+export async function kcvIfAllowed({ source, copy, mayBeWeak }: Pair & { readonly mayBeWeak: boolean }): Answer {
+  if (!mayBeWeak) return null;
+  const [one, other] = await Promise.all([source.bound.device.read(source.key), copy.bound.device.read(copy.key)]);
+  return byKcvs(one.kcv, other.kcv);
+}
+
+/** Different KCVs always count. Equal KCVs count only if the old key is switched off and can show nothing better. */
+export async function kcvIfSwitchedOff({ old, copyKcv = null }: Gated): Answer {
+  const proof = byKcvs(old.record.kcv, copyKcv);
+  return proof?.isSame === false || old.isSwitchedOff ? proof : null;
+}
+
+export const otherType = async ({ source, copy }: Pair): Answer =>
+  source.key.locator.type === copy.key.locator.type ? null : { isSame: false, method: 'type' };
+
+export async function missingCopy(facts: Gated): Answer {
+  const record = await readIfThere(facts.copy.bound, facts.copy.key, true);
+  facts.copyKcv = record?.kcv ?? null;
+  return record === null ? { isSame: false, method: 'absence' } : null;
+}
+
+/** Proves nothing, but rejects if the copy is missing. */
+export const requirePresent = ({ copy }: Pick<Copy, 'copy'>): Answer =>
+  copy.bound.device.read(copy.key, { kcv: false }).then(() => null);
+
+/** Proves nothing, but uses the copy once, and rejects if it is incomplete. */
+export const requireUsable = ({ copy, salt }: Copy): Answer =>
+  copy.bound.device.fingerprint({ key: copy.key, salt, methods: FINGERPRINT_METHODS }).then(() => null);

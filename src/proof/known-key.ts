@@ -1,0 +1,105 @@
+/**
+ * A key as it is on its device now, with the records that earlier runs have of it. A key that is switched off computes
+ * no fingerprint, so its records stand in for it. They count only while nothing shows that another key has its name.
+ */
+import type { BoundDevice } from '../device/adapter.ts';
+import { FINGERPRINT_METHODS, type Fingerprint, type FingerprintMethod, sameFingerprint } from '../keys/fingerprint.ts';
+import { type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../keys/key-record.ts';
+import { hasMaterial, type Material, materialOf, refOn, saltBytes } from './material.ts';
+
+type Dated = Readonly<{ by: { readonly salt: string }; at: number }>;
+type Mark = Dated & { readonly fingerprint: Fingerprint };
+type Arrival = Dated & Readonly<{ kind: string; state: string; source: Fingerprint | null; locator: Locator }>;
+
+/** The fields of `KeyEntry` in src/ledger/entry.ts that serve as evidence. */
+interface History extends Readonly<Record<'mark' | 'compared', Mark | undefined>> {
+  readonly arrivals: readonly Arrival[];
+  readonly uses: readonly Usage[];
+  readonly kcv: string | null;
+  readonly isSwitchedOff: boolean;
+}
+
+export const materialIn = ({ by, fingerprint }: Omit<Mark, 'at'>): Material => ({ fingerprint, salt: by.salt });
+
+export class KnownKey<Entry extends History = History> {
+  readonly bound: BoundDevice;
+  /** The caller has just read this record and the fingerprint in its locator. */
+  readonly record: KeyRecord;
+  /** Undefined if the ledger knows nothing about the key. */
+  readonly entry: Entry | undefined;
+  readonly salt: string;
+  readonly #own = new Map<FingerprintMethod, Material | null>();
+
+  constructor(bound: BoundDevice, record: KeyRecord, entry: Entry | undefined, salt: string) {
+    this.bound = bound;
+    this.record = record;
+    this.entry = entry;
+    this.salt = salt;
+    const { fingerprint } = record.locator;
+    if (fingerprint !== null) this.#own.set(fingerprint.method, { fingerprint, salt });
+  }
+
+  get isSwitchedOff(): boolean {
+    return this.entry?.isSwitchedOff === true || usesIn(this.record.attributes).length === 0;
+  }
+
+  /** Returns the fingerprints that the key can compute now, among the methods of the other device. */
+  async *materials(other: BoundDevice): AsyncIterable<Material> {
+    const common = FINGERPRINT_METHODS.filter((method) =>
+      [this.bound, other].every(({ description }) => description.capabilities.fingerprints.includes(method)),
+    );
+    const known = this.record.locator.fingerprint?.method;
+    for (const method of common.toSorted((a, b) => Number(b === known) - Number(a === known))) {
+      if (!this.#own.has(method)) {
+        const request = { key: this.ref, salt: saltBytes(this.salt), methods: [method] };
+        const fingerprint = await this.bound.device.fingerprint(request);
+        this.#own.set(method, fingerprint && { fingerprint, salt: this.salt });
+      }
+      const material = this.#own.get(method);
+      if (material) yield material;
+    }
+  }
+
+  /** True if this is still the key that a run has copied, replaced or packed. Null: there is no evidence. */
+  async wasSourceOf({ by, source }: Pick<Arrival, 'by' | 'source'>): Promise<boolean | null> {
+    const then = source === null ? null : materialIn({ by, fingerprint: source });
+    const isSame = then && (await this.#has(then));
+    if (isSame !== null) return isSame;
+    if (!(await this.#isAsRecorded())) return false;
+    // Runs with a folder share its salt, so their records can be compared with each other.
+    const { mark, kcv = null } = this.entry ?? {};
+    if (then !== null && mark?.by.salt === then.salt && mark.fingerprint.method === then.fingerprint.method)
+      return sameFingerprint(mark.fingerprint, then.fingerprint);
+    return kcv !== null && kcv === this.record.kcv ? true : null;
+  }
+
+  get ref(): KeyRef {
+    return refOn(this.bound, this.record.locator, materialOf(this.record.locator, this.salt));
+  }
+
+  async #has(material: Material): Promise<boolean | null> {
+    const own = material.salt === this.salt ? this.#own.get(material.fingerprint.method) : undefined;
+    if (own === undefined) return await hasMaterial(this.bound, this.record.locator, material);
+    return own && sameFingerprint(own.fingerprint, material.fingerprint);
+  }
+
+  /** False if the key has a use or a fingerprint that the recorded key did not have. Then it is another key. */
+  async #isAsRecorded(): Promise<boolean> {
+    const { entry } = this;
+    if (entry === undefined || usesIn(this.record.attributes).some((use) => !entry.uses.includes(use))) return false;
+    return entry.mark === undefined || (await this.#has(materialIn(entry.mark))) !== false;
+  }
+
+  /** Yields the recorded fingerprints of the key, newest first. Leaves out those of an earlier key with its name. */
+  async *records({ description }: BoundDevice): AsyncIterable<Material> {
+    const { entry } = this;
+    if (entry === undefined || !(await this.#isAsRecorded())) return;
+    const moves = entry.arrivals.flatMap(({ by, at, kind, state, source, locator }) =>
+      kind !== 'successor' && state === 'holds' && source !== null && locator.serial === description.serial
+        ? [{ by, at, fingerprint: source }]
+        : [],
+    );
+    const marks = [entry.compared ?? [], entry.mark ?? []].flat().sort((a, b) => b.at - a.at);
+    for (const mark of [...marks, ...moves]) if ((await this.#has(materialIn(mark))) !== false) yield materialIn(mark);
+  }
+}

@@ -1,0 +1,42 @@
+/**
+ * Decides whether two keys are the same. Each row of the table lists the evidence for one purpose, in the order in
+ * which keyferry tries it. The first answer is final, whether it is "same" or "different". A name proves nothing.
+ */
+import * as by from './evidence.ts';
+
+const EVIDENCE = {
+  /** A plan finds the copy on the target already. Planning uses no private key. */
+  plan: [by.listedFingerprints, by.plannedFingerprint],
+  /** A plan or a run finds a key with the name of the copy, and one of the devices has no fingerprints for it. */
+  namesake: [by.otherType, by.challenge],
+  /** Both keys are at hand, so no record counts. The run must notice a broken copy even if it cannot compare it. */
+  run: [by.freshFingerprints, by.challenge, by.requireUsable, by.kcvIfAllowed],
+
+  /** `verify` begins as the run did. It turns to the records if the source is switched off or gives no answer. */
+  verify: [by.freshFingerprints, by.challenge, by.requireUsable, by.kcvIfAllowed],
+  verifyByRecord: [by.recordedSample, by.recordedFingerprint, by.requirePresent, by.requireUsable],
+
+  /** A rollback deletes the copy, so a KCV is never enough. */
+  rollback: [by.freshFingerprints, by.challenge, by.requireUsable, by.arrivalFingerprint],
+  rollbackByRecord: [by.arrivalFingerprint],
+
+  /** The gate also judges keys that are switched off. They compute nothing, so only records and the KCV are left. */
+  gate: [by.oldKeyFingerprints, by.ledgerRecords, by.missingCopy, by.challenge, by.kcvIfSwitchedOff],
+  /** The device of the copy has no fingerprints. The challenge comes before the records, to get a new sample. */
+  gateByChallenge: [by.oldKeyFingerprints, by.missingCopy, by.sampledChallenge, by.ledgerRecords],
+} as const;
+
+export type Purpose = keyof typeof EVIDENCE;
+type Row<Facts> = readonly ((facts: Facts) => by.Answer)[];
+
+/** Everything that the evidence in a row needs to know. */
+export type FactsFor<For extends Purpose> = (typeof EVIDENCE)[For] extends Row<infer Facts> ? Facts : never;
+
+/** Returns null if no evidence answers. That never means "same". Rejects if a device fails. */
+export async function prove<For extends Purpose>(purpose: For, facts: FactsFor<For>): by.Answer {
+  for (const evidence of EVIDENCE[purpose] as Row<FactsFor<For>>) {
+    const proof = await evidence(facts);
+    if (proof !== null) return proof;
+  }
+  return null;
+}
