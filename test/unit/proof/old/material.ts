@@ -1,0 +1,103 @@
+/** Asks devices whether their keys have certain material now. Nothing here trusts a name. */
+import { randomBytes } from 'node:crypto';
+import type { BoundDevice, ChallengeKind } from '../../../../src/device/adapter.ts';
+import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
+import { type Fingerprint, sameFingerprint } from '../../../../src/keys/fingerprint.ts';
+import type { KeyRecord, KeyRef, Locator } from '../../../../src/keys/key-record.ts';
+
+export interface Material {
+  readonly fingerprint: Fingerprint;
+  /** In hex. */
+  readonly salt: string;
+}
+
+export const saltBytes = (salt: string): Uint8Array => new Uint8Array(Buffer.from(salt, 'hex'));
+
+/** With `material`, the device finds the key among others with the same name. */
+export const refOn = ({ role }: BoundDevice, locator: Locator, material?: Material): KeyRef => ({
+  kind: 'key',
+  device: role,
+  locator: material === undefined ? locator : { ...locator, fingerprint: material.fingerprint },
+  ...(material === undefined ? {} : { salt: material.salt }),
+});
+
+export const hasCode = (error: unknown, code: KeyferryError['code']): boolean =>
+  error instanceof KeyferryError && error.code === code;
+
+/** Returns null if the key cannot compute this kind of fingerprint. A private key must also be able to sign for it. */
+export async function hasMaterial(holder: BoundDevice, locator: Locator, material: Material): Promise<boolean | null> {
+  const { fingerprint, salt } = material;
+  const key = refOn(holder, locator, material);
+  try {
+    const now = await holder.device.fingerprint({
+      key,
+      salt: saltBytes(salt),
+      methods: [fingerprint.method],
+      byUse: true,
+    });
+    if (now !== null) return sameFingerprint(now, fingerprint);
+    if (fingerprint.sample === undefined) return null;
+    const sample = Buffer.from(fingerprint.sample, 'hex');
+    const [data, challenge] = [sample.subarray(0, CHALLENGE_BYTES), sample.subarray(CHALLENGE_BYTES)];
+    return await holder.device.answer({ key, kind: 'encrypt', data, challenge });
+  } catch (error) {
+    if (hasCode(error, 'key-not-found') || hasCode(error, 'verification-failed')) return false;
+    if (hasCode(error, 'key-ambiguous')) return null;
+    throw error;
+  }
+}
+
+/** Returns null if the device says that it has no such key. */
+export async function readIfThere(holder: BoundDevice, key: KeyRef, hasKcv = false): Promise<KeyRecord | null> {
+  try {
+    return await holder.device.read(key, { kcv: hasKcv });
+  } catch (error) {
+    if (hasCode(error, 'key-not-found')) return null;
+    throw error;
+  }
+}
+
+const CHALLENGE_BYTES = 32;
+
+/**
+ * Each block is a random GCM nonce with the counter 1. Its encryption is the GCM tag of an empty message (NIST SP
+ * 800-38D §7.1), so a device that has only GCM can check it too.
+ */
+function challengeBlocks(): Uint8Array {
+  const data = randomBytes(CHALLENGE_BYTES);
+  for (const counter of [12, 28]) data.writeUInt32BE(1, counter);
+  return data;
+}
+
+/** True if only a challenge can compare this key with its copy, because one of the devices has no fingerprint of it. */
+export const needsChallenge = ({ type }: Locator, ...devices: readonly (BoundDevice | undefined)[]): boolean =>
+  type === 'aes' && devices.some((each) => each?.description.capabilities.needsChallenges === true);
+
+interface Side {
+  readonly bound: BoundDevice;
+  readonly key: KeyRef;
+}
+
+/**
+ * For keys without a common fingerprint method: one device encrypts or wraps, and the other one decrypts or unwraps.
+ * Returns null if the keys allow neither.
+ */
+export async function crossCompare(
+  one: Side,
+  other: Side,
+): Promise<{ readonly kind: ChallengeKind; readonly isSame: boolean; readonly sample: string } | null> {
+  for (const kind of ['encrypt', 'wrap'] as const) {
+    for (const [maker, answerer] of [
+      [one, other],
+      [other, one],
+    ] as const) {
+      const offered = kind === 'encrypt' ? challengeBlocks() : randomBytes(16);
+      const result = await maker.bound.device.challenge({ key: maker.key, kind, data: offered });
+      if (result === null) continue;
+      const { data, encrypted: challenge } = 'encrypted' in result ? result : { data: offered, encrypted: result };
+      const isSame = await answerer.bound.device.answer({ key: answerer.key, kind, challenge, data });
+      if (isSame !== null) return { kind, isSame, sample: Buffer.concat([data, challenge]).toString('hex') };
+    }
+  }
+  return null;
+}
