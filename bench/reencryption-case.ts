@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { recordPath, resultPath } from '../src/adapters/files/reencrypted-file.ts';
-import { CALL_BYTES } from '../src/adapters/pkcs11/operations/data-encryption.ts';
+import { CALL_BYTES } from '../src/adapters/pkcs11/jobs/data/data-encryption.ts';
 import type { RunDocument } from '../src/report/documents.ts';
 import { CK, CLASS, type Handle, KEY, PlainModule } from '../test/support/plain-module.ts';
 import { SOFTHSM_MODULE } from '../test/support/softhsm.ts';

@@ -35,7 +35,8 @@ import {
 } from '../../keys/key-record.ts';
 import { objectInWords } from '../../keys/other-object.ts';
 import { PKCS11_ACTIONS } from './actions/actions.ts';
-import { fillToken } from './fill.ts';
+import { cryptData } from './jobs/data/data-encryption.ts';
+import { fillToken } from './jobs/fill.ts';
 import { asKeyferryError } from './module/ckr-errors.ts';
 import type { Handle } from './module/cryptoki.ts';
 import { allCertificates, repeatedCertificates } from './objects/certificates.ts';
@@ -49,7 +50,6 @@ import { otherObjects, unknownObjects } from './objects/other-objects.ts';
 import { spkiOf } from './objects/public-half.ts';
 import { hasUnnamed, isUnfinished } from './objects/unfinished.ts';
 import { answerChallenge, makeChallenge } from './operations/challenge.ts';
-import { cryptData } from './operations/data-encryption.ts';
 import { checkAndFingerprint, checkValue, fingerprintKey } from './operations/fingerprints.ts';
 import { isPair } from './operations/pair-proof.ts';
 import { withLabelLimit } from './probes/label-limit.ts';

@@ -15,11 +15,11 @@ import {
 } from '../../../keys/other-object.ts';
 import { SEALING } from '../../../keys/sealed-fingerprint.ts';
 import { object } from '../../../schema/shape.ts';
+import { withDataKey } from '../jobs/data/rewrap-key.ts';
 import { CKM } from '../module/constants.ts';
 import { hasContent, locateObject, namesakesOf, whyUncopyable } from '../objects/object-store.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 import { otherContent } from './import-object.ts';
-import { withDataKey } from './rewrap-key.ts';
 import { wrappingFacts } from './wrap-key.ts';
 
 const outputs = { content: { type: 'artifact', lifetime: 'run', description: 'The content of the object' } } as const;

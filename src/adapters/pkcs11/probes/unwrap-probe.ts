@@ -8,13 +8,13 @@ import { promisify } from 'node:util';
 import type { ErrorCode } from '../../../errors/codes.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { WrappedPayload } from '../../../keys/wrapped-key.ts';
+import { transportPair } from '../jobs/plaintext/clear-transport.ts';
 import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
 import { asKeyferryError, isUnexplained } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKO } from '../module/constants.ts';
 import { numberOfAlgorithm } from '../objects/key-algorithms.ts';
 import type { Template } from '../objects/template.ts';
 import { unwrap } from '../operations/unwrap.ts';
-import { transportPair } from '../plaintext/clear-transport.ts';
 import type { Token } from '../token.ts';
 import { attempt, discard, KWP_IV, type ResolvedWrap } from './wrap-probe.ts';
 

@@ -11,7 +11,7 @@ import {
   type ChangeArguments,
   isEarlierCopy,
   setAttribute as pkcs11SetAttribute,
-} from '../../../pkcs11/actions/set-attribute.ts';
+} from '../../../pkcs11/jobs/single-keys/set-attribute.ts';
 import { inWords } from '../../../pkcs11/objects/locate.ts';
 import type { ToolKey } from '../admin-tool.ts';
 import { type Administration, adminAction, idOf } from '../administration.ts';

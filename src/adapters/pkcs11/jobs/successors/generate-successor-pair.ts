@@ -5,30 +5,19 @@
  * generate-successor, a key has one successor at most.
  */
 
-import type { Finding } from '../../../device/adapter.ts';
-import { block, done, note } from '../../../device/kit/action.ts';
-import { attributes, key, keyAttributes } from '../../../device/kit/arguments.ts';
-import { CURVE_PARAMETERS } from '../../../keys/curve.ts';
-import { CURVES, type Curve, type KeyAttributes } from '../../../keys/key-record.ts';
-import { spkiSha256 } from '../../../keys/public-key.ts';
-import { type LastingArgsOf, object, withDefault } from '../../../schema/shape.ts';
-import { bytesOf } from '../module/attribute-codec.ts';
-import { CKA } from '../module/constants.ts';
-import { certificatesWithId } from '../objects/certificates.ts';
-import { pkcs11Creation } from '../objects/creation.ts';
-import { inWords } from '../objects/locate.ts';
-import { spkiAt } from '../objects/public-half.ts';
-import { differences } from '../objects/template.ts';
-import { canSign } from '../operations/signature.ts';
-import { successorFindings } from '../probes/key-limits.ts';
-import type { Token } from '../token.ts';
+import type { Finding } from '../../../../device/adapter.ts';
+import { block, done, note } from '../../../../device/kit/action.ts';
+import { attributes, key, keyAttributes } from '../../../../device/kit/arguments.ts';
+import { CURVE_PARAMETERS } from '../../../../keys/curve.ts';
+import { CURVES, type Curve, type KeyAttributes } from '../../../../keys/key-record.ts';
+import { spkiSha256 } from '../../../../keys/public-key.ts';
+import { type LastingArgsOf, object, withDefault } from '../../../../schema/shape.ts';
 import {
   lostRestrictions,
   RESTRICTION_ARGUMENTS,
   restrictionFindings,
   restrictionTemplate,
-} from './arriving-restrictions.ts';
-import { kindOf, namesakeFinding, nameTaken, RENAME, replaceableKey } from './generate-successor.ts';
+} from '../../actions/arriving-restrictions.ts';
 import {
   ecKind,
   generatePair,
@@ -37,7 +26,18 @@ import {
   pairGenerator,
   pairTemplates,
   rsaKind,
-} from './key-pair.ts';
+} from '../../actions/key-pair.ts';
+import { bytesOf } from '../../module/attribute-codec.ts';
+import { CKA } from '../../module/constants.ts';
+import { certificatesWithId } from '../../objects/certificates.ts';
+import { pkcs11Creation } from '../../objects/creation.ts';
+import { inWords } from '../../objects/locate.ts';
+import { spkiAt } from '../../objects/public-half.ts';
+import { differences } from '../../objects/template.ts';
+import { canSign } from '../../operations/signature.ts';
+import { successorFindings } from '../../probes/key-limits.ts';
+import type { Token } from '../../token.ts';
+import { kindOf, namesakeFinding, nameTaken, RENAME, replaceableKey } from './generate-successor.ts';
 
 const input = object({
   like: key('The private key to replace. The new key pair gets its label, id and usage'),

@@ -1,9 +1,9 @@
 /** get-attributes for PKCS#11 tokens. */
-import { getAttributesBy } from '../../../device/kit/get-attributes.ts';
-import { recordOf } from '../objects/key-record.ts';
-import { inWords, locate } from '../objects/locate.ts';
-import { checkValue } from '../operations/fingerprints.ts';
-import type { Token } from '../token.ts';
+import { getAttributesBy } from '../../../../device/kit/get-attributes.ts';
+import { recordOf } from '../../objects/key-record.ts';
+import { inWords, locate } from '../../objects/locate.ts';
+import { checkValue } from '../../operations/fingerprints.ts';
+import type { Token } from '../../token.ts';
 
 export const getAttributes = getAttributesBy<Token>({
   read: (token, ref) =>

@@ -4,27 +4,27 @@
  * connection if keyferry is killed.
  */
 
-import { done } from '../../../device/kit/action.ts';
-import { artifact, key, mechanism } from '../../../device/kit/arguments.ts';
-import { sameFingerprint } from '../../../keys/fingerprint.ts';
-import { spkiFromPem } from '../../../keys/public-key.ts';
-import { isWrappedKey } from '../../../keys/wrapped-key.ts';
-import { type ArgsOf, object, optional } from '../../../schema/shape.ts';
-import { boolAttribute } from '../module/attribute-codec.ts';
-import { isUndecryptable, isUnexplained } from '../module/ckr-errors.ts';
-import { confirmed } from '../module/confirmed-failure.ts';
-import { CKA } from '../module/constants.ts';
-import type { KeyFacts } from '../objects/key-facts.ts';
-import { inWords } from '../objects/locate.ts';
-import { differences, templateOf } from '../objects/template.ts';
-import { fingerprintKey } from '../operations/fingerprints.ts';
-import { isPair } from '../operations/pair-proof.ts';
-import { unwrap } from '../operations/unwrap.ts';
-import { pkcs11Action, type Token } from '../token.ts';
+import { done } from '../../../../device/kit/action.ts';
+import { artifact, key, mechanism } from '../../../../device/kit/arguments.ts';
+import { sameFingerprint } from '../../../../keys/fingerprint.ts';
+import { spkiFromPem } from '../../../../keys/public-key.ts';
+import { isWrappedKey } from '../../../../keys/wrapped-key.ts';
+import { type ArgsOf, object, optional } from '../../../../schema/shape.ts';
+import { arrivingAttributes, mechanismFor, unwrapBlocks } from '../../actions/unwrap-key.ts';
+import { wrappingFacts } from '../../actions/wrap-key.ts';
+import { boolAttribute } from '../../module/attribute-codec.ts';
+import { isUndecryptable, isUnexplained } from '../../module/ckr-errors.ts';
+import { confirmed } from '../../module/confirmed-failure.ts';
+import { CKA } from '../../module/constants.ts';
+import type { KeyFacts } from '../../objects/key-facts.ts';
+import { inWords } from '../../objects/locate.ts';
+import { differences, templateOf } from '../../objects/template.ts';
+import { fingerprintKey } from '../../operations/fingerprints.ts';
+import { isPair } from '../../operations/pair-proof.ts';
+import { unwrap } from '../../operations/unwrap.ts';
+import { pkcs11Action, type Token } from '../../token.ts';
+import { useOnce } from '../data/rewrap-key.ts';
 import { matchSealed } from './compare-sealed.ts';
-import { useOnce } from './rewrap-key.ts';
-import { arrivingAttributes, mechanismFor, unwrapBlocks } from './unwrap-key.ts';
-import { wrappingFacts } from './wrap-key.ts';
 
 const input = object({
   'wrapped-key': artifact(isWrappedKey, 'The wrapped key'),

@@ -5,22 +5,22 @@
  * one.
  */
 
-import type { Finding } from '../../../device/adapter.ts';
-import { inParallel } from '../../../device/in-parallel.ts';
-import { block, done } from '../../../device/kit/action.ts';
-import { REQUIRE_SUCCESSOR } from '../../../device/kit/contracts.ts';
-import { isCertificates } from '../../../formats/certificates/certificates.ts';
-import { KEY_TYPES, type KeyRef, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
-import { type LastingArgsOf, object, optional } from '../../../schema/shape.ts';
-import { bytesOf } from '../module/attribute-codec.ts';
-import { CKA } from '../module/constants.ts';
-import type { Handle } from '../module/cryptoki.ts';
-import { duplicatesOn } from '../objects/duplicates.ts';
-import type { KeyFacts } from '../objects/key-facts.ts';
-import { findByName, inWords } from '../objects/locate.ts';
-import { nameOf, type ObjectName } from '../objects/object-index.ts';
-import { isCertified } from '../objects/public-half.ts';
-import { pkcs11Action, type Token } from '../token.ts';
+import type { Finding } from '../../../../device/adapter.ts';
+import { inParallel } from '../../../../device/in-parallel.ts';
+import { block, done } from '../../../../device/kit/action.ts';
+import { REQUIRE_SUCCESSOR } from '../../../../device/kit/contracts.ts';
+import { isCertificates } from '../../../../formats/certificates/certificates.ts';
+import { KEY_TYPES, type KeyRef, USAGE_ATTRIBUTES } from '../../../../keys/key-record.ts';
+import { type LastingArgsOf, object, optional } from '../../../../schema/shape.ts';
+import { bytesOf } from '../../module/attribute-codec.ts';
+import { CKA } from '../../module/constants.ts';
+import type { Handle } from '../../module/cryptoki.ts';
+import { duplicatesOn } from '../../objects/duplicates.ts';
+import type { KeyFacts } from '../../objects/key-facts.ts';
+import { findByName, inWords } from '../../objects/locate.ts';
+import { nameOf, type ObjectName } from '../../objects/object-index.ts';
+import { isCertified } from '../../objects/public-half.ts';
+import { pkcs11Action, type Token } from '../../token.ts';
 
 const input = object({
   ...REQUIRE_SUCCESSOR.input.fields,

@@ -5,9 +5,9 @@
  * loses nothing.
  */
 
-import type { ActionResult, Finding } from '../../../device/adapter.ts';
-import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/kit/action.ts';
-import { key } from '../../../device/kit/arguments.ts';
+import type { ActionResult, Finding } from '../../../../device/adapter.ts';
+import { ABSENT, ambiguous, applied, block, done, note } from '../../../../device/kit/action.ts';
+import { key } from '../../../../device/kit/arguments.ts';
 import {
   DECRYPTING,
   ENCRYPTING,
@@ -16,12 +16,12 @@ import {
   USAGE_ATTRIBUTES,
   type Usage,
   usesIn,
-} from '../../../keys/key-record.ts';
-import { type ArgsOf, object, required } from '../../../schema/shape.ts';
-import { boolAttribute, CKA_OF } from '../module/attribute-codec.ts';
-import type { Handle } from '../module/cryptoki.ts';
-import { findByName, findInIndex, inWords, locate, lookRepeatedly } from '../objects/locate.ts';
-import { pkcs11Action, type Token } from '../token.ts';
+} from '../../../../keys/key-record.ts';
+import { type ArgsOf, object, required } from '../../../../schema/shape.ts';
+import { boolAttribute, CKA_OF } from '../../module/attribute-codec.ts';
+import type { Handle } from '../../module/cryptoki.ts';
+import { findByName, findInIndex, inWords, locate, lookRepeatedly } from '../../objects/locate.ts';
+import { pkcs11Action, type Token } from '../../token.ts';
 
 /** `encrypt, wrap and sign` */
 const inList = (uses: readonly Usage[]): string => uses.join(', ').replace(/, (?=\w+$)/, ' and ');

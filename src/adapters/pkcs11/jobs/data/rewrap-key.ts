@@ -4,34 +4,29 @@
  * key from the old key of an application to its new key: the first one wraps it under a public key of the second one.
  */
 
-import type { Finding } from '../../../device/adapter.ts';
-import { blocks, done } from '../../../device/kit/action.ts';
-import { artifact, key } from '../../../device/kit/arguments.ts';
-import { possibleDataKeys } from '../../../formats/encrypted-data/data-key.ts';
-import { type Fingerprint, type FingerprintMethod, sameFingerprint } from '../../../keys/fingerprint.ts';
-import { isPublicKey, spkiFromPem } from '../../../keys/public-key.ts';
-import { isWrappedKey, type WrappedKey } from '../../../keys/wrapped-key.ts';
-import { type ArgsOf, object, optional, required } from '../../../schema/shape.ts';
-import { boolAttribute, bytesOf, ckkOf, hexOf, ulongAttribute } from '../module/attribute-codec.ts';
-import { isUndecryptable, isUnexplained } from '../module/ckr-errors.ts';
-import { confirmed } from '../module/confirmed-failure.ts';
-import { CKA, CKK, CKM, CKO, CKR } from '../module/constants.ts';
-import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
-import type { KeyFacts } from '../objects/key-facts.ts';
-import { inWords } from '../objects/locate.ts';
-import { publicNumbers, spkiOf } from '../objects/public-half.ts';
-import { fingerprintKey } from '../operations/fingerprints.ts';
-import { unwrap } from '../operations/unwrap.ts';
-import {
-  type DataKeyMechanism,
-  type Direction,
-  dataKeyMechanism,
-  dataKeyRefusal,
-} from '../probes/data-key-mechanisms.ts';
-import { paddingRefusal } from '../probes/secret-padding.ts';
-import { attempt } from '../probes/wrap-probe.ts';
-import { pkcs11Action, type Token } from '../token.ts';
-import { wrappingFacts } from './wrap-key.ts';
+import type { Finding } from '../../../../device/adapter.ts';
+import { blocks, done } from '../../../../device/kit/action.ts';
+import { artifact, key } from '../../../../device/kit/arguments.ts';
+import { possibleDataKeys } from '../../../../formats/encrypted-data/data-key.ts';
+import { type Fingerprint, type FingerprintMethod, sameFingerprint } from '../../../../keys/fingerprint.ts';
+import { isPublicKey, spkiFromPem } from '../../../../keys/public-key.ts';
+import { isWrappedKey, type WrappedKey } from '../../../../keys/wrapped-key.ts';
+import { type ArgsOf, object, optional, required } from '../../../../schema/shape.ts';
+import { wrappingFacts } from '../../actions/wrap-key.ts';
+import { boolAttribute, bytesOf, ckkOf, hexOf, ulongAttribute } from '../../module/attribute-codec.ts';
+import { isUndecryptable, isUnexplained } from '../../module/ckr-errors.ts';
+import { confirmed } from '../../module/confirmed-failure.ts';
+import { CKA, CKK, CKM, CKO, CKR } from '../../module/constants.ts';
+import { type Attribute, CryptokiError, type Handle } from '../../module/cryptoki.ts';
+import type { KeyFacts } from '../../objects/key-facts.ts';
+import { inWords } from '../../objects/locate.ts';
+import { publicNumbers, spkiOf } from '../../objects/public-half.ts';
+import { fingerprintKey } from '../../operations/fingerprints.ts';
+import { unwrap } from '../../operations/unwrap.ts';
+import { paddingRefusal } from '../../probes/secret-padding.ts';
+import { attempt } from '../../probes/wrap-probe.ts';
+import { pkcs11Action, type Token } from '../../token.ts';
+import { type DataKeyMechanism, type Direction, dataKeyMechanism, dataKeyRefusal } from './data-key-mechanisms.ts';
 
 const input = object({
   'wrapped-key': artifact(isWrappedKey, 'The encrypted data key'),

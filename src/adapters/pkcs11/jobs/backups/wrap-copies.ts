@@ -3,15 +3,15 @@
  * places. The public keys are session objects: the device never stores them.
  */
 
-import { done } from '../../../device/kit/action.ts';
-import { artifact, key, mechanism } from '../../../device/kit/arguments.ts';
-import { isForPlaces, placeValues } from '../../../keys/place-values.ts';
-import { isPublicKey, spkiFromPem } from '../../../keys/public-key.ts';
-import type { WrappedKey } from '../../../keys/wrapped-key.ts';
-import { object, required } from '../../../schema/shape.ts';
-import { pkcs11Action } from '../token.ts';
-import { withPublicKey } from './rewrap-key.ts';
-import { previewWrap, wrapUnder } from './wrap-key.ts';
+import { done } from '../../../../device/kit/action.ts';
+import { artifact, key, mechanism } from '../../../../device/kit/arguments.ts';
+import { isForPlaces, placeValues } from '../../../../keys/place-values.ts';
+import { isPublicKey, spkiFromPem } from '../../../../keys/public-key.ts';
+import type { WrappedKey } from '../../../../keys/wrapped-key.ts';
+import { object, required } from '../../../../schema/shape.ts';
+import { previewWrap, wrapUnder } from '../../actions/wrap-key.ts';
+import { pkcs11Action } from '../../token.ts';
+import { withPublicKey } from '../data/rewrap-key.ts';
 
 export const wrapCopies = pkcs11Action({
   spec: {

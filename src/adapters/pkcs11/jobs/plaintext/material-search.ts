@@ -4,15 +4,15 @@
  * would prevent a second import.
  */
 
-import { inParallel } from '../../../device/in-parallel.ts';
-import { type ClearKey, type ClearMethod, fingerprintClearKey } from '../../../keys/clear-key.ts';
-import { addTo } from '../../../lists-by-key.ts';
-import { isGone } from '../module/ckr-errors.ts';
-import type { Handle } from '../module/cryptoki.ts';
-import { isStill } from '../objects/locate.ts';
-import { type IndexMark, type ObjectName, parseName } from '../objects/object-index.ts';
-import { fingerprintKey, fingerprintMethods } from '../operations/fingerprints.ts';
-import type { Token } from '../token.ts';
+import { inParallel } from '../../../../device/in-parallel.ts';
+import { type ClearKey, type ClearMethod, fingerprintClearKey } from '../../../../keys/clear-key.ts';
+import { addTo } from '../../../../lists-by-key.ts';
+import { isGone } from '../../module/ckr-errors.ts';
+import type { Handle } from '../../module/cryptoki.ts';
+import { isStill } from '../../objects/locate.ts';
+import { type IndexMark, type ObjectName, parseName } from '../../objects/object-index.ts';
+import { fingerprintKey, fingerprintMethods } from '../../operations/fingerprints.ts';
+import type { Token } from '../../token.ts';
 
 const METHODS: readonly ClearMethod[] = ['encrypt-ecb', 'decrypt-ecb', 'wrap-kw'];
 const SEARCHES = new WeakMap<Token, MaterialSearch>();

@@ -4,15 +4,15 @@
  * of a piece is the IV of the next piece.
  */
 
-import type { CryptRequest, CryptResult } from '../../../device/adapter.ts';
-import { allOf } from '../../../device/in-parallel.ts';
-import { bulkBytes, discardBytes } from '../../../device/kit/bulk-bytes.ts';
-import { DATA_CIPHERS, type DataCipherName, GCM_TAG_BYTES } from '../../../formats/encrypted-data/data-cipher.ts';
-import { isUnexplained } from '../module/ckr-errors.ts';
-import { confirmed } from '../module/confirmed-failure.ts';
-import { CKM, CKR } from '../module/constants.ts';
-import { CryptokiError, type Handle, type Mechanism } from '../module/cryptoki.ts';
-import type { Token } from '../token.ts';
+import type { CryptRequest, CryptResult } from '../../../../device/adapter.ts';
+import { allOf } from '../../../../device/in-parallel.ts';
+import { bulkBytes, discardBytes } from '../../../../device/kit/bulk-bytes.ts';
+import { DATA_CIPHERS, type DataCipherName, GCM_TAG_BYTES } from '../../../../formats/encrypted-data/data-cipher.ts';
+import { isUnexplained } from '../../module/ckr-errors.ts';
+import { confirmed } from '../../module/confirmed-failure.ts';
+import { CKM, CKR } from '../../module/constants.ts';
+import { CryptokiError, type Handle, type Mechanism } from '../../module/cryptoki.ts';
+import type { Token } from '../../token.ts';
 
 const MECHANISMS: Readonly<Record<DataCipherName, number>> = {
   'aes-gcm': CKM.AES_GCM,

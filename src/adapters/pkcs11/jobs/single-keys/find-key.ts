@@ -3,16 +3,16 @@
  * by their id in hex.
  */
 
-import { block, done } from '../../../device/kit/action.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { opensBackup, withoutBackupMark } from '../../../keys/backup-mark.ts';
-import { formsOfKey, formsOfName } from '../../../keys/key-name.ts';
-import { labelHex } from '../../../keys/key-record.ts';
-import { addTo } from '../../../lists-by-key.ts';
-import { object, required } from '../../../schema/shape.ts';
-import { inWords } from '../objects/locate.ts';
-import { type IndexMark, type ObjectIndex, type ObjectName, parseName } from '../objects/object-index.ts';
-import { pkcs11Action, type Token } from '../token.ts';
+import { block, done } from '../../../../device/kit/action.ts';
+import { KeyferryError } from '../../../../errors/keyferry-error.ts';
+import { opensBackup, withoutBackupMark } from '../../../../keys/backup-mark.ts';
+import { formsOfKey, formsOfName } from '../../../../keys/key-name.ts';
+import { labelHex } from '../../../../keys/key-record.ts';
+import { addTo } from '../../../../lists-by-key.ts';
+import { object, required } from '../../../../schema/shape.ts';
+import { inWords } from '../../objects/locate.ts';
+import { type IndexMark, type ObjectIndex, type ObjectName, parseName } from '../../objects/object-index.ts';
+import { pkcs11Action, type Token } from '../../token.ts';
 
 /**
  * Finds keys by the forms of their labels and ids. A run looks for a key after each one that it has created, so only

@@ -4,16 +4,12 @@
  * a second call with the same label finds the first key.
  */
 import { createHash } from 'node:crypto';
-import type { Finding } from '../../../device/adapter.ts';
-import { block, done, note } from '../../../device/kit/action.ts';
-import { key, label } from '../../../device/kit/arguments.ts';
-import { CREATES_KEY } from '../../../device/kit/create-object.ts';
-import { labelHex, locatorName } from '../../../keys/key-record.ts';
-import { type LastingArgsOf, object } from '../../../schema/shape.ts';
-import { pkcs11Creation } from '../objects/creation.ts';
-import { labelUses, nameOf, type ObjectName } from '../objects/object-index.ts';
-import { differences } from '../objects/template.ts';
-import type { Token } from '../token.ts';
+import type { Finding } from '../../../../device/adapter.ts';
+import { block, done, note } from '../../../../device/kit/action.ts';
+import { key, label } from '../../../../device/kit/arguments.ts';
+import { CREATES_KEY } from '../../../../device/kit/create-object.ts';
+import { labelHex, locatorName } from '../../../../keys/key-record.ts';
+import { type LastingArgsOf, object } from '../../../../schema/shape.ts';
 import {
   generateSecretKey,
   generationProblem,
@@ -21,7 +17,11 @@ import {
   type NewSecretKey,
   NO_USAGE,
   secretKeyTemplate,
-} from './generate-key.ts';
+} from '../../actions/generate-key.ts';
+import { pkcs11Creation } from '../../objects/creation.ts';
+import { labelUses, nameOf, type ObjectName } from '../../objects/object-index.ts';
+import { differences } from '../../objects/template.ts';
+import type { Token } from '../../token.ts';
 
 const input = object({ like: key('The key of the service that will get the new material'), label });
 type Args = LastingArgsOf<typeof input>;

@@ -4,16 +4,16 @@
  * RSA-OAEP, wrap-probe.ts has done that when the device was opened.
  */
 import { createCipheriv } from 'node:crypto';
-import { type DataKeyAlgorithmName, dataKeyAlgorithm } from '../../../formats/encrypted-data/data-key.ts';
-import { PROBE_BLOCKS, PROBE_SESSION_KEY } from '../../../keys/fingerprint.ts';
-import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
-import { CKA, CKF_MECHANISM, CKK, CKM, CKO } from '../module/constants.ts';
-import type { Attribute, Handle, Mechanism } from '../module/cryptoki.ts';
-import type { KeyFacts } from '../objects/key-facts.ts';
-import { inWords } from '../objects/locate.ts';
-import { createSessionKey } from '../operations/session-keys.ts';
-import type { Token } from '../token.ts';
-import { attempt, discard, type ResolvedWrap } from './wrap-probe.ts';
+import { type DataKeyAlgorithmName, dataKeyAlgorithm } from '../../../../formats/encrypted-data/data-key.ts';
+import { PROBE_BLOCKS, PROBE_SESSION_KEY } from '../../../../keys/fingerprint.ts';
+import { boolAttribute, ulongAttribute } from '../../module/attribute-codec.ts';
+import { CKA, CKF_MECHANISM, CKK, CKM, CKO } from '../../module/constants.ts';
+import type { Attribute, Handle, Mechanism } from '../../module/cryptoki.ts';
+import type { KeyFacts } from '../../objects/key-facts.ts';
+import { inWords } from '../../objects/locate.ts';
+import { createSessionKey } from '../../operations/session-keys.ts';
+import { attempt, discard, type ResolvedWrap } from '../../probes/wrap-probe.ts';
+import type { Token } from '../../token.ts';
 
 export type DataKeyMechanism = Pick<ResolvedWrap, 'name' | 'mechanism' | 'valueLenOnUnwrap'>;
 export type Direction = 'wrap' | 'unwrap';

@@ -3,17 +3,17 @@
  * already says so.
  */
 
-import type { ActionResult, Finding, Violation } from '../../../device/adapter.ts';
-import { ABSENT, ambiguous, applied, block, done } from '../../../device/kit/action.ts';
-import { key } from '../../../device/kit/arguments.ts';
-import { attributeFromKebab, type KeyRef, kebabName, labelHex } from '../../../keys/key-record.ts';
-import { type ArgsOf, object, optional, required } from '../../../schema/shape.ts';
-import { boolAttribute, boolOf, bytesOf, CKA_OF } from '../module/attribute-codec.ts';
-import { CKA } from '../module/constants.ts';
-import type { Attribute, Handle } from '../module/cryptoki.ts';
-import { findByName, inWords, locate, lookRepeatedly } from '../objects/locate.ts';
-import type { ObjectName } from '../objects/object-index.ts';
-import { pkcs11Action, type Token } from '../token.ts';
+import type { ActionResult, Finding, Violation } from '../../../../device/adapter.ts';
+import { ABSENT, ambiguous, applied, block, done } from '../../../../device/kit/action.ts';
+import { key } from '../../../../device/kit/arguments.ts';
+import { attributeFromKebab, type KeyRef, kebabName, labelHex } from '../../../../keys/key-record.ts';
+import { type ArgsOf, object, optional, required } from '../../../../schema/shape.ts';
+import { boolAttribute, boolOf, bytesOf, CKA_OF } from '../../module/attribute-codec.ts';
+import { CKA } from '../../module/constants.ts';
+import type { Attribute, Handle } from '../../module/cryptoki.ts';
+import { findByName, inWords, locate, lookRepeatedly } from '../../objects/locate.ts';
+import type { ObjectName } from '../../objects/object-index.ts';
+import { pkcs11Action, type Token } from '../../token.ts';
 
 /** Attributes that PKCS#11 allows to change. The device decides which new values it accepts, and from whom. */
 const CHANGEABLE = [

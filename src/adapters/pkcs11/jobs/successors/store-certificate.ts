@@ -4,15 +4,16 @@
  * too, except roots, which everybody must get from a trusted place.
  */
 import { createHash, X509Certificate } from 'node:crypto';
-import type { Finding } from '../../../device/adapter.ts';
-import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
-import { contentOf, elementsOf } from '../../../encoding/der.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
-import { certificatesOfPkcs7 } from '../../../formats/certificates/pkcs7.ts';
-import { labelHex } from '../../../keys/key-record.ts';
-import { object, path, required } from '../../../schema/shape.ts';
-import { pemFrom, readRegularFile } from '../../../storage/read-file.ts';
+import type { Finding } from '../../../../device/adapter.ts';
+import { ABSENT, applied, block, done, note } from '../../../../device/kit/action.ts';
+import { contentOf, elementsOf } from '../../../../encoding/der.ts';
+import { KeyferryError } from '../../../../errors/keyferry-error.ts';
+import { certificateFields } from '../../../../formats/certificates/certificate-fields.ts';
+import { certificatesOfPkcs7 } from '../../../../formats/certificates/pkcs7.ts';
+import { labelHex } from '../../../../keys/key-record.ts';
+import { object, path, required } from '../../../../schema/shape.ts';
+import { pemFrom, readRegularFile } from '../../../../storage/read-file.ts';
+import { imported } from '../../actions/certificates.ts';
 import {
   allCertificates,
   certificateName,
@@ -20,13 +21,12 @@ import {
   digestOf,
   inTurn,
   nameIn,
-} from '../objects/certificates.ts';
-import type { KeyFacts } from '../objects/key-facts.ts';
-import { inWords } from '../objects/locate.ts';
-import { privateKeyOf } from '../objects/public-half.ts';
-import { certificateRefusal } from '../probes/certificate-probe.ts';
-import { pkcs11Action, type Token } from '../token.ts';
-import { imported } from './certificates.ts';
+} from '../../objects/certificates.ts';
+import type { KeyFacts } from '../../objects/key-facts.ts';
+import { inWords } from '../../objects/locate.ts';
+import { privateKeyOf } from '../../objects/public-half.ts';
+import { certificateRefusal } from '../../probes/certificate-probe.ts';
+import { pkcs11Action, type Token } from '../../token.ts';
 
 interface KeyCertificate {
   readonly certificate: X509Certificate;

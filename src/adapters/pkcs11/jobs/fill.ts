@@ -3,20 +3,20 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import type { FillRequest, PairType } from '../../device/adapter.ts';
-import { inParallel } from '../../device/in-parallel.ts';
-import { withSignature } from '../../formats/certificates/certificate-request.ts';
-import { certificateToSign } from '../../formats/certificates/sample-certificate.ts';
-import { type KeyType, labelHex } from '../../keys/key-record.ts';
-import { ecKind, generatePair, type NewPair, pairAttributes, pairGenerator, rsaKind } from './actions/key-pair.ts';
-import { ulongAttribute } from './module/attribute-codec.ts';
-import { CKA, CKM } from './module/constants.ts';
-import { CryptokiError } from './module/cryptoki.ts';
-import { createCertificate } from './objects/certificates.ts';
-import { spkiAt } from './objects/public-half.ts';
-import { templateOf } from './objects/template.ts';
-import { canSign, sign } from './operations/signature.ts';
-import type { Token } from './token.ts';
+import type { FillRequest, PairType } from '../../../device/adapter.ts';
+import { inParallel } from '../../../device/in-parallel.ts';
+import { withSignature } from '../../../formats/certificates/certificate-request.ts';
+import { certificateToSign } from '../../../formats/certificates/sample-certificate.ts';
+import { type KeyType, labelHex } from '../../../keys/key-record.ts';
+import { ecKind, generatePair, type NewPair, pairAttributes, pairGenerator, rsaKind } from '../actions/key-pair.ts';
+import { ulongAttribute } from '../module/attribute-codec.ts';
+import { CKA, CKM } from '../module/constants.ts';
+import { CryptokiError } from '../module/cryptoki.ts';
+import { createCertificate } from '../objects/certificates.ts';
+import { spkiAt } from '../objects/public-half.ts';
+import { templateOf } from '../objects/template.ts';
+import { canSign, sign } from '../operations/signature.ts';
+import type { Token } from '../token.ts';
 
 type SecretType = Exclude<FillRequest['type'], PairType>;
 

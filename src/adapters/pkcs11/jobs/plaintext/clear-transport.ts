@@ -13,16 +13,16 @@ import {
   publicEncrypt,
 } from 'node:crypto';
 import { promisify } from 'node:util';
-import type { ClearKey } from '../../../keys/clear-key.ts';
-import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
-import { CKA, CKR } from '../module/constants.ts';
-import { CryptokiError, type Handle } from '../module/cryptoki.ts';
-import type { KeyFacts } from '../objects/key-facts.ts';
-import { spkiAt } from '../objects/public-half.ts';
-import type { Template } from '../objects/template.ts';
-import { unwrap } from '../operations/unwrap.ts';
-import { type ResolvedWrap, wrappingKeyTemplate } from '../probes/wrap-probe.ts';
-import type { Token } from '../token.ts';
+import type { ClearKey } from '../../../../keys/clear-key.ts';
+import { boolAttribute, ulongAttribute } from '../../module/attribute-codec.ts';
+import { CKA, CKR } from '../../module/constants.ts';
+import { CryptokiError, type Handle } from '../../module/cryptoki.ts';
+import type { KeyFacts } from '../../objects/key-facts.ts';
+import { spkiAt } from '../../objects/public-half.ts';
+import type { Template } from '../../objects/template.ts';
+import { unwrap } from '../../operations/unwrap.ts';
+import { type ResolvedWrap, wrappingKeyTemplate } from '../../probes/wrap-probe.ts';
+import type { Token } from '../../token.ts';
 
 const BITS = 2048;
 

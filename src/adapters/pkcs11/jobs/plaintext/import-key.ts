@@ -4,12 +4,12 @@
  * with that of the bytes, and never imports the same key twice.
  */
 
-import type { ActionCall, Finding, Violation } from '../../../device/adapter.ts';
-import { block, blocksOnError, done, note, type Source } from '../../../device/kit/action.ts';
-import { attributes, id, keyAttributes, optionalKey } from '../../../device/kit/arguments.ts';
-import { isLater } from '../../../device/kit/check-arguments.ts';
-import { IMPORT_KEY } from '../../../device/kit/create-object.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import type { ActionCall, Finding, Violation } from '../../../../device/adapter.ts';
+import { block, blocksOnError, done, note, type Source } from '../../../../device/kit/action.ts';
+import { attributes, id, keyAttributes, optionalKey } from '../../../../device/kit/arguments.ts';
+import { isLater } from '../../../../device/kit/check-arguments.ts';
+import { IMPORT_KEY } from '../../../../device/kit/create-object.ts';
+import { KeyferryError } from '../../../../errors/keyferry-error.ts';
 import {
   CLEAR_KEY_TYPES,
   type ClearKey,
@@ -18,30 +18,30 @@ import {
   checkValueOfClearKey,
   fingerprintClearKey,
   isClearKey,
-} from '../../../keys/clear-key.ts';
-import { type KeyAttributes, labelHex } from '../../../keys/key-record.ts';
-import { type LastingArgsOf, object, optional, path } from '../../../schema/shape.ts';
-import { bytesOf } from '../module/attribute-codec.ts';
-import { CKA } from '../module/constants.ts';
-import { nameFor, pkcs11Creation, type Target } from '../objects/creation.ts';
-import { duplicatesOn } from '../objects/duplicates.ts';
-import { inWords } from '../objects/locate.ts';
-import { differences, templateOf } from '../objects/template.ts';
-import { TRANSIT_KEK } from '../objects/wrapping-attributes.ts';
-import { fingerprintKey, fingerprintMethods } from '../operations/fingerprints.ts';
-import { importClearKey, transportIn, transportPair } from '../plaintext/clear-transport.ts';
-import { readKeyFile, requireFit } from '../plaintext/key-file.ts';
-import { materialOn } from '../plaintext/material-search.ts';
-import { tripleDesFindings } from '../probes/key-limits.ts';
-import { pkcs11Action, type Token } from '../token.ts';
+} from '../../../../keys/clear-key.ts';
+import { type KeyAttributes, labelHex } from '../../../../keys/key-record.ts';
+import { type LastingArgsOf, object, optional, path } from '../../../../schema/shape.ts';
 import {
   lostRestrictions,
   RESTRICTION_ARGUMENTS,
   restrictionFindings,
   restrictionTemplate,
-} from './arriving-restrictions.ts';
-import { keep, keptFindings, keyDifferences, protectionOf } from './arriving-traits.ts';
-import { NO_USAGE } from './generate-key.ts';
+} from '../../actions/arriving-restrictions.ts';
+import { keep, keptFindings, keyDifferences, protectionOf } from '../../actions/arriving-traits.ts';
+import { NO_USAGE } from '../../actions/generate-key.ts';
+import { bytesOf } from '../../module/attribute-codec.ts';
+import { CKA } from '../../module/constants.ts';
+import { nameFor, pkcs11Creation, type Target } from '../../objects/creation.ts';
+import { duplicatesOn } from '../../objects/duplicates.ts';
+import { inWords } from '../../objects/locate.ts';
+import { differences, templateOf } from '../../objects/template.ts';
+import { TRANSIT_KEK } from '../../objects/wrapping-attributes.ts';
+import { fingerprintKey, fingerprintMethods } from '../../operations/fingerprints.ts';
+import { tripleDesFindings } from '../../probes/key-limits.ts';
+import { pkcs11Action, type Token } from '../../token.ts';
+import { importClearKey, transportIn, transportPair } from './clear-transport.ts';
+import { readKeyFile, requireFit } from './key-file.ts';
+import { materialOn } from './material-search.ts';
 
 const NO_TRANSPORT = 'cannot import a key in plaintext, because it cannot unwrap with RSA-OAEP';
 const NOT_COMPARED =

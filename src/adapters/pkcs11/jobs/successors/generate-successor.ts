@@ -5,33 +5,33 @@
  * src/plan/namesakes.ts decides whether that key is the successor.
  */
 
-import type { Finding, Outputs } from '../../../device/adapter.ts';
-import { block, done, note } from '../../../device/kit/action.ts';
-import { attributes, key, keyAttributes } from '../../../device/kit/arguments.ts';
-import { CREATES_KEY } from '../../../device/kit/create-object.ts';
-import { type KeyAttributes, type KeyRecord, type KeyRef, type KeyType, usageOf } from '../../../keys/key-record.ts';
-import { addTo } from '../../../lists-by-key.ts';
-import { type LastingArgsOf, object, withDefault } from '../../../schema/shape.ts';
-import type { Handle } from '../module/cryptoki.ts';
-import { pkcs11Creation } from '../objects/creation.ts';
-import { inWords } from '../objects/locate.ts';
-import { nameOf, type ObjectIndex, type ObjectName, parseName } from '../objects/object-index.ts';
-import { differences } from '../objects/template.ts';
-import { successorFindings } from '../probes/key-limits.ts';
-import type { Token } from '../token.ts';
+import type { Finding, Outputs } from '../../../../device/adapter.ts';
+import { block, done, note } from '../../../../device/kit/action.ts';
+import { attributes, key, keyAttributes } from '../../../../device/kit/arguments.ts';
+import { CREATES_KEY } from '../../../../device/kit/create-object.ts';
+import { type KeyAttributes, type KeyRecord, type KeyRef, type KeyType, usageOf } from '../../../../keys/key-record.ts';
+import { addTo } from '../../../../lists-by-key.ts';
+import { type LastingArgsOf, object, withDefault } from '../../../../schema/shape.ts';
 import {
   lostRestrictions,
   RESTRICTION_ARGUMENTS,
   restrictionFindings,
   restrictionTemplate,
-} from './arriving-restrictions.ts';
+} from '../../actions/arriving-restrictions.ts';
 import {
   generateSecretKey,
   generationProblem,
   type NewSecretKey,
   NO_USAGE,
   secretKeyTemplate,
-} from './generate-key.ts';
+} from '../../actions/generate-key.ts';
+import type { Handle } from '../../module/cryptoki.ts';
+import { pkcs11Creation } from '../../objects/creation.ts';
+import { inWords } from '../../objects/locate.ts';
+import { nameOf, type ObjectIndex, type ObjectName, parseName } from '../../objects/object-index.ts';
+import { differences } from '../../objects/template.ts';
+import { successorFindings } from '../../probes/key-limits.ts';
+import type { Token } from '../../token.ts';
 
 const SAME = 'same';
 

@@ -5,14 +5,14 @@
  * permissions counts, because another error proves nothing. All temporary keys are destroyed, whatever the device does.
  */
 
-import { block, done } from '../../../device/kit/action.ts';
-import { key, mechanism } from '../../../device/kit/arguments.ts';
-import { object, required } from '../../../schema/shape.ts';
-import { boolAttribute, CKA_OF, CKO_OF, ulongAttribute } from '../module/attribute-codec.ts';
-import { CKA, CKK, CKM, CKR, ckrName } from '../module/constants.ts';
-import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
-import { inWords, locate } from '../objects/locate.ts';
-import { pkcs11Action, type Token } from '../token.ts';
+import { block, done } from '../../../../device/kit/action.ts';
+import { key, mechanism } from '../../../../device/kit/arguments.ts';
+import { object, required } from '../../../../schema/shape.ts';
+import { boolAttribute, CKA_OF, CKO_OF, ulongAttribute } from '../../module/attribute-codec.ts';
+import { CKA, CKK, CKM, CKR, ckrName } from '../../module/constants.ts';
+import { type Attribute, CryptokiError, type Handle } from '../../module/cryptoki.ts';
+import { inWords, locate } from '../../objects/locate.ts';
+import { pkcs11Action, type Token } from '../../token.ts';
 
 /** Errors that say that the key does not permit the operation (pkcs11-base v2.40 §5.1.6). */
 const BY_PERMISSION: ReadonlySet<number> = new Set([CKR.KEY_FUNCTION_NOT_PERMITTED, CKR.ACTION_PROHIBITED]);

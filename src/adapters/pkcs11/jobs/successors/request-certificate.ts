@@ -6,9 +6,9 @@
 
 import { createPublicKey, verify } from 'node:crypto';
 import { lstat } from 'node:fs/promises';
-import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
-import { key, optionalKey } from '../../../device/kit/arguments.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { ABSENT, applied, block, done, note } from '../../../../device/kit/action.ts';
+import { key, optionalKey } from '../../../../device/kit/arguments.ts';
+import { KeyferryError } from '../../../../errors/keyferry-error.ts';
 import {
   identityFromText,
   identityOf,
@@ -17,19 +17,19 @@ import {
   type SignatureHash,
   signedRequest,
   spkiOfRequest,
-} from '../../../formats/certificates/certificate-request.ts';
-import { isCertificates } from '../../../formats/certificates/certificates.ts';
-import { type KeyRef, labelText } from '../../../keys/key-record.ts';
-import { type LastingArgsOf, object, optional, path, required } from '../../../schema/shape.ts';
-import { readRegularFile } from '../../../storage/read-file.ts';
-import { nameProblem, removeFile, unfinishedName, writeWholeFile } from '../../../storage/write-file.ts';
-import { nameIn } from '../objects/certificates.ts';
-import type { KeyFacts } from '../objects/key-facts.ts';
-import { inWords, locate } from '../objects/locate.ts';
-import { isCertified, spkiOf } from '../objects/public-half.ts';
-import { sign } from '../operations/signature.ts';
-import { pkcs11Action, type Token } from '../token.ts';
-import { newest } from './certificates.ts';
+} from '../../../../formats/certificates/certificate-request.ts';
+import { isCertificates } from '../../../../formats/certificates/certificates.ts';
+import { type KeyRef, labelText } from '../../../../keys/key-record.ts';
+import { type LastingArgsOf, object, optional, path, required } from '../../../../schema/shape.ts';
+import { readRegularFile } from '../../../../storage/read-file.ts';
+import { nameProblem, removeFile, unfinishedName, writeWholeFile } from '../../../../storage/write-file.ts';
+import { newest } from '../../actions/certificates.ts';
+import { nameIn } from '../../objects/certificates.ts';
+import type { KeyFacts } from '../../objects/key-facts.ts';
+import { inWords, locate } from '../../objects/locate.ts';
+import { isCertified, spkiOf } from '../../objects/public-half.ts';
+import { sign } from '../../operations/signature.ts';
+import { pkcs11Action, type Token } from '../../token.ts';
 
 const input = object({
   key: key(

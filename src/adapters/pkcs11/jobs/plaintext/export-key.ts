@@ -4,23 +4,23 @@
  * with the key on the device.
  */
 
-import { block, blocks, done } from '../../../device/kit/action.ts';
-import { key } from '../../../device/kit/arguments.ts';
+import { block, blocks, done } from '../../../../device/kit/action.ts';
+import { key } from '../../../../device/kit/arguments.ts';
 import {
   CLEAR_KEY_TYPES,
   ClearKey,
   type ClearKeyType,
   fingerprintClearKey,
   isClearMethod,
-} from '../../../keys/clear-key.ts';
-import { type KeyRef, usageOf } from '../../../keys/key-record.ts';
-import { object } from '../../../schema/shape.ts';
-import type { KeyFacts } from '../objects/key-facts.ts';
-import { whyNotExportable } from '../objects/key-record.ts';
-import { inWords, locate } from '../objects/locate.ts';
-import { fingerprintKey, fingerprintMethods } from '../operations/fingerprints.ts';
-import { exportClearKey, transportOut } from '../plaintext/clear-transport.ts';
-import { pkcs11Action, type Token } from '../token.ts';
+} from '../../../../keys/clear-key.ts';
+import { type KeyRef, usageOf } from '../../../../keys/key-record.ts';
+import { object } from '../../../../schema/shape.ts';
+import type { KeyFacts } from '../../objects/key-facts.ts';
+import { whyNotExportable } from '../../objects/key-record.ts';
+import { inWords, locate } from '../../objects/locate.ts';
+import { fingerprintKey, fingerprintMethods } from '../../operations/fingerprints.ts';
+import { pkcs11Action, type Token } from '../../token.ts';
+import { exportClearKey, transportOut } from './clear-transport.ts';
 
 const clearType = (facts: KeyFacts): ClearKeyType | undefined =>
   facts.class === 'secret' ? CLEAR_KEY_TYPES.find((type) => type === facts.type) : undefined;

@@ -5,21 +5,26 @@
  * recorded at the arrival of the key counts.
  */
 
-import { block, done, note } from '../../../device/kit/action.ts';
-import { artifact, key, optionalKey } from '../../../device/kit/arguments.ts';
-import { type Fingerprint, fingerprintOf, PROBE_MESSAGE, sameFingerprint } from '../../../keys/fingerprint.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
-import { answerFor, isSealedFingerprint, SEALING, type SealedFingerprint } from '../../../keys/sealed-fingerprint.ts';
-import { object } from '../../../schema/shape.ts';
-import { CKM } from '../module/constants.ts';
-import type { Handle } from '../module/cryptoki.ts';
-import { duplicatesOn } from '../objects/duplicates.ts';
-import { inWords, locate } from '../objects/locate.ts';
-import { nameOf } from '../objects/object-index.ts';
-import { fingerprintKey } from '../operations/fingerprints.ts';
-import { pkcs11Action, type Token } from '../token.ts';
-import { withDataKey } from './rewrap-key.ts';
-import { wrappingFacts } from './wrap-key.ts';
+import { block, done, note } from '../../../../device/kit/action.ts';
+import { artifact, key, optionalKey } from '../../../../device/kit/arguments.ts';
+import { type Fingerprint, fingerprintOf, PROBE_MESSAGE, sameFingerprint } from '../../../../keys/fingerprint.ts';
+import type { KeyRef } from '../../../../keys/key-record.ts';
+import {
+  answerFor,
+  isSealedFingerprint,
+  SEALING,
+  type SealedFingerprint,
+} from '../../../../keys/sealed-fingerprint.ts';
+import { object } from '../../../../schema/shape.ts';
+import { wrappingFacts } from '../../actions/wrap-key.ts';
+import { CKM } from '../../module/constants.ts';
+import type { Handle } from '../../module/cryptoki.ts';
+import { duplicatesOn } from '../../objects/duplicates.ts';
+import { inWords, locate } from '../../objects/locate.ts';
+import { nameOf } from '../../objects/object-index.ts';
+import { fingerprintKey } from '../../operations/fingerprints.ts';
+import { pkcs11Action, type Token } from '../../token.ts';
+import { withDataKey } from '../data/rewrap-key.ts';
 
 /** The length of the fingerprint. */
 const BITS = 256;
