@@ -10,7 +10,6 @@
  *    for its id if ids are unique there. Otherwise the key gets a note.
  */
 
-import { SamePaths } from '../adapters/files/same-path.ts';
 import type { Finding } from '../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
@@ -22,6 +21,7 @@ import { groupBy } from '../lists-by-key.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
+import { SamePaths } from '../storage/same-path.ts';
 import { candidatesFor, noCommonMechanism, refusalsInWords } from './choose-mechanism.ts';
 import { gateFindings, noteRefutation, withNamesakeJudged } from './gate-findings.ts';
 import { mayRun, previewArguments } from './preview-arguments.ts';

@@ -5,11 +5,11 @@
  */
 
 import { writtenFiles } from '../adapters/files/adapter.ts';
-import type { SamePaths } from '../adapters/files/same-path.ts';
 import { arrivalOf } from '../device/action-spec.ts';
 import type { BoundDevice } from '../device/adapter.ts';
 import { isKeyRef, type KeyRecord, renamed } from '../keys/key-record.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
+import type { SamePaths } from '../storage/same-path.ts';
 import { isTemplateKnown, mayRun, previewArguments, templateValue } from './preview-arguments.ts';
 import { isKept } from './routes.ts';
 import type { PreviewContext } from './step-preview.ts';

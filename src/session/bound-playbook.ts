@@ -1,7 +1,7 @@
 /** Prepares a playbook for plan, run, resume and verify: resolves its inputs and opens its devices. */
 
-import type { MovedFiles } from '../adapters/files/moved-files.ts';
 import type { AdapterSpec, BoundDevice, DeviceSettings } from '../device/adapter.ts';
+import type { MovedFiles } from '../device/built-in/moved-files.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { claimDevices, type DeviceClaims } from '../journal/device-claims.ts';
 import type { KeyRecord } from '../keys/key-record.ts';

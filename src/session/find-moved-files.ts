@@ -1,7 +1,7 @@
 /** Finds the files of a recorded run in a project that was moved or copied since. */
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { MovedFiles } from '../adapters/files/moved-files.ts';
+import { MovedFiles } from '../device/built-in/moved-files.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Journal } from '../journal/journal.ts';
 import { listedPath } from '../ledger/manifest-rows.ts';

@@ -1,8 +1,8 @@
 /** Carries out actions on files without a run. */
 
 import { withFiles } from '../../src/adapters/files/adapter.ts';
-import type { FileServices } from '../../src/adapters/files/connection.ts';
 import type { BoundDevice, Device, Outputs } from '../../src/device/adapter.ts';
+import type { FileServices } from '../../src/device/built-in/connection.ts';
 
 type Arguments = Readonly<Record<string, unknown>>;
 

@@ -6,6 +6,10 @@
 
 import type { ActionSpec } from '../../device/action-spec.ts';
 import { type BoundDevice, type Device, isNotYet } from '../../device/adapter.ts';
+import type { FileAction, FileServices, FilesConnection } from '../../device/built-in/connection.ts';
+import type { MovedFiles } from '../../device/built-in/moved-files.ts';
+import { retired } from '../../device/built-in/retired.ts';
+import { SAME_KEY } from '../../device/built-in/same-key.ts';
 import { ActingDevice } from '../../device/kit/acting-device.ts';
 import { ABSENT, specsOf, tableOf } from '../../device/kit/action.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -17,9 +21,7 @@ import { readFile } from './actions/read.ts';
 import { readDataKeyOfFile } from './actions/read-data-key.ts';
 import { reencryptFile } from './actions/reencrypt.ts';
 import { restoreFile } from './actions/restore.ts';
-import { retired } from './actions/retired.ts';
 import { rewrapDataKeyInClear } from './actions/rewrap-in-clear.ts';
-import { SAME_KEY } from './actions/same-key.ts';
 import { showAddress } from './actions/show-address.ts';
 import { shredFile } from './actions/shred.ts';
 import { writeFile } from './actions/write.ts';
@@ -27,8 +29,6 @@ import { writeDataKeyOfFile } from './actions/write-data-key.ts';
 import { writeManifest } from './actions/write-manifest.ts';
 import { writePackage } from './actions/write-package.ts';
 import { writePlaintext } from './actions/write-plaintext.ts';
-import type { FileAction, FileServices, FilesConnection } from './connection.ts';
-import type { MovedFiles } from './moved-files.ts';
 
 const FILE_ACTIONS: readonly FileAction[] = [
   checkFolder,

@@ -5,13 +5,13 @@
  */
 import { createHash } from 'node:crypto';
 import type { ActionResult, Expectation, Forecast, Reconciliation } from '../../device/adapter.ts';
+import type { FileOwner, FilesConnection } from '../../device/built-in/connection.ts';
 import { ABSENT, applied, done } from '../../device/kit/action.ts';
 import { pemBlock } from '../../encoding/pem.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { ClearKey } from '../../keys/clear-key.ts';
 import { readRegularFile, systemReason } from '../../storage/read-file.ts';
 import { isNoSuchFile, removeFile, unfinishedName, writeWholeFile } from '../../storage/write-file.ts';
-import type { FileOwner, FilesConnection } from './connection.ts';
 import { exists } from './key-file.ts';
 
 /** Artifacts are smaller than this. An RSA-8192 blob or a PEM file has a few kilobytes. */

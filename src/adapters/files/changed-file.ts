@@ -4,7 +4,7 @@
  */
 import { realpathSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import type { FileServices } from './connection.ts';
+import type { FileServices } from '../../device/built-in/connection.ts';
 import { type ManifestRow, readManifest } from './manifest.ts';
 import { isFile, originalPath, type ReencryptionRecord } from './reencrypted-file.ts';
 import { CERTAIN, isOldKeySame, LIKELY, tryKey } from './result-proof.ts';

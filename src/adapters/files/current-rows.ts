@@ -5,11 +5,11 @@
  */
 import { realpath, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
+import type { FileServices } from '../../device/built-in/connection.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { formsOfKey, formsOfName } from '../../keys/key-name.ts';
 import { labelText } from '../../keys/key-record.ts';
 import { FileNames } from '../../storage/file-names.ts';
-import type { FileServices } from './connection.ts';
 import type { Manifest, ManifestRow } from './manifest.ts';
 import {
   type Encryption,

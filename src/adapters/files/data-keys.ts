@@ -6,12 +6,12 @@
 import { createHash } from 'node:crypto';
 import type { FileHandle } from 'node:fs/promises';
 import type { ActionCall } from '../../device/adapter.ts';
+import { boundDevice, type FilesConnection } from '../../device/built-in/connection.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
 import { HEAD_BYTES } from '../../formats/encrypted-data/data-key-file.ts';
 import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
 import { isWrappedKey, type WrappedKey } from '../../keys/wrapped-key.ts';
-import { boundDevice, type FilesConnection } from './connection.ts';
 import { dataKeyFile } from './data-key-source.ts';
 import { withoutPadding } from './encrypted-content.ts';
 import type { Encryption, ReencryptionRecord } from './reencrypted-file.ts';

@@ -4,10 +4,10 @@
  */
 import { constants } from 'node:fs';
 import { access, rm } from 'node:fs/promises';
+import type { FileServices } from '../../device/built-in/connection.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { withLock } from '../../storage/lock.ts';
 import { createPrivateFile } from '../../storage/write-file.ts';
-import type { FileServices } from './connection.ts';
 import { resultPath, statIfThere } from './reencrypted-file.ts';
 
 const fileLockPath = (path: string): string => `${resultPath(path)}.keyferry-lock`;

@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
+import type { FileServices, FilesConnection } from '../../device/built-in/connection.ts';
 import { discardBytes } from '../../device/kit/bulk-bytes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import {
@@ -15,7 +16,6 @@ import {
   requireIvLength,
 } from '../../formats/encrypted-data/data-cipher.ts';
 import { ignoreFixedMode, publishFile } from '../../storage/write-file.ts';
-import type { FileServices, FilesConnection } from './connection.ts';
 import { type ContentKey, contentDigest, crypt, decrypted, PIECE_BYTES } from './encrypted-content.ts';
 import {
   type Encryption,

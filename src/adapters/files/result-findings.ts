@@ -4,6 +4,7 @@
  */
 
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
+import type { FileServices, FilesConnection } from '../../device/built-in/connection.ts';
 import { block, note } from '../../device/kit/action.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { DATA_CIPHERS, type DataCipherName, GCM_TAG_BYTES } from '../../formats/encrypted-data/data-cipher.ts';
@@ -20,7 +21,6 @@ import {
 import { isWrappedKey } from '../../keys/wrapped-key.ts';
 import { suggestion } from '../../schema/nearest.ts';
 import { nameProblem } from '../../storage/write-file.ts';
-import type { FileServices, FilesConnection } from './connection.ts';
 import { IN_CLEAR } from './data-key-source.ts';
 import { folderFindings } from './paths.ts';
 import {

@@ -2,11 +2,11 @@
 
 import type { ActionSpec } from '../../device/action-spec.ts';
 import type { ActionCall, ActionResult, Forecast, Outputs, Reconciliation } from '../../device/adapter.ts';
+import type { FilesConnection } from '../../device/built-in/connection.ts';
 import { ABSENT, ambiguous, applied, done } from '../../device/kit/action.ts';
 import { isKeyRef, type KeyRef, locatorName } from '../../keys/key-record.ts';
 import type { LastingArgsOf, ObjectShape } from '../../schema/shape.ts';
 import { text } from './actions/arguments.ts';
-import type { FilesConnection } from './connection.ts';
 import { withFileLock, withoutFileLock } from './file-lock.ts';
 import {
   isFile,

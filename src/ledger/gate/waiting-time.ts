@@ -2,7 +2,7 @@
  * Decides whether a retired key has been unused for long enough. PKCS#11 objects have no time of change, so the waiting
  * time is counted from the run that switched off decryption.
  */
-import type { RetirementVerdict } from '../../adapters/files/connection.ts';
+import type { RetirementVerdict } from '../../device/built-in/connection.ts';
 import { type KeyRecord, usesIn } from '../../keys/key-record.ts';
 import { isOff, type KeyEntry, type SwitchOff } from '../entry.ts';
 import type { Ledger } from '../ledger.ts';

@@ -3,8 +3,8 @@
  * that picks from these values and adds the other parts that it calls. The run's context satisfies all of them.
  */
 
-import type { MovedFiles } from '../../adapters/files/moved-files.ts';
 import type { BoundDevice, Device } from '../../device/adapter.ts';
+import type { MovedFiles } from '../../device/built-in/moved-files.ts';
 import type { Journal } from '../../journal/journal.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
 import type { Playbook } from '../../playbook/model.ts';

@@ -1,7 +1,7 @@
 /** The values that a run gets from its caller, and those that it gives back. */
 
-import type { MovedFiles } from '../../adapters/files/moved-files.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
+import type { MovedFiles } from '../../device/built-in/moved-files.ts';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Counts, SkippedBy, StoredItem } from '../../journal/journal.ts';
 import type { RunStore } from '../../journal/owned-run.ts';

@@ -4,9 +4,9 @@
  */
 
 import type { ActionResult, Finding } from '../../../device/adapter.ts';
+import { type FileServices, fileAction } from '../../../device/built-in/connection.ts';
 import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/kit/action.ts';
 import { object, optional, path, required } from '../../../schema/shape.ts';
-import { type FileServices, fileAction } from '../connection.ts';
 import { withoutFileLock } from '../file-lock.ts';
 import { folderFindings } from '../paths.ts';
 import {

@@ -4,10 +4,10 @@
  */
 import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { fileAction } from '../../../device/built-in/connection.ts';
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
 import { object, path, required } from '../../../schema/shape.ts';
 import { syncToDisk } from '../../../storage/write-file.ts';
-import { fileAction } from '../connection.ts';
 import { withoutFileLock } from '../file-lock.ts';
 import {
   originalPath,

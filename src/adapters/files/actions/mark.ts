@@ -1,10 +1,10 @@
 /** mark renames the file of an imported key, so that the pattern of the next import does not match it. */
 import { rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { fileAction } from '../../../device/built-in/connection.ts';
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
 import { object } from '../../../schema/shape.ts';
 import { syncToDisk } from '../../../storage/write-file.ts';
-import { fileAction } from '../connection.ts';
 import { attempt, exists, failure, requireImported } from '../key-file.ts';
 import { folderFindings } from '../paths.ts';
 import { importedFile, text } from './arguments.ts';

@@ -1,9 +1,9 @@
 /** read-data-key reads the encrypted data key of a file. */
 
+import { fileAction } from '../../../device/built-in/connection.ts';
 import { done } from '../../../device/kit/action.ts';
 import { DATA_KEY_ALGORITHMS } from '../../../formats/encrypted-data/data-key.ts';
 import { object, optional, path, required } from '../../../schema/shape.ts';
-import { fileAction } from '../connection.ts';
 import { dataKeyFindings, dataKeyOutputs, readDataKey } from '../data-key-source.ts';
 import { key } from './arguments.ts';
 

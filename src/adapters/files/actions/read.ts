@@ -1,5 +1,6 @@
 /** read returns a public key, a wrapped key or other public bytes from a file. */
 import { constants } from 'node:fs';
+import { fileAction } from '../../../device/built-in/connection.ts';
 import { block, done } from '../../../device/kit/action.ts';
 import { bytesInFile } from '../../../encoding/text-form.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
@@ -8,7 +9,6 @@ import { WRAP_MECHANISMS } from '../../../keys/wrap-mechanism.ts';
 import { object, optional, path, required } from '../../../schema/shape.ts';
 import { pemFrom, readRegularFile, systemReason } from '../../../storage/read-file.ts';
 import { LARGEST_ARTIFACT_BYTES, readBytes } from '../artifact.ts';
-import { fileAction } from '../connection.ts';
 import { failure } from '../key-file.ts';
 import { canAccess } from '../paths.ts';
 

@@ -3,10 +3,11 @@
  * memory of this process in pieces. The file itself is never changed: the result is written beside it, decrypted again
  * and compared.
  */
+
+import { boundDevice, fileAction } from '../../../device/built-in/connection.ts';
 import { DATA_CIPHERS, type DataCipherName } from '../../../formats/encrypted-data/data-cipher.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object, optional, path, required } from '../../../schema/shape.ts';
-import { boundDevice, fileAction } from '../connection.ts';
 import { oneByOne } from '../encrypted-content.ts';
 import { statIfThere } from '../reencrypted-file.ts';
 import { reencrypt } from '../reencryption.ts';

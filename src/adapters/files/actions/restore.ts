@@ -1,10 +1,10 @@
 /** restore takes a commit back, also one that was interrupted. Runs call it to undo `commit`; playbooks cannot. */
 import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { fileAction } from '../../../device/built-in/connection.ts';
 import { ABSENT, applied, blocks, done } from '../../../device/kit/action.ts';
 import { object, path, required } from '../../../schema/shape.ts';
 import { syncToDisk } from '../../../storage/write-file.ts';
-import { fileAction } from '../connection.ts';
 import { withoutFileLock } from '../file-lock.ts';
 import { isFile, originalPath, readRecord, recordPath, resultPath, statIfThere } from '../reencrypted-file.ts';
 import { alone } from '../results.ts';

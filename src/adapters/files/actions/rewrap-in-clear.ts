@@ -1,8 +1,9 @@
 /**
  * rewrap-in-clear decrypts the data key of a file and encrypts it with a new key, if the devices cannot do this inside.
  */
+
+import { fileAction } from '../../../device/built-in/connection.ts';
 import { object, optional, required } from '../../../schema/shape.ts';
-import { fileAction } from '../connection.ts';
 import { rewrapInClear } from '../data-keys.ts';
 import { dataKeyResultFindings } from '../result-findings.ts';
 import { forecastResult, RESULT, reconcileResult, resultFor } from '../results.ts';

@@ -3,13 +3,13 @@
  * another, who packs the keys.
  */
 
+import { boundDevice, fileAction } from '../../../device/built-in/connection.ts';
 import { done } from '../../../device/kit/action.ts';
 import { artifact, key } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { addressFingerprint } from '../../../keys/address-fingerprint.ts';
 import { isPublicKey, spkiFromPem, spkiSha256 } from '../../../keys/public-key.ts';
 import { object, optional } from '../../../schema/shape.ts';
-import { boundDevice, fileAction } from '../connection.ts';
 import { text } from './arguments.ts';
 
 export const showAddress = fileAction({

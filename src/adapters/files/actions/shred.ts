@@ -5,10 +5,10 @@
  */
 import { rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { fileAction } from '../../../device/built-in/connection.ts';
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
 import { object } from '../../../schema/shape.ts';
 import { syncToDisk } from '../../../storage/write-file.ts';
-import { fileAction } from '../connection.ts';
 import { attempt, exists, requireImported, shredIfThere } from '../key-file.ts';
 import { folderFindings } from '../paths.ts';
 import { importedFile } from './arguments.ts';

@@ -1,8 +1,9 @@
 /**
  * write-data-key writes a file again with another encrypted data key, which the devices have wrapped under the new key.
  */
+
+import { fileAction } from '../../../device/built-in/connection.ts';
 import { object, path, required } from '../../../schema/shape.ts';
-import { fileAction } from '../connection.ts';
 import { writeDataKey } from '../data-keys.ts';
 import { dataKeyResultFindings } from '../result-findings.ts';
 import { forecastResult, RESULT, reconcileResult, resultFor } from '../results.ts';

@@ -3,12 +3,12 @@
  * change, the old manifest is right, and a new one from earlier is deleted.
  */
 import { rm } from 'node:fs/promises';
+import { type FilesConnection, fileAction } from '../../../device/built-in/connection.ts';
 import { ABSENT, block, done } from '../../../device/kit/action.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { object, path, required } from '../../../schema/shape.ts';
 import { systemReason } from '../../../storage/read-file.ts';
 import { writeArtifact } from '../artifact.ts';
-import { type FilesConnection, fileAction } from '../connection.ts';
 import { currentRows, type ManifestFile } from '../current-rows.ts';
 import { attempt, exists, failure } from '../key-file.ts';
 import { changedManifest, readManifest } from '../manifest.ts';

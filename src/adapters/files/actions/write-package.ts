@@ -2,6 +2,7 @@
 import { constants } from 'node:fs';
 import { basename } from 'node:path';
 import type { Finding } from '../../../device/adapter.ts';
+import { type FilesConnection, fileAction } from '../../../device/built-in/connection.ts';
 import { block, done, note } from '../../../device/kit/action.ts';
 import { allowLost, lossFindings } from '../../../device/kit/lost-restrictions.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
@@ -22,7 +23,6 @@ import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { type ArgsOf, object, optional, path, required } from '../../../schema/shape.ts';
 import { pemFrom, readRegularFile } from '../../../storage/read-file.ts';
 import { type FileContent, forecastOf, readBytes, reconcileArtifacts, writeArtifacts } from '../artifact.ts';
-import { type FilesConnection, fileAction } from '../connection.ts';
 import { exists } from '../key-file.ts';
 import { canAccess, folderFindings } from '../paths.ts';
 import { artifact, key, text } from './arguments.ts';

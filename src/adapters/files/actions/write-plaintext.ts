@@ -1,11 +1,11 @@
 /** write-plaintext writes a key in plaintext to a file that only its owner can read. */
 import { lstat, rm } from 'node:fs/promises';
+import { fileAction } from '../../../device/built-in/connection.ts';
 import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { CLEAR_KEY_TYPES, ClearKey, fingerprintClearKey } from '../../../keys/clear-key.ts';
 import { object, path, required } from '../../../schema/shape.ts';
 import { unfinishedName, writeWholeFile } from '../../../storage/write-file.ts';
-import { fileAction } from '../connection.ts';
 import { attempt, contentOf, exists, removeUnfinished, requireContent } from '../key-file.ts';
 import { folderFindings } from '../paths.ts';
 import { artifact, text } from './arguments.ts';

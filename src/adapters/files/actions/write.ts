@@ -1,10 +1,10 @@
 /** write writes a public key, certificates or a wrapped key to a file. */
 
+import { fileAction } from '../../../device/built-in/connection.ts';
 import { block, note } from '../../../device/kit/action.ts';
 import { object, optional, path, required } from '../../../schema/shape.ts';
 import { readRegularFile } from '../../../storage/read-file.ts';
 import { artifactBytes, type FileContent, forecastOf, reconcileArtifacts, writeArtifacts } from '../artifact.ts';
-import { fileAction } from '../connection.ts';
 import { exists } from '../key-file.ts';
 import { folderFindings } from '../paths.ts';
 import { artifact, text } from './arguments.ts';

@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { artifactBytes, writeArtifact as writeBytes } from '../../../../src/adapters/files/artifact.ts';
-import type { FileOwner } from '../../../../src/adapters/files/connection.ts';
+import type { FileOwner } from '../../../../src/device/built-in/connection.ts';
 import { act } from '../../../support/file-actions.ts';
 
 let folder: string;

@@ -3,12 +3,12 @@
  * engine.
  */
 
-import type { BoundDevice } from '../../device/adapter.ts';
-import type { ActingConnection } from '../../device/kit/acting-device.ts';
-import type { Action } from '../../device/kit/action.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { KeyRecord, KeyRef } from '../../keys/key-record.ts';
 import type { ArgsOf, ObjectShape } from '../../schema/shape.ts';
+import type { BoundDevice } from '../adapter.ts';
+import type { ActingConnection } from '../kit/acting-device.ts';
+import type { Action } from '../kit/action.ts';
 
 export interface RetirementVerdict {
   readonly isReady: boolean;

@@ -2,9 +2,9 @@
  * same-key compares two keys. The engine carries it out, because it knows what it has read from the source key already.
  */
 
-import type { ActionSpec } from '../../../device/action-spec.ts';
-import { object, required } from '../../../schema/shape.ts';
-import { key } from './arguments.ts';
+import { key } from '../../adapters/files/actions/arguments.ts';
+import { object, required } from '../../schema/shape.ts';
+import type { ActionSpec } from '../action-spec.ts';
 
 export const SAME_KEY: ActionSpec = {
   name: 'same-key',

@@ -1,7 +1,7 @@
 /** Says which paths mean the same file. */
 import { type Stats, statSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
-import { isNoSuchFile } from '../../storage/write-file.ts';
+import { isNoSuchFile } from './write-file.ts';
 
 /** Gives two paths the same text if they mean the same file. */
 export class SamePaths {

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { SamePaths } from '../../../../src/adapters/files/same-path.ts';
+import { SamePaths } from '../../../src/storage/same-path.ts';
 
 let folder: string;
 beforeAll(() => {

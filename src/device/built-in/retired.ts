@@ -3,12 +3,12 @@
  * usage on again.
  */
 
-import { done } from '../../../device/kit/action.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import type { KeyRecord, KeyRef } from '../../../keys/key-record.ts';
-import { object, required } from '../../../schema/shape.ts';
-import { boundDevice, type FilesConnection, fileAction, type RetirementVerdict } from '../connection.ts';
-import { key } from './arguments.ts';
+import { key } from '../../adapters/files/actions/arguments.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { KeyRecord, KeyRef } from '../../keys/key-record.ts';
+import { object, required } from '../../schema/shape.ts';
+import { done } from '../kit/action.ts';
+import { boundDevice, type FilesConnection, fileAction, type RetirementVerdict } from './connection.ts';
 
 /**
  * A copy that only receipts know may have been lost since. So a receipt has to answer a question that was asked after

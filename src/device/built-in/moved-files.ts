@@ -3,7 +3,7 @@
  * translates those paths just before each call, so that the run works on the files of the project that it is in.
  */
 import { basename, dirname, join } from 'node:path';
-import type { ActionCall, Device, Outputs } from '../../device/adapter.ts';
+import type { ActionCall, Device, Outputs } from '../adapter.ts';
 
 /** The endings of the files that actions write beside a listed file or a manifest. */
 const ENDING = /\.(original|reencrypted|new)$/;
