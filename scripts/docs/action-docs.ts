@@ -3,9 +3,10 @@
  * values that several actions take.
  */
 
-import { BUILT_INS } from '../../src/adapters/files/adapter.ts';
+import { files } from '../../src/adapters/files/adapter.ts';
 import { type ActionSpec, FACTS } from '../../src/device/action-spec.ts';
 import type { Adapter } from '../../src/device/adapter.ts';
+import { BUILT_IN_ROLES, builtInSpecs } from '../../src/device/built-in/built-ins.ts';
 import type { Field, Shape } from '../../src/schema/shape.ts';
 import type { GeneratedFile } from './error-docs.ts';
 import { withGeneratedParts } from './generated-parts.ts';
@@ -41,8 +42,10 @@ export function generateActionDocs(adapters: Readonly<Record<string, Adapter>>):
 }
 
 function builtIns(): Group {
-  const actions = Object.entries(BUILT_INS).flatMap(([role, all]) =>
-    Object.values<{ spec?: ActionSpec } & ActionSpec>(all).map((spec) => [`${role}.${spec.name}`, spec] as const),
+  const actions = BUILT_IN_ROLES.flatMap((role) =>
+    Object.values<{ spec?: ActionSpec } & ActionSpec>(builtInSpecs(role, files)).map(
+      (spec) => [`${role}.${spec.name}`, spec] as const,
+    ),
   );
   return { name: 'built-in', summary: 'These actions need no device in the playbook', actions: new Map(actions) };
 }

@@ -1,8 +1,9 @@
 /** schema/playbook.schema.json: the playbook's shape, and the arguments of every action that a step may name. */
 
-import { BUILT_INS } from '../../src/adapters/files/adapter.ts';
+import { files } from '../../src/adapters/files/adapter.ts';
 import type { ActionSpec } from '../../src/device/action-spec.ts';
 import type { AdapterSpec } from '../../src/device/adapter.ts';
+import { BUILT_IN_ROLES, builtInSpecs } from '../../src/device/built-in/built-ins.ts';
 import { CONTRACTS } from '../../src/device/kit/contracts.ts';
 import { CANARY, PLAYBOOK, STEP } from '../../src/playbook/shape.ts';
 import type { ObjectShape } from '../../src/schema/shape.ts';
@@ -40,14 +41,14 @@ export function generatePlaybookSchema(adapters: AdapterSpecs): GeneratedFile {
  * alternatives.
  */
 function argumentRules(adapters: AdapterSpecs): JsonSchema[] {
-  const builtIn = Object.entries(BUILT_INS).flatMap(([namespace, actions]) =>
-    Object.values(actions).map((spec) => argumentRule(`^${namespace}\\.${spec.name}$`, [spec])),
+  const builtIn = BUILT_IN_ROLES.flatMap((namespace) =>
+    Object.values(builtInSpecs(namespace, files)).map((spec) => argumentRule(`^${namespace}\\.${spec.name}$`, [spec])),
   );
   const byName = new Map<string, ActionSpec[]>();
   for (const adapter of Object.values(adapters)) {
     for (const spec of Object.values(adapter.actions)) byName.set(spec.name, [...(byName.get(spec.name) ?? []), spec]);
   }
-  const namespaces = Object.keys(BUILT_INS).join('|');
+  const namespaces = BUILT_IN_ROLES.join('|');
   const ofDevices = [...byName].map(([name, specs]) => argumentRule(`^(?!(${namespaces})\\.)[^.]+\\.${name}$`, specs));
   return [...builtIn, ...ofDevices];
 }

@@ -2,6 +2,7 @@
  * Collects the problems of a file that people write, so that all of them are reported together, each with its place.
  */
 import type { Diagnostic } from './diagnostic.ts';
+import type { KeyferryError } from './keyferry-error.ts';
 
 /** Lines and columns start at 1. Columns count UTF-16 units, as editors do. */
 export interface SourcePlace {
@@ -47,4 +48,9 @@ export function summarise(what: string, problems: readonly Diagnostic[]): string
   if (first === undefined) return `${what} has problems.`;
   const count = problems.length === 1 ? 'a problem' : `${problems.length} problems, the first`;
   return `${what} has ${count}: line ${first.line}, column ${first.column}: ${first.message}`;
+}
+
+/** Returns the first mistake of a file that cannot be read, as a part of a sentence. */
+export function reasonIn({ message, diagnostics: [first] }: KeyferryError): string {
+  return first === undefined ? message.replace(/\.$/, '') : `line ${first.line} of ${first.file}: ${first.message}`;
 }

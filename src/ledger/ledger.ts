@@ -114,6 +114,11 @@ export class Ledger {
     return this.migrations.filter(({ from }) => from === null || this.#deviceNames.get(serial)?.has(from));
   }
 
+  /** True if any run or migration has a list of files. */
+  get namesFiles(): boolean {
+    return this.files.hasLists || this.migrations.some(({ manifest }) => manifest !== undefined);
+  }
+
   manifestsOf(serial: string): readonly ManifestRows[] {
     return this.migrationsOf(serial).flatMap(({ manifest }) => manifest ?? []);
   }

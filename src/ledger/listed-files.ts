@@ -3,6 +3,8 @@
  * lists that runs have read, and manifest-rows.ts those of today. Other data can exist anywhere, so an old key counts
  * as needed until somebody says in the input `elsewhere` that nothing else needs it.
  */
+
+import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import type { Locator } from '../keys/key-record.ts';
 import { addTo } from '../lists-by-key.ts';
@@ -58,6 +60,8 @@ interface FileList {
 }
 
 export class ListedFiles {
+  /** The session sets this if a run, a migration or the playbook names files. */
+  adapter: FilesAdapter | undefined;
   /** A later run over the same list replaces what earlier runs have read there. */
   readonly #lists = new Map<string, FileList>();
   /** The runs that have written a result for a file, or put it in place, oldest first. */

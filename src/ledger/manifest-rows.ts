@@ -1,8 +1,9 @@
 /** The rows of a manifest as it is on disk now, by the names of their keys. Each row is a need of its key. */
 import { realpathSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { readManifest } from '../adapters/files/manifest.ts';
+import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { reasonIn } from '../errors/problems.ts';
 import { sharedText } from '../keys/compact-record.ts';
 import { formsOfName } from '../keys/key-name.ts';
 import { addTo } from '../lists-by-key.ts';
@@ -25,10 +26,10 @@ export class ManifestRows {
   readonly #namesByForm = new Map<string, string[]>();
   readonly #fileNames = new FileNames();
 
-  constructor(path: string) {
+  constructor(path: string, files: FilesAdapter) {
     this.path = path;
     try {
-      for (const { place, values, problem, mayHideRows } of readManifest(path).rows) {
+      for (const { place, values, problem, mayHideRows } of files.readManifest(path).rows) {
         const { key, path: written, algorithm = '' } = values;
         if (key === undefined || written === undefined || mayHideRows) this.problem ??= problem ?? place;
         else addTo(this.byName, key, { written, algorithm: sharedText(algorithm) });
@@ -68,9 +69,4 @@ export function listedPath(manifest: string, written: string, names: FileNames):
     // The gate reports a file that is missing or cannot be read.
     return path;
   }
-}
-
-/** Returns the first mistake of a file that cannot be read, as a part of a sentence. */
-export function reasonIn({ message, diagnostics: [first] }: KeyferryError): string {
-  return first === undefined ? message.replace(/\.$/, '') : `line ${first.line} of ${first.file}: ${first.message}`;
 }

@@ -4,10 +4,8 @@
  */
 import { existsSync } from 'node:fs';
 import { dirname, isAbsolute, join, relative, resolve, sep } from 'node:path';
-import { readManifest } from '../adapters/files/manifest.ts';
-import { readRecord } from '../adapters/files/reencrypted-file.ts';
-import type { FileRow } from '../adapters/files/source-files.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
+import type { FileRow, FilesAdapter } from '../device/built-in/files-adapter.ts';
+import { orNull } from '../errors/or-error.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import { FileNames } from '../storage/file-names.ts';
 import type { CurrentMigration } from './current-migration.ts';
@@ -20,12 +18,14 @@ export interface Project {
   readonly folders: readonly string[];
   /** The absolute paths of the manifests that its migrations name. */
   readonly manifests: readonly string[];
+  readonly files: FilesAdapter;
 }
 
-export const projectOf = (home: string, migrations: readonly CurrentMigration[]): Project => ({
+export const projectOf = (home: string, migrations: readonly CurrentMigration[], files: FilesAdapter): Project => ({
   home: resolve(home),
   folders: [...new Set([home, ...migrations.map(({ file }) => file)].map((path) => dirname(resolve(path))))],
   manifests: migrations.flatMap(({ manifest }) => manifest?.path ?? []),
+  files,
 });
 
 export const isInside = (folder: string, path: string): boolean => relative(folder, path).split(sep)[0] !== '..';
@@ -43,15 +43,18 @@ export class MovedManifest {
   /** True if the run has recorded this place, or if one of its rows was found there. */
   isProven: boolean;
   readonly #isRecorded: boolean;
+  readonly #files: FilesAdapter;
   readonly #names = new FileNames();
   /** Maps the path in each row to its IV. */
   readonly #rows: ReadonlyMap<string | undefined, string | undefined>;
 
-  constructor(path: string, isRecorded: boolean) {
+  constructor(path: string, isRecorded: boolean, files: FilesAdapter) {
+    this.#files = files;
     this.path = path;
     this.isProven = isRecorded;
     this.#isRecorded = isRecorded;
-    const rows = orNull(() => readManifest(path).rows) ?? [];
+    // The gate reports a manifest or a record that cannot be read.
+    const rows = orNull(() => files.readManifest(path).rows) ?? [];
     this.#rows = new Map(rows.map(({ values }) => [values.path, values.iv?.toLowerCase()]));
   }
 
@@ -65,7 +68,9 @@ export class MovedManifest {
     const iv = values.iv?.toLowerCase();
     // Another manifest can have the same paths, so without a recorded place the IV has to agree too.
     const isSame =
-      this.#isRecorded || this.#rows.get(values.path) === iv || orNull(() => readRecord(path))?.original.iv === iv;
+      this.#isRecorded ||
+      this.#rows.get(values.path) === iv ||
+      orNull(() => this.#files.readRecord(path))?.original.iv === iv;
     this.isProven ||= isSame;
     return isSame ? path : null;
   }
@@ -77,28 +82,18 @@ export class MovedManifest {
  */
 export function movedManifest(
   plan: Pick<PlanHead, 'inputs' | 'stateDirectory' | 'migration'>,
-  { home, folders, manifests }: Project,
+  { home, folders, manifests, files }: Project,
   mayBeCopied = plan.migration !== undefined,
 ): MovedManifest | null {
   const { manifest } = plan.inputs;
   if (typeof manifest !== 'string' || (manifests.includes(manifest) && existsSync(manifest))) return null;
   const recorded = placeToday(plan, home, manifest);
   if (recorded !== undefined && existsSync(recorded))
-    return recorded === manifest ? null : new MovedManifest(recorded, true);
+    return recorded === manifest ? null : new MovedManifest(recorded, true, files);
   // Earlier releases recorded no place, a state directory can stay behind, and data can move within its project.
   if (existsSync(manifest) && (!mayBeCopied || folders.some((folder) => isInside(folder, manifest)))) return null;
   const parts = manifest.split(sep);
   const places = parts.flatMap((_, at) => folders.map((folder) => join(folder, ...parts.slice(at))));
   const found = [...manifests, ...places].find((place) => place !== manifest && existsSync(place));
-  return found === undefined ? null : new MovedManifest(found, false);
-}
-
-/** The gate reports a manifest or a record that cannot be read. */
-function orNull<Result>(read: () => Result): Result | null {
-  try {
-    return read();
-  } catch (error) {
-    if (error instanceof KeyferryError) return null;
-    throw error;
-  }
+  return found === undefined ? null : new MovedManifest(found, false, files);
 }

@@ -29,7 +29,7 @@ import {
 } from './entry.ts';
 import { type Ledger, Sightings } from './ledger.ts';
 import type { FilePlace, SeenRow } from './listed-files.ts';
-import { type MovedManifest, movedManifest, type Project } from './moved-manifest.ts';
+import type { MovedManifest } from './moved-manifest.ts';
 import { objectName } from './record-facts.ts';
 
 export interface RecordedRun extends Pick<Journal, 'run' | 'items' | 'entries'> {
@@ -44,8 +44,8 @@ export interface RecordedRun extends Pick<Journal, 'run' | 'items' | 'entries'> 
 }
 
 /** Runs must be added from the oldest to the newest. The items are not kept, because they would double the memory. */
-export async function addRun(ledger: Ledger, record: RecordedRun, project?: Project): Promise<void> {
-  const facts = new RunFacts(ledger, record, project && movedManifest(record.plan, project));
+export async function addRun(ledger: Ledger, record: RecordedRun, moved: MovedManifest | null = null): Promise<void> {
+  const facts = new RunFacts(ledger, record, moved);
   for await (const stored of record.items()) facts.addItem(stored);
   facts.finish();
 }

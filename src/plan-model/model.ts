@@ -1,9 +1,9 @@
 /** The data of a plan: a playbook with its devices, its inputs and the keys that were found. */
 
 import { basename } from 'node:path';
-import type { FileRow } from '../adapters/files/source-files.ts';
 import type { Fact } from '../device/action-spec.ts';
 import type { BoundDevice, Trust } from '../device/adapter.ts';
+import type { FileRow } from '../device/built-in/files-adapter.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import type { KeyRecord } from '../keys/key-record.ts';

@@ -1,8 +1,8 @@
 /** Finds out what has changed on the devices since a plan was made. */
 
-import type { SourceFile } from '../adapters/files/source-files.ts';
 import { arrivalOf } from '../device/action-spec.ts';
 import type { BoundDevice, Outputs } from '../device/adapter.ts';
+import type { SourceFile } from '../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
 import {

@@ -3,8 +3,8 @@
  * this file, so they ask the gate the same question.
  */
 
-import { FILES } from '../adapters/files/adapter.ts';
 import type { Fact } from '../device/action-spec.ts';
+import { FILES } from '../device/built-in/built-ins.ts';
 import { lossesIn } from '../keys/allowed-losses.ts';
 import { RESTRICTION_NAMES } from '../keys/restrictions.ts';
 import type { KeyQuestion } from '../ledger/gate/gate.ts';
@@ -54,15 +54,16 @@ export function lossOf(step: Step, playbook: Steps): KeyQuestion['loss'] | null 
 export const isGated = (step: Step, playbook: Steps): boolean =>
   step.spec.establishes === 'successor' || lossOf(step, playbook) !== null;
 
+export const hasGatedStep = (playbook: Playbook): boolean => stepsOf(playbook).some((step) => isGated(step, playbook));
+
+const stepsOf = (all: Playbook): readonly Step[] => [...all.prepare, ...all.each, ...all.afterEach, ...all.finally];
+
 /** True if the plan or the run of this playbook depends on what earlier runs have done. */
 export const needsLedger = (playbook: Playbook): boolean =>
   playbook.verify === 'weak' ||
-  [...playbook.prepare, ...playbook.each, ...playbook.afterEach, ...playbook.finally].some(
-    (step) =>
-      isGated(step, playbook) ||
-      step.spec.asksRuns === true ||
-      step.spec.establishes === 'result' ||
-      step.spec.establishes === 'result-in-place',
+  hasGatedStep(playbook) ||
+  stepsOf(playbook).some(
+    ({ spec }) => spec.asksRuns === true || spec.establishes === 'result' || spec.establishes === 'result-in-place',
   );
 
 /** Returns the steps that may run for the item before this one. */

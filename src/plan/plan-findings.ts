@@ -1,7 +1,7 @@
 /** Finds problems that concern the whole plan instead of single keys: steps, devices, approvers and the canary. */
 
-import { COMPARISON } from '../adapters/files/adapter.ts';
 import type { BoundDevice, Finding } from '../device/adapter.ts';
+import { COMPARISON } from '../device/built-in/built-ins.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { EXPOSED, TO_PEOPLE } from '../plan-model/work.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';

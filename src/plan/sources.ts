@@ -4,8 +4,8 @@
  */
 
 import { basename } from 'node:path';
-import { manifestFiles, type SourceFile, sourceFiles } from '../adapters/files/source-files.ts';
 import type { BoundDevice, InventoryQuery, Outputs } from '../device/adapter.ts';
+import type { SourceFile } from '../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { compactRecord } from '../keys/compact-record.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, type KeyRef, type Locator, locatorName } from '../keys/key-record.ts';
@@ -148,12 +148,12 @@ export function itemScope({ path, size, row }: Pick<SourceFile, 'path' | 'size' 
  * path of the manifest. `onProgress` is called with the number of files that were looked up so far.
  */
 export async function itemFiles(
-  over: OverFiles,
+  { adapter, files, isManifest }: OverFiles,
   scope: Scope,
   onProgress?: (count: number) => void,
 ): Promise<{ readonly source: string; readonly files: readonly SourceFile[] }> {
-  const source = String(templateValue(over.files, scope));
+  const source = String(templateValue(files, scope));
   // Inputs of the type `string` reach this point as they were typed.
   const path = source.startsWith('~/') ? expandPath(source, '.') : source;
-  return { source, files: await (over.isManifest ? manifestFiles(path, onProgress) : sourceFiles(path)) };
+  return { source, files: await (isManifest ? adapter.manifestFiles(path, onProgress) : adapter.sourceFiles(path)) };
 }

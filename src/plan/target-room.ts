@@ -4,9 +4,9 @@
  * that `each` creates and does not delete.
  */
 
-import { writtenFiles } from '../adapters/files/adapter.ts';
 import { arrivalOf } from '../device/action-spec.ts';
-import type { BoundDevice } from '../device/adapter.ts';
+import { type BoundDevice, isNotYet } from '../device/adapter.ts';
+import { builtInAction } from '../device/built-in/built-ins.ts';
 import { isKeyRef, type KeyRecord, renamed } from '../keys/key-record.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import type { SamePaths } from '../storage/same-path.ts';
@@ -95,7 +95,7 @@ export interface ArrivalName {
 export function arrivalNames(
   source: KeyRecord | null,
   scope: Scope,
-  { each, devices: roles }: Playbook,
+  { each, devices: roles, files: adapter }: Playbook,
   { targets, files }: Pick<PreviewContext, 'targets'> & { readonly files: SamePaths },
 ): ArrivalName[] {
   const ref = scope.key?.ref;
@@ -104,7 +104,7 @@ export function arrivalNames(
   const names: ArrivalName[] = [];
   for (const step of each) {
     if (!mayRun(step, scope)) continue;
-    for (const path of filesOf(step, scope))
+    for (const path of filesOf(step, scope, adapter))
       names.push({ kind: 'file', value: path, device: 'keyferry', isUnique: true, text: `file ${files.textOf(path)}` });
     const bound = targets.get(step.target);
     if (bound === undefined || record === null) continue;
@@ -134,11 +134,12 @@ const isFile = ({ spec }: Step, argument: string): boolean => {
 };
 
 /** The files that a step writes for this key only, as far as their names are known before the run. */
-function filesOf(step: Step, scope: Scope): readonly string[] {
+function filesOf(step: Step, scope: Scope, adapter: Playbook['files']): readonly string[] {
   const names = (step.spec.unique ?? []).filter((argument) => isFile(step, argument));
   if (names.length === 0) return [];
   const args = previewArguments(step, scope);
-  const files = writtenFiles(step, args);
+  const known = Object.fromEntries(Object.entries(args).filter(([, value]) => !isNotYet(value)));
+  const files = builtInAction(step, adapter)?.writes?.(known) ?? [];
   return files.length > 0 ? files : names.flatMap((name) => (typeof args[name] === 'string' ? [args[name]] : []));
 }
 

@@ -3,17 +3,21 @@
  * among the built-in actions.
  */
 
-import { BUILT_INS } from '../adapters/files/adapter.ts';
 import type { ActionSpec } from '../device/action-spec.ts';
 import type { AdapterSpec } from '../device/adapter.ts';
+import { BUILT_IN_ROLES, builtInSpecs } from '../device/built-in/built-ins.ts';
+import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
 import { CONTRACTS, isContract } from '../device/kit/contracts.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { ACTION_PATTERN } from './shape.ts';
 import { entriesOf, fieldOf, type Problems, type SourceNode, textOf } from './source-tree.ts';
 import { RESERVED_ROLES } from './symbols.ts';
 
-/** Maps roles to adapters. Null if the declaration of the role has an error, which has been reported already. */
-export type Roles = ReadonlyMap<string, AdapterSpec | null>;
+export interface Roles {
+  /** Maps roles to adapters. Null if the declaration of the role has an error, which has been reported already. */
+  readonly devices: ReadonlyMap<string, AdapterSpec | null>;
+  readonly files: FilesAdapter | undefined;
+}
 
 export interface ActionCallSite {
   readonly target: string;
@@ -25,7 +29,7 @@ export function readRoles(
   node: SourceNode | undefined,
   adapters: Readonly<Record<string, AdapterSpec>>,
   problems: Problems,
-): Roles {
+): Roles['devices'] {
   const roles = new Map<string, AdapterSpec | null>();
   for (const { key, keyPlace, value } of entriesOf(node)) {
     if (RESERVED_ROLES.includes(key)) {
@@ -61,14 +65,14 @@ export function readAction(step: SourceNode, roles: Roles, problems: Problems): 
   const dot = text.indexOf('.');
   const target = text.slice(0, dot);
   const action = text.slice(dot + 1);
-  const builtIn = Object.hasOwn(BUILT_INS, target) ? BUILT_INS[target] : undefined;
-  const role = roles.get(target);
+  const builtIn = BUILT_IN_ROLES.includes(target) ? builtInSpecs(target, roles.files) : undefined;
+  const role = roles.devices.get(target);
   if (builtIn === undefined && role === null) return undefined;
   if (builtIn === undefined && role === undefined) {
     problems.add(
       node.place,
       `the playbook has no device ${target}`,
-      suggestion(target, [...roles.keys(), ...Object.keys(BUILT_INS)]),
+      suggestion(target, [...roles.devices.keys(), ...BUILT_IN_ROLES]),
     );
     return undefined;
   }

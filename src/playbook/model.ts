@@ -1,5 +1,6 @@
-/** The data of a checked playbook. It is plain data except for the compiled expressions. */
+/** The data of a checked playbook. It is plain data except for the compiled expressions and the adapter for files. */
 import type { ActionSpec } from '../device/action-spec.ts';
+import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
 import type { ValueType } from '../schema/shape.ts';
 
 export interface Place {
@@ -28,6 +29,8 @@ export interface Playbook {
   readonly document: Json;
   /** Absent for the copy of a playbook in a plan. */
   readonly file?: PlaybookFile;
+  /** The adapter for files. It may be absent if the playbook has neither `items` nor an action on files. */
+  readonly files?: FilesAdapter | undefined;
 }
 
 export interface PlaybookFile {
@@ -52,6 +55,7 @@ export type Over =
     }
   | {
       readonly kind: 'files';
+      readonly adapter: FilesAdapter;
       /** A path. For files of a pattern, its last part may have wildcards. */
       readonly files: Template;
       /** True if `files` names a manifest that lists the files. */

@@ -4,6 +4,8 @@
  */
 
 import type { AdapterSpec } from '../device/adapter.ts';
+import { requireFiles } from '../device/built-in/built-ins.ts';
+import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { decodeText, readSource } from '../storage/text.ts';
@@ -35,34 +37,39 @@ import { parseYaml } from './yaml.ts';
 
 export type AdapterSpecs = Readonly<Record<string, AdapterSpec>>;
 
+interface Loaded {
+  readonly adapters: AdapterSpecs;
+  readonly files?: FilesAdapter | undefined;
+}
+
 const EXPRESSION_KEYS = ['when', 'where', 'stop-when'];
 const PINNED = 'pinned playbook';
 
 /** Loads a playbook from a file. Throws `file-unreadable` or `playbook-invalid`. */
-export function loadPlaybook(path: string, adapters: AdapterSpecs): Playbook {
+export function loadPlaybook(path: string, adapters: AdapterSpecs, files?: FilesAdapter): Playbook {
   const bytes = readSource(path);
   const problems = new Problems();
   const text = decodeText(bytes, path, problems);
   if (text === undefined) throw invalidPlaybook(problems, `The playbook ${path}`);
-  return parsePlaybook({ file: path, text, adapters });
+  return parsePlaybook({ file: path, text, adapters, files });
 }
 
-export function parsePlaybook(options: { file: string; text: string; adapters: AdapterSpecs }): Playbook {
+export function parsePlaybook(options: { file: string; text: string } & Loaded): Playbook {
   const problems = new Problems();
   const root = parseYaml(options.text, { file: options.file, expressionKeys: EXPRESSION_KEYS }, problems);
-  return compile(root, options.adapters, problems, `The playbook ${options.file}`);
+  return compile(root, options, problems, `The playbook ${options.file}`);
 }
 
 /**
  * Parses the copy of a playbook in a plan or journal. This copy has no lines, so problems are reported for the file
  * name `pinned playbook`.
  */
-export function parsePlaybookDocument(document: Json, adapters: AdapterSpecs): Playbook {
-  return compile(fromJson(document, PINNED), adapters, new Problems(), 'The pinned playbook');
+export function parsePlaybookDocument(document: Json, adapters: AdapterSpecs, files?: FilesAdapter): Playbook {
+  return compile(fromJson(document, PINNED), { adapters, files }, new Problems(), 'The pinned playbook');
 }
 
-function compile(root: SourceNode | undefined, adapters: AdapterSpecs, problems: Problems, what: string): Playbook {
-  const playbook = root === undefined ? undefined : compileRoot(root, adapters, problems);
+function compile(root: SourceNode | undefined, loaded: Loaded, problems: Problems, what: string): Playbook {
+  const playbook = root === undefined ? undefined : compileRoot(root, loaded, problems);
   if (playbook === undefined || problems.count > 0) throw invalidPlaybook(problems, what);
   return playbook;
 }
@@ -72,7 +79,7 @@ function invalidPlaybook(problems: Problems, what: string): KeyferryError {
   return new KeyferryError('playbook-invalid', summarise(what, diagnostics), { diagnostics });
 }
 
-function compileRoot(root: SourceNode, adapters: AdapterSpecs, problems: Problems): Playbook | undefined {
+function compileRoot(root: SourceNode, { adapters, files }: Loaded, problems: Problems): Playbook | undefined {
   const [device] = entriesOf(fieldOf(root, 'devices'));
   if (device?.value.kind === 'map' && fieldOf(root, 'playbook') === undefined) {
     problems.add(root.place, 'this is a devices file, not a playbook; pass it with --devices');
@@ -83,7 +90,7 @@ function compileRoot(root: SourceNode, adapters: AdapterSpecs, problems: Problem
     elsewhere: new Set([ARGUMENT, STEP_OR_GROUP, CONDITION, FILE_PATTERN, MANIFEST_PATH]),
   });
   if (root.kind !== 'map') return undefined;
-  const roles = readRoles(fieldOf(root, 'devices'), adapters, problems);
+  const roles = { devices: readRoles(fieldOf(root, 'devices'), adapters, problems), files };
   const inputs = readInputs(fieldOf(root, 'inputs'), problems);
   const steps = new Map<string, StepSymbol>();
   const drafts = BLOCKS.map((block) => draftBlock(root, block, { roles, problems, symbols: steps }));
@@ -101,7 +108,7 @@ function compileRoot(root: SourceNode, adapters: AdapterSpecs, problems: Problem
   return {
     name,
     title: textOf(fieldOf(root, 'title')) ?? name,
-    devices: Object.fromEntries([...roles].map(([role, adapter]) => [role, adapter?.name ?? ''])),
+    devices: Object.fromEntries([...roles.devices].map(([role, adapter]) => [role, adapter?.name ?? ''])),
     inputs: Object.fromEntries([...inputs].filter((entry): entry is [string, InputSpec] => entry[1] !== null)),
     over,
     prepare,
@@ -115,6 +122,7 @@ function compileRoot(root: SourceNode, adapters: AdapterSpecs, problems: Problem
       [...prepare, ...each, ...afterEach, ...last].some((step) => step.exposesPlaintext) ||
       canary?.exposesPlaintext === true,
     document: toJson(root),
+    files,
   };
 }
 
@@ -162,13 +170,19 @@ function readOver(root: SourceNode, roles: Roles, tools: TemplateTools): Over | 
     const files = node === undefined ? undefined : compileTemplate(node, { kind: 'string' }, tools);
     return files === undefined
       ? undefined
-      : { kind: 'files', files, isManifest: manifest !== undefined, place: items.keyPlace };
+      : {
+          kind: 'files',
+          adapter: requireFiles(roles.files),
+          files,
+          isManifest: manifest !== undefined,
+          place: items.keyPlace,
+        };
   }
   if (keys === undefined) return null;
   const fromNode = fieldOf(keys.value, 'from');
   const from = textOf(fromNode);
-  if (from !== undefined && fromNode !== undefined && !roles.has(from)) {
-    tools.problems.add(fromNode.place, `the playbook has no device ${from}`, suggestion(from, roles.keys()));
+  if (from !== undefined && fromNode !== undefined && !roles.devices.has(from)) {
+    tools.problems.add(fromNode.place, `the playbook has no device ${from}`, suggestion(from, roles.devices.keys()));
   }
   const where = compileCondition(fieldOf(keys.value, 'where'), { ...tools, view: { ...INPUTS_ONLY, key: true } });
   if (from === undefined || where === undefined) return undefined;
@@ -204,7 +218,7 @@ function readCanary(root: SourceNode, roles: Roles, tools: TemplateTools): Canar
       tools.problems.add(place, `the canary must be created on ${from}, where the keys come from`);
   }
   const step = compileStep(draft, { ...tools, view }, roles);
-  return step && { ...step, deviceActions: roles.get(step.target)?.actions };
+  return step && { ...step, deviceActions: roles.devices.get(step.target)?.actions };
 }
 
 function checkBlocks(root: SourceNode, problems: Problems): void {

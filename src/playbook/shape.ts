@@ -3,7 +3,7 @@
  * Rules that a shape cannot express, such as names, the types of arguments and the order of steps, are checked by the
  * code that reads the value.
  */
-import { ROW_COLUMNS } from '../adapters/files/manifest.ts';
+import { ROW_COLUMNS } from '../device/built-in/built-ins.ts';
 import { ANYTHING, type ObjectShape, optional, required, type Shape, withDefault } from '../schema/shape.ts';
 import { IDENTIFIER_PATTERN, KEBAB_PATTERN } from './symbols.ts';
 

@@ -3,8 +3,8 @@
  * files.
  */
 
-import { ROW_COLUMNS } from '../adapters/files/manifest.ts';
 import type { OutputSpec } from '../device/action-spec.ts';
+import { ROW_COLUMNS } from '../device/built-in/built-ins.ts';
 import { ATTRIBUTE_NAMES, snakeName } from '../keys/key-record.ts';
 import type { ValueType } from '../schema/shape.ts';
 import type { Block, InputSpec } from './model.ts';

@@ -1,7 +1,7 @@
 /** Writes a step of a playbook as lines of a runbook, in the words and commands of the adapter's tools. */
 
-import { byHand } from '../adapters/files/adapter.ts';
 import type { Adapter } from '../device/adapter.ts';
+import { builtInAction } from '../device/built-in/built-ins.ts';
 import { isRunbookKey, type RunbookCall, type RunbookKey, type RunbookLine, words } from '../device/runbook.ts';
 import { isKnown, mayRun, previewArguments, templateReferences } from '../plan/preview-arguments.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
@@ -59,7 +59,8 @@ export class StepWriter {
       return { placed: this.#comparison(args, title, `${place.stem}-${step.id}`), outputs: {} };
     const before = warnings(step, scope);
     if (this.#playbook.devices[step.target] === undefined) {
-      const sentences = byHand(step, args) ?? [`On the computer with the files: ${step.spec.summary}.`];
+      const action = builtInAction(step, this.#playbook.files);
+      const sentences = action?.byHand?.(args) ?? [`On the computer with the files: ${step.spec.summary}.`];
       const lines = [...before, ...sentences.map(words)];
       return { placed: [{ role: null, tool: null, entry: { title, lines } }], outputs: {} };
     }

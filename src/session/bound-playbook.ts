@@ -8,7 +8,7 @@ import type { KeyRecord } from '../keys/key-record.ts';
 import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import { deviceUses, usedObjects } from '../plan/device-use.ts';
-import { needsLedger } from '../plan/gated-steps.ts';
+import { hasGatedStep, needsLedger } from '../plan/gated-steps.ts';
 import type { PlanFindings } from '../plan/plan-findings.ts';
 import { lockedDevices, usableMechanisms } from '../plan/routes.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
@@ -22,6 +22,7 @@ import { parsePlaybookDocument } from '../playbook/parse-playbook.ts';
 import { fromJson } from '../playbook/source-tree.ts';
 import type { Caller, SessionOptions } from './caller.ts';
 import { rolesOfEarlierRuns } from './earlier-roles.ts';
+import { filesNamedIn, loadFileJob } from './file-job.ts';
 import { folderOpener, pairFindings } from './folder-checks.ts';
 import { hasRetiredKeys } from './key-history.ts';
 import { deviceOpener, type OpenedDevices, openDevices } from './open-devices.ts';
@@ -85,9 +86,10 @@ export interface BindOptions {
 /** Parses the copy of the playbook that the plan contains. */
 export async function pinnedPlaybook(plan: PlanHead, source: DevicesSource): Promise<Playbook> {
   const document = pinnedDocument(plan);
-  const names = [...adapterNames(fromJson(document, 'pinned playbook')), ...plan.devices.map(({ adapter }) => adapter)];
+  const tree = fromJson(document, 'pinned playbook');
+  const names = [...adapterNames(tree), ...plan.devices.map(({ adapter }) => adapter)];
   const adapters = await adaptersNamed(names, source);
-  const playbook = parsePlaybookDocument(document, adapters);
+  const playbook = parsePlaybookDocument(document, adapters, await filesNamedIn(tree));
   const planned = plan.devices.filter(({ role }) => contractRoles(playbook).includes(role));
   const real = planned.map(
     ({ role, adapter }) => [role, adapters[adapter] ?? missingAdapter(adapter, source)] as const,
@@ -148,6 +150,8 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
   const overrides = needed({ ...earlier, ...planned, ...options.device });
   const bound = bindDevices({ playbook: { devices: needed(general.devices) }, file, overrides });
   const playbook = await playbookFor(general, bound, inputs);
+  // A migration can get a manifest while a run waits. So the gate gets the adapter before the first intent.
+  if (playbook.files !== undefined || hasGatedStep(playbook)) ledger.files.adapter = (await loadFileJob()).files;
   const order = Object.keys(file.devices);
   const open = await deviceOpener(caller, {
     options,

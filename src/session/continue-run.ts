@@ -17,7 +17,6 @@ import { devicesToUndo } from '../plan-model/work.ts';
 import { type ResumeOptions, type RunResult, resumeRun } from '../workflows/engine.ts';
 import { type BoundPlaybook, bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
 import type { Caller, SessionOptions } from './caller.ts';
-import { findMovedFiles } from './find-moved-files.ts';
 import { laterCopies } from './key-history.ts';
 import { packageVersion } from './package-files.ts';
 import { recordOf, withDevicesOf } from './read-run.ts';
@@ -115,6 +114,7 @@ export async function takeRun<Result>(
     const secrets = { secrets: 'if-given' } as const;
     const options = isHelp ? given : await withDevicesOf(caller, given, owned.journal);
     const pinned = await pinnedPlaybook(plan, options);
+    const { findMovedFiles } = await import('./find-moved-files.ts');
     // All machines that share a run must see its files at the same paths.
     const moved = owned.sharedWork ? undefined : await findMovedFiles(caller, options.home, owned.journal, pinned);
     const bind = { options, concurrency, plan, moved, ...secrets, ...(isMoving ? { run, isAlone } : {}) };

@@ -11,6 +11,7 @@ import type { Plan, PlanHead, PlanItem } from '../plan-model/model.ts';
 import type { Playbook } from '../playbook/model.ts';
 import { FileNames } from '../storage/file-names.ts';
 import type { Caller } from './caller.ts';
+import { loadFileJob } from './file-job.ts';
 import { readMigrations } from './read-migration.ts';
 
 type Moves = Map<string, string>;
@@ -76,7 +77,7 @@ interface PlannedRows {
 /** Maps the manifest and the files of all its rows, also of those that it has lost since. */
 async function movedRows(home: string, { name, plan, manifest, items }: PlannedRows): Promise<Moves> {
   if (manifest === undefined) return new Map();
-  const project = projectOf(home, (await readMigrations(home)).migrations);
+  const project = projectOf(home, (await readMigrations(home)).migrations, (await loadFileJob()).files);
   if (project.manifests.includes(manifest) && existsSync(manifest)) return new Map();
   const mayBeCopied = plan.migration !== undefined || plan.stateDirectory === undefined;
   const moved = movedManifest({ ...plan, inputs: { manifest } }, project, mayBeCopied);

@@ -15,6 +15,7 @@ import { unusedFileNotes } from '../plan-model/model.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
 import { loadPlaybook } from '../playbook/parse-playbook.ts';
 import { readNamedFile, textFrom } from '../storage/read-file.ts';
+import { filesNamedIn } from './file-job.ts';
 import { namedPlaybook, packagedPlaybook } from './package-files.ts';
 import { adapterNames, adaptersNamed, type DevicesSource, treeOf } from './read-devices.ts';
 
@@ -83,8 +84,10 @@ export async function folderPlaybooks(): Promise<ReadonlyMap<string, Buffer>> {
   return playbooks;
 }
 
-const load = async (file: string, source?: DevicesSource): Promise<Playbook> =>
-  loadPlaybook(file, await adaptersNamed(adapterNames(treeOf(file)), source));
+async function load(file: string, source?: DevicesSource): Promise<Playbook> {
+  const tree = treeOf(file);
+  return loadPlaybook(file, await adaptersNamed(adapterNames(tree), source), await filesNamedIn(tree));
+}
 
 /** Returns null if the file has mistakes. Rejects if it cannot be read. */
 const loadIfValid = (file: string, source?: DevicesSource): Promise<Playbook | null> =>

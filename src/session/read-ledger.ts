@@ -3,13 +3,13 @@ import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { Ledger } from '../ledger/ledger.ts';
-import { projectOf } from '../ledger/moved-manifest.ts';
 import { addRecord } from '../ledger/record-facts.ts';
 import { readRecord, recordPaths, type StoredRecord } from '../ledger/records.ts';
 import { addRun } from '../ledger/run-facts.ts';
 import { AllRuns } from '../report/all-runs.ts';
 import { type KnownRuns, type Overview, overviewOf } from '../report/overview.ts';
 import { type RunRecord, readRunRecord } from '../report/run-record.ts';
+import { loadFileJob } from './file-job.ts';
 import { findRun, runsIn } from './find-run.ts';
 import { type GivenMigration, readMigrations } from './read-migration.ts';
 import { readRun } from './read-run.ts';
@@ -41,11 +41,11 @@ export async function knownRuns(
   given: GivenMigration = {},
 ): Promise<KnownRuns> {
   const ledger = await withMigrations(home, given);
-  const project = projectOf(home, ledger.migrations);
   const records: RunRecord[] = [];
   const errors = await forEachRun(home, async (record) => {
     records.push(record);
-    await addRun(ledger, record, project);
+    const job = typeof record.plan.inputs.manifest === 'string' ? await loadFileJob() : null;
+    await addRun(ledger, record, job?.movedManifest(record.plan, job.projectOf(home, ledger.migrations, job.files)));
     await use?.(record);
   });
   ledger.unreadable.push(...errors.keys());
@@ -59,6 +59,7 @@ export async function knownRuns(
     stored.push(...[(await readRecord(path).catch(noteUnreadable)) ?? []].flat());
   for (const record of stored.sort((a, b) => a.head.at - b.head.at))
     await addRecord(ledger, record).catch(noteUnreadable);
+  if (ledger.namesFiles) ledger.files.adapter = (await loadFileJob()).files;
   return { ledger, records, unreadable };
 }
 

@@ -7,10 +7,10 @@ import { existsSync, realpathSync, statSync } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { Problems } from '../errors/problems.ts';
+import { operatorError, orError } from '../errors/or-error.ts';
+import { Problems, reasonIn } from '../errors/problems.ts';
 import type { Choices, CurrentMigration } from '../ledger/current-migration.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
-import { ManifestRows, reasonIn } from '../ledger/manifest-rows.ts';
 import { consentIn } from '../ledger/run-facts.ts';
 import { waveFinder } from '../plan/listed-keys.ts';
 import { inputsOf, type Migration, readMigration } from '../playbook/migration-file.ts';
@@ -19,6 +19,7 @@ import { readRegularFile } from '../storage/read-file.ts';
 import { decodeText, readSource } from '../storage/text.ts';
 import { fileError, writeWholeFile } from '../storage/write-file.ts';
 import type { SessionOptions } from './caller.ts';
+import { loadFileJob } from './file-job.ts';
 
 const FORMAT = 1;
 const FOLDER = 'migrations';
@@ -140,7 +141,7 @@ export async function readMigrations(home: string, given: GivenMigration = {}): 
       name: read.migration,
       file: shown(place.path),
       from: read.from,
-      manifest: read.data === undefined ? undefined : new ManifestRows(watch(read.data)),
+      manifest: read.data === undefined ? undefined : await rowsOf(watch(read.data)),
       ...(isReplaced ? {} : { choices: await choicesOf(read, { ...inputsOf(read), ...typed }, watch) }),
     });
   }
@@ -148,6 +149,11 @@ export async function readMigrations(home: string, given: GivenMigration = {}): 
     migrations: [...migrations, ...missing.filter(({ name }) => migrations.every((found) => found.name !== name))],
     hasChanged: () => [...versions].some(([path, version]) => versionOf(path) !== version),
   };
+}
+
+async function rowsOf(manifest: string): Promise<CurrentMigration['manifest']> {
+  const { ManifestRows, files } = await loadFileJob();
+  return new ManifestRows(manifest, files);
 }
 
 function versionOf(path: string): string {
@@ -204,16 +210,3 @@ async function choicesOf(
 
 const readWaves = async (path: string): Promise<ReturnType<typeof waveFinder>> =>
   waveFinder(await (await import('../plan/read-key-list.ts')).readKeyList(path, undefined));
-
-function operatorError(error: unknown): KeyferryError {
-  if (error instanceof KeyferryError) return error;
-  throw error;
-}
-
-function orError<Result>(read: () => Result): Result | KeyferryError {
-  try {
-    return read();
-  } catch (error) {
-    return operatorError(error);
-  }
-}

@@ -17,7 +17,6 @@ import { newRunId } from '../storage/run-id.ts';
 import type { BoundPlaybook } from './bound-playbook.ts';
 import { bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
 import type { Caller, SessionOptions } from './caller.ts';
-import { requirePlannedFiles } from './find-moved-files.ts';
 import { readPlaybook } from './named-playbook.ts';
 import { namedPlaybook, packageVersion } from './package-files.ts';
 import { ledgerIn } from './read-ledger.ts';
@@ -148,7 +147,8 @@ async function withPlanFile<Result>(
   const playbook = await pinnedPlaybook(plan.head, options);
   // Earlier releases wrote plans with placeholders.
   requireStatements(playbook, plan.head.inputs);
-  await requirePlannedFiles(options.home, plan, playbook);
+  if (playbook.over?.kind === 'files')
+    await (await import('./find-moved-files.ts')).requirePlannedFiles(options.home, plan, playbook);
   const bound = await bindPlaybook(caller, playbook, bind);
   try {
     checkPlanDevices(plan.head, bound.devices);

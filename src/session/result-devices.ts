@@ -3,15 +3,9 @@
  * devices, because the records of the files name them by their serial numbers.
  */
 
-import {
-  isUntouched,
-  type ReencryptionRecord,
-  readRecord,
-  resultPath,
-  statIfThere,
-} from '../adapters/files/reencrypted-file.ts';
 import type { DeviceSettings } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { operatorError, orNull } from '../errors/or-error.ts';
 import { itemFiles } from '../plan/sources.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
 import type { Caller } from './caller.ts';
@@ -86,28 +80,11 @@ async function serialsOfResults({
   const isCommitting = each.some(({ spec }) => spec.establishes === 'result-in-place');
   if (over?.kind !== 'files' || !isCommitting) return serials;
   // The planner reports a manifest or a record that cannot be read.
-  const files = await itemFiles(over, { inputs, steps: {} }).then((found) => found.files, ignoreOperatorError);
-  for (const { path } of files ?? []) {
-    const record = recordIfReadable(path);
+  const listed = await itemFiles(over, { inputs, steps: {} }).catch(operatorError);
+  for (const { path } of listed instanceof KeyferryError ? [] : listed.files) {
+    const record = orNull(() => over.adapter.readRecord(path));
     if (record === null) continue;
-    serials.add(record.result.key.serial);
-    // Without a fingerprint, the content is compared with that of the old file. A file that has changed since its
-    // commit is tried with the old key too.
-    const isRewritten = (await statIfThere(resultPath(path))) === null && !(await isUntouched(path, record.result));
-    if (!record.newKey || isRewritten || isRollback) serials.add(record.original.key.serial);
+    for (const serial of await over.adapter.serialsToProve(path, record, isRollback)) serials.add(serial);
   }
   return serials;
-}
-
-function recordIfReadable(path: string): ReencryptionRecord | null {
-  try {
-    return readRecord(path);
-  } catch (error) {
-    return ignoreOperatorError(error);
-  }
-}
-
-function ignoreOperatorError(error: unknown): null {
-  if (error instanceof KeyferryError) return null;
-  throw error;
 }

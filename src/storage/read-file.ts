@@ -2,7 +2,7 @@
  * Reads files that an operator or a playbook names. Only regular files are allowed. Reading a named pipe may wait
  * forever, and a device such as /dev/zero never ends. Both would block the event loop, and then not even Ctrl-C works.
  */
-import { closeSync, constants, fstatSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
+import { type BigIntStats, closeSync, constants, fstatSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { pemBlock, pemLabelOf } from '../encoding/pem.ts';
 import { contentLines } from '../encoding/text-form.ts';
@@ -135,4 +135,13 @@ export function similarFile(path: string): string | undefined {
   } catch {
     return undefined;
   }
+}
+
+/**
+ * Returns null if there is no such file. A plan looks for several files that are usually missing, beside each of
+ * thousands of files. The asynchronous call would create an error for each missing file, and these errors would take
+ * more memory than the rest of the plan.
+ */
+export async function statIfThere(path: string): Promise<BigIntStats | null> {
+  return statSync(path, { bigint: true, throwIfNoEntry: false }) ?? null;
 }

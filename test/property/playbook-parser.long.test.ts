@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { isMap, isScalar, parseDocument } from 'yaml';
+import { files } from '../../src/adapters/files/adapter.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { Json } from '../../src/playbook/model.ts';
 import { parsePlaybook, parsePlaybookDocument } from '../../src/playbook/parse-playbook.ts';
@@ -17,7 +18,7 @@ const MAIN = readFileSync(new URL('../../playbooks/classic-to-cloudhsm.yaml', im
 
 function expectOnlyDiagnostics(text: string): void {
   try {
-    parsePlaybook({ file: 'p.yaml', text, adapters: TEST_ADAPTERS });
+    parsePlaybook({ file: 'p.yaml', text, adapters: TEST_ADAPTERS, files });
   } catch (error) {
     if (!(error instanceof KeyferryError)) throw error;
     expect(error.code).toBe('playbook-invalid');
@@ -171,7 +172,7 @@ describe('the playbook parser reports only diagnostics for', () => {
 });
 
 test('the parser handles any pinned document without an unexpected error', () => {
-  const document: Json = parsePlaybook({ file: 'p.yaml', text: MAIN, adapters: TEST_ADAPTERS }).document;
+  const document: Json = parsePlaybook({ file: 'p.yaml', text: MAIN, adapters: TEST_ADAPTERS, files }).document;
   const inside = fc.record({ path: fc.array(fc.nat(), { maxLength: 6 }), value: fc.jsonValue({ maxDepth: 2 }) });
   fc.assert(
     fc.property(
@@ -181,7 +182,7 @@ test('the parser handles any pinned document without an unexpected error', () =>
       ),
       (json) => {
         try {
-          parsePlaybookDocument(json as Json, TEST_ADAPTERS);
+          parsePlaybookDocument(json as Json, TEST_ADAPTERS, files);
         } catch (error) {
           expect(error).toBeInstanceOf(KeyferryError);
           expect(error).toMatchObject({ code: 'playbook-invalid' });

@@ -9,6 +9,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
+import { files } from '../../src/adapters/files/adapter.ts';
 import type { BoundDevice } from '../../src/device/adapter.ts';
 import { openRunStore } from '../../src/journal/run-store.ts';
 import type { OnWrite } from '../../src/journal/sqlite/journal-writer.ts';
@@ -82,7 +83,7 @@ export class ClusterFixture {
 
   async run(): Promise<RunResult> {
     const text = readFileSync(join(PLAYBOOKS, this.#options.playbook), 'utf8');
-    const playbook = parsePlaybook({ file: this.#options.playbook, text, adapters: ADAPTERS });
+    const playbook = parsePlaybook({ file: this.#options.playbook, text, adapters: ADAPTERS, files });
     return await this.#withDevices(async (devices) => {
       const environment = await this.#environment(playbook, devices);
       const plan = await makePlan({
@@ -101,7 +102,7 @@ export class ClusterFixture {
   /** `watching`: with `--wait`, and whoever it is is told what the operator is told. */
   async resume(run: string, watching?: (notice: string, handle: RunHandle) => void): Promise<RunResult> {
     const { plan } = await journalOf(fixtureAt(this.dir), run);
-    const playbook = parsePlaybookDocument(pinnedDocument(plan), ADAPTERS);
+    const playbook = parsePlaybookDocument(pinnedDocument(plan), ADAPTERS, files);
     return await this.#withDevices(async (devices) => {
       const waiting = watching && {
         wait: true,

@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { files } from '../../src/adapters/files/adapter.ts';
 import type { StoredEntry } from '../../src/journal/journal.ts';
 import { openRunStore } from '../../src/journal/run-store.ts';
 import type { JournalTuning } from '../../src/journal/sqlite/journal-writer.ts';
@@ -38,7 +39,7 @@ export const NOBODY: RunObserver = { progress: () => undefined, notice: () => un
 /** The main playbook, its text changed. */
 export function mainPlaybook(edit: (text: string) => string = (text) => text): Playbook {
   const text = edit(readFileSync(MAIN_PLAYBOOK, 'utf8'));
-  return parsePlaybook({ file: 'classic-to-cloudhsm.yaml', text, adapters: ADAPTERS });
+  return parsePlaybook({ file: 'classic-to-cloudhsm.yaml', text, adapters: ADAPTERS, files });
 }
 
 /** Gives text that says something else; throws when nothing was changed. */
@@ -119,7 +120,7 @@ export async function resume(
 ): Promise<RunResult> {
   const journal = await journalOf(fixture, id);
   const plan = journal.plan;
-  const playbook = parsePlaybookDocument(pinnedDocument(plan), ADAPTERS);
+  const playbook = parsePlaybookDocument(pinnedDocument(plan), ADAPTERS, files);
   return await withDevices(fixture, options, async (devices) => {
     const ready = await environment(fixture, playbook, devices, options);
     const handle = await resumeRun({
@@ -143,7 +144,7 @@ export async function rollBack(
   } = {},
 ): Promise<{ readonly plan: readonly RollbackItem[]; readonly result: RunResult }> {
   const { plan: head } = await journalOf(fixture, id);
-  const playbook = parsePlaybookDocument(pinnedDocument(head), ADAPTERS);
+  const playbook = parsePlaybookDocument(pinnedDocument(head), ADAPTERS, files);
   return await withDevices(fixture, options, async (devices) => {
     const ready = await environment(fixture, playbook, devices, options);
     const again = { ...ready, playbook, owned: await ready.store.open(id) };

@@ -1,14 +1,15 @@
 /** Carries out actions on files without a run. */
 
-import { withFiles } from '../../src/adapters/files/adapter.ts';
+import { files } from '../../src/adapters/files/adapter.ts';
 import type { BoundDevice, Device, Outputs } from '../../src/device/adapter.ts';
+import { withBuiltIns } from '../../src/device/built-in/built-ins.ts';
 import type { FileServices } from '../../src/device/built-in/connection.ts';
 
 type Arguments = Readonly<Record<string, unknown>>;
 
 /** The device for files, as a run with these services has it. */
 export function filesDevice(services: Partial<FileServices> = {}): Device {
-  const devices = withFiles({
+  const devices = withBuiltIns(files, {
     devices: new Map<string, BoundDevice>(),
     judgeRetirement: () => ({ isReady: false, reason: 'no run has retired it', end: 0 }),
     requireRunning: () => undefined,

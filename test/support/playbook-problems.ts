@@ -2,13 +2,16 @@
  * Returns the problems that the playbook parser reports, as `line:column: message (hint)`. Also has small playbooks for
  * such tests.
  */
+
+import { files } from '../../src/adapters/files/adapter.ts';
 import type { Diagnostic } from '../../src/errors/diagnostic.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { Playbook } from '../../src/playbook/model.ts';
 import { parsePlaybook } from '../../src/playbook/parse-playbook.ts';
 import { TEST_ADAPTERS } from './playbook-adapters.ts';
 
-export const parse = (text: string): Playbook => parsePlaybook({ file: 'p.yaml', text, adapters: TEST_ADAPTERS });
+export const parse = (text: string): Playbook =>
+  parsePlaybook({ file: 'p.yaml', text, adapters: TEST_ADAPTERS, files });
 
 /** Throws when the text is a valid playbook, or when anything but `playbook-invalid` is thrown. */
 export function diagnosticsOf(text: string): readonly Diagnostic[] {

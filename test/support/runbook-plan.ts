@@ -1,5 +1,6 @@
 /** Makes a plan from a packaged playbook and from keys that the test describes, without any device. */
 import { join } from 'node:path';
+import { files as adapter } from '../../src/adapters/files/adapter.ts';
 import { type KeyRecord, labelHex } from '../../src/keys/key-record.ts';
 
 import type { Plan, PlanHead, PlanItem } from '../../src/plan-model/model.ts';
@@ -41,7 +42,7 @@ export interface PlanOf {
 }
 
 export async function runbookPlan(of: PlanOf): Promise<{ readonly plan: Plan; readonly playbook: Playbook }> {
-  const playbook = await loadPlaybook(join(PLAYBOOKS, `${of.playbook}.yaml`), ADAPTERS);
+  const playbook = await loadPlaybook(join(PLAYBOOKS, `${of.playbook}.yaml`), ADAPTERS, adapter);
   const files = (of.files ?? []).map(
     (path, index): PlanItem => ({
       ...{ index, key: `file${index}`, label: path, action: 'move', reason: null, notes: [] },

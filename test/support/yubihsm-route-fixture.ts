@@ -10,6 +10,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
+import { files } from '../../src/adapters/files/adapter.ts';
 import { ALGORITHM, isRsa } from '../../src/adapters/yubihsm/wire/algorithms.ts';
 import { OBJECT_TYPE } from '../../src/adapters/yubihsm/wire/objects.ts';
 import type { BoundDevice, KeyDevice } from '../../src/device/adapter.ts';
@@ -98,7 +99,7 @@ export function yubiPlaybook(name: string, edit: (text: string) => string = (tex
 }
 
 export const yubiPlaybookOf = (file: string, text: string): Playbook =>
-  parsePlaybook({ file, text, adapters: ADAPTERS });
+  parsePlaybook({ file, text, adapters: ADAPTERS, files });
 
 /** Plans and runs, each in a new process as far as keyferry can tell. */
 export async function runYubiRoute(

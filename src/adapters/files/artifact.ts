@@ -3,9 +3,8 @@
  * digest of each file before the file is written. So a run recognises its own files after a crash or a retry, and never
  * replaces a file that belongs to another run, key or person.
  */
-import { createHash } from 'node:crypto';
 import type { ActionResult, Expectation, Forecast, Reconciliation } from '../../device/adapter.ts';
-import type { FileOwner, FilesConnection } from '../../device/built-in/connection.ts';
+import { type FileOwner, type FilesConnection, versionOf } from '../../device/built-in/connection.ts';
 import { ABSENT, applied, done } from '../../device/kit/action.ts';
 import { pemBlock } from '../../encoding/pem.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -81,10 +80,6 @@ export async function writeArtifact({ path, bytes, replace = false }: FileConten
 }
 
 const ALREADY_THERE = 'a file with this name already exists, and was left as it is';
-
-/** Identifies one version of a file in the journal. */
-export const versionOf = ({ path, bytes }: FileContent): string =>
-  `${createHash('sha256').update(bytes).digest('hex')} ${path}`;
 
 /** The journal stores which content the first of these files will have. */
 export const forecastOf = ([result]: readonly [FileContent, ...FileContent[]]): Forecast => ({

@@ -4,19 +4,33 @@
  */
 import { realpathSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import type { FileServices } from '../../device/built-in/connection.ts';
-import { type ManifestRow, readManifest } from './manifest.ts';
-import { isFile, originalPath, type ReencryptionRecord } from './reencrypted-file.ts';
+import type { OpenDevices } from '../../device/built-in/connection.ts';
+import type { ReencryptionRecord } from '../../device/built-in/file-record.ts';
+import type { ChangedFile, ManifestRow } from '../../device/built-in/files-adapter.ts';
+import { statIfThere } from '../../storage/read-file.ts';
+import { readManifest } from './manifest.ts';
+import { isFile, originalPath, resultPath } from './reencrypted-file.ts';
 import { CERTAIN, isOldKeySame, LIKELY, tryKey } from './result-proof.ts';
 
-type Devices = FileServices['devices'];
 type Rows = ReadonlyMap<string, ManifestRow['values']>;
 
-/** Returns null if the new key certainly reads the file. Otherwise returns the end of a sentence about the file. */
-export async function whyChangedUnreadable(
+export async function whyChangedNeeds(
   path: string,
   record: ReencryptionRecord,
-  { devices, manifest }: { readonly devices: Devices; readonly manifest: string | null },
+  { devices, manifest, advice }: ChangedFile,
+): Promise<string | null> {
+  const isUncommitted = (await statIfThere(resultPath(path))) !== null || (await isFile(path, record.original));
+  if (isUncommitted) return `its result is not complete; ${advice}`;
+  if ((await statIfThere(path)) === null)
+    return (await statIfThere(originalPath(path))) === null ? null : `only ${originalPath(path)} is left of it`;
+  return await whyChangedUnreadable(path, record, { devices, manifest });
+}
+
+/** Returns null if the new key certainly reads the file. Otherwise returns the end of a sentence about the file. */
+async function whyChangedUnreadable(
+  path: string,
+  record: ReencryptionRecord,
+  { devices, manifest }: Omit<ChangedFile, 'advice'>,
 ): Promise<string | null> {
   const { result, original } = record;
   if ((await tryKey(path, { encryption: result, record, devices })).certainty === CERTAIN) return null;
@@ -53,7 +67,7 @@ function rowsOf(list: string): Rows {
 }
 
 /** True if the old key reads the old file as surely as it did when the file was re-encrypted. */
-export async function readsOriginal(path: string, record: ReencryptionRecord, devices: Devices): Promise<boolean> {
+export async function readsOriginal(path: string, record: ReencryptionRecord, devices: OpenDevices): Promise<boolean> {
   // The fingerprint saves decrypting the file.
   const isSame = await isOldKeySame(path, record, devices);
   if (isSame !== null) return isSame;

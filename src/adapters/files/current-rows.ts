@@ -6,20 +6,15 @@
 import { realpath, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import type { FileServices } from '../../device/built-in/connection.ts';
+import type { Encryption, ReencryptionRecord } from '../../device/built-in/file-record.ts';
+import type { ManifestRow } from '../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { formsOfKey, formsOfName } from '../../keys/key-name.ts';
 import { labelText } from '../../keys/key-record.ts';
 import { FileNames } from '../../storage/file-names.ts';
-import type { Manifest, ManifestRow } from './manifest.ts';
-import {
-  type Encryption,
-  isFile,
-  originalPath,
-  type ReencryptionRecord,
-  readRecord,
-  resultPath,
-  statIfThere,
-} from './reencrypted-file.ts';
+import { statIfThere } from '../../storage/read-file.ts';
+import type { Manifest } from './manifest.ts';
+import { isFile, originalPath, readRecord, resultPath } from './reencrypted-file.ts';
 import { fileFailure } from './reencryption.ts';
 import { tryKeys } from './result-proof.ts';
 

@@ -8,8 +8,8 @@ import { behindIv, type DataKeyFile, HEAD_BYTES, readDataKeyFile } from '../../f
 import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
 import type { WrappedKey } from '../../keys/wrapped-key.ts';
 import { suggestion } from '../../schema/nearest.ts';
-import { readRegularFile } from '../../storage/read-file.ts';
-import { oldFilePath, statIfThere } from './reencrypted-file.ts';
+import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
+import { oldFilePath } from './reencrypted-file.ts';
 
 type Arguments = Readonly<Record<string, unknown>>;
 

@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto';
 import type { FileHandle } from 'node:fs/promises';
 import type { ActionCall } from '../../device/adapter.ts';
 import { boundDevice, type FilesConnection } from '../../device/built-in/connection.ts';
+import type { Encryption, ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
 import { HEAD_BYTES } from '../../formats/encrypted-data/data-key-file.ts';
@@ -14,7 +15,6 @@ import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
 import { isWrappedKey, type WrappedKey } from '../../keys/wrapped-key.ts';
 import { dataKeyFile } from './data-key-source.ts';
 import { withoutPadding } from './encrypted-content.ts';
-import type { Encryption, ReencryptionRecord } from './reencrypted-file.ts';
 import { changed, writeResult } from './reencryption.ts';
 import { markOfKey } from './result-proof.ts';
 

@@ -7,8 +7,9 @@ import { access, rm } from 'node:fs/promises';
 import type { FileServices } from '../../device/built-in/connection.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { withLock } from '../../storage/lock.ts';
+import { statIfThere } from '../../storage/read-file.ts';
 import { createPrivateFile } from '../../storage/write-file.ts';
-import { resultPath, statIfThere } from './reencrypted-file.ts';
+import { resultPath } from './reencrypted-file.ts';
 
 const fileLockPath = (path: string): string => `${resultPath(path)}.keyferry-lock`;
 

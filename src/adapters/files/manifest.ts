@@ -4,6 +4,8 @@
  * file of this row. Every problem names its line and column.
  */
 import { basename } from 'node:path';
+import { ROW_COLUMNS } from '../../device/built-in/built-ins.ts';
+import type { ManifestRow } from '../../device/built-in/files-adapter.ts';
 import { hexDigits } from '../../encoding/hex.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { Problems, summarise } from '../../errors/problems.ts';
@@ -11,9 +13,6 @@ import { suggestion } from '../../schema/nearest.ts';
 import { type Cell, type CsvRecord, csvRecords, SEPARATOR_LINE } from '../../storage/csv.ts';
 import { readNamedFile } from '../../storage/read-file.ts';
 import { decodeText, stripByteOrderMark } from '../../storage/text.ts';
-
-/** The columns of a manifest, apart from those that only the heading has. */
-export const ROW_COLUMNS: readonly string[] = ['path', 'key', 'algorithm', 'iv', 'aad', 'sha256', 'new-key'];
 
 /** Enough for a million files. */
 const MAX_BYTES = 256 * 1024 * 1024;
@@ -23,19 +22,6 @@ const MAX_CELL_CHARACTERS = 1_048_576;
 
 /** Messages show only the beginning of a long cell. */
 export const shownCell = (text: string): string => (text.length > 300 ? `${text.slice(0, 300)}…` : text);
-
-export interface ManifestRow {
-  /** For example `files.csv:12`. */
-  readonly place: string;
-  /** The cells that are not empty, by the name of their column. */
-  readonly values: Readonly<Record<string, string>>;
-  /** Says where the row has a mistake, and which. Null if the row is correct. */
-  readonly problem: string | null;
-  /** True if the file ends in the middle of this row, or if a missing line end may have joined two rows. */
-  readonly mayHideRows?: true;
-  /** The row as it is in the file, without the line end. */
-  readonly text: string;
-}
 
 export interface Manifest {
   readonly format: 'csv' | 'json-lines';

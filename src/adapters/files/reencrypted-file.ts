@@ -12,10 +12,9 @@
 import { createHash } from 'node:crypto';
 import { type BigIntStats, createReadStream, readFileSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
+import type { FileMark, ReencryptionRecord, ReencryptionState } from '../../device/built-in/file-record.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Fingerprint } from '../../keys/fingerprint.ts';
-import type { Locator } from '../../keys/key-record.ts';
-import { readRegularFile } from '../../storage/read-file.ts';
+import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
 import { writeWholeFile } from '../../storage/write-file.ts';
 
 export const resultPath = (path: string): string => `${path}.reencrypted`;
@@ -25,56 +24,6 @@ export const partPath = (path: string): string => `${resultPath(path)}.keyferry-
 /** The record while it is being written. */
 export const recordPartPath = (path: string): string => `${recordPath(path)}.keyferry-part`;
 export const originalPath = (path: string): string => `${path}.original`;
-
-/** Shows whether a file is still the same. The digest decides, and the other fields save reading where they can. */
-export interface FileMark {
-  readonly size: number;
-  /** In nanoseconds since the epoch. */
-  readonly modified: string;
-  readonly inode: string;
-  /** The SHA-256 of the encrypted content. */
-  readonly sha256: string;
-}
-
-export interface Encryption {
-  readonly key: Locator;
-  /** One of the names in DATA_CIPHERS, or for a file with a data key in DATA_KEY_ALGORITHMS. */
-  readonly algorithm: string;
-  /** In hex, like the additional authenticated data. */
-  readonly iv: string;
-  readonly aad: string;
-  /** True if the file begins with the IV, and its ciphertext follows. */
-  readonly isIvInFront?: true;
-}
-
-/** A fingerprint with its salt in hex. */
-export interface KeyMark extends Fingerprint {
-  readonly salt: string;
-}
-
-export interface ReencryptionRecord {
-  /** Releases that write format 1 refuse format 2, because they would trust the name of the new key. */
-  readonly format: 1 | 2;
-  readonly original: FileMark & Encryption;
-  readonly result: FileMark & Encryption;
-  /**
-   * Says how keyferry knows that it decrypted the old file correctly: by its GCM tag, the check in AES-KW, the digest
-   * in the manifest, or not at all. readable: the content is not random, so the key was right. Nothing shows whether
-   * somebody has changed the file before.
-   */
-  readonly proof: 'gcm-tag' | 'key-wrap' | 'sha256' | 'readable' | 'none';
-  /** True if only a data key in the file was rewrapped. */
-  readonly isDataKey?: true;
-  /**
-   * Recognises the new key, because another key can get its name. Null: its device cannot compute a fingerprint of it.
-   * Absent in format 1.
-   */
-  readonly newKey?: KeyMark | null;
-  /** Recognises the old key in the same way, before a rollback relies on it. Absent in records of earlier releases. */
-  readonly oldKey?: KeyMark | null;
-  /** Describes the unreadable file that this result will replace. `original` is then at `NAME.original`. */
-  readonly replaces?: ReencryptionRecord;
-}
 
 /** The playbook that creates the result again. */
 export const playbookFor = ({ isDataKey }: ReencryptionRecord): string =>
@@ -170,15 +119,6 @@ export async function removeParts(path: string): Promise<void> {
   await rm(partPath(path), { force: true });
 }
 
-/**
- * Returns null if there is no such file. A plan looks for several files that are usually missing, beside each of
- * thousands of files. The asynchronous call would create an error for each missing file, and these errors would take
- * more memory than the rest of the plan.
- */
-export async function statIfThere(path: string): Promise<BigIntStats | null> {
-  return statSync(path, { bigint: true, throwIfNoEntry: false }) ?? null;
-}
-
 /** Returns the record of the result that has taken the place of the file, or null if `path` is another file. */
 export async function recordInPlace(path: string, record = readRecord(path)): Promise<ReencryptionRecord | null> {
   if (record === null || (await isUntouched(path, record.original))) return null;
@@ -202,15 +142,6 @@ export async function oldFilePath(path: string): Promise<string> {
   return (await recordInPlace(path)) !== null && (await statIfThere(original)) !== null ? original : path;
 }
 
-/**
- * none: there is no result for this file as it is now.
- * ready: the result is complete, and the file has not changed since.
- * committed: the result has taken the file's place.
- */
-export type ReencryptionState =
-  | { readonly state: 'none'; readonly record: ReencryptionRecord | null }
-  | { readonly state: 'ready' | 'committed'; readonly record: ReencryptionRecord };
-
 export async function stateOf(path: string): Promise<ReencryptionState> {
   const record = readRecord(path);
   if (record === null) return { state: 'none', record };
@@ -223,4 +154,16 @@ export async function stateOf(path: string): Promise<ReencryptionState> {
     (await isFile(isMoved ? originalPath(path) : path, record.original));
   if (isReady) return { state: 'ready', record };
   return inPlace === null ? { state: 'none', record } : { state: 'committed', record: inPlace };
+}
+
+/** True if the old version of the file still exists, with the content that its record describes. */
+export const hasOriginal = async (path: string, { state, record }: ReencryptionState): Promise<boolean> =>
+  record !== null && (await isFile(state === 'committed' ? originalPath(path) : path, record.original));
+
+export async function serialsToProve(path: string, record: ReencryptionRecord, isRollback: boolean): Promise<string[]> {
+  const { result, original, newKey } = record;
+  // Without a fingerprint, the content is compared with that of the old file. A file that has changed since its
+  // commit is tried with the old key too.
+  const isRewritten = (await statIfThere(resultPath(path))) === null && !(await isUntouched(path, result));
+  return !newKey || isRewritten || isRollback ? [result.key.serial, original.key.serial] : [result.key.serial];
 }

@@ -6,6 +6,8 @@ import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import type { FileServices, FilesConnection } from '../../device/built-in/connection.ts';
+import type { Encryption, FileMark, ReencryptionRecord } from '../../device/built-in/file-record.ts';
+import type { FileVerification } from '../../device/built-in/files-adapter.ts';
 import { discardBytes } from '../../device/kit/bulk-bytes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import {
@@ -15,21 +17,18 @@ import {
   newIv,
   requireIvLength,
 } from '../../formats/encrypted-data/data-cipher.ts';
+import { statIfThere } from '../../storage/read-file.ts';
 import { ignoreFixedMode, publishFile } from '../../storage/write-file.ts';
 import { type ContentKey, contentDigest, crypt, decrypted, PIECE_BYTES } from './encrypted-content.ts';
 import {
-  type Encryption,
-  type FileMark,
   fileStampOf,
   isFile,
   isSameMark,
   oldFilePath,
   partPath,
-  type ReencryptionRecord,
   recordInPlace,
   removeParts,
   resultPath,
-  statIfThere,
   writeRecord,
 } from './reencrypted-file.ts';
 import { markOfKey, proveResult } from './result-proof.ts';
@@ -274,12 +273,12 @@ async function encryptPiece(to: ContentKey, data: Uint8Array, isLast: boolean) {
  * Checks for `keyferry verify` that the result, or the file that it has replaced, can be read with the key that is on
  * the device now, and has the content of the old file. Rejects if this is not so.
  */
-export async function verifyResult(devices: FileServices['devices'], path: string) {
+export async function verifyResult(devices: FileServices['devices'], path: string): Promise<FileVerification> {
   try {
-    return { ...(await proveResult(path, devices, { isThorough: true })), result: 'same' } as const;
+    return { ...(await proveResult(path, devices, { isThorough: true })), result: 'same' };
   } catch (error) {
     const isUntested = error instanceof KeyferryError && UNTESTED.has(error.code);
-    if (isUntested) return { method: 'record', strength: 'none', result: 'not-compared' } as const;
+    if (isUntested) return { method: 'record', strength: 'none', result: 'not-compared' };
     throw error;
   }
 }

@@ -5,6 +5,7 @@
 
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
 import type { FileServices, FilesConnection } from '../../device/built-in/connection.ts';
+import type { ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import { block, note } from '../../device/kit/action.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { DATA_CIPHERS, type DataCipherName, GCM_TAG_BYTES } from '../../formats/encrypted-data/data-cipher.ts';
@@ -20,6 +21,7 @@ import {
 } from '../../keys/key-record.ts';
 import { isWrappedKey } from '../../keys/wrapped-key.ts';
 import { suggestion } from '../../schema/nearest.ts';
+import { statIfThere } from '../../storage/read-file.ts';
 import { nameProblem } from '../../storage/write-file.ts';
 import { IN_CLEAR } from './data-key-source.ts';
 import { folderFindings } from './paths.ts';
@@ -27,13 +29,11 @@ import {
   isFile,
   oldFilePath,
   originalPath,
-  type ReencryptionRecord,
   readRecord,
   recordInPlace,
   recordPartPath,
   resultPath,
   stateOf,
-  statIfThere,
 } from './reencrypted-file.ts';
 import { whyUnreadable } from './result-proof.ts';
 

@@ -5,6 +5,8 @@
 import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
 import type { BoundDevice, KeyDevice } from '../../device/adapter.ts';
+import type { OpenDevices } from '../../device/built-in/connection.ts';
+import type { Encryption, FileMark, KeyMark, ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { DataCipherName } from '../../formats/encrypted-data/data-cipher.ts';
 import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
@@ -17,22 +19,9 @@ import {
 } from '../../keys/fingerprint.ts';
 import { type KeyRef, labelText, locatorName } from '../../keys/key-record.ts';
 import { isWrappedKey } from '../../keys/wrapped-key.ts';
-import { readRegularFile } from '../../storage/read-file.ts';
+import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
 import { type ContentDigest, contentDigest, oneByOne } from './encrypted-content.ts';
-import {
-  type Encryption,
-  type FileMark,
-  isFile,
-  type KeyMark,
-  originalPath,
-  type ReencryptionRecord,
-  resultPath,
-  stateOf,
-  statIfThere,
-} from './reencrypted-file.ts';
-
-/** Maps roles to open devices. */
-type OpenDevices = ReadonlyMap<string, BoundDevice>;
+import { isFile, originalPath, resultPath, stateOf } from './reencrypted-file.ts';
 
 interface ProofOptions {
   /** The SHA-256 of the content or the data key from the manifest, in hex, or an empty text. */

@@ -3,21 +3,14 @@
 import type { ActionSpec } from '../../device/action-spec.ts';
 import type { ActionCall, ActionResult, Forecast, Outputs, Reconciliation } from '../../device/adapter.ts';
 import type { FilesConnection } from '../../device/built-in/connection.ts';
+import type { ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import { ABSENT, ambiguous, applied, done } from '../../device/kit/action.ts';
 import { isKeyRef, type KeyRef, locatorName } from '../../keys/key-record.ts';
 import type { LastingArgsOf, ObjectShape } from '../../schema/shape.ts';
+import { statIfThere } from '../../storage/read-file.ts';
 import { text } from './actions/arguments.ts';
 import { withFileLock, withoutFileLock } from './file-lock.ts';
-import {
-  isFile,
-  partPath,
-  type ReencryptionRecord,
-  readRecord,
-  recordInPlace,
-  resultPath,
-  stateOf,
-  statIfThere,
-} from './reencrypted-file.ts';
+import { isFile, partPath, readRecord, recordInPlace, resultPath, stateOf } from './reencrypted-file.ts';
 import { fileFailure } from './reencryption.ts';
 import { whyUnreadable } from './result-proof.ts';
 

@@ -1,35 +1,11 @@
 /** Finds the files that a playbook names with a pattern or a manifest. */
 import { readdir, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
+import type { ManifestRow, SourceFile } from '../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FileNames, formOf } from '../../storage/file-names.ts';
 import { systemReason } from '../../storage/read-file.ts';
-import { type ManifestRow, readManifest, shownCell } from './manifest.ts';
-
-export interface FileRow {
-  /** When the file was last changed (ISO 8601), or an empty text if it does not exist. */
-  readonly modified: string;
-  /** The columns of the row, as expressions name them. */
-  readonly values: Readonly<Record<string, string>>;
-  /** For a row without `new-key`: the other name that the plan has found for the copy or successor of its key. */
-  readonly newKey?: string;
-}
-
-/** A file that the playbook's `items:` names. */
-export interface SourceFile {
-  /** Absolute path. */
-  readonly path: string;
-  /** The name of the file, or its path as the manifest lists it. */
-  readonly name: string;
-  /** Size in bytes. */
-  readonly size: number;
-  /** Only for files that a manifest lists. */
-  readonly row?: FileRow;
-  /** Only for files that a manifest lists: the row, for example `files.csv:12`. */
-  readonly place?: string;
-  /** Only for files that a manifest lists: where the row has a mistake, and which. */
-  readonly problem?: string;
-}
+import { readManifest, shownCell } from './manifest.ts';
 
 /** How many files of a manifest are looked up at the same time. */
 const LOOKED_UP = 64;
@@ -154,3 +130,5 @@ function nameMatcher(pattern: string): (name: string) => boolean {
   const expression = new RegExp(`^${source}$`, 'su');
   return (name) => expression.test(formOf(name)) && (!name.startsWith('.') || pattern.startsWith('.'));
 }
+
+export type { SourceFile };

@@ -1,9 +1,11 @@
 /** Puts a result in the place of its file, and takes it back. */
 import { link, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import type { FileMark } from '../../device/built-in/file-record.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { statIfThere } from '../../storage/read-file.ts';
 import { syncToDisk } from '../../storage/write-file.ts';
-import { type FileMark, isFile, statIfThere } from './reencrypted-file.ts';
+import { isFile } from './reencrypted-file.ts';
 
 export const failed = (message: string, hint?: string): KeyferryError =>
   new KeyferryError('file-changed', message, { hint });

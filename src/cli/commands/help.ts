@@ -1,13 +1,14 @@
 /** `keyferry help NAME` for the playbooks and actions that come with keyferry. Commander explains the commands. */
 import { fileURLToPath } from 'node:url';
-import { BUILT_INS } from '../../adapters/files/adapter.ts';
 import type { ActionSpec } from '../../device/action-spec.ts';
+import { BUILT_IN_ROLES, builtInSpecs } from '../../device/built-in/built-ins.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { factOf } from '../../plan/gated-steps.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
 import { describeShape, nameType } from '../../schema/describe-shape.ts';
 import { nearest } from '../../schema/nearest.ts';
+import { loadFileJob } from '../../session/file-job.ts';
 import { readPlaybook } from '../../session/named-playbook.ts';
 import { packagedPlaybook, packagedPlaybooks } from '../../session/package-files.ts';
 import { loadAdapters } from '../../session/registry.ts';
@@ -48,12 +49,13 @@ export async function help({ io }: Shell, name: string, commands: readonly strin
 }
 
 async function allActions(): Promise<readonly OfferedAction[]> {
+  const { files } = await loadFileJob();
   return [
     ...Object.values(await loadAdapters()).flatMap(({ name: adapter, actions }) =>
       Object.values(actions).map((spec) => ({ name: spec.name, adapter, spec })),
     ),
-    ...Object.entries(BUILT_INS).flatMap(([role, actions]) =>
-      Object.values(actions).map((spec) => ({ name: `${role}.${spec.name}`, adapter: null, spec })),
+    ...BUILT_IN_ROLES.flatMap((role) =>
+      Object.values(builtInSpecs(role, files)).map((spec) => ({ name: `${role}.${spec.name}`, adapter: null, spec })),
     ),
   ];
 }

@@ -1,8 +1,9 @@
 /**
- * Lists what the actions on files need from the plan or run that calls them: its open devices, and some services of the
+ * Lists what the built-in actions need from the plan or run that calls them: its open devices, and some services of the
  * engine.
  */
 
+import { createHash } from 'node:crypto';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { KeyRecord, KeyRef } from '../../keys/key-record.ts';
 import type { ArgsOf, ObjectShape } from '../../schema/shape.ts';
@@ -17,10 +18,12 @@ export interface RetirementVerdict {
   readonly end: number;
 }
 
+/** Maps roles to open devices. */
+export type OpenDevices = ReadonlyMap<string, BoundDevice>;
+
 /** A run offers all of these. A plan only asks questions, so it offers the first two. */
 export interface FileServices {
-  /** Maps roles to open devices. */
-  readonly devices: ReadonlyMap<string, BoundDevice>;
+  readonly devices: OpenDevices;
   /**
    * Says whether a retired key has been without use for so many days, and why, as the end of a sentence about the key.
    */
@@ -72,3 +75,7 @@ export function boundDevice({ devices }: Pick<FileServices, 'devices'>, { device
   if (device === undefined) throw new KeyferryError('device-unknown', `no device is bound to ${role}`);
   return device;
 }
+
+/** Identifies one version of a file in the journal. */
+export const versionOf = ({ path, bytes }: { readonly path: string; readonly bytes: Uint8Array }): string =>
+  `${createHash('sha256').update(bytes).digest('hex')} ${path}`;

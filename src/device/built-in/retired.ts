@@ -3,11 +3,11 @@
  * usage on again.
  */
 
-import { key } from '../../adapters/files/actions/arguments.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { KeyRecord, KeyRef } from '../../keys/key-record.ts';
 import { object, required } from '../../schema/shape.ts';
 import { done } from '../kit/action.ts';
+import { key } from '../kit/arguments.ts';
 import { boundDevice, type FilesConnection, fileAction, type RetirementVerdict } from './connection.ts';
 
 /**
@@ -39,7 +39,7 @@ export const retired = fileAction({
     role: { kind: 'check' },
     asksRuns: true,
     input: object({
-      key: required(key('the retired key')),
+      key: key('the retired key'),
       days: required({
         kind: 'integer',
         minimum: 1,

@@ -2,16 +2,16 @@
  * same-key compares two keys. The engine carries it out, because it knows what it has read from the source key already.
  */
 
-import { key } from '../../adapters/files/actions/arguments.ts';
-import { object, required } from '../../schema/shape.ts';
+import { object } from '../../schema/shape.ts';
 import type { ActionSpec } from '../action-spec.ts';
+import { key } from '../kit/arguments.ts';
 
 export const SAME_KEY: ActionSpec = {
   name: 'same-key',
   summary: 'Compare two keys. Neither key leaves its device',
   effect: 'read',
   role: { kind: 'compare', source: 'source', target: 'target' },
-  input: object({ source: required(key('the source key')), target: required(key('the new key')) }),
+  input: object({ source: key('the source key'), target: key('the new key') }),
   outputs: {
     method: { type: 'string', lifetime: 'run', description: 'the method of the comparison' },
     strength: {

@@ -14,9 +14,8 @@
  * All answers are the end of a sentence about the key or file. A call that fails is no answer, so its error is thrown.
  */
 import { dirname } from 'node:path';
-import { readsOriginal } from '../../adapters/files/changed-file.ts';
-import { readRecord, statIfThere } from '../../adapters/files/reencrypted-file.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
+import { requireFiles } from '../../device/built-in/built-ins.ts';
 import { formsOfName } from '../../keys/key-name.ts';
 import {
   canReadData,
@@ -27,6 +26,7 @@ import {
   USAGE_ATTRIBUTES,
   usesIn,
 } from '../../keys/key-record.ts';
+import { statIfThere } from '../../storage/read-file.ts';
 import type { Consent } from '../current-migration.ts';
 import { isOff } from '../entry.ts';
 import type { Ledger } from '../ledger.ts';
@@ -35,7 +35,7 @@ import { type Scene, serviceNeed, whyServiceNeeds } from './dependents.ts';
 import { DeviceIndex } from './device-index.ts';
 import { FINDINGS, type Finding, NO_STATEMENT } from './findings.ts';
 import { NO_NEEDS, type OpenFolders, pairNeeds } from './folder-pairs.ts';
-import { ListedData, whySuccessorIsNeeded } from './listed-data.ts';
+import type { ListedData } from './listed-data.ts';
 import { hasMaterial, readIfThere, refOn } from './material.ts';
 import { OldKey } from './old-key.ts';
 import {
@@ -102,11 +102,14 @@ export interface CopyQuestion {
   readonly opener?: KeyRef | undefined;
 }
 
+/** The answers if neither a run nor a migration has a list of files. */
+const NO_LISTS = { needOf: async (): Promise<null> => null, whySuccessorIsNeeded: async (): Promise<null> => null };
+
 export class Gate {
   readonly ledger: Ledger;
   readonly #options: GateOptions;
   readonly #indexes = new Map<string, DeviceIndex>();
-  readonly #data: ListedData;
+  #listedData: Promise<ListedData> | undefined;
 
   constructor(options: GateOptions) {
     this.ledger = options.ledger;
@@ -116,7 +119,6 @@ export class Gate {
       this.ledger.noteName({ name: bound.settings.name, serial });
       if (!this.#indexes.has(serial)) this.#indexes.set(serial, new DeviceIndex(bound));
     }
-    this.#data = new ListedData(options, [...this.#indexes.values()]);
   }
 
   async judgeKey(question: KeyQuestion): Promise<Verdict> {
@@ -178,7 +180,7 @@ export class Gate {
     const unknown = this.#whyUnknown(record);
     if (unknown !== null || loss === 'use') return unknown;
     const old = new OldKey(own, record, this.ledger.find(record), this.#options.salt);
-    const files = await this.#data.needOf(old, kind === 'copy', async function* () {
+    const files = await (await this.#data()).needOf(old, kind === 'copy', async function* () {
       yield { holder: target, record };
     });
     if (files !== null || kind === 'copy' || !canReadData(record.class, old.uses)) return files?.reason ?? null;
@@ -191,7 +193,7 @@ export class Gate {
     const holder = successor && this.#indexes.get(successor.locator.serial);
     const loss = successor && holder ? await whyLost(holder.bound, successor) : null;
     if (holder !== undefined && loss === null) return null;
-    const need = loss === null ? null : await whySuccessorIsNeeded(record, loss, this.#options);
+    const need = loss === null ? null : await (await this.#data()).whySuccessorIsNeeded(record, loss);
     const runs = switchingRuns(decryption, encryption);
     if (need !== null || runs.length === 0 || uses.every((use) => record.attributes[use] === true)) return need;
     return `a successor would lack the uses that the retirement has switched off; switch them on again first: ${rollbacksOf(runs)}`;
@@ -223,7 +225,8 @@ export class Gate {
 
   /** Returns null if the re-encrypted version of the file may be deleted, or replaced by the old one. */
   async judgeFile(path: string): Promise<string | null> {
-    const record = readRecord(path);
+    const adapter = requireFiles(this.ledger.files.adapter);
+    const record = adapter.readRecord(path);
     if (record === null)
       return (await statIfThere(dirname(path))) === null
         ? `the folder ${dirname(path)} is missing; if it was moved, move it back for the rollback`
@@ -248,7 +251,7 @@ export class Gate {
     const successor = record.isDataKey === true && !record.oldKey ? entry?.successor : undefined;
     const old = new OldKey(holder, now, entry, this.#options.salt);
     if (successor !== undefined && (await old.wasSourceOf(successor)) === true) return null;
-    return (await readsOriginal(path, record, this.#options.devices))
+    return (await adapter.readsOriginal(path, record, this.#options.devices))
       ? null
       : `nothing proves that ${name} reads the old file`;
   }
@@ -259,6 +262,14 @@ export class Gate {
     const way: Way =
       backup === null ? { finding: 'same', reason: 'it is public' } : { finding: 'opens-backup', reason: backup };
     return { ...way, isBlocked: backup !== null, refutes: false, warnings: [] };
+  }
+
+  /** The lists decide whether files count, and not whether their adapter was loaded. */
+  async #data(): Promise<Pick<ListedData, keyof typeof NO_LISTS>> {
+    if (!this.ledger.namesFiles) return NO_LISTS;
+    const indexes = [...this.#indexes.values()];
+    this.#listedData ??= import('./listed-data.ts').then((job) => new job.ListedData(this.#options, indexes));
+    return await this.#listedData;
   }
 
   #indexOf(role: string): DeviceIndex {
@@ -311,7 +322,7 @@ export class Gate {
     if (isGoing && !isKept && this.ledger.folders.get(old.record.locator.serial)?.isBackup)
       return as('opens-backup', 'its file is part of a backup, from which keyferry deletes nothing');
     if (isSeeing && way.finding === 'lost-successor') {
-      const loss = await whySuccessorIsNeeded(old.record, way.reason, this.#options);
+      const loss = await (await this.#data()).whySuccessorIsNeeded(old.record, way.reason);
       if (loss !== null) return as('lost-successor', loss);
     }
     const isImported = question.fresh?.kind === 'service-copy' && way.on !== undefined;
@@ -320,7 +331,7 @@ export class Gate {
     if (service !== null && !(isSeeing ? await canFeedService(search, way) : isKept))
       return as('service-need', service);
     if (!isSeeing || !(isGoing || question.isDataChecked)) return null;
-    const files = await this.#data.needOf(old, isMoved, () => copiesOf(search, way));
+    const files = await (await this.#data()).needOf(old, isMoved, () => copiesOf(search, way));
     const { mayGo } = FINDINGS[way.finding];
     if (files !== null) return { finding: mayGo ? (isMoved ? 'unread-data' : 'open-data') : way.finding, ...files };
     return way.finding === 'replaced' && question.isClaimed ? as('open-data', this.#whyUnlisted(old, question)) : null;

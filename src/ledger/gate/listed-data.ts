@@ -1,16 +1,9 @@
 /** Says which listed file cannot be read without a key that is about to go. */
-import { whyChangedUnreadable } from '../../adapters/files/changed-file.ts';
-import {
-  isFile,
-  originalPath,
-  readRecord,
-  resultPath,
-  stateOf,
-  statIfThere,
-} from '../../adapters/files/reencrypted-file.ts';
-import { whyUnreadable } from '../../adapters/files/result-proof.ts';
+
+import { requireFiles } from '../../device/built-in/built-ins.ts';
 import { formsOfKey, formsOfName } from '../../keys/key-name.ts';
 import { canReadData, type KeyRecord, type Locator, locatorName, usesIn } from '../../keys/key-record.ts';
+import { statIfThere } from '../../storage/read-file.ts';
 import { isOff } from '../entry.ts';
 import type { ListedFile } from '../listed-files.ts';
 import type { ManifestRows } from '../manifest-rows.ts';
@@ -83,6 +76,20 @@ export class ListedData {
     return null;
   }
 
+  /** Returns null unless files were encrypted with a successor that is lost. `loss` says how it is lost. */
+  async whySuccessorIsNeeded(key: KeyRecord, loss: string): Promise<string | null> {
+    const { ledger, devices } = this.#scene;
+    const adapter = requireFiles(ledger.files.adapter);
+    const files: string[] = [];
+    for (const { path } of ledger.filesOf(key))
+      if (adapter.readRecord(path) !== null && (await adapter.whyUnreadable(path, devices)) !== null) files.push(path);
+    if (files.length === 0) return null;
+    const which = files.length === 1 ? `${files[0]} is` : `${files.length} files are (the first: ${files[0]})`;
+    const runs = ledger.files.writersOf(files);
+    const otherwise = runs.length === 0 ? '' : `; if there is none, take the results back with: ${rollbacksOf(runs)}`;
+    return `${loss}, and ${which} encrypted with it; restore that key from a backup of its device${otherwise}`;
+  }
+
   #straysOf(manifest: ManifestRows): Promise<readonly Stray[]> {
     const strays = this.#strays.get(manifest) ?? this.#findStrays(manifest);
     this.#strays.set(manifest, strays);
@@ -93,6 +100,7 @@ export class ListedData {
   /** Returns one stray row for each algorithm, because the others have the same answer. */
   async #findStrays(manifest: ManifestRows): Promise<readonly Stray[]> {
     const { ledger, devices } = this.#scene;
+    const adapter = requireFiles(ledger.files.adapter);
     const unknown = new Set(manifest.byName.keys());
     for (const { locator } of unknown.size === 0 ? [] : ledger.keys())
       if (locator.class !== 'public') for (const name of manifest.namesOf(formsOfKey(locator))) unknown.delete(name);
@@ -103,7 +111,7 @@ export class ListedData {
         if (strays.has(row.algorithm)) continue;
         const path = manifest.pathOf(row);
         const isConverted =
-          (await stateOf(path)).state === 'committed' && (await whyUnreadable(path, devices)) === null;
+          (await adapter.stateOf(path)).state === 'committed' && (await adapter.whyUnreadable(path, devices)) === null;
         if (!isConverted) strays.set(row.algorithm, { ...row, name, path, manifest: manifest.path, place: 'old' });
       }
     }
@@ -139,7 +147,9 @@ async function whyNeeded(
   key: Locator,
   { ledger, devices }: Scene,
 ): Promise<string | null> {
-  const { state, record } = await stateOf(path);
+  const adapter = requireFiles(ledger.files.adapter);
+  const reencryption = await adapter.stateOf(path);
+  const { state, record } = reencryption;
   const advice = isSeen
     ? `run reencrypt-data and commit-data, or ${OFF_THE_LIST}`
     : 'run migrate with --allow-plaintext and --cut-over, or take it off the list';
@@ -147,35 +157,15 @@ async function whyNeeded(
   if (locatorName(record.result.key) === locatorName(key)) {
     // The old version is another way, as long as it has the same content and its key works.
     const { destroyed, decryption } = ledger.find({ locator: record.original.key }) ?? {};
-    const isOld = await isFile(state === 'committed' ? originalPath(path) : path, record.original);
+    const isOld = await adapter.hasOriginal(path, reencryption);
     return isOld && destroyed === undefined && !isOff(decryption) ? null : 'it is encrypted with this key';
   }
   if (state === 'ready') return 'its result is not in its place yet; run commit-data first';
   if (state === 'committed') {
-    const why = await whyUnreadable(path, devices);
+    const why = await adapter.whyUnreadable(path, devices);
     const commit = ledger.files.writersOf([path]).slice(0, 1);
     if (why === null || commit.length === 0) return why;
     return `${why}; if that key is lost for good, put the old file back with: ${rollbacksOf(commit)}`;
   }
-  const isUncommitted = (await statIfThere(resultPath(path))) !== null || (await isFile(path, record.original));
-  if (isUncommitted) return `its result is not complete; ${advice}`;
-  if ((await statIfThere(path)) === null)
-    return (await statIfThere(originalPath(path))) === null ? null : `only ${originalPath(path)} is left of it`;
-  return await whyChangedUnreadable(path, record, { devices, manifest });
-}
-
-/** Returns null unless files were encrypted with a successor that is lost. `loss` says how it is lost. */
-export async function whySuccessorIsNeeded(
-  key: KeyRecord,
-  loss: string,
-  { ledger, devices }: Scene,
-): Promise<string | null> {
-  const files: string[] = [];
-  for (const { path } of ledger.filesOf(key))
-    if (readRecord(path) !== null && (await whyUnreadable(path, devices)) !== null) files.push(path);
-  if (files.length === 0) return null;
-  const which = files.length === 1 ? `${files[0]} is` : `${files.length} files are (the first: ${files[0]})`;
-  const runs = ledger.files.writersOf(files);
-  const otherwise = runs.length === 0 ? '' : `; if there is none, take the results back with: ${rollbacksOf(runs)}`;
-  return `${loss}, and ${which} encrypted with it; restore that key from a backup of its device${otherwise}`;
+  return await adapter.whyChangedNeeds(path, record, { devices, manifest, advice });
 }

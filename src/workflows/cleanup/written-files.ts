@@ -1,6 +1,5 @@
 /** Knows which files a run has written, in this process and in earlier ones. */
-import { versionOf } from '../../adapters/files/artifact.ts';
-import type { FileOwner } from '../../device/built-in/connection.ts';
+import { type FileOwner, versionOf } from '../../device/built-in/connection.ts';
 import type { Journal } from '../../journal/journal.ts';
 
 export class WrittenFiles implements FileOwner {

@@ -4,8 +4,8 @@
  */
 
 import { hostname, userInfo } from 'node:os';
-import { withFiles } from '../../adapters/files/adapter.ts';
 import type { ActionCall, BoundDevice, Device } from '../../device/adapter.ts';
+import { withBuiltIns } from '../../device/built-in/built-ins.ts';
 import type { Journal } from '../../journal/journal.ts';
 import type { OwnedRun } from '../../journal/owned-run.ts';
 import { clockError } from '../../journal/shared-work.ts';
@@ -95,7 +95,7 @@ export class RunContext implements RunBasis {
     this.moved = moved;
     const planned = (path: string): string => moved?.planned(path) ?? path;
     this.gate = new Gate({ ledger, devices, openFolders, salt: this.plan.salt, now: () => this.clock.now() });
-    this.targets = withFiles({
+    this.targets = withBuiltIns(options.playbook.files, {
       devices: options.devices,
       writtenFiles: new WrittenFiles(journal, planned),
       moved,

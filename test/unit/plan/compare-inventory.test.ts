@@ -1,6 +1,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { files as adapter } from '../../../src/adapters/files/adapter.ts';
 import type { BoundDevice } from '../../../src/device/adapter.ts';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import type { KeyRef } from '../../../src/keys/key-record.ts';
@@ -152,7 +153,13 @@ describe('changes of the source since the plan', () => {
 test('changes since the plan include files that are larger, missing or new', async () => {
   const folder = aFolder();
   for (const name of ['a.bin', 'b.bin', 'c.bin']) writeFileSync(join(folder, name), 'x');
-  const over = { kind: 'files' as const, files: literal(join(folder, '*.bin')), isManifest: false, place: PLACE };
+  const over = {
+    kind: 'files' as const,
+    adapter,
+    files: literal(join(folder, '*.bin')),
+    isManifest: false,
+    place: PLACE,
+  };
   const playbook = aPlaybook({ over, each: [] });
   const { plan, devices, items } = await planned({ playbook });
   expect(items.map((item) => item.label)).toEqual(['a.bin', 'b.bin', 'c.bin']);

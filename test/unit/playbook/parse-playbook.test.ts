@@ -55,7 +55,7 @@ describe('the playbook of the main route', () => {
   });
 
   test('is the same when it is parsed from the copy in a journal', () => {
-    const pinned = parsePlaybookDocument(JSON.parse(JSON.stringify(playbook.document)), TEST_ADAPTERS);
+    const pinned = parsePlaybookDocument(JSON.parse(JSON.stringify(playbook.document)), TEST_ADAPTERS, playbook.files);
     const plain = (value: unknown): unknown =>
       JSON.parse(JSON.stringify(value, (name, item) => (name === 'place' ? undefined : item)));
     expect(plain(pinned)).toEqual(plain(playbook));

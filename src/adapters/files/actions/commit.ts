@@ -5,20 +5,13 @@
 
 import type { ActionResult, Finding } from '../../../device/adapter.ts';
 import { type FileServices, fileAction } from '../../../device/built-in/connection.ts';
+import type { ReencryptionRecord } from '../../../device/built-in/file-record.ts';
 import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/kit/action.ts';
 import { object, optional, path, required } from '../../../schema/shape.ts';
+import { statIfThere } from '../../../storage/read-file.ts';
 import { withoutFileLock } from '../file-lock.ts';
 import { folderFindings } from '../paths.ts';
-import {
-  isFile,
-  originalPath,
-  playbookFor,
-  type ReencryptionRecord,
-  readRecord,
-  resultPath,
-  stateOf,
-  statIfThere,
-} from '../reencrypted-file.ts';
+import { isFile, originalPath, playbookFor, readRecord, resultPath, stateOf } from '../reencrypted-file.ts';
 import { isOpen } from '../result-findings.ts';
 import { whyUnreadable } from '../result-proof.ts';
 import { alone, forecastResult } from '../results.ts';

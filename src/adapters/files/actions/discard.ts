@@ -7,6 +7,7 @@ import { dirname } from 'node:path';
 import { fileAction } from '../../../device/built-in/connection.ts';
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
 import { object, path, required } from '../../../schema/shape.ts';
+import { statIfThere } from '../../../storage/read-file.ts';
 import { syncToDisk } from '../../../storage/write-file.ts';
 import { withoutFileLock } from '../file-lock.ts';
 import {
@@ -16,7 +17,6 @@ import {
   recordPath,
   removeParts,
   resultPath,
-  statIfThere,
   writeRecord,
 } from '../reencrypted-file.ts';
 import { alone } from '../results.ts';

@@ -8,8 +8,8 @@ import { boundDevice, fileAction } from '../../../device/built-in/connection.ts'
 import { DATA_CIPHERS, type DataCipherName } from '../../../formats/encrypted-data/data-cipher.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object, optional, path, required } from '../../../schema/shape.ts';
+import { statIfThere } from '../../../storage/read-file.ts';
 import { oneByOne } from '../encrypted-content.ts';
-import { statIfThere } from '../reencrypted-file.ts';
 import { reencrypt } from '../reencryption.ts';
 import { newCipher, reencryptionFindings } from '../result-findings.ts';
 import { forecastResult, RESULT, reconcileResult, resultFor } from '../results.ts';

@@ -4,9 +4,10 @@ import { dirname } from 'node:path';
 import { fileAction } from '../../../device/built-in/connection.ts';
 import { ABSENT, applied, blocks, done } from '../../../device/kit/action.ts';
 import { object, path, required } from '../../../schema/shape.ts';
+import { statIfThere } from '../../../storage/read-file.ts';
 import { syncToDisk } from '../../../storage/write-file.ts';
 import { withoutFileLock } from '../file-lock.ts';
-import { isFile, originalPath, readRecord, recordPath, resultPath, statIfThere } from '../reencrypted-file.ts';
+import { isFile, originalPath, readRecord, recordPath, resultPath } from '../reencrypted-file.ts';
 import { alone } from '../results.ts';
 import { failed, swap } from '../swap.ts';
 

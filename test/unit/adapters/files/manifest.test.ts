@@ -1,6 +1,7 @@
 import { mkdirSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { files as adapter } from '../../../../src/adapters/files/adapter.ts';
 import { changedManifest, readManifest } from '../../../../src/adapters/files/manifest.ts';
 import { compareInventory } from '../../../../src/plan/compare-inventory.ts';
 import type { Template } from '../../../../src/playbook/model.ts';
@@ -18,7 +19,7 @@ function aManifest(content: string, name = 'files.csv', files: readonly string[]
 }
 
 async function planOf(manifest: string) {
-  const over = { kind: 'files' as const, files: literal(manifest), isManifest: true, place: PLACE };
+  const over = { kind: 'files' as const, adapter, files: literal(manifest), isManifest: true, place: PLACE };
   const playbook = aPlaybook({ over, each: [] });
   return { playbook, ...(await planned({ playbook })) };
 }
@@ -225,7 +226,7 @@ test('a device is asked about each key once, however many files name it', async 
     expression: anExpression([{ kind: 'item' }], (scope) => scope.item?.key, 'string'),
   };
   const find = aStep('source', anAction('find-key', 'read', { input: takes('name') }), { with: { name } });
-  const over = { kind: 'files' as const, files: literal(manifest), isManifest: true, place: PLACE };
+  const over = { kind: 'files' as const, adapter, files: literal(manifest), isManifest: true, place: PLACE };
   const { source, plan } = await planned({ playbook: aPlaybook({ over, each: [find] }) });
   expect(plan.items).toHaveLength(600);
   expect(source.previewed.filter(({ action }) => action === 'find-key').map(({ args }) => args.name)).toEqual([

@@ -1,6 +1,7 @@
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { files as adapter } from '../../../../src/adapters/files/adapter.ts';
 import { sourceFiles } from '../../../../src/adapters/files/source-files.ts';
 import { itemFiles } from '../../../../src/plan/sources.ts';
 import { aFolder } from '../../../support/plan-making.ts';
@@ -22,7 +23,13 @@ describe('a manifest that names one file several times', () => {
     writeFileSync(join(folder, 'files.csv'), `path,key\n${'a.bin,k\n'.repeat(rows)}`);
     const template = { kind: 'literal', value: join(folder, 'files.csv') } as const;
     return itemFiles(
-      { kind: 'files', files: template, isManifest: true, place: { file: 'playbook.yaml', line: 1, column: 1 } },
+      {
+        kind: 'files',
+        adapter,
+        files: template,
+        isManifest: true,
+        place: { file: 'playbook.yaml', line: 1, column: 1 },
+      },
       { inputs: {}, steps: {} },
     );
   };
@@ -80,7 +87,7 @@ describe('sourceFiles', () => {
   test('are searched in the home folder if the pattern begins with ~', async () => {
     vi.stubEnv('HOME', aFullFolder());
     onTestFinished(() => void vi.unstubAllEnvs());
-    const over = { kind: 'files' as const, files: literal('~/b?.bin'), isManifest: false, place: PLACE };
+    const over = { kind: 'files' as const, adapter, files: literal('~/b?.bin'), isManifest: false, place: PLACE };
     const { files } = await itemFiles(over, { inputs: {}, steps: {} });
     expect(files.map(({ name }) => name)).toEqual(['b1.bin', 'b2.bin']);
   });

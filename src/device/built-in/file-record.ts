@@ -1,0 +1,62 @@
+/** The record beside a re-encrypted file. The adapter for files writes it, and the gate decides by it. */
+import type { Fingerprint } from '../../keys/fingerprint.ts';
+import type { Locator } from '../../keys/key-record.ts';
+
+/** Shows whether a file is still the same. The digest decides, and the other fields save reading where they can. */
+export interface FileMark {
+  readonly size: number;
+  /** In nanoseconds since the epoch. */
+  readonly modified: string;
+  readonly inode: string;
+  /** The SHA-256 of the encrypted content. */
+  readonly sha256: string;
+}
+
+export interface Encryption {
+  readonly key: Locator;
+  /** One of the names in DATA_CIPHERS, or for a file with a data key in DATA_KEY_ALGORITHMS. */
+  readonly algorithm: string;
+  /** In hex, like the additional authenticated data. */
+  readonly iv: string;
+  readonly aad: string;
+  /** True if the file begins with the IV, and its ciphertext follows. */
+  readonly isIvInFront?: true;
+}
+
+/** A fingerprint with its salt in hex. */
+export interface KeyMark extends Fingerprint {
+  readonly salt: string;
+}
+
+export interface ReencryptionRecord {
+  /** Releases that write format 1 refuse format 2, because they would trust the name of the new key. */
+  readonly format: 1 | 2;
+  readonly original: FileMark & Encryption;
+  readonly result: FileMark & Encryption;
+  /**
+   * Says how keyferry knows that it decrypted the old file correctly: by its GCM tag, the check in AES-KW, the digest
+   * in the manifest, or not at all. readable: the content is not random, so the key was right. Nothing shows whether
+   * somebody has changed the file before.
+   */
+  readonly proof: 'gcm-tag' | 'key-wrap' | 'sha256' | 'readable' | 'none';
+  /** True if only a data key in the file was rewrapped. */
+  readonly isDataKey?: true;
+  /**
+   * Recognises the new key, because another key can get its name. Null: its device cannot compute a fingerprint of it.
+   * Absent in format 1.
+   */
+  readonly newKey?: KeyMark | null;
+  /** Recognises the old key in the same way, before a rollback relies on it. Absent in records of earlier releases. */
+  readonly oldKey?: KeyMark | null;
+  /** Describes the unreadable file that this result will replace. `original` is then at `NAME.original`. */
+  readonly replaces?: ReencryptionRecord;
+}
+
+/**
+ * none: there is no result for this file as it is now.
+ * ready: the result is complete, and the file has not changed since.
+ * committed: the result has taken the file's place.
+ */
+export type ReencryptionState =
+  | { readonly state: 'none'; readonly record: ReencryptionRecord | null }
+  | { readonly state: 'ready' | 'committed'; readonly record: ReencryptionRecord };

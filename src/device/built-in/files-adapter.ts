@@ -1,0 +1,81 @@
+/**
+ * Declares everything that the core asks about files. src/adapters/files answers it. The session loads that adapter
+ * only if something names files, and passes it on in the playbook and in the ledger.
+ */
+import type { FileAction, OpenDevices } from './connection.ts';
+import type { ReencryptionRecord, ReencryptionState } from './file-record.ts';
+
+export interface FilesAdapter {
+  /** The actions of the role `file`. Each names the files that it writes. */
+  readonly actions: readonly FileAction[];
+  /** These actions undo others. A playbook cannot name them. */
+  readonly undoActions: readonly FileAction[];
+
+  sourceFiles(pattern: string): Promise<SourceFile[]>;
+  manifestFiles(path: string, onProgress?: (count: number) => void): Promise<SourceFile[]>;
+  readManifest(path: string): { readonly rows: readonly ManifestRow[] };
+
+  readRecord(path: string): ReencryptionRecord | null;
+  stateOf(path: string): Promise<ReencryptionState>;
+  hasOriginal(path: string, state: ReencryptionState): Promise<boolean>;
+
+  /** Returns the serial numbers of the devices that the proofs below need for this file. */
+  serialsToProve(path: string, record: ReencryptionRecord, isRollback: boolean): Promise<readonly string[]>;
+  /** Returns null only if the new key, as it is on its device now, reads the result. */
+  whyUnreadable(path: string, devices: OpenDevices): Promise<string | null>;
+  /** For a file that does not match its record. Returns null only if it was deleted, or if the new key reads it. */
+  whyChangedNeeds(path: string, record: ReencryptionRecord, question: ChangedFile): Promise<string | null>;
+  readsOriginal(path: string, record: ReencryptionRecord, devices: OpenDevices): Promise<boolean>;
+  verifyResult(devices: OpenDevices, path: string): Promise<FileVerification>;
+}
+
+export interface ChangedFile {
+  readonly devices: OpenDevices;
+  readonly manifest: string | null;
+  /** Tells the operator how to finish an incomplete re-encryption. */
+  readonly advice: string;
+}
+
+export interface FileVerification {
+  readonly method: string;
+  readonly strength: 'strong' | 'weak' | 'none';
+  readonly result: 'same' | 'not-compared';
+}
+
+export interface FileRow {
+  /** When the file was last changed (ISO 8601), or an empty text if it does not exist. */
+  readonly modified: string;
+  /** The columns of the row, as expressions name them. */
+  readonly values: Readonly<Record<string, string>>;
+  /** For a row without `new-key`: the other name that the plan has found for the copy or successor of its key. */
+  readonly newKey?: string;
+}
+
+/** A file that the playbook's `items:` names. */
+export interface SourceFile {
+  /** Absolute path. */
+  readonly path: string;
+  /** The name of the file, or its path as the manifest lists it. */
+  readonly name: string;
+  /** Size in bytes. */
+  readonly size: number;
+  /** Only for files that a manifest lists. */
+  readonly row?: FileRow;
+  /** Only for files that a manifest lists: the row, for example `files.csv:12`. */
+  readonly place?: string;
+  /** Only for files that a manifest lists: where the row has a mistake, and which. */
+  readonly problem?: string;
+}
+
+export interface ManifestRow {
+  /** For example `files.csv:12`. */
+  readonly place: string;
+  /** The cells that are not empty, by the name of their column. */
+  readonly values: Readonly<Record<string, string>>;
+  /** Says where the row has a mistake, and which. Null if the row is correct. */
+  readonly problem: string | null;
+  /** True if the file ends in the middle of this row, or if a missing line end may have joined two rows. */
+  readonly mayHideRows?: true;
+  /** The row as it is in the file, without the line end. */
+  readonly text: string;
+}
