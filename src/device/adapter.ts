@@ -467,6 +467,8 @@ export interface Adapter extends AdapterSpec {
    * Writes the actions as commands of the vendor's tools. Absent: keyferry knows no such tool, and a runbook says so.
    */
   readonly runbook?: RunbookWriter;
+  /** Set if `actions` has only the actions of a move. Returns all actions, and the writer of runbooks. */
+  loadJobs?(): Promise<Pick<Adapter, 'actions' | 'runbook'>>;
 }
 
 /** A checked entry of the devices file. Secrets are still references. */
@@ -522,6 +524,11 @@ export interface OpenContext {
    * it may use any.
    */
   readonly wrapMechanisms?: readonly string[] | undefined;
+  /**
+   * True if a run may need more than the actions of a move. The device then loads its jobs before the login, because
+   * the package may be replaced during the run. Otherwise, it loads them when a call needs them.
+   */
+  readonly needsJobs?: boolean | undefined;
   /**
    * Returns the source keys that the runs of the state directory have packed last for the device with this serial
    * number, with their fingerprints under this salt (hex). Absent: the journals are on another host.

@@ -44,6 +44,7 @@ export interface OpenOptions {
   /** Sessions that may work at the same time on each device. */
   readonly sessions?: number;
   readonly wrapMechanisms?: OpenContext['wrapMechanisms'];
+  readonly needsJobs?: OpenContext['needsJobs'];
   /**
    * Device names in the order of the devices file. PINs are asked for in this order. A command that opens only one
    * device omits it.
@@ -57,7 +58,7 @@ export interface OpenOptions {
 }
 
 export async function deviceOpener(caller: Caller, request: OpenOptions): Promise<OpenDevice> {
-  const { options, sessions = DEFAULT_SESSIONS, wrapMechanisms, order = [], needed = 'all' } = request;
+  const { options, sessions = DEFAULT_SESSIONS, wrapMechanisms, needsJobs, order = [], needed = 'all' } = request;
   // The state directory records refused PINs. If others could change it, they could make keyferry repeat a wrong PIN
   // until the token is locked.
   await openHome(options.home);
@@ -82,6 +83,7 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
       retryPin: options.retryPin,
       sessions,
       wrapMechanisms,
+      needsJobs,
       notice,
       packedKeys: async (serial, salt) => (await import('./folder-history.ts')).packedKeys(options.home, serial, salt),
       env: caller.env,

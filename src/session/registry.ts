@@ -55,28 +55,43 @@ const load = async ({ real, simulated }: Loaders): Promise<Adapter> => {
 /**
  * Loads the wanted adapters, of keyferry and of `others`. The result also contains the names of all others, for
  * suggestions in messages. Reading an adapter that was not loaded is a bug and throws.
+ * With `actions`, an adapter gets its jobs only if these actions need them.
  */
 export async function loadAdapters(
   isWanted: (name: string) => boolean = () => true,
   others: Readonly<Record<string, () => Promise<Adapter>>> = {},
+  actions?: readonly string[],
 ): Promise<AdapterRegistry> {
   const registry: Record<string, Adapter> = {};
   const outside = Object.entries(others).map(([name, real]) => [name, { real }] as const);
   for (const [name, loaders] of [...Object.entries(ADAPTERS), ...outside]) {
-    if (isWanted(name)) registry[name] = await load(loaders);
+    if (isWanted(name)) registry[name] = await withJobs(await load(loaders), actions);
     else Object.defineProperty(registry, name, { enumerable: true, get: () => notLoaded(name) });
   }
   return registry;
+}
+
+/**
+ * Every action that is not part of a move needs the jobs. That includes the actions on files, which use keys, and
+ * misspelt names, for which a message suggests the right action.
+ */
+export const namesJob = (adapter: Adapter, actions: readonly string[]): boolean =>
+  adapter.loadJobs !== undefined && actions.some((action) => !Object.hasOwn(adapter.actions, action));
+
+/** Adds the jobs to the adapter, unless `actions` lists only actions of a move. Rejects with `adapter-not-loaded`. */
+export async function withJobs(adapter: Adapter, actions?: readonly string[]): Promise<Adapter> {
+  const jobs = actions === undefined || namesJob(adapter, actions) ? await adapter.loadJobs?.() : undefined;
+  return jobs === undefined ? adapter : { ...adapter, ...jobs };
 }
 
 function notLoaded(name: string): never {
   throw new Error(`the adapter ${name} was asked for and not loaded`);
 }
 
-/** Returns the adapter of a devices-file entry. The entry must be checked already. */
-export async function adapterOf({ adapter, plugIn }: DeviceSettings): Promise<Adapter> {
+/** Returns the adapter of a checked devices-file entry. `actions` has the same meaning as in `loadAdapters`. */
+export async function adapterOf({ adapter, plugIn }: DeviceSettings, actions?: readonly string[]): Promise<Adapter> {
   if (plugIn !== undefined) return await (await import('./plug-ins.ts')).importPlugIn(adapter, plugIn);
-  return await load(ADAPTERS[adapter] ?? notLoaded(adapter));
+  return await withJobs(await load(ADAPTERS[adapter] ?? notLoaded(adapter)), actions);
 }
 
 /** Loads a PKCS#11 module in a process of its own, and lists its tokens. The caller checks that it is trustworthy. */
@@ -84,7 +99,7 @@ export const tokensOfModule: typeof import('../adapters/pkcs11/adapter.ts').toke
   await (await import('../adapters/pkcs11/adapter.ts')).tokensOfModule(path);
 
 export async function driverOf(settings: DeviceSettings): Promise<Driver> {
-  const driver = (await adapterOf(settings)).drivers[settings.driver];
+  const driver = (await adapterOf(settings, [])).drivers[settings.driver];
   if (driver === undefined)
     throw new Error(`no ${settings.adapter} with driver ${settings.driver} behind checked settings`);
   return driver;

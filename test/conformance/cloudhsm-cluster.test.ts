@@ -1,4 +1,5 @@
 import { cloudhsm } from '../../src/adapters/cloudhsm/adapter.ts';
+import { withJobs } from '../../src/session/registry.ts';
 import { openSimulated } from '../support/pkcs11-devices.ts';
 import { hsmDetails } from './hsm-details.ts';
 import { keyPairDetails } from './key-pair-details.ts';
@@ -13,4 +14,4 @@ hsmDetails(NAME, open, {
   notWrap: [],
 });
 keyPairDetails(NAME, open, ['rsa-aes-kwp-sha1', 'rsa-aes-kwp-sha256']);
-conformance(NAME, cloudhsm, open, /Ed25519|that it does not list/);
+conformance(NAME, await withJobs(cloudhsm), open, /Ed25519|that it does not list/);

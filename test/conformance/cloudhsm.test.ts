@@ -1,5 +1,6 @@
 import { cloudhsm } from '../../src/adapters/cloudhsm/adapter.ts';
 import { CURVES } from '../../src/keys/key-record.ts';
+import { withJobs } from '../../src/session/registry.ts';
 import { openSimulated } from '../support/pkcs11-devices.ts';
 import { hsmDetails } from './hsm-details.ts';
 import { keyPairDetails, requestDetails } from './key-pair-details.ts';
@@ -13,4 +14,9 @@ hsmDetails('cloudhsm, simulated', () => openSimulated(cloudhsm), {
 
 keyPairDetails('cloudhsm, simulated', () => openSimulated(cloudhsm), ['rsa-aes-kwp-sha1', 'rsa-aes-kwp-sha256']);
 requestDetails('cloudhsm, simulated', () => openSimulated(cloudhsm), ['rsa', ...CURVES]);
-conformance('cloudhsm, simulated', cloudhsm, () => openSimulated(cloudhsm), /Ed25519|that it does not list/);
+conformance(
+  'cloudhsm, simulated',
+  await withJobs(cloudhsm),
+  () => openSimulated(cloudhsm),
+  /Ed25519|that it does not list/,
+);

@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { lunaClassic } from '../../src/adapters/luna-classic/adapter.ts';
 import { testPage } from '../../src/cli/views/device-test-view.ts';
 import type { AdapterSpec, KeyDevice } from '../../src/device/adapter.ts';
+import { withJobs } from '../../src/session/registry.ts';
 import { type DeviceTest, type DeviceTestRequest, testDevice } from '../../src/testing/device-test.ts';
 import { listKeys, makeKey, openStubbed, temporaryHome } from '../support/pkcs11-devices.ts';
 import { deviceOver, toyAdapter, Vault } from './toy-vault.ts';
@@ -51,7 +52,7 @@ describe('the test of a device', () => {
     const handles = before.map(({ handle }) => BigInt(handle));
     expect(handles.filter((handle) => touched.has(handle))).toHaveLength(2);
     touched.clear();
-    const { cases, left } = await run(lunaClassic, device);
+    const { cases, left } = await run(await withJobs(lunaClassic), device);
     expect(cases.filter(({ status }) => status === 'failed')).toEqual([]);
     expect(left).toEqual([]);
     expect(handles.filter((handle) => touched.has(handle))).toEqual([]);

@@ -1,4 +1,5 @@
 import { lunaClassic } from '../../src/adapters/luna-classic/adapter.ts';
+import { withJobs } from '../../src/session/registry.ts';
 import { openSimulated } from '../support/pkcs11-devices.ts';
 import { hsmDetails } from './hsm-details.ts';
 import { keyPairDetails, requestDetails } from './key-pair-details.ts';
@@ -20,10 +21,10 @@ keyPairDetails('luna-classic, simulated HA group', () => openSimulated(lunaClass
 requestDetails('luna-classic, simulated', () => openSimulated(lunaClassic), ['rsa']);
 
 const SKIPPED = /Ed25519|private keys so that/;
-conformance('luna-classic, simulated', lunaClassic, () => openSimulated(lunaClassic), SKIPPED);
+conformance('luna-classic, simulated', await withJobs(lunaClassic), () => openSimulated(lunaClassic), SKIPPED);
 conformance(
   'luna-classic, simulated HA group',
-  lunaClassic,
+  await withJobs(lunaClassic),
   () => openSimulated(lunaClassic, { 'ha-members': 2 }),
   SKIPPED,
 );

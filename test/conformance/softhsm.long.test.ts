@@ -1,6 +1,7 @@
 import { cloudhsm } from '../../src/adapters/cloudhsm/adapter.ts';
 import { lunaClassic } from '../../src/adapters/luna-classic/adapter.ts';
 import { CURVES } from '../../src/keys/key-record.ts';
+import { withJobs } from '../../src/session/registry.ts';
 import { openDevice } from '../support/adapters.ts';
 import { openContext } from '../support/pkcs11-devices.ts';
 import { makeSoftHsmToken } from '../support/softhsm.ts';
@@ -23,6 +24,6 @@ for (const adapter of [lunaClassic, cloudhsm]) {
   const expectations = { wrap: ['rsa-oaep-sha1', 'aes-kw', 'aes-kwp'], notWrap: ['rsa-oaep-sha256', 'aes-kw-pkcs5'] };
   hsmDetails(`${adapter.name} over SoftHSM`, open, { trust: 'software', ...expectations });
   keyPairDetails(`${adapter.name} over SoftHSM`, open, ['rsa-aes-kwp-sha1']);
-  conformance(`${adapter.name} over SoftHSM`, adapter, open, /Ed25519/);
+  conformance(`${adapter.name} over SoftHSM`, await withJobs(adapter), open, /Ed25519/);
   if (adapter === cloudhsm) requestDetails(`${adapter.name} over SoftHSM`, open, ['rsa', ...CURVES]);
 }

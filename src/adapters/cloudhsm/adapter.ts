@@ -3,12 +3,12 @@
  * through its tool cloudhsm-cli.
  */
 import type { Adapter } from '../../device/adapter.ts';
-import { PKCS11_ACTION_SPECS } from '../pkcs11/actions/actions.ts';
+import { MOVE_ACTION_SPECS } from '../pkcs11/actions/actions.ts';
+import { jobsWith } from '../pkcs11/load-jobs.ts';
 import { NATIVE_DRIVER, openNative } from '../pkcs11/native-driver.ts';
 import { ADMIN_ACTION_SPECS } from './admin/actions/actions.ts';
 import { NATIVE_ADMIN_FIELDS, rememberingSecrets, withNativeAdministration } from './admin/settings.ts';
 import { CLOUDHSM_PROFILE } from './profile.ts';
-import { CLOUDHSM_RUNBOOK } from './runbook/runbook.ts';
 
 export const cloudhsm: Adapter = {
   name: 'cloudhsm',
@@ -25,8 +25,11 @@ export const cloudhsm: Adapter = {
       },
     },
   },
-  actions: { ...PKCS11_ACTION_SPECS, ...ADMIN_ACTION_SPECS },
-  runbook: CLOUDHSM_RUNBOOK,
+  actions: MOVE_ACTION_SPECS,
+  async loadJobs() {
+    const jobs = await jobsWith(import('./runbook/runbook.ts').then(({ CLOUDHSM_RUNBOOK }) => CLOUDHSM_RUNBOOK));
+    return { ...jobs, actions: { ...jobs.actions, ...ADMIN_ACTION_SPECS } };
+  },
   // AWS CloudHSM User Guide, "Replicate a key with CloudHSM CLI".
   cloning: {
     condition: 'both clusters were created from one backup, and the owner of the key and its other users exist on both',

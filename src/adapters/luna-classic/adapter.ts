@@ -3,10 +3,10 @@
  * Lunas, because that works only between the vendor's own devices. It names the vendor's command instead.
  */
 import type { Adapter } from '../../device/adapter.ts';
-import { PKCS11_ACTION_SPECS } from '../pkcs11/actions/actions.ts';
+import { MOVE_ACTION_SPECS } from '../pkcs11/actions/actions.ts';
+import { jobsWith } from '../pkcs11/load-jobs.ts';
 import { nativeDriver } from '../pkcs11/native-driver.ts';
 import { LUNA_CLASSIC_PROFILE } from './profile.ts';
-import { LUNA_RUNBOOK } from './runbook.ts';
 
 export const lunaClassic: Adapter = {
   name: 'luna-classic',
@@ -14,8 +14,8 @@ export const lunaClassic: Adapter = {
   summary: 'AWS CloudHSM Classic, Luna 5 to 7 (PKCS#11)',
   provides: ['key-source', 'key-target', 'key-holder'],
   drivers: { pkcs11: nativeDriver(LUNA_CLASSIC_PROFILE) },
-  actions: PKCS11_ACTION_SPECS,
-  runbook: LUNA_RUNBOOK,
+  actions: MOVE_ACTION_SPECS,
+  loadJobs: () => jobsWith(import('./runbook.ts').then(({ LUNA_RUNBOOK }) => LUNA_RUNBOOK)),
   cloning: {
     condition: 'both partitions are in the same cloning domain and allow cloning',
     command: 'partition clone -objects HANDLE -slot TARGET (in lunacm)',

@@ -4,12 +4,12 @@
  * which of them the device has and what they do.
  */
 import type { Adapter } from '../../device/adapter.ts';
-import { PKCS11_ACTION_SPECS } from './actions/actions.ts';
+import { MOVE_ACTION_SPECS } from './actions/actions.ts';
 import type { ListedToken } from './host/list-tokens.ts';
+import { jobsWith } from './load-jobs.ts';
 import { CKG, CKM, LUNA_CKM } from './module/constants.ts';
 import { nativeDriver } from './native-driver.ts';
 import { oaepRule, type Pkcs11Profile } from './profile.ts';
-import { inWords } from './runbook/in-words.ts';
 
 export const NEUTRAL_PROFILE: Pkcs11Profile = {
   adapter: 'pkcs11',
@@ -53,8 +53,8 @@ export const pkcs11: Adapter = {
   summary: 'any HSM or token with a PKCS#11 module',
   provides: ['key-source', 'key-target', 'key-holder'],
   drivers: { pkcs11: nativeDriver(NEUTRAL_PROFILE) },
-  actions: PKCS11_ACTION_SPECS,
-  runbook: inWords,
+  actions: MOVE_ACTION_SPECS,
+  loadJobs: () => jobsWith(import('./runbook/in-words.ts').then(({ inWords }) => inWords)),
 };
 
 export const tokensOfModule = async (path: string): Promise<readonly ListedToken[]> =>

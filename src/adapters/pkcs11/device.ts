@@ -1,6 +1,6 @@
 /**
  * Pkcs11Device implements the interface Device for one token, and turns module errors into errors for operators. The
- * actions are in the folder actions.
+ * actions are in the folders actions and jobs.
  */
 
 import type {
@@ -34,9 +34,8 @@ import {
   type Locator,
 } from '../../keys/key-record.ts';
 import { objectInWords } from '../../keys/other-object.ts';
-import { PKCS11_ACTIONS } from './actions/actions.ts';
-import { cryptData } from './jobs/data/data-encryption.ts';
-import { fillToken } from './jobs/fill.ts';
+import { MOVE_ACTIONS } from './actions/actions.ts';
+import { loadJobs } from './load-jobs.ts';
 import { asKeyferryError } from './module/ckr-errors.ts';
 import type { Handle } from './module/cryptoki.ts';
 import { allCertificates, repeatedCertificates } from './objects/certificates.ts';
@@ -74,11 +73,12 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
   readonly fill?: (request: FillRequest) => Promise<number>;
 
   constructor(options: Pkcs11DeviceOptions) {
-    super(options.token, PKCS11_ACTIONS);
+    super(options.token, MOVE_ACTIONS, async () => (await loadJobs()).PKCS11_ACTIONS);
     this.#token = options.token;
     this.#options = options;
     if (options.description.trust === 'simulated') {
-      this.fill = (request) => this.#token.guard('changing', 'make keys', () => fillToken(this.#token, request));
+      this.fill = (request) =>
+        this.#token.guard('changing', 'make keys', async () => (await loadJobs()).fillToken(this.#token, request));
     }
   }
 
@@ -96,8 +96,9 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
     calls: readonly Arguments[],
     salt: Uint8Array | null,
   ): Promise<readonly (readonly Finding[])[]> {
-    const findings = await withWriteProtection(this.#token, action, calls, await super.preview(action, calls, salt));
-    return withLabelLimit(this.#token, action, calls, findings);
+    const { spec } = await this.action(action);
+    const findings = await withWriteProtection(this.#token, spec, calls, await super.preview(action, calls, salt));
+    return withLabelLimit(this.#token, spec, calls, findings);
   }
 
   async ping(): Promise<void> {
@@ -205,6 +206,7 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
   }
 
   async crypt(request: CryptRequest): Promise<CryptResult> {
+    const { cryptData } = await loadJobs();
     const token = this.#token;
     return await token.guard(
       'reading',

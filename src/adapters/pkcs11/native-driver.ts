@@ -171,6 +171,7 @@ export async function openNative(
     home: context.home,
     retryPin: context.retryPin,
     wrapMechanisms: context.wrapMechanisms,
+    needsJobs: context.needsJobs,
     capabilities: readCapabilities(values, profile),
     ...withoutUndefined<{ libraryParameters?: string }>({ libraryParameters: text(values, 'library-parameters') }),
   });

@@ -11,7 +11,7 @@ import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import type { KeyType } from '../../keys/key-record.ts';
 import type { Secret } from '../../keys/secret.ts';
 import { Pkcs11Device } from './device.ts';
-import { dataCiphers } from './jobs/data/data-encryption.ts';
+import { loadJobs } from './load-jobs.ts';
 import { Connection } from './login/connection.ts';
 import type { LoginGuard } from './login/login.ts';
 import { selectToken, type TokenSelector } from './login/select-token.ts';
@@ -21,6 +21,7 @@ import { asKeyferryError } from './module/ckr-errors.ts';
 import { CKF, CKM, CKR, CKU } from './module/constants.ts';
 import { type Cryptoki, CryptokiError, type TokenInfo } from './module/cryptoki.ts';
 import { withRetriedReads } from './module/retried-reads.ts';
+import { dataCiphers } from './operations/data-ciphers.ts';
 import { fingerprintMethods, probeDigest } from './operations/fingerprints.ts';
 import { findSessionKeyWay } from './operations/session-keys.ts';
 import { onlyDecryptsTripleDes } from './probes/key-limits.ts';
@@ -45,6 +46,7 @@ export interface OpenPkcs11Options {
   readonly trust: 'simulated' | 'probe';
   readonly capabilities?: CapabilityOverrides;
   readonly wrapMechanisms?: OpenContext['wrapMechanisms'];
+  readonly needsJobs?: OpenContext['needsJobs'];
   readonly login: LoginGuard;
   /** Absolute path of the state directory. Absent: nothing about the token is remembered there. */
   readonly home?: string;
@@ -57,6 +59,7 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
   const { name } = options;
   const module = withRetriedReads(options.module);
   if (options.capabilities?.probe !== false) prepareProbePair();
+  if (options.needsJobs === true) await loadJobs();
   const info = await selectToken(name, module, options.selector, options.profile);
   const isLoginRequired = options.profile.needsLogin === true || (info.flags & CKF.LOGIN_REQUIRED) !== 0;
   let isPinTyped = false;

@@ -20,14 +20,17 @@ import type { Shell } from '../shell.ts';
 export async function deviceHost({ io }: Shell): Promise<number> {
   const streams = { input: io.stdin, output: io.stdout.stream, version: packageVersion() };
   await serveConnection<RemoteSetup & Abandoned>(async (setup, secret, notice) => {
-    const { settings, abandoned, retryPin, sessions, wrapMechanisms } = setup;
+    const { settings, abandoned, retryPin, sessions, wrapMechanisms, needsJobs } = setup;
     if (setup.isTraced) startTrace(notice);
     await endAbandoned(settings.name, abandoned, notice);
     // All connections of an account use one folder, because it remembers refused PINs and the processes of modules.
     const { path: home } = await openHome(join(homedir(), '.keyferry'));
     const { settings: shape } = await driverOf(settings);
     const values = withPaths(settings.values, shape) as typeof settings.values;
-    return await openHere({ ...settings, values }, { home, retryPin, sessions, wrapMechanisms, notice, secret });
+    return await openHere(
+      { ...settings, values },
+      { home, retryPin, sessions, wrapMechanisms, needsJobs, notice, secret },
+    );
   }, streams);
   return 0;
 }

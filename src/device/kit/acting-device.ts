@@ -38,11 +38,18 @@ export class ActingDevice<Connection extends ActingConnection>
   implements Pick<Device, 'preview' | 'differences' | 'expect' | 'perform' | 'reconcile'>
 {
   readonly #connection: Connection;
-  readonly #actions: ActionTable<Connection>;
+  #actions: ActionTable<Connection>;
+  readonly #loadAll: (() => Promise<ActionTable<Connection>>) | undefined;
 
-  constructor(connection: Connection, actions: ActionTable<Connection>) {
+  /** `loadAll` returns the actions together with those of jobs. It is called for a name that `actions` lacks. */
+  constructor(
+    connection: Connection,
+    actions: ActionTable<Connection>,
+    loadAll?: () => Promise<ActionTable<Connection>>,
+  ) {
     this.#connection = connection;
     this.#actions = actions;
+    this.#loadAll = loadAll;
   }
 
   async preview(
@@ -51,7 +58,7 @@ export class ActingDevice<Connection extends ActingConnection>
     salt: Uint8Array | null,
   ): Promise<readonly (readonly Finding[])[]> {
     this.keepSalt(salt);
-    const action = this.#action(name);
+    const action = this.#actions.get(name) ?? (await this.action(name));
     const connection = this.#connection;
     const parallel = connection.parallel ?? 1;
     const findings: (readonly Finding[])[] = [];
@@ -78,7 +85,7 @@ export class ActingDevice<Connection extends ActingConnection>
   }
 
   async differences(name: string, calls: readonly Arguments[]): Promise<readonly (readonly Difference[])[]> {
-    const action = this.#action(name);
+    const action = this.#actions.get(name) ?? (await this.action(name));
     const connection = this.#connection;
     return await inParallel(calls, connection.parallel ?? 1, async (given) => {
       const args = this.#checked(action, given, 'preview');
@@ -89,7 +96,7 @@ export class ActingDevice<Connection extends ActingConnection>
 
   async expect(call: ActionCall, source: Source): Promise<Forecast> {
     this.keepSalt(source?.salt ?? call.salt);
-    const action = this.#action(call.action);
+    const action = this.#actions.get(call.action) ?? (await this.action(call.action));
     if (action.expect === undefined) throw this.#connection.fail('argument-invalid', `${call.action} creates nothing.`);
     return markedForecast(
       await action.expect(this.#connection, this.#prepared(action, call, 'perform'), source),
@@ -99,7 +106,7 @@ export class ActingDevice<Connection extends ActingConnection>
 
   async perform(call: ActionCall): Promise<ActionResult> {
     this.keepSalt(call.salt);
-    const action = this.#action(call.action);
+    const action = this.#actions.get(call.action) ?? (await this.action(call.action));
     // The process that sent the call may have been stopped for a while.
     if (call.until !== undefined && uptime() >= call.until)
       throw this.#connection.fail(
@@ -111,7 +118,7 @@ export class ActingDevice<Connection extends ActingConnection>
 
   async reconcile(call: ActionCall, source: Source): Promise<Reconciliation> {
     this.keepSalt(source?.salt ?? call.salt);
-    const action = this.#action(call.action);
+    const action = this.#actions.get(call.action) ?? (await this.action(call.action));
     if (action.reconcile === undefined)
       throw this.#connection.fail('argument-invalid', `${call.action} changes nothing.`);
     return await action.reconcile(this.#connection, this.#prepared(action, call, 'reconcile'), source);
@@ -153,7 +160,9 @@ export class ActingDevice<Connection extends ActingConnection>
     return { ...call, args: needsLabel ? withMarkedLabel(args, mark.text) : args };
   }
 
-  #action(name: string): Action<Connection> {
+  /** The methods above wait for this only if the action is not loaded, so that other calls keep their order. */
+  protected async action(name: string): Promise<Action<Connection>> {
+    if (!this.#actions.has(name) && this.#loadAll !== undefined) this.#actions = await this.#loadAll();
     const action = this.#actions.get(name);
     if (action === undefined) throw this.#connection.fail('argument-invalid', `unknown action "${name}".`);
     return action;

@@ -148,6 +148,7 @@ export async function openSimulated(
         trust: 'simulated',
         capabilities: { ...driver.capabilities, ...readCapabilities(values, driver.profile), ...certificates },
         wrapMechanisms: context.wrapMechanisms,
+        needsJobs: context.needsJobs,
         login: createLoginGuard({ home: context.home, device: name, retryPin: context.retryPin }),
         home: context.home,
         onClose: () => sourced.close(),

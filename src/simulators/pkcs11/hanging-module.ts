@@ -4,7 +4,7 @@
  * wrapper delays their errors until the time at which a device host would have ended the module.
  */
 
-import { PKCS11_ACTION_SPECS } from '../../adapters/pkcs11/actions/actions.ts';
+import { READ_ACTIONS } from '../../adapters/pkcs11/actions/actions.ts';
 import type { KeyDevice } from '../../device/adapter.ts';
 import { deviceOver, methodsOf } from '../../device/kit/device-methods.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -65,11 +65,8 @@ export function hangingDevice(name: string, device: KeyDevice, module: HangingMo
         await batches.return?.();
       }
     },
-    perform: (call) => answer(call.action, () => device.perform(call), !isReading(call.action)),
+    perform: (call) => answer(call.action, () => device.perform(call), !READ_ACTIONS.includes(call.action)),
     // close() is not delayed, because keyferry ends a device host that does not answer.
     close: () => device.close(),
   };
 }
-
-const isReading = (action: string): boolean =>
-  Object.values(PKCS11_ACTION_SPECS).some(({ name, effect }) => name === action && effect === 'read');

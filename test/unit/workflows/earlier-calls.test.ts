@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { PKCS11_ACTION_SPECS } from '../../../src/adapters/pkcs11/actions/actions.ts';
+import { PKCS11_ACTION_SPECS } from '../../../src/adapters/pkcs11/jobs/jobs.ts';
 import { readEarlierCalls } from '../../../src/workflows/step/earlier-calls.ts';
 
 test('the deletion of the second half of a pair is reconciled after the first half was deleted', async () => {

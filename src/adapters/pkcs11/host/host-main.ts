@@ -42,6 +42,7 @@ const open: OpenDevice<HostSetup> = async (setup, secret) => {
     onClose: () => module.C_Finalize(),
     capabilities: setup.capabilities,
     wrapMechanisms: setup.wrapMechanisms,
+    needsJobs: setup.needsJobs,
   });
 };
 

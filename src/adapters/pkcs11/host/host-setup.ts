@@ -19,6 +19,7 @@ export interface HostSetup {
   readonly retryPin: boolean;
   readonly capabilities?: CapabilityOverrides;
   readonly wrapMechanisms?: OpenContext['wrapMechanisms'];
+  readonly needsJobs?: OpenContext['needsJobs'];
   /** If true, the host writes a trace to TRACE_DESCRIPTOR. */
   readonly isTraced?: boolean;
 }

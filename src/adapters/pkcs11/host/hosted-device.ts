@@ -6,7 +6,7 @@
 import type { KeyDevice } from '../../../device/adapter.ts';
 import { HostedDevice } from '../../../device/hosting/hosted-device.ts';
 import type { Secret } from '../../../keys/secret.ts';
-import { PKCS11_ACTION_SPECS } from '../actions/actions.ts';
+import { READ_ACTIONS } from '../actions/actions.ts';
 import type { Pkcs11Device } from '../device.ts';
 import { HostProcess } from './host-process.ts';
 import { awaitOrphanedHosts } from './host-register.ts';
@@ -27,10 +27,6 @@ export interface HostedDeviceOptions extends HostSetup {
   /** The host's program. Tests use their own. */
   readonly program?: URL;
 }
-
-const READ_ACTIONS = Object.values(PKCS11_ACTION_SPECS)
-  .filter(({ effect }) => effect === 'read')
-  .map(({ name }) => name);
 
 const CALL_TIMEOUT_MS = 120_000;
 

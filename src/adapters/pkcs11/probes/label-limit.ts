@@ -1,9 +1,9 @@
 /** Finds out before a run whether the label of a new key is longer than the device takes. */
 
+import type { ActionSpec } from '../../../device/action-spec.ts';
 import type { Finding } from '../../../device/adapter.ts';
 import { type Arguments, block } from '../../../device/kit/action.ts';
 import { isKeyRef } from '../../../keys/key-record.ts';
-import { PKCS11_ACTION_SPECS } from '../actions/actions.ts';
 import type { Token } from '../token.ts';
 
 /** A new key has the label of the step, or else that of the key in `like`. */
@@ -15,11 +15,11 @@ function labelBytes({ label, like }: Arguments): number {
 /** Adds a block to each call that would create a key with such a label. */
 export function withLabelLimit(
   { name, profile: { maxLabelBytes } }: Token,
-  action: string,
+  { effect }: ActionSpec,
   calls: readonly Arguments[],
   findings: readonly (readonly Finding[])[],
 ): readonly (readonly Finding[])[] {
-  if (maxLabelBytes === undefined || PKCS11_ACTION_SPECS[action]?.effect !== 'create') return findings;
+  if (maxLabelBytes === undefined || effect !== 'create') return findings;
   return findings.map((own, index) => {
     const bytes = labelBytes(calls[index] ?? {});
     if (bytes <= maxLabelBytes || own.some(({ level }) => level === 'duplicate')) return own;

@@ -3,9 +3,9 @@
  * cannot do.
  */
 
+import type { ActionSpec } from '../../../device/action-spec.ts';
 import type { Finding } from '../../../device/adapter.ts';
 import { isKeyRef } from '../../../keys/key-record.ts';
-import { PKCS11_ACTION_SPECS } from '../actions/actions.ts';
 import { CKF } from '../module/constants.ts';
 import type { Token } from '../token.ts';
 
@@ -28,8 +28,7 @@ async function whyReadOnly(token: Token): Promise<string | null> {
  * True if the call would change the token. Deleting a temporary key does not count, because the step that creates the
  * key is blocked already.
  */
-function isChange(action: string, args: Readonly<Record<string, unknown>>): boolean {
-  const effect = PKCS11_ACTION_SPECS[action]?.effect ?? 'read';
+function isChange({ effect }: ActionSpec, args: Readonly<Record<string, unknown>>): boolean {
   return effect === 'destroy' ? isKeyRef(args.key) : effect !== 'read';
 }
 
@@ -39,7 +38,7 @@ function isChange(action: string, args: Readonly<Record<string, unknown>>): bool
  */
 export async function withWriteProtection(
   token: Token,
-  action: string,
+  action: ActionSpec,
   calls: readonly Readonly<Record<string, unknown>>[],
   findings: readonly (readonly Finding[])[],
 ): Promise<readonly (readonly Finding[])[]> {

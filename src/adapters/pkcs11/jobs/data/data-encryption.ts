@@ -7,21 +7,13 @@
 import type { CryptRequest, CryptResult } from '../../../../device/adapter.ts';
 import { allOf } from '../../../../device/in-parallel.ts';
 import { bulkBytes, discardBytes } from '../../../../device/kit/bulk-bytes.ts';
-import { DATA_CIPHERS, type DataCipherName, GCM_TAG_BYTES } from '../../../../formats/encrypted-data/data-cipher.ts';
+import { DATA_CIPHERS, GCM_TAG_BYTES } from '../../../../formats/encrypted-data/data-cipher.ts';
 import { isUnexplained } from '../../module/ckr-errors.ts';
 import { confirmed } from '../../module/confirmed-failure.ts';
 import { CKM, CKR } from '../../module/constants.ts';
 import { CryptokiError, type Handle, type Mechanism } from '../../module/cryptoki.ts';
+import { DATA_MECHANISMS } from '../../operations/data-ciphers.ts';
 import type { Token } from '../../token.ts';
-
-const MECHANISMS: Readonly<Record<DataCipherName, number>> = {
-  'aes-gcm': CKM.AES_GCM,
-  'aes-cbc': CKM.AES_CBC,
-  'des3-cbc': CKM.DES3_CBC,
-};
-
-/** GCM data is in memory as a whole, on this computer too. */
-const MAX_GCM_BYTES = 64 * 1024 * 1024;
 
 /**
  * SoftHSM 2.6.1 needs two to four times as long for each byte if a call has a megabyte, because its memory is locked
@@ -29,21 +21,8 @@ const MAX_GCM_BYTES = 64 * 1024 * 1024;
  */
 export const CALL_BYTES = 128 * 1024;
 
-/** Returns how many bytes of data fit into one file, for each algorithm that the token has. Null: any number. */
-export function dataCiphers(
-  token: Pick<Token, 'mechanisms' | 'profile'>,
-): Partial<Record<DataCipherName, number | null>> {
-  const names = Object.keys(MECHANISMS) as DataCipherName[];
-  const limit = token.profile.callBytes?.['aes-gcm'] ?? MAX_GCM_BYTES;
-  return Object.fromEntries(
-    names
-      .filter((name) => token.mechanisms.has(MECHANISMS[name]))
-      .map((name) => [name, DATA_CIPHERS[name].block === 0 ? limit : null]),
-  );
-}
-
 export async function cryptData(token: Token, key: Handle, request: CryptRequest): Promise<CryptResult> {
-  if (!token.mechanisms.has(MECHANISMS[request.algorithm]))
+  if (!token.mechanisms.has(DATA_MECHANISMS[request.algorithm]))
     throw token.fail('capability-missing', `the device does not have ${request.algorithm}.`);
   try {
     return await confirmed(token, 'keys', async () =>
@@ -111,7 +90,7 @@ async function cryptCbc(
   key: Handle,
   { direction, algorithm, iv, data }: CryptRequest,
 ): Promise<Uint8Array> {
-  const type = MECHANISMS[algorithm];
+  const type = DATA_MECHANISMS[algorithm];
   const { block } = DATA_CIPHERS[algorithm];
   const atOnce = token.profile.callBytes?.[algorithm] ?? CALL_BYTES;
   const cryptPiece = (piece: Uint8Array, value: Uint8Array): Promise<Uint8Array> =>

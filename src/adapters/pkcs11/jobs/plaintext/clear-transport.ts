@@ -4,27 +4,17 @@
  * with the public key. For an export, this process generates a key pair for one call, and the token wraps the key
  * under the public key.
  */
-import {
-  constants,
-  createPublicKey,
-  generateKeyPair,
-  type KeyObject,
-  privateDecrypt,
-  publicEncrypt,
-} from 'node:crypto';
+import { constants, generateKeyPair, privateDecrypt, publicEncrypt } from 'node:crypto';
 import { promisify } from 'node:util';
 import type { ClearKey } from '../../../../keys/clear-key.ts';
-import { boolAttribute, ulongAttribute } from '../../module/attribute-codec.ts';
-import { CKA, CKR } from '../../module/constants.ts';
+import { CKR } from '../../module/constants.ts';
 import { CryptokiError, type Handle } from '../../module/cryptoki.ts';
 import type { KeyFacts } from '../../objects/key-facts.ts';
-import { spkiAt } from '../../objects/public-half.ts';
 import type { Template } from '../../objects/template.ts';
+import { forgetTransportPair, TRANSPORT_BITS, transportPair } from '../../operations/transport-pair.ts';
 import { unwrap } from '../../operations/unwrap.ts';
 import { type ResolvedWrap, wrappingKeyTemplate } from '../../probes/wrap-probe.ts';
 import type { Token } from '../../token.ts';
-
-const BITS = 2048;
 
 /**
  * `transportIn` and `transportOut` return undefined if the token cannot import or export keys in plaintext. SHA-1 is
@@ -36,56 +26,6 @@ export const transportOut = (token: Token): ResolvedWrap | undefined => oaepOf(t
 function oaepOf(mechanisms: ReadonlyMap<string, ResolvedWrap>): ResolvedWrap | undefined {
   const names = ['rsa-oaep-sha256', 'rsa-oaep-sha384', 'rsa-oaep-sha512', 'rsa-oaep-sha1'];
   return names.flatMap((name) => mechanisms.get(name) ?? [])[0];
-}
-
-interface SessionPair {
-  readonly publicKey: KeyObject;
-  readonly privateKey: Handle;
-}
-
-/** For each login, one key pair that serves all imports. It exists in the token's memory until its session ends. */
-const PAIRS = new WeakMap<Token['login'], Promise<SessionPair>>();
-
-async function makePair(token: Token): Promise<SessionPair> {
-  const type = token.profile.rsaKeyPairGen.find((number) => token.mechanisms.has(number));
-  if (type === undefined) throw token.fail('capability-missing', 'it cannot generate RSA keys.');
-  const { publicKey, privateKey } = await token.pool.use((session) =>
-    token.module.C_GenerateKeyPair(
-      session,
-      { type },
-      [
-        boolAttribute(CKA.TOKEN, false),
-        boolAttribute(CKA.WRAP, true),
-        ulongAttribute(CKA.MODULUS_BITS, BITS),
-        { type: CKA.PUBLIC_EXPONENT, value: new Uint8Array([1, 0, 1]) },
-      ],
-      [
-        boolAttribute(CKA.TOKEN, false),
-        boolAttribute(CKA.PRIVATE, true),
-        boolAttribute(CKA.SENSITIVE, true),
-        boolAttribute(CKA.EXTRACTABLE, false),
-        boolAttribute(CKA.DECRYPT, false),
-        boolAttribute(CKA.SIGN, false),
-        boolAttribute(CKA.UNWRAP, true),
-      ],
-    ),
-  );
-  const spki = Buffer.from(await spkiAt(token, publicKey, 'public'));
-  return { publicKey: createPublicKey({ key: spki, format: 'der', type: 'spki' }), privateKey };
-}
-
-/**
- * Returns the session key pair under which this process encrypts keys for the token, and creates it if there is none
- * yet. An import calls this before it changes the device. Rejects with CryptokiError or `capability-missing`.
- */
-export function transportPair(token: Token): Promise<SessionPair> {
-  const { login } = token;
-  const pair = PAIRS.get(login) ?? makePair(token);
-  PAIRS.set(login, pair);
-  return pair.catch((error) => {
-    PAIRS.delete(login);
-    throw error;
-  });
 }
 
 /** Creates the key on the device. Throws CryptokiError. */
@@ -108,14 +48,14 @@ export async function importClearKey(
   } catch (error) {
     // The session key pair was deleted with its session. The refused call has created nothing, so it can be repeated.
     if (!(error instanceof CryptokiError) || error.value !== CKR.UNWRAPPING_KEY_HANDLE_INVALID) throw error;
-    PAIRS.delete(token.login);
+    forgetTransportPair(token);
     return await attempt();
   }
 }
 
 /** Returns the bytes of an extractable secret key. The caller wipes them. Throws CryptokiError. */
 export async function exportClearKey(token: Token, wrap: ResolvedWrap, facts: KeyFacts): Promise<Uint8Array> {
-  const pair = await promisify(generateKeyPair)('rsa', { modulusLength: BITS });
+  const pair = await promisify(generateKeyPair)('rsa', { modulusLength: TRANSPORT_BITS });
   const wrapped = await token.pool.use(async (session) => {
     const publicKey = await token.module.C_CreateObject(session, wrappingKeyTemplate(pair.publicKey));
     try {

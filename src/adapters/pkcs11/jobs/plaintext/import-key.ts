@@ -37,9 +37,10 @@ import { inWords } from '../../objects/locate.ts';
 import { differences, templateOf } from '../../objects/template.ts';
 import { TRANSIT_KEK } from '../../objects/wrapping-attributes.ts';
 import { fingerprintKey, fingerprintMethods } from '../../operations/fingerprints.ts';
+import { transportPair } from '../../operations/transport-pair.ts';
 import { tripleDesFindings } from '../../probes/key-limits.ts';
 import { pkcs11Action, type Token } from '../../token.ts';
-import { importClearKey, transportIn, transportPair } from './clear-transport.ts';
+import { importClearKey, transportIn } from './clear-transport.ts';
 import { readKeyFile, requireFit } from './key-file.ts';
 import { materialOn } from './material-search.ts';
 
