@@ -11,7 +11,8 @@ import { isCleared } from '../ledger/gate/findings.ts';
 import { type LeaveList, readLeaveList } from '../ledger/leave-list.ts';
 import { groupBy } from '../lists-by-key.ts';
 import type { Listing } from '../plan-model/key-list.ts';
-import type { StageName } from '../playbook/migration-file.ts';
+import { isRetiring, STAGES, type StageName } from '../playbook/migration-file.ts';
+import { ROUTES } from '../playbook/shipped.ts';
 import { checkJson } from '../report/check-report.ts';
 import type { MigrationDocument, StageDocument } from '../report/documents.ts';
 import { isOver } from '../report/run-record.ts';
@@ -71,7 +72,7 @@ export async function migrate(
   const work = await openMigration(caller, options, follow);
   const { migration } = work;
   const leave = migration.leave === undefined ? null : readLeaveList(migration.leave);
-  const runs = [...(await resumeOwnRuns(work, (stage) => !stage.startsWith('retire')))];
+  const runs = [...(await resumeOwnRuns(work, (stage) => !isRetiring(stage)))];
   if (runs.some(({ state }) => !isOver(state))) return resultOf(work, { runs });
 
   const { stages: forKeys, listed, unlistedVersions, isNeeded, hasLostRows } = await findKeyStages(work, leave);
@@ -176,29 +177,33 @@ async function checkOpenObjects({ caller, migration, options }: OpenMigration): 
   return { check: checkJson(report), objects: objects.filter(({ result }) => !isCleared(result)) };
 }
 
-/** Hands each group of the survey to its playbook. */
+const REPLACING = ['replace', 'replace-pairs'] as const;
+
+/** Hands each group of the survey to its playbook. The moves come first, in the order of their names. */
 async function keyStages(
   work: OpenMigration,
   keys: readonly SurveyedKey[],
   listed: ReadonlyMap<string, Listing> | null,
 ): Promise<readonly Stage[]> {
   const { migration, mover, from, to } = work;
-  const routeOf = ({ record, route, by }: SurveyedKey): string => {
-    if (route === 'nothing' || record.class === 'public') return '';
-    if (by === 'replace-keys') return 'replace';
-    if (by === 'replace-signing-keys') return 'replace-pairs';
+  const playbookFor = ({ record, route, by }: SurveyedKey): string | undefined => {
+    if (route === 'nothing' || record.class === 'public') return undefined;
+    if (REPLACING.some((stage) => STAGES[stage] === by)) return by;
     // A MAC key gets a successor too. Whether the old MACs still need checking is then a question about data.
     const isMacKey = route === 'decide' && record.class === 'secret' && record.attributes.sign === true;
-    if (!record.exportable) return isMacKey && isKind(from, 'pkcs11') && isKind(to, 'pkcs11') ? 'replace' : '';
-    if (migration.playbooks?.move !== undefined) return 'move';
+    if (!record.exportable)
+      return isMacKey && isKind(from, 'pkcs11') && isKind(to, 'pkcs11') ? STAGES.replace : undefined;
+    if (migration.playbooks?.move !== undefined) return STAGES.move;
+    const isDirect = ROUTES.some(({ name, restoredBy }) => name === by && restoredBy === undefined);
     // The survey does not know the inputs, so the plan decides about the keys for which it has found no playbook.
-    const playbook = route.startsWith('move') && by !== undefined && !by.endsWith('-backup') ? by : mover;
-    return playbook === undefined ? '' : `move ${playbook}`;
+    return isDirect && (route === 'move' || route === 'move-pair') ? by : mover;
   };
+  const groups = groupBy(keys, playbookFor);
   const stages: Stage[] = [];
-  for (const [route, group] of [...groupBy(keys, routeOf)].sort(([one], [other]) => (one < other ? -1 : 1))) {
-    const [name, usual] = route.split(' ') as [StageName | '', string?];
-    if (name === '') continue;
+  for (const usual of [...ROUTES.map(({ name }) => name).sort(), ...REPLACING.map((stage) => STAGES[stage])]) {
+    const group = groups.get(usual);
+    if (group === undefined) continue;
+    const name = REPLACING.find((stage) => STAGES[stage] === usual) ?? 'move';
     const keyList = chosenKeys(
       group.map(({ record }) => record.locator),
       listed,

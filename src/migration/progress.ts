@@ -8,6 +8,7 @@ import { pinnedDocument } from '../plan-model/digest.ts';
 import type { KeyList, Listing } from '../plan-model/key-list.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import { readMigration, STAGES, type StageName } from '../playbook/migration-file.ts';
+import { ROUTES } from '../playbook/shipped.ts';
 import type { MigrationDocument } from '../report/documents.ts';
 import { summaryJson } from '../report/json.ts';
 import { isOver } from '../report/run-record.ts';
@@ -21,7 +22,6 @@ import { recordMigration } from '../session/read-migration.ts';
 import { recordOf } from '../session/read-run.ts';
 import { keyListOf } from '../session/ready-run.ts';
 import type { Follow } from '../session/start-run.ts';
-import { readStarter } from '../session/starter.ts';
 import type { RunResult } from '../workflows/engine.ts';
 import { givenInputs, type MigrationOptions, playbookOf, type Work } from './stage.ts';
 
@@ -41,10 +41,7 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
     throw new KeyferryError('usage', `${options.migration} names the devices, so leave out --device.`);
   const file = await readDevices(options);
   const [from, to] = [namedDevice(file, migration.from), namedDevice(file, migration.to)];
-  const { general } = await readStarter();
-  const mover = general
-    .find((route) => isKind(from, route.from) && isKind(to, route.to))
-    ?.playbook.replace('.yaml', '');
+  const mover = ROUTES.find((route) => route.isGeneral && isKind(from, route.from) && isKind(to, route.to))?.name;
   // Every stage opens the devices again, and nobody wants to type a PIN for each.
   const work = { caller: { ...caller, typedSecrets: new Map() }, migration, options, follow };
   const given = Object.keys(givenInputs(work));

@@ -8,7 +8,7 @@ import { deletesSource } from '../plan/routes.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
 import type { Plan } from '../plan-model/model.ts';
 import { nounOf, verbsOf } from '../plan-model/work.ts';
-import { inputsOf, type Migration, STAGES, type StageName } from '../playbook/migration-file.ts';
+import { inputsOf, isRetiring, type Migration, STAGES, type StageName } from '../playbook/migration-file.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
 import { parsePlaybookDocument } from '../playbook/parse-playbook.ts';
 import type { StageDocument } from '../report/documents.ts';
@@ -57,7 +57,7 @@ export async function playbookOf(work: Work, stage: StageName, usual: string = S
   const { prepare, each, afterEach } = playbook;
   const onDevices = [...prepare, ...each, ...afterEach].filter(({ target }) => Object.hasOwn(playbook.devices, target));
   const isLosing = each.some(({ spec }) => spec.role?.kind === 'retire') || deletesKeys(playbook);
-  if (isLosing && !stage.startsWith('retire'))
+  if (isLosing && !isRetiring(stage))
     throw new KeyferryError(
       'usage',
       `The playbook ${playbook.name} switches off or destroys keys, which migrate never does.`,

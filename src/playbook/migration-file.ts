@@ -5,6 +5,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type ArgsOf, object, optional, path, required } from '../schema/shape.ts';
 import { decodeText, readSource } from '../storage/text.ts';
 import { checkShape } from './check-shape.ts';
+import { SHIPPED, type ShippedName } from './shipped.ts';
 import { expandPath, Problems, summarise } from './source-tree.ts';
 import { KEBAB_PATTERN } from './symbols.ts';
 import { parseYaml } from './yaml.ts';
@@ -24,8 +25,12 @@ export const STAGES = {
   'retire-1': 'retire-keys-1-stop-encrypting',
   'retire-2': 'retire-keys-2-stop-decrypting',
   'retire-3': 'retire-keys-3-destroy',
-} as const;
+} as const satisfies Record<string, ShippedName>;
 export type StageName = keyof typeof STAGES;
+
+/** Also true for an unknown stage in a stored run, because nothing shows that it keeps the keys. */
+export const isRetiring = (stage: string): boolean =>
+  !Object.hasOwn(STAGES, stage) || SHIPPED[STAGES[stage as StageName]].job === 'check or retire';
 
 export const MIGRATION = object({
   keyferry: required({ kind: 'enum', values: [1], description: 'version of the format' }),

@@ -5,6 +5,7 @@ import type { NamedDevice, Witness } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { outcomeOf, type PlacedKey } from '../ledger/places.ts';
 import { addTo } from '../lists-by-key.ts';
+import type { ShippedName } from '../playbook/shipped.ts';
 
 /** The folder of a handover. It stands for the HSM at the other place, and has no keys of its own. */
 export const PARCEL = 'parcel';
@@ -85,7 +86,7 @@ export function checkOf(old: NamedDevice, devices: readonly (NamedDevice | undef
 }
 
 /** Without a prefix, most playbooks would select only the keys of their example. */
-export const playbookFor = (name: string, route: Route, more = ''): string =>
+export const playbookFor = (name: ShippedName, route: Route, more = ''): string =>
   `${name}${devicesOf(route)}${inputOf('prefix', route.prefix ?? '')}${more}`;
 
 /** The operator replaces NAME. keyferry refuses the placeholder. */

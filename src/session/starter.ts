@@ -33,19 +33,8 @@ interface StarterRoute {
   readonly sample: string;
 }
 
-/** Another playbook that moves keys between two kinds of devices. `survey` knows it, but `init` does not offer it. */
-interface OtherRoute extends Pick<StarterRoute, 'from' | 'to' | 'playbook'> {
-  /** If `playbook` only writes the keys to files: the playbook that reads them. */
-  readonly then?: string;
-}
-
 export interface Starter {
   readonly routes: readonly StarterRoute[];
-  /**
-   * The playbooks for kinds of devices. `survey` tries them first, and the others only for keys that these cannot move.
-   */
-  readonly general: readonly OtherRoute[];
-  readonly others: readonly OtherRoute[];
   /** The device that the demo fills with the keys in `fill`. */
   readonly source: string;
   readonly target: string;

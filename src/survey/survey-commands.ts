@@ -4,6 +4,7 @@
  */
 import { quoted } from '../encoding/shell-word.ts';
 import { labelBeginnings } from '../plan/left-out-keys.ts';
+import { STAGES } from '../playbook/migration-file.ts';
 import type { InputSpec, Playbook } from '../playbook/model.ts';
 import { localCopies, readPlaybook } from '../session/named-playbook.ts';
 import type { SurveyedKey, SurveyRoute } from './survey.ts';
@@ -34,7 +35,7 @@ interface Group {
 export async function surveyCommands(source: string, keys: readonly SurveyedKey[]): Promise<readonly SurveyCommand[]> {
   const groups = new Map<string, Group>();
   for (const { record, route, by, to } of keys) {
-    const verb = by === 'reencrypt-data' ? 're-encrypt the data for' : PURPOSES[route];
+    const verb = by === STAGES.data ? 're-encrypt the data for' : PURPOSES[route];
     if (verb === undefined || by === undefined || to === undefined) continue;
     const name = JSON.stringify([verb, by, to]);
     const group = groups.get(name) ?? { verb, by, to, labels: [] };

@@ -15,6 +15,8 @@ import { keyRefOf } from '../plan/sources.ts';
 import { listedRecord } from '../plan-model/digest.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import { resolveInputs } from '../playbook/inputs.ts';
+import { STAGES } from '../playbook/migration-file.ts';
+import { ROUTES, type ShippedName } from '../playbook/shipped.ts';
 import { playbookFor } from '../session/bound-playbook.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
 import { localCopies, readPlaybook } from '../session/named-playbook.ts';
@@ -23,7 +25,6 @@ import { packagedPlaybook, packageVersion } from '../session/package-files.ts';
 import { readDevices } from '../session/read-devices.ts';
 import { ledgerIn } from '../session/read-ledger.ts';
 import { adapterOf } from '../session/registry.ts';
-import { readStarter } from '../session/starter.ts';
 import { PlannedRoutes } from './planned-routes.ts';
 import {
   type Destination,
@@ -96,23 +97,19 @@ async function routesTo(
   target: BoundDevice,
   { keys, ...planning }: Pick<SurveyRequest, 'keys'> & Pick<MakePlanOptions, 'ledger' | 'onProgress'>,
 ): Promise<Pick<Destination, 'planned' | 'throughFiles'>> {
-  const { general, routes, others } = await readStarter();
-  const all = [...general, ...routes, ...others].filter(({ from, to }) => is(source, from) && is(target, to));
+  const all = ROUTES.filter(({ from, to }) => is(source, from) && is(target, to));
   // An edited copy in this folder may ask for approvals, which another playbook would leave out.
   const edited: typeof all = [];
-  for (const route of all.filter(({ playbook }) => localCopies(playbook.replace('.yaml', '')).length > 0)) {
-    const { file } = await readPlaybook(route.playbook.replace('.yaml', ''), undefined, { isOnlyShown: true });
+  for (const route of all.filter(({ name }) => localCopies(name).length > 0)) {
+    const { file } = await readPlaybook(route.name, undefined, { isOnlyShown: true });
     if ((file?.unused.length ?? 0) > 0) edited.push(route);
   }
   const fitting = [...new Set([...edited, ...all])];
   const planned = new PlannedRoutes(target.settings.name);
-  for (const [index, { playbook: file, ...route }] of fitting.entries()) {
-    if ('then' in route && route.then !== undefined) {
-      const [by, then] = [file, route.then].map((name) => name.replace('.yaml', ''));
-      return { planned, throughFiles: [by ?? file, then ?? route.then] };
-    }
+  for (const [index, { name: by, restoredBy }] of fitting.entries()) {
+    if (restoredBy !== undefined) return { planned, throughFiles: [by, restoredBy] };
     if (index > 0 && planned.hasRoutes(keys)) continue;
-    const playbook = await readPlaybook(fileURLToPath(packagedPlaybook(file)));
+    const playbook = await readPlaybook(fileURLToPath(packagedPlaybook(`${by}.yaml`)));
     // With an empty prefix, the playbook selects all keys.
     const given: Record<string, string> = 'prefix' in playbook.inputs ? { prefix: '' } : {};
     const ports = { env: {}, prompt: () => Promise.reject(new Error('a packaged playbook asked for a secret')) };
@@ -178,12 +175,12 @@ async function withWrapRefusals(source: BoundDevice, keys: readonly KeyRecord[])
 const REPLACEMENTS = [
   {
     action: 'generate-successor',
-    by: 'replace-keys',
+    by: STAGES.replace,
     isFor: (key: KeyRecord) => key.class === 'secret' && key.attributes.extractable !== true,
   },
   {
     action: 'generate-successor-pair',
-    by: 'replace-signing-keys',
+    by: STAGES['replace-pairs'],
     isFor: (key: KeyRecord) => key.class === 'private' && key.attributes.sign === true,
   },
 ] as const;
@@ -198,7 +195,7 @@ async function successorsOn(
   if (!is(source, 'pkcs11') || !is(target, 'pkcs11')) return successors;
   const devices = new Map([source, target].map((bound) => [bound.role, bound]));
   const gate = new Gate({ ledger, devices, salt: randomBytes(16).toString('hex'), now: Date.now });
-  const stateOf = async (old: KeyRecord, findings: readonly Finding[], by: string): Promise<Successor> => {
+  const stateOf = async (old: KeyRecord, findings: readonly Finding[], by: ShippedName): Promise<Successor> => {
     const key = await recordedSuccessor(ledger, old, target);
     if (key !== null) return await certification(target, key, (certificates.get(old.id) ?? []).length > 0);
     if (findings.some(({ level, isNameTaken }) => level === 'duplicate' || isNameTaken))

@@ -7,6 +7,8 @@ import { X509Certificate } from 'node:crypto';
 import type { AdapterSpec } from '../device/adapter.ts';
 import { canReadData, type KeyRecord, locatorName, usesIn } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
+import { STAGES } from '../playbook/migration-file.ts';
+import type { ShippedName } from '../playbook/shipped.ts';
 import type { PlannedRoutes } from './planned-routes.ts';
 
 /** All routes. Routes that cause work for people come first, because reports list them in this order. */
@@ -43,7 +45,7 @@ export interface SurveyedKey extends Choice {
  * successor, and `by` needs a new name or adopts that key. copied: the key with that name is a copy of the old key.
  */
 export type Successor =
-  | { readonly state: 'possible' | 'taken' | 'uncertified'; readonly by: string }
+  | { readonly state: 'possible' | 'taken' | 'uncertified'; readonly by: ShippedName }
   | { readonly state: 'impossible'; readonly reason: string }
   | { readonly state: 'there' | 'certified-elsewhere' | 'copied' };
 
@@ -192,7 +194,7 @@ function existingSuccessor(record: KeyRecord, { destinations, ledger }: SurveyRe
       const isDone = entry?.arrival !== undefined && ledger?.openDataOf(entry) === null;
       if (isDone || !canReadData(record.class, usesIn(record.attributes)))
         return { route: 'nothing', reason, to: name };
-      return { route: 're-encrypt', reason: `${reason}, but ${OPEN_DATA}`, to: name, by: 'reencrypt-data' };
+      return { route: 're-encrypt', reason: `${reason}, but ${OPEN_DATA}`, to: name, by: STAGES.data };
     }
     if (successor?.state === 'certified-elsewhere') {
       const next = 'no playbook can store its certificate there, so give the certificate to your applications by hand';
