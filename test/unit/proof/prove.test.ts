@@ -1,8 +1,8 @@
 /** Holds the table of evidence against devices that offer only some kinds of evidence. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { BoundDevice, FingerprintRequest } from '../../../src/device/adapter.ts';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
-import type { Fingerprint } from '../../../src/keys/fingerprint.ts';
+import { FINGERPRINT_METHODS, type Fingerprint } from '../../../src/keys/fingerprint.ts';
 import type { KeyRecord, KeyRef } from '../../../src/keys/key-record.ts';
 import type { Answer } from '../../../src/proof/evidence.ts';
 import { KnownKey } from '../../../src/proof/known-key.ts';
@@ -135,3 +135,13 @@ test.each([true, false])('verify repeats the challenge that the gate has kept: %
   const facts = { ...factsOf({ challenge: isSame, recorded: !isSame }), sampled };
   expect(await prove('verifyByRecord', facts)).toEqual({ isSame, method: 'cross-encrypt' });
 });
+
+test.each(['run', 'verify', 'verifyByRecord', 'rollback'] as const)(
+  '%s uses a copy that it cannot compare',
+  async (purpose) => {
+    const facts = factsOf({});
+    const fingerprint = vi.spyOn(facts.holder.device, 'fingerprint');
+    expect(await prove(purpose, facts)).toBeNull();
+    expect(fingerprint).toHaveBeenCalledWith({ key: facts.key, salt: facts.salt, methods: FINGERPRINT_METHODS });
+  },
+);
