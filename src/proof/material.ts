@@ -27,6 +27,11 @@ export const refOn = ({ role }: BoundDevice, locator: Locator, material?: Materi
 export const hasCode = (error: unknown, code: KeyferryError['code']): boolean =>
   error instanceof KeyferryError && error.code === code;
 
+/** Returns a handler for `catch` that turns this one error into `answer`, and throws every other error again. */
+export function onCode<Answer>(code: KeyferryError['code'], answer: Answer): (error: unknown) => Promise<Answer> {
+  return (error) => (hasCode(error, code) ? Promise.resolve(answer) : Promise.reject(error));
+}
+
 /**
  * False also if the key is missing, or if a private key does not belong to its public key. Returns null if there is no
  * `material`, if the key can neither compute its fingerprint nor answer its sample, or if its name is ambiguous.
@@ -65,13 +70,9 @@ export async function hasOtherMaterial(from: BoundDevice, planned: KeyRecord, sa
   const { locator, kcv } = planned;
   const isSame = await hasMaterial(from, locator, materialOf(locator, salt));
   if (isSame === true) return false;
-  try {
-    const now = await readIfThere(from, refOn(from, { ...locator, fingerprint: null, uniqueId: undefined }), true);
-    return now !== null && (isSame === false || isOtherKcv(kcv, now.kcv));
-  } catch (error) {
-    if (hasCode(error, 'key-ambiguous')) return isSame === false;
-    throw error;
-  }
+  const key = refOn(from, { ...locator, fingerprint: null, uniqueId: undefined });
+  const now = await readIfThere(from, key, true).catch(onCode('key-ambiguous', { kcv: null }));
+  return now !== null && (isSame === false || isOtherKcv(kcv, now.kcv));
 }
 
 const CHALLENGE_BYTES = 32;

@@ -5,7 +5,7 @@
 import * as by from './evidence.ts';
 
 const EVIDENCE = {
-  /** A plan finds the copy on the target already. Planning uses no private key. */
+  /** A plan finds the copy on the target already. It only predicts, so a public key stands for its private key. */
   plan: [by.listedFingerprints, by.plannedFingerprint],
   /** A plan or a run finds a key with the name of the copy, and one of the devices has no fingerprints for it. */
   namesake: [by.otherType, by.challenge],

@@ -6,7 +6,7 @@ import type { BoundDevice } from '../../device/adapter.ts';
 import { idleUses } from '../../keys/idle-uses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '../../keys/key-record.ts';
 import type { Proof } from '../../proof/evidence.ts';
-import { hasCode, hasMaterial, materialOf, readIfThere, refOn, saltBytes } from '../../proof/material.ts';
+import { hasCode, hasMaterial, materialOf, onCode, readIfThere, refOn, saltBytes } from '../../proof/material.ts';
 import type { Arrival } from '../entry.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { FINDINGS, type Finding } from './findings.ts';
@@ -243,10 +243,8 @@ export async function whyLost(holder: BoundDevice, { by, locator }: Known): Prom
   const isSame = await hasMaterial(holder, locator, materialOf(locator, by.salt));
   if (isSame === true) return null;
   // Two runs may both have created a successor. Then the run reports the copies, and neither is lost.
-  const found = await readIfThere(holder, refOn(holder, { ...locator, fingerprint: null })).catch((error: unknown) => {
-    if (hasCode(error, 'key-ambiguous')) return undefined;
-    throw error;
-  });
+  const key = refOn(holder, { ...locator, fingerprint: null });
+  const found = await readIfThere(holder, key).catch(onCode('key-ambiguous', undefined));
   if (found === null) return `its successor from run ${by.run} no longer exists on ${name}`;
   return isSame === false ? `the key with its name on ${name} is not the successor from run ${by.run}` : null;
 }
@@ -311,11 +309,9 @@ async function isPacked(folder: BoundDevice, old: OldKey, packing: Arrival | und
   const key = refOn(folder, { ...old.record.locator, serial });
   const shown = await folder.device
     .fingerprint({ key, salt: saltBytes(salt), methods: capabilities.fingerprints })
-    .catch((error: unknown) => {
-      // The folder has several versions of the key.
-      if (hasCode(error, 'key-ambiguous') || hasCode(error, 'key-not-found')) return null;
-      throw error;
-    });
+    .catch(onCode('key-not-found', null))
+    // The folder has several versions of the key.
+    .catch(onCode('key-ambiguous', null));
   const by = packing?.by ?? { run: null, salt, devices: [], differs: [], isWeak: false };
   const source = shown ?? packing?.source ?? null;
   return source === null ? null : await old.wasSourceOf({ by, source });

@@ -21,7 +21,7 @@ import { keyRefOf } from '../../plan/sources.ts';
 import { factLines } from '../../plan-model/facts.ts';
 import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
 import { materialIn } from '../../proof/known-key.ts';
-import { hasOtherMaterial, saltBytes } from '../../proof/material.ts';
+import { hasOtherMaterial, onCode, saltBytes } from '../../proof/material.ts';
 import { prove } from '../../proof/prove.ts';
 import { compareKeys, sideOf, verificationOf } from '../calls/comparison.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
@@ -144,18 +144,15 @@ interface Comparable {
 }
 
 async function* comparables(run: Verifying): AsyncIterable<Comparable> {
-  for await (const batch of batchesOf(itemsOnTarget(run.journal), run.isChosen)) {
+  for await (const batch of batchesOf(run)) {
     const earlier = await earlierCopies(run, batch);
     for (const stored of batch) yield { stored, earlier };
   }
 }
 
-async function* batchesOf(
-  items: AsyncIterable<StoredItem>,
-  isChosen: VerifyOptions['isChosen'],
-): AsyncIterable<readonly StoredItem[]> {
+async function* batchesOf({ journal, isChosen }: Verifying): AsyncIterable<readonly StoredItem[]> {
   let batch: StoredItem[] = [];
-  for await (const stored of items) {
+  for await (const stored of itemsOnTarget(journal)) {
     if (isChosen?.(stored) === false) continue;
     batch.push(stored);
     if (batch.length < BATCH) continue;
@@ -187,11 +184,9 @@ async function earlierCopies(
   const { over } = playbook;
   const items = batch.filter(isEarlierCopy).map(({ item }) => item);
   if (items.length === 0 || over?.kind !== 'keys' || !devices.has(over.from)) return new Map();
-  const copies = await copiesOnTarget(plan, items, { devices, playbook, ledger }).catch((error: unknown) => {
-    // An auditor may be allowed to use keys, but not to list them. These keys then count as not comparable.
-    if (error instanceof KeyferryError && error.code === 'permission-missing') return null;
-    throw error;
-  });
+  const search = copiesOnTarget(plan, items, { devices, playbook, ledger });
+  // An auditor may be allowed to use keys, but not to list them. These keys then count as not comparable.
+  const copies = await search.catch(onCode('permission-missing', null));
   if (copies === null) return new Map();
   return new Map(items.map(({ index }) => [index, copies.get(index) ?? null]));
 }
