@@ -17,19 +17,12 @@ import type { PreviewContext } from './step-preview.ts';
 /** `total` is null while the planner finds the keys or files, and their number while it checks them. */
 export type PlanProgress = (count: number, total: number | null) => void;
 
-interface PlannedItems {
+interface PlannedItems extends Omit<Candidates, 'candidates'> {
   readonly items: readonly PlanItem[];
   readonly exposesPlaintext: boolean;
   readonly differences: readonly CountedDifference[];
   /** For each step: the number of moving items for which it may run. */
   readonly stepCounts: ReadonlyMap<Step, number>;
-  readonly warnings: readonly string[];
-  /** The mistakes in the list of keys. */
-  readonly blocks?: readonly string[];
-  readonly inventory?: PlanHead['inventory'];
-  readonly leftOutByDefault?: number;
-  /** All keys of the source device, also those that the playbook does not select. */
-  readonly present?: readonly KeyRecord[];
 }
 
 export async function planItems(

@@ -21,8 +21,7 @@ import { writePlaintext } from './actions/write-plaintext.ts';
 import { readsOriginal, whyChangedNeeds } from './changed-file.ts';
 import { readManifest } from './manifest.ts';
 import { hasOriginal, readRecord, serialsToProve, stateOf } from './reencrypted-file.ts';
-import { verifyResult } from './reencryption.ts';
-import { whyUnreadable } from './result-proof.ts';
+import { verifyResult, whyUnreadable } from './result-proof.ts';
 import { manifestFiles, sourceFiles } from './source-files.ts';
 
 export const files: FilesAdapter = {

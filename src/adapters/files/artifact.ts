@@ -11,7 +11,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { ClearKey } from '../../keys/clear-key.ts';
 import { readRegularFile, systemReason } from '../../storage/read-file.ts';
 import { isNoSuchFile, removeFile, unfinishedName, writeWholeFile } from '../../storage/write-file.ts';
-import { exists } from './key-file.ts';
+import { exists, failure } from './key-file.ts';
 
 /** Artifacts are smaller than this. An RSA-8192 blob or a PEM file has a few kilobytes. */
 export const LARGEST_ARTIFACT_BYTES = 64 * 1024;
@@ -21,7 +21,7 @@ export function readBytes(path: string): Buffer {
     return readRegularFile(path, LARGEST_ARTIFACT_BYTES);
   } catch (cause) {
     const message = cause instanceof Error ? cause.message : String(cause);
-    throw new KeyferryError('file-unreadable', `cannot read ${path}: ${message}`, { cause, scope: 'item' });
+    throw failure(`cannot read ${path}: ${message}`, cause);
   }
 }
 
@@ -75,17 +75,16 @@ export async function writeArtifact({ path, bytes, replace = false }: FileConten
     const isTaken = (cause as NodeJS.ErrnoException).code === 'EEXIST';
     const message = isTaken ? ALREADY_THERE : cause instanceof Error ? cause.message : String(cause);
     const hint = isTaken ? 'Move the existing file to another folder, or choose another path. Then retry.' : undefined;
-    throw new KeyferryError('file-unreadable', `cannot write ${path}: ${message}`, { cause, scope: 'item', hint });
+    throw failure(`cannot write ${path}: ${message}`, cause, hint);
   }
 }
 
 const ALREADY_THERE = 'a file with this name already exists, and was left as it is';
 
 /** The journal stores which content the first of these files will have. */
-export const forecastOf = ([result]: readonly [FileContent, ...FileContent[]]): Forecast => ({
-  expectation: { kind: 'named', name: versionOf(result), count: 0 },
-  already: null,
-});
+export const forecastOf = ([result]: readonly [FileContent, ...FileContent[]]): Forecast => named(versionOf(result));
+
+export const named = (name: string): Forecast => ({ expectation: { kind: 'named', name, count: 0 }, already: null });
 
 export async function writeArtifacts(
   { writtenFiles }: FilesConnection,
@@ -115,9 +114,6 @@ function contentOf(path: string): Uint8Array | null {
     return readRegularFile(path);
   } catch (cause) {
     if (isNoSuchFile(cause) || ['EISDIR', 'not a regular file'].includes(systemReason(cause))) return null;
-    throw new KeyferryError('file-unreadable', `cannot read ${path} (${systemReason(cause)})`, {
-      cause,
-      scope: 'item',
-    });
+    throw failure(`cannot read ${path} (${systemReason(cause)})`, cause);
   }
 }

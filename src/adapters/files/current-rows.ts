@@ -5,7 +5,7 @@
  */
 import { realpath, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import type { FileServices } from '../../device/built-in/connection.ts';
+import type { OpenDevices } from '../../device/built-in/connection.ts';
 import type { Encryption, ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import type { ManifestRow } from '../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -19,7 +19,6 @@ import { fileFailure } from './reencryption.ts';
 import { tryKeys } from './result-proof.ts';
 
 type Cells = ManifestRow['values'];
-type Devices = FileServices['devices'];
 
 export interface CurrentRows {
   /** The rows of the manifest, and after them those that only the earlier new manifest has. */
@@ -39,7 +38,7 @@ export interface ManifestFile {
 export async function currentRows(
   list: ManifestFile,
   earlier: ManifestFile | null,
-  devices: Devices,
+  devices: OpenDevices,
 ): Promise<CurrentRows> {
   const names = new FileNames();
   const pathOf = ({ values }: ManifestRow): Promise<string> => {
@@ -85,7 +84,7 @@ interface ListedFile {
   readonly earlier: Cells | undefined;
   /** When the two manifests were last written, in milliseconds since the epoch. */
   readonly times: Readonly<Record<'list' | 'earlier', number>>;
-  readonly devices: Devices;
+  readonly devices: OpenDevices;
 }
 
 /** Returns null if the row is right as it is. */

@@ -1,6 +1,7 @@
 /** Reads the encrypted data key of a file, for the plan and for the run. */
 
 import type { Finding, Outputs } from '../../device/adapter.ts';
+import type { Arguments } from '../../device/kit/action.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { DATA_CIPHERS, type DataCipherName } from '../../formats/encrypted-data/data-cipher.ts';
 import { DATA_KEY_ALGORITHMS, dataKeyAlgorithm, lengthProblem } from '../../formats/encrypted-data/data-key.ts';
@@ -10,8 +11,6 @@ import type { WrappedKey } from '../../keys/wrapped-key.ts';
 import { suggestion } from '../../schema/nearest.ts';
 import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
 import { oldFilePath } from './reencrypted-file.ts';
-
-type Arguments = Readonly<Record<string, unknown>>;
 
 /**
  * If a device cannot unwrap or wrap data keys with these algorithms, it may still decrypt and encrypt them as data,
@@ -50,16 +49,17 @@ export async function dataKeyFile(path: string, key: KeyRef, iv?: Uint8Array, he
 const invalid = (path: string, problem: string): KeyferryError =>
   new KeyferryError('data-invalid', `keyferry cannot read a data key in ${path}: ${problem}`);
 
+export function unknownAlgorithm(algorithm: string, known: readonly string[]): string {
+  const hint = suggestion(algorithm, known);
+  const problem = algorithm === '' ? 'the row names no algorithm' : `keyferry does not know the algorithm ${algorithm}`;
+  return `${problem}${hint === undefined ? '' : `; ${hint}`}`;
+}
+
 function formProblem(algorithm: string, bytes: number, ivBytes: number): string | null {
   const known = [...new Set([...Object.keys(DATA_KEY_ALGORITHMS), ...Object.keys(IN_CLEAR)])];
   if (Object.hasOwn(DATA_CIPHERS, algorithm) && !known.includes(algorithm))
     return `data keys under ${algorithm} are not re-wrapped; use the playbook reencrypt-data for this file`;
-  if (!known.includes(algorithm)) {
-    const hint = suggestion(algorithm, known);
-    const problem =
-      algorithm === '' ? 'the row names no algorithm' : `keyferry does not know the algorithm ${algorithm}`;
-    return `${problem}${hint === undefined ? '' : `; ${hint}`}`;
-  }
+  if (!known.includes(algorithm)) return unknownAlgorithm(algorithm, known);
   const needed = dataKeyAlgorithm(algorithm)?.iv;
   if (needed === undefined ? ivBytes === 0 : needed > 0 && ivBytes !== needed)
     return `${algorithm} needs an IV${needed === undefined ? '' : ` of ${needed} bytes`}, and the row has ${ivBytes === 0 ? 'none' : `${ivBytes} bytes`}`;

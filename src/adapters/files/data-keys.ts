@@ -5,20 +5,19 @@
  */
 import { createHash } from 'node:crypto';
 import type { FileHandle } from 'node:fs/promises';
-import type { ActionCall } from '../../device/adapter.ts';
 import { boundDevice, type FilesConnection } from '../../device/built-in/connection.ts';
 import type { Encryption, ReencryptionRecord } from '../../device/built-in/file-record.ts';
+import type { Arguments } from '../../device/kit/action.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
 import { HEAD_BYTES } from '../../formats/encrypted-data/data-key-file.ts';
 import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
 import { isWrappedKey, type WrappedKey } from '../../keys/wrapped-key.ts';
 import { dataKeyFile } from './data-key-source.ts';
-import { withoutPadding } from './encrypted-content.ts';
+import { type ContentKey, crypt, PIECE_BYTES, withoutPadding } from './encrypted-content.ts';
 import { changed, writeResult } from './reencryption.ts';
 import { markOfKey } from './result-proof.ts';
 
-type Arguments = ActionCall['args'];
 type KeyRun = Pick<FilesConnection, 'devices' | 'salt'>;
 
 interface DataKeyChange {
@@ -60,21 +59,15 @@ export async function rewrapInClear(run: KeyRun, path: string, args: Arguments):
   const isGcm = mechanism === 'aes-gcm';
   const algorithm = isGcm ? 'aes-gcm' : 'aes-cbc';
   const aad = Buffer.from(String(args.aad ?? ''), 'hex');
-  const crypt = async (direction: 'encrypt' | 'decrypt', key: KeyRef, data: Uint8Array, ownIv: Uint8Array) => {
-    const { device, settings } = boundDevice(run, key);
-    const result = await device.crypt?.({ key, direction, algorithm, iv: ownIv, aad, data });
-    if (result === undefined)
-      throw new KeyferryError('capability-missing', `${settings.name} cannot ${direction} data`);
-    return result;
-  };
-  const { data: dataKey } = await crypt('decrypt', change.oldKey, bytes, iv);
+  const side = (key: KeyRef): ContentKey => ({ key, device: boundDevice(run, key), algorithm, iv, aad });
+  const { data: dataKey } = await crypt(side(change.oldKey), 'decrypt', bytes, iv);
   try {
     // With CBC, the padding stays as it is. It is only checked.
     const value = mechanism === 'aes-cbc' ? withoutPadding(dataKey, 16) : dataKey;
     if (args.sha256 && createHash('sha256').update(value).digest('hex') !== String(args.sha256).toLowerCase())
       throw new KeyferryError('data-invalid', `${path}: the data key does not have the SHA-256 of the manifest`);
-    const encrypted = await crypt('encrypt', change.newKey, dataKey, iv);
-    const { data: again } = await crypt('decrypt', change.newKey, encrypted.data, encrypted.iv);
+    const encrypted = await crypt(side(change.newKey), 'encrypt', dataKey, iv);
+    const { data: again } = await crypt(side(change.newKey), 'decrypt', encrypted.data, encrypted.iv);
     const isSame = Buffer.compare(again, dataKey) === 0;
     again.fill(0);
     if (!isSame) throw new KeyferryError('verification-failed', `the result for ${path} is not the same data key`);
@@ -122,8 +115,6 @@ const encryptionOf = ({ locator }: KeyRef, { mechanism, iv }: WrappedKey, { aad 
   iv: Buffer.from(iv ?? []).toString('hex'),
   aad: String(aad),
 });
-
-const PIECE_BYTES = 1024 * 1024;
 
 async function* piecesFrom(file: FileHandle, start: number): AsyncGenerator<Uint8Array> {
   for (let position = start; ; ) {

@@ -9,7 +9,10 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { withLock } from '../../storage/lock.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import { createPrivateFile } from '../../storage/write-file.ts';
+import { failure } from './key-file.ts';
 import { resultPath } from './reencrypted-file.ts';
+
+type Run = Pick<FileServices, 'requireRunning'>;
 
 const fileLockPath = (path: string): string => `${resultPath(path)}.keyferry-lock`;
 
@@ -19,11 +22,7 @@ const WAIT_MS = 250;
 /**
  * Waits until no other run works on the file. Rejects with the error of `requireRunning` if this run has to stop first.
  */
-export async function withFileLock<T>(
-  path: string,
-  run: Pick<FileServices, 'requireRunning'>,
-  work: () => Promise<T>,
-): Promise<T> {
+export async function withFileLock<T>(path: string, run: Run, work: () => Promise<T>): Promise<T> {
   const lock = fileLockPath(path);
   const inode = async (): Promise<bigint | undefined> => (await statIfThere(lock))?.ino;
   for (;;) {
@@ -59,17 +58,11 @@ async function workWithoutLock<T>(path: string, work: () => Promise<T>): Promise
     (error: NodeJS.ErrnoException) => error.code === 'EACCES',
   );
   if (!isForeign) return await work();
-  throw new KeyferryError('file-unreadable', `a run of another user works on ${path}, or was killed there`, {
-    scope: 'item',
-    hint: `Wait for this run. If there is none, delete ${lock}.`,
-  });
+  const hint = `Wait for this run. If there is none, delete ${lock}.`;
+  throw failure(`a run of another user works on ${path}, or was killed there`, undefined, hint);
 }
 
 /** Like `withFileLock`, but creates no lock, so that a plan changes nothing. For work that only reads. */
-export async function withoutFileLock<T>(
-  path: string,
-  run: Pick<FileServices, 'requireRunning'>,
-  work: () => Promise<T>,
-): Promise<T> {
+export async function withoutFileLock<T>(path: string, run: Run, work: () => Promise<T>): Promise<T> {
   return (await statIfThere(fileLockPath(path))) === null ? await work() : await withFileLock(path, run, work);
 }

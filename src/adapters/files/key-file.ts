@@ -26,17 +26,17 @@ export async function requireImported(path: string, key: KeyRef, connection: Fil
   let isSame: boolean;
   try {
     isSame =
-      isLengthPossible(fileKey) && sameFingerprint(fingerprintClearKey(fileKey, salt, fingerprint.method), fingerprint);
+      hasKeyLength(fileKey) && sameFingerprint(fingerprintClearKey(fileKey, salt, fingerprint.method), fingerprint);
   } finally {
     fileKey.wipe();
   }
   if (!isSame) throw failure(`${path} no longer contains the imported key, so it was left as it is`);
   const { device } = boundDevice(connection, key);
-  if (!sameFingerprint(await device.fingerprint({ key, salt: salt, methods: [fingerprint.method] }), fingerprint))
+  if (!sameFingerprint(await device.fingerprint({ key, salt, methods: [fingerprint.method] }), fingerprint))
     throw failure(`${key.device} does not have the key from ${path}, so the file was left as it is`);
 }
 
-const isLengthPossible = (key: ClearKey): boolean =>
+export const hasKeyLength = (key: ClearKey): boolean =>
   (key.type === 'des3' ? [24] : [16, 24, 32]).includes(key.reveal().length);
 
 export async function requireContent(path: string, key: ClearKey): Promise<void> {
@@ -101,8 +101,8 @@ export async function exists(path: string): Promise<boolean> {
   }
 }
 
-export const failure = (message: string, cause?: unknown): KeyferryError =>
-  new KeyferryError('file-unreadable', message, { scope: 'item', cause });
+export const failure = (message: string, cause?: unknown, hint?: string): KeyferryError =>
+  new KeyferryError('file-unreadable', message, { scope: 'item', cause, hint });
 
 export async function attempt(path: string, verb: string, work: () => Promise<void>): Promise<void> {
   try {

@@ -16,6 +16,7 @@ import type { FileMark, ReencryptionRecord, ReencryptionState } from '../../devi
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
 import { writeWholeFile } from '../../storage/write-file.ts';
+import { failure } from './key-file.ts';
 
 export const resultPath = (path: string): string => `${path}.reencrypted`;
 export const recordPath = (path: string): string => `${path}.reencrypted.json`;
@@ -35,16 +36,16 @@ export function readRecord(path: string): ReencryptionRecord | null {
   try {
     if (statSync(file, { throwIfNoEntry: false }) === undefined) return null;
     const record = JSON.parse(readRegularFile(file).toString('utf8')) as ReencryptionRecord;
-    if (record.format > 2) throw unreadable(`${file} was written by a newer version of keyferry`);
+    if (record.format > 2) throw failure(`${file} was written by a newer version of keyferry`);
     const isRecord = [1, 2].includes(record.format);
     if (isRecord && typeof record.original === 'object' && typeof record.result === 'object') return record;
   } catch (cause) {
     if (cause instanceof KeyferryError) throw cause;
     const code = (cause as NodeJS.ErrnoException).code;
     if (code === 'ENOENT') return null;
-    if (code !== undefined) throw unreadable(`${file} cannot be read (${code})`, cause);
+    if (code !== undefined) throw failure(`${file} cannot be read (${code})`, cause);
   }
-  throw unreadable(`${file} was not written by keyferry`);
+  throw failure(`${file} was not written by keyferry`);
 }
 
 /** Replaces the record in one step. */
@@ -52,9 +53,6 @@ export async function writeRecord(path: string, record: ReencryptionRecord): Pro
   await rm(recordPartPath(path), { force: true });
   await writeWholeFile(recordPath(path), `${JSON.stringify(record, null, 2)}\n`, { temporary: recordPartPath(path) });
 }
-
-const unreadable = (message: string, cause?: unknown): KeyferryError =>
-  new KeyferryError('file-unreadable', message, { scope: 'item', cause });
 
 export const fileStampOf = (stats: BigIntStats): Omit<FileMark, 'sha256'> => ({
   size: Number(stats.size),
@@ -91,7 +89,7 @@ export async function isFile(path: string, mark: FileMark, { isQuick = false } =
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException;
     if (code === 'ENOENT') return false;
-    throw unreadable(`${path} cannot be read (${code})`, cause);
+    throw failure(`${path} cannot be read (${code})`, cause);
   }
 }
 

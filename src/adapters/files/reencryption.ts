@@ -5,9 +5,8 @@
 import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
-import type { FileServices, FilesConnection } from '../../device/built-in/connection.ts';
+import type { FilesConnection } from '../../device/built-in/connection.ts';
 import type { Encryption, FileMark, ReencryptionRecord } from '../../device/built-in/file-record.ts';
-import type { FileVerification } from '../../device/built-in/files-adapter.ts';
 import { discardBytes } from '../../device/kit/bulk-bytes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import {
@@ -20,6 +19,7 @@ import {
 import { statIfThere } from '../../storage/read-file.ts';
 import { ignoreFixedMode, publishFile } from '../../storage/write-file.ts';
 import { type ContentKey, contentDigest, crypt, decrypted, PIECE_BYTES } from './encrypted-content.ts';
+import { failure } from './key-file.ts';
 import {
   fileStampOf,
   isFile,
@@ -31,7 +31,7 @@ import {
   resultPath,
   writeRecord,
 } from './reencrypted-file.ts';
-import { markOfKey, proveResult } from './result-proof.ts';
+import { markOfKey } from './result-proof.ts';
 
 export interface Reencryption {
   readonly path: string;
@@ -120,9 +120,8 @@ interface ResultFiles {
   readonly append: (bytes: Uint8Array) => Promise<void>;
 }
 
-interface WrittenResult
-  extends Required<Pick<ReencryptionRecord, 'oldKey' | 'newKey'>>,
-    Pick<ReencryptionRecord, 'proof' | 'isDataKey'> {
+interface WrittenResult extends Required<Pick<ReencryptionRecord, 'oldKey' | 'newKey' | 'proof'>> {
+  readonly isDataKey?: true;
   readonly original: Encryption;
   readonly result: Encryption;
   /** Rejects if the complete result is wrong. */
@@ -219,11 +218,7 @@ async function takeAttributes(
   if (own.uid !== uid || own.gid !== gid) {
     await result.chown(Number(uid), Number(gid)).catch((cause: unknown) => {
       const message = `the result for ${path} cannot get the owner and group of the file (${uid}:${gid})`;
-      throw new KeyferryError('file-unreadable', message, {
-        scope: 'item',
-        cause,
-        hint: 'Run keyferry as their owner.',
-      });
+      throw failure(message, cause, 'Run keyferry as their owner.');
     });
   }
   await result.chmod(Number(mode) & 0o777).catch(ignoreFixedMode);
@@ -269,19 +264,4 @@ async function encryptPiece(to: ContentKey, data: Uint8Array, isLast: boolean) {
   return encrypted;
 }
 
-/**
- * Checks for `keyferry verify` that the result, or the file that it has replaced, can be read with the key that is on
- * the device now, and has the content of the old file. Rejects if this is not so.
- */
-export async function verifyResult(devices: FileServices['devices'], path: string): Promise<FileVerification> {
-  try {
-    return { ...(await proveResult(path, devices, { isThorough: true })), result: 'same' };
-  } catch (error) {
-    const isUntested = error instanceof KeyferryError && UNTESTED.has(error.code);
-    if (isUntested) return { method: 'record', strength: 'none', result: 'not-compared' };
-    throw error;
-  }
-}
-
-/** The device is not open, or cannot show whether it has the right key. */
-const UNTESTED: ReadonlySet<string> = new Set(['device-unknown', 'capability-missing']);
+export { verifyResult } from './result-proof.ts';

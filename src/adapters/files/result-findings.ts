@@ -4,10 +4,9 @@
  */
 
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
-import type { FileServices, FilesConnection } from '../../device/built-in/connection.ts';
+import type { FileServices, FilesConnection, OpenDevices } from '../../device/built-in/connection.ts';
 import type { ReencryptionRecord } from '../../device/built-in/file-record.ts';
-import { block, note } from '../../device/kit/action.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { type Arguments, block, note } from '../../device/kit/action.ts';
 import { DATA_CIPHERS, type DataCipherName, GCM_TAG_BYTES } from '../../formats/encrypted-data/data-cipher.ts';
 import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
 import {
@@ -20,10 +19,9 @@ import {
   locatorName,
 } from '../../keys/key-record.ts';
 import { isWrappedKey } from '../../keys/wrapped-key.ts';
-import { suggestion } from '../../schema/nearest.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import { nameProblem } from '../../storage/write-file.ts';
-import { IN_CLEAR } from './data-key-source.ts';
+import { IN_CLEAR, unknownAlgorithm } from './data-key-source.ts';
 import { folderFindings } from './paths.ts';
 import {
   isFile,
@@ -35,9 +33,7 @@ import {
   resultPath,
   stateOf,
 } from './reencrypted-file.ts';
-import { whyUnreadable } from './result-proof.ts';
-
-type Arguments = Readonly<Record<string, unknown>>;
+import { itemMessage, whyUnreadable } from './result-proof.ts';
 
 /** The new key uses the same mode. If an AES key replaces a 3DES key, the cipher changes with it. */
 export const newCipher = (old: DataCipherName, type: KeyType): DataCipherName =>
@@ -51,12 +47,7 @@ export async function reencryptionFindings(context: FilesConnection, args: Argum
   const earlier = await earlierFindings(path, args, context);
   if (earlier.some(({ level }) => level !== 'note')) return earlier;
   const algorithm = String(args.algorithm ?? '');
-  if (!isCipher(algorithm)) {
-    const hint = suggestion(algorithm, Object.keys(DATA_CIPHERS));
-    const problem =
-      algorithm === '' ? 'the row names no algorithm' : `keyferry does not know the algorithm ${algorithm}`;
-    return [block(`${problem}${hint === undefined ? '' : `; ${hint}`}`)];
-  }
+  if (!isCipher(algorithm)) return [block(unknownAlgorithm(algorithm, Object.keys(DATA_CIPHERS)))];
   const stats = await statIfThere(await oldFilePath(path));
   const size = Number(stats?.size ?? 0);
   const reasons = [
@@ -109,7 +100,7 @@ async function unusableFinding(
   record: ReencryptionRecord,
   why: string,
   { iv }: Arguments,
-  devices: FileServices['devices'],
+  devices: OpenDevices,
 ): Promise<Finding> {
   const inPlace = await recordInPlace(path);
   if (inPlace === null) return note(`re-encrypted once more, because its result cannot be used: ${why}`);
@@ -128,7 +119,7 @@ async function unusableFinding(
 }
 
 /** True if the device with the new key is open. */
-export const isOpen = ({ result }: ReencryptionRecord, devices: FileServices['devices']): boolean =>
+export const isOpen = ({ result }: ReencryptionRecord, devices: OpenDevices): boolean =>
   [...devices.values()].some(({ description }) => description.serial === result.key.serial);
 
 function formProblems(algorithm: DataCipherName, size: number, iv: string, aad: string): string[] {
@@ -179,12 +170,7 @@ function recordOf(
   key: KeyRef,
 ): Promise<KeyRecord | string> {
   const name = `${key.device}/${locatorName(key.locator)}`;
-  const record =
-    records.get(name) ??
-    device.read(key, { kcv: false }).catch((error: unknown) => {
-      if (error instanceof KeyferryError && error.scope === 'item') return error.message;
-      throw error;
-    });
+  const record = records.get(name) ?? device.read(key, { kcv: false }).catch(itemMessage);
   records.set(name, record);
   return record;
 }

@@ -7,6 +7,7 @@ import { open } from 'node:fs/promises';
 import type { BoundDevice, KeyDevice } from '../../device/adapter.ts';
 import type { OpenDevices } from '../../device/built-in/connection.ts';
 import type { Encryption, FileMark, KeyMark, ReencryptionRecord } from '../../device/built-in/file-record.ts';
+import type { FileVerification } from '../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { DataCipherName } from '../../formats/encrypted-data/data-cipher.ts';
 import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
@@ -30,13 +31,10 @@ interface ProofOptions {
   readonly isThorough?: boolean;
 }
 
-/** The proof that a result can be read: a method of fingerprints, or one of the words in this file. */
-export interface ResultProof {
-  readonly method: string;
-  readonly strength: 'strong' | 'weak';
-}
+/** `method` is a fingerprint method, or another kind of evidence such as `gcm-tag`. */
+type Proof = Omit<FileVerification, 'result'>;
 
-const strong = (method: string): ResultProof => ({ method, strength: 'strong' });
+const strong = (method: string): Proof => ({ method, strength: 'strong' });
 
 /**
  * Returns null if the file, as applications will use it from now on, can be read with the new key that is on its device
@@ -48,21 +46,16 @@ export async function whyUnreadable(
   devices: OpenDevices,
   options: ProofOptions = {},
 ): Promise<string | null> {
-  try {
-    await proveResult(path, devices, options);
-    return null;
-  } catch (error) {
-    if (error instanceof KeyferryError && error.scope === 'item') return error.message.replace(/\.$/, '');
-    throw error;
-  }
+  const proof = await proveResult(path, devices, options).catch(itemMessage);
+  return typeof proof === 'string' ? proof.replace(/\.$/, '') : null;
 }
 
 /** Like `whyUnreadable`, but rejects with the reason, and says what has proven that the file can be read. */
-export async function proveResult(
+async function proveResult(
   path: string,
   devices: OpenDevices,
   { sha256 = '', isThorough = false }: ProofOptions = {},
-): Promise<ResultProof> {
+): Promise<Proof> {
   const { state, record } = await stateOf(path);
   if (record === null) throw failure('file-changed', 'it has not been re-encrypted');
   if (state === 'none') throw failure('file-changed', 'it has changed since it was re-encrypted');
@@ -241,11 +234,7 @@ function sharedFingerprint(
 /**
  * Compares the content of both files. If the old key can no longer decrypt, the strongest proof that is left counts.
  */
-async function proveContent(
-  result: EncryptedFile,
-  old: EncryptedFile | null,
-  sha256: string,
-): Promise<ResultProof | null> {
+async function proveContent(result: EncryptedFile, old: EncryptedFile | null, sha256: string): Promise<Proof | null> {
   const content = await digestOf(result);
   // The old key may be retired, deleted or replaced.
   const expected = old === null ? null : await digestOf(old).catch(nullForItem);
@@ -257,6 +246,11 @@ async function proveContent(
   }
   if (result.encryption.algorithm === 'aes-gcm') return strong('gcm-tag');
   return content.isRandom ? null : { method: 'readable', strength: 'weak' };
+}
+
+export function itemMessage(error: unknown): string {
+  if (error instanceof KeyferryError && error.scope === 'item') return error.message;
+  throw error;
 }
 
 function nullForItem(error: unknown): null {
@@ -289,11 +283,7 @@ function digestOf({ path, encryption, key, device }: EncryptedFile): Promise<Con
 }
 
 /** Both devices open the data key inside and compare it, as in the re-wrap, so it never appears in plaintext. */
-async function proveDataKey(
-  result: EncryptedFile,
-  old: EncryptedFile | null,
-  sha256: string,
-): Promise<ResultProof | null> {
+async function proveDataKey(result: EncryptedFile, old: EncryptedFile | null, sha256: string): Promise<Proof | null> {
   const { algorithm } = result.encryption;
   const isAuthenticated = dataKeyAlgorithm(algorithm)?.isAuthenticated === true;
   const before = isAuthenticated || old === null ? null : await openInside(old, null, '').catch(nullForItem);
@@ -339,3 +329,20 @@ async function openInside(
     throw error;
   }
 }
+
+/**
+ * Checks for `keyferry verify` that the result, or the file that it has replaced, can be read with the key that is on
+ * the device now, and has the content of the old file. Rejects if this is not so.
+ */
+export async function verifyResult(devices: OpenDevices, path: string): Promise<FileVerification> {
+  try {
+    return { ...(await proveResult(path, devices, { isThorough: true })), result: 'same' };
+  } catch (error) {
+    const isUntested = error instanceof KeyferryError && UNTESTED.has(error.code);
+    if (isUntested) return { method: 'record', strength: 'none', result: 'not-compared' };
+    throw error;
+  }
+}
+
+/** The device is not open, or cannot show whether it has the right key. */
+const UNTESTED: ReadonlySet<string> = new Set(['device-unknown', 'capability-missing']);

@@ -9,6 +9,7 @@ import { isKeyRef, type KeyRef, locatorName } from '../../keys/key-record.ts';
 import type { LastingArgsOf, ObjectShape } from '../../schema/shape.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import { text } from './actions/arguments.ts';
+import { named } from './artifact.ts';
 import { withFileLock, withoutFileLock } from './file-lock.ts';
 import { isFile, partPath, readRecord, recordInPlace, resultPath, stateOf } from './reencrypted-file.ts';
 import { fileFailure } from './reencryption.ts';
@@ -42,18 +43,12 @@ const outputsOf = (
 });
 
 /** Works on the file while no other run does, and turns errors of the file system into errors of this file. */
-export async function alone<T>(
-  connection: FilesConnection,
-  path: string,
-  work: () => Promise<T>,
-  lock = withFileLock,
-): Promise<T> {
-  try {
-    return await lock(path, connection, work);
-  } catch (error) {
-    throw fileFailure(path, error);
-  }
-}
+export const alone = <T>(connection: FilesConnection, path: string, work: () => Promise<T>): Promise<T> =>
+  withFileLock(path, connection, work).catch((error: unknown) => Promise.reject(fileFailure(path, error)));
+
+/** Like `alone`, for work that only reads. It waits for the lock of another run, but creates none. */
+export const readAlone: typeof alone = (connection, path, work) =>
+  withoutFileLock(path, connection, work).catch((error: unknown) => Promise.reject(fileFailure(path, error)));
 
 /** Creates a result, unless another run has done so since the plan was made. */
 export const resultFor = (
@@ -82,10 +77,7 @@ async function resultVersion(path: string): Promise<string> {
   return committed === null ? NO_RESULT : `${IN_PLACE}${committed.result.sha256}`;
 }
 
-export const forecastResult = async (path: string): Promise<Forecast> => ({
-  expectation: { kind: 'named', name: await resultVersion(path), count: 0 },
-  already: null,
-});
+export const forecastResult = async (path: string): Promise<Forecast> => named(await resultVersion(path));
 
 /** Says what an interrupted call has done. After a crash, the results of all these actions look alike. */
 export const reconcileResult = <Input extends ObjectShape>(
@@ -94,7 +86,7 @@ export const reconcileResult = <Input extends ObjectShape>(
 ): Promise<Reconciliation> => {
   const path = String((args as { readonly path?: unknown }).path);
   const earlier = expectation?.kind === 'named' ? expectation.name : NO_RESULT;
-  const look = async (): Promise<Reconciliation> => {
+  return readAlone(connection, path, async () => {
     const record = readRecord(path);
     const version = await resultVersion(path);
     if ((await statIfThere(partPath(path))) !== null)
@@ -106,6 +98,5 @@ export const reconcileResult = <Input extends ObjectShape>(
     return (await isFile(resultPath(path), record.result))
       ? applied(done(outputsOf(path, record, connection)))
       : ambiguous(`${resultPath(path)} was changed after it was written`);
-  };
-  return alone(connection, path, look, withoutFileLock);
+  });
 };

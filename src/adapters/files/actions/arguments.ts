@@ -1,16 +1,16 @@
 /** Arguments and outputs that several actions on files declare. */
 
 import type { OutputSpec } from '../../../device/action-spec.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import { optional, path, required } from '../../../schema/shape.ts';
 
-export const key = (description: string) => ({ kind: 'opaque', type: 'key', description }) as const;
 export const artifact = (description: string) => ({ kind: 'opaque', type: 'artifact', description }) as const;
 export const text = (description: string): OutputSpec => ({ type: 'string', lifetime: 'permanent', description });
 
 /** For actions on the file of an imported key. */
 export const importedFile = {
   path: required(path('the file that the key was imported from')),
-  key: required(key('the imported key; the file must still contain this key, and the device must have it')),
+  key: key('the imported key; the file must still contain this key, and the device must have it'),
 };
 
 export const SHA256 = optional({ kind: 'string', description: 'the SHA-256 of the content in plaintext, in hex' });

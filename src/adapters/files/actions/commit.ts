@@ -9,12 +9,11 @@ import type { ReencryptionRecord } from '../../../device/built-in/file-record.ts
 import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/kit/action.ts';
 import { object, optional, path, required } from '../../../schema/shape.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
-import { withoutFileLock } from '../file-lock.ts';
 import { folderFindings } from '../paths.ts';
 import { isFile, originalPath, playbookFor, readRecord, resultPath, stateOf } from '../reencrypted-file.ts';
 import { isOpen } from '../result-findings.ts';
 import { whyUnreadable } from '../result-proof.ts';
-import { alone, forecastResult } from '../results.ts';
+import { alone, forecastResult, readAlone } from '../results.ts';
 import { failed, swap } from '../swap.ts';
 import { text } from './arguments.ts';
 import { whyNotRestorable } from './restore.ts';
@@ -63,25 +62,20 @@ export const commitFile = fileAction({
       return resultOf(file, record);
     }),
   reconcile: (connection, { args: { path: file }, wasAnswered }) =>
-    alone(
-      connection,
-      file,
-      async () => {
-        const record = readRecord(file);
-        const isInPlace = record !== null && (await isCommitted(file, record));
-        // A rollback asks about a call that was answered, and needs the old file and the record too.
-        const why = wasAnswered && (isInPlace || record === null) ? await whyNotRestorable(file) : null;
-        if (why !== null) return ambiguous(why);
-        if (isInPlace) return applied(resultOf(file, record));
-        if (record !== null && (await statIfThere(resultPath(file))) === null)
-          return ambiguous(`${file} has changed since then`);
-        // The old file had this name before the call already.
-        if (record?.replaces !== undefined && (await isFile(file, record.replaces.result))) return ABSENT;
-        const isKept = record !== null && (await isFile(originalPath(file), record.original));
-        return isKept ? { state: 'unfinished', outputs: { original: originalPath(file) } } : ABSENT;
-      },
-      withoutFileLock,
-    ),
+    readAlone(connection, file, async () => {
+      const record = readRecord(file);
+      const isInPlace = record !== null && (await isCommitted(file, record));
+      // A rollback asks about a call that was answered, and needs the old file and the record too.
+      const why = wasAnswered && (isInPlace || record === null) ? await whyNotRestorable(file) : null;
+      if (why !== null) return ambiguous(why);
+      if (isInPlace) return applied(resultOf(file, record));
+      if (record !== null && (await statIfThere(resultPath(file))) === null)
+        return ambiguous(`${file} has changed since then`);
+      // The old file had this name before the call already.
+      if (record?.replaces !== undefined && (await isFile(file, record.replaces.result))) return ABSENT;
+      const isKept = record !== null && (await isFile(originalPath(file), record.original));
+      return isKept ? { state: 'unfinished', outputs: { original: originalPath(file) } } : ABSENT;
+    }),
   byHand: ({ path: file }) => [
     `Stop the applications that use ${file}. Rename it to ${file}.original, and ${file}.reencrypted to ${file}. Give the applications the new key and IV.`,
   ],

@@ -9,7 +9,6 @@ import { ABSENT, applied, done } from '../../../device/kit/action.ts';
 import { object, path, required } from '../../../schema/shape.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
 import { syncToDisk } from '../../../storage/write-file.ts';
-import { withoutFileLock } from '../file-lock.ts';
 import {
   originalPath,
   partPath,
@@ -19,7 +18,7 @@ import {
   resultPath,
   writeRecord,
 } from '../reencrypted-file.ts';
-import { alone } from '../results.ts';
+import { alone, readAlone } from '../results.ts';
 import { failed } from '../swap.ts';
 
 const fileOf = (result: string): string => result.slice(0, -resultPath('').length);
@@ -51,10 +50,7 @@ export const discardResult = fileAction({
     });
   },
   reconcile: (connection, { args: { path: result } }) =>
-    alone(
-      connection,
-      fileOf(result),
-      async () => ((await statIfThere(result)) === null ? applied(done({})) : ABSENT),
-      withoutFileLock,
+    readAlone(connection, fileOf(result), async () =>
+      (await statIfThere(result)) === null ? applied(done({})) : ABSENT,
     ),
 });

@@ -2,10 +2,10 @@
 
 import { fileAction } from '../../../device/built-in/connection.ts';
 import { done } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import { DATA_KEY_ALGORITHMS } from '../../../formats/encrypted-data/data-key.ts';
 import { object, optional, path, required } from '../../../schema/shape.ts';
 import { dataKeyFindings, dataKeyOutputs, readDataKey } from '../data-key-source.ts';
-import { key } from './arguments.ts';
 
 export const readDataKeyOfFile = fileAction({
   spec: {
@@ -14,7 +14,7 @@ export const readDataKeyOfFile = fileAction({
     effect: 'read',
     input: object({
       path: required(path('the file')),
-      key: required(key('the key that decrypts the data key')),
+      key: key('the key that decrypts the data key'),
       algorithm: optional({
         kind: 'string',
         description: `how the data key is encrypted: ${Object.keys(DATA_KEY_ALGORITHMS).join(', ')} or aes-gcm; a CMS message names its own algorithm`,

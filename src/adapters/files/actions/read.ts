@@ -43,8 +43,7 @@ export const readFile = fileAction({
     const bytes = readBytes(file);
     if (bytes.length === 0 || bytes.length > LARGEST_ARTIFACT_BYTES) {
       const size = bytes.length === 0 ? '0 bytes' : `more than ${LARGEST_ARTIFACT_BYTES} bytes`;
-      const message = `${file} has ${size}, so it cannot be a public key or a wrapped key`;
-      throw new KeyferryError('file-unreadable', message, { scope: 'item' });
+      throw failure(`${file} has ${size}, so it cannot be a public key or a wrapped key`);
     }
     if (as === 'public-key') return done({ data: { kind: 'public-key', pem: pemFrom(bytes) } });
     if (as !== 'wrapped-key') return done({ data: new Uint8Array(bytes) });

@@ -5,6 +5,7 @@
  */
 
 import { boundDevice, fileAction } from '../../../device/built-in/connection.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import { DATA_CIPHERS, type DataCipherName } from '../../../formats/encrypted-data/data-cipher.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object, optional, path, required } from '../../../schema/shape.ts';
@@ -13,7 +14,7 @@ import { oneByOne } from '../encrypted-content.ts';
 import { reencrypt } from '../reencryption.ts';
 import { newCipher, reencryptionFindings } from '../result-findings.ts';
 import { forecastResult, RESULT, reconcileResult, resultFor } from '../results.ts';
-import { key, MODIFIED, SHA256 } from './arguments.ts';
+import { MODIFIED, SHA256 } from './arguments.ts';
 
 /**
  * A GCM file is completely in memory, several times. Files above this size are therefore re-encrypted one after the
@@ -32,8 +33,8 @@ export const reencryptFile = fileAction({
     readsContent: true,
     input: object({
       path: required(path('the file')),
-      'old-key': required(key('the key that decrypts the file')),
-      'new-key': required(key('the key that encrypts the result')),
+      'old-key': key('the key that decrypts the file'),
+      'new-key': key('the key that encrypts the result'),
       algorithm: required({ kind: 'string', description: `${Object.keys(DATA_CIPHERS).join(', ')}` }),
       iv: required({
         kind: 'string',

@@ -6,9 +6,8 @@ import { ABSENT, applied, blocks, done } from '../../../device/kit/action.ts';
 import { object, path, required } from '../../../schema/shape.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
 import { syncToDisk } from '../../../storage/write-file.ts';
-import { withoutFileLock } from '../file-lock.ts';
 import { isFile, originalPath, readRecord, recordPath, resultPath } from '../reencrypted-file.ts';
-import { alone } from '../results.ts';
+import { alone, readAlone } from '../results.ts';
 import { failed, swap } from '../swap.ts';
 
 const fileOf = (original: string): string => original.slice(0, -originalPath('').length);
@@ -51,15 +50,10 @@ export const restoreFile = fileAction({
     });
   },
   reconcile: (connection, { args: { path: original } }) =>
-    alone(
-      connection,
-      fileOf(original),
-      async () => {
-        // The old file is also missing if somebody has deleted it. Then the result has not got its own name back.
-        const isBack =
-          (await statIfThere(original)) === null && (await statIfThere(resultPath(fileOf(original)))) !== null;
-        return isBack ? applied(done({})) : ABSENT;
-      },
-      withoutFileLock,
-    ),
+    readAlone(connection, fileOf(original), async () => {
+      // The old file is also missing if somebody has deleted it. Then the result has not got its own name back.
+      const isBack =
+        (await statIfThere(original)) === null && (await statIfThere(resultPath(fileOf(original)))) !== null;
+      return isBack ? applied(done({})) : ABSENT;
+    }),
 });

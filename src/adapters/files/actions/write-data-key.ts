@@ -3,17 +3,18 @@
  */
 
 import { fileAction } from '../../../device/built-in/connection.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import { object, path, required } from '../../../schema/shape.ts';
 import { writeDataKey } from '../data-keys.ts';
 import { dataKeyResultFindings } from '../result-findings.ts';
 import { forecastResult, RESULT, reconcileResult, resultFor } from '../results.ts';
-import { artifact, key, MODIFIED } from './arguments.ts';
+import { artifact, MODIFIED } from './arguments.ts';
 
 export const DATA_KEY_INPUT = {
   path: required(path('the file')),
   from: required(artifact('the data key from read-data-key')),
-  'old-key': required(key('the key that encrypted the data key')),
-  'new-key': required(key('the key that encrypts the data key in the result')),
+  'old-key': key('the key that encrypted the data key'),
+  'new-key': key('the key that encrypts the data key in the result'),
   sha256: { shape: { kind: 'string', description: 'the SHA-256 of the data key in plaintext, in hex' } },
   modified: MODIFIED,
 } as const;

@@ -4,6 +4,7 @@ import { basename } from 'node:path';
 import type { Finding } from '../../../device/adapter.ts';
 import { type FilesConnection, fileAction } from '../../../device/built-in/connection.ts';
 import { block, done, note } from '../../../device/kit/action.ts';
+import { key } from '../../../device/kit/arguments.ts';
 import { allowLost, lossFindings } from '../../../device/kit/lost-restrictions.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import {
@@ -25,7 +26,7 @@ import { pemFrom, readRegularFile } from '../../../storage/read-file.ts';
 import { type FileContent, forecastOf, readBytes, reconcileArtifacts, writeArtifacts } from '../artifact.ts';
 import { exists } from '../key-file.ts';
 import { canAccess, folderFindings } from '../paths.ts';
-import { artifact, key, text } from './arguments.ts';
+import { artifact, text } from './arguments.ts';
 
 const input = object({
   path: required(
@@ -40,7 +41,7 @@ const input = object({
   }),
   destination: required({ kind: 'string', description: 'the place of the key in this service' }),
   'wrapping-key': required(path("the service's public wrapping key, a PEM file")),
-  like: required(key('the source key')),
+  like: key('the source key'),
   mechanism: required({
     kind: 'enum',
     values: Object.keys(WRAP_MECHANISMS),

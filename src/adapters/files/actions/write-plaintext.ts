@@ -6,7 +6,8 @@ import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { CLEAR_KEY_TYPES, ClearKey, fingerprintClearKey } from '../../../keys/clear-key.ts';
 import { object, path, required } from '../../../schema/shape.ts';
 import { unfinishedName, writeWholeFile } from '../../../storage/write-file.ts';
-import { attempt, contentOf, exists, removeUnfinished, requireContent } from '../key-file.ts';
+import { named } from '../artifact.ts';
+import { attempt, contentOf, exists, hasKeyLength, removeUnfinished, requireContent } from '../key-file.ts';
 import { folderFindings } from '../paths.ts';
 import { artifact, text } from './arguments.ts';
 
@@ -42,10 +43,7 @@ export const writePlaintext = fileAction({
     const left = `${part} contains a part of a key in plaintext, left by an interrupted run; it will be shredded`;
     return (await exists(part)) ? [note(left)] : await folderFindings(file);
   },
-  expect: async (_connection, { args: { data }, salt }) => ({
-    expectation: { kind: 'named', name: versionOf(clearKey(data), salt), count: 0 },
-    already: null,
-  }),
+  expect: async (_connection, { args: { data }, salt }) => named(versionOf(clearKey(data), salt)),
   /** If the file already holds this key, a crash has interrupted an earlier attempt after the last write. */
   async perform(_connection, { args: { path: file, data } }) {
     const key = clearKey(data);
@@ -73,15 +71,11 @@ export const writePlaintext = fileAction({
       if (!(await exists(file))) return;
       const bytes = await contentOf(file);
       const keys = CLEAR_KEY_TYPES.map((type) => new ClearKey(type, bytes));
-      isWritten = keys.some((key) => expectation?.kind === 'named' && versionIn(key, salt) === expectation.name);
+      isWritten =
+        expectation?.kind === 'named' &&
+        keys.some((key) => hasKeyLength(key) && versionOf(key, salt) === expectation.name);
       for (const key of keys) key.wipe();
     });
     return isWritten ? applied(done({ path: file })) : ABSENT;
   },
 });
-
-/** Returns null if the bytes cannot be a key of this type. */
-function versionIn(key: ClearKey, salt: Uint8Array | undefined): string | null {
-  const lengths = key.type === 'des3' ? [24] : [16, 24, 32];
-  return lengths.includes(key.reveal().length) ? versionOf(key, salt) : null;
-}
