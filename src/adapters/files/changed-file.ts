@@ -1,6 +1,6 @@
 /**
- * Tries keys on files that no record vouches for: a file that an application has written since its commit, and an old
- * file that a rollback would make the only version. Nothing is assumed about which key wrote a file.
+ * Tries keys on files whose record proves too little: a file that an application has written since its commit, and an
+ * old file that a rollback would make the only version. Either key may have encrypted such a file.
  */
 import { realpathSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';

@@ -55,7 +55,7 @@ export async function currentRows(
   const look = async (index: number, path: string, row: Cells): Promise<Cells | null> => {
     const file = { path, row, earlier: earlierRows.get(path), times, devices };
     const cells = await cellsNow(file, () => unproven.push(row.path ?? path)).catch((cause: unknown) => {
-      // One file that cannot be read must not cost the others their IVs.
+      // An unreadable file keeps its earlier row, so that the IVs of the other files are still written.
       const error = fileFailure(path, cause);
       if (!(error instanceof KeyferryError) || error.code !== 'file-unreadable') throw error;
       return earlierCells(file);
@@ -109,7 +109,7 @@ async function cellsNow(file: ListedFile, onUnproven: () => void): Promise<Cells
   return await rewrittenCells(file, committed, onUnproven);
 }
 
-/** For a file that an application has written since its result took its place. It may have used either key. */
+/** Returns the cells of a file that an application has written since its commit, with the old or the new key. */
 async function rewrittenCells(
   file: ListedFile,
   record: ReencryptionRecord,
@@ -150,7 +150,7 @@ function newCells(row: Cells, { result }: ReencryptionRecord): Cells {
   };
 }
 
-/** A row describes the result of an old file if it comes from a new manifest, and the commit was rolled back. */
+/** Returns the cells of the old file if the row still describes the result of a commit that was rolled back. */
 function oldCells(row: Cells, { original, result }: ReencryptionRecord): Cells | null {
   const hasNewKey = isNameOf(row.key, result) && !isNameOf(row.key, original);
   if (!hasNewKey && (!hasIv(row, result) || hasIv(row, original))) return null;

@@ -12,10 +12,7 @@ import { suggestion } from '../../schema/nearest.ts';
 import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
 import { oldFilePath } from './reencrypted-file.ts';
 
-/**
- * If a device cannot unwrap or wrap data keys with these algorithms, it may still decrypt and encrypt them as data,
- * with the given cipher.
- */
+/** Maps algorithms of data keys to the cipher that decrypts them as data, for devices that cannot unwrap them. */
 export const IN_CLEAR: Readonly<Record<string, DataCipherName | undefined>> = {
   'aes-gcm': 'aes-gcm',
   'aes-cbc': 'aes-cbc',

@@ -1,7 +1,6 @@
 /**
- * Writes files again whose data key is encrypted under a new key. Only the encrypted data key changes: content that it
- * encrypts stays byte for byte as it is. The result is written beside the file and takes its place later, like that of
- * a re-encrypted file.
+ * Replaces the encrypted data key of a file, and copies the encrypted content byte for byte. As in a re-encryption, the
+ * result is written beside the file and committed later.
  */
 import { createHash } from 'node:crypto';
 import type { FileHandle } from 'node:fs/promises';

@@ -10,7 +10,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { DATA_CIPHERS, type DataCipherName, looksRandom } from '../../formats/encrypted-data/data-cipher.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
 
-/** How a file is encrypted, with the key and its device. */
+/** Describes the encryption of a file, with the key and its device. */
 export interface ContentKey {
   readonly key: KeyRef;
   readonly device: BoundDevice;
@@ -59,7 +59,7 @@ export async function* decrypted(
         discardBytes(encrypted);
         return data;
       });
-      // The piece can fail before its turn.
+      // The piece can fail before it is awaited, which would be an unhandled rejection.
       piece.catch(() => undefined);
       pending.push(piece);
       if (block > 0) iv = Uint8Array.from(encrypted.subarray(-block));
@@ -125,7 +125,7 @@ export async function contentDigest(
 
 let last: Promise<unknown> = Promise.resolve();
 
-/** For files that need much memory. Starts the work when all earlier work has ended. */
+/** Starts the work when all earlier work has ended, so that only one large file is in memory. */
 export function oneByOne<T>(start: () => Promise<T>): Promise<T> {
   const next = last.then(start);
   last = next.catch(() => undefined);

@@ -1,6 +1,6 @@
 /**
- * Keeps runs apart that work on the same file. Such runs can have different state directories, so the lock lies beside
- * the file. It exists only as long as a run works on the file, or until the next run if that run was killed.
+ * Locks a file against other runs. They can have different state directories, so the lock lies beside the file. A run
+ * deletes its lock when it has finished the file. After a crash, the next run deletes it.
  */
 import { constants } from 'node:fs';
 import { access, rm } from 'node:fs/promises';
@@ -16,12 +16,10 @@ type Run = Pick<FileServices, 'requireRunning'>;
 
 const fileLockPath = (path: string): string => `${resultPath(path)}.keyferry-lock`;
 
-/** How often a waiting run looks whether it has been interrupted. */
+/** A waiting run checks at this interval whether it has been interrupted. */
 const WAIT_MS = 250;
 
-/**
- * Waits until no other run works on the file. Rejects with the error of `requireRunning` if this run has to stop first.
- */
+/** Waits for the lock of the file. Rejects with the error of `requireRunning` if this run has to stop first. */
 export async function withFileLock<T>(path: string, run: Run, work: () => Promise<T>): Promise<T> {
   const lock = fileLockPath(path);
   const inode = async (): Promise<bigint | undefined> => (await statIfThere(lock))?.ino;

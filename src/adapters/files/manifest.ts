@@ -35,9 +35,7 @@ export interface Manifest {
   readonly rows: readonly ManifestRow[];
 }
 
-/**
- * Returns the manifest with new cells for some of its rows, by their index. All other rows stay exactly as they are.
- */
+/** Returns the text of the manifest. `changes` maps row indexes to new cells. Other rows keep their exact text. */
 export function changedManifest(
   { format, columns, heading, separator, rows }: Manifest,
   changes: ReadonlyMap<number, Readonly<Record<string, string>>>,
@@ -150,7 +148,7 @@ function readJsonLines(text: string, file: string): Manifest {
   return { format: 'json-lines', columns: ROW_COLUMNS, heading: '', separator: ',', rows };
 }
 
-/** The columns whose cells are bytes in hex, with the number of bytes if it is always the same. */
+/** Maps each column in hex to its length in bytes, or to null if the length varies. */
 const HEX_COLUMNS: Readonly<Record<string, number | null>> = { iv: null, aad: null, sha256: 32 };
 
 function rowOf(

@@ -30,7 +30,7 @@ export const originalPath = (path: string): string => `${path}.original`;
 export const playbookFor = ({ isDataKey }: ReencryptionRecord): string =>
   isDataKey === true ? 'rewrap-data-keys' : 'reencrypt-data';
 
-/** Returns null if there is no record. Throws `file-unreadable` if the file is something else. */
+/** Returns null if there is no record. Throws `file-unreadable` if the record is unreadable, damaged or too new. */
 export function readRecord(path: string): ReencryptionRecord | null {
   const file = recordPath(path);
   try {
@@ -108,10 +108,7 @@ async function digestOfLarge(path: string, stats: BigIntStats): Promise<string |
   return sha256;
 }
 
-/**
- * Deletes what an interrupted call has left. The part of the result goes last, because it shows that something is
- * unfinished.
- */
+/** Deletes the leftovers of an interrupted call. The partial result goes last, because it marks unfinished work. */
 export async function removeParts(path: string): Promise<void> {
   await rm(recordPartPath(path), { force: true });
   await rm(partPath(path), { force: true });
@@ -131,10 +128,7 @@ export async function isUntouched(path: string, mark: Omit<FileMark, 'sha256'>):
   return stats !== null && isSameMark(fileStampOf(stats), mark);
 }
 
-/**
- * Returns where the old file is: at `NAME.original` if a result has taken its place, unless somebody has deleted it
- * there.
- */
+/** Returns `NAME.original` if a result is committed and that file still exists. Otherwise returns `path`. */
 export async function oldFilePath(path: string): Promise<string> {
   const original = originalPath(path);
   return (await recordInPlace(path)) !== null && (await statIfThere(original)) !== null ? original : path;

@@ -1,7 +1,4 @@
-/**
- * Previews the steps that write results beside files. Reads a few facts about each file, never its content in
- * plaintext.
- */
+/** Previews the steps that write results beside files. */
 
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
 import type { FileServices, FilesConnection, OpenDevices } from '../../device/built-in/connection.ts';
@@ -92,9 +89,7 @@ async function earlierFindings(path: string, args: Arguments, { devices }: FileS
     : await folderFindings(path);
 }
 
-/**
- * For a file whose new key may be lost. If its result has been put in place, only `NAME.original` can be re-encrypted.
- */
+/** Decides whether an unreadable result can be created again. After a commit, that needs `NAME.original`. */
 async function unusableFinding(
   path: string,
   record: ReencryptionRecord,
@@ -176,8 +171,8 @@ function recordOf(
 }
 
 /**
- * Says which way the data key takes, and whether the result will be right. `because`: why it takes the way in
- * plaintext, or null.
+ * Reports whether the data key stays inside the devices, and whether a wrong old key would be detected. `because` says
+ * why the data key must pass through memory in plaintext, and is null if it need not.
  */
 export async function dataKeyResultFindings(
   context: FilesConnection,

@@ -179,7 +179,7 @@ async function certaintyOf(file: EncryptedFile, isDataKey: boolean, sha256: stri
   return dataKeyAlgorithm(algorithm)?.isAuthenticated === true || sha256 !== '' ? CERTAIN : LIKELY;
 }
 
-/** A key that may decrypt is recognised by that use. So its fingerprint also shows that it can still read the file. */
+/** Decryption comes first, because that fingerprint also proves that the key may still decrypt the file. */
 const MARK_METHODS: readonly FingerprintMethod[] = ['decrypt-ecb', ...FINGERPRINT_METHODS];
 
 /** Returns null if the device cannot compute a fingerprint of this key. */
@@ -188,9 +188,7 @@ export async function markOfKey({ device }: BoundDevice, key: KeyRef, salt: Uint
   return fingerprint === null ? null : { ...fingerprint, salt: Buffer.from(salt).toString('hex') };
 }
 
-/**
- * True if the old key on its device is still the key that has decrypted the old file. Null: the record cannot show it.
- */
+/** True if the device still has the key that decrypted the old file. Null if no fingerprint can show this. */
 export async function isOldKeySame(
   path: string,
   record: ReencryptionRecord,
@@ -200,7 +198,7 @@ export async function isOldKeySame(
   return old && (await hasMark(old, record.oldKey ?? null).catch(nullForItem));
 }
 
-/** Returns null if this cannot be found out. */
+/** True if the key has the recorded fingerprint. Null if none is recorded, or if the device cannot compute it. */
 async function hasMark({ device, key }: EncryptedFile, mark: KeyMark | null): Promise<boolean | null> {
   if (mark === null) return null;
   const { salt, ...fingerprint } = mark;
@@ -212,10 +210,7 @@ async function hasMark({ device, key }: EncryptedFile, mark: KeyMark | null): Pr
 
 const PENDING = new WeakMap<KeyDevice, Map<string, Promise<Fingerprint | null>>>();
 
-/**
- * Thousands of files have the same few keys. Requests at the same time share one answer, which is never older than the
- * oldest of them.
- */
+/** Concurrent requests share one call, because thousands of files have the same few keys. No answer is cached. */
 function sharedFingerprint(
   device: KeyDevice,
   key: KeyRef,
@@ -231,9 +226,7 @@ function sharedFingerprint(
   return answer;
 }
 
-/**
- * Compares the content of both files. If the old key can no longer decrypt, the strongest proof that is left counts.
- */
+/** Compares the content of both files. If the old key cannot decrypt, returns the strongest remaining proof. */
 async function proveContent(result: EncryptedFile, old: EncryptedFile | null, sha256: string): Promise<Proof | null> {
   const content = await digestOf(result);
   // The old key may be retired, deleted or replaced.
@@ -258,10 +251,7 @@ function nullForItem(error: unknown): null {
   throw error;
 }
 
-/**
- * The fingerprint makes this unnecessary for nearly all files. So the files can wait for each other, and the memory
- * never holds many of them.
- */
+/** Decrypts one file at a time to limit the memory. Few files need this, because a fingerprint is usually enough. */
 function digestOf({ path, encryption, key, device }: EncryptedFile): Promise<ContentDigest> {
   const [iv, aad] = [Buffer.from(encryption.iv, 'hex'), Buffer.from(encryption.aad, 'hex')];
   const algorithm = encryption.algorithm as DataCipherName;
@@ -282,7 +272,7 @@ function digestOf({ path, encryption, key, device }: EncryptedFile): Promise<Con
   });
 }
 
-/** Both devices open the data key inside and compare it, as in the re-wrap, so it never appears in plaintext. */
+/** Both devices unwrap the data key and compute its fingerprint, so the key never appears in plaintext. */
 async function proveDataKey(result: EncryptedFile, old: EncryptedFile | null, sha256: string): Promise<Proof | null> {
   const { algorithm } = result.encryption;
   const isAuthenticated = dataKeyAlgorithm(algorithm)?.isAuthenticated === true;
@@ -295,7 +285,7 @@ async function proveDataKey(result: EncryptedFile, old: EncryptedFile | null, sh
   return sha256 === '' ? null : strong('sha256');
 }
 
-/** Errors of devices that cannot open data keys inside, or not with this key. */
+/** These errors mean that the device cannot unwrap a data key, at least not with this key. */
 const UNABLE: ReadonlySet<string> = new Set(['argument-invalid', 'capability-missing', 'key-not-permitted']);
 
 /**

@@ -1,4 +1,4 @@
-/** Shared code of the actions that write a result beside a file: reencrypt, write-data-key and rewrap-in-clear. */
+/** The actions reencrypt, write-data-key and rewrap-in-clear share this code to write a result beside a file. */
 
 import type { ActionSpec } from '../../device/action-spec.ts';
 import type { ActionCall, ActionResult, Forecast, Outputs, Reconciliation } from '../../device/adapter.ts';
@@ -29,7 +29,7 @@ export const RESULT = {
   },
 } as const satisfies Partial<ActionSpec>;
 
-/** Without `path` if another run has written the result. Then a rollback of this run leaves it there. */
+/** Leaves out `path` if another run has written the result, so that a rollback of this run keeps the result. */
 const outputsOf = (
   path: string,
   { result, proof, newKey }: ReencryptionRecord,
@@ -42,7 +42,7 @@ const outputsOf = (
   strength: proof === 'none' ? 'none' : proof === 'readable' ? 'weak' : 'strong',
 });
 
-/** Works on the file while no other run does, and turns errors of the file system into errors of this file. */
+/** Holds the lock of the file during `work`. An error of the file system fails only this item. */
 export const alone = <T>(connection: FilesConnection, path: string, work: () => Promise<T>): Promise<T> =>
   withFileLock(path, connection, work).catch((error: unknown) => Promise.reject(fileFailure(path, error)));
 
@@ -69,7 +69,7 @@ export const resultFor = (
 const NO_RESULT = 'none';
 const IN_PLACE = 'in place ';
 
-/** Tells the results of different calls apart. */
+/** Returns a text that changes whenever a call writes a new result. */
 async function resultVersion(path: string): Promise<string> {
   const stats = await statIfThere(resultPath(path));
   if (stats !== null) return `${stats.mtimeNs}`;

@@ -7,13 +7,10 @@ import { FileNames, formOf } from '../../storage/file-names.ts';
 import { systemReason } from '../../storage/read-file.ts';
 import { readManifest, shownCell } from './manifest.ts';
 
-/** How many files of a manifest are looked up at the same time. */
+/** The number of files that are looked up at the same time. */
 const LOOKED_UP = 64;
 
-/**
- * If more rows name one file, somebody has probably filled the column with it in a spreadsheet. Then the whole manifest
- * is refused.
- */
+/** A manifest with more rows for one file is refused: a spreadsheet has probably filled the whole column. */
 const SAME_FILE_ROWS = 100;
 /** PATH_MAX of Linux. */
 const MAX_PATH = 4096;

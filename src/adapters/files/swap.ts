@@ -18,9 +18,7 @@ interface Swap {
   /** Describes the file that replaces `old`, and its current name. */
   readonly next: FileMark;
   readonly nextPath: string;
-  /**
-   * Describes an unreadable file that may be at `path` instead of `old`, which is at `oldPath` then. It is not kept.
-   */
+  /** Describes an unreadable file that may be at `path`, with `old` at `oldPath`. The swap overwrites it. */
   readonly unreadable?: FileMark | undefined;
 }
 

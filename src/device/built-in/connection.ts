@@ -1,7 +1,4 @@
-/**
- * Lists what the built-in actions need from the plan or run that calls them: its open devices, and some services of the
- * engine.
- */
+/** Declares what the built-in actions get from a plan or a run: its open devices, and services of the engine. */
 
 import { createHash } from 'node:crypto';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -21,12 +18,10 @@ export interface RetirementVerdict {
 /** Maps roles to open devices. */
 export type OpenDevices = ReadonlyMap<string, BoundDevice>;
 
-/** A run offers all of these. A plan only asks questions, so it offers the first two. */
+/** A run offers all services. A plan changes nothing, so it offers only `devices` and `judgeRetirement`. */
 export interface FileServices {
   readonly devices: OpenDevices;
-  /**
-   * Says whether a retired key has been without use for so many days, and why, as the end of a sentence about the key.
-   */
+  /** Decides whether a retired key has been unused for `days`. The reason is the end of a sentence about the key. */
   judgeRetirement(key: KeyRecord, days: number): RetirementVerdict;
   /** Throws if the run has to stop. */
   requireRunning(): void;
@@ -38,7 +33,7 @@ export interface FileServices {
 }
 
 export interface FileProgress {
-  /** A file may begin again, for example after a device was busy. */
+  /** Resets the count of a file. A retry calls it again, for example after a device was busy. */
   begin(path: string): void;
   add(path: string, bytes: number): void;
 }
@@ -51,20 +46,17 @@ export interface FileOwner {
 
 export interface FilesConnection extends ActingConnection, FileServices {
   salt: Uint8Array | null;
-  /**
-   * Remembers what the devices have said about the keys of files. Thousands of files have the same few keys, so a plan
-   * reads each key once.
-   */
+  /** Caches the record or the read error of each key, because thousands of files share a few keys. */
   readonly keys: Map<string, Promise<KeyRecord | string>>;
   /** True if the playbook writes a file and reads one later. A plan can then not know which files the run will find. */
   readonly isWriting: boolean;
 }
 
-/** An action on files. */
+/** An action of the role `file` or `verify`. */
 export interface FileAction<Input extends ObjectShape = ObjectShape> extends Action<FilesConnection, Input> {
   /** Says in sentences what a person does instead of keyferry. Absent: the summary says it. */
   readonly byHand?: (args: Readonly<Record<string, unknown>>) => readonly string[];
-  /** For actions that write files for one key: their paths, as far as they are known before the run. */
+  /** Returns the paths that the action writes for one key, as far as they are known before the run. */
   readonly writes?: (args: Partial<ArgsOf<Input>>) => readonly string[];
 }
 

@@ -2,7 +2,7 @@
 import type { Fingerprint } from '../../keys/fingerprint.ts';
 import type { Locator } from '../../keys/key-record.ts';
 
-/** Shows whether a file is still the same. The digest decides, and the other fields save reading where they can. */
+/** Identifies one version of a file. The digest decides. The other fields only avoid reading the file. */
 export interface FileMark {
   readonly size: number;
   /** In nanoseconds since the epoch. */

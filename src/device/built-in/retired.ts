@@ -1,7 +1,4 @@
-/**
- * retired checks that a key has had no use for some days. It reads the key, because somebody may have switched its
- * usage on again.
- */
+/** retired checks that a key has been unused for some days. It reads the key, because a use may be on again. */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { KeyRecord, KeyRef } from '../../keys/key-record.ts';
@@ -11,8 +8,8 @@ import { key } from '../kit/arguments.ts';
 import { boundDevice, type FilesConnection, fileAction, type RetirementVerdict } from './connection.ts';
 
 /**
- * A copy that only receipts know may have been lost since. So a receipt has to answer a question that was asked after
- * the waiting time.
+ * A copy at another site can be lost after its receipt was written. So the receipt must answer a question that was
+ * asked after the waiting time.
  */
 async function judge(
   { judgeRetirement, devices }: FilesConnection,

@@ -1,6 +1,4 @@
-/**
- * same-key compares two keys. The engine carries it out, because it knows what it has read from the source key already.
- */
+/** same-key compares two keys. The engine carries it out, because it can reuse its reads of the source key. */
 
 import { object } from '../../schema/shape.ts';
 import type { ActionSpec } from '../action-spec.ts';

@@ -24,9 +24,7 @@ export const checkFolder = fileAction({
     }),
     outputs: {},
   },
-  /**
-   * Only the plan looks for files of the kind that the run will write, because a resumed run finds its own files there.
-   */
+  /** Only the plan checks `without`, because a resumed run would find its own files. */
   async preview(_connection, { path: folder, without }) {
     if (folder === undefined) return [];
     if (!(await canAccess(folder, constants.W_OK, 'folder')))

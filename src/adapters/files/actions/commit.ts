@@ -71,7 +71,7 @@ export const commitFile = fileAction({
       if (isInPlace) return applied(resultOf(file, record));
       if (record !== null && (await statIfThere(resultPath(file))) === null)
         return ambiguous(`${file} has changed since then`);
-      // The old file had this name before the call already.
+      // An earlier commit has created NAME.original, so that file does not show that this call has begun.
       if (record?.replaces !== undefined && (await isFile(file, record.replaces.result))) return ABSENT;
       const isKept = record !== null && (await isFile(originalPath(file), record.original));
       return isKept ? { state: 'unfinished', outputs: { original: originalPath(file) } } : ABSENT;

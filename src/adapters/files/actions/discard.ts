@@ -1,5 +1,5 @@
 /**
- * discard deletes a result, or only what an interrupted call has left of it. An earlier result then stays as it was.
+ * discard deletes a result. After an interrupted call, it deletes only the partial files and keeps an earlier result.
  * Runs call it to undo other actions; playbooks cannot.
  */
 import { rm } from 'node:fs/promises';

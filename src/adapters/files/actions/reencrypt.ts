@@ -16,10 +16,7 @@ import { newCipher, reencryptionFindings } from '../result-findings.ts';
 import { forecastResult, RESULT, reconcileResult, resultFor } from '../results.ts';
 import { MODIFIED, SHA256 } from './arguments.ts';
 
-/**
- * A GCM file is completely in memory, several times. Files above this size are therefore re-encrypted one after the
- * other.
- */
+/** GCM keeps several copies of the whole file in memory, so larger files are re-encrypted one at a time. */
 const SMALL_BYTES = 8 * 1024 * 1024;
 
 const hex = (text = ''): Uint8Array => Buffer.from(text, 'hex');

@@ -51,7 +51,7 @@ export const restoreFile = fileAction({
   },
   reconcile: (connection, { args: { path: original } }) =>
     readAlone(connection, fileOf(original), async () => {
-      // The old file is also missing if somebody has deleted it. Then the result has not got its own name back.
+      // NAME.original may also have been deleted. Only a finished restore leaves the result at NAME.reencrypted.
       const isBack =
         (await statIfThere(original)) === null && (await statIfThere(resultPath(fileOf(original)))) !== null;
       return isBack ? applied(done({})) : ABSENT;

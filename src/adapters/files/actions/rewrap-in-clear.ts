@@ -1,6 +1,4 @@
-/**
- * rewrap-in-clear decrypts the data key of a file and encrypts it with a new key, if the devices cannot do this inside.
- */
+/** rewrap-in-clear re-encrypts the data key of a file in memory, for devices that cannot unwrap and wrap it. */
 
 import { fileAction } from '../../../device/built-in/connection.ts';
 import { object, optional, required } from '../../../schema/shape.ts';

@@ -1,6 +1,4 @@
-/**
- * write-data-key writes a file again with another encrypted data key, which the devices have wrapped under the new key.
- */
+/** write-data-key writes a copy of a file with the data key that the devices have wrapped under the new key. */
 
 import { fileAction } from '../../../device/built-in/connection.ts';
 import { key } from '../../../device/kit/arguments.ts';

@@ -40,18 +40,18 @@ export const writeManifest = fileAction({
     alone(connection, file, async () => {
       const earlier = await earlierManifest(file);
       if (earlier !== 'foreign') return done({ path: await write(connection, old, file, earlier) });
-      // The file has appeared since the plan. Files are replaced by now, so their IVs have to be somewhere.
+      // The foreign file has appeared since the plan. The results are committed, so their IVs go to another path.
       const written = await write(connection, old, `${file}.${connection.writtenFiles.run}`, null);
       throw failure(`${file} ${FOREIGN}, so it was left as it is; the keys and IVs of the files are in ${written}`);
     }),
-  /** The manifest gets its name when it is complete, and writing it again gives the same. */
+  /** The call is safe to repeat: the manifest is written atomically, and gets the same content. */
   reconcile: async () => ABSENT,
   byHand: ({ path: file, manifest }) => [
     `Write ${file}: the rows of ${manifest}, with the new key, algorithm and IV of each file.`,
   ],
 });
 
-/** Returns the path of the manifest that is right now. */
+/** Returns the path of the manifest that describes the files: `file`, or `old` if no row has changed. */
 async function write(
   { notice, devices }: FilesConnection,
   old: string,
