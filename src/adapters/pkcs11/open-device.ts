@@ -28,7 +28,7 @@ import { onlyDecryptsTripleDes } from './probes/key-limits.ts';
 import { RestrictionMemory } from './probes/restriction-memory.ts';
 import { prepareProbePair, type ResolvedWrap, resolveWrapMechanisms } from './probes/wrap-probe.ts';
 import type { CapabilityOverrides, Pkcs11Profile } from './profile.ts';
-import { Token } from './token.ts';
+import { type Abilities, Token } from './token.ts';
 
 export interface OpenPkcs11Options {
   readonly name: string;
@@ -91,16 +91,21 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
   });
   try {
     await connection.open();
-    const token = await makeToken(options, info, connection);
-    token.isPinTyped = isPinTyped;
+    const abilities: Abilities = {
+      wrap: new Map(),
+      unwrap: new Map(),
+      sessionKeyWay: null,
+      canDigestKeys: false,
+      onlyDecryptsTripleDes: false,
+    };
+    const token = await makeToken(options, connection, { info, isPinTyped, abilities });
     connection.onLoginLost = () => token.dropHandles();
-    token.storesCertificates = options.capabilities?.certificates;
     const [, canDigestKeys, trust] = await allOf([
-      probeMechanisms(token, options),
+      probeMechanisms(token, abilities, options),
       probeDigest(token),
       trustOf(options.trust, module, info),
     ]);
-    token.canDigestKeys = canDigestKeys;
+    abilities.canDigestKeys = canDigestKeys;
     return new Pkcs11Device({
       token,
       description: describe(options, token, trust),
@@ -116,7 +121,11 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
   }
 }
 
-async function makeToken(options: OpenPkcs11Options, info: TokenInfo, connection: Connection): Promise<Token> {
+async function makeToken(
+  options: OpenPkcs11Options,
+  connection: Connection,
+  { info, isPinTyped, abilities }: Pick<Token, 'info' | 'isPinTyped' | 'abilities'>,
+): Promise<Token> {
   const { name, profile, capabilities = {} } = options;
   const { module } = connection;
   const sessions = info.maxSessions === 0 ? options.sessions : Math.min(options.sessions, info.maxSessions - 1);
@@ -135,15 +144,19 @@ async function makeToken(options: OpenPkcs11Options, info: TokenInfo, connection
     settle: capabilities.settle ?? profile.settle,
     isProbing: capabilities.probe ?? true,
     restrictionMemory: new RestrictionMemory(options.home, info),
+    storesCertificates: capabilities.certificates,
+    isPinTyped,
+    abilities,
   });
 }
 
 /** Each of these tests needs the results of those before it. */
-async function probeMechanisms(token: Token, options: OpenPkcs11Options): Promise<void> {
-  await resolveWrapMechanisms(token, mechanismsToTest(options));
-  narrowWrapping(token, options.capabilities ?? {});
-  if (token.isProbing) token.sessionKeyWay = await findSessionKeyWay(token);
-  token.onlyDecryptsTripleDes = await onlyDecryptsTripleDes(token);
+async function probeMechanisms(token: Token, abilities: Abilities, options: OpenPkcs11Options): Promise<void> {
+  const tested = await resolveWrapMechanisms(token, mechanismsToTest(options));
+  abilities.wrap = allowedOf(tested.wrap, 'wrap', options.capabilities);
+  abilities.unwrap = allowedOf(tested.unwrap, 'unwrap', options.capabilities);
+  if (token.isProbing) abilities.sessionKeyWay = await findSessionKeyWay(token);
+  abilities.onlyDecryptsTripleDes = await onlyDecryptsTripleDes(token);
 }
 
 /**
@@ -157,18 +170,16 @@ function mechanismsToTest({ wrapMechanisms, capabilities = {} }: OpenPkcs11Optio
 }
 
 /** Applies the operator's settings. They can only remove mechanisms, never add any. */
-function narrowWrapping(token: Token, overrides: CapabilityOverrides): void {
-  const narrow = (mechanisms: ReadonlyMap<string, ResolvedWrap>, allowed: readonly string[] | undefined) =>
-    new Map(
-      [...mechanisms]
-        .filter(([name]) => allowed?.includes(name) ?? true)
-        .map(([name, wrap]): [string, ResolvedWrap] => [
-          name,
-          { ...wrap, valueLenOnUnwrap: overrides.valueLenOnUnwrap ?? wrap.valueLenOnUnwrap },
-        ]),
-    );
-  token.wrap = narrow(token.wrap, overrides.wrap);
-  token.unwrap = narrow(token.unwrap, overrides.unwrap);
+function allowedOf(
+  mechanisms: Abilities['wrap'],
+  direction: 'wrap' | 'unwrap',
+  overrides: CapabilityOverrides = {},
+): Abilities['wrap'] {
+  const allowed = new Map<string, ResolvedWrap>();
+  for (const [name, wrap] of mechanisms)
+    if (overrides[direction]?.includes(name) ?? true)
+      allowed.set(name, { ...wrap, valueLenOnUnwrap: overrides.valueLenOnUnwrap ?? wrap.valueLenOnUnwrap });
+  return allowed;
 }
 
 async function trustOf(trust: OpenPkcs11Options['trust'], module: Cryptoki, { slot }: TokenInfo): Promise<Trust> {
@@ -202,8 +213,8 @@ function capabilitiesOf(options: OpenPkcs11Options, token: Token): Capabilities 
   const hasRsa = token.profile.rsaKeyPairGen.some((number) => token.mechanisms.has(number));
   const hasEc = token.mechanisms.has(CKM.EC_KEY_PAIR_GEN);
   return {
-    wrap: [...token.wrap.keys()],
-    unwrap: [...token.unwrap.keys()],
+    wrap: [...token.abilities.wrap.keys()],
+    unwrap: [...token.abilities.unwrap.keys()],
     generate: [...generate, ...(hasRsa ? ['rsa' as const] : []), ...(hasEc ? ['ec' as const] : [])],
     fingerprints: FINGERPRINT_METHODS.filter(
       (method) => methods.includes(method) && (overrides.fingerprints?.includes(method) ?? true),
@@ -211,7 +222,7 @@ function capabilitiesOf(options: OpenPkcs11Options, token: Token): Capabilities 
     ciphers: dataCiphers(token),
     uniqueIds: token.uniqueIds,
     ...(token.profile.canSetAttributes ? {} : { hasFixedUsage: true }),
-    ...(token.onlyDecryptsTripleDes ? { onlyDecryptsTripleDes: true } : {}),
+    ...(token.abilities.onlyDecryptsTripleDes ? { onlyDecryptsTripleDes: true } : {}),
     sessions: token.pool.limit,
     capacity: null,
     settle: token.settle,

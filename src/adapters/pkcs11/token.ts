@@ -1,6 +1,6 @@
 /**
- * One token that is logged in, as the actions see it: its module, its sessions, its objects, and what keyferry has
- * learnt about it.
+ * One token that is logged in, as the actions see it: its module, its sessions, its objects and its abilities. A
+ * module that learns more about the token keeps that knowledge itself (token-cache.ts).
  */
 
 import { inParallel } from '../../device/in-parallel.ts';
@@ -23,15 +23,8 @@ import {
   type TokenInfo,
 } from './module/cryptoki.ts';
 import { type PartialReading, partialReadings, UnreadAttributes } from './module/retried-reads.ts';
-import {
-  checkValueIn,
-  type FactsRequest,
-  type KeyFacts,
-  NAMING,
-  nameIn,
-  RecentFacts,
-  readFacts,
-} from './objects/key-facts.ts';
+import { KeyCache } from './objects/key-cache.ts';
+import { checkValueIn, type FactsRequest, type KeyFacts, NAMING, nameIn, readFacts } from './objects/key-facts.ts';
 import { ObjectIndex, type ObjectName, parseName, put } from './objects/object-index.ts';
 import type { SessionKeyWay } from './operations/session-keys.ts';
 import type { RestrictionMemory } from './probes/restriction-memory.ts';
@@ -46,6 +39,18 @@ function whole(facts: KeyFacts): KeyFacts {
   return facts;
 }
 
+/** The results of the tests that run when the device is opened. Only open-device.ts writes them. */
+export interface Abilities {
+  wrap: ReadonlyMap<string, ResolvedWrap>;
+  unwrap: ReadonlyMap<string, ResolvedWrap>;
+  /** Null if the device cannot create a session key with a known value. */
+  sessionKeyWay: SessionKeyWay | null;
+  /** True if the device computes digests of keys (C_DigestKey). */
+  canDigestKeys: boolean;
+  /** True if triple-DES keys decrypt here, but do not encrypt. */
+  onlyDecryptsTripleDes: boolean;
+}
+
 export type TokenOptions = Pick<
   Token,
   | 'name'
@@ -58,6 +63,9 @@ export type TokenOptions = Pick<
   | 'settle'
   | 'isProbing'
   | 'restrictionMemory'
+  | 'isPinTyped'
+  | 'storesCertificates'
+  | 'abilities'
 >;
 
 export class Token {
@@ -72,53 +80,18 @@ export class Token {
   /** True if temporary session keys may be created to test what the mechanisms do. */
   readonly isProbing: boolean;
   readonly restrictionMemory: RestrictionMemory;
-  /** Its actions look after the restrictions of arriving keys themselves. */
+  /** The actions of a token give the restrictions of a source key to its copy. */
   readonly keepsRestrictions = true;
   readonly index = new ObjectIndex();
-  /** Set after the mechanisms have been tested. */
-  wrap: ReadonlyMap<string, ResolvedWrap> = new Map();
-  unwrap: ReadonlyMap<string, ResolvedWrap> = new Map();
+  readonly cache = new KeyCache();
   /** True if somebody has entered the PIN at the device. keyferry cannot use keys then that ask for it at each use. */
-  isPinTyped = false;
-  /**
-   * How the device can create a session key with a known value, or null if it cannot. Set after the mechanisms have
-   * been tested.
-   */
-  sessionKeyWay: SessionKeyWay | null = null;
-  /** True if the device computes digests of keys (C_DigestKey). Set when the device is opened. */
-  canDigestKeys = false;
-  /** True if triple-DES keys decrypt here, but do not encrypt. Set when the device is opened. */
-  onlyDecryptsTripleDes = false;
+  readonly isPinTyped: boolean;
   /** Whether the device stores certificates. Undefined: only a test can show it. */
-  storesCertificates: boolean | undefined;
-  /** The latest salt that a call contained. With it, fingerprints can distinguish keys with the same name. */
+  readonly storesCertificates: boolean | undefined;
+  readonly abilities: Readonly<Abilities>;
+  /** The latest salt of a call, which Pkcs11Device sets. With it, fingerprints distinguish keys with the same name. */
   salt: Uint8Array | null = null;
-  /** Fingerprints of keys that share a name, and of keys on a target that are compared with source keys. */
-  readonly fingerprints = new Map<
-    Handle,
-    { readonly salt: Uint8Array; readonly fingerprint: Fingerprint | null; readonly method: string }
-  >();
-  /** Key types and fingerprint methods that have worked on this token, for example `aes/encrypt-ecb`. */
-  readonly provenUses = new Set<string>();
-  /**
-   * Whether the device needs an attribute that other devices refuse, by the name in `Disputed`. Contains only what a
-   * call has shown.
-   */
-  readonly disputedForms = new Map<string, boolean>();
-  /** Attributes that the device has refused because it does not know them. */
-  readonly unknownAttributes = new Set<number>();
-  /**
-   * How often the device has failed without a reason to create a key with certain restrictions (CKA_… numbers with
-   * commas between them).
-   */
-  readonly failedRestrictions = new Map<string, number>();
-  /** Facts about wrapping keys. They are kept because one wrapping key serves thousands of calls. */
-  readonly wrappingKeys = new Map<Handle, KeyFacts>();
-  /** Identifies the current login. Caches that contain handles of session objects use it as their key. */
-  login: object = {};
-  readonly #recent = new RecentFacts();
-  /** Counts the calls of `forget`. Facts that were requested before such a call may be outdated when they arrive. */
-  #forgotten = 0;
+  #login: object = {};
   #hasUniqueIds: boolean | null = null;
   #refreshing: Promise<void> | null = null;
 
@@ -133,6 +106,14 @@ export class Token {
     this.settle = options.settle;
     this.isProbing = options.isProbing;
     this.restrictionMemory = options.restrictionMemory;
+    this.isPinTyped = options.isPinTyped;
+    this.storesCertificates = options.storesCertificates;
+    this.abilities = options.abilities;
+  }
+
+  /** Identifies the current login. It is the scope of caches that contain handles. */
+  get login(): object {
+    return this.#login;
   }
 
   /** How many keys are read at the same time. */
@@ -201,19 +182,11 @@ export class Token {
   }
 
   async #readFacts(request: FactsRequest): ReturnType<typeof readFacts> {
-    const forgotten = this.#forgotten;
+    const { version } = this.cache;
     const more = this.#hasUniqueIds === true ? [...(request.more ?? []), CKA.UNIQUE_ID] : request.more;
     const result = await this.pool.use((session) => readFacts(this.module, session, { ...request, more }));
-    if (forgotten === this.#forgotten && result.facts.unread === undefined) this.#recent.add(result.facts);
+    this.cache.addFacts(result.facts, version);
     return result;
-  }
-
-  /**
-   * Called when a private key has proven by its use that it belongs to this public key. Nothing is remembered if the
-   * key has changed meanwhile.
-   */
-  rememberProof(facts: KeyFacts, provenKey: Uint8Array): void {
-    if (this.#recent.get(facts.handle) === facts) this.#recent.add({ ...facts, provenKey });
   }
 
   /**
@@ -221,7 +194,7 @@ export class Token {
    * key.
    */
   async recentFacts(handle: Handle, keyClass: KeyClass): Promise<KeyFacts> {
-    return this.#recent.get(handle) ?? (await this.facts(handle, keyClass));
+    return this.cache.recentFacts(handle) ?? (await this.facts(handle, keyClass));
   }
 
   /** Returns CKA_CHECK_VALUE. It is read now if it was not read with the other facts. */
@@ -341,20 +314,10 @@ export class Token {
     }
   }
 
-  /** Called when an object was changed or deleted. Everything that was read about it is outdated. */
-  forget(handle: Handle): void {
-    this.#forgotten += 1;
-    this.fingerprints.delete(handle);
-    this.wrappingKeys.delete(handle);
-    this.#recent.forget(handle);
-  }
-
   /** Called when the login has ended, because all handles are invalid then. */
   dropHandles(): void {
-    this.login = {};
-    this.#forgotten += 1;
-    this.fingerprints.clear();
-    this.wrappingKeys.clear();
+    this.#login = {};
+    this.cache.dropHandles();
     this.index.expire();
   }
 

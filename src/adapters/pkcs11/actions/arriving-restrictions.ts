@@ -161,5 +161,5 @@ async function setSingly(
       if (!(error instanceof CryptokiError)) throw error;
     }
   }
-  token.forget(handle);
+  token.cache.forget(handle);
 }

@@ -23,7 +23,7 @@ export const deleteKey = pkcs11Action({
     const what = inWords(key.locator);
     const handle = await token.guard('reading', `find the ${what}`, () => locate(token, key, 'change'));
     await token.guard('changing', `delete the ${what}`, () => token.destroy(handle));
-    token.forget(handle);
+    token.cache.forget(handle);
     token.index.remove(key.locator, handle);
     return done({});
   },

@@ -83,7 +83,7 @@ export const secretKeyTemplate = (token: Token, key: NewSecretKey, keyId: string
 export function generationProblem(token: Token, { type, bits }: Pick<NewSecretKey, 'type' | 'bits'>): string | null {
   const mechanism = KEY_GENERATION[type];
   if (mechanism === undefined || !token.mechanisms.has(mechanism)) return `${token.name} cannot generate ${type} keys`;
-  if (type === 'des3' && token.onlyDecryptsTripleDes)
+  if (type === 'des3' && token.abilities.onlyDecryptsTripleDes)
     return `${token.name} generates no des3 keys in FIPS mode; use AES`;
   return SIZES[type](bits) ? null : `${type} keys cannot have ${bits} bits`;
 }

@@ -207,7 +207,7 @@ export const deleteObject = pkcs11Action({
     if (only === undefined) throw token.fail('key-not-found', `the device has no ${what} with this content.`);
     if (second !== undefined) throw token.fail('key-ambiguous', `the device has the ${what} more than once.`);
     await token.guard('changing', `delete the ${what}`, () => token.destroy(only.handle));
-    token.forget(only.handle);
+    token.cache.forget(only.handle);
     expireCertificates(token);
     return done({});
   },

@@ -90,7 +90,7 @@ export function mechanismFor(
   if (name !== wrapped.mechanism) {
     throw token.fail('argument-invalid', `the key was wrapped with ${wrapped.mechanism}, not with ${name}.`);
   }
-  const wrap = token.unwrap.get(name);
+  const wrap = token.abilities.unwrap.get(name);
   if (wrap === undefined) throw token.fail('capability-missing', `${missing(token, name)}.`);
   const { payload } = wrapped;
   const like = args.like.locator;
@@ -105,9 +105,9 @@ export function mechanismFor(
 
 /** Says why the token does not offer the mechanism. */
 const missing = (token: Token, name: string): string =>
-  token.unwrap.size === 0
+  token.abilities.unwrap.size === 0
     ? `${token.name} cannot unwrap keys with ${name}, nor with any mechanism that keyferry knows`
-    : `${token.name} cannot unwrap keys with ${name}, but with ${[...token.unwrap.keys()].join(', ')}`;
+    : `${token.name} cannot unwrap keys with ${name}, but with ${[...token.abilities.unwrap.keys()].join(', ')}`;
 
 /** Returns a violation if the new private key does not belong to the public key that the device shows for it. */
 async function checkPair(token: Token, name: ObjectName, handle: Handle): Promise<Violation[]> {
@@ -130,7 +130,7 @@ export async function unwrapBlocks(
   args: Pick<Partial<Args>, 'wrapped-key' | 'like' | 'mechanism'>,
 ): Promise<readonly Finding[]> {
   const { like, mechanism = args['wrapped-key']?.mechanism } = args;
-  const wrap = mechanism === undefined ? undefined : token.unwrap.get(mechanism);
+  const wrap = mechanism === undefined ? undefined : token.abilities.unwrap.get(mechanism);
   if (mechanism !== undefined && wrap === undefined) return [block(missing(token, mechanism))];
   const refusal = wrap === undefined ? null : await hybridRefusal(token, wrap);
   if (refusal !== null) return [block(refusal)];

@@ -20,11 +20,11 @@ export interface Refusal {
 
 /** Says why the token does not offer the mechanism, and which ones it offers. */
 export function whyMissing(token: Token, name: string): string {
-  const others = [...token.wrap.keys()];
+  const others = [...token.abilities.wrap.keys()];
   const alternatives =
     others.length === 0 ? 'nor with any mechanism that keyferry knows' : `but with ${others.join(', ')}`;
   const parts = name.startsWith('rsa-aes-kwp-') ? [name.replace('aes-kwp', 'oaep'), 'aes-kwp'] : [];
-  const lacking = parts.filter((part) => !token.wrap.has(part));
+  const lacking = parts.filter((part) => !token.abilities.wrap.has(part));
   const why =
     lacking.length === 0 ? '' : ` (it cannot do so in one call, and to compose it lacks ${lacking.join(' and ')})`;
   return `${token.name} cannot wrap keys with ${name}${why}, ${alternatives}`;

@@ -28,9 +28,7 @@ const payloadFacts = async (token: Token, ref: KeyRef): Promise<KeyFacts> =>
 /** The facts about a wrapping key are read once, because one wrapping key serves thousands of calls. */
 export async function wrappingFacts(token: Token, ref: KeyRef): Promise<KeyFacts> {
   const handle = await locate(token, ref);
-  const facts = token.wrappingKeys.get(handle) ?? (await token.facts(handle, ref.locator.class));
-  token.wrappingKeys.set(handle, facts);
-  return facts;
+  return await token.cache.wrappingFacts(handle, () => token.facts(handle, ref.locator.class));
 }
 
 interface WrapRequest {
@@ -61,7 +59,7 @@ export async function previewWrap(
   { key, mechanism, strict, 'wrapping-bits': wrappingBits }: Partial<WrapRequest>,
   wrappingKey?: KeyRef,
 ): Promise<readonly Finding[]> {
-  const wrap = mechanism === undefined ? undefined : token.wrap.get(mechanism);
+  const wrap = mechanism === undefined ? undefined : token.abilities.wrap.get(mechanism);
   if (mechanism !== undefined && wrap === undefined) return [block(whyMissing(token, mechanism))];
   if (key === undefined || wrap === undefined) return [];
   return await token.guard('reading', 'check whether keys can be wrapped', async () => {
@@ -86,7 +84,7 @@ export async function wrapUnder(
   { key, mechanism, strict }: WrapRequest,
   findWrapping: () => Promise<KeyFacts>,
 ): Promise<WrappedKey> {
-  const wrap = token.wrap.get(mechanism);
+  const wrap = token.abilities.wrap.get(mechanism);
   if (wrap === undefined) throw token.fail('capability-missing', `${whyMissing(token, mechanism)}.`);
   return await token.guard(
     'reading',

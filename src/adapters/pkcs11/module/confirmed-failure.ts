@@ -4,6 +4,7 @@
  */
 
 import type { Token } from '../token.ts';
+import { Answers } from '../token-cache.ts';
 import { boolAttribute, ulongAttribute } from './attribute-codec.ts';
 import { asKeyferryError, isUnexplained, mayPass } from './ckr-errors.ts';
 import { CKA, CKM } from './constants.ts';
@@ -30,16 +31,11 @@ export async function confirmed<T>(token: Token, kind: Work, work: () => Promise
 }
 
 /** Calls that fail at the same time share one test, so that the tests do not add to the load. */
-const TESTS: Readonly<Record<Work, WeakMap<Token, Promise<boolean>>>> = {
-  attributes: new WeakMap(),
-  keys: new WeakMap(),
-};
+const TESTS = new Answers<boolean>(() => false);
 
 function isAnswering(token: Token, kind: Work): Promise<boolean> {
   const start = kind === 'keys' && token.isProbing ? canEncrypt : canReadAny;
-  const test = TESTS[kind].get(token) ?? start(token).finally(() => TESTS[kind].delete(token));
-  TESTS[kind].set(token, test);
-  return test;
+  return TESTS.get(token, kind, () => start(token));
 }
 
 /** Several, because some of them may be unreadable themselves. */

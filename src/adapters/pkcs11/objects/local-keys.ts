@@ -12,15 +12,13 @@ import { CKA, CKM } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import { attempt, discard } from '../probes/wrap-probe.ts';
 import type { Token } from '../token.ts';
+import { Answers } from '../token-cache.ts';
 
-const MARKING = new WeakMap<Token, Promise<boolean>>();
+const MARKING = new Answers<boolean>();
 
 /** False only if a test has shown that the device does not set CKA_LOCAL on pairs that it generates. */
 export function marksLocalKeys(token: Token): Promise<boolean> {
-  const marking = MARKING.get(token) ?? probe(token);
-  MARKING.set(token, marking);
-  marking.catch(() => MARKING.delete(token));
-  return marking;
+  return MARKING.get(token, 'local', () => probe(token));
 }
 
 async function probe(token: Token): Promise<boolean> {

@@ -67,7 +67,7 @@ export async function isNamesake(token: Token, locator: Locator, handle: Handle)
   const ownId = uniqueId === undefined ? null : await token.uniqueIdOf(handle);
   if (ownId !== null) return ownId !== uniqueId;
   if (fingerprint === null || token.salt === null) return false;
-  token.fingerprints.delete(handle);
+  token.cache.forgetFingerprint(handle);
   const own = await cachedFingerprint(token, locator, handle, fingerprint, token.salt);
   return own !== null && own.value !== fingerprint.value;
 }
@@ -94,7 +94,7 @@ async function chooseByFingerprint(
   if (locator.fingerprint === null) throw ambiguous('cannot be told apart, because the key has no fingerprint');
   const salt = key.salt === undefined ? token.salt : bytesOf(key.salt);
   if (salt === null) throw ambiguous('cannot be told apart without the fingerprints of a plan');
-  if (purpose === 'change') for (const handle of handles) token.fingerprints.delete(handle);
+  if (purpose === 'change') for (const handle of handles) token.cache.forgetFingerprint(handle);
   const same = await withFingerprint(token, locator, handles, locator.fingerprint, salt);
   const [only] = same;
   if (only === undefined)
@@ -131,14 +131,10 @@ export async function cachedFingerprint(
   wanted: Pick<Fingerprint, 'method'>,
   salt: Uint8Array,
 ): Promise<Fingerprint | null> {
-  const cached = token.fingerprints.get(handle);
-  if (cached !== undefined && cached.method === wanted.method && Buffer.compare(cached.salt, salt) === 0) {
-    return cached.fingerprint;
-  }
   try {
-    const fingerprint = await fingerprintKey(token, await token.facts(handle, object.class), salt, [wanted.method]);
-    token.fingerprints.set(handle, { salt, fingerprint, method: wanted.method });
-    return fingerprint;
+    return await token.cache.fingerprint(handle, salt, wanted.method, async () =>
+      fingerprintKey(token, await token.facts(handle, object.class), salt, [wanted.method]),
+    );
   } catch (error) {
     // The object was deleted in the meantime, or its key cannot be used. So it is not the right one.
     if (isUnable(error) || isGone(error)) return null;

@@ -27,6 +27,7 @@ import { isGone } from '../module/ckr-errors.ts';
 import { CKA } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import type { Token } from '../token.ts';
+import { Answers } from '../token-cache.ts';
 import { certificateTraits, spkiOfCertificate } from './certificates.ts';
 import { otherObjects } from './other-objects.ts';
 import { findSpki } from './public-half.ts';
@@ -69,15 +70,11 @@ export async function readObject(token: Token, objectClass: ObjectClass, handle:
 
 type Names = Map<string, Handle[]>;
 /** Handles are valid for one login only. */
-const LISTS = new WeakMap<Token['login'], Map<ObjectClass, Promise<Names>>>();
+const LISTS = new Answers<Names>();
 
 function namesOn(token: Token, objectClass: ObjectClass, isFresh = false): Promise<Names> {
-  const lists = LISTS.get(token.login) ?? new Map<ObjectClass, Promise<Names>>();
-  LISTS.set(token.login, lists);
-  const list = (isFresh ? undefined : lists.get(objectClass)) ?? listNames(token, objectClass);
-  lists.set(objectClass, list);
-  list.catch(() => lists.delete(objectClass));
-  return list;
+  if (isFresh) LISTS.forget(token.login, objectClass);
+  return LISTS.get(token.login, objectClass, () => listNames(token, objectClass));
 }
 
 async function listNames(token: Token, objectClass: ObjectClass): Promise<Names> {

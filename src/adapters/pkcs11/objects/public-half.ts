@@ -99,7 +99,7 @@ async function signersKey(token: Token, key: KeyFacts, curve: NamedCurve): Promi
       return { data, signature: await sign(token, key, data) };
     };
     const spki = recoverPublicKey(curve, await signature(), await signature());
-    if (spki !== null) token.rememberProof(key, spki);
+    if (spki !== null) token.cache.rememberProof(key, spki);
     return spki;
   } catch (error) {
     if (isUnable(error)) return null;

@@ -28,6 +28,7 @@ import { isTemplateRefusal, isUnexplained } from '../module/ckr-errors.ts';
 import { CKA } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
 import type { Token } from '../token.ts';
+import { scopedState } from '../token-cache.ts';
 import { numberOfAlgorithm } from './key-algorithms.ts';
 
 export interface Template {
@@ -145,9 +146,22 @@ function subsetsOf(offered: Optional): readonly Optional[] {
   return parts.some((part) => part.flat().length === 0) ? [offered, []] : [offered, ...parts, []];
 }
 
+const lessonsOf = scopedState(() => ({
+  /** Says for each name in `Disputed` whether the device needs that attribute. */
+  disputedForms: new Map<string, boolean>(),
+  /** The device has refused these attributes because it does not know them. */
+  unknownAttributes: new Set<number>(),
+  /** Counts the unexplained failures for each set of restrictions (CKA_… numbers with commas between them). */
+  failedRestrictions: new Map<string, number>(),
+}));
+
+/** Returns undefined until a call has shown whether the device needs the disputed attribute with this name. */
+export const needsDisputed = (token: Token, name: string): boolean | undefined =>
+  lessonsOf(token).disputedForms.get(name);
+
 /**
  * Calls `make` with one template after the other until the device accepts one: with and without the restrictions, the
- * disputed attribute, the idle uses and the optional attributes. A refused template has created nothing. The token
+ * disputed attribute, the idle uses and the optional attributes. A refused template has created nothing. This module
  * remembers what the device needs and what it does not know, so the next call succeeds at once. Restrictions are always
  * tried, because a device may refuse only some values. Rejects with the first refusal.
  */
@@ -157,15 +171,16 @@ export async function makeWith<T>(
   make: (attributes: readonly (readonly Attribute[])[]) => Promise<T>,
   disputed?: Disputed,
 ): Promise<T> {
+  const { disputedForms, unknownAttributes, failedRestrictions } = lessonsOf(token);
   const idleTypes = templates.flatMap(({ idle = [] }) => idle.map(({ type }) => type));
   const idleName = `idle/${idleTypes.join()}`;
-  const takesIdle = token.disputedForms.get(idleName) ?? true;
+  const takesIdle = disputedForms.get(idleName) ?? true;
   const idleForms = idleTypes.length === 0 ? [false] : [takesIdle, !takesIdle];
-  const offered = templates.map(({ optional }) => optional.filter(({ type }) => !token.unknownAttributes.has(type)));
+  const offered = templates.map(({ optional }) => optional.filter(({ type }) => !unknownAttributes.has(type)));
   const hasRestrictions = templates.some(({ restrictions = [] }) => restrictions.length > 0);
-  const isNeeded = disputed !== undefined && (token.disputedForms.get(disputed.name) ?? disputed.isLikely);
+  const isNeeded = disputed !== undefined && (disputedForms.get(disputed.name) ?? disputed.isLikely);
   const restrictionNames = templates.flatMap(({ restrictions = [] }) => restrictions.map(({ type }) => type)).join();
-  const failures = token.failedRestrictions.get(restrictionNames) ?? 0;
+  const failures = failedRestrictions.get(restrictionNames) ?? 0;
   const forms = idleForms.flatMap((hasIdle) => subsetsOf(offered).map((kept) => ({ kept, hasIdle })));
   let refusal: unknown = null;
   for (const isRestricted of hasRestrictions && failures < MAX_FAILURES ? [true, false] : [false]) {
@@ -185,13 +200,13 @@ export async function makeWith<T>(
         ]);
         try {
           const result = await make(attributes);
-          if (refusal !== null && disputed !== undefined) token.disputedForms.set(disputed.name, hasExtra);
-          token.disputedForms.set(idleName, hasIdle);
+          if (refusal !== null && disputed !== undefined) disputedForms.set(disputed.name, hasExtra);
+          disputedForms.set(idleName, hasIdle);
           const left = offered.flat().filter((attribute) => !kept.flat().includes(attribute));
-          for (const { type } of left) if (type !== CKA.EXTRACTABLE) token.unknownAttributes.add(type);
+          for (const { type } of left) if (type !== CKA.EXTRACTABLE) unknownAttributes.add(type);
           return result;
         } catch (error) {
-          if (isRestricted && isUnexplained(error)) token.failedRestrictions.set(restrictionNames, failures + 1);
+          if (isRestricted && isUnexplained(error)) failedRestrictions.set(restrictionNames, failures + 1);
           if (!isTemplateRefusal(error)) throw error;
           refusal ??= error;
         }
@@ -244,7 +259,7 @@ export async function differencesAfterSetting(token: Token, handle: Handle, temp
   } catch (error) {
     if (!(error instanceof CryptokiError)) throw error;
   }
-  token.forget(handle);
+  token.cache.forget(handle);
   return await differences(token, handle, template);
 }
 

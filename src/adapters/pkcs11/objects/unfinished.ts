@@ -10,8 +10,16 @@ import { CKO_OF, ulongAttribute } from '../module/attribute-codec.ts';
 import { isGone } from '../module/ckr-errors.ts';
 import { CKA, CKO, CKR } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
-import { canUse, fingerprintKey, isForbidden, type KeyUse, worksWithOthers } from '../operations/fingerprints.ts';
+import {
+  canUse,
+  fingerprintKey,
+  hasWorked,
+  isForbidden,
+  type KeyUse,
+  worksWithOthers,
+} from '../operations/fingerprints.ts';
 import type { Token } from '../token.ts';
+import { Answers } from '../token-cache.ts';
 import type { KeyFacts } from './key-facts.ts';
 
 const NO_SALT = new Uint8Array(0);
@@ -31,7 +39,7 @@ export async function isUnfinished(
   if (uses.length === 0 || (await fingerprintKey(token, facts, NO_SALT, uses)) !== null) return false;
   for (const use of uses) {
     if (await isForbidden(token, facts, use)) continue;
-    if (token.provenUses.has(`${facts.type}/${use}`) || (await worksWithOthers(token, facts.type, use))) return true;
+    if (hasWorked(token, facts, use) || (await worksWithOthers(token, facts.type, use))) return true;
   }
   return false;
 }
@@ -46,7 +54,7 @@ async function hasEmptyNumbers(token: Token, { handle, class: keyClass, type }: 
 /** A process that is still creating an object gives it a name within a much shorter time. */
 const MAKING_MS = 1_000;
 const NO_NAME: readonly Attribute[] = [CKA.LABEL, CKA.ID].map((type) => ({ type, value: new Uint8Array(0) }));
-const SEARCHES = new WeakMap<Token, Promise<boolean>>();
+const SEARCHES = new Answers<boolean>((isFound) => isFound);
 
 /**
  * True if the token has objects without label and id that contain no key. Some do not even have a class. Killed
@@ -54,11 +62,7 @@ const SEARCHES = new WeakMap<Token, Promise<boolean>>();
  * so the result is remembered only if it is true.
  */
 export function hasUnnamed(token: Token): Promise<boolean> {
-  const search = SEARCHES.get(token) ?? searchUnnamed(token);
-  SEARCHES.set(token, search);
-  const forget = (): boolean => SEARCHES.delete(token);
-  search.then((isFound) => isFound || forget(), forget);
-  return search;
+  return SEARCHES.get(token, 'unnamed', () => searchUnnamed(token));
 }
 
 async function searchUnnamed(token: Token): Promise<boolean> {

@@ -25,14 +25,14 @@ export async function makeChallenge(
 ): Promise<Uint8Array | null> {
   const { module, pool } = token;
   const ecb = ECB[facts.type];
-  const keyWrap = token.wrap.get('aes-kw');
+  const keyWrap = token.abilities.wrap.get('aes-kw');
   return await nullIfRefused(async () => {
     if (kind === 'encrypt') {
       if (facts.attributes.encrypt !== true || ecb === undefined || !token.mechanisms.has(ecb)) return null;
       return await pool.use((session) => module.encrypt(session, { type: ecb }, facts.handle, data));
     }
     if (facts.attributes.wrap !== true || facts.type !== 'aes' || keyWrap === undefined) return null;
-    if (token.sessionKeyWay === null) return null;
+    if (token.abilities.sessionKeyWay === null) return null;
     const sessionKey = await createSessionKey(token, data);
     try {
       return await pool.use((session) => module.C_WrapKey(session, keyWrap.mechanism, facts.handle, sessionKey));
@@ -50,7 +50,7 @@ export async function answerChallenge(
 ): Promise<boolean | null> {
   const { module, pool } = token;
   const ecb = ECB[facts.type];
-  const keyWrap = token.unwrap.get('aes-kw');
+  const keyWrap = token.abilities.unwrap.get('aes-kw');
   return await nullIfRefused(async () => {
     if (request.kind === 'encrypt') {
       if (facts.attributes.decrypt !== true || ecb === undefined || !token.mechanisms.has(ecb)) return null;

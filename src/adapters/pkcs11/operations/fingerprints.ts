@@ -24,6 +24,7 @@ import { mechanismOfAlgorithm } from '../objects/key-algorithms.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
 import { findSpki } from '../objects/public-half.ts';
 import type { Token } from '../token.ts';
+import { scopedState } from '../token-cache.ts';
 import { createSessionKey } from './session-keys.ts';
 
 const ECB: Readonly<Record<string, number>> = { aes: CKM.AES_ECB, des3: CKM.DES3_ECB };
@@ -44,8 +45,8 @@ export function fingerprintMethods(token: Token): FingerprintMethod[] {
     'encrypt-ecb': hasAny(ECB),
     'decrypt-ecb': hasAny(ECB),
     mac: hasAny(MAC),
-    'wrap-kw': token.sessionKeyWay !== null && token.wrap.has('aes-kw'),
-    digest: token.canDigestKeys,
+    'wrap-kw': token.abilities.sessionKeyWay !== null && token.abilities.wrap.has('aes-kw'),
+    digest: token.abilities.canDigestKeys,
     'public-key': true,
   };
   return FINGERPRINT_METHODS.filter((method) => isSupported[method]);
@@ -59,17 +60,17 @@ function mechanismFor(token: Token, facts: KeyFacts, method: KeyUse): number | u
   if (facts.class !== 'secret') return undefined;
   switch (method) {
     case 'encrypt-ecb':
-      if (facts.type === 'des3' && token.onlyDecryptsTripleDes) return undefined;
+      if (facts.type === 'des3' && token.abilities.onlyDecryptsTripleDes) return undefined;
       return facts.attributes.encrypt === true ? listed(ECB[facts.type]) : undefined;
     case 'decrypt-ecb':
       return facts.attributes.decrypt === true ? listed(ECB[facts.type]) : undefined;
     case 'mac':
       return facts.attributes.sign === true ? listed(mac) : undefined;
     case 'digest':
-      return facts.type !== 'des3' && token.canDigestKeys ? CKM.SHA256 : undefined;
+      return facts.type !== 'des3' && token.abilities.canDigestKeys ? CKM.SHA256 : undefined;
     case 'wrap-kw':
-      return facts.attributes.wrap === true && facts.type === 'aes' && token.sessionKeyWay !== null
-        ? token.wrap.get('aes-kw')?.mechanism.type
+      return facts.attributes.wrap === true && facts.type === 'aes' && token.abilities.sessionKeyWay !== null
+        ? token.abilities.wrap.get('aes-kw')?.mechanism.type
         : undefined;
   }
 }
@@ -95,7 +96,7 @@ export async function fingerprintKey(
     if (number === undefined) continue;
     const bytes = await runUnlessRefused(token, facts, method, number);
     if (bytes === null) continue;
-    token.provenUses.add(`${facts.type}/${method}`);
+    provenUses(token).add(`${facts.type}/${method}`);
     return fingerprintOf(method, salt, bytes);
   }
   return null;
@@ -239,7 +240,7 @@ export async function checkAndFingerprint(
   const data = Buffer.concat([zero, PROBE_BLOCKS]);
   try {
     const bytes = await token.pool.use((session) => token.module.encrypt(session, { type }, facts.handle, data));
-    token.provenUses.add(`${facts.type}/${method}`);
+    provenUses(token).add(`${facts.type}/${method}`);
     const fingerprint = fingerprintOf(method, salt, bytes.subarray(zero.length));
     return { kcv: takeCheckValue(bytes), fingerprint };
   } catch (error) {
@@ -277,3 +278,9 @@ export async function checkValue(token: Token, facts: KeyFacts): Promise<string 
 
 /** True if the key cannot use the method, or if the device's policy forbids the session key that the method needs. */
 export const isProbeRefused = (error: unknown): boolean => isUnable(error) || isTemplateRefusal(error);
+
+const provenUses = scopedState(() => new Set<string>());
+
+/** True if the method has worked on this token with a key of the same type. */
+export const hasWorked = (token: Token, { type }: KeyFacts, method: KeyUse): boolean =>
+  provenUses(token).has(`${type}/${method}`);

@@ -162,8 +162,7 @@ const WRAP_AGAIN = 'Wrap the key again under the public key of the unwrapping ke
 
 /** Returns the length of the first part, which is as long as the modulus. */
 async function modulusBytes(token: Token, unwrapping: Handle): Promise<number> {
-  const facts = token.wrappingKeys.get(unwrapping) ?? (await token.facts(unwrapping, 'private'));
-  token.wrappingKeys.set(unwrapping, facts);
+  const facts = await token.cache.wrappingFacts(unwrapping, () => token.facts(unwrapping, 'private'));
   const refuse = (code: ErrorCode, reason: string): KeyferryError =>
     token.fail(code, `the unwrapping key cannot open the RSA-AES key wrap: ${reason}. ${NOTHING_CREATED}`);
   if (facts.type !== 'rsa') throw refuse('argument-invalid', 'it is not an RSA private key');

@@ -40,7 +40,7 @@ export async function isPair(token: Token, key: KeyFacts, spki?: Uint8Array): Pr
   for (const proof of [bySignature, byDecryption, byKeyAgreement, byUnwrapping]) {
     try {
       const result = await proof(token, key, publicKey);
-      if (result === true) token.rememberProof(key, half.spki);
+      if (result === true) token.cache.rememberProof(key, half.spki);
       if (result !== null) return result;
     } catch (error) {
       if (error instanceof CryptokiError && WRONG_KEY.has(error.value)) return false;
@@ -102,7 +102,7 @@ const byKeyAgreement: Proof = async (token, { type, curve, attributes, handle },
 
 /** For keys that may only unwrap. */
 const byUnwrapping: Proof = async (token, { type, attributes, handle }, publicKey) => {
-  const wrap = token.unwrap.get('rsa-oaep-sha1');
+  const wrap = token.abilities.unwrap.get('rsa-oaep-sha1');
   if (attributes.unwrap !== true || type !== 'rsa' || wrap === undefined) return null;
   const value = randomBytes(SESSION_KEY_BYTES);
   const wrapped = publicEncrypt({ key: publicKey, padding: constants.RSA_PKCS1_OAEP_PADDING, oaepHash: 'sha1' }, value);

@@ -27,7 +27,7 @@ const AES_SESSION_KEY: readonly Attribute[] = [
 /** Returns null if the device refuses both ways. */
 export async function findSessionKeyWay(token: Token): Promise<SessionKeyWay | null> {
   for (const way of ['create', 'unwrap'] as const) {
-    if (way === 'unwrap' && !(token.unwrap.has('aes-kw') && token.mechanisms.has(CKM.AES_ECB))) continue;
+    if (way === 'unwrap' && !(token.abilities.unwrap.has('aes-kw') && token.mechanisms.has(CKM.AES_ECB))) continue;
     const handle = await attempt(() => make(token, way, PROBE_SESSION_KEY, CKA.ENCRYPT));
     if (handle === null) continue;
     await discard(token, handle);
@@ -41,7 +41,7 @@ export async function findSessionKeyWay(token: Token): Promise<SessionKeyWay | n
  * otherwise it exists until its session ends. Throws CryptokiError.
  */
 export async function createSessionKey(token: Token, value: Uint8Array, use: number = CKA.ENCRYPT): Promise<Handle> {
-  return await make(token, token.sessionKeyWay ?? 'create', value, use);
+  return await make(token, token.abilities.sessionKeyWay ?? 'create', value, use);
 }
 
 async function make(token: Token, way: SessionKeyWay, value: Uint8Array, use: number): Promise<Handle> {
@@ -56,7 +56,7 @@ async function make(token: Token, way: SessionKeyWay, value: Uint8Array, use: nu
     ];
     return await token.pool.use((session) => module.C_CreateObject(session, template));
   }
-  const oaep = [...token.wrap.values()].find(({ kind, isProven }) => kind === 'rsa-oaep' && isProven);
+  const oaep = [...token.abilities.wrap.values()].find(({ kind, isProven }) => kind === 'rsa-oaep' && isProven);
   return await token.pool.use(async (session) => {
     const kek = await module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, [
       ...AES_SESSION_KEY,
@@ -73,7 +73,7 @@ async function make(token: Token, way: SessionKeyWay, value: Uint8Array, use: nu
           : createCipheriv('aes-128-ecb', kekBytes, null).setAutoPadding(false).update(block),
       );
       kekBytes?.fill(0);
-      const mechanism = token.unwrap.get('aes-kw')?.mechanism ?? { type: CKM.AES_KEY_WRAP };
+      const mechanism = token.abilities.unwrap.get('aes-kw')?.mechanism ?? { type: CKM.AES_KEY_WRAP };
       return await module.C_UnwrapKey(session, mechanism, kek, wrapped, [
         ...AES_SESSION_KEY,
         boolAttribute(CKA.EXTRACTABLE, true),

@@ -5,6 +5,7 @@ import { CKA } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import { spkiAt } from '../objects/public-half.ts';
 import type { Token } from '../token.ts';
+import { Answers } from '../token-cache.ts';
 
 export const TRANSPORT_BITS = 2048;
 
@@ -14,7 +15,7 @@ interface SessionPair {
 }
 
 /** For each login, one key pair that serves all imports. It exists in the token's memory until its session ends. */
-const PAIRS = new WeakMap<Token['login'], Promise<SessionPair>>();
+const PAIRS = new Answers<SessionPair>();
 
 async function makePair(token: Token): Promise<SessionPair> {
   const type = token.profile.rsaKeyPairGen.find((number) => token.mechanisms.has(number));
@@ -49,14 +50,8 @@ async function makePair(token: Token): Promise<SessionPair> {
  * yet. An import calls this before it changes the device. Rejects with CryptokiError or `capability-missing`.
  */
 export function transportPair(token: Token): Promise<SessionPair> {
-  const { login } = token;
-  const pair = PAIRS.get(login) ?? makePair(token);
-  PAIRS.set(login, pair);
-  return pair.catch((error) => {
-    PAIRS.delete(login);
-    throw error;
-  });
+  return PAIRS.get(token.login, 'pair', () => makePair(token));
 }
 
 /** Called if the device has lost the pair. The next call of `transportPair` creates a new pair. */
-export const forgetTransportPair = (token: Token): void => void PAIRS.delete(token.login);
+export const forgetTransportPair = (token: Token): void => PAIRS.forget(token.login, 'pair');

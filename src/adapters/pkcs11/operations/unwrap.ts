@@ -9,7 +9,7 @@ import { hexOf, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';
 import { nssPublicValue } from '../objects/public-half.ts';
-import { makeWith, type Template } from '../objects/template.ts';
+import { makeWith, needsDisputed, type Template } from '../objects/template.ts';
 import type { Token } from '../token.ts';
 import { type UnwrapMechanism, unwrapBy } from './hybrid-wrap.ts';
 
@@ -17,7 +17,7 @@ const formName = ({ name }: Pick<UnwrapMechanism, 'name'>, keyClass: string): st
 
 /** True if C_UnwrapKey needs CKA_VALUE_LEN for secret keys, as far as anybody knows. */
 export const needsLength = (token: Token, wrap: Pick<UnwrapMechanism, 'name' | 'valueLenOnUnwrap'>): boolean =>
-  token.disputedForms.get(formName(wrap, 'secret')) ?? wrap.valueLenOnUnwrap;
+  needsDisputed(token, formName(wrap, 'secret')) ?? wrap.valueLenOnUnwrap;
 
 /**
  * `fingerprint`: that of the key in `wrapped`, if it is known. It finds a public key with another id. Throws

@@ -10,16 +10,14 @@ import { CKA } from '../module/constants.ts';
 import { CryptokiError } from '../module/cryptoki.ts';
 import { allCertificates, certificateTemplate } from '../objects/certificates.ts';
 import type { Token } from '../token.ts';
+import { Answers } from '../token-cache.ts';
 import { discard } from './wrap-probe.ts';
 
-const REFUSALS = new WeakMap<Token, Promise<string | null>>();
+const REFUSALS = new Answers<string | null>();
 
 /** Returns the reason for the plan if the device stores no certificates, or else null. Throws CryptokiError. */
 export function certificateRefusal(token: Token): Promise<string | null> {
-  const refusal = REFUSALS.get(token) ?? findRefusal(token);
-  REFUSALS.set(token, refusal);
-  refusal.catch(() => REFUSALS.delete(token));
-  return refusal;
+  return REFUSALS.get(token, 'certificates', () => findRefusal(token));
 }
 
 async function findRefusal(token: Token): Promise<string | null> {

@@ -9,19 +9,15 @@ import { CKM } from '../module/constants.ts';
 import { CryptokiError } from '../module/cryptoki.ts';
 import { makeSessionPair } from '../objects/local-keys.ts';
 import type { Token } from '../token.ts';
+import { Answers } from '../token-cache.ts';
 import { discard } from './wrap-probe.ts';
 
-const LACKING = new WeakMap<Token, Map<NamedCurve, Promise<boolean>>>();
+const LACKING = new Answers<boolean>();
 
 /** True only if a test has shown that the device does not have the curve. */
 export function lacksCurve(token: Token, curve: NamedCurve): Promise<boolean> {
   if (!token.isProbing || !token.mechanisms.has(CKM.EC_KEY_PAIR_GEN)) return Promise.resolve(false);
-  const results = LACKING.get(token) ?? new Map<NamedCurve, Promise<boolean>>();
-  LACKING.set(token, results);
-  const result = results.get(curve) ?? probe(token, curve);
-  results.set(curve, result);
-  result.catch(() => results.delete(curve));
-  return result;
+  return LACKING.get(token, curve, () => probe(token, curve));
 }
 
 async function probe(token: Token, curve: NamedCurve): Promise<boolean> {

@@ -14,6 +14,7 @@ import { hadNoEffect } from '../module/ckr-errors.ts';
 import { CKA, CKF_MECHANISM, CKM } from '../module/constants.ts';
 import { CryptokiError, type Handle } from '../module/cryptoki.ts';
 import type { Token } from '../token.ts';
+import { Answers } from '../token-cache.ts';
 import { type TrialKind, withTrialKey } from './trial-key.ts';
 import { attempt } from './wrap-probe.ts';
 
@@ -35,11 +36,11 @@ export function successorFindings(token: Token, key: Usable): readonly Finding[]
 
 /** `fingerprint`: the one that the new key will be compared with, if the plan has it. */
 export function tripleDesFindings(
-  { name, onlyDecryptsTripleDes }: Token,
+  { name, abilities }: Token,
   { type, attributes }: Pick<KeyRecord, 'type' | 'attributes'>,
   fingerprint: Fingerprint | null = null,
 ): readonly Finding[] {
-  if (type !== 'des3' || attributes.encrypt !== true || !onlyDecryptsTripleDes) return [];
+  if (type !== 'des3' || attributes.encrypt !== true || !abilities.onlyDecryptsTripleDes) return [];
   const limit = `cannot encrypt on ${name}, where triple DES only decrypts (FIPS mode)`;
   // A device would have given the plan a fingerprint by decryption. A folder has only the one that was packed.
   if (fingerprint?.method === 'encrypt-ecb' && attributes.decrypt === true)
@@ -71,7 +72,7 @@ export async function onlyDecryptsTripleDes(token: Token): Promise<boolean> {
   return verdict === true;
 }
 
-const LENGTHS = new WeakMap<Token, Map<string, Promise<readonly Finding[]>>>();
+const LENGTHS = new Answers<readonly Finding[]>();
 
 /** Blocks a key if the device refuses a trial key of the same length. Throws CryptokiError. */
 export function lengthFindings(token: Token, key: KeyRecord): Promise<readonly Finding[]> {
@@ -80,13 +81,7 @@ export function lengthFindings(token: Token, key: KeyRecord): Promise<readonly F
     key.attributes.sign === true &&
     key.bits / 8 > (token.profile.certainHmacBytes ?? Number.POSITIVE_INFINITY);
   if (!isLongHmacKey && (key.type !== 'rsa' || key.bits === 0)) return Promise.resolve([]);
-  const results = LENGTHS.get(token) ?? new Map<string, Promise<readonly Finding[]>>();
-  LENGTHS.set(token, results);
-  const name = keyKind(key);
-  const result = results.get(name) ?? testLength(token, key);
-  results.set(name, result);
-  result.catch(() => results.delete(name));
-  return result;
+  return LENGTHS.get(token, keyKind(key), () => testLength(token, key));
 }
 
 /** A longer trial key would take minutes to generate. */

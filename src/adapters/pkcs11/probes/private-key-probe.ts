@@ -14,6 +14,7 @@ import { makeSessionPair } from '../objects/local-keys.ts';
 import { spkiAt } from '../objects/public-half.ts';
 import { wrapBy } from '../operations/hybrid-wrap.ts';
 import type { Token } from '../token.ts';
+import { Answers } from '../token-cache.ts';
 import { attempt, discard, importProbeKey, openProbe, type ResolvedWrap } from './wrap-probe.ts';
 
 /**
@@ -23,16 +24,11 @@ import { attempt, discard, importProbeKey, openProbe, type ResolvedWrap } from '
  */
 export type PrivateKeyVerdict = 'wraps' | 'padded' | 'refuses' | 'other-format' | 'unknown';
 
-const VERDICTS = new WeakMap<Token, Map<string, Promise<PrivateKeyVerdict>>>();
+const VERDICTS = new Answers<PrivateKeyVerdict>();
 
 /** Rejects with a KeyferryError if the device gives an ephemeral key other attributes than requested. */
 export function privateKeyVerdict(token: Token, wrap: ResolvedWrap): Promise<PrivateKeyVerdict> {
-  const verdicts = VERDICTS.get(token) ?? new Map<string, Promise<PrivateKeyVerdict>>();
-  VERDICTS.set(token, verdicts);
-  const verdict = verdicts.get(wrap.name) ?? probe(token, wrap);
-  verdicts.set(wrap.name, verdict);
-  verdict.catch(() => verdicts.delete(wrap.name));
-  return verdict;
+  return VERDICTS.get(token, wrap.name, () => probe(token, wrap));
 }
 
 async function probe(token: Token, wrap: ResolvedWrap): Promise<PrivateKeyVerdict> {
@@ -54,7 +50,7 @@ async function probe(token: Token, wrap: ResolvedWrap): Promise<PrivateKeyVerdic
     if (!(error instanceof CryptokiError)) throw error;
     if (isUnable(error)) return 'refuses';
     // The failure may be temporary, so the next key repeats the test.
-    VERDICTS.get(token)?.delete(wrap.name);
+    VERDICTS.forget(token, wrap.name);
     return 'unknown';
   } finally {
     for (const handle of temporaryKeys) await discard(token, handle);
@@ -63,20 +59,14 @@ async function probe(token: Token, wrap: ResolvedWrap): Promise<PrivateKeyVerdic
 
 type CurveVerdict = 'wraps' | 'refuses' | 'unknown';
 
-const CURVES = new WeakMap<Token, Map<string, Promise<CurveVerdict>>>();
+const CURVES = new Answers<CurveVerdict>();
 
 /**
  * Tests whether the device wraps private keys on this curve under an AES key or with the RSA-AES key wrap. It wraps a
  * temporary key of the same type. SoftHSM 2.6.1 uses Ed25519 keys, but refuses to wrap them.
  */
 export function curveVerdict(token: Token, wrap: ResolvedWrap, curve: NamedCurve): Promise<CurveVerdict> {
-  const results = CURVES.get(token) ?? new Map<string, Promise<CurveVerdict>>();
-  CURVES.set(token, results);
-  const name = `${wrap.name}/${curve}`;
-  const result = results.get(name) ?? probeCurve(token, wrap, curve);
-  results.set(name, result);
-  result.catch(() => results.delete(name));
-  return result;
+  return CURVES.get(token, `${wrap.name}/${curve}`, () => probeCurve(token, wrap, curve));
 }
 
 /**
@@ -86,7 +76,7 @@ export function curveVerdict(token: Token, wrap: ResolvedWrap, curve: NamedCurve
 export async function privateKeyPolicy(token: Token): Promise<string | null> {
   const { allowed, reason, byPolicy } = token.profile.privateKeyWrapping;
   if (allowed) return null;
-  // A playbook may not need this mechanism, so token.wrap may lack it.
+  // A playbook may not need this mechanism, so token.abilities.wrap may lack it.
   const type = token.profile.wrap['aes-kwp']?.numbers.find((number) => token.mechanisms.has(number));
   if (byPolicy !== true || type === undefined) return reason;
   const wrap = {

@@ -12,6 +12,7 @@ import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.t
 import { readFacts } from '../objects/key-facts.ts';
 import { restrictionAttributes } from '../objects/restrictions.ts';
 import type { Token } from '../token.ts';
+import { Answers } from '../token-cache.ts';
 import { withTrialKey } from './trial-key.ts';
 
 export interface KeyKind {
@@ -30,7 +31,7 @@ const UNTESTED: ReadonlySet<RestrictionName> = new Set([
   'end-date',
 ]);
 
-const TESTS = new WeakMap<Token, Map<string, Promise<boolean>>>();
+const TESTS = new Answers<boolean>();
 
 /**
  * True if the device would not give this restriction to a new key of this kind, as far as earlier keys and the test
@@ -46,13 +47,8 @@ export async function isLost(
   // Keys of this class do not have the attribute, or the source does not show its value.
   if (attributes.length === 0 || token.restrictionMemory.hasLost(kind.class, name)) return true;
   if (!token.isProbing || UNTESTED.has(name)) return false;
-  const tests = TESTS.get(token) ?? new Map<string, Promise<boolean>>();
-  TESTS.set(token, tests);
   const test = `${kind.class}/${kind.type}/${kind.isGenerated}/${name}/${restrictions[name]}`;
-  const result = tests.get(test) ?? isRefused(token, kind, name, attributes);
-  tests.set(test, result);
-  result.catch(() => tests.delete(test));
-  return await result;
+  return await TESTS.get(token, test, () => isRefused(token, kind, name, attributes));
 }
 
 /** True only if the device creates such a key without the restriction, but not with it. */

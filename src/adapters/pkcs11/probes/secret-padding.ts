@@ -11,6 +11,7 @@ import type { Attribute, Handle } from '../module/cryptoki.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
 import { wrapBy } from '../operations/hybrid-wrap.ts';
 import type { Token } from '../token.ts';
+import { Answers } from '../token-cache.ts';
 import { unwrapBlocks } from './key-wrap-format.ts';
 import { attempt, discard, importProbeKey, KWP_IV, openProbe, type ResolvedWrap } from './wrap-probe.ts';
 
@@ -49,17 +50,11 @@ const padded = (bits: number): number => 8 * Math.ceil(bits / 64);
 /** The behaviour of the device for a secret whose length is not a multiple of 8 bytes. */
 type Verdict = 'keeps' | 'pads' | 'refuses' | 'unknown';
 
-const VERDICTS = new WeakMap<Token, Map<string, Promise<Verdict>>>();
+const VERDICTS = new Answers<Verdict>((verdict) => verdict !== 'unknown');
 
 /** A test without a result is repeated for the next key, because the device may have been busy. */
 function verdictFor(token: Token, wrap: ResolvedWrap): Promise<Verdict> {
-  const verdicts = VERDICTS.get(token) ?? new Map<string, Promise<Verdict>>();
-  VERDICTS.set(token, verdicts);
-  const verdict = verdicts.get(wrap.name) ?? probe(token, wrap).then((result) => result ?? 'unknown');
-  verdicts.set(wrap.name, verdict);
-  const forget = (): boolean => verdicts.delete(wrap.name);
-  verdict.then((result) => result === 'unknown' && forget(), forget);
-  return verdict;
+  return VERDICTS.get(token, wrap.name, async () => (await probe(token, wrap)) ?? 'unknown');
 }
 
 /** Devices in FIPS mode generate no short secrets. */
@@ -150,7 +145,7 @@ async function lengthUnderAes(
 async function survivesRoundTrip(token: Token, wrap: ResolvedWrap, key: Handle): Promise<boolean | null> {
   // An RSA-AES key wrap that takes one call may treat the key in another way than the AES mechanism does.
   const mechanism = wrap.hash === undefined ? wrap.mechanism : wrap.keyWrap;
-  if (mechanism === undefined || !token.canDigestKeys) return null;
+  if (mechanism === undefined || !token.abilities.canDigestKeys) return null;
   const { module, pool } = token;
   const digest = (handle: Handle) => pool.use((session) => module.digestKey(session, { type: CKM.SHA256 }, handle));
   return await withTemporaryKeys(token, async (keep) => {

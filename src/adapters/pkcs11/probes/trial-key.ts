@@ -46,9 +46,9 @@ export async function withTrialKey<T>(
   use: (handle: Handle) => Promise<T>,
 ): Promise<T | null> {
   const isWhole = kind.class === 'secret' && kind.bits % 64 === 0 && kind.bits >= 128;
-  const wrap = token.unwrap.get(isWhole ? 'aes-kw' : 'aes-kwp');
+  const wrap = token.abilities.unwrap.get(isWhole ? 'aes-kw' : 'aes-kwp');
   const ckk = ckkOf(kind.type);
-  if (token.sessionKeyWay === null || wrap === undefined || ckk === undefined) return null;
+  if (token.abilities.sessionKeyWay === null || wrap === undefined || ckk === undefined) return null;
   const material = await materialOf(kind);
   const kekBytes = randomBytes(16);
   const kek = await attempt(() => createSessionKey(token, kekBytes, CKA.UNWRAP));

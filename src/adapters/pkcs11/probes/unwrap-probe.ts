@@ -16,9 +16,10 @@ import type { Template } from '../objects/template.ts';
 import { transportPair } from '../operations/transport-pair.ts';
 import { unwrap } from '../operations/unwrap.ts';
 import type { Token } from '../token.ts';
+import { Answers } from '../token-cache.ts';
 import { attempt, discard, KWP_IV, type ResolvedWrap } from './wrap-probe.ts';
 
-const REFUSALS = new WeakMap<Token, Map<string, Promise<string | null>>>();
+const REFUSALS = new Answers<string | null>();
 
 /**
  * Returns the reason for the plan if a test has shown that the device cannot do this. Returns null for mechanisms that
@@ -44,13 +45,7 @@ type Kind = 'aes' | 'ec' | (typeof CURVE_KINDS)[number];
 function refusalOf(token: Token, wrap: ResolvedWrap, kind: Kind): Promise<string | null> {
   const canTest = token.isProbing && token.profile.rsaKeyPairGen.some((number) => token.mechanisms.has(number));
   if (!canTest) return Promise.resolve(null);
-  const refusals = REFUSALS.get(token) ?? new Map<string, Promise<string | null>>();
-  REFUSALS.set(token, refusals);
-  const name = `${wrap.name}/${kind}`;
-  const refusal = refusals.get(name) ?? probe(token, wrap, kind);
-  refusals.set(name, refusal);
-  refusal.catch(() => refusals.delete(name));
-  return refusal;
+  return REFUSALS.get(token, `${wrap.name}/${kind}`, () => probe(token, wrap, kind));
 }
 
 const generatePair = promisify(generateKeyPair);

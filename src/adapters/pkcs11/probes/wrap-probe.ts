@@ -24,7 +24,7 @@ import { CKA, CKF_MECHANISM, CKK, CKM, CKO } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle, type Mechanism } from '../module/cryptoki.ts';
 import { withRetry } from '../module/retried-reads.ts';
 import type { WrapRule } from '../profile.ts';
-import type { Token } from '../token.ts';
+import type { Abilities, Token } from '../token.ts';
 import { type KeyWrapFormat, keyWrapFormat } from './key-wrap-format.ts';
 
 export interface ResolvedWrap {
@@ -47,11 +47,14 @@ const MECHANISMS: readonly WrapMechanism[] = Object.values(WRAP_MECHANISMS);
 const NAMES = Object.keys(WRAP_MECHANISMS);
 
 /**
- * Sets `token.wrap` and `token.unwrap`. All temporary objects are destroyed. `named` lists the mechanisms that the
+ * Returns the mechanisms that work. All temporary objects are destroyed. `named` lists the mechanisms that the
  * playbook can use; undefined stands for all. If the device lacks one of them, all others are tested too, so that the
  * error message can say what the device has instead.
  */
-export async function resolveWrapMechanisms(token: Token, named?: readonly string[]): Promise<void> {
+export async function resolveWrapMechanisms(
+  token: Token,
+  named?: readonly string[],
+): Promise<Pick<Abilities, 'wrap' | 'unwrap'>> {
   const probe = new WrapProbe(token);
   // Fingerprints of keys that can only wrap need aes-kw.
   const isNamed = ({ name }: WrapMechanism): boolean => named?.includes(name) !== false || name === 'aes-kw';
@@ -66,8 +69,8 @@ export async function resolveWrapMechanisms(token: Token, named?: readonly strin
   } finally {
     await probe.cleanUp();
   }
-  token.wrap = inOrder(withHybrids(probe.wrap, token.mechanisms.has(CKM.AES_KEY_GEN)));
-  token.unwrap = inOrder(withHybrids(probe.unwrap));
+  const wrap = inOrder(withHybrids(probe.wrap, token.mechanisms.has(CKM.AES_KEY_GEN)));
+  return { wrap, unwrap: inOrder(withHybrids(probe.unwrap)) };
 }
 
 /** Sorts the mechanisms as in WRAP_MECHANISMS, so that messages do not depend on the order of the tests. */

@@ -30,7 +30,7 @@ async function addMark(token: Token, name: ObjectName, handle: Handle): Promise<
   } catch (error) {
     if (!(error instanceof CryptokiError) || !(hadNoEffect(error) || isUnexplained(error))) throw error;
   }
-  token.forget(handle);
+  token.cache.forget(handle);
   // Some devices accept a change and ignore it.
   if ((await token.nameIfThere(handle, name.class))?.id !== marked(name).id) return false;
   token.index.remove(name, handle);

@@ -14,6 +14,7 @@ import { inWords } from '../../objects/locate.ts';
 import { createSessionKey } from '../../operations/session-keys.ts';
 import { attempt, discard, type ResolvedWrap } from '../../probes/wrap-probe.ts';
 import type { Token } from '../../token.ts';
+import { Answers } from '../../token-cache.ts';
 
 export type DataKeyMechanism = Pick<ResolvedWrap, 'name' | 'mechanism' | 'valueLenOnUnwrap'>;
 export type Direction = 'wrap' | 'unwrap';
@@ -27,7 +28,7 @@ const NUMBERS: Readonly<Partial<Record<DataKeyAlgorithmName, number>>> = {
 };
 
 /** The results of the tests, for example `unwrap aes-cbc`. */
-const RESULTS = new WeakMap<Token, Map<string, Promise<boolean>>>();
+const RESULTS = new Answers<boolean>();
 
 /** Returns null if the device cannot do this. `iv` is only for algorithms that have one. */
 export async function dataKeyMechanism(
@@ -37,14 +38,9 @@ export async function dataKeyMechanism(
   iv: Uint8Array | undefined,
 ): Promise<DataKeyMechanism | null> {
   const type = NUMBERS[name as DataKeyAlgorithmName];
-  if (type === undefined) return token[direction].get(name) ?? null;
+  if (type === undefined) return token.abilities[direction].get(name) ?? null;
   if (!token.mechanisms.has(type)) return null;
-  const results = RESULTS.get(token) ?? new Map<string, Promise<boolean>>();
-  RESULTS.set(token, results);
-  const test = `${direction} ${name}`;
-  const result = results.get(test) ?? isAble(token, direction, name, type);
-  results.set(test, result);
-  result.catch(() => results.delete(test));
+  const result = RESULTS.get(token, `${direction} ${name}`, () => isAble(token, direction, name, type));
   return (await result) ? { name, mechanism: withIv(type, name, iv), valueLenOnUnwrap: false } : null;
 }
 

@@ -171,7 +171,7 @@ export async function withPublicKey<T>(
 }
 
 async function requireDigest(token: Token, dataKey: KeyFacts, sha256: string): Promise<void> {
-  if (!token.canDigestKeys) throw token.fail('capability-missing', `${CANNOT_DIGEST}.`);
+  if (!token.abilities.canDigestKeys) throw token.fail('capability-missing', `${CANNOT_DIGEST}.`);
   const digest = await token.pool.use((session) =>
     token.module.digestKey(session, { type: CKM.SHA256 }, dataKey.handle),
   );
@@ -182,7 +182,7 @@ const CANNOT_DIGEST = 'the device cannot compute the SHA-256 of a key, so leave 
 
 /** Throws `mechanism-invalid` if the device would pad the data key. */
 async function requireSameLength(token: Token, mechanism: string, dataKey: Handle): Promise<void> {
-  const wrap = token.wrap.get(mechanism);
+  const wrap = token.abilities.wrap.get(mechanism);
   if (wrap === undefined || wrap.kind === 'rsa-oaep') return;
   const facts = await token.recentFacts(dataKey, 'secret');
   const reason = await paddingRefusal(token, wrap, { ...facts, type: 'generic-secret' });
@@ -307,7 +307,8 @@ export const rewrapKey = pkcs11Action({
     },
   },
   // check-rewrap looks at the keys and their algorithms.
-  preview: (token, { sha256 }) => blocks(sha256 && !token.canDigestKeys ? `${token.name}: ${CANNOT_DIGEST}` : null),
+  preview: (token, { sha256 }) =>
+    blocks(sha256 && !token.abilities.canDigestKeys ? `${token.name}: ${CANNOT_DIGEST}` : null),
   perform: (token, { args, salt = new Uint8Array(0) }) =>
     token.guard(
       'reading',

@@ -20,8 +20,8 @@ import type { Token } from '../../token.ts';
  * `transportIn` and `transportOut` return undefined if the token cannot import or export keys in plaintext. SHA-1 is
  * the last choice, but it is safe here, because OAEP does not need a hash that resists collisions.
  */
-export const transportIn = (token: Token): ResolvedWrap | undefined => oaepOf(token.unwrap);
-export const transportOut = (token: Token): ResolvedWrap | undefined => oaepOf(token.wrap);
+export const transportIn = (token: Token): ResolvedWrap | undefined => oaepOf(token.abilities.unwrap);
+export const transportOut = (token: Token): ResolvedWrap | undefined => oaepOf(token.abilities.wrap);
 
 function oaepOf(mechanisms: ReadonlyMap<string, ResolvedWrap>): ResolvedWrap | undefined {
   const names = ['rsa-oaep-sha256', 'rsa-oaep-sha384', 'rsa-oaep-sha512', 'rsa-oaep-sha1'];

@@ -132,7 +132,7 @@ function comparisonFor(token: Token, args: Args): ClearMethod | undefined {
   const supported = fingerprintMethods(token);
   const { encrypt, decrypt, wrap } = attributesOf(args);
   const candidates: readonly (readonly [ClearMethod, boolean])[] = [
-    ['encrypt-ecb', encrypt === true && !(token.onlyDecryptsTripleDes && targetOf(args).type === 'des3')],
+    ['encrypt-ecb', encrypt === true && !(token.abilities.onlyDecryptsTripleDes && targetOf(args).type === 'des3')],
     ['decrypt-ecb', decrypt === true],
     ['wrap-kw', wrap === true && args.material?.type === 'aes'],
   ];

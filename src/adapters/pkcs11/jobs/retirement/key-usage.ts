@@ -50,7 +50,7 @@ async function setUses(token: Token, ref: KeyRef, uses: readonly Usage[], value:
       ),
     ),
   );
-  token.forget(handle);
+  token.cache.forget(handle);
   return await token.guard('checking', `read the ${what} back`, async () => {
     const attributes = await attributesOf(token, ref, handle);
     return uses.filter((name) => attributes[name] !== value);

@@ -48,8 +48,8 @@ async function refusalOf(
   mechanism: string,
 ): Promise<CryptokiError | null> {
   const { module } = token;
-  const wrap = token.wrap.get(mechanism);
-  const unwrap = token.unwrap.get(mechanism);
+  const wrap = token.abilities.wrap.get(mechanism);
+  const unwrap = token.abilities.unwrap.get(mechanism);
   if (wrap === undefined || unwrap === undefined) {
     throw token.fail('capability-missing', `the device cannot wrap and unwrap with ${mechanism}.`);
   }
@@ -93,7 +93,8 @@ export const expectRefusal = pkcs11Action({
     role: { kind: 'check' },
   },
   preview(token, { mechanism }) {
-    const isKnown = mechanism === undefined || (token.wrap.has(mechanism) && token.unwrap.has(mechanism));
+    const isKnown =
+      mechanism === undefined || (token.abilities.wrap.has(mechanism) && token.abilities.unwrap.has(mechanism));
     return isKnown ? [] : [block(`${token.name} cannot wrap and unwrap with ${mechanism}`)];
   },
   async perform(token, { args: { key, operation, mechanism } }) {

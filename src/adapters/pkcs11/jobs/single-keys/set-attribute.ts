@@ -147,7 +147,7 @@ export const setAttribute = pkcs11Action({
     await token.guard('changing', `set ${change.name} of the ${what}`, () =>
       token.pool.use((session) => token.module.C_SetAttributeValue(session, handle, [change.attribute])),
     );
-    token.forget(handle);
+    token.cache.forget(handle);
     token.index.remove(change.ref.locator, handle);
     token.index.add(change.renamed, handle);
     return await token.guard('checking', `read the ${what} back`, () => result(token, handle, change));
