@@ -4,11 +4,10 @@
  */
 import { charactersOf, isPrintable, type TextForm, textFormOf } from '../encoding/text-form.ts';
 import type { ClearKeyType } from './clear-key.ts';
+import { SECRET_BYTES } from './key-types.ts';
 
-/** Key lengths in bytes. */
-const LENGTHS: Readonly<Record<ClearKeyType, readonly number[]>> = { aes: [16, 24, 32], des3: [24] };
 /** All possible key lengths. The lengths of AES include the only length of triple DES. */
-const KEY_BYTES: readonly number[] = LENGTHS.aes;
+const KEY_BYTES: readonly number[] = SECRET_BYTES.aes;
 const NAMES: Readonly<Record<ClearKeyType, string>> = { aes: 'an AES', des3: 'a triple-DES' };
 
 export interface ClearKeyVerdict {
@@ -26,9 +25,9 @@ const refusal = (problem: string): ClearKeyVerdict => ({ problem, notes: [] });
  * rev. 2 §3.3).
  */
 export function checkClearKey(type: ClearKeyType, bytes: Uint8Array): ClearKeyVerdict {
-  const lengths = LENGTHS[type].join(', ').replace(/, (\d+)$/, ' or $1');
+  const lengths = SECRET_BYTES[type].join(', ').replace(/, (\d+)$/, ' or $1');
   const problem = bytesProblem(bytes, {
-    isAllowed: (length) => LENGTHS[type].includes(length),
+    isAllowed: (length) => SECRET_BYTES[type].includes(length),
     requirement: `${NAMES[type]} key has ${lengths}`,
     isPlausible: isKeyLength,
   });

@@ -3,6 +3,7 @@
  * cannot encrypt, whatever CKA_ENCRYPT says. Some devices set these attributes by default, and others do not have them.
  */
 import { isObjectClass, type KeyRecord, type Usage } from './key-record.ts';
+import { CURVE_BY_ALGORITHM } from './key-types.ts';
 
 const CIPHER_USES = {
   secret: ['encrypt', 'decrypt', 'wrap', 'unwrap'],
@@ -11,7 +12,8 @@ const CIPHER_USES = {
 } as const;
 
 export function idleUses(key: Pick<KeyRecord, 'class' | 'type' | 'algorithm'>): readonly Usage[] {
+  const { type, algorithm = '' } = key;
   const hasNoCipher =
-    key.type === 'generic-secret' || key.type === 'ec' || /^(hmac-|(ed|x)(25519|448)$)/.test(key.algorithm ?? '');
+    type === 'generic-secret' || type === 'ec' || /^hmac-/.test(algorithm) || CURVE_BY_ALGORITHM.has(algorithm);
   return hasNoCipher && !isObjectClass(key.class) ? CIPHER_USES[key.class] : [];
 }

@@ -107,11 +107,7 @@ export type KeyType = (typeof KEY_TYPES)[number];
 export const CURVES = ['P-256', 'P-384', 'P-521', 'secp256k1'] as const;
 export type Curve = (typeof CURVES)[number];
 
-/** Curves of RFC 8032 and RFC 7748. PKCS#11 gives their keys types of their own, so their `type` is `other`. */
-export const EDWARDS_CURVES = ['Ed25519', 'Ed448'] as const;
-export const MONTGOMERY_CURVES = ['X25519', 'X448'] as const;
-
-/** All curves that keyferry can name. Whether a key can move depends on the devices. */
+/** All curves that keyferry can name; key-types.ts describes them. Whether a key can move depends on the devices. */
 export const NAMED_CURVES = [
   ...CURVES,
   'P-192',
@@ -121,8 +117,10 @@ export const NAMED_CURVES = [
   'brainpoolP320r1',
   'brainpoolP384r1',
   'brainpoolP512r1',
-  ...EDWARDS_CURVES,
-  ...MONTGOMERY_CURVES,
+  'Ed25519',
+  'Ed448',
+  'X25519',
+  'X448',
 ] as const;
 export type NamedCurve = (typeof NAMED_CURVES)[number];
 

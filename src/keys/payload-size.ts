@@ -3,8 +3,9 @@
  * mechanism.
  */
 import { derElement, TAG } from '../encoding/der.ts';
-import { CURVE_PARAMETERS, EC_PUBLIC_KEY, parametersOf } from './curve.ts';
+import { EC_PUBLIC_KEY, parametersOf } from './curve.ts';
 import type { KeyRecord, KeyType, NamedCurve } from './key-record.ts';
+import { CURVE_PARAMETERS } from './key-types.ts';
 
 /**
  * The length of a key in bytes when it is wrapped: the value of a secret key, or the PKCS#8 form of a private key

@@ -5,8 +5,9 @@
  */
 import { createECDH, createHash, createPublicKey, ECDH, verify } from 'node:crypto';
 import { contentOf, elementsOf } from '../encoding/der.ts';
-import { CURVE_PARAMETERS, spkiFromPoint } from './curve.ts';
+import { spkiFromPoint } from './curve.ts';
 import type { NamedCurve } from './key-record.ts';
+import { CURVE_PARAMETERS } from './key-types.ts';
 import { newKeyPair } from './new-key-pair.ts';
 
 /** A signature over the SHA-256 digest of `data`: r and s one after the other. */

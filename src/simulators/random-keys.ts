@@ -4,13 +4,11 @@
  */
 import { generateKeyPair, type KeyObject, randomBytes } from 'node:crypto';
 import { promisify } from 'node:util';
+import { generateOnCurve } from '../keys/curve.ts';
 import type { KeyRecord, NamedCurve } from '../keys/key-record.ts';
 import { withOddParity } from './pkcs11/create-key.ts';
 
 const generatePair = promisify(generateKeyPair);
-
-/** Names of curves in OpenSSL, where they differ from keyferry's. */
-const OPENSSL_NAMES: Readonly<Partial<Record<NamedCurve, string>>> = { 'P-192': 'prime192v1', 'P-224': 'secp224r1' };
 
 /** For keys whose length the device does not show. */
 const USUAL_BITS = { secret: 256, rsa: 2048 } as const;
@@ -56,18 +54,5 @@ async function newPair(
   if (type === 'rsa') {
     return (await generatePair('rsa', { modulusLength: bits || USUAL_BITS.rsa })).privateKey;
   }
-  switch (curve) {
-    case undefined:
-      return null;
-    case 'Ed25519':
-      return (await generatePair('ed25519')).privateKey;
-    case 'Ed448':
-      return (await generatePair('ed448')).privateKey;
-    case 'X25519':
-      return (await generatePair('x25519')).privateKey;
-    case 'X448':
-      return (await generatePair('x448')).privateKey;
-    default:
-      return (await generatePair('ec', { namedCurve: OPENSSL_NAMES[curve] ?? curve })).privateKey;
-  }
+  return curve === undefined ? null : (await generateOnCurve(curve)).privateKey;
 }

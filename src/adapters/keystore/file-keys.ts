@@ -3,8 +3,9 @@ import { createHash, type KeyObject } from 'node:crypto';
 import { parse } from 'node:path';
 import type { StoredKey } from '../../device/store/key-store.ts';
 import { contentOf, elementsOf } from '../../encoding/der.ts';
-import { CURVE_PARAMETERS, ecFromSpki } from '../../keys/curve.ts';
+import { ecFromSpki } from '../../keys/curve.ts';
 import { readable, USAGE_ATTRIBUTES, type Usage } from '../../keys/key-record.ts';
+import { CURVE_PARAMETERS, kindOnCurve, SECRET_BYTES } from '../../keys/key-types.ts';
 import type { Entry } from './contents.ts';
 import { isMultiPrime, spkiOf } from './private-keys.ts';
 import type { KeystoreFile } from './read-keystore.ts';
@@ -20,7 +21,6 @@ export interface HeldKey extends StoredKey {
 type Kind = Omit<HeldKey, 'label' | 'id' | 'attributes' | 'material'> & { readonly uses: readonly Usage[] };
 
 const PRIVATE_USES: readonly Usage[] = ['sign', 'decrypt', 'unwrap', 'derive'];
-const SECRET_BITS: Readonly<Record<string, readonly number[]>> = { aes: [128, 192, 256], des3: [192] };
 
 /** The key identifier of RFC 5280 §4.2.1.2, which certificates and many PKCS#11 programs use too. */
 export function keyIdentifier(spki: Uint8Array): string {
@@ -61,7 +61,7 @@ function usageFor(
 function secretKind({ material, secretType = 'other', algorithm = secretType }: Entry): Kind {
   const bits = (material.symmetricKeySize ?? 0) * 8;
   if (secretType === 'generic-secret') return { class: 'secret', type: secretType, bits, uses: ['sign', 'verify'] };
-  if (SECRET_BITS[secretType]?.includes(bits))
+  if ((secretType === 'aes' || secretType === 'des3') && SECRET_BYTES[secretType].includes(bits / 8))
     return { class: 'secret', type: secretType, bits, uses: ['encrypt', 'decrypt'] };
   const name = readable(algorithm);
   const reason = `keyferry does not move secrets of the type ${name} with ${bits} bits from a keystore`;
@@ -77,11 +77,7 @@ function privateKind(material: KeyObject): Kind {
     return { ...kind, type: 'rsa', uses: ['sign', 'decrypt'], reason };
   }
   const curve = ecFromSpki(spki)?.curve;
-  if (curve !== undefined) {
-    const onCurve = { ...kind, curve, bits: CURVE_PARAMETERS[curve].bits };
-    if (algorithm === 'ec') return { ...onCurve, type: 'ec', uses: ['sign', 'derive'] };
-    return { ...onCurve, type: 'other', algorithm, uses: [algorithm.startsWith('ed') ? 'sign' : 'derive'] };
-  }
+  if (curve !== undefined) return { ...kind, ...kindOnCurve(curve), uses: CURVE_PARAMETERS[curve].uses };
   if (algorithm !== 'ec')
     return { ...kind, type: 'other', algorithm, uses: [], reason: `keyferry does not move ${algorithm} keys` };
   const reason =

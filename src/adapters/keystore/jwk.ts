@@ -1,6 +1,7 @@
 /** Reads a JSON Web Key or a set of them (RFC 7517, RFC 7518 and RFC 8037). */
 import { createSecretKey, type JsonWebKey, X509Certificate } from 'node:crypto';
 import type { Usage } from '../../keys/key-record.ts';
+import { SECRET_BYTES } from '../../keys/key-types.ts';
 import {
   type Contents,
   damaged,
@@ -107,7 +108,7 @@ function secretOf(jwk: Jwk, uses: readonly Usage[] | undefined): Omit<Entry, 'al
     throw damaged(`the secret key${quoted(aliasOf(jwk))} does not have the length that its "alg" requires`);
   const isAes =
     statedBits !== undefined ||
-    ([16, 24, 32].includes(length) && !alg?.startsWith('HS') && !uses?.some((use) => SIGNING.includes(use)));
+    (SECRET_BYTES.aes.includes(length) && !alg?.startsWith('HS') && !uses?.some((use) => SIGNING.includes(use)));
   const note = 'its JWK names no use, so it counts as an AES key; for an HMAC key, add "alg": "HS256" to the JWK';
   return { material, secretType: isAes ? 'aes' : 'generic-secret', note: isAes && !uses ? note : undefined };
 }

@@ -5,7 +5,8 @@
  */
 import type { AlgorithmSpec } from '@aws-sdk/client-kms';
 import type { ImportParametersFields } from '../../keys/import-parameters.ts';
-import type { Curve, KeyRef, NamedCurve } from '../../keys/key-record.ts';
+import type { KeyRef, NamedCurve } from '../../keys/key-record.ts';
+import { CURVE_BY_BITS } from '../../keys/key-types.ts';
 import { oaepCapacity, WRAP_MECHANISMS } from '../../keys/wrap-mechanism.ts';
 import { isInChina } from './identity.ts';
 import { type ImportableSpec, type KeyUsage, SPEC_BY_CURVE, specModel, usagesOf } from './key-model.ts';
@@ -142,8 +143,6 @@ const RSA_BY_BITS: Readonly<Record<number, ImportableSpec>> = {
   3072: 'RSA_3072',
   4096: 'RSA_4096',
 };
-/** For source keys that do not name their curve: keys of 256 bits are on P-256 far more often than on secp256k1. */
-const CURVE_BY_BITS: Readonly<Record<number, Curve>> = { 256: 'P-256', 384: 'P-384', 521: 'P-521' };
 
 /** Returns the KMS key spec that the source key needs in this region. */
 export function specForSource(source: KeyRef, region: string): Derivation<ImportableSpec> {

@@ -1,6 +1,7 @@
 /** The actions that generate keys in a KeyStore: the unwrapping pair of a target, and the canaries of a source. */
-import { CURVE_PARAMETERS } from '../../keys/curve.ts';
+
 import { CURVES } from '../../keys/key-record.ts';
+import { CURVE_PARAMETERS } from '../../keys/key-types.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
 import { type LastingArgsOf, type ObjectShape, object, required } from '../../schema/shape.ts';
 import type { ActionSpec } from '../action-spec.ts';

@@ -5,6 +5,7 @@
 import { createPrivateKey, createPublicKey, type JsonWebKey, type KeyObject, sign, verify } from 'node:crypto';
 import { CKA, CKK, CKO } from '../../adapters/pkcs11/module/constants.ts';
 import type { Attribute, Handle } from '../../adapters/pkcs11/module/cryptoki.ts';
+import { numbersOfCurve } from '../../adapters/pkcs11/objects/key-algorithms.ts';
 import { curveOfParameters, ecFromSpki, isDerPoint, parametersOf, spkiFromPoint } from '../../keys/curve.ts';
 import { CURVES } from '../../keys/key-record.ts';
 import { spkiFromPem } from '../../keys/public-key.ts';
@@ -20,13 +21,6 @@ const JWK_MEMBER: Readonly<Record<number, 'n' | 'e' | 'd' | 'p' | 'q' | 'dp' | '
   [CKA.EXPONENT_1]: 'dp',
   [CKA.EXPONENT_2]: 'dq',
   [CKA.COEFFICIENT]: 'qi',
-};
-
-const CURVE_KEY_TYPE: Readonly<Record<string, number>> = {
-  ed25519: CKK.EC_EDWARDS,
-  ed448: CKK.EC_EDWARDS,
-  x25519: CKK.EC_MONTGOMERY,
-  x448: CKK.EC_MONTGOMERY,
 };
 
 /** The components of an RSA private key that its public key does not have. */
@@ -82,7 +76,7 @@ export function publicComponents(
   if (ec === null) return null;
   values.set(CKA.EC_PARAMS, parametersOf(ec.curve));
   if (isPublic) values.set(CKA.EC_POINT, ec.point);
-  return { keyType: CURVE_KEY_TYPE[key.asymmetricKeyType ?? ''] ?? CKK.EC, values };
+  return { keyType: numbersOfCurve(ec.curve).ckk, values };
 }
 
 function modulusBitsValue(key: KeyObject): Uint8Array {

@@ -1,14 +1,8 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import {
-  CURVE_PARAMETERS,
-  curveOfParameters,
-  ecFromSpki,
-  isDerPoint,
-  parametersOf,
-  spkiFromPoint,
-} from '../../../src/keys/curve.ts';
+import { curveOfParameters, ecFromSpki, isDerPoint, parametersOf, spkiFromPoint } from '../../../src/keys/curve.ts';
 import { CURVES, type Curve } from '../../../src/keys/key-record.ts';
+import { CURVE_PARAMETERS } from '../../../src/keys/key-types.ts';
 
 const pointIn = (spki: Uint8Array): Uint8Array => ecFromSpki(spki)?.point ?? new Uint8Array(0);
 

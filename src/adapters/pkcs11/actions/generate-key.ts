@@ -5,6 +5,7 @@ import { attributes, extractable, id, keyAttributes, label } from '../../../devi
 import { planArguments } from '../../../device/kit/check-arguments.ts';
 import { CREATES_KEY } from '../../../device/kit/create-object.ts';
 import { type KeyAttributes, type KeyType, labelHex, labelText, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
+import { SECRET_BYTES } from '../../../keys/key-types.ts';
 import { type LastingArgsOf, object, optional, required } from '../../../schema/shape.ts';
 import { KEY_GENERATION, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA, CKM } from '../module/constants.ts';
@@ -24,8 +25,8 @@ export const KEY_GENERATION_USAGE: Readonly<Partial<Record<KeyType, KeyAttribute
 };
 
 const SIZES = {
-  aes: (bits: number) => [128, 192, 256].includes(bits),
-  des3: (bits: number) => bits === 192,
+  aes: (bits: number) => SECRET_BYTES.aes.includes(bits / 8),
+  des3: (bits: number) => SECRET_BYTES.des3.includes(bits / 8),
   'generic-secret': (bits: number) => bits % 8 === 0 && bits >= 8 && bits <= 6400,
 };
 

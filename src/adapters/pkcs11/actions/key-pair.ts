@@ -9,7 +9,7 @@ import { type Action, block, done, note } from '../../../device/kit/action.ts';
 import { planArguments } from '../../../device/kit/check-arguments.ts';
 import type { ErrorCode } from '../../../errors/codes.ts';
 import { BACKUP_MARK } from '../../../keys/backup-mark.ts';
-import { CURVE_PARAMETERS, parametersOf } from '../../../keys/curve.ts';
+import { parametersOf } from '../../../keys/curve.ts';
 import {
   type AttributeName,
   type Curve,
@@ -18,6 +18,7 @@ import {
   labelHex,
   labelText,
 } from '../../../keys/key-record.ts';
+import { CURVE_PARAMETERS } from '../../../keys/key-types.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
 import type { LastingArgsOf, ObjectShape } from '../../../schema/shape.ts';
 import { ulongAttribute } from '../module/attribute-codec.ts';

@@ -2,7 +2,8 @@
  * Keys whose `type` is `other`: which PKCS#11 type they have, and what a device needs to take them. Names and numbers
  * are those of pkcs11t.h 3.2.
  */
-import { EDWARDS_CURVES, MONTGOMERY_CURVES, type NamedCurve } from '../../../keys/key-record.ts';
+import type { NamedCurve } from '../../../keys/key-record.ts';
+import { CURVE_BY_ALGORITHM, CURVE_PARAMETERS } from '../../../keys/key-types.ts';
 import { CKK, CKM } from '../module/constants.ts';
 
 interface Algorithm {
@@ -11,6 +12,20 @@ interface Algorithm {
   readonly mechanism?: number;
 }
 
+const FAMILIES = {
+  ec: { ckk: CKK.EC, generator: CKM.EC_KEY_PAIR_GEN },
+  edwards: { ckk: CKK.EC_EDWARDS, generator: CKM.EC_EDWARDS_KEY_PAIR_GEN, mechanism: CKM.EDDSA },
+  // CKM_ECDH1_DERIVE uses these keys, but devices that know only EC keys list it too.
+  montgomery: {
+    ckk: CKK.EC_MONTGOMERY,
+    generator: CKM.EC_MONTGOMERY_KEY_PAIR_GEN,
+    mechanism: CKM.EC_MONTGOMERY_KEY_PAIR_GEN,
+  },
+};
+
+export const numbersOfCurve = (curve: NamedCurve): Algorithm & { readonly generator: number } =>
+  FAMILIES[CURVE_PARAMETERS[curve].family];
+
 /** HMAC keys have one type for each hash, because some devices allow such a key only this hash. */
 const ALGORITHMS: Readonly<Record<string, Algorithm>> = {
   'hmac-sha1': { ckk: CKK.SHA_1_HMAC, mechanism: CKM.SHA_1_HMAC },
@@ -18,16 +33,7 @@ const ALGORITHMS: Readonly<Record<string, Algorithm>> = {
   'hmac-sha256': { ckk: CKK.SHA256_HMAC, mechanism: CKM.SHA256_HMAC },
   'hmac-sha384': { ckk: CKK.SHA384_HMAC, mechanism: CKM.SHA384_HMAC },
   'hmac-sha512': { ckk: CKK.SHA512_HMAC, mechanism: CKM.SHA512_HMAC },
-  ...Object.fromEntries(
-    EDWARDS_CURVES.map((curve) => [curve.toLowerCase(), { ckk: CKK.EC_EDWARDS, mechanism: CKM.EDDSA }]),
-  ),
-  ...Object.fromEntries(
-    MONTGOMERY_CURVES.map((curve) => [
-      curve.toLowerCase(),
-      // CKM_ECDH1_DERIVE uses these keys, but devices that know only EC keys list it too.
-      { ckk: CKK.EC_MONTGOMERY, mechanism: CKM.EC_MONTGOMERY_KEY_PAIR_GEN },
-    ]),
-  ),
+  ...Object.fromEntries([...CURVE_BY_ALGORITHM].map(([name, curve]) => [name, numbersOfCurve(curve)])),
   'hmac-md5': { ckk: CKK.MD5_HMAC },
   dsa: { ckk: CKK.DSA },
   dh: { ckk: CKK.DH },

@@ -4,7 +4,7 @@
  * first attribute that an object does not have.
  */
 
-import { CURVE_PARAMETERS, curveOfParameters } from '../../../keys/curve.ts';
+import { curveOfParameters } from '../../../keys/curve.ts';
 import {
   type AttributeName,
   type KeyAttributes,
@@ -13,6 +13,7 @@ import {
   type NamedCurve,
   USAGE_ATTRIBUTES,
 } from '../../../keys/key-record.ts';
+import { CURVE_PARAMETERS } from '../../../keys/key-types.ts';
 import { modulusBits } from '../../../keys/public-key.ts';
 import type { Restrictions } from '../../../keys/restrictions.ts';
 import type { Traits } from '../../../keys/traits.ts';

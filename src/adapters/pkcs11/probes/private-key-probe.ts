@@ -5,11 +5,12 @@
  * then opens the result. Each token and mechanism is tested once.
  */
 import { createPrivateKey, createPublicKey } from 'node:crypto';
-import { EDWARDS_CURVES, MONTGOMERY_CURVES, type NamedCurve } from '../../../keys/key-record.ts';
+import type { NamedCurve } from '../../../keys/key-record.ts';
 import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
 import { isUnable } from '../module/ckr-errors.ts';
 import { CKA, CKM } from '../module/constants.ts';
 import { CryptokiError, type Handle } from '../module/cryptoki.ts';
+import { numbersOfCurve } from '../objects/key-algorithms.ts';
 import { makeSessionPair } from '../objects/local-keys.ts';
 import { spkiAt } from '../objects/public-half.ts';
 import { wrapBy } from '../operations/hybrid-wrap.ts';
@@ -92,13 +93,8 @@ export async function privateKeyPolicy(token: Token): Promise<string | null> {
   return verdict === 'wraps' ? null : reason;
 }
 
-function generatorOf(curve: NamedCurve): number {
-  if (EDWARDS_CURVES.some((each) => each === curve)) return CKM.EC_EDWARDS_KEY_PAIR_GEN;
-  return MONTGOMERY_CURVES.some((each) => each === curve) ? CKM.EC_MONTGOMERY_KEY_PAIR_GEN : CKM.EC_KEY_PAIR_GEN;
-}
-
 async function probeCurve(token: Token, wrap: ResolvedWrap, curve: NamedCurve): Promise<CurveVerdict> {
-  const generator = generatorOf(curve);
+  const generator = numbersOfCurve(curve).generator;
   if (wrap.kind === 'rsa-oaep' || !token.isProbing || !token.mechanisms.has(generator)) return 'unknown';
   const temporaryKeys: Handle[] = [];
   try {

@@ -3,15 +3,17 @@
  * some devices do not let a key that has arrived wrapped unwrap another one. So before a plan accepts such keys, the
  * device unwraps a temporary key of this process, once for each mechanism.
  */
-import { constants, createCipheriv, generateKeyPair, publicEncrypt, randomBytes } from 'node:crypto';
-import { promisify } from 'node:util';
+import { constants, createCipheriv, publicEncrypt, randomBytes } from 'node:crypto';
 import type { ErrorCode } from '../../../errors/codes.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { generateOnCurve } from '../../../keys/curve.ts';
+import type { NamedCurve } from '../../../keys/key-record.ts';
+import { CURVE_BY_ALGORITHM, CURVE_PARAMETERS, kindOnCurve } from '../../../keys/key-types.ts';
 import type { WrappedPayload } from '../../../keys/wrapped-key.ts';
 import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
 import { asKeyferryError, isUnexplained } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKO } from '../module/constants.ts';
-import { numberOfAlgorithm } from '../objects/key-algorithms.ts';
+import { numbersOfCurve } from '../objects/key-algorithms.ts';
 import type { Template } from '../objects/template.ts';
 import { transportPair } from '../operations/transport-pair.ts';
 import { unwrap } from '../operations/unwrap.ts';
@@ -33,22 +35,19 @@ export const hybridRefusal = async (token: Token, wrap: ResolvedWrap): Promise<s
  * keys, but cannot unwrap them.
  */
 export async function curveRefusal(token: Token, wrap: ResolvedWrap, algorithm = ''): Promise<string | null> {
-  const kind = CURVE_KINDS.find((each) => each === algorithm);
+  const kind = CURVE_BY_ALGORITHM.get(algorithm);
   if (kind === undefined || wrap.kind !== 'rsa-aes-kwp' || (await refusalOf(token, wrap, kind)) === null) return null;
   // A device that refuses an EC key too may only dislike temporary private keys.
-  return (await refusalOf(token, wrap, 'ec')) === null ? `${token.name} cannot unwrap ${kind} keys` : null;
+  return (await refusalOf(token, wrap, 'P-256')) === null ? `${token.name} cannot unwrap ${algorithm} keys` : null;
 }
 
-const CURVE_KINDS = ['ed25519', 'ed448', 'x25519', 'x448'] as const;
-type Kind = 'aes' | 'ec' | (typeof CURVE_KINDS)[number];
+type Kind = 'aes' | NamedCurve;
 
 function refusalOf(token: Token, wrap: ResolvedWrap, kind: Kind): Promise<string | null> {
   const canTest = token.isProbing && token.profile.rsaKeyPairGen.some((number) => token.mechanisms.has(number));
   if (!canTest) return Promise.resolve(null);
   return REFUSALS.get(token, `${wrap.name}/${kind}`, () => probe(token, wrap, kind));
 }
-
-const generatePair = promisify(generateKeyPair);
 
 async function temporaryKey(kind: Kind): Promise<{ bytes: Buffer; payload: WrappedPayload; template: Template }> {
   const templateOf = (cko: number, ckk: number, use: number): Template => ({
@@ -64,14 +63,12 @@ async function temporaryKey(kind: Kind): Promise<{ bytes: Buffer; payload: Wrapp
     const template = templateOf(CKO.SECRET_KEY, CKK.AES, CKA.ENCRYPT);
     return { bytes: randomBytes(16), payload: { class: 'secret', type: 'aes', bits: 128 }, template };
   }
-  // The types of Node.js have one overload for each curve, and all of them have the same form.
-  const { privateKey } = await (kind === 'ec'
-    ? generatePair(kind, { namedCurve: 'P-256' })
-    : generatePair(kind as 'ed25519'));
+  const { privateKey } = await generateOnCurve(kind);
+  const use = CURVE_PARAMETERS[kind].uses.includes('sign') ? CKA.SIGN : CKA.DERIVE;
   return {
     bytes: privateKey.export({ type: 'pkcs8', format: 'der' }),
-    payload: { class: 'private', type: kind === 'ec' ? kind : 'other', bits: 0 },
-    template: templateOf(CKO.PRIVATE_KEY, numberOfAlgorithm(kind) ?? CKK.EC, kind[0] === 'x' ? CKA.DERIVE : CKA.SIGN),
+    payload: { class: 'private', type: kindOnCurve(kind).type, bits: 0 },
+    template: templateOf(CKO.PRIVATE_KEY, numbersOfCurve(kind).ckk, use),
   };
 }
 

@@ -7,7 +7,6 @@ import {
   type RunbookFile,
   type RunbookKey,
 } from '../../../device/runbook.ts';
-import { CURVE_PARAMETERS } from '../../../keys/curve.ts';
 import {
   attributeFromKebab,
   CURVES,
@@ -16,6 +15,7 @@ import {
   type KeyType,
   USAGE_ATTRIBUTES,
 } from '../../../keys/key-record.ts';
+import { CURVE_PARAMETERS } from '../../../keys/key-types.ts';
 import { KEY_GENERATION_USAGE } from '../actions/generate-key.ts';
 import { pairAttributes } from '../actions/key-pair.ts';
 import { TRANSIT_KEK, WRAPPING_PUBLIC } from '../objects/wrapping-attributes.ts';

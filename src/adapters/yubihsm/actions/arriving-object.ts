@@ -6,6 +6,7 @@
 import { keyAttributes } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { type KeyRef, labelHex } from '../../../keys/key-record.ts';
+import { CURVE_PARAMETERS } from '../../../keys/key-types.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { AES_ALGORITHM, algorithmOfCurve, CURVE_ALGORITHM, RSA_ALGORITHM } from '../objects/key-model.ts';
 import type { ObjectRequest } from '../objects/request-checks.ts';
@@ -62,8 +63,6 @@ function objectTypeFor({ class: keyClass, type }: KeyRef['locator']): number {
   throw new KeyferryError('argument-invalid', `A ${type} key cannot arrive: ${others}.`);
 }
 
-const ED25519_BITS = 256;
-
 /**
  * Returns null if the length or the curve of the key is not known. Throws `argument-invalid` for a length that a
  * YubiHSM does not support.
@@ -80,7 +79,7 @@ function algorithmFor({ like, 'wrapped-key': wrapped }: ArrivingArguments): numb
   if (type === 'ec') return unnamedCurve(bits);
   if (bits === 0) return null;
   // Plans of earlier releases do not name the curve of Ed25519 keys.
-  if (type === 'other') return bits === ED25519_BITS ? ALGORITHM.ed25519 : null;
+  if (type === 'other') return bits === CURVE_PARAMETERS.Ed25519.bits ? ALGORITHM.ed25519 : null;
   const table = type === 'aes' ? AES_ALGORITHM : RSA_ALGORITHM;
   const algorithm = table[bits];
   if (algorithm !== undefined) return algorithm;

@@ -6,7 +6,8 @@
 import { extractable } from '../../../device/kit/arguments.ts';
 import { CREATES_KEY } from '../../../device/kit/create-object.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { CURVES, type Curve, type KeyType } from '../../../keys/key-record.ts';
+import { CURVES, type KeyType } from '../../../keys/key-record.ts';
+import { CURVE_BY_BITS } from '../../../keys/key-types.ts';
 import { type LastingArgsOf, object, optional, required } from '../../../schema/shape.ts';
 import { generateAsymmetricKey, generateHmacKey, generateSymmetricKey, generateWrapKey } from '../commands/keys.ts';
 import { AES_ALGORITHM, CURVE_ALGORITHM, HMAC_ALGORITHM, RSA_ALGORITHM, WRAP_ALGORITHM } from '../objects/key-model.ts';
@@ -48,11 +49,9 @@ function bitsOf({ bits, type }: Args): number {
   return bits;
 }
 
-const CURVE_BY_LENGTH: Readonly<Record<number, Curve>> = { 256: 'P-256', 384: 'P-384', 521: 'P-521' };
-
 /** Uses the argument `curve`. Without it, `bits` selects the NIST curve of this length. */
 function curveAlgorithm({ curve, bits = 0 }: Args): number {
-  const name = curve ?? CURVE_BY_LENGTH[bits];
+  const name = curve ?? CURVE_BY_BITS[bits];
   if (name === undefined) throw new KeyferryError('argument-invalid', 'A key of type ec needs "curve".');
   return CURVE_ALGORITHM[name];
 }

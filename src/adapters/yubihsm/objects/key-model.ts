@@ -14,16 +14,8 @@ import {
   labelText,
   type NamedCurve,
 } from '../../../keys/key-record.ts';
-import {
-  ALGORITHM,
-  aesKeyBytes,
-  ccmWrapKeyBytes,
-  ecCoordinateBytes,
-  hmacSizes,
-  isEc,
-  isRsa,
-  rsaModulusBytes,
-} from '../wire/algorithms.ts';
+import { kindOnCurve } from '../../../keys/key-types.ts';
+import { ALGORITHM, aesKeyBytes, ccmWrapKeyBytes, hmacSizes, isRsa, rsaModulusBytes } from '../wire/algorithms.ts';
 import { type CapabilityName, hasCapability } from '../wire/capabilities.ts';
 import { idHex, idText } from '../wire/object-names.ts';
 import { OBJECT_TYPE, type ObjectInfo, ORIGIN, objectTypeName } from '../wire/objects.ts';
@@ -99,12 +91,7 @@ export const HMAC_ALGORITHM: Readonly<Record<number, number>> = {
 function asymmetricKind(keyClass: 'private' | 'public', algorithm: number): ObjectKind {
   if (isRsa(algorithm)) return { class: keyClass, type: 'rsa', bits: (rsaModulusBytes(algorithm) ?? 0) * 8 };
   const curve = CURVE_OF.get(algorithm);
-  if (!isEc(algorithm)) {
-    const isEd25519 = curve === 'Ed25519';
-    return { class: keyClass, type: 'other', bits: isEd25519 ? 256 : 0, algorithm: curve?.toLowerCase(), curve };
-  }
-  const bits = algorithm === ALGORITHM.ecp521 ? 521 : (ecCoordinateBytes(algorithm) ?? 0) * 8;
-  return { class: keyClass, type: 'ec', bits, curve };
+  return { class: keyClass, ...(curve === undefined ? { type: 'other', bits: 0 } : kindOnCurve(curve)) };
 }
 
 /** `isHalf` selects the public key of a pair instead of the object itself. */
