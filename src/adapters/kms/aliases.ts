@@ -6,6 +6,7 @@
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { OutputSpec } from '../../device/action-spec.ts';
 import type { Finding } from '../../device/adapter.ts';
+import { permanent } from '../../device/kit/arguments.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { KmsConnection } from './connection.ts';
 import { isNamed } from './errors.ts';
@@ -116,11 +117,10 @@ export interface CutOver {
   readonly previous: string;
 }
 
-export const CUT_OVER: OutputSpec = {
-  type: 'map',
-  lifetime: 'permanent',
-  description: 'Alias, key and previous key. Pass it to restore-alias to undo the change',
-};
+export const CUT_OVER: OutputSpec = permanent(
+  'map',
+  'Alias, key and previous key. Pass it to restore-alias to undo the change',
+);
 
 export const cutOverOf = (alias: string, key: string, previous: string | null): CutOver => ({
   alias,

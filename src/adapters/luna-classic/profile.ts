@@ -3,6 +3,8 @@
  * SHA-1. Partition policy 1, "private key wrapping", is off by default, and turning it on erases the partition.
  * Sources: thalesdocs.com, ThalesGroup/luna-samples.
  */
+
+import { NEUTRAL_PROFILE } from '../pkcs11/adapter.ts';
 import { CKG, CKM, LUNA_CKM } from '../pkcs11/module/constants.ts';
 import { oaepRule, type Pkcs11Profile, type WrapRule } from '../pkcs11/profile.ts';
 
@@ -28,12 +30,7 @@ export const LUNA_CLASSIC_PROFILE: Pkcs11Profile = {
     // Luna 5 does not list this mechanism, but other devices that use this profile may.
     'rsa-aes-kwp-sha1': oaepRule(CKM.SHA_1, CKG.MGF1_SHA1, CKM.RSA_AES_KEY_WRAP),
   },
-  rsaKeyPairGen: [
-    CKM.RSA_PKCS_KEY_PAIR_GEN,
-    CKM.RSA_X9_31_KEY_PAIR_GEN,
-    LUNA_CKM.RSA_PRIME_KEY_PAIR_GEN,
-    LUNA_CKM.RSA_AUX_PRIME_KEY_PAIR_GEN,
-  ],
+  rsaKeyPairGen: NEUTRAL_PROFILE.rsaKeyPairGen,
   uniqueIds: false,
   // Every partition has a password. No document says which flags the slot of an HA group shows.
   needsLogin: true,

@@ -4,7 +4,7 @@
  */
 
 import type {
-  ChallengeKind,
+  ChallengeRequest,
   CryptRequest,
   CryptResult,
   DeviceDescription,
@@ -189,19 +189,14 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
     );
   }
 
-  async challenge(request: { key: KeyRef; kind: ChallengeKind; data: Uint8Array }): Promise<Uint8Array | null> {
+  async challenge(request: ChallengeRequest): Promise<Uint8Array | null> {
     if (isObjectClass(request.key.locator.class)) return null;
     return await this.#withKey('challenge', request.key, (facts) =>
       makeChallenge(this.#token, facts, request.kind, request.data),
     );
   }
 
-  async answer(request: {
-    key: KeyRef;
-    kind: ChallengeKind;
-    challenge: Uint8Array;
-    data: Uint8Array;
-  }): Promise<boolean | null> {
+  async answer(request: ChallengeRequest & { readonly challenge: Uint8Array }): Promise<boolean | null> {
     return await this.#withKey('challenge', request.key, (facts) => answerChallenge(this.#token, facts, request));
   }
 

@@ -3,7 +3,7 @@
 import type { ActionSpec } from '../../device/action-spec.ts';
 import type {
   Capabilities,
-  ChallengeKind,
+  ChallengeRequest,
   DeviceDescription,
   DeviceSettings,
   FillRequest,
@@ -155,17 +155,12 @@ export class YubiHsmDevice extends ActingDevice<YubiHsm> implements KeyDevice {
     return await fingerprintKey(this.#hsm, await this.#locate(key), salt, methods);
   }
 
-  async challenge(request: { key: KeyRef; kind: ChallengeKind; data: Uint8Array }): Promise<Uint8Array | null> {
+  async challenge(request: ChallengeRequest): Promise<Uint8Array | null> {
     if (request.kind !== 'encrypt') return null;
     return await makeChallenge(this.#hsm, await this.#locate(request.key), request.data);
   }
 
-  async answer(request: {
-    key: KeyRef;
-    kind: ChallengeKind;
-    challenge: Uint8Array;
-    data: Uint8Array;
-  }): Promise<boolean | null> {
+  async answer(request: ChallengeRequest & { readonly challenge: Uint8Array }): Promise<boolean | null> {
     if (request.kind !== 'encrypt') return null;
     return await answerChallenge(this.#hsm, await this.#locate(request.key), request);
   }

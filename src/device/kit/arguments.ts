@@ -1,4 +1,4 @@
-/** Argument shapes that several actions share. */
+/** Arguments and outputs that several actions share. */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import {
@@ -13,6 +13,7 @@ import {
 import type { ObjectName } from '../../keys/other-object.ts';
 import { WRAP_MECHANISMS } from '../../keys/wrap-mechanism.ts';
 import { object, optional, required, withDefault } from '../../schema/shape.ts';
+import type { OutputSpec } from '../action-spec.ts';
 
 /**
  * Attributes that a playbook cannot set on a new key. `token` says where the key is stored, the next three record its
@@ -75,3 +76,10 @@ export function asObject(ref: KeyRef): KeyRef & { readonly locator: ObjectName }
   if (isObjectClass(locator.class)) return { ...ref, locator: { ...locator, class: locator.class } };
   throw new KeyferryError('argument-invalid', 'This step takes no key. Add "objects: true" to keys in the playbook.');
 }
+
+/** Declares an output that a resumed run takes from the journal. */
+export const permanent = (type: OutputSpec['type'], description: string): OutputSpec => ({
+  type,
+  lifetime: 'permanent',
+  description,
+});

@@ -7,20 +7,15 @@ import { isCertificates } from '../../formats/certificates/certificates.ts';
 import { isPublicKey } from '../../keys/public-key.ts';
 import { isWrappedKey } from '../../keys/wrapped-key.ts';
 import { type ObjectShape, object, optional, required, withDefault } from '../../schema/shape.ts';
-import type { ActionSpec, OutputSpec } from '../action-spec.ts';
+import type { ActionSpec } from '../action-spec.ts';
 import type { AdapterSpec, ContractName } from '../adapter.ts';
-import { artifact, attributes, extractable, key, label, mechanism, optionalKey } from './arguments.ts';
+import { artifact, attributes, extractable, key, label, mechanism, optionalKey, permanent } from './arguments.ts';
 import { CREATES_KEY, UNWRAP_KEY } from './create-object.ts';
 import { EXPORT_PUBLIC_KEY } from './export-public-key.ts';
 import { allowLost } from './lost-restrictions.ts';
 import { REQUIRE_ATTRIBUTE } from './require-attribute.ts';
 
-const lasting = (type: OutputSpec['type'], description: string): OutputSpec => ({
-  type,
-  lifetime: 'permanent',
-  description,
-});
-const SPKI_SHA256 = lasting('string', 'SHA-256 of the public key (SPKI), hex');
+const SPKI_SHA256 = permanent('string', 'SHA-256 of the public key (SPKI), hex');
 const wrapping = required({ kind: 'enum', values: ['wrapping'], description: 'The key only wraps or unwraps' });
 
 export const DELETE_KEY = {
@@ -51,7 +46,7 @@ export const IMPORT_PUBLIC_KEY = {
   summary: 'Create a wrapping key from a public key',
   effect: 'create',
   input: object({ 'public-key': artifact(isPublicKey, 'The public key (RSA)'), label, purpose: wrapping }),
-  outputs: { key: lasting('key', 'The public key on this device'), spki_sha256: SPKI_SHA256 },
+  outputs: { key: permanent('key', 'The public key on this device'), spki_sha256: SPKI_SHA256 },
   undo: CREATES_KEY.undo,
 } as const;
 
@@ -100,8 +95,8 @@ export const GENERATE_RSA_KEY_PAIR = {
     ),
   }),
   outputs: {
-    public_key: lasting('key', 'The public key'),
-    private_key: lasting('key', 'The private key'),
+    public_key: permanent('key', 'The public key'),
+    private_key: permanent('key', 'The private key'),
     spki_sha256: SPKI_SHA256,
   },
   undo: [{ action: 'delete-key', argument: 'key', output: 'private_key' }],

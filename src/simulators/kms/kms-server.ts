@@ -4,8 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { LOOPBACK, listen } from '../listen.ts';
 import type { KmsService } from './kms-service.ts';
 import { jsonResponse } from './service-error.ts';
 
@@ -38,7 +37,6 @@ export class DroppedConnection extends Error {
   }
 }
 
-const LOOPBACK = '127.0.0.1';
 const MAX_BODY_BYTES = 1 << 20;
 const HEADERS_TIMEOUT_MS = 10_000;
 const REQUEST_TIMEOUT_MS = 30_000;
@@ -73,20 +71,8 @@ export async function serveKms(service: KmsService, options: KmsServerOptions): 
     (incoming, outgoing) => void exchange(service, incoming, outgoing),
   );
   server.maxConnections = MAX_CONNECTIONS;
-  await listen(server, options.port);
-  const { port } = server.address() as AddressInfo;
+  const port = await listen(server, options.port);
   return { url: `http://${LOOPBACK}:${port}`, close: () => close(server) };
-}
-
-function listen(server: Server, port: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once('error', (cause: NodeJS.ErrnoException) => {
-      const why = cause.code === 'EADDRINUSE' ? 'it is in use' : (cause.code ?? 'unknown reason');
-      const hint = 'Choose another with --port, or leave it out to get a free one.';
-      reject(new KeyferryError('usage', `Port ${port} cannot be listened on: ${why}.`, { cause, hint }));
-    });
-    server.listen(port, LOOPBACK, resolve);
-  });
 }
 
 function close(server: Server): Promise<void> {

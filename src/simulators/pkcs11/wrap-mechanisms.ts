@@ -7,6 +7,7 @@ import { encryptGcm, gcmParameter, unwrapGcm } from './aes-gcm.ts';
 import { cbc, initialisationVector } from './block-cipher.ts';
 import type { CryptoPool } from './crypto-pool.ts';
 import { refuse } from './direct-cryptoki.ts';
+import type { CryptoInput } from './encrypt-and-sign.ts';
 import type { MechanismRow } from './mechanism-table.ts';
 import type { Refusals } from './personality.ts';
 import { modulusBytes, oaepEncrypt, oaepHash, pkcs1Encrypt } from './rsa-encryption.ts';
@@ -15,16 +16,8 @@ import { asymmetricKey, type SimulatedObject } from './simulated-object.ts';
 /** The AES key of CKM_RSA_AES_KEY_WRAP, which wraps one key only. */
 const ONE_TIME_KEY_BYTES = 32;
 
-export interface WrapInput {
-  readonly row: MechanismRow;
-  readonly mechanism: Mechanism;
-  readonly key: SimulatedObject;
-  readonly data: Uint8Array;
-  readonly refusals: Refusals;
-}
-
 /** Refuses with the personality's `payloadSize` if the payload does not fit the mechanism. */
-export function wrapPayload({ row, mechanism, key, data, refusals }: WrapInput): Uint8Array {
+export function wrapPayload({ row, mechanism, key, data, refusals }: CryptoInput): Uint8Array {
   return wrapOrNull(row, mechanism, key, data, refusals) ?? refuse(refusals.payloadSize);
 }
 
@@ -70,7 +63,7 @@ function wrapOrNull(
  * Refuses with the personality's `unwrap` if decryption fails, and with CKR_WRAPPED_KEY_LEN_RANGE if the length cannot
  * be that of a wrapped key.
  */
-export async function unwrapPayload(input: WrapInput, pool: CryptoPool): Promise<Uint8Array> {
+export async function unwrapPayload(input: CryptoInput, pool: CryptoPool): Promise<Uint8Array> {
   const { row, mechanism, key, data, refusals } = input;
   if (row.operation === 'rsa-oaep' || row.operation === 'rsa-pkcs') {
     if (data.length !== modulusBytes(key)) refuse(CKR.WRAPPED_KEY_LEN_RANGE);
@@ -94,7 +87,7 @@ export async function unwrapPayload(input: WrapInput, pool: CryptoPool): Promise
   return unwrapSymmetric(input) ?? refuse(refusals.unwrap);
 }
 
-function unwrapSymmetric({ row, mechanism, key, data }: WrapInput): Uint8Array | null {
+function unwrapSymmetric({ row, mechanism, key, data }: CryptoInput): Uint8Array | null {
   switch (row.operation) {
     case 'aes-kw':
       return unwrapKw(key.material, data);

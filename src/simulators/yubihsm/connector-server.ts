@@ -4,12 +4,11 @@
  * supported.
  */
 import { randomUUID } from 'node:crypto';
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { LOOPBACK, listen } from '../listen.ts';
 import { DroppedReply } from './faults.ts';
 import type { SimulatedYubiHsm } from './simulated-yubihsm.ts';
 
-const ADDRESS = '127.0.0.1';
 const SHORTEST_MESSAGE = 3;
 const LONGEST_MESSAGE = 3139;
 /** The longest time for one request, headers and body. */
@@ -40,32 +39,18 @@ export async function serveConnector(device: ServedDevice, { port }: ConnectorOp
   });
   server.maxConnections = MAX_CONNECTIONS;
   const bound = await listen(server, port);
-  const status = device.status(ADDRESS, bound);
+  const status = device.status(LOOPBACK, bound);
   server.on('request', (request, response) => {
     respond({ device, status, request, response }).catch(() => answer(response, 500));
   });
   return {
-    url: `http://${ADDRESS}:${bound}`,
+    url: `http://${LOOPBACK}:${bound}`,
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());
         server.closeAllConnections();
       }),
   };
-}
-
-function listen(server: Server, port: number): Promise<number> {
-  return new Promise((resolve, reject) => {
-    server.once('error', (cause: NodeJS.ErrnoException) => {
-      const why = cause.code === 'EADDRINUSE' ? 'it is in use' : (cause.code ?? 'unknown reason');
-      const hint = 'Choose another with --port, or leave it out to get a free one.';
-      reject(new KeyferryError('usage', `Port ${port} cannot be listened on: ${why}.`, { cause, hint }));
-    });
-    server.listen(port, ADDRESS, () => {
-      const bound = server.address();
-      resolve(typeof bound === 'object' && bound !== null ? bound.port : port);
-    });
-  });
 }
 
 interface Exchange {

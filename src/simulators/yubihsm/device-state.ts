@@ -6,7 +6,7 @@
 
 import { LOG_PLACES, type LogEntry } from '../../adapters/yubihsm/commands/audit-log.ts';
 import { ALGORITHM } from '../../adapters/yubihsm/wire/algorithms.ts';
-import { OBJECT_TYPE, type ObjectInfo } from '../../adapters/yubihsm/wire/objects.ts';
+import { OBJECT_TYPE, type ObjectHeader, type ObjectInfo } from '../../adapters/yubihsm/wire/objects.ts';
 import { StateFile } from '../state-file.ts';
 
 /**
@@ -14,16 +14,10 @@ import { StateFile } from '../state-file.ts';
  * without the delegated capabilities. All other forms are derived from it: RSA: p|q|dp|dq|qinv|n. EC: d|x|y. HMAC: both
  * padded blocks. Ed25519: scalar|prefix|point, and the seed if it is known.
  */
-export interface StoredObject {
+export interface StoredObject extends ObjectHeader {
   readonly type: number;
-  readonly id: number;
-  /** Without padding. */
-  readonly label: Uint8Array;
-  readonly domains: number;
-  readonly capabilities: bigint;
   /** 0n for types without delegated capabilities. */
   readonly delegated: bigint;
-  readonly algorithm: number;
   readonly sequence: number;
   readonly origin: number;
   readonly material: Uint8Array;

@@ -6,7 +6,7 @@
 
 import type { ActionResult } from '../../../device/adapter.ts';
 import { ABSENT, done } from '../../../device/kit/action.ts';
-import { artifact, key } from '../../../device/kit/arguments.ts';
+import { artifact, key, permanent } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { isImportParameters } from '../../../keys/import-parameters.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
@@ -77,12 +77,8 @@ async function confirm(
 const PROOF = {
   effect: 'change',
   outputs: {
-    method: { type: 'string', lifetime: 'permanent', description: 'same-material re-import' },
-    strength: {
-      type: 'string',
-      lifetime: 'permanent',
-      description: 'strong. none if the service is not AWS and may accept any material',
-    },
+    method: permanent('string', 'same-material re-import'),
+    strength: permanent('string', 'strong. none if the service is not AWS and may accept any material'),
   },
   role: { kind: 'prove', method: 'method', strength: 'strength' },
 } as const;

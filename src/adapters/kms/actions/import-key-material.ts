@@ -6,7 +6,7 @@ import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { OutputSpec } from '../../../device/action-spec.ts';
 import type { ActionCall, ActionResult, Finding, Reconciliation, Violation } from '../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/kit/action.ts';
-import { artifact, key } from '../../../device/kit/arguments.ts';
+import { artifact, key, permanent } from '../../../device/kit/arguments.ts';
 import { allowLost } from '../../../device/kit/lost-restrictions.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { isImportParameters } from '../../../keys/import-parameters.ts';
@@ -164,12 +164,8 @@ export const IMPORT_FIELDS = {
 } as const;
 
 export const IMPORT_OUTPUTS: Readonly<Record<string, OutputSpec>> = {
-  key: { type: 'key', lifetime: 'permanent', description: 'The KMS key, ready for use' },
-  key_material_id: {
-    type: 'string',
-    lifetime: 'permanent',
-    description: 'Id of the key material. Only for symmetric keys',
-  },
+  key: permanent('key', 'The KMS key, ready for use'),
+  key_material_id: permanent('string', 'Id of the key material. Only for symmetric keys'),
 };
 
 /** Sends an import that `checkImport` has accepted, once, and waits until the key shows the material. */

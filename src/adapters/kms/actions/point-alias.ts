@@ -6,7 +6,7 @@
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { ActionResult } from '../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, done, markerOf, note } from '../../../device/kit/action.ts';
-import { key } from '../../../device/kit/arguments.ts';
+import { key, permanent } from '../../../device/kit/arguments.ts';
 import { isLater } from '../../../device/kit/check-arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { type LastingArgsOf, object, optional, required } from '../../../schema/shape.ts';
@@ -88,12 +88,8 @@ export const pointAlias = kmsAction({
     effect: 'create',
     input,
     outputs: {
-      alias: { type: 'string', lifetime: 'permanent', description: 'The alias' },
-      previous: {
-        type: 'string',
-        lifetime: 'permanent',
-        description: 'Id of the previous key. Empty if the alias is new',
-      },
+      alias: permanent('string', 'The alias'),
+      previous: permanent('string', 'Id of the previous key. Empty if the alias is new'),
       cut_over: CUT_OVER,
     },
     unique: ['alias'],

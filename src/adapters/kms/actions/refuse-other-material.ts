@@ -7,7 +7,7 @@ import { constants, createPublicKey, publicEncrypt, randomBytes } from 'node:cry
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { ActionResult } from '../../../device/adapter.ts';
 import { ABSENT, done } from '../../../device/kit/action.ts';
-import { key } from '../../../device/kit/arguments.ts';
+import { key, permanent } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
@@ -95,11 +95,7 @@ export const refuseOtherMaterial = kmsAction({
     effect: 'change',
     input: object({ key: key('A symmetric or HMAC key that has its key material') }),
     outputs: {
-      refusal: {
-        type: 'artifact',
-        lifetime: 'permanent',
-        description: 'The result of this check, for the argument control of confirm-material',
-      },
+      refusal: permanent('artifact', 'The result of this check, for the argument control of confirm-material'),
     },
     deviceCalls: { DescribeKey: 1, GetParametersForImport: 1, ImportKeyMaterial: 1 },
   },

@@ -15,12 +15,7 @@ import { object } from '../../../schema/shape.ts';
 import type { Packed } from '../key-index.ts';
 import type { Parcel } from '../parcel.ts';
 import { parcelAction } from './parcel-action.ts';
-
-const refTo = (parcel: Parcel, { record }: Packed): KeyRef => ({
-  kind: 'key',
-  device: parcel.name,
-  locator: record.locator,
-});
+import { refTo } from './put-key.ts';
 
 /** Returns the file that has the object as it is now, or undefined. */
 function fileWith(parcel: Parcel, { locator, record }: KeyRef): Packed | undefined {

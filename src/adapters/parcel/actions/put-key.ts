@@ -130,7 +130,7 @@ function whyAnotherFile(parcel: Parcel, like: KeyRef): string | null {
     : `${parcel.name} has a key with this name that cannot be compared from this state directory, so its file stays and this key gets another`;
 }
 
-const refTo = (parcel: Parcel, { record }: Packed): KeyRef => ({
+export const refTo = (parcel: Parcel, { record }: Packed): KeyRef => ({
   kind: 'key',
   device: parcel.name,
   locator: record.locator,

@@ -8,7 +8,7 @@
 import { X509Certificate } from 'node:crypto';
 import type { ActionResult, Violation } from '../../../device/adapter.ts';
 import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
-import { artifact, key } from '../../../device/kit/arguments.ts';
+import { artifact, key, permanent } from '../../../device/kit/arguments.ts';
 import { certificateFindings, certificateOutputs, certificatesInWords } from '../../../device/kit/companions.ts';
 import { EXPORT_CERTIFICATES } from '../../../device/kit/contracts.ts';
 import { type Certificate, type Certificates, isCertificates } from '../../../formats/certificates/certificates.ts';
@@ -150,12 +150,10 @@ export const importCertificates = pkcs11Action({
       like: key('The key that they belong to. They get its id'),
     }),
     outputs: {
-      imported: {
-        type: 'map',
-        lifetime: 'permanent',
-        description:
-          'The new certificates. Pass it to delete-certificates to undo the import. Absent if none was missing',
-      },
+      imported: permanent(
+        'map',
+        'The new certificates. Pass it to delete-certificates to undo the import. Absent if none was missing',
+      ),
     },
     undo: [{ action: 'delete-certificates', argument: 'imported', output: 'imported' }],
   },

@@ -5,7 +5,7 @@
 
 import type { Violation } from '../../../device/adapter.ts';
 import { done } from '../../../device/kit/action.ts';
-import { artifact, id, label } from '../../../device/kit/arguments.ts';
+import { artifact, id, label, permanent } from '../../../device/kit/arguments.ts';
 import { labelHex } from '../../../keys/key-record.ts';
 import { isPublicKey, type PublicKey, rsaFromSpki, spkiFromPem, spkiSha256 } from '../../../keys/public-key.ts';
 import { object, required } from '../../../schema/shape.ts';
@@ -37,12 +37,8 @@ export const importPublicKey = pkcs11Creation({
       id,
     }),
     outputs: {
-      key: { type: 'key', lifetime: 'permanent', description: 'The public key on this device' },
-      spki_sha256: {
-        type: 'string',
-        lifetime: 'permanent',
-        description: 'SHA-256 of the key as the device shows it, hex',
-      },
+      key: permanent('key', 'The public key on this device'),
+      spki_sha256: permanent('string', 'SHA-256 of the key as the device shows it, hex'),
     },
     undo: [{ action: 'delete-key', argument: 'key', output: 'key' }],
   },

@@ -6,6 +6,7 @@
  */
 
 import { type Action, block, done, note } from '../../../device/kit/action.ts';
+import { permanent } from '../../../device/kit/arguments.ts';
 import { planArguments } from '../../../device/kit/check-arguments.ts';
 import type { ErrorCode } from '../../../errors/codes.ts';
 import { BACKUP_MARK } from '../../../keys/backup-mark.ts';
@@ -209,14 +210,13 @@ export function keyPairAction<Input extends ObjectShape>(action: PairAction<Inpu
       summary,
       input,
       outputs: {
-        public_key: { type: 'key', lifetime: 'permanent', description: 'The public key' },
-        private_key: { type: 'key', lifetime: 'permanent', description: 'The private key' },
-        spki_sha256: { type: 'string', lifetime: 'permanent', description: 'SHA-256 of the public key (SPKI), hex' },
-        is_marked: {
-          type: 'bool',
-          lifetime: 'permanent',
-          description: 'Whether the device marks pairs that it generates as its own (CKA_LOCAL); for wrapping pairs',
-        },
+        public_key: permanent('key', 'The public key'),
+        private_key: permanent('key', 'The private key'),
+        spki_sha256: permanent('string', 'SHA-256 of the public key (SPKI), hex'),
+        is_marked: permanent(
+          'bool',
+          'Whether the device marks pairs that it generates as its own (CKA_LOCAL); for wrapping pairs',
+        ),
       },
       undo: [
         { action: 'delete-key', argument: 'key', output: 'private_key' },

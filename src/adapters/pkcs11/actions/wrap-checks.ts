@@ -9,7 +9,7 @@ import { oaepCapacity } from '../../../keys/wrap-mechanism.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
 import { UNTRUSTED, whyStaying } from '../objects/key-record.ts';
 import { inWords } from '../objects/locate.ts';
-import { curveVerdict, privateKeyVerdict } from '../probes/private-key-probe.ts';
+import { curveVerdict, privateKeyVerdict, untestedKwp } from '../probes/private-key-probe.ts';
 import type { ResolvedWrap } from '../probes/wrap-probe.ts';
 import type { Token } from '../token.ts';
 
@@ -83,13 +83,7 @@ async function refusesCurve(token: Token, wrap: ResolvedWrap, curve: NamedCurve)
   const listed = token.profile.wrap['aes-kwp']?.numbers.find((number) => token.mechanisms.has(number));
   const type = wrap.keyWrap?.type ?? listed;
   if (type === undefined || curve === 'P-256') return false;
-  const underAes = {
-    name: 'aes-kwp',
-    kind: 'aes-kwp',
-    mechanism: { type },
-    valueLenOnUnwrap: false,
-    isProven: false,
-  } as const;
+  const underAes = untestedKwp(type);
   return (
     (await curveVerdict(token, underAes, curve)) === 'refuses' &&
     (await curveVerdict(token, underAes, 'P-256')) === 'wraps'

@@ -7,7 +7,7 @@
  * object.
  */
 import { type CallOutcome, KeyferryError } from '../../../errors/keyferry-error.ts';
-import { boolAttribute, boolOf, ulongAttribute } from '../module/attribute-codec.ts';
+import { boolAttribute, boolAttributes, boolOf, ulongAttribute } from '../module/attribute-codec.ts';
 import { asKeyferryError, isDoubtful, isNotLoggedIn, isSessionGone, isTemplateRefusal } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKM, CKO, CKR } from '../module/constants.ts';
 import { type Attribute, type Cryptoki, CryptokiError, type Handle, type SlotId } from '../module/cryptoki.ts';
@@ -67,9 +67,7 @@ const PRIVATE_SESSION_KEY: readonly Attribute[] = [
   ulongAttribute(CKA.CLASS, CKO.SECRET_KEY),
   ulongAttribute(CKA.KEY_TYPE, CKK.AES),
   ulongAttribute(CKA.VALUE_LEN, 32),
-  boolAttribute(CKA.TOKEN, false),
-  boolAttribute(CKA.PRIVATE, true),
-  boolAttribute(CKA.ENCRYPT, true),
+  ...boolAttributes({ TOKEN: false, PRIVATE: true, ENCRYPT: true }),
 ];
 
 /** A module's own handles have 64 bits. The bits above hold the number of the login, which is 0 for the first one. */

@@ -93,3 +93,16 @@ export const hexOf = (bytes: Uint8Array | null): string =>
   bytes === null || bytes.length === 0 ? '' : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('hex');
 
 export const bytesOf = (hex: string): Uint8Array => new Uint8Array(Buffer.from(hex, 'hex'));
+
+type Flags = Readonly<Partial<Record<keyof typeof CKA, boolean>>>;
+
+/** The attributes keep their order, which matters to some modules. */
+export const boolAttributes = (flags: Flags): Attribute[] =>
+  Object.entries(flags).map(([name, value]) => boolAttribute(CKA[name as keyof Flags], value));
+
+/** Returns the template of a key that the device does not store. */
+export const sessionKeyTemplate = (cko: number, ckk: number, flags: Omit<Flags, 'TOKEN'> = {}): Attribute[] => [
+  ulongAttribute(CKA.CLASS, cko),
+  ulongAttribute(CKA.KEY_TYPE, ckk),
+  ...boolAttributes({ TOKEN: false, ...flags }),
+];

@@ -7,7 +7,7 @@
 import type { Violation } from '../../../device/adapter.ts';
 import { parametersOf } from '../../../keys/curve.ts';
 import type { NamedCurve } from '../../../keys/key-record.ts';
-import { boolAttribute, boolOf } from '../module/attribute-codec.ts';
+import { boolAttribute, boolAttributes, boolOf } from '../module/attribute-codec.ts';
 import { CKA, CKM } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import { attempt, discard } from '../probes/wrap-probe.ts';
@@ -51,12 +51,7 @@ export async function makeSessionPair(
       session,
       { type },
       [boolAttribute(CKA.TOKEN, false), { type: CKA.EC_PARAMS, value: parametersOf(curve) }],
-      [
-        boolAttribute(CKA.TOKEN, false),
-        boolAttribute(CKA.PRIVATE, true),
-        boolAttribute(CKA.SENSITIVE, true),
-        boolAttribute(CKA.EXTRACTABLE, true),
-      ],
+      boolAttributes({ TOKEN: false, PRIVATE: true, SENSITIVE: true, EXTRACTABLE: true }),
     ),
   );
 }

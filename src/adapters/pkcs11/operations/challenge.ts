@@ -6,8 +6,8 @@
 import { createCipheriv } from 'node:crypto';
 import type { ChallengeKind } from '../../../device/adapter.ts';
 import { PROBE_BLOCKS } from '../../../keys/fingerprint.ts';
-import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
-import { CKA, CKK, CKM, CKO, CKR } from '../module/constants.ts';
+import { sessionKeyTemplate } from '../module/attribute-codec.ts';
+import { CKK, CKM, CKO, CKR } from '../module/constants.ts';
 import { CryptokiError, type Handle } from '../module/cryptoki.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
 import type { Token } from '../token.ts';
@@ -60,12 +60,7 @@ export async function answerChallenge(
       return Buffer.compare(opened, request.data) === 0;
     }
     if (facts.attributes.unwrap !== true || facts.type !== 'aes' || keyWrap === undefined) return null;
-    const template = [
-      ulongAttribute(CKA.CLASS, CKO.SECRET_KEY),
-      ulongAttribute(CKA.KEY_TYPE, CKK.AES),
-      boolAttribute(CKA.TOKEN, false),
-      boolAttribute(CKA.ENCRYPT, true),
-    ];
+    const template = sessionKeyTemplate(CKO.SECRET_KEY, CKK.AES, { ENCRYPT: true });
     let opened: Handle;
     try {
       opened = await pool.use((session) =>

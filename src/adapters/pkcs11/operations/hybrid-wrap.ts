@@ -8,7 +8,7 @@
 import type { ErrorCode, ErrorScope } from '../../../errors/codes.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyAttributes } from '../../../keys/key-record.ts';
-import { boolAttribute, CKA_OF, CKO_OF, ulongAttribute } from '../module/attribute-codec.ts';
+import { boolAttribute, CKA_OF, CKO_OF, sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
 import { asKeyferryError, hadNoEffect, isGone, isUndecryptable, isUnexplained } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKM, ckrName } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle, type Mechanism } from '../module/cryptoki.ts';
@@ -21,9 +21,7 @@ const ONE_USE_BYTES = 32;
 /** An ephemeral key that could decrypt, or leave the device in plaintext, would give the payload away. */
 const oneUseTemplate = (uses: KeyAttributes, required: readonly Attribute[] = []): Template => ({
   required: [
-    ulongAttribute(CKA.CLASS, CKO_OF.secret),
-    ulongAttribute(CKA.KEY_TYPE, CKK.AES),
-    boolAttribute(CKA.TOKEN, false),
+    ...sessionKeyTemplate(CKO_OF.secret, CKK.AES),
     ...Object.entries({
       private: true,
       sensitive: true,

@@ -17,7 +17,7 @@ import {
 import { barePoint, ecFromSpki } from '../../../keys/curve.ts';
 import { PROBE_BLOCKS } from '../../../keys/fingerprint.ts';
 import { newKeyPair } from '../../../keys/new-key-pair.ts';
-import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
+import { sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA, CKK, CKM, CKO, CKR } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
@@ -73,12 +73,7 @@ const byDecryption: Proof = async (token, { handle, type, attributes }, publicKe
   return data.equals(opened);
 };
 
-const SESSION_KEY = [
-  ulongAttribute(CKA.CLASS, CKO.SECRET_KEY),
-  ulongAttribute(CKA.KEY_TYPE, CKK.AES),
-  boolAttribute(CKA.TOKEN, false),
-  boolAttribute(CKA.ENCRYPT, true),
-];
+const SESSION_KEY = sessionKeyTemplate(CKO.SECRET_KEY, CKK.AES, { ENCRYPT: true });
 const SESSION_KEY_BYTES = 32;
 
 /**

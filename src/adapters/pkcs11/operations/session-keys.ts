@@ -5,7 +5,7 @@
  */
 import { createCipheriv } from 'node:crypto';
 import { PROBE_SESSION_KEY } from '../../../keys/fingerprint.ts';
-import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
+import { boolAttribute, sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA, CKK, CKM, CKO } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
 import { wrapBlocks } from '../probes/key-wrap-format.ts';
@@ -18,11 +18,7 @@ import type { Token } from '../token.ts';
  */
 export type SessionKeyWay = 'create' | 'unwrap';
 
-const AES_SESSION_KEY: readonly Attribute[] = [
-  ulongAttribute(CKA.CLASS, CKO.SECRET_KEY),
-  ulongAttribute(CKA.KEY_TYPE, CKK.AES),
-  boolAttribute(CKA.TOKEN, false),
-];
+const AES_SESSION_KEY: readonly Attribute[] = sessionKeyTemplate(CKO.SECRET_KEY, CKK.AES);
 
 /** Returns null if the device refuses both ways. */
 export async function findSessionKeyWay(token: Token): Promise<SessionKeyWay | null> {

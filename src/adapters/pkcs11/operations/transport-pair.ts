@@ -1,6 +1,6 @@
 /** The session key pair under which this process encrypts keys for a token, such as the temporary key of a probe. */
 import { createPublicKey, type KeyObject } from 'node:crypto';
-import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
+import { boolAttribute, boolAttributes, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import { spkiAt } from '../objects/public-half.ts';
@@ -30,15 +30,15 @@ async function makePair(token: Token): Promise<SessionPair> {
         ulongAttribute(CKA.MODULUS_BITS, TRANSPORT_BITS),
         { type: CKA.PUBLIC_EXPONENT, value: new Uint8Array([1, 0, 1]) },
       ],
-      [
-        boolAttribute(CKA.TOKEN, false),
-        boolAttribute(CKA.PRIVATE, true),
-        boolAttribute(CKA.SENSITIVE, true),
-        boolAttribute(CKA.EXTRACTABLE, false),
-        boolAttribute(CKA.DECRYPT, false),
-        boolAttribute(CKA.SIGN, false),
-        boolAttribute(CKA.UNWRAP, true),
-      ],
+      boolAttributes({
+        TOKEN: false,
+        PRIVATE: true,
+        SENSITIVE: true,
+        EXTRACTABLE: false,
+        DECRYPT: false,
+        SIGN: false,
+        UNWRAP: true,
+      }),
     ),
   );
   const spki = Buffer.from(await spkiAt(token, publicKey, 'public'));

@@ -70,6 +70,15 @@ export function curveVerdict(token: Token, wrap: ResolvedWrap, curve: NamedCurve
   return CURVES.get(token, `${wrap.name}/${curve}`, () => probeCurve(token, wrap, curve));
 }
 
+/** Describes AES key wrap with padding by a number that the device lists. */
+export const untestedKwp = (type: number): ResolvedWrap => ({
+  name: 'aes-kwp',
+  kind: 'aes-kwp',
+  mechanism: { type },
+  valueLenOnUnwrap: false,
+  isProven: false,
+});
+
 /**
  * Says whether private keys are exportable from a device on which a policy decides, such as the partition policy
  * "private key wrapping" of a Luna. Returns null if they may, otherwise the reason.
@@ -80,14 +89,7 @@ export async function privateKeyPolicy(token: Token): Promise<string | null> {
   // A playbook may not need this mechanism, so token.abilities.wrap may lack it.
   const type = token.profile.wrap['aes-kwp']?.numbers.find((number) => token.mechanisms.has(number));
   if (byPolicy !== true || type === undefined) return reason;
-  const wrap = {
-    name: 'aes-kwp',
-    kind: 'aes-kwp',
-    mechanism: { type },
-    valueLenOnUnwrap: false,
-    isProven: false,
-  } as const;
-  const verdict = await curveVerdict(token, wrap, 'P-256');
+  const verdict = await curveVerdict(token, untestedKwp(type), 'P-256');
   if (verdict === 'unknown')
     return 'keyferry could not test whether a policy of the device allows the export of private keys';
   return verdict === 'wraps' ? null : reason;

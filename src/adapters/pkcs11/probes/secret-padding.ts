@@ -4,7 +4,7 @@
  * this, because HMAC pads short keys with zero bytes itself. So the device wraps a temporary secret, once for each
  * mechanism, before it wraps the first secret that it might pad.
  */
-import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
+import { boolAttribute, sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
 import { isUnable } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKM, CKO } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';
@@ -61,11 +61,7 @@ function verdictFor(token: Token, wrap: ResolvedWrap): Promise<Verdict> {
 const PROBE_BYTES = 36;
 
 const sessionSecret = (keyType: number, more: readonly Attribute[]): readonly Attribute[] => [
-  ulongAttribute(CKA.CLASS, CKO.SECRET_KEY),
-  ulongAttribute(CKA.KEY_TYPE, keyType),
-  boolAttribute(CKA.TOKEN, false),
-  boolAttribute(CKA.PRIVATE, true),
-  boolAttribute(CKA.SENSITIVE, true),
+  ...sessionKeyTemplate(CKO.SECRET_KEY, keyType, { PRIVATE: true, SENSITIVE: true }),
   ...more,
 ];
 

@@ -5,7 +5,7 @@
 import { createCipheriv, generateKeyPair, randomBytes } from 'node:crypto';
 import { promisify } from 'node:util';
 import type { KeyRecord } from '../../../keys/key-record.ts';
-import { boolAttribute, CKO_OF, ckkOf, ulongAttribute } from '../module/attribute-codec.ts';
+import { CKO_OF, ckkOf, sessionKeyTemplate } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';
 import { createSessionKey } from '../operations/session-keys.ts';
@@ -62,11 +62,7 @@ export async function withTrialKey<T>(
     );
     const bytes = Buffer.concat([cipher.update(material), cipher.final()]);
     const required = [
-      ulongAttribute(CKA.CLASS, CKO_OF[kind.class]),
-      ulongAttribute(CKA.KEY_TYPE, ckk),
-      boolAttribute(CKA.TOKEN, false),
-      boolAttribute(CKA.PRIVATE, true),
-      boolAttribute(CKA.SENSITIVE, true),
+      ...sessionKeyTemplate(CKO_OF[kind.class], ckk, { PRIVATE: true, SENSITIVE: true }),
       ...attributes,
     ];
     const payload = { class: kind.class, type: kind.type, bits: kind.bits };

@@ -10,7 +10,7 @@ import { generateOnCurve } from '../../../keys/curve.ts';
 import type { NamedCurve } from '../../../keys/key-record.ts';
 import { CURVE_BY_ALGORITHM, CURVE_PARAMETERS, kindOnCurve } from '../../../keys/key-types.ts';
 import type { WrappedPayload } from '../../../keys/wrapped-key.ts';
-import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
+import { boolAttribute, sessionKeyTemplate } from '../module/attribute-codec.ts';
 import { asKeyferryError, isUnexplained } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKO } from '../module/constants.ts';
 import { numbersOfCurve } from '../objects/key-algorithms.ts';
@@ -51,12 +51,7 @@ function refusalOf(token: Token, wrap: ResolvedWrap, kind: Kind): Promise<string
 
 async function temporaryKey(kind: Kind): Promise<{ bytes: Buffer; payload: WrappedPayload; template: Template }> {
   const templateOf = (cko: number, ckk: number, use: number): Template => ({
-    required: [
-      ulongAttribute(CKA.CLASS, cko),
-      ulongAttribute(CKA.KEY_TYPE, ckk),
-      boolAttribute(CKA.TOKEN, false),
-      boolAttribute(use, true),
-    ],
+    required: [...sessionKeyTemplate(cko, ckk), boolAttribute(use, true)],
     optional: [],
   });
   if (kind === 'aes') {

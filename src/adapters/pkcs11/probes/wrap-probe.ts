@@ -19,7 +19,7 @@ import { promisify } from 'node:util';
 import { allOf } from '../../../device/in-parallel.ts';
 import { PROBE_BLOCKS } from '../../../keys/fingerprint.ts';
 import { WRAP_MECHANISMS, type WrapMechanism, type WrapMechanismName } from '../../../keys/wrap-mechanism.ts';
-import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
+import { boolAttribute, boolAttributes, sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA, CKF_MECHANISM, CKK, CKM, CKO } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle, type Mechanism } from '../module/cryptoki.ts';
 import { withRetry } from '../module/retried-reads.ts';
@@ -99,10 +99,7 @@ export const prepareProbePair = (): void => void probePair().catch(() => undefin
 export function wrappingKeyTemplate(publicKey: KeyObject): readonly Attribute[] {
   const { n = '', e = '' } = publicKey.export({ format: 'jwk' });
   return [
-    ulongAttribute(CKA.CLASS, CKO.PUBLIC_KEY),
-    ulongAttribute(CKA.KEY_TYPE, CKK.RSA),
-    boolAttribute(CKA.TOKEN, false),
-    boolAttribute(CKA.WRAP, true),
+    ...sessionKeyTemplate(CKO.PUBLIC_KEY, CKK.RSA, { WRAP: true }),
     { type: CKA.MODULUS, value: new Uint8Array(Buffer.from(n, 'base64url')) },
     { type: CKA.PUBLIC_EXPONENT, value: new Uint8Array(Buffer.from(e, 'base64url')) },
   ];
@@ -279,11 +276,7 @@ class WrapProbe {
   }
 
   async #format(mechanism: Mechanism): Promise<KeyWrapFormat | 'none' | 'unknown'> {
-    this.#kek ??= this.#generate([
-      boolAttribute(CKA.WRAP, true),
-      boolAttribute(CKA.DECRYPT, true),
-      boolAttribute(CKA.EXTRACTABLE, true),
-    ]);
+    this.#kek ??= this.#generate(boolAttributes({ WRAP: true, DECRYPT: true, EXTRACTABLE: true }));
     const kek = await this.#kek;
     const payload = await this.#payloadKey();
     if (kek === null || payload === null) return 'unknown';
@@ -335,9 +328,7 @@ class WrapProbe {
       ulongAttribute(CKA.CLASS, CKO.SECRET_KEY),
       ulongAttribute(CKA.KEY_TYPE, CKK.AES),
       ulongAttribute(CKA.VALUE_LEN, 16),
-      boolAttribute(CKA.TOKEN, false),
-      boolAttribute(CKA.PRIVATE, true),
-      boolAttribute(CKA.SENSITIVE, true),
+      ...boolAttributes({ TOKEN: false, PRIVATE: true, SENSITIVE: true }),
       ...usage,
     ];
     const handle = await attempt(() =>

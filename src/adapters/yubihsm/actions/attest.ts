@@ -4,9 +4,8 @@
  * does not check that Yubico has issued the device's certificate. That check needs Yubico's root certificates.
  */
 import { X509Certificate } from 'node:crypto';
-import type { OutputSpec } from '../../../device/action-spec.ts';
 import { ABSENT, blocks, done } from '../../../device/kit/action.ts';
-import { key, optionalKey } from '../../../device/kit/arguments.ts';
+import { key, optionalKey, permanent } from '../../../device/kit/arguments.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
 import { object } from '../../../schema/shape.ts';
 import { getOpaque, signAttestationCertificate, unpackedCertificate } from '../commands/objects.ts';
@@ -20,12 +19,6 @@ import { idHex } from '../wire/object-names.ts';
 import { domainsText, OBJECT_TYPE, type ObjectInfo, originName } from '../wire/objects.ts';
 import { type YubiHsm, yubihsmAction } from '../yubihsm.ts';
 import { certificateFacts } from './attestation-certificate.ts';
-
-const permanent = (type: OutputSpec['type'], description: string): OutputSpec => ({
-  type,
-  lifetime: 'permanent',
-  description,
-});
 
 function unattestable(info: ObjectInfo): string | null {
   const isAsymmetric = info.type === OBJECT_TYPE['asymmetric-key'] && !isEd25519(info.algorithm);

@@ -5,7 +5,7 @@
  */
 
 import type { ActionSpec } from '../../../device/action-spec.ts';
-import { extractablePair } from '../../../device/kit/arguments.ts';
+import { extractablePair, permanent } from '../../../device/kit/arguments.ts';
 import { CURVES } from '../../../keys/key-record.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
 import { object, required, withDefault } from '../../../schema/shape.ts';
@@ -28,17 +28,9 @@ const PAIR = {
 
 const RESULT: Pick<ActionSpec, 'outputs' | 'undo'> = {
   outputs: {
-    public_key: {
-      type: 'key',
-      lifetime: 'permanent',
-      description: 'The public key. It is deleted together with the private key',
-    },
-    private_key: {
-      type: 'key',
-      lifetime: 'permanent',
-      description: 'The private key, which is the object on the device',
-    },
-    spki_sha256: { type: 'string', lifetime: 'permanent', description: 'SHA-256 of the public key (SPKI), hex' },
+    public_key: permanent('key', 'The public key. It is deleted together with the private key'),
+    private_key: permanent('key', 'The private key, which is the object on the device'),
+    spki_sha256: permanent('string', 'SHA-256 of the public key (SPKI), hex'),
   },
   undo: [{ action: 'delete-key', argument: 'key', output: 'private_key' }],
 };

@@ -5,7 +5,7 @@
  */
 
 import { withName } from '../../../device/kit/action.ts';
-import { artifact } from '../../../device/kit/arguments.ts';
+import { artifact, permanent } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import {
   isPublicKey,
@@ -50,12 +50,8 @@ export const putPublicWrapKey = newObjectAction({
     summary: 'Create a public wrap key, which exports keys',
     input: object({ 'public-key': artifact(isPublicKey, 'The public key (RSA)'), ...NEW_WRAP_KEY }),
     outputs: {
-      key: { type: 'key', lifetime: 'permanent', description: 'The public wrap key on this device' },
-      spki_sha256: {
-        type: 'string',
-        lifetime: 'permanent',
-        description: 'SHA-256 of the key as the device shows it, hex',
-      },
+      key: permanent('key', 'The public wrap key on this device'),
+      spki_sha256: permanent('string', 'SHA-256 of the key as the device shows it, hex'),
     },
     undo: [{ action: 'delete-key', argument: 'key', output: 'key' }],
   },

@@ -4,9 +4,9 @@
  * has them. https://developers.yubico.com/YubiHSM2/Concepts/Logs.html
  */
 
-import type { OutputSpec } from '../../../device/action-spec.ts';
 import type { Finding, Violation } from '../../../device/adapter.ts';
 import { ABSENT, blocks, done, note } from '../../../device/kit/action.ts';
+import { permanent } from '../../../device/kit/arguments.ts';
 import { object, optional, required, withDefault } from '../../../schema/shape.ts';
 import {
   type DeviceLog,
@@ -23,12 +23,6 @@ import { EVIDENCE_COMMANDS, sessionLacks } from '../objects/request-checks.ts';
 import { COMMAND, commandName, deviceErrorName } from '../wire/frame.ts';
 import { idText } from '../wire/object-names.ts';
 import { type YubiHsm, yubihsmAction } from '../yubihsm.ts';
-
-const permanent = (type: OutputSpec['type'], description: string): OutputSpec => ({
-  type,
-  lifetime: 'permanent',
-  description,
-});
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 const objectText = (id: number): string => (id === NO_OBJECT ? '' : idText(id));

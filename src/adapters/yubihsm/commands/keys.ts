@@ -18,36 +18,36 @@ import { COMMAND } from '../wire/frame.ts';
 import { type ObjectHeader, writeObjectHeader } from '../wire/objects.ts';
 import { type Command, decodeCreatedId, KEY_GENERATION_TIMEOUT_MS } from './command.ts';
 
-export const generateAsymmetricKey: Command<ObjectHeader, number> = {
-  code: COMMAND['generate-asymmetric-key'],
+const creation = (name: keyof typeof COMMAND): Omit<Command<ObjectHeader, number>, 'encode'> => ({
+  code: COMMAND[name],
   effect: 'create',
+  decode: (reply, request) => decodeCreatedId(reply, request.id),
+});
+
+export const generateAsymmetricKey: Command<ObjectHeader, number> = {
+  ...creation('generate-asymmetric-key'),
   timeoutMs: KEY_GENERATION_TIMEOUT_MS,
   encode(request) {
     if (!isAsymmetric(request.algorithm)) throw new WireError(`algorithm ${request.algorithm} is not asymmetric`);
     return writeObjectHeader(new ByteWriter(), request).toBytes();
   },
-  decode: (reply, request) => decodeCreatedId(reply, request.id),
 };
 
 export const generateHmacKey: Command<ObjectHeader, number> = {
-  code: COMMAND['generate-hmac-key'],
-  effect: 'create',
+  ...creation('generate-hmac-key'),
   encode(request) {
     if (!isHmac(request.algorithm)) throw new WireError(`algorithm ${request.algorithm} is not HMAC`);
     return writeObjectHeader(new ByteWriter(), request).toBytes();
   },
-  decode: (reply, request) => decodeCreatedId(reply, request.id),
 };
 
 /** `generate-symmetric-key`: generates an AES key on the device (firmware 2.3). */
 export const generateSymmetricKey: Command<ObjectHeader, number> = {
-  code: COMMAND['generate-symmetric-key'],
-  effect: 'create',
+  ...creation('generate-symmetric-key'),
   encode(request) {
     if (!isAes(request.algorithm)) throw new WireError(`algorithm ${request.algorithm} is not AES`);
     return writeObjectHeader(new ByteWriter(), request).toBytes();
   },
-  decode: (reply, request) => decodeCreatedId(reply, request.id),
 };
 
 /** The request of `generate-wrap-key`: generates a wrap key on the device, for AES-CCM or (firmware 2.4) for RSA. */
@@ -56,8 +56,7 @@ export interface GenerateWrapKey extends ObjectHeader {
 }
 
 export const generateWrapKey: Command<GenerateWrapKey, number> = {
-  code: COMMAND['generate-wrap-key'],
-  effect: 'create',
+  ...creation('generate-wrap-key'),
   timeoutMs: KEY_GENERATION_TIMEOUT_MS,
   encode(request) {
     if (!isCcmWrap(request.algorithm) && !isRsa(request.algorithm)) {
@@ -65,7 +64,6 @@ export const generateWrapKey: Command<GenerateWrapKey, number> = {
     }
     return writeObjectHeader(new ByteWriter(), request).u64(request.delegatedCapabilities).toBytes();
   },
-  decode: (reply, request) => decodeCreatedId(reply, request.id),
 };
 
 /** The request of `put-symmetric-key`: puts an AES key on the device (firmware 2.3). */
@@ -74,14 +72,12 @@ export interface PutSymmetricKey extends ObjectHeader {
 }
 
 export const putSymmetricKey: Command<PutSymmetricKey, number> = {
-  code: COMMAND['put-symmetric-key'],
-  effect: 'create',
+  ...creation('put-symmetric-key'),
   encode(request) {
     const length = aesKeyBytes(request.algorithm);
     if (length === undefined) throw new WireError(`algorithm ${request.algorithm} is not AES`);
     return writeObjectHeader(new ByteWriter(), request).fixed(request.key, length, 'the AES key').toBytes();
   },
-  decode: (reply, request) => decodeCreatedId(reply, request.id),
 };
 
 /**
@@ -95,8 +91,7 @@ export interface PutWrapKey extends ObjectHeader {
 }
 
 export const putWrapKey: Command<PutWrapKey, number> = {
-  code: COMMAND['put-wrap-key'],
-  effect: 'create',
+  ...creation('put-wrap-key'),
   encode(request) {
     const length = ccmWrapKeyBytes(request.algorithm) ?? rsaModulusBytes(request.algorithm);
     if (length === undefined) throw new WireError(`algorithm ${request.algorithm} is not one of wrap keys`);
@@ -105,7 +100,6 @@ export const putWrapKey: Command<PutWrapKey, number> = {
       .fixed(request.key, length, 'the wrap key')
       .toBytes();
   },
-  decode: (reply, request) => decodeCreatedId(reply, request.id),
 };
 
 /**
@@ -118,8 +112,7 @@ export interface PutPublicWrapKey extends ObjectHeader {
 }
 
 export const putPublicWrapKey: Command<PutPublicWrapKey, number> = {
-  code: COMMAND['put-public-wrap-key'],
-  effect: 'create',
+  ...creation('put-public-wrap-key'),
   encode(request) {
     const length = rsaModulusBytes(request.algorithm);
     if (length === undefined) throw new WireError(`algorithm ${request.algorithm} is not RSA`);
@@ -128,7 +121,6 @@ export const putPublicWrapKey: Command<PutPublicWrapKey, number> = {
       .fixed(request.modulus, length, 'the RSA modulus')
       .toBytes();
   },
-  decode: (reply, request) => decodeCreatedId(reply, request.id),
 };
 
 /** The request of `encrypt-ecb` and `decrypt-ecb`: AES on the device without padding (firmware 2.3). */

@@ -75,9 +75,9 @@ export function domainsText(mask: number): string {
   return domains.join(',');
 }
 
-/** The first 53 bytes of every command that creates an object. */
+/** Every object has these fields. They are the first 53 bytes of every command that creates an object. */
 export interface ObjectHeader {
-  /** 0: the device chooses the id. */
+  /** In a command, 0 lets the device choose the id. */
   readonly id: number;
   /** Up to 40 bytes, without padding. */
   readonly label: Uint8Array;
@@ -104,18 +104,13 @@ export function readObjectHeader(reader: ByteReader): ObjectHeader {
 }
 
 /** Everything that the device says about one object: the 66 bytes of `get-object-info`. */
-export interface ObjectInfo {
-  readonly capabilities: bigint;
-  readonly id: number;
+export interface ObjectInfo extends ObjectHeader {
   /** The number of bytes that the object occupies, as the device counts them. */
   readonly length: number;
-  readonly domains: number;
   readonly type: number;
-  readonly algorithm: number;
   /** Counts how often an object with this type and id was written. Begins again after 255. */
   readonly sequence: number;
   readonly origin: number;
-  readonly label: Uint8Array;
   readonly delegatedCapabilities: bigint;
 }
 

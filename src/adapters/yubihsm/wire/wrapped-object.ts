@@ -7,18 +7,14 @@
 import { createCipheriv, createDecipheriv } from 'node:crypto';
 import { ecCoordinateBytes, hmacSizes, rsaModulusBytes } from './algorithms.ts';
 import { ByteReader, ByteWriter, WireError } from './bytes.ts';
+import type { ObjectHeader } from './objects.ts';
 
-export interface WrappedObject {
+export interface WrappedObject extends ObjectHeader {
   /** The algorithm of the wrap key, for example `aes256-ccm-wrap`. */
   readonly wrapAlgorithm: number;
-  readonly capabilities: bigint;
-  readonly id: number;
-  readonly domains: number;
   readonly type: number;
-  readonly algorithm: number;
   readonly sequence: number;
   readonly origin: number;
-  readonly label: Uint8Array;
   readonly body: Uint8Array;
 }
 

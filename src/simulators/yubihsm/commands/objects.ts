@@ -6,7 +6,13 @@ import { isAsymmetric, isOpaque, isRsa, isTemplate } from '../../../adapters/yub
 import { type ByteReader, ByteWriter } from '../../../adapters/yubihsm/wire/bytes.ts';
 import { type CapabilityName, deleteCapability } from '../../../adapters/yubihsm/wire/capabilities.ts';
 import { COMMAND, type FirmwareVersion } from '../../../adapters/yubihsm/wire/frame.ts';
-import { encodeObjectInfo, OBJECT_TYPE, ORIGIN, readObjectHeader } from '../../../adapters/yubihsm/wire/objects.ts';
+import {
+  encodeObjectInfo,
+  OBJECT_TYPE,
+  type ObjectHeader,
+  ORIGIN,
+  readObjectHeader,
+} from '../../../adapters/yubihsm/wire/objects.ts';
 import { type CommandContext, type CommandHandler, idReply, NOTHING, refuse } from '../command-context.ts';
 import { hasDelegated, infoOf, type StoredObject } from '../device-state.ts';
 import { publicKeyOf } from '../key-material.ts';
@@ -132,12 +138,7 @@ export function creation(spec: Creation): CommandHandler {
   };
 }
 
-interface Admitted {
-  readonly id: number;
-  readonly label: Uint8Array;
-  readonly domains: number;
-  readonly capabilities: bigint;
-  readonly algorithm: number;
+interface Admitted extends ObjectHeader {
   readonly delegated: bigint;
 }
 

@@ -6,7 +6,7 @@
 import { createCipheriv } from 'node:crypto';
 import { type DataKeyAlgorithmName, dataKeyAlgorithm } from '../../../../formats/encrypted-data/data-key.ts';
 import { PROBE_BLOCKS, PROBE_SESSION_KEY } from '../../../../keys/fingerprint.ts';
-import { boolAttribute, ulongAttribute } from '../../module/attribute-codec.ts';
+import { boolAttribute, sessionKeyTemplate, ulongAttribute } from '../../module/attribute-codec.ts';
 import { CKA, CKF_MECHANISM, CKK, CKM, CKO } from '../../module/constants.ts';
 import type { Attribute, Handle, Mechanism } from '../../module/cryptoki.ts';
 import type { KeyFacts } from '../../objects/key-facts.ts';
@@ -77,11 +77,7 @@ async function isAble(token: Token, direction: Direction, name: string, type: nu
   return (flags & (direction === 'wrap' ? CKF_MECHANISM.WRAP : CKF_MECHANISM.UNWRAP)) !== 0;
 }
 
-const SESSION_KEY: readonly Attribute[] = [
-  ulongAttribute(CKA.CLASS, CKO.SECRET_KEY),
-  ulongAttribute(CKA.KEY_TYPE, CKK.AES),
-  boolAttribute(CKA.TOKEN, false),
-];
+const SESSION_KEY: readonly Attribute[] = sessionKeyTemplate(CKO.SECRET_KEY, CKK.AES);
 
 /**
  * A throw-away key wraps or unwraps a data key whose value is known, and the result is compared. Returns null if the

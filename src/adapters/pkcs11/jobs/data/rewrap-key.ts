@@ -13,7 +13,7 @@ import { isPublicKey, spkiFromPem } from '../../../../keys/public-key.ts';
 import { isWrappedKey, type WrappedKey } from '../../../../keys/wrapped-key.ts';
 import { type ArgsOf, object, optional, required } from '../../../../schema/shape.ts';
 import { wrappingFacts } from '../../actions/wrap-key.ts';
-import { boolAttribute, bytesOf, ckkOf, hexOf, ulongAttribute } from '../../module/attribute-codec.ts';
+import { boolAttribute, bytesOf, ckkOf, hexOf, sessionKeyTemplate } from '../../module/attribute-codec.ts';
 import { isUndecryptable, isUnexplained } from '../../module/ckr-errors.ts';
 import { confirmed } from '../../module/confirmed-failure.ts';
 import { CKA, CKK, CKM, CKO, CKR } from '../../module/constants.ts';
@@ -71,12 +71,7 @@ async function mechanismOf(
 
 /** The device must let the data key be rewrapped, and be compared. */
 const dataKeyTemplate = (type: 'aes' | 'generic-secret'): readonly Attribute[] => [
-  ulongAttribute(CKA.CLASS, CKO.SECRET_KEY),
-  ulongAttribute(CKA.KEY_TYPE, ckkOf(type) ?? CKK.AES),
-  boolAttribute(CKA.TOKEN, false),
-  boolAttribute(CKA.PRIVATE, true),
-  boolAttribute(CKA.SENSITIVE, true),
-  boolAttribute(CKA.EXTRACTABLE, true),
+  ...sessionKeyTemplate(CKO.SECRET_KEY, ckkOf(type) ?? CKK.AES, { PRIVATE: true, SENSITIVE: true, EXTRACTABLE: true }),
   boolAttribute(type === 'aes' ? CKA.ENCRYPT : CKA.SIGN, true),
 ];
 
@@ -155,13 +150,7 @@ export async function withPublicKey<T>(
   spki: Uint8Array,
   use: (handle: Handle) => Promise<T>,
 ): Promise<T> {
-  const template = [
-    ulongAttribute(CKA.CLASS, CKO.PUBLIC_KEY),
-    ulongAttribute(CKA.KEY_TYPE, CKK.RSA),
-    boolAttribute(CKA.TOKEN, false),
-    boolAttribute(CKA.WRAP, true),
-    ...publicNumbers('rsa', spki),
-  ];
+  const template = [...sessionKeyTemplate(CKO.PUBLIC_KEY, CKK.RSA, { WRAP: true }), ...publicNumbers('rsa', spki)];
   const handle = await token.pool.use((session) => token.module.C_CreateObject(session, template));
   try {
     return await use(handle);

@@ -7,7 +7,7 @@
 
 import type { ActionResult, Finding } from '../../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, done, note } from '../../../../device/kit/action.ts';
-import { key } from '../../../../device/kit/arguments.ts';
+import { key, permanent } from '../../../../device/kit/arguments.ts';
 import {
   DECRYPTING,
   ENCRYPTING,
@@ -103,11 +103,10 @@ function stopUsing({ name, summary, establishes, uses, before }: Stop) {
       effect: 'change',
       input: object({ key: key('The key to retire. The playbook must select it with keys') }),
       outputs: {
-        usage: {
-          type: 'map',
-          lifetime: 'permanent',
-          description: 'The uses that were switched off. Pass this output to restore-usage to switch them on again',
-        },
+        usage: permanent(
+          'map',
+          'The uses that were switched off. Pass this output to restore-usage to switch them on again',
+        ),
       },
       undo: [{ action: 'restore-usage', argument: 'usage', output: 'usage' }],
       establishes,

@@ -8,7 +8,7 @@
 import { block, done } from '../../../../device/kit/action.ts';
 import { key, mechanism } from '../../../../device/kit/arguments.ts';
 import { object, required } from '../../../../schema/shape.ts';
-import { boolAttribute, CKA_OF, CKO_OF, ulongAttribute } from '../../module/attribute-codec.ts';
+import { boolAttribute, CKA_OF, CKO_OF, sessionKeyTemplate, ulongAttribute } from '../../module/attribute-codec.ts';
 import { CKA, CKK, CKM, CKR, ckrName } from '../../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../../module/cryptoki.ts';
 import { inWords, locate } from '../../objects/locate.ts';
@@ -17,11 +17,7 @@ import { pkcs11Action, type Token } from '../../token.ts';
 /** Errors that say that the key does not permit the operation (pkcs11-base v2.40 §5.1.6). */
 const BY_PERMISSION: ReadonlySet<number> = new Set([CKR.KEY_FUNCTION_NOT_PERMITTED, CKR.ACTION_PROHIBITED]);
 
-const SESSION_KEY: readonly Attribute[] = [
-  ulongAttribute(CKA.CLASS, CKO_OF.secret),
-  ulongAttribute(CKA.KEY_TYPE, CKK.AES),
-  boolAttribute(CKA.TOKEN, false),
-];
+const SESSION_KEY: readonly Attribute[] = sessionKeyTemplate(CKO_OF.secret, CKK.AES);
 
 /** Creates a session key that may be wrapped, runs `attempt` with it, and destroys it. */
 async function withThrowAwayKey<T>(token: Token, session: Handle, attempt: (key: Handle) => Promise<T>): Promise<T> {

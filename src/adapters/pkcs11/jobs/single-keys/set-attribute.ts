@@ -5,8 +5,8 @@
 
 import type { ActionResult, Finding, Violation } from '../../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, done } from '../../../../device/kit/action.ts';
-import { key } from '../../../../device/kit/arguments.ts';
-import { attributeFromKebab, type KeyRef, kebabName, labelHex } from '../../../../keys/key-record.ts';
+import { key, permanent } from '../../../../device/kit/arguments.ts';
+import { attributeFromKebab, type KeyRef, kebabName, labelHex, USAGE_ATTRIBUTES } from '../../../../keys/key-record.ts';
 import { type ArgsOf, object, optional, required } from '../../../../schema/shape.ts';
 import { boolAttribute, boolOf, bytesOf, CKA_OF } from '../../module/attribute-codec.ts';
 import { CKA } from '../../module/constants.ts';
@@ -19,13 +19,7 @@ import { pkcs11Action, type Token } from '../../token.ts';
 const CHANGEABLE = [
   'sensitive',
   'extractable',
-  'encrypt',
-  'decrypt',
-  'sign',
-  'verify',
-  'wrap',
-  'unwrap',
-  'derive',
+  ...USAGE_ATTRIBUTES,
   'trusted',
   'wrapWithTrusted',
   'modifiable',
@@ -122,11 +116,7 @@ export const setAttribute = pkcs11Action({
     effect: 'change',
     input,
     outputs: {
-      key: {
-        type: 'key',
-        lifetime: 'permanent',
-        description: 'The key, with its new label or id',
-      },
+      key: permanent('key', 'The key, with its new label or id'),
     },
   },
   async preview(token, args) {

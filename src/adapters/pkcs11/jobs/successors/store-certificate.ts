@@ -6,6 +6,7 @@
 import { createHash, X509Certificate } from 'node:crypto';
 import type { Finding } from '../../../../device/adapter.ts';
 import { ABSENT, applied, block, done, note } from '../../../../device/kit/action.ts';
+import { permanent } from '../../../../device/kit/arguments.ts';
 import { contentOf, elementsOf } from '../../../../encoding/der.ts';
 import { KeyferryError } from '../../../../errors/keyferry-error.ts';
 import { certificateFields } from '../../../../formats/certificates/certificate-fields.ts';
@@ -156,11 +157,7 @@ export const storeCertificate = pkcs11Action({
       ),
     }),
     outputs: {
-      imported: {
-        type: 'map',
-        lifetime: 'permanent',
-        description: 'The certificate of the key. Absent if the device already had it',
-      },
+      imported: permanent('map', 'The certificate of the key. Absent if the device already had it'),
     },
     undo: [{ action: 'delete-certificates', argument: 'imported', output: 'imported' }],
   },

@@ -1,0 +1,17 @@
+/** Opens the port of a simulated service. Only this computer can reach it. */
+import type { AddressInfo, Server } from 'node:net';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+
+export const LOOPBACK = '127.0.0.1';
+
+/** Returns the port. With 0, the system chooses a free port. */
+export function listen(server: Server, port: number): Promise<number> {
+  return new Promise((resolve, reject) => {
+    server.once('error', (cause: NodeJS.ErrnoException) => {
+      const why = cause.code === 'EADDRINUSE' ? 'it is in use' : (cause.code ?? 'unknown reason');
+      const hint = 'Choose another with --port, or leave it out to get a free one.';
+      reject(new KeyferryError('usage', `Port ${port} cannot be listened on: ${why}.`, { cause, hint }));
+    });
+    server.listen(port, LOOPBACK, () => resolve((server.address() as AddressInfo).port));
+  });
+}
