@@ -1,7 +1,7 @@
 /** Writes the operations of KMS to the trace. */
 import { publicFields, type TraceFields, traced } from '../../storage/trace.ts';
 
-/** Fields of requests and replies that name or describe a key. Policies, tokens, tag values and contexts are none. */
+/** The trace shows only these fields. Policies, tokens, tag values and encryption contexts may contain secrets. */
 const PUBLIC_FIELDS: ReadonlySet<string> = new Set([
   ...['KeyId', 'KeyArn', 'Arn', 'AliasName', 'TargetKeyId', 'Keys', 'Aliases', 'Tags', 'TagKey', 'TagKeys'],
   ...['KeyMetadata', 'ReplicaKeyMetadata', 'KeySpec', 'KeyUsage', 'KeyState', 'KeyManager', 'Origin', 'Enabled'],

@@ -20,7 +20,7 @@ export const nameOf = (label: string): string =>
 
 const isReserved = (label: string): boolean => LATER_VERSION.test(label) || label === WRAPPING_KEY_LABEL;
 
-/** A name that `nameOf` would not have written is its own label. */
+/** Reverses `nameOf`. If `nameOf` gives this name to no allowed label, the name is returned unchanged. */
 function labelOf(name: string): string {
   const label = name.replace(ESCAPE, (_escape, hex: string) => String.fromCodePoint(Number.parseInt(hex, 16)));
   return nameOf(label) === name && !isReserved(label) ? label : name;

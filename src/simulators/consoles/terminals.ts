@@ -199,7 +199,7 @@ export interface ScriptOptions {
 
 export interface Script {
   readonly terminal: Terminal;
-  /** Uses the console to hide passwords. */
+  /** Returns the commands of the script. `console.masked` hides their passwords before they are shown. */
   lines(console: Pick<Console, 'masked'>): LineSource;
 }
 

@@ -23,7 +23,7 @@ export interface ConnectionOptions {
   readonly device: string;
   readonly module: Cryptoki;
   readonly slot: SlotId;
-  /** Logs in through this session, whose handle is the module's own. Does nothing if the token needs no login. */
+  /** Logs in if the token needs a login. `session` is the handle that the vendor's module has returned. */
   readonly logIn: (session: Handle) => Promise<void>;
   /** Logs in for one operation with a key that asks for the PIN at each use. */
   readonly authorise: (session: Handle) => Promise<void>;
