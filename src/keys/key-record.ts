@@ -291,8 +291,12 @@ export function renamed(key: KeyRef): KeyRef {
 export const pairOf = ({ type, id, label }: Locator): string => `${type}/${id || `label ${label}`}`;
 
 export function isKeyRef(value: unknown): value is KeyRef {
-  return typeof value === 'object' && value !== null && (value as { kind?: unknown }).kind === 'key';
+  return hasKind(value, 'key');
 }
+
+/** Keys and artifacts that steps pass to each other say in the field `kind` what they are. */
+export const hasKind = (value: unknown, kind: string): boolean =>
+  typeof value === 'object' && value !== null && (value as { kind?: unknown }).kind === kind;
 
 /**
  * For example `aes-256`, `rsa-2048`, `des3` or `hmac-sha256`. The length is omitted if the name says it, and if it is

@@ -2,6 +2,7 @@
  * Values for several places that get the same key, for example a wrapped key for each Region of AWS. Steps pass them on
  * as one value.
  */
+import { hasKind } from './key-record.ts';
 
 export interface PlaceValues<Value> {
   readonly kind: 'place-values';
@@ -17,7 +18,4 @@ export const placeValues = <Value>(entries: readonly (readonly [string, Value])[
 export const isForPlaces =
   <Value>(accepts: (value: unknown) => value is Value) =>
   (value: unknown): value is PlaceValues<Value> =>
-    typeof value === 'object' &&
-    value !== null &&
-    (value as { kind?: unknown }).kind === 'place-values' &&
-    Object.values((value as PlaceValues<unknown>).values).every(accepts);
+    hasKind(value, 'place-values') && Object.values((value as PlaceValues<unknown>).values).every(accepts);

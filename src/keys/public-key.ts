@@ -7,6 +7,7 @@ import { pemBlock } from '../encoding/pem.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { spkiFromPoint } from './curve.ts';
 import type { NamedCurve } from './key-record.ts';
+import { hasKind } from './key-record.ts';
 import type { Traits } from './traits.ts';
 
 /** Id and label of the public object of a pair, in hex. Some programs give the two halves of a pair different ones. */
@@ -31,12 +32,7 @@ export interface RsaNumbers {
 }
 
 export function isPublicKey(value: unknown): value is PublicKey {
-  return (
-    typeof value === 'object' &&
-    value !== null &&
-    (value as { kind?: unknown }).kind === 'public-key' &&
-    typeof (value as { pem?: unknown }).pem === 'string'
-  );
+  return hasKind(value, 'public-key') && typeof (value as { pem?: unknown }).pem === 'string';
 }
 
 const base64url = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64url');

@@ -4,6 +4,7 @@
  */
 import type { Fingerprint } from './fingerprint.ts';
 import type { KeyAttributes, KeyClass, KeyType, NamedCurve } from './key-record.ts';
+import { hasKind } from './key-record.ts';
 import type { PublicKey } from './public-key.ts';
 import type { Restrictions } from './restrictions.ts';
 import type { SealedFingerprint } from './sealed-fingerprint.ts';
@@ -48,10 +49,5 @@ export interface WrappedKey {
 }
 
 export function isWrappedKey(value: unknown): value is WrappedKey {
-  return (
-    typeof value === 'object' &&
-    value !== null &&
-    (value as { kind?: unknown }).kind === 'wrapped-key' &&
-    (value as { bytes?: unknown }).bytes instanceof Uint8Array
-  );
+  return hasKind(value, 'wrapped-key') && (value as { bytes?: unknown }).bytes instanceof Uint8Array;
 }

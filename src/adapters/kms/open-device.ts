@@ -22,6 +22,7 @@ import type {
 import { inParallel } from '../../device/in-parallel.ts';
 import { ActingDevice } from '../../device/kit/acting-device.ts';
 import { type Arguments, block, markerOf, type Source } from '../../device/kit/action.ts';
+import { readText } from '../../device/kit/setting-values.ts';
 import type { Surroundings } from '../../device/twin.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Fingerprint, FingerprintMethod } from '../../keys/fingerprint.ts';
@@ -38,7 +39,7 @@ import { tagsOfMark } from './key-tags.ts';
 import { describeKey, inWords, keyIdOf } from './locate.ts';
 import { type OperationName, SupportedOperations } from './operations.ts';
 import { IMPORT_MECHANISMS } from './routes.ts';
-import { readRates, readRegion, readSessions, readSettle, readText, readTimeoutMs } from './settings.ts';
+import { readRates, readRegion, readSessions, readSettle, readTimeoutMs } from './settings.ts';
 import { surroundingsOf } from './surroundings.ts';
 import { type ClientOptions, type KmsTransport, openTransport } from './transport.ts';
 

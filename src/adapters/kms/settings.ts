@@ -4,6 +4,7 @@
  */
 
 import type { DeviceSettings, OpenContext } from '../../device/adapter.ts';
+import { readNumber, readText, type Values } from '../../device/kit/setting-values.ts';
 import { parseDuration } from '../../schema/duration.ts';
 import { type Field, type ObjectShape, optional, required } from '../../schema/shape.ts';
 import type { Settle } from './connection.ts';
@@ -95,8 +96,6 @@ export const AWS_SETTINGS: ObjectShape = {
   },
 };
 
-type Values = Readonly<Record<string, unknown>>;
-
 const DEFAULT_SESSIONS = 32;
 const DEFAULT_TIMEOUT_MS = 30_000;
 const DEFAULT_SETTLE: Readonly<Record<'aws' | 'simulated', Settle>> = {
@@ -107,11 +106,6 @@ const DEFAULT_SETTLE: Readonly<Record<'aws' | 'simulated', Settle>> = {
   // rule without a noticeable wait.
   simulated: { reads: 2, intervalMs: 10 },
 };
-
-export const readText = (values: Values, name: string): string | undefined =>
-  typeof values[name] === 'string' ? values[name] : undefined;
-export const readNumber = (values: Values, name: string): number | undefined =>
-  typeof values[name] === 'number' ? values[name] : undefined;
 
 export const readRegion = (values: Values): string => readText(values, 'region') ?? 'eu-west-1';
 

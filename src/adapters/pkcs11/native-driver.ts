@@ -4,6 +4,7 @@
  */
 
 import type { DeviceSettings, Driver, KeyDevice, OpenContext } from '../../device/adapter.ts';
+import { readNumber, readText, type Values } from '../../device/kit/setting-values.ts';
 import { Secret } from '../../keys/secret.ts';
 import { parseDuration } from '../../schema/duration.ts';
 import { type Field, type ObjectShape, optional, program, required } from '../../schema/shape.ts';
@@ -80,15 +81,9 @@ export const NATIVE_DRIVER: ObjectShape = {
 
 const DEFAULT_TIMEOUT_MS = 120_000;
 
-type Values = Readonly<Record<string, unknown>>;
-
-const text = (values: Values, name: string): string | undefined =>
-  typeof values[name] === 'string' ? values[name] : undefined;
-const number = (values: Values, name: string): number | undefined =>
-  typeof values[name] === 'number' ? values[name] : undefined;
-const boolean = (values: Values, name: string): boolean | undefined =>
+const readBoolean = (values: Values, name: string): boolean | undefined =>
   typeof values[name] === 'boolean' ? values[name] : undefined;
-const names = (values: Values, name: string): readonly string[] | undefined =>
+const readNames = (values: Values, name: string): readonly string[] | undefined =>
   Array.isArray(values[name]) ? values[name].map(String) : undefined;
 
 /** Removes entries that are undefined, because an exact optional property must be absent instead. */
@@ -98,37 +93,37 @@ function withoutUndefined<T extends object>(entries: { readonly [K in keyof T]: 
 
 export function readCapabilities(values: Values, profile: Pkcs11Profile): CapabilityOverrides {
   const overrides = (values.capabilities ?? {}) as Values;
-  const reads = number(overrides, 'settle-reads');
-  const interval = parseDuration(text(overrides, 'settle-interval') ?? '');
+  const reads = readNumber(overrides, 'settle-reads');
+  const interval = parseDuration(readText(overrides, 'settle-interval') ?? '');
   const isSettleGiven = reads !== undefined || interval !== undefined;
   return withoutUndefined<CapabilityOverrides>({
-    wrap: names(overrides, 'wrap'),
-    unwrap: names(overrides, 'unwrap'),
-    fingerprints: names(overrides, 'fingerprints'),
-    uniqueIds: boolean(overrides, 'unique-ids'),
-    keyLimit: number(overrides, 'key-limit'),
+    wrap: readNames(overrides, 'wrap'),
+    unwrap: readNames(overrides, 'unwrap'),
+    fingerprints: readNames(overrides, 'fingerprints'),
+    uniqueIds: readBoolean(overrides, 'unique-ids'),
+    keyLimit: readNumber(overrides, 'key-limit'),
     settle: isSettleGiven
       ? { reads: reads ?? profile.settle.reads, intervalMs: interval ?? profile.settle.intervalMs }
       : undefined,
-    valueLenOnUnwrap: boolean(overrides, 'value-len-on-unwrap'),
-    certificates: boolean(overrides, 'certificates'),
+    valueLenOnUnwrap: readBoolean(overrides, 'value-len-on-unwrap'),
+    certificates: readBoolean(overrides, 'certificates'),
     rates: overrides.rates as Readonly<Record<string, number>> | undefined,
-    probe: boolean(overrides, 'probe'),
+    probe: readBoolean(overrides, 'probe'),
   });
 }
 
 export const readSelector = (values: Values): TokenSelector =>
   withoutUndefined<TokenSelector>({
-    token: text(values, 'token'),
-    slot: number(values, 'slot'),
-    slotText: text(values, 'slot'),
-    serial: text(values, 'serial'),
-    manufacturer: text(values, 'manufacturer'),
-    model: text(values, 'model'),
+    token: readText(values, 'token'),
+    slot: readNumber(values, 'slot'),
+    slotText: readText(values, 'slot'),
+    serial: readText(values, 'serial'),
+    manufacturer: readText(values, 'manufacturer'),
+    model: readText(values, 'model'),
   });
 
 export const readSessions = (values: Values, context: OpenContext): number =>
-  Math.min(context.sessions, number(values, 'sessions') ?? context.sessions);
+  Math.min(context.sessions, readNumber(values, 'sessions') ?? context.sessions);
 
 const WITH_PIN_PAD: ObjectShape = {
   ...NATIVE_DRIVER,
@@ -159,7 +154,7 @@ export async function openNative(
     name: settings.name,
     adapter: settings.adapter,
     profile,
-    modulePath: text(values, 'module') ?? '',
+    modulePath: readText(values, 'module') ?? '',
     selector: readSelector(values),
     pin: async () => {
       if (values.pin !== undefined) return await context.secret('pin');
@@ -167,12 +162,12 @@ export async function openNative(
       return new Secret('');
     },
     sessions: readSessions(values, context),
-    callTimeoutMs: parseDuration(text(values, 'call-timeout') ?? '') ?? DEFAULT_TIMEOUT_MS,
+    callTimeoutMs: parseDuration(readText(values, 'call-timeout') ?? '') ?? DEFAULT_TIMEOUT_MS,
     home: context.home,
     retryPin: context.retryPin,
     wrapMechanisms: context.wrapMechanisms,
     needsJobs: context.needsJobs,
     capabilities: readCapabilities(values, profile),
-    ...withoutUndefined<{ libraryParameters?: string }>({ libraryParameters: text(values, 'library-parameters') }),
+    ...withoutUndefined<{ libraryParameters?: string }>({ libraryParameters: readText(values, 'library-parameters') }),
   });
 }

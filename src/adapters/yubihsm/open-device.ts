@@ -5,6 +5,7 @@
  */
 
 import type { DeviceSettings, KeyDevice, OpenContext } from '../../device/adapter.ts';
+import { readText } from '../../device/kit/setting-values.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { parseDuration } from '../../schema/duration.ts';
 import { pemFrom, readRegularFile } from '../../storage/read-file.ts';
@@ -16,7 +17,7 @@ import { LastingSession } from './session/lasting-session.ts';
 import { type Login, wipeLogin } from './session/login.ts';
 import { openSession } from './session/open-session.ts';
 import { callPlain, type Peer } from './session/plain-exchange.ts';
-import { readCredentials, readText } from './settings.ts';
+import { readCredentials } from './settings.ts';
 import { messageLimit } from './wire/frame.ts';
 import { authorityOf, YubiHsm } from './yubihsm.ts';
 

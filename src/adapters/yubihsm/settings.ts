@@ -1,6 +1,7 @@
 /** The settings of a YubiHSM 2 in the devices file: how keyferry reaches the device, and how it logs in. */
 
 import type { DeviceSettings, OpenContext } from '../../device/adapter.ts';
+import { readText } from '../../device/kit/setting-values.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { Secret } from '../../keys/secret.ts';
 import { type Field, type ObjectShape, optional, path, withDefault } from '../../schema/shape.ts';
@@ -53,14 +54,6 @@ export const CONNECTOR_SETTINGS: ObjectShape = {
 
 /** The password of every YubiHSM that has not been set up yet. */
 const FACTORY_PASSWORD = 'password';
-
-type Values = Readonly<Record<string, unknown>>;
-
-export const readText = (values: Values, name: string): string | undefined =>
-  typeof values[name] === 'string' ? values[name] : undefined;
-
-export const readNumber = (values: Values, name: string): number | undefined =>
-  typeof values[name] === 'number' ? values[name] : undefined;
 
 function keyIdOf({ name, values }: DeviceSettings): number {
   const text = readText(values, 'authentication-key') ?? DEFAULT_KEY;

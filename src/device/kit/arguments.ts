@@ -26,6 +26,10 @@ export const optionalKey = (description: string) => optional({ kind: 'opaque', t
 /** `accepts` returns true for artifacts that this argument can take, for example `isWrappedKey`. */
 export const artifact = <Value extends object>(accepts: (value: unknown) => value is Value, description: string) =>
   required({ kind: 'opaque', type: 'artifact', accepts, description });
+export const optionalArtifact = <Value extends object>(
+  accepts: (value: unknown) => value is Value,
+  description: string,
+) => optional(artifact(accepts, description).shape);
 export const label = required({ kind: 'string', description: 'Label of the new object' });
 const OBJECT_ID = { kind: 'string', pattern: '^([0-9a-fA-F]{2}){1,64}$' } as const;
 export const id = optional({

@@ -4,17 +4,10 @@
  */
 import type { KMSClientConfig } from '@aws-sdk/client-kms';
 import type { OpenedTransport } from '../../adapters/kms/open-device.ts';
-import {
-  ACCOUNT,
-  REGION,
-  readNumber,
-  readQuotas,
-  readRegion,
-  readText,
-  SHARED_SETTINGS,
-} from '../../adapters/kms/settings.ts';
+import { ACCOUNT, REGION, readQuotas, readRegion, SHARED_SETTINGS } from '../../adapters/kms/settings.ts';
 import type { ClientOptions } from '../../adapters/kms/transport.ts';
 import type { DeviceSettings, Driver } from '../../device/adapter.ts';
+import { readNumber, readText } from '../../device/kit/setting-values.ts';
 import { type ObjectShape, optional, withDefault } from '../../schema/shape.ts';
 import { FAULT_SEED } from '../planned-faults.ts';
 import { STATE_SETTING } from '../state-file.ts';

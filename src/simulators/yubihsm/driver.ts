@@ -4,8 +4,9 @@
  */
 import { createHash } from 'node:crypto';
 import type { Connector } from '../../adapters/yubihsm/connector/connector.ts';
-import { LOGIN_SETTINGS, readNumber, readText } from '../../adapters/yubihsm/settings.ts';
+import { LOGIN_SETTINGS } from '../../adapters/yubihsm/settings.ts';
 import type { DeviceSettings, Driver } from '../../device/adapter.ts';
+import { readNumber, readText } from '../../device/kit/setting-values.ts';
 import { type ObjectShape, optional, withDefault } from '../../schema/shape.ts';
 import { FAULT_SEED } from '../planned-faults.ts';
 import { STATE_SETTING } from '../state-file.ts';

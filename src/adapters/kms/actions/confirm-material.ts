@@ -6,7 +6,7 @@
 
 import type { ActionResult } from '../../../device/adapter.ts';
 import { ABSENT, done } from '../../../device/kit/action.ts';
-import { artifact, key, permanent } from '../../../device/kit/arguments.ts';
+import { artifact, key, optionalArtifact, permanent } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { isImportParameters } from '../../../keys/import-parameters.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
@@ -83,12 +83,7 @@ const PROOF = {
   role: { kind: 'prove', method: 'method', strength: 'strength' },
 } as const;
 
-const CONTROL = optional({
-  kind: 'opaque',
-  type: 'artifact',
-  accepts: isRefusedMaterial,
-  description: 'The result of refuse-other-material for this key',
-});
+const CONTROL = optionalArtifact(isRefusedMaterial, 'The result of refuse-other-material for this key');
 
 /**
  * Without an answer, the import has proven nothing, so it counts as not done. It can be repeated, because it changes

@@ -96,6 +96,12 @@ async function checkRoute(kms: KmsConnection, ref: KeyRef, route: Route): Promis
   if (problem !== null) throw kms.fail('capability-missing', `the ${what} cannot be imported in this way: ${problem}.`);
 }
 
+export const mechanismField = required({
+  kind: 'enum',
+  values: IMPORT_MECHANISMS,
+  description: 'The mechanism that the source will use to wrap its key',
+});
+
 export const getImportParameters = kmsAction({
   spec: {
     name: 'get-import-parameters',
@@ -104,11 +110,7 @@ export const getImportParameters = kmsAction({
     input: object({
       key: key('The KMS key that will receive the material'),
       like: likeField,
-      mechanism: required({
-        kind: 'enum',
-        values: IMPORT_MECHANISMS,
-        description: 'The mechanism that the source will use to wrap its key',
-      }),
+      mechanism: mechanismField,
       'wrapping-key-spec': withDefault(
         { kind: 'enum', values: WRAPPING_SPECS, description: 'Size of the wrapping key' },
         'RSA_2048',

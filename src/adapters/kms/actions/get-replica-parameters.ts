@@ -14,8 +14,8 @@ import { describeKey } from '../locate.ts';
 import { materialIdOf } from '../materials.ts';
 import { replicaRegions, replicasOf } from '../replicas.ts';
 import { hasImported, replicaProblems } from '../rotation.ts';
-import { IMPORT_MECHANISMS, WRAPPING_SPECS } from '../routes.ts';
-import { fetchParameters } from './get-import-parameters.ts';
+import { WRAPPING_SPECS } from '../routes.ts';
+import { fetchParameters, mechanismField } from './get-import-parameters.ts';
 
 export const getReplicaParameters = kmsAction({
   spec: {
@@ -25,11 +25,7 @@ export const getReplicaParameters = kmsAction({
     input: object({
       key: key('The primary key'),
       'key-material-id': required({ kind: 'string', description: 'Id of the new material, from import-new-material' }),
-      mechanism: required({
-        kind: 'enum',
-        values: IMPORT_MECHANISMS,
-        description: 'The mechanism that the source will use to wrap its key',
-      }),
+      mechanism: mechanismField,
       'wrapping-key-spec': withDefault(
         { kind: 'enum', values: WRAPPING_SPECS, description: 'Size of the wrapping keys' },
         'RSA_2048',

@@ -6,6 +6,7 @@
 
 import type { Finding } from '../../../device/adapter.ts';
 import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
+import { optionalArtifact } from '../../../device/kit/arguments.ts';
 import { isPublicKey, spkiFromPem } from '../../../keys/public-key.ts';
 import { object, optional } from '../../../schema/shape.ts';
 import { KEY_FILE, namesIn } from '../contents.ts';
@@ -46,12 +47,7 @@ export const checkContents = parcelAction({
     effect: 'read',
     role: { kind: 'check' },
     input: object({
-      'public-key': optional({
-        kind: 'opaque',
-        type: 'artifact',
-        accepts: isPublicKey,
-        description: 'The public key of the key pair that will unwrap',
-      }),
+      'public-key': optionalArtifact(isPublicKey, 'The public key of the key pair that will unwrap'),
       objects: optional({ kind: 'boolean', description: 'true: the run takes other objects, so it needs no key file' }),
     }),
     outputs: {},

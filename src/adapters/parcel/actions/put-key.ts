@@ -5,7 +5,7 @@
  */
 
 import { ABSENT, applied, done, note } from '../../../device/kit/action.ts';
-import { artifact, key } from '../../../device/kit/arguments.ts';
+import { artifact, key, optionalArtifact } from '../../../device/kit/arguments.ts';
 import { type Certificate, isCertificates } from '../../../formats/certificates/certificates.ts';
 import { sameFingerprint } from '../../../keys/fingerprint.ts';
 import { ATTRIBUTE_NAMES, type AttributeName, type KeyRef, kebabName, labelText } from '../../../keys/key-record.ts';
@@ -14,7 +14,7 @@ import { RESTRICTION_NAMES } from '../../../keys/restrictions.ts';
 import { sealFingerprint } from '../../../keys/sealed-fingerprint.ts';
 import { traitsText } from '../../../keys/traits.ts';
 import { isWrappedKey, type WrappedKey } from '../../../keys/wrapped-key.ts';
-import { type ArgsOf, object, optional } from '../../../schema/shape.ts';
+import { type ArgsOf, object } from '../../../schema/shape.ts';
 import { isGuessable, type PackedKey } from '../key-file.ts';
 import type { Packed } from '../key-index.ts';
 import { isPackingMechanism } from '../p11wrap-form.ts';
@@ -24,18 +24,8 @@ import { parcelAction } from './parcel-action.ts';
 const input = object({
   like: key('The key'),
   'wrapped-key': artifact(isWrappedKey, 'The same key, wrapped under the public key of the parcel'),
-  'public-key': optional({
-    kind: 'opaque',
-    type: 'artifact',
-    accepts: isPublicKey,
-    description: 'For a private key: its public key',
-  }),
-  certificates: optional({
-    kind: 'opaque',
-    type: 'artifact',
-    accepts: isCertificates,
-    description: 'For a private key: its certificates',
-  }),
+  'public-key': optionalArtifact(isPublicKey, 'For a private key: its public key'),
+  certificates: optionalArtifact(isCertificates, 'For a private key: its certificates'),
 });
 
 const versionsOf = (parcel: Parcel, { locator }: KeyRef): readonly Packed[] =>

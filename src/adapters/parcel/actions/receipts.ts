@@ -5,11 +5,11 @@
  */
 import { join } from 'node:path';
 import { ABSENT, applied, block, done } from '../../../device/kit/action.ts';
-import { key } from '../../../device/kit/arguments.ts';
+import { key, optionalArtifact } from '../../../device/kit/arguments.ts';
 import { isCertificates } from '../../../formats/certificates/certificates.ts';
 import { type FingerprintMethod, sameFingerprint } from '../../../keys/fingerprint.ts';
 import { type AttributeName, type KeyRef, labelText } from '../../../keys/key-record.ts';
-import { object, optional, required } from '../../../schema/shape.ts';
+import { object, required } from '../../../schema/shape.ts';
 import { pathExists } from '../../../storage/write-file.ts';
 import { RECEIPT } from '../contents.ts';
 import { type Packed, revisionOf } from '../key-index.ts';
@@ -147,12 +147,7 @@ const receiptCheck = (name: 'read-receipt' | 'require-successor', summary: strin
       ...more,
       input: object({
         like: key('The old key'),
-        certificates: optional({
-          kind: 'opaque',
-          type: 'artifact',
-          accepts: isCertificates,
-          description: 'Its certificates. They are in its file',
-        }),
+        certificates: optionalArtifact(isCertificates, 'Its certificates. They are in its file'),
       }),
       outputs: {},
     },

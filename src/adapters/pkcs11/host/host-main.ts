@@ -17,7 +17,7 @@ import { hasParent, serveParent } from './serve-parent.ts';
 const calls = new RunningCalls(hasParent);
 
 const open: OpenDevice<HostSetup> = async (setup, secret) => {
-  const { name, adapter, profile, modulePath, libraryParameters, selector, sessions, home, retryPin } = setup;
+  const { name, modulePath, libraryParameters, home, retryPin } = setup;
   if (setup.isTraced === true) startTrace(TRACE_DESCRIPTOR);
   trace({ device: name, module: modulePath });
   const nativeModule = await loadNativeModule({
@@ -28,21 +28,13 @@ const open: OpenDevice<HostSetup> = async (setup, secret) => {
   });
   const module = tracedModule(name, nativeModule);
   return openPkcs11Device({
-    name,
-    adapter,
+    ...setup,
     driver: 'pkcs11',
     module,
-    profile,
-    selector,
     pin: () => secret('pin'),
-    sessions,
     trust: 'probe',
     login: createLoginGuard({ home, device: name, retryPin }),
-    home,
     onClose: () => module.C_Finalize(),
-    capabilities: setup.capabilities,
-    wrapMechanisms: setup.wrapMechanisms,
-    needsJobs: setup.needsJobs,
   });
 };
 

@@ -1,25 +1,15 @@
-/** Defines what the engine tells a device host before the host opens its device. */
-import type { OpenContext } from '../../../device/adapter.ts';
-import type { TokenSelector } from '../login/select-token.ts';
-import type { CapabilityOverrides, Pkcs11Profile } from '../profile.ts';
+import type { OpenPkcs11Options } from '../open-device.ts';
 
 /**
  * Everything that a host needs to open its device, except the PIN. The host asks for the PIN after it has found the
  * token.
  */
-export interface HostSetup {
-  readonly name: string;
-  readonly adapter: string;
-  readonly profile: Pkcs11Profile;
+export interface HostSetup
+  extends Omit<OpenPkcs11Options, 'driver' | 'module' | 'pin' | 'trust' | 'login' | 'onClose'> {
   readonly modulePath: string;
   readonly libraryParameters?: string;
-  readonly selector: TokenSelector;
-  readonly sessions: number;
   readonly home: string;
   readonly retryPin: boolean;
-  readonly capabilities?: CapabilityOverrides;
-  readonly wrapMechanisms?: OpenContext['wrapMechanisms'];
-  readonly needsJobs?: OpenContext['needsJobs'];
   /** If true, the host writes a trace to TRACE_DESCRIPTOR. */
   readonly isTraced?: boolean;
 }

@@ -9,6 +9,7 @@ import { hexOf } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';
 import type { Token } from '../token.ts';
+import { scopedState } from '../token-cache.ts';
 import type { KeyFacts } from './key-facts.ts';
 import type { IndexMark, ObjectIndex } from './object-index.ts';
 
@@ -29,11 +30,10 @@ export async function findByNumber(token: Token, keyClass: HalfClass, number: Ke
   return await listedWith(token, keyClass, number);
 }
 
-const ABILITIES = new WeakMap<Token, Map<string, boolean>>();
+const abilitiesOf = scopedState(() => new Map<string, boolean>());
 
 async function canSearch(token: Token, keyClass: HalfClass, type: NumberType): Promise<boolean> {
-  const abilities = ABILITIES.get(token) ?? new Map<string, boolean>();
-  ABILITIES.set(token, abilities);
+  const abilities = abilitiesOf(token);
   const known = abilities.get(`${keyClass}/${type}`);
   if (known !== undefined) return known;
   for (const handle of await handlesOf(token, keyClass, type)) {

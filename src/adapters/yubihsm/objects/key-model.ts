@@ -12,6 +12,7 @@ import {
   type KeyType,
   type Locator,
   labelText,
+  NAMED_CURVES,
   type NamedCurve,
 } from '../../../keys/key-record.ts';
 import { kindOnCurve } from '../../../keys/key-types.ts';
@@ -36,28 +37,20 @@ export interface ObjectKind {
   readonly curve?: NamedCurve;
 }
 
-const CURVE_OF: ReadonlyMap<number, NamedCurve> = new Map([
-  [ALGORITHM.ecp256, 'P-256'],
-  [ALGORITHM.ecp384, 'P-384'],
-  [ALGORITHM.ecp521, 'P-521'],
-  [ALGORITHM.eck256, 'secp256k1'],
-  [ALGORITHM.ecp224, 'P-224'],
-  [ALGORITHM.ecbp256, 'brainpoolP256r1'],
-  [ALGORITHM.ecbp384, 'brainpoolP384r1'],
-  [ALGORITHM.ecbp512, 'brainpoolP512r1'],
-  [ALGORITHM.ed25519, 'Ed25519'],
-]);
-
-/** Returns undefined if a YubiHSM has no keys on this curve. */
-export const algorithmOfCurve = (curve: NamedCurve): number | undefined =>
-  [...CURVE_OF].find(([, name]) => name === curve)?.[0];
-
-export const CURVE_ALGORITHM: Readonly<Record<Curve, number>> = {
+export const CURVE_ALGORITHM: Readonly<Record<Curve, number> & Partial<Record<NamedCurve, number>>> = {
   'P-256': ALGORITHM.ecp256,
   'P-384': ALGORITHM.ecp384,
   'P-521': ALGORITHM.ecp521,
   secp256k1: ALGORITHM.eck256,
+  'P-224': ALGORITHM.ecp224,
+  brainpoolP256r1: ALGORITHM.ecbp256,
+  brainpoolP384r1: ALGORITHM.ecbp384,
+  brainpoolP512r1: ALGORITHM.ecbp512,
+  Ed25519: ALGORITHM.ed25519,
 };
+
+/** Returns undefined if a YubiHSM has no keys on this curve. */
+export const algorithmOfCurve = (curve: NamedCurve): number | undefined => CURVE_ALGORITHM[curve];
 
 export const RSA_ALGORITHM: Readonly<Record<number, number>> = {
   2048: ALGORITHM.rsa2048,
@@ -90,7 +83,7 @@ export const HMAC_ALGORITHM: Readonly<Record<number, number>> = {
 
 function asymmetricKind(keyClass: 'private' | 'public', algorithm: number): ObjectKind {
   if (isRsa(algorithm)) return { class: keyClass, type: 'rsa', bits: (rsaModulusBytes(algorithm) ?? 0) * 8 };
-  const curve = CURVE_OF.get(algorithm);
+  const curve = NAMED_CURVES.find((name) => CURVE_ALGORITHM[name] === algorithm);
   return { class: keyClass, ...(curve === undefined ? { type: 'other', bits: 0 } : kindOnCurve(curve)) };
 }
 

@@ -6,7 +6,7 @@
 
 import type { Finding } from '../../../../device/adapter.ts';
 import { blocks, done } from '../../../../device/kit/action.ts';
-import { artifact, key } from '../../../../device/kit/arguments.ts';
+import { artifact, key, optionalArtifact } from '../../../../device/kit/arguments.ts';
 import { possibleDataKeys } from '../../../../formats/encrypted-data/data-key.ts';
 import { type Fingerprint, type FingerprintMethod, sameFingerprint } from '../../../../keys/fingerprint.ts';
 import { isPublicKey, spkiFromPem } from '../../../../keys/public-key.ts';
@@ -32,12 +32,7 @@ const input = object({
   'wrapped-key': artifact(isWrappedKey, 'The encrypted data key'),
   'unwrapping-key': key('The key that decrypts it'),
   'wrapping-key': optional({ kind: 'opaque', type: 'key', description: 'The key that rewraps the data key' }),
-  'public-key': optional({
-    kind: 'opaque',
-    type: 'artifact',
-    accepts: isPublicKey,
-    description: "Instead of wrapping-key: another device's RSA key",
-  }),
+  'public-key': optionalArtifact(isPublicKey, "Instead of wrapping-key: another device's RSA key"),
   mechanism: required({ kind: 'string', description: 'How the data key is rewrapped' }),
   iv: optional({
     kind: 'string',

@@ -6,7 +6,7 @@
 
 import type { ActionCall, Finding, Violation } from '../../../../device/adapter.ts';
 import { block, blocksOnError, done, note, type Source } from '../../../../device/kit/action.ts';
-import { attributes, id, keyAttributes, optionalKey } from '../../../../device/kit/arguments.ts';
+import { attributes, id, keyAttributes, optionalArtifact, optionalKey } from '../../../../device/kit/arguments.ts';
 import { isLater } from '../../../../device/kit/check-arguments.ts';
 import { IMPORT_KEY } from '../../../../device/kit/create-object.ts';
 import { KeyferryError } from '../../../../errors/keyferry-error.ts';
@@ -50,12 +50,7 @@ const NOT_COMPARED =
 
 const input = object({
   path: optional(path('A file that contains only the bytes of the key')),
-  material: optional({
-    kind: 'opaque',
-    type: 'artifact',
-    accepts: isClearKey,
-    description: 'The key from export-key',
-  }),
+  material: optionalArtifact(isClearKey, 'The key from export-key'),
   type: optional({ kind: 'enum', values: CLEAR_KEY_TYPES, description: 'aes: 16, 24 or 32 bytes. des3: 24 bytes' }),
   bits: optional({
     kind: 'integer',

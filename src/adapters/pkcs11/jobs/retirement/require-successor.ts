@@ -8,10 +8,11 @@
 import type { Finding } from '../../../../device/adapter.ts';
 import { inParallel } from '../../../../device/in-parallel.ts';
 import { block, done } from '../../../../device/kit/action.ts';
+import { optionalArtifact } from '../../../../device/kit/arguments.ts';
 import { REQUIRE_SUCCESSOR } from '../../../../device/kit/contracts.ts';
 import { isCertificates } from '../../../../formats/certificates/certificates.ts';
 import { KEY_TYPES, type KeyRef, USAGE_ATTRIBUTES } from '../../../../keys/key-record.ts';
-import { type LastingArgsOf, object, optional } from '../../../../schema/shape.ts';
+import { type LastingArgsOf, object } from '../../../../schema/shape.ts';
 import { bytesOf } from '../../module/attribute-codec.ts';
 import { CKA } from '../../module/constants.ts';
 import type { Handle } from '../../module/cryptoki.ts';
@@ -24,12 +25,10 @@ import { pkcs11Action, type Token } from '../../token.ts';
 
 const input = object({
   ...REQUIRE_SUCCESSOR.input.fields,
-  certificates: optional({
-    kind: 'opaque',
-    type: 'artifact',
-    accepts: isCertificates,
-    description: 'The certificates of the old key. If it has any, its successor must have one too',
-  }),
+  certificates: optionalArtifact(
+    isCertificates,
+    'The certificates of the old key. If it has any, its successor must have one too',
+  ),
 });
 type OldKey = LastingArgsOf<typeof input>;
 

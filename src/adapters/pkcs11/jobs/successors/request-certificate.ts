@@ -7,7 +7,7 @@
 import { createPublicKey, verify } from 'node:crypto';
 import { lstat } from 'node:fs/promises';
 import { ABSENT, applied, block, done, note } from '../../../../device/kit/action.ts';
-import { key, optionalKey } from '../../../../device/kit/arguments.ts';
+import { key, optionalArtifact, optionalKey } from '../../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../../errors/keyferry-error.ts';
 import {
   identityFromText,
@@ -37,12 +37,10 @@ const input = object({
   ),
   path: required(path('The file to write, in PEM. An existing file stays as it is')),
   like: optionalKey('The key that this one replaces. It shows the plan whether the new key will be able to sign'),
-  certificates: optional({
-    kind: 'opaque',
-    type: 'artifact',
-    accepts: isCertificates,
-    description: 'The certificates of the old key. The CSR has the subject, names and uses of the newest one',
-  }),
+  certificates: optionalArtifact(
+    isCertificates,
+    'The certificates of the old key. The CSR has the subject, names and uses of the newest one',
+  ),
   subject: optional({
     kind: 'string',
     description: 'If there is no old certificate: the subject of the new one, such as CN={label}, O=Example, C=CH',
