@@ -9,6 +9,16 @@ import { pemBlock } from '../../encoding/pem.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { KeyAttributes } from '../../keys/key-record.ts';
 import { certificateFields } from './certificate-fields.ts';
+import {
+  extension,
+  hex,
+  KEY_USAGE,
+  namePart,
+  oid,
+  type Signature,
+  usageExtension,
+  withSignature,
+} from './x509-parts.ts';
 
 /** Says for whom the new certificate is requested, and what it should allow. */
 export interface RequestedIdentity {
@@ -18,11 +28,7 @@ export interface RequestedIdentity {
   readonly extensions: readonly Uint8Array[];
 }
 
-const hex = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'hex'));
-const oid = (digits: string): Uint8Array => derElement(TAG.OID, hex(digits));
-
 /** Contents of object identifiers, in hex (RFC 5280 §4.2.1). */
-const KEY_USAGE = '551d0f';
 const ALTERNATIVE_NAMES = '551d11';
 const BASIC_CONSTRAINTS = '551d13';
 const EXTENDED_KEY_USAGE = '551d25';
@@ -75,20 +81,6 @@ export function identityFromText({ subject, names, label, attributes, isRsa }: I
   };
 }
 
-const extension = (type: string, value: Uint8Array, ...critical: readonly Uint8Array[]): Uint8Array =>
-  derElement(TAG.SEQUENCE, oid(type), ...critical, derElement(TAG.OCTET_STRING, value));
-
-/**
- * The first bit of KeyUsage is digitalSignature, the third keyEncipherment and the fifth keyAgreement (RFC 5280
- * §4.2.1.3).
- */
-function usageExtension({ sign, decrypt, unwrap, derive }: KeyAttributes, isRsa: boolean): Uint8Array {
-  const bits = (sign ? 0x80 : 0) | (isRsa && (decrypt || unwrap) ? 0x20 : 0) | (derive ? 0x08 : 0);
-  const unused = bits === 0 ? 0 : 31 - Math.clz32(bits & -bits);
-  const usage = derElement(TAG.BIT_STRING, Uint8Array.of(unused, bits));
-  return extension(KEY_USAGE, usage, derElement(TAG.BOOLEAN, Uint8Array.of(0xff)));
-}
-
 /**
  * Types of name attributes: object identifier (contents, hex) and string type. RFC 4514 §3, RFC 4519 and RFC 5280
  * appendix A.1.
@@ -135,7 +127,7 @@ function nameAttribute(type: string, value: string): Uint8Array {
   const isFit =
     tag === TAG.UTF8_STRING || (tag === TAG.IA5_STRING ? /^[ -~]+$/ : /^[A-Za-z0-9 '()+,./:=?-]+$/).test(value);
   if (!isFit) throw noName(`${type} may not contain all characters of "${value}"`);
-  return derElement(TAG.SET, derElement(TAG.SEQUENCE, oid(digits), derElement(tag, Buffer.from(value, 'utf8'))));
+  return namePart(digits, value, tag);
 }
 
 /** Tags of GeneralName (RFC 5280 §4.2.1.6). */
@@ -174,38 +166,6 @@ export function requestToSign({ subject, extensions }: RequestedIdentity, spki: 
   const attribute = [oid('2a864886f70d01090e'), derElement(TAG.SET, derElement(TAG.SEQUENCE, ...extensions))];
   const attributes = extensions.length === 0 ? [] : [derElement(TAG.SEQUENCE, ...attribute)];
   return derElement(TAG.SEQUENCE, derInteger(Uint8Array.of(0)), subject, spki, derElement(0xa0, ...attributes));
-}
-
-/** Object identifiers of signatures with RSA (PKCS#1 v1.5) and ECDSA (RFC 8017 appendix A.2.4, RFC 5758 §3.2). */
-const SIGNATURES = {
-  rsa: { sha256: '2a864886f70d01010b', sha384: '2a864886f70d01010c', sha512: '2a864886f70d01010d' },
-  ec: { sha256: '2a8648ce3d040302', sha384: '2a8648ce3d040303', sha512: '2a8648ce3d040304' },
-} as const;
-export type SignatureHash = keyof (typeof SIGNATURES)['rsa'];
-
-export interface Signature {
-  readonly type: 'rsa' | 'ec';
-  readonly hash: SignatureHash;
-  /** As PKCS#11 devices return it: for ECDSA, r and s one after the other. */
-  readonly signature: Uint8Array;
-}
-
-/** AlgorithmIdentifier (DER) of a signature. */
-export const signatureAlgorithm = ({ type, hash }: Omit<Signature, 'signature'>): Uint8Array =>
-  derElement(TAG.SEQUENCE, oid(SIGNATURES[type][hash]), ...(type === 'rsa' ? [derElement(TAG.NULL)] : []));
-
-/** Returns DER of the signed content, the algorithm and the signature. Requests and certificates have this form. */
-export function withSignature(toSign: Uint8Array, signed: Signature): Uint8Array {
-  const { type, signature } = signed;
-  const half = signature.length / 2;
-  const numbers = [signature.subarray(0, half), signature.subarray(half)].map(derInteger);
-  const value = type === 'rsa' ? signature : derElement(TAG.SEQUENCE, ...numbers);
-  return derElement(
-    TAG.SEQUENCE,
-    toSign,
-    signatureAlgorithm(signed),
-    derElement(TAG.BIT_STRING, Uint8Array.of(0), value),
-  );
 }
 
 /** Returns the whole request (PEM). */

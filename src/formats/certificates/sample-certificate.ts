@@ -4,7 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { derElement, derInteger, TAG } from '../../encoding/der.ts';
-import { identityFromText, type Signature, signatureAlgorithm } from './certificate-request.ts';
+import { namePart, type Signature, signatureAlgorithm, usageExtension } from './x509-parts.ts';
 
 interface Sample {
   readonly label: string;
@@ -15,17 +15,13 @@ interface Sample {
 }
 
 const VALID_YEARS = 2;
+const ORGANISATION = '55040a';
+const COMMON_NAME = '550403';
 
 /** Returns TBSCertificate (DER, RFC 5280 §4.1), which the private key has to sign. */
 export function certificateToSign({ label, spki, algorithm, now }: Sample): Uint8Array {
-  const { subject, extensions } = identityFromText({
-    subject: 'CN={label}, O=Sample',
-    names: '',
-    // A comma or a quotation mark would end the name.
-    label: label.replaceAll(/[\\",]/g, ' ').trim() || 'sample',
-    attributes: { sign: true },
-    isRsa: algorithm.type === 'rsa',
-  });
+  const name = label.replaceAll(/[\\",]/g, ' ').trim() || 'sample';
+  const subject = derElement(TAG.SEQUENCE, namePart(ORGANISATION, 'Sample'), namePart(COMMON_NAME, name));
   const end = new Date(now);
   end.setUTCFullYear(now.getUTCFullYear() + VALID_YEARS);
   return derElement(
@@ -37,7 +33,7 @@ export function certificateToSign({ label, spki, algorithm, now }: Sample): Uint
     derElement(TAG.SEQUENCE, timeOf(now), timeOf(end)),
     subject,
     spki,
-    derElement(0xa3, derElement(TAG.SEQUENCE, ...extensions)),
+    derElement(0xa3, derElement(TAG.SEQUENCE, usageExtension({ sign: true }, algorithm.type === 'rsa'))),
   );
 }
 

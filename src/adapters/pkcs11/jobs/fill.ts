@@ -5,8 +5,8 @@
 import { randomBytes } from 'node:crypto';
 import type { FillRequest, PairType } from '../../../device/adapter.ts';
 import { inParallel } from '../../../device/in-parallel.ts';
-import { withSignature } from '../../../formats/certificates/certificate-request.ts';
 import { certificateToSign } from '../../../formats/certificates/sample-certificate.ts';
+import { withSignature } from '../../../formats/certificates/x509-parts.ts';
 import { type KeyType, labelHex } from '../../../keys/key-record.ts';
 import { ecKind, generatePair, type NewPair, pairAttributes, pairGenerator, rsaKind } from '../actions/key-pair.ts';
 import { ulongAttribute } from '../module/attribute-codec.ts';

@@ -3,7 +3,7 @@
  * here.
  */
 import { createHash } from 'node:crypto';
-import type { SignatureHash } from '../../../formats/certificates/certificate-request.ts';
+import type { SignatureHash } from '../../../formats/certificates/x509-parts.ts';
 import { CKF_MECHANISM, CKM } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import type { Token } from '../token.ts';

@@ -1,7 +1,7 @@
 /** Finds out before a run whether a device stores certificates. The list of mechanisms does not say so. */
 import { sign } from 'node:crypto';
-import { withSignature } from '../../../formats/certificates/certificate-request.ts';
 import { certificateToSign } from '../../../formats/certificates/sample-certificate.ts';
+import { withSignature } from '../../../formats/certificates/x509-parts.ts';
 import { labelHex } from '../../../keys/key-record.ts';
 import { newKeyPair } from '../../../keys/new-key-pair.ts';
 import { boolAttribute } from '../module/attribute-codec.ts';

@@ -14,11 +14,11 @@ import {
   identityOf,
   type RequestedIdentity,
   requestToSign,
-  type SignatureHash,
   signedRequest,
   spkiOfRequest,
 } from '../../../../formats/certificates/certificate-request.ts';
 import { isCertificates } from '../../../../formats/certificates/certificates.ts';
+import type { SignatureHash } from '../../../../formats/certificates/x509-parts.ts';
 import { type KeyRef, labelText } from '../../../../keys/key-record.ts';
 import { type LastingArgsOf, object, optional, path, required } from '../../../../schema/shape.ts';
 import { readRegularFile } from '../../../../storage/read-file.ts';
