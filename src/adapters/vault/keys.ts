@@ -1,6 +1,5 @@
 /** Translates between the keys of the transit engine and the keys of keyferry. */
 import type { StoredKey } from '../../adapter.ts';
-import { kindOnCurve } from '../../keys/key-types.ts';
 import { identityOf, WRAPPING_KEY_LABEL } from './names.ts';
 
 /** The reply to `GET keys/NAME`. Vault calls a key with all its versions a policy. */
@@ -85,7 +84,7 @@ const KINDS: Readonly<Record<string, Kind>> = {
   'ecdsa-p256': ec(256),
   'ecdsa-p384': ec(384),
   'ecdsa-p521': ec(521),
-  ed25519: { class: 'private', ...kindOnCurve('Ed25519'), attributes: SIGNING },
+  ed25519: { class: 'private', type: 'other', bits: 256, curve: 'Ed25519', algorithm: 'ed25519', attributes: SIGNING },
 };
 
 export const TYPES_IN_WORDS =
