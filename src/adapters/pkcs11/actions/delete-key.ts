@@ -4,12 +4,21 @@
  */
 
 import { ABSENT, ambiguous, applied, done } from '../../../device/kit/action.ts';
-import { DELETE_KEY } from '../../../device/kit/contracts.ts';
+import { key } from '../../../device/kit/arguments.ts';
+import { object } from '../../../schema/shape.ts';
 import { findByName, inWords, isNamesake, locate, lookRepeatedly, withFingerprint } from '../objects/locate.ts';
 import { pkcs11Action } from '../token.ts';
 
 export const deleteKey = pkcs11Action({
-  spec: DELETE_KEY,
+  spec: {
+    name: 'delete-key',
+    summary: 'Destroy a key on the device',
+    effect: 'destroy',
+    input: object({ key: key('The key to destroy') }),
+    outputs: {},
+    establishes: 'destroyed',
+    pointOfNoReturn: true,
+  },
   async perform(token, { args: { key } }) {
     const what = inWords(key.locator);
     const handle = await token.guard('reading', `find the ${what}`, () => locate(token, key, 'change'));
