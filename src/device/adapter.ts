@@ -11,15 +11,17 @@
  * The methods take and return only values that can be cloned into another process, because vendor libraries run in a
  * process of their own.
  */
+
 import type { DataCipherName } from '../formats/encrypted-data/data-cipher.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { EcbSample, Fingerprint, FingerprintMethod } from '../keys/fingerprint.ts';
 import type { KeyClass, KeyRecord, KeyRef, KeyType, Locator, ObjectClass } from '../keys/key-record.ts';
 import type { Secret } from '../keys/secret.ts';
 import type { ObjectShape, ValueType } from '../schema/shape.ts';
+import type { Abilities } from './abilities.ts';
 import type { ActionSpec } from './action-spec.ts';
 import type { RunbookWriter } from './runbook.ts';
-import type { Surroundings, TwinBuilder } from './twin.ts';
+import type { TwinBuilder } from './twin.ts';
 
 /**
  * Everything on which a step can carry out its action: a device with keys, or the files of a run. Every method rejects
@@ -58,8 +60,8 @@ export interface Device {
   reconcile(call: ActionCall, source: SourceFingerprint | null): Promise<Reconciliation>;
 }
 
-/** A device that holds keys, as drivers open it. A device leaves out the optional methods that it does not need. */
-export interface KeyDevice extends Device {
+/** A device that holds keys, as drivers open it. It has the methods of only those abilities that it needs. */
+export interface KeyDevice extends Device, Partial<Abilities> {
   /** Lists every key in batches. Each call reads the device again and refreshes what locators resolve to. */
   inventory(query: InventoryQuery): AsyncIterable<readonly KeyRecord[]>;
   /** Reads the key's attributes from the device. Rejects with `key-not-found` or `key-ambiguous`. */
@@ -73,36 +75,10 @@ export interface KeyDevice extends Device {
    */
   repeatedKeys(salt: Uint8Array): Promise<readonly (readonly Locator[])[]>;
   /**
-   * Lists all that the device holds besides its secret keys and key pairs, also what keyferry cannot move or see. With
-   * this method, a device declares that the two lists are complete. With a salt, content that may be a secret gets a
-   * digest. Absent: nobody knows what else the device holds.
-   */
-  otherObjects?(salt: Uint8Array | null): Promise<readonly OtherObject[]>;
-  /** Returns sentences about what stays behind although the keys move. They block nothing. */
-  notes?(): Promise<readonly string[]>;
-  /**
-   * For a key without a fingerprint: bytes that change if another key gets its name. They mean nothing to another
-   * device, and may help to guess a short secret. Null: the device has no such value for this key.
-   */
-  identity?(key: KeyRef): Promise<Uint8Array | null>;
-  /** Finds certificates that a key has more than once. Absent: the device stores no certificates. */
-  repeatedCertificates?(): Promise<readonly StoredCertificate[]>;
-  /**
-   * True if the device has empty objects without label and id, which interrupted calls have left. Absent: calls on this
-   * device leave no such objects.
-   */
-  hasUnnamed?(): Promise<boolean>;
-  /**
    * Finds all objects that carry one of these marks, in one search and without using the journal. On devices where
    * labels can carry marks, a mark can also be a label.
    */
   marked(...marks: readonly string[]): Promise<readonly KeyRef[]>;
-  /**
-   * Tells the device which keys the run has created on it since the last call, on any machine. The device can then
-   * search for a key without reading these keys again. Changes nothing on the device. Absent if reading keys costs the
-   * device little.
-   */
-  noteCreations?(creations: readonly CreationRecord[]): Promise<void>;
 
   /** Null: the key supports none of the methods. Rejects with `key-not-found` or `key-ambiguous`. */
   fingerprint(request: FingerprintRequest): Promise<Fingerprint | null>;
@@ -112,29 +88,6 @@ export interface KeyDevice extends Device {
    */
   challenge(request: ChallengeRequest): Promise<Uint8Array | EcbSample | null>;
   answer(request: ChallengeRequest & { readonly challenge: Uint8Array }): Promise<boolean | null>;
-  /**
-   * Encrypts or decrypts data, for files whose key is non-exportable. Changes nothing. Rejects with
-   * `data-invalid` if data cannot be decrypted. Absent: the device cannot do this. The caller sees the data in
-   * plaintext.
-   */
-  crypt?(request: CryptRequest): Promise<CryptResult>;
-  /**
-   * For devices that only know by receipts which keys another device has: when the newest receipt for a copy of this
-   * key was asked for, in milliseconds since the epoch, or 0 if nobody has asked. Null: there is no copy. Absent: the
-   * device itself shows its keys.
-   */
-  confirmedAt?(key: KeyRef): Promise<number | null>;
-  /** For the same devices: true if a signed receipt says that the other site has the key. */
-  hasReceipt?(key: KeyRef): Promise<boolean>;
-  /** Only for folders with wrapped keys. */
-  folder?(): Promise<FolderFacts>;
-  /**
-   * Reads what the device holds besides keys, so that a rehearsal can copy it. Changes nothing and reads no key
-   * material. Absent: a rehearsal copies only the keys.
-   */
-  surroundings?(): Promise<Surroundings>;
-  /** Only simulated devices have this method. It generates sample keys and returns their number. */
-  fill?(request: FillRequest): Promise<number>;
 }
 
 /** An object of a device that is neither a secret key nor a half of a key pair. */
@@ -159,20 +112,6 @@ export interface OtherObject {
 /** True for certificates and public keys. The content of any other object may be a secret. */
 export const isPublicObject = ({ kind }: Pick<OtherObject, 'kind'>): boolean =>
   kind === 'certificate' || kind === 'public-key';
-
-export interface FolderFacts {
-  /** The public key of the pair that opens the folder (SPKI). */
-  readonly spki: Uint8Array;
-  /** False for a handover. */
-  readonly isBackup: boolean;
-}
-
-export interface StoredCertificate {
-  /** The id of its key, in hex. */
-  readonly id: string;
-  /** The name in the expectation of the action that stores certificates. */
-  readonly name: string;
-}
 
 export type Trust = 'simulated' | 'software' | 'hardware';
 
@@ -257,7 +196,18 @@ export interface Finding {
   readonly weakness?: string | undefined;
   /** For `block`: another object is in the way, so the call may work with another name. */
   readonly isNameTaken?: true;
+  /** For `block`. lost-certificates: the target cannot store the certificates, so the key could move without them. */
+  readonly cause?: 'lost-certificates';
+  /** For `block`: the reason without its advice to use another mechanism, which the plan may have tried already. */
+  readonly fact?: string;
 }
+
+/** Blocks a call because of its mechanism. `advice` names another mechanism. */
+export const blockMechanism = (fact: string, advice: string): Finding => ({
+  level: 'block',
+  reason: `${fact}; ${advice}`,
+  fact,
+});
 
 export interface ActionCall<Args = Readonly<Record<string, unknown>>> {
   readonly action: string;

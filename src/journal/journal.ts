@@ -3,8 +3,10 @@
  * covers the entry before it. The journal also stores the current state of every item, and updates it in the same
  * commit as the entry that changes it. The implementations are in the folders sqlite and postgres.
  */
+
 import type { ErrorRecord } from '../errors/keyferry-error.ts';
 import { isKeyRef, type KeyRef } from '../keys/key-record.ts';
+import { readReason } from '../plan-model/causes.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import type { Entry, EntryScope, ItemState, Verification } from './entry.ts';
 
@@ -40,7 +42,7 @@ export function targetKeyOf({ target }: Pick<StoredItem, 'target'>): KeyRef | nu
 
 /** Says why an item was skipped: the target had it before, or the run left it out. */
 export const isAlreadyThere = ({ item, reason }: Pick<StoredItem, 'item' | 'reason'>): boolean =>
-  item.action === 'duplicate' || reason?.startsWith('already-there: ') === true;
+  item.action === 'duplicate' || readReason(reason).cause === 'already-there';
 
 /** Why items were skipped. The sum is `Counts.skipped`. */
 export interface SkippedBy {

@@ -108,11 +108,13 @@ const readRsa = rememberingRecent((spki): RsaNumbers => {
  * extracted.
  */
 export function spkiFromPem(pem: string): Uint8Array {
-  if (/-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(pem)) {
+  if (isPrivatePem(pem)) {
     throw new KeyferryError('argument-invalid', 'This is a private key, but a public key is needed.');
   }
   return new Uint8Array(readPem(pem));
 }
+
+export const isPrivatePem = (pem: string): boolean => /-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(pem);
 
 const readPem = rememberingRecent((pem) =>
   parseKey(() => createPublicKey(pem)).export({ type: 'spki', format: 'der' }),

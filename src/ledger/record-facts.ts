@@ -1,8 +1,10 @@
 /** Turns an inventory, a check or a refusal into facts of the ledger. Add them after the runs, oldest first. */
+
 import { isPublicObject, type OtherObject } from '../device/adapter.ts';
 import { compactLocator } from '../keys/compact-record.ts';
+import { lacksStatement } from '../plan-model/causes.ts';
 import { type Dated, type KeyEntry, type KeyView, newer, type ObjectEntry, type Witness } from './entry.ts';
-import { FINDINGS, isCleared, NO_STATEMENT } from './gate/findings.ts';
+import { FINDINGS, isCleared } from './gate/findings.ts';
 import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';
 import { type CheckResult, notesOf, type RecordHead, type StoredRecord } from './records.ts';
 
@@ -120,5 +122,5 @@ function addResult(
   const runs = isListed ? [files.stateOf(file) ?? []].flat() : entry.outcomes;
   const isDoneSince = (file !== undefined && !isListed) || runs.some((run) => run.state === 'done' && run.at > at);
   // The ledger itself knows whether the statement about other data is still missing.
-  entry.objection = isCleared(result) || isDoneSince || reason === NO_STATEMENT ? undefined : { by, at, reason };
+  entry.objection = isCleared(result) || isDoneSince || lacksStatement(reason) ? undefined : { by, at, reason };
 }

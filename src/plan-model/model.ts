@@ -2,7 +2,7 @@
 
 import { basename } from 'node:path';
 import type { Fact } from '../device/action-spec.ts';
-import type { BoundDevice, Trust } from '../device/adapter.ts';
+import type { BoundDevice, Finding, Trust } from '../device/adapter.ts';
 import type { FileRow } from '../device/built-in/files-adapter.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
@@ -29,6 +29,8 @@ export interface PlanItem {
   readonly label: string;
   readonly action: ItemAction;
   readonly reason: string | null;
+  /** The cause of a block, if a device has named one. Plan files and journals do not store it. */
+  readonly cause?: Finding['cause'];
   /** Information that does not change the action. */
   readonly notes: readonly string[];
   /**

@@ -3,7 +3,7 @@
  * strongest one, because services refuse some mechanisms for some keys, and devices pad secrets under AES.
  */
 
-import type { BoundDevice } from '../device/adapter.ts';
+import type { BoundDevice, Finding } from '../device/adapter.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import type { PlanHead, PlanItem } from '../plan-model/model.ts';
 import { choosesMechanisms, isAuto } from '../playbook/auto-mechanism.ts';
@@ -56,21 +56,21 @@ export function noCommonMechanism(context: Choosing): string {
  * Joins the reasons for which each candidate was blocked. A reason that holds for all of them does not depend on the
  * mechanism. The others stand with their candidates, without the advice to use a mechanism that has failed too.
  */
-export function refusalsInWords(refusals: ReadonlyMap<string, readonly string[]>): string[] {
+export function refusalsInWords(refusals: ReadonlyMap<string, readonly Finding[]>): string[] {
   const lists = [...refusals.values()];
-  const withoutAdvice = (reason: string): string =>
-    reason.replace(/; (wrap|choose|make|use) [^;]*(rsa-oaep|rsa-aes-kwp|aes-kwp|mechanism)[^;]*/g, '');
-  const common = (lists[0] ?? []).filter((reason) => lists.every((list) => list.includes(reason)));
+  const withoutAdvice = ({ fact, reason }: Finding): string => fact ?? reason;
+  const isCommon = ({ reason }: Finding): boolean => lists.every((list) => list.some((each) => each.reason === reason));
+  const common = (lists[0] ?? []).filter(isCommon);
   const byReason = new Map<string, string[]>();
-  for (const [mechanism, reasons] of refusals) {
-    const own = reasons.filter((reason) => !common.includes(reason)).map(withoutAdvice);
+  for (const [mechanism, findings] of refusals) {
+    const own = findings.filter((finding) => !isCommon(finding)).map(withoutAdvice);
     // This candidate would work, so the common reasons are all that the operator must remove.
     if (own.length === 0) return common.map(withoutAdvice);
     const text = own.join(', and ');
     byReason.set(text, [...(byReason.get(text) ?? []), mechanism]);
   }
   const each = [...byReason].map(([reason, mechanisms]) => `with ${mechanisms.join(' or ')}: ${reason}`);
-  return [...common, `no mechanism works for this key; ${each.join('; ')}`];
+  return [...common.map(({ reason }) => reason), `no mechanism works for this key; ${each.join('; ')}`];
 }
 
 /** Returns the fields of the plan's head for `mechanism: auto`. `others` are the kinds of the further canaries. */

@@ -38,6 +38,8 @@ export interface Draft {
   /** `move` until a finding changes it. */
   action: 'move' | 'skip' | 'block' | 'duplicate';
   readonly reasons: string[];
+  /** The findings that block the item, each reason once. */
+  readonly blocks: Finding[];
   readonly notes: string[];
   /** A sentence that says where the target already has this key, or null if it does not have it. */
   there: string | null;
@@ -60,6 +62,7 @@ export const newDraft = (scope: Scope, record: KeyRecord | null): Draft => ({
   record,
   action: 'move',
   reasons: [],
+  blocks: [],
   notes: [],
   there: null,
   missing: [],
@@ -71,9 +74,11 @@ const addOnce = (list: string[], text: string): void => {
   if (!list.includes(text)) list.push(text);
 };
 
-function block(draft: Draft, reason: string): void {
+function block(draft: Draft, why: string | Finding): void {
+  const finding: Finding = typeof why === 'string' ? { level: 'block', reason: why } : why;
   draft.action = 'block';
-  addOnce(draft.reasons, reason);
+  if (!draft.reasons.includes(finding.reason)) draft.blocks.push(finding);
+  addOnce(draft.reasons, finding.reason);
 }
 
 /** An item of the plan whose action is not known yet. */
@@ -182,7 +187,7 @@ async function previewGroup<Item extends Candidate>(
   context: PreviewContext,
 ): Promise<readonly Decision<Item>[]> {
   const drafts = new Map<Item, Draft>();
-  const refusals = new Map<Item, Map<string, readonly string[]>>();
+  const refusals = new Map<Item, Map<string, readonly Finding[]>>();
   const byClass = { secret: candidatesFor('secret', context), other: candidatesFor('private', context) };
   /** Returns the mechanisms to try for `auto`, or null if there is nothing to choose. */
   const choices = ({ source, problem }: Item): readonly string[] | null => {
@@ -213,7 +218,7 @@ async function previewGroup<Item extends Candidate>(
     open = open.filter(({ candidate }) => {
       const [mechanisms, draft] = [choices(candidate), drafts.get(candidate)];
       if (mechanisms === null || draft?.action !== 'block') return false;
-      const tried = (refusals.get(candidate) ?? new Map()).set(mechanisms[round], [...draft.reasons]);
+      const tried = (refusals.get(candidate) ?? new Map()).set(mechanisms[round], draft.blocks);
       refusals.set(candidate, tried);
       if (round + 1 < mechanisms.length) return true;
       draft.reasons.splice(
@@ -426,7 +431,7 @@ function decide(draft: Draft, finding: Finding, step: Step, playbook: Playbook):
       if (finding.reason !== '') addOnce(draft.notes, finding.reason);
       return;
     case 'block':
-      block(draft, finding.reason);
+      block(draft, finding);
       return;
     case 'duplicate':
       if (finding.outputs === undefined || !isKept(step, playbook)) conclude(draft, 'duplicate', finding.reason);

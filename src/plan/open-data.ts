@@ -2,21 +2,18 @@
  * Warns in plans that data may still need keys that were replaced. Their successors cannot read it, because they are
  * new keys.
  */
+
 import type { KeyEntry } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { isDataDone, type OldData } from '../ledger/listed-files.ts';
 import { statementIn } from '../ledger/run-facts.ts';
+import { OPEN_DATA } from '../plan-model/causes.ts';
 import type { PlanHead, PlanItem } from '../plan-model/model.ts';
 import type { Playbook } from '../playbook/model.ts';
 import { deletesSource } from './routes.ts';
 
 /** The warning names at most this many keys. */
 const NAMED = 3;
-
-const START = 'data may still need ';
-
-/** True for the warnings of this file. Pages show them as problems, because the data may be lost. */
-export const isAboutOpenData = (warning: string): boolean => warning.startsWith(START);
 
 interface PlannedWork {
   readonly playbook: Pick<Playbook, 'each'>;
@@ -56,6 +53,6 @@ function warning(labels: readonly string[], which: string): readonly string[] {
   if (labels.length === 0) return [];
   const names = `${labels.slice(0, NAMED).join(', ')}${labels.length > NAMED ? ', …' : ''}`;
   return [
-    `${START}${labels.length.toLocaleString('en-US')} ${which} (${names}); see what is open with: keyferry overview`,
+    `${OPEN_DATA}${labels.length.toLocaleString('en-US')} ${which} (${names}); see what is open with: keyferry overview`,
   ];
 }

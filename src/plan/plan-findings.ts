@@ -38,7 +38,7 @@ export async function planFindings(
     }
   }
   for (const route of context.routes.filter((each) => isRouteFixed(each, context.planScope))) {
-    blocks.push(...routeProblems(route, context.planScope, devices));
+    blocks.push(...routeProblems(route, context.planScope, devices).map(({ reason }) => reason));
   }
   blocks.push(
     ...quorumProblems(playbook, approvers, context.planScope),

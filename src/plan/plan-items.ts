@@ -73,7 +73,13 @@ function planItem(
   const item = { index, key, label, action, reason: action === 'move' ? null : reason, notes, source };
   const { gate, refutes, successor, successorType } = draft;
   const isAsked = gate !== undefined && (action === 'move' || action === 'duplicate');
-  Object.assign(item, successor && { successor }, successorType && { successorType });
+  const cause = draft.blocks.find((finding) => finding.cause !== undefined)?.cause;
+  Object.assign(
+    item,
+    action === 'block' && cause && { cause },
+    successor && { successor },
+    successorType && { successorType },
+  );
   return Object.assign(item, isAsked && { gate }, refutes && { refutes });
 }
 

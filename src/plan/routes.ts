@@ -3,7 +3,7 @@
  * and which keys stay on which device. Also checks that the devices support the mechanism.
  */
 import { arrivalOf } from '../device/action-spec.ts';
-import type { BoundDevice, Capabilities } from '../device/adapter.ts';
+import { type BoundDevice, blockMechanism, type Capabilities, type Finding } from '../device/adapter.ts';
 import { FINGERPRINT_METHODS, type FingerprintMethod } from '../keys/fingerprint.ts';
 import type { Playbook, Scope, Step, Template } from '../playbook/model.ts';
 import {
@@ -93,16 +93,19 @@ export const isRouteFixed = ({ wrap, unwrap, mechanism }: Route, scope: Scope): 
 /**
  * Returns the reasons why the devices cannot use this route. Empty if they can, or if the mechanism is not known yet.
  */
-export function routeProblems(route: Route, scope: Scope, devices: Devices): string[] {
+export function routeProblems(route: Route, scope: Scope, devices: Devices): Finding[] {
   if (route.lacksMechanism === true && route.unwrap !== null && mayRun(route.unwrap, scope))
     return [
-      `the playbook does not say how the key for step ${route.unwrap.id} was wrapped; add mechanism: to this step`,
+      {
+        level: 'block',
+        reason: `the playbook does not say how the key for step ${route.unwrap.id} was wrapped; add mechanism: to this step`,
+      },
     ];
   if (route.mechanism === null || !isTemplateKnown(route.mechanism, scope)) {
     return [];
   }
   const mechanism = String(templateValue(route.mechanism, scope));
-  const problem = (step: Step | null, verb: 'wrap' | 'unwrap'): string[] => {
+  const problem = (step: Step | null, verb: 'wrap' | 'unwrap'): Finding[] => {
     const bound = step === null ? undefined : devices.get(step.target);
     if (step === null || bound === undefined || !mayRun(step, scope)) {
       return [];
@@ -112,7 +115,10 @@ export function routeProblems(route: Route, scope: Scope, devices: Devices): str
     return able.includes(mechanism)
       ? []
       : [
-          `${bound.settings.name} cannot ${verb} with ${mechanism} (it supports: ${has}); choose a mechanism that both devices have`,
+          blockMechanism(
+            `${bound.settings.name} cannot ${verb} with ${mechanism} (it supports: ${has})`,
+            'choose a mechanism that both devices have',
+          ),
         ];
   };
   return [...problem(route.wrap, 'wrap'), ...problem(route.unwrap, 'unwrap')];

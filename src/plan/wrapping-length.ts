@@ -3,6 +3,7 @@
  * bytes, depending on the length of the RSA key and on the hash. The device checks this itself for wrapping keys that
  * exist.
  */
+import { blockMechanism, type Finding } from '../device/adapter.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import { payloadSize } from '../keys/payload-size.ts';
 import { oaepCapacity, WRAP_MECHANISMS, type WrapMechanism } from '../keys/wrap-mechanism.ts';
@@ -24,7 +25,7 @@ export function lengthProblem(
   { wrap, mechanism }: Route,
   { record, scope }: { readonly record: KeyRecord | null; readonly scope: Scope },
   playbook: Playbook,
-): string | null {
+): Finding | null {
   if (record === null || wrap === null || mechanism === null || wrap.spec.role?.kind !== 'wrap' || !mayRun(wrap, scope))
     return null;
   const { payload, wrappingKey } = wrap.spec.role;
@@ -34,9 +35,9 @@ export function lengthProblem(
   const bits = modulusBits(wrap.with[wrappingKey] ?? NOTHING, [...playbook.prepare, ...playbook.each], scope);
   const bytes = payloadSize(record)?.usual;
   if (kind !== 'rsa-oaep' || bits === null || bytes === undefined || bytes <= oaepCapacity(bits, hash)) return null;
-  return (
-    `its ${bytes} bytes do not fit: ${name} takes at most ${oaepCapacity(bits, hash)} under the RSA key of ${bits} bits that the run creates; ` +
-    'make that key longer, or wrap this key with aes-kwp under an AES key'
+  return blockMechanism(
+    `its ${bytes} bytes do not fit: ${name} takes at most ${oaepCapacity(bits, hash)} under the RSA key of ${bits} bits that the run creates`,
+    'make that key longer, or wrap this key with aes-kwp under an AES key',
   );
 }
 

@@ -8,6 +8,7 @@ import { keyKind, locatorName } from '../keys/key-record.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import { addRun } from '../ledger/run-facts.ts';
 import { isMissed, missedCount } from '../plan/missed-keys.ts';
+import { readReason } from '../plan-model/causes.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import { FOR_PEOPLE, isForPeople, nothingToDo, nounOf, outcomeWord, TRIAL, workOf } from '../plan-model/work.ts';
 import { type Course, courseChart, type Share } from './charts.ts';
@@ -84,7 +85,7 @@ export function keyRow(stored: StoredItem, plan: PlanHead, word: string | null =
       typeof locator === 'object' && locator !== null && 'id' in locator ? String(locator.id) : '',
       record?.kcv ?? '',
       verification === null ? '' : `${verification.method} (${verification.result})`,
-      withoutOwnName((reason ?? error?.message ?? '').replace(/^(already-there|blocked): /, ''), item),
+      withoutOwnName(readReason(reason ?? error?.message).text, item),
       targetUri(stored, plan) ?? '',
     ],
   };

@@ -1,7 +1,9 @@
 /** The parts of HTML pages that show an overview, and its rows. All pages that people sign use them. */
+
 import { locatorDigest, locatorName } from '../keys/key-record.ts';
 import { isOff } from '../ledger/entry.ts';
 import { outcomeOf, type Place, type PlacedKey } from '../ledger/places.ts';
+import { readReason } from '../plan-model/causes.ts';
 import { keyList } from './key-list.ts';
 import { type Content, html, type Markup } from './markup.ts';
 import { type Overview, PLACES } from './overview.ts';
@@ -72,7 +74,7 @@ export function exceptionsOf(overview: Overview, isListed?: (name: string) => bo
     ...objects.map((row) => ({ ...row, name: PLACES[row.place].name })),
   ];
   const listed = rows.map(({ name, ...row }) => {
-    const why = (row.reason ?? '').replace(/^(already-there|blocked): /, '');
+    const why = readReason(row.reason).text;
     return { group: why === '' ? name : `${name} (${why})`, cells: [row.label, row.kind, row.id, row.run ?? ''] };
   });
   return keyList(['Label', 'Type', 'Id', 'Run'], listed) || html`<p>None.</p>`;

@@ -5,7 +5,7 @@
 
 import { keyKind } from '../keys/key-record.ts';
 import { differenceSentences } from '../plan/differences.ts';
-import { isAboutOpenData } from '../plan/open-data.ts';
+import { isAboutOpenData } from '../plan-model/causes.ts';
 import {
   mechanismSentences,
   type Plan,

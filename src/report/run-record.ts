@@ -2,6 +2,7 @@
  * Creates the record of a run from its journal: who ran it, on which devices, which approvals and checks it had, and
  * the result of every key. CSV, JSON, HTML and the screens are views of this record.
  */
+
 import { type Approvals, readApprovals } from '../approvals/state.ts';
 import {
   type DeviceModel,
@@ -17,6 +18,7 @@ import { type Counts, isAlreadyThere, type Journal, type SkippedBy, type StoredI
 import type { Ownership } from '../journal/owned-run.ts';
 import { clockError } from '../journal/shared-work.ts';
 import { isKeyRef, labelText } from '../keys/key-record.ts';
+import { HELD } from '../plan-model/causes.ts';
 import type { PlanDevice, PlanHead } from '../plan-model/model.ts';
 import { nounOf, workOf } from '../plan-model/work.ts';
 
@@ -140,9 +142,6 @@ export function nothingLeft({
   const there = `${skippedBy.alreadyThere.toLocaleString('en-US')} of ${total.toLocaleString('en-US')} ${nounOf(plan)}s`;
   return `Nothing was left to do: ${there} ${isMoving ? 'are on the target already' : 'were done before'}.`;
 }
-
-/** The reason of objects that the run still needs. */
-export const HELD = 'held by this run until it ends; resume or cancel it';
 
 /** A run has one of these states only while a process works on it. */
 const AT_WORK: ReadonlySet<string> = new Set([

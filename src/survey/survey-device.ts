@@ -146,10 +146,10 @@ async function routesTo(
 /** The inputs with which a playbook accepts all losses. */
 const LOSSES = { allow_lost: RESTRICTION_NAMES.join(','), without_certificates: 'true' } as const;
 
-const isBlockedForLoss = ({ action, source, reason }: PlanItem): boolean =>
+const isBlockedForLoss = ({ action, source, cause }: PlanItem): boolean =>
   action === 'block' &&
   source.kind === 'key' &&
-  (source.record.restrictions !== undefined || reason?.includes('without_certificates') === true);
+  (source.record.restrictions !== undefined || cause === 'lost-certificates');
 
 /** Without a destination there is no plan, so the source is asked whether it wraps its private keys at all. */
 async function withWrapRefusals(source: BoundDevice, keys: readonly KeyRecord[]): Promise<readonly KeyRecord[]> {

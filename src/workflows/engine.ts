@@ -5,6 +5,7 @@ import type { RunEnding } from '../journal/entry.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { OwnedRun } from '../journal/owned-run.ts';
 import { type ArrivedCopy, checkPlanDevices } from '../plan/compare-inventory.ts';
+import { storedReason } from '../plan-model/causes.ts';
 import type { Plan, PlanHead } from '../plan-model/model.ts';
 import { devicesToUndo } from '../plan-model/work.ts';
 import { removeLateObjects } from './cleanup/late-calls.ts';
@@ -64,7 +65,7 @@ export async function startRun(options: StartOptions): Promise<RunHandle> {
     const error = new KeyferryError('key-stale', reason).toRecord();
     owned.journal.note({ kind: 'item', item, state: 'failed', reason, target: null, verification: null, error });
   }
-  const reason = 'already-there: the target has the planned key';
+  const reason = storedReason('already-there', 'the target has the planned key');
   for (const [item, { key, isReplaced }] of options.finished ?? []) {
     const target = key === null ? null : { ...key, ...(isReplaced ? { isReplaced } : {}) };
     owned.journal.note({ kind: 'item', item, state: 'skipped', reason, target, verification: null, error: null });

@@ -1,7 +1,10 @@
 /** Tests playbooks for kinds of devices: contracts, `mechanism: auto`, groups and names of steps. */
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { blockMechanism } from '../../src/device/adapter.ts';
+import { block } from '../../src/device/kit/action.ts';
 import { CONTRACTS, HINTS } from '../../src/device/kit/contracts.ts';
 import { refusalsInWords } from '../../src/plan/choose-mechanism.ts';
 import type { PlanDocument } from '../../src/report/documents.ts';
@@ -126,9 +129,9 @@ describe('mechanism: auto', () => {
     expect(
       refusalsInWords(
         new Map([
-          ['a', ['taken', 'too long']],
-          ['b', ['taken', 'too long']],
-          ['c', ['taken', 'padded']],
+          ['a', [block('taken'), blockMechanism('too long', 'try c')]],
+          ['b', [block('taken'), blockMechanism('too long', 'try c')]],
+          ['c', [block('taken'), block('padded')]],
         ]),
       ),
     ).toEqual(['taken', 'no mechanism works for this key; with a or b: too long; with c: padded']);

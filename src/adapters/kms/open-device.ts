@@ -4,6 +4,7 @@
  */
 
 import type { KMSClientConfig } from '@aws-sdk/client-kms';
+import type { CachesKeys } from '../../device/abilities.ts';
 import type {
   ActionCall,
   ActionResult,
@@ -96,7 +97,7 @@ export async function openKmsDevice(
 }
 
 /** Implements the methods of Device for AWS KMS. The actions are in the folder actions/. */
-export class KmsDevice extends ActingDevice<KmsConnection> implements KeyDevice {
+export class KmsDevice extends ActingDevice<KmsConnection> implements KeyDevice, CachesKeys {
   readonly #kms: KmsConnection;
   readonly #description: DeviceDescription;
 

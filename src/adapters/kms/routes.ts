@@ -3,7 +3,10 @@
  * refusal has a reason.
  * https://docs.aws.amazon.com/kms/latest/developerguide/importing-keys-get-public-key-and-token.html#select-wrapping-algorithm
  */
+
 import type { AlgorithmSpec } from '@aws-sdk/client-kms';
+import { blockMechanism, type Finding } from '../../device/adapter.ts';
+import { block } from '../../device/kit/action.ts';
 import type { ImportParametersFields } from '../../keys/import-parameters.ts';
 import type { KeyRef, NamedCurve } from '../../keys/key-record.ts';
 import { CURVE_BY_BITS } from '../../keys/key-types.ts';
@@ -28,17 +31,24 @@ export const IMPORT_MECHANISMS = Object.keys(IMPORT_ALGORITHMS) as readonly Impo
 export const importMechanism = (name: string): ImportMechanism | undefined =>
   IMPORT_MECHANISMS.find((mechanism) => mechanism === name);
 
-type Rule = { readonly oaep: string | null; readonly hybrid: string | null };
+type Rule = { readonly oaep: Finding | null; readonly hybrid: Finding | null };
 
-const NO_HYBRID =
-  'AWS KMS does not have the RSA-AES key wrap in the China Regions; wrap the key with rsa-oaep-sha256 or rsa-oaep-sha1';
+const NO_HYBRID = blockMechanism(
+  'AWS KMS does not have the RSA-AES key wrap in the China Regions',
+  'wrap the key with rsa-oaep-sha256 or rsa-oaep-sha1',
+);
 const NO_RSA =
   'in the China Regions, AWS KMS imports RSA keys only with SM2PKE, which keyferry does not support; create a new key there';
-const NOT_DOCUMENTED =
-  'AWS KMS documents the RSA-AES key wrap for private keys only; wrap symmetric and HMAC keys with rsa-oaep-sha256 or rsa-oaep-sha1';
+const NOT_DOCUMENTED = blockMechanism(
+  'AWS KMS documents the RSA-AES key wrap for private keys only',
+  'wrap symmetric and HMAC keys with rsa-oaep-sha256 or rsa-oaep-sha1',
+);
 const RAW: Rule = { oaep: null, hybrid: NOT_DOCUMENTED };
 const RSA_PRIVATE: Rule = {
-  oaep: 'an RSA private key is longer than RSA-OAEP can wrap; wrap it with rsa-aes-kwp-sha256 or rsa-aes-kwp-sha1',
+  oaep: blockMechanism(
+    'an RSA private key is longer than RSA-OAEP can wrap',
+    'wrap it with rsa-aes-kwp-sha256 or rsa-aes-kwp-sha1',
+  ),
   hybrid: null,
 };
 const EC_PRIVATE: Rule = { oaep: null, hybrid: null };
@@ -83,17 +93,18 @@ export function routeProblem(
   { mechanism, wrapping }: { readonly mechanism: ImportMechanism; readonly wrapping: WrappingSpec },
   region: string,
   materialBytes?: number,
-): string | null {
+): Finding | null {
   const rule = RULES[spec];
-  if (isInChina(region) && (isHybrid(mechanism) || rule.oaep !== null)) return rule.oaep === null ? NO_HYBRID : NO_RSA;
+  if (isInChina(region) && (isHybrid(mechanism) || rule.oaep !== null))
+    return rule.oaep === null ? NO_HYBRID : block(NO_RSA);
   if (isHybrid(mechanism)) return rule.hybrid;
   if (rule.oaep !== null) return rule.oaep;
   const needed = PKCS8_BYTES[spec] ?? materialBytes ?? specModel(spec, region).materialBytes?.least ?? 0;
   const room = oaepCapacity(WRAPPING_BITS[wrapping], hashOf(mechanism));
   if (needed <= room) return null;
-  return (
+  return block(
     `${spec} material (${needed} bytes) does not fit ${mechanism} under ${wrapping} (${room} bytes); ` +
-    'choose wrapping-key-spec: RSA_3072 or RSA_4096'
+      'choose wrapping-key-spec: RSA_3072 or RSA_4096',
   );
 }
 

@@ -2,7 +2,9 @@
  * Opens a parcel and implements the methods of a device with keys for it. Nothing in a parcel can use a key, so all
  * answers come from its files.
  */
+
 import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
+import type { CarriesKeys, FolderFacts } from '../../device/abilities.ts';
 import type {
   ActionCall,
   ActionResult,
@@ -10,7 +12,6 @@ import type {
   DeviceSettings,
   Finding,
   FingerprintRequest,
-  FolderFacts,
   Forecast,
   InventoryQuery,
   KeyDevice,
@@ -106,7 +107,7 @@ function usable(path: string, key: KeyObject): KeyObject {
   throw new KeyferryError('file-unreadable', `The key in ${path} cannot sign: ${problem}.`);
 }
 
-class ParcelDevice extends ActingDevice<Parcel> implements KeyDevice {
+class ParcelDevice extends ActingDevice<Parcel> implements KeyDevice, CarriesKeys {
   readonly #parcel: Parcel;
   readonly #description: DeviceDescription;
 

@@ -20,7 +20,7 @@ import {
   labelHex,
   labelText,
 } from '../../keys/key-record.ts';
-import { rsaFromSpki, spkiFromPem, spkiSha256 } from '../../keys/public-key.ts';
+import { isPrivatePem, rsaFromSpki, spkiFromPem, spkiSha256 } from '../../keys/public-key.ts';
 import {
   fileExists,
   pemFrom,
@@ -459,14 +459,16 @@ export class Parcel implements ActingConnection {
 
 function readAddress(folder: string): Uint8Array {
   const path = join(folder, ADDRESS_FILE);
+  let pem = '';
   try {
-    const spki = spkiFromPem(pemFrom(readNamedFile(path)));
+    pem = pemFrom(readNamedFile(path));
+    const spki = spkiFromPem(pem);
     rsaFromSpki(spki);
     return spki;
   } catch (cause) {
     if (!(cause instanceof KeyferryError)) throw cause;
     const message = cause.message.includes(path) ? cause.message : `${path} cannot be used. ${cause.message}`;
-    const hint = cause.message.includes('private key')
+    const hint = isPrivatePem(pem)
       ? `Whoever has this file can read every key. Move it out of the folder, and write its public key: openssl pkey -in PRIVATE_KEY.pem -pubout -out ${ADDRESS_FILE}`
       : 'This is the public key that wraps the keys. Let handover-1-open write it on the HSM that will unwrap, or make an RSA key with openssl.';
     throw new KeyferryError(cause.code, message, { hint, cause });

@@ -3,6 +3,7 @@
  * actions are in the folders actions and jobs.
  */
 
+import type { EncryptsData, FindsRemains, StoredCertificate } from '../../device/abilities.ts';
 import type {
   ChallengeRequest,
   CryptRequest,
@@ -15,7 +16,6 @@ import type {
   KeyDevice,
   Mark,
   OtherObject,
-  StoredCertificate,
 } from '../../device/adapter.ts';
 import { inParallel } from '../../device/in-parallel.ts';
 import { ActingDevice } from '../../device/kit/acting-device.ts';
@@ -67,7 +67,7 @@ export interface Pkcs11DeviceOptions {
   readonly close: () => Promise<void>;
 }
 
-export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice {
+export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice, EncryptsData, FindsRemains {
   readonly #token: Token;
   readonly #options: Pkcs11DeviceOptions;
   readonly fill?: (request: FillRequest) => Promise<number>;

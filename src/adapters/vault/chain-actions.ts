@@ -99,7 +99,7 @@ const setCertificates = action({
     const first = ref === undefined ? null : await open.stored(ref);
     const planned = await arriving(open, certificates, first);
     const refusal = refusalOf(open, planned);
-    if (refusal !== null) return [block(refusal)];
+    if (refusal !== null) return [{ ...block(refusal), cause: 'lost-certificates' }];
     const pairs = first === null ? [] : pairsOf(first, planned.chains);
     const findings: Finding[] = [];
     if (planned.rest.length > 0)

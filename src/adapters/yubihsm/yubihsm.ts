@@ -109,10 +109,11 @@ export class YubiHsm {
     } catch (error) {
       if (!(error instanceof KeyferryError)) throw error;
       const name = commandName(command.code);
-      const isOwn = error.message.includes(`could not ${name}:`);
-      const message = isOwn
-        ? error.message.replace(`could not ${name}:`, `could not ${what} (${name}):`)
-        : `${error.message.replace(/\.$/, '')} (to ${what}).`;
+      // An error with another operation comes from the login that the call has needed.
+      const message =
+        error.operation === name
+          ? error.message.replace(`could not ${name}:`, `could not ${what} (${name}):`)
+          : `${error.message.replace(/\.$/, '')} (to ${what}).`;
       throw new KeyferryError(error.code, message, { ...error.toRecord(), device: this.name, cause: error });
     }
   }

@@ -1,5 +1,7 @@
 /** Formats errors for stderr: as text with all problems and the hint, or as one JSON object. */
+
 import { formatDiagnostic } from '../../errors/diagnostic.ts';
+import { DOUBT, statesDoubt } from '../../errors/doubt.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Styles } from '../terminal/styles.ts';
@@ -25,10 +27,9 @@ export function failureText(error: unknown, styles: Styles): string {
     );
     lines.push(styles.dim(`  ${escapeControls(parts.join(' · '))}`));
   }
-  const saysSo = error.message.includes('The device may have changed.');
   // While a run waits for a person who makes a change, the message says so.
-  if (error.outcome === 'unknown' && !saysSo && error.code !== 'approval-waiting')
-    lines.push(`  ${styles.yellow('The device may have changed.')}`);
+  if (error.outcome === 'unknown' && !statesDoubt(error.message) && error.code !== 'approval-waiting')
+    lines.push(`  ${styles.yellow(DOUBT)}`);
   if (error.outcome === 'applied') lines.push(`  ${styles.yellow('The device has changed.')}`);
   lines.push(`  ${styles.cyan('Next:')} ${escapeLines(error.hint)}`);
   return lines.join('\n');

@@ -1,9 +1,10 @@
 /** Shows the progress of a run and its result. */
 
 import { missedCount } from '../../plan/missed-keys.ts';
+import { isHeld, readReason } from '../../plan-model/causes.ts';
 import { nothingToDo, nounOf, outcomeWord, TRIAL, verbsOf, workOf } from '../../plan-model/work.ts';
 import { summaryJson } from '../../report/json.ts';
-import { HELD, isOver, nothingLeft, retryable } from '../../report/run-record.ts';
+import { isOver, nothingLeft, retryable } from '../../report/run-record.ts';
 import type { RunObserver, RunResult } from '../../workflows/engine.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { type ProgressDisplay, phaseWords } from '../terminal/progress-display.ts';
@@ -112,25 +113,22 @@ function missedLines({ plan, missed = [] }: RunResult, total: number, styles: St
   return [
     styles.red(`${quantity(total, nounOf(plan))} ${total === 1 ? 'was' : 'were'} not ${verbsOf(plan).not}:`),
     ...missed.map(
-      ({ item, reason }) => `  ${escapeControls(labelOfItem(item))}: ${escapeControls(shortReason(reason ?? ''))}`,
+      ({ item, reason }) => `  ${escapeControls(labelOfItem(item))}: ${escapeControls(readReason(reason).text)}`,
     ),
     ...(total > missed.length ? [styles.dim(`  … and ${count(total - missed.length)} more`)] : []),
   ];
 }
 
-/** The state says already that the item was blocked. */
-const shortReason = (reason: string): string => reason.replace(/^blocked: /, '');
-
 /** Names every object that a run has left behind, and only counts those that it still needs. */
 export function leftoverLines(leftovers: RunResult['leftovers'], styles: Styles): string[] {
-  const held = leftovers.filter(({ reason }) => reason === HELD);
+  const held = leftovers.filter(isHeld);
   const devices = [...new Set(held.map(({ device }) => escapeControls(device)))].join(' and ');
   return [
     ...(held.length === 0
       ? []
       : [`Until the run ends, it needs the ${quantity(held.length, 'key')} that it created for itself on ${devices}.`]),
     ...leftovers
-      .filter((left) => !held.includes(left))
+      .filter((left) => !isHeld(left))
       .map(
         ({ device, object, reason }) =>
           `${styles.yellow('Left behind')}${device === 'file' ? '' : ` on ${escapeControls(device)}`}: ${escapeControls(object)} (${escapeControls(reason)})`,

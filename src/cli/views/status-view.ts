@@ -5,6 +5,7 @@ import type { ApprovalRecord } from '../../approvals/statement.ts';
 import type { StoredItem } from '../../journal/journal.ts';
 import { keyKind } from '../../keys/key-record.ts';
 import { missedCount, missedKeys } from '../../plan/missed-keys.ts';
+import { readReason } from '../../plan-model/causes.ts';
 import { nounOf, verbsOf, workOf } from '../../plan-model/work.ts';
 import { itemJson, progressJson, statusJson } from '../../report/json.ts';
 import type { Overview } from '../../report/overview.ts';
@@ -149,12 +150,14 @@ function row(stored: StoredItem, styles: Styles, word: string | null): readonly 
     'rolled-back': styles.dim,
   };
   const compared = verification === null ? '-' : `${verification.method} (${verification.result})`;
+  const reason = stored.reason ?? stored.error?.message ?? '';
+  const { cause, text } = readReason(reason);
   return [
     labelOfItem(item),
     kind,
     paintedCell(state === 'migrated' ? (word ?? state) : state, paints[state]),
     compared,
-    (stored.reason ?? stored.error?.message ?? '').replace(/^already-there: /, ''),
+    cause === 'already-there' ? text : reason,
   ];
 }
 

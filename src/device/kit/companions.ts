@@ -70,7 +70,7 @@ export function targetCompanions<Connection extends ActingConnection>(): Action<
       spec: { ...IMPORT_CERTIFICATES, summary: 'Check that the key has no certificates to lose', effect: 'read' },
       preview(connection, { certificates }) {
         const reason = certificates && refusal(connection, certificates);
-        return reason ? [block(reason)] : [];
+        return reason ? [{ ...block(reason), cause: 'lost-certificates' }] : [];
       },
       async perform(connection, { args }) {
         const reason = refusal(connection, args.certificates);

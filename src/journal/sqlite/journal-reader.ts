@@ -2,7 +2,9 @@
  * Reads a journal page by page. Each SQL statement has finished before its page is returned. So no statement is open
  * while the caller works, and the run's owner can commit at any time. All returned data is on disk.
  */
+
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { storedReason } from '../../plan-model/causes.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import type { SqliteDatabase, SqliteRow, SqliteStatement, SqliteValue } from '../../storage/sqlite.ts';
 import type { Entry, ItemState } from '../entry.ts';
@@ -125,7 +127,7 @@ export function readSkippedBy(file: JournalFile): SkippedBy {
   const rows = readingJournal(file.run, file.dir, () =>
     file.database
       .prepare(
-        `SELECT instr(i.line, '"action":"duplicate"') + instr(e.payload, '"reason":"already-there: ') > 0 AS isThere,
+        `SELECT instr(i.line, '"action":"duplicate"') + instr(e.payload, '"reason":"${storedReason('already-there', '')}') > 0 AS isThere,
           instr(i.line, '"exportable":false') > 0 AS isKept, count(*) AS items
         FROM states s JOIN items i ON i.idx = s.idx JOIN entries e ON e.seq = s.seq
         WHERE s.state = ${STATE_CODES.skipped} GROUP BY isThere, isKept`,

@@ -48,6 +48,3 @@ export const isCleared = ({
   readonly finding: Finding;
   readonly decision?: Decision;
 }): boolean => FINDINGS[finding].mayGo === true || decision !== undefined;
-
-export const NO_STATEMENT =
-  'its successor cannot read its data, and nobody has said that no other data needs it; say so with elsewhere under inputs in the migration, or with -i elsewhere=… when you retire it';

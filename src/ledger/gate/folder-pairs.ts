@@ -2,7 +2,8 @@
  * Says what depends on a key that may open a folder: a backup, or the keys of a handover that have not arrived. The
  * mark on the device, the runs and the folders of the devices file can each show that the key opens a backup.
  */
-import type { BoundDevice, FolderFacts } from '../../device/adapter.ts';
+import type { FolderFacts } from '../../device/abilities.ts';
+import type { BoundDevice } from '../../device/adapter.ts';
 import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts';

@@ -13,6 +13,7 @@
  * A need counts from the moment that anybody has written it down, and a migration that cannot be read blocks its keys.
  * All answers are the end of a sentence about the key or file. A call that fails is no answer, so its error is thrown.
  */
+
 import { dirname } from 'node:path';
 import type { BoundDevice } from '../../device/adapter.ts';
 import { requireFiles } from '../../device/built-in/built-ins.ts';
@@ -26,6 +27,7 @@ import {
   USAGE_ATTRIBUTES,
   usesIn,
 } from '../../keys/key-record.ts';
+import { NO_STATEMENT } from '../../plan-model/causes.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import type { Consent } from '../current-migration.ts';
 import { isOff } from '../entry.ts';
@@ -33,7 +35,7 @@ import type { Ledger } from '../ledger.ts';
 import { rollbacksOf, switchingRuns } from '../way-back.ts';
 import { type Scene, serviceNeed, whyServiceNeeds } from './dependents.ts';
 import { DeviceIndex } from './device-index.ts';
-import { FINDINGS, type Finding, NO_STATEMENT } from './findings.ts';
+import { FINDINGS, type Finding } from './findings.ts';
 import { NO_NEEDS, type OpenFolders, pairNeeds } from './folder-pairs.ts';
 import type { ListedData } from './listed-data.ts';
 import { hasMaterial, readIfThere, refOn } from './material.ts';

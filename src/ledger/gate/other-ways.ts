@@ -2,6 +2,7 @@
  * Looks for another way to an old key on the devices that are open: a usable copy, a receipt from another site, or a
  * successor. Every key that it relies on is read just now.
  */
+import { carriesKeys } from '../../device/abilities.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
 import { idleUses } from '../../keys/idle-uses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '../../keys/key-record.ts';
@@ -134,7 +135,7 @@ const mostTelling = (ways: readonly Way[]): Way | undefined =>
 async function* waysOn(index: DeviceIndex, search: WaySearch): AsyncIterable<Way> {
   const { old, fresh } = search;
   const { serial } = index.bound.description;
-  if (index.bound.device.hasReceipt !== undefined) return yield* [(await receiptOn(index.bound, search)) ?? []].flat();
+  if (carriesKeys(index.bound.device)) return yield* [(await receiptOn(index.bound, search)) ?? []].flat();
   const recorded = old.entry?.arrivals.find(({ locator, state }) => locator.serial === serial && state !== 'deleted');
   const known: Known | undefined = fresh?.locator.serial === serial ? fresh : recorded;
   if (known?.kind !== 'successor') return yield* copiesOn(index, search, known);

@@ -4,6 +4,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
+import { carriesKeys } from '../../device/abilities.ts';
 import { type BoundDevice, isPublicObject, type OtherObject } from '../../device/adapter.ts';
 import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -81,7 +82,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     onProgress(objects.push(object), keys.length);
   const elsewhere = new Map<string, BoundDevice>();
   // A folder takes the place of no device, for these objects as for keys.
-  const holders = others.filter(({ device }) => device.folder === undefined);
+  const holders = others.filter(({ device }) => !carriesKeys(device));
   for (const other of lone.some(({ digest }) => digest !== null) ? holders.toReversed() : [])
     for (const object of (await listOf(other)) ?? [])
       if (object.digest !== null) elsewhere.set(contentOf(object), other);

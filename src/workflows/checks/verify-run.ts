@@ -18,6 +18,7 @@ import type { Ledger } from '../../ledger/ledger.ts';
 import { witnessOf } from '../../ledger/run-facts.ts';
 import { type ArrivedCopy, copiesOnTarget } from '../../plan/compare-inventory.ts';
 import { keyRefOf } from '../../plan/sources.ts';
+import { readReason, storedReason } from '../../plan-model/causes.ts';
 import { factLines } from '../../plan-model/facts.ts';
 import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
 import { materialIn } from '../../proof/known-key.ts';
@@ -168,7 +169,7 @@ const isOnTarget = (stored: StoredItem): boolean =>
   stored.state === 'replaced' ||
   stored.wasMigrated ||
   isEarlierCopy(stored) ||
-  (stored.target !== null && stored.reason?.startsWith('already-there: ') === true);
+  (stored.target !== null && readReason(stored.reason).cause === 'already-there');
 
 /** True if the target had the key when the plan was made, so that the run has not touched it. */
 const isEarlierCopy = ({ item, target }: StoredItem): boolean =>
@@ -235,7 +236,7 @@ function noteVerdict(journal: Journal, stored: StoredItem, verified: VerifiedIte
     reason: isFailure
       ? `verify: ${error?.message ?? 'the key does not match its source'}`
       : isEarlier
-        ? `already-there: ${stored.item.reason ?? 'on the target'}`
+        ? storedReason('already-there', stored.item.reason ?? 'on the target')
         : null,
     target: stored.target,
     verification: verified.verification,

@@ -7,10 +7,12 @@
  * that item are not on disk yet. At most 2 × `concurrency` items are unfinished at any time. Items that wait for a
  * device (calls/item-waits.ts) do not count: other items take their places, also in the batches of the ramp.
  */
+
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Counts, ItemRange, StoredItem } from '../../journal/journal.ts';
 import { locatorName } from '../../keys/key-record.ts';
 import { batchSize } from '../../plan/ramp.ts';
+import { plannedCause, storedReason } from '../../plan-model/causes.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import { Suspension } from '../calls/suspension.ts';
 import type { ItemEnd, MoveItem } from './move-item.ts';
@@ -101,12 +103,11 @@ export class Mover {
     this.#passed += 1;
     // A regular flush keeps these entries from piling up in memory.
     if (this.#passed % 1000 === 0) await this.#run.journal.flush();
-    const prefix = item.action === 'duplicate' ? 'already-there: ' : item.action === 'block' ? 'blocked: ' : '';
     this.#run.journal.note({
       kind: 'item',
       item: item.index,
       state: 'skipped',
-      reason: `${prefix}${item.reason ?? 'as planned'}`,
+      reason: storedReason(plannedCause(item), item.reason ?? 'as planned'),
       target: null,
       verification: null,
       error: null,

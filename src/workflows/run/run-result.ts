@@ -1,6 +1,8 @@
 /** Summarises a run when it stops, and chooses the exit code of the command. */
+
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { missedCount, missedKeys } from '../../plan/missed-keys.ts';
+import { HELD } from '../../plan-model/causes.ts';
 import type { Leftover } from '../calls/leftovers.ts';
 import { failedStep } from '../calls/leftovers.ts';
 import type { RunState } from './run.machine.ts';
@@ -47,10 +49,9 @@ const SHOWN_MISSED = 20;
 export async function resultOf(run: RunContext, outcome: RunOutcome): Promise<RunResult> {
   const { state, seconds, error } = outcome;
   // Without its journal, a run can be neither resumed nor cancelled.
-  const reason =
-    error?.code === 'journal-damaged'
-      ? 'created by this run, which has lost its journal; delete it by hand'
-      : 'held by this run until it ends; resume or cancel it';
+  const isLost = error?.code === 'journal-damaged';
+  const reason = isLost ? 'created by this run, which has lost its journal; delete it by hand' : HELD;
+  const shared = outcome.sharedObjects.map(({ device, object }) => ({ device, object, reason }));
   const isOnlyInterrupted = run.stop.isInterrupted && error === null && state !== 'done';
   return {
     run: run.id,
@@ -60,10 +61,7 @@ export async function resultOf(run: RunContext, outcome: RunOutcome): Promise<Ru
     missed: await missedKeys(run.plan, run.journal.items(['skipped']), SHOWN_MISSED),
     plan: run.plan,
     seconds,
-    leftovers: [
-      ...run.leftovers.list(),
-      ...outcome.sharedObjects.map(({ device, object }) => ({ device, object, reason })),
-    ],
+    leftovers: [...run.leftovers.list(), ...shared],
     error: isOnlyInterrupted ? new KeyferryError('interrupted', `run ${run.id} was interrupted`) : error,
     exitCode: await exitCodeOf(run, outcome),
   };

@@ -6,6 +6,7 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { mayRun, previewArguments } from '../../plan/preview-arguments.ts';
 import { makesCopy } from '../../plan/routes.ts';
+import { storedReason } from '../../plan-model/causes.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
@@ -19,6 +20,9 @@ type IsTaken = (item: PlanItem) => Promise<boolean>;
 /** How many keys that this run never began are searched on the device. Other runs move keys in the same order. */
 const SAMPLE = 16;
 
+const TAKEN = 'another run worked on this key while this run was interrupted, so the key counts for that run';
+const FOREIGN = 'somebody else moved keys while this run was interrupted, so keyferry cannot tell who moved this one';
+
 export class ContestedKeys {
   readonly #run: ContestedRun;
   readonly #isTaken: IsTaken;
@@ -31,14 +35,11 @@ export class ContestedKeys {
 
   /** Returns why the key of an item may belong to another run, or null if it belongs to this one. */
   async doubt(item: PlanItem): Promise<string | null> {
-    if (await this.#isTaken(item))
-      return 'already-there: another run worked on this key while this run was interrupted, so the key counts for that run';
+    if (await this.#isTaken(item)) return storedReason('already-there', TAKEN);
     // A run on another computer leaves no trace here. But if keys that this run never began are on the device now,
     // somebody else brought them.
     this.#foreignKeys ??= this.#hasForeignKeys();
-    return (await this.#foreignKeys)
-      ? 'already-there: somebody else moved keys while this run was interrupted, so keyferry cannot tell who moved this one'
-      : null;
+    return (await this.#foreignKeys) ? storedReason('already-there', FOREIGN) : null;
   }
 
   async #hasForeignKeys(): Promise<boolean> {

@@ -26,6 +26,7 @@ import { bringsOneKey, challengedSource, isCopyOf } from '../../plan/challenged-
 import { newDraft, previewEach } from '../../plan/decide-items.ts';
 import { isKept, makesCopy } from '../../plan/routes.ts';
 import { adoptOutputs } from '../../plan/sources.ts';
+import { storedReason } from '../../plan-model/causes.ts';
 import type { Step } from '../../playbook/model.ts';
 import type { ApprovalGate } from '../calls/approval-gate.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
@@ -196,7 +197,7 @@ async function outputsToFinish(
   const what = context.isReplaced
     ? 'a key with its label and id, so no successor was generated'
     : 'this key, by name and fingerprint';
-  context.explain(`already-there: ${boundDevice(run.targets, step.target).settings.name} has ${what}`);
+  context.explain(storedReason('already-there', `${boundDevice(run.targets, step.target).settings.name} has ${what}`));
   return null;
 }
 

@@ -1,6 +1,7 @@
 /** Asks the device what a call did whose answer was lost: in a timeout, with a session, or with an earlier process. */
 
 import type { ActionResult, Reconciliation } from '../../device/adapter.ts';
+import { beforeDoubt } from '../../errors/doubt.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { CallId } from '../../journal/entry.ts';
 import { isKept } from '../../plan/routes.ts';
@@ -114,7 +115,7 @@ export async function reconcileCall(run: ReconcilingRun, step: Step, context: Se
  * The device has shown that the call had no effect, so the error must no longer say that the device may have changed.
  */
 function withoutDoubt(failure: KeyferryError, { spec }: Step): KeyferryError {
-  const [message = ''] = failure.message.split(/[.;]? the device may have changed/i);
+  const message = beforeDoubt(failure.message);
   const fact = `nothing was ${spec.effect === 'create' ? 'created' : 'changed'}`;
   return new KeyferryError(failure.code, `${message.replace(/\.$/, '')}. keyferry has checked the device: ${fact}.`, {
     ...failure.toRecord(),

@@ -69,5 +69,5 @@ each:
   );
   const routes = routesOf(await readPlaybook(join(fixture.dir, 'unwrap.yaml')));
   const problems = routes.flatMap((route) => routeProblems(route, { inputs: {}, steps: {} }, new Map()));
-  expect(problems.filter((problem) => problem.includes('add mechanism:'))).toHaveLength(count);
+  expect(problems.filter(({ reason }) => reason.includes('add mechanism:'))).toHaveLength(count);
 });

@@ -4,7 +4,7 @@
  * could make the result useless is checked first.
  */
 
-import { blocks, done } from '../../../device/kit/action.ts';
+import { done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { ImportParameters } from '../../../keys/import-parameters.ts';
@@ -92,8 +92,9 @@ async function checkRoute(kms: KmsConnection, ref: KeyRef, route: Route): Promis
   const problem =
     spec === undefined
       ? `its spec ${metadata.KeySpec} is not documented for import`
-      : routeProblem(spec, route, kms.region);
-  if (problem !== null) throw kms.fail('capability-missing', `the ${what} cannot be imported in this way: ${problem}.`);
+      : routeProblem(spec, route, kms.region)?.reason;
+  if (problem !== undefined)
+    throw kms.fail('capability-missing', `the ${what} cannot be imported in this way: ${problem}.`);
 }
 
 export const mechanismField = required({
@@ -130,7 +131,8 @@ export const getImportParameters = kmsAction({
     // If KMS has no spec for this source key, create-key reports the reason.
     if (spec.value === null) return [];
     const bits = like.record?.bits ?? 0;
-    return blocks(routeProblem(spec.value, { mechanism, wrapping }, region, bits === 0 ? undefined : bits / 8));
+    const problem = routeProblem(spec.value, { mechanism, wrapping }, region, bits === 0 ? undefined : bits / 8);
+    return problem === null ? [] : [problem];
   },
   async perform(kms, { args: { key: ref, mechanism, 'wrapping-key-spec': wrapping } }) {
     const route = { mechanism, wrapping };

@@ -92,7 +92,7 @@ export async function wrapClearMaterial(kms: KmsConnection, args: ClearArguments
           kms.region,
           material.reveal().length,
         );
-  if (routeError !== null) throw refuse(routeError);
+  if (routeError !== null) throw refuse(routeError.reason);
   const bytes = wrapUnder(kms, args);
   const request: Import = { ref, parameters, wrapped: { kind: 'wrapped-key', mechanism, bytes, payload: null } };
   checkImport(kms, request);

@@ -166,11 +166,8 @@ export const importCertificates = pkcs11Action({
     if (missing.length === 0) return [];
     const refusal = await token.guard('reading', 'test the storage of certificates', () => certificateRefusal(token));
     if (refusal === null) return [{ level: 'missing', reason: `${certificatesInWords(missing)} missing` }];
-    return [
-      block(
-        `has ${certificatesInWords(missing)}, but ${refusal}; to move the key alone, leave out import-certificates (-i without_certificates=true)`,
-      ),
-    ];
+    const reason = `has ${certificatesInWords(missing)}, but ${refusal}; to move the key alone, leave out import-certificates (-i without_certificates=true)`;
+    return [{ ...block(reason), cause: 'lost-certificates' }];
   },
   differences: (token, { certificates, like }) =>
     token.guard('reading', 'test attributes', async () => {

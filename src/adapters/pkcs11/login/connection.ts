@@ -6,6 +6,7 @@
  * gets a RenewedLogin. Handles carry the number of their login, because a device may give an old number to another
  * object.
  */
+import { doubtIf } from '../../../errors/doubt.ts';
 import { type CallOutcome, KeyferryError } from '../../../errors/keyferry-error.ts';
 import { boolAttribute, boolAttributes, boolOf, ulongAttribute } from '../module/attribute-codec.ts';
 import { asKeyferryError, isDoubtful, isNotLoggedIn, isSessionGone, isTemplateRefusal } from '../module/ckr-errors.ts';
@@ -361,7 +362,7 @@ export class Connection {
   /** Waits for the new login. Returns the error for a call that the loss has stopped. */
   async #errorAfterLoss(call: string, outcome: CallOutcome): Promise<Error> {
     const { device } = this.#options;
-    const changed = outcome === 'unknown' ? ' The device may have changed.' : '';
+    const changed = doubtIf(outcome === 'unknown');
     try {
       await this.#isReady;
     } catch (error) {

@@ -5,7 +5,9 @@
  * call "may not have been a total failure either". The table has all values of the standard. For a vendor's own value,
  * the outcome is unknown.
  */
+
 import type { ErrorCode, ErrorScope } from '../../../errors/codes.ts';
+import { doubtIf } from '../../../errors/doubt.ts';
 import { type CallOutcome, KeyferryError } from '../../../errors/keyferry-error.ts';
 import { CKR, ckrName } from './constants.ts';
 import { CryptokiError } from './cryptoki.ts';
@@ -188,7 +190,7 @@ export function asKeyferryError(error: unknown, context: CallContext): unknown {
   const code = isReading && (meaning.code === 'outcome-unknown' || isUnread) ? 'device-busy' : meaning.code;
   const outcome = isReading ? 'not-applied' : context.effect === 'checking' ? 'unknown' : meaning.outcome;
   const name = ckrName(error.value);
-  const changed = outcome === 'unknown' ? ' The device may have changed.' : '';
+  const changed = doubtIf(outcome === 'unknown');
   // SoftHSM is such a device.
   const guess =
     error.call === 'C_UnwrapKey' && isUnexplained(error)

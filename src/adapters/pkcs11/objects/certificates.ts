@@ -4,7 +4,7 @@
  */
 
 import { createHash, X509Certificate } from 'node:crypto';
-import type { StoredCertificate } from '../../../device/adapter.ts';
+import type { StoredCertificate } from '../../../device/abilities.ts';
 import { inParallel } from '../../../device/in-parallel.ts';
 import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
 import type { Certificate } from '../../../formats/certificates/certificates.ts';

@@ -1,5 +1,7 @@
 /** Turns refused commands, missing replies and invalid replies of a YubiHSM into errors for operators. */
+
 import type { ErrorCode, ErrorScope } from '../../../errors/codes.ts';
+import { doubtIf } from '../../../errors/doubt.ts';
 import { type CallOutcome, KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { Command } from '../commands/command.ts';
 import type { ConnectorFailure } from '../connector/connector.ts';
@@ -33,10 +35,9 @@ export function encodingError(context: CallContext, cause: WireError): KeyferryE
 /** For a missing reply: the connector cannot be reached, or it did not answer in time. */
 export function noReplyError(context: CallContext, failure: ConnectorFailure): KeyferryError {
   const mayHaveChanged = failure.wasSent && context.effect !== 'read';
-  const changed = mayHaveChanged ? ' The device may have changed.' : '';
   return new KeyferryError(
     failure.code,
-    `${context.device}: could not ${context.operation}: ${failure.message}.${changed}`,
+    `${context.device}: could not ${context.operation}: ${failure.message}.${doubtIf(mayHaveChanged)}`,
     {
       outcome: mayHaveChanged ? 'unknown' : 'not-applied',
       device: context.device,
@@ -50,10 +51,9 @@ export function noReplyError(context: CallContext, failure: ConnectorFailure): K
 /** For a reply that breaks the protocol, or that is not proven to come from the device. The session has been closed. */
 export function invalidReplyError(context: CallContext, what: string, cause?: unknown): KeyferryError {
   const mayHaveChanged = context.effect !== 'read';
-  const changed = mayHaveChanged ? ' The device may have changed.' : '';
   return new KeyferryError(
     'reply-malformed',
-    `${context.device}: could not ${context.operation}: ${what}. The session was closed.${changed}`,
+    `${context.device}: could not ${context.operation}: ${what}. The session was closed.${doubtIf(mayHaveChanged)}`,
     {
       outcome: mayHaveChanged ? 'unknown' : 'not-applied',
       // keyferry finds out whether the device has changed by reading it, never by sending the command again.
@@ -74,7 +74,7 @@ export function sessionLostError(context: CallContext, errorName: string): Keyfe
   return new KeyferryError(
     mayHaveChanged ? 'outcome-unknown' : 'device-busy',
     `${context.device}: could not ${context.operation}: the session ended (${errorName}, without proof that the device said so).` +
-      (mayHaveChanged ? ' The device may have changed.' : ''),
+      doubtIf(mayHaveChanged),
     {
       outcome: mayHaveChanged ? 'unknown' : 'not-applied',
       device: context.device,
@@ -175,7 +175,7 @@ export function deviceRefusal(error: number, context: CallContext): KeyferryErro
   // A read that failed for an unknown reason has changed nothing, so it may be repeated.
   const code = isReading && meaning.code === 'outcome-unknown' ? 'device-busy' : meaning.code;
   const name = deviceErrorName(error);
-  const changed = outcome === 'unknown' ? ' The device may have changed.' : '';
+  const changed = doubtIf(outcome === 'unknown');
   return new KeyferryError(
     code,
     `${context.device}: could not ${context.operation}: ${meaning.words} (${name}).${changed}`,

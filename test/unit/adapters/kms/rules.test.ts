@@ -41,7 +41,7 @@ describe('routes into KMS', () => {
     ['RSA_2048', 'rsa-oaep-sha256', 'RSA_4096', /rsa-aes-kwp/],
     ['ECC_NIST_P521', 'rsa-oaep-sha1', 'RSA_2048', /241 bytes.*214 bytes.*RSA_3072/],
   ] as const)('refuse %s with %s and %s', (spec, mechanism, wrapping, reason) => {
-    expect(routeProblem(spec, { mechanism, wrapping }, 'eu-west-1')).toMatch(reason);
+    expect(routeProblem(spec, { mechanism, wrapping }, 'eu-west-1')?.reason).toMatch(reason);
   });
 
   it.each([
@@ -51,9 +51,9 @@ describe('routes into KMS', () => {
     ['RSA_2048', 'rsa-aes-kwp-sha256', /SM2PKE/],
     ['RSA_2048', 'rsa-oaep-sha256', /SM2PKE/],
   ] as const)('into the China Regions for %s with %s: %s', (spec, mechanism, problem) => {
-    const reason = routeProblem(spec, { mechanism, wrapping: 'RSA_2048' }, 'cn-north-1');
-    if (problem === null) expect(reason).toBeNull();
-    else expect(reason).toMatch(problem);
+    const finding = routeProblem(spec, { mechanism, wrapping: 'RSA_2048' }, 'cn-north-1');
+    if (problem === null) expect(finding).toBeNull();
+    else expect(finding?.reason).toMatch(problem);
   });
 
   it.each([

@@ -1,0 +1,82 @@
+/**
+ * The abilities that only some devices have. Their methods stand directly on the device, because a device in another
+ * process is called by their names.
+ */
+import type { KeyRef } from '../keys/key-record.ts';
+import type { CreationRecord, CryptRequest, CryptResult, FillRequest, OtherObject } from './adapter.ts';
+import type { Surroundings } from './twin.ts';
+
+export type Abilities = ShowsContents & FindsRemains & CachesKeys & EncryptsData & CarriesKeys & ServesLaboratory;
+
+/** Helps `check` to see everything that would be lost with the device. */
+interface ShowsContents {
+  /**
+   * Lists all that the device holds besides its secret keys and key pairs, also what keyferry cannot move or see. With
+   * this method, a device declares that the two lists are complete. With a salt, content that may be a secret gets a
+   * digest. Absent: nobody knows what else the device holds.
+   */
+  otherObjects?(salt: Uint8Array | null): Promise<readonly OtherObject[]>;
+  /** Returns sentences about what stays behind although the keys move. They block nothing. */
+  notes?(): Promise<readonly string[]>;
+  /**
+   * For a key without a fingerprint: bytes that change if another key gets its name. They mean nothing to another
+   * device, and may help to guess a short secret. Null: the device has no such value for this key.
+   */
+  identity?(key: KeyRef): Promise<Uint8Array | null>;
+}
+
+/** On a PKCS#11 device, an interrupted or repeated call can leave objects that no list of keys shows. */
+export interface FindsRemains {
+  /** Finds certificates that a key has more than once. */
+  repeatedCertificates(): Promise<readonly StoredCertificate[]>;
+  /** True if the device has empty objects without label and id. */
+  hasUnnamed(): Promise<boolean>;
+}
+
+/** Reading all keys is slow, as in AWS KMS. So the device searches for a key without reading the run's keys again. */
+export interface CachesKeys {
+  /** Tells the device which keys the run has created on it since the last call, on any machine. Changes nothing. */
+  noteCreations(creations: readonly CreationRecord[]): Promise<void>;
+}
+
+/** The device serves files whose key is non-exportable. The caller sees the data in plaintext. */
+export interface EncryptsData {
+  /** Encrypts or decrypts data. Changes nothing. Rejects with `data-invalid` if data cannot be decrypted. */
+  crypt(request: CryptRequest): Promise<CryptResult>;
+}
+
+/** The device is a folder with wrapped keys. It knows only by receipts which keys the other site has. */
+export interface CarriesKeys {
+  folder(): Promise<FolderFacts>;
+  /**
+   * Returns when the newest receipt for a copy of this key was asked for, in milliseconds since the epoch, or 0 if
+   * nobody has asked. Null: there is no copy.
+   */
+  confirmedAt(key: KeyRef): Promise<number | null>;
+  /** True if a signed receipt says that the other site has the key. */
+  hasReceipt(key: KeyRef): Promise<boolean>;
+}
+
+export const carriesKeys = (device: Partial<CarriesKeys>): device is CarriesKeys => device.folder !== undefined;
+
+/** No migration needs these methods. */
+interface ServesLaboratory {
+  /** Reads what the device holds besides keys, so that a rehearsal can copy it. Reads no key material. */
+  surroundings?(): Promise<Surroundings>;
+  /** Only simulated devices have this method. It generates sample keys and returns their number. */
+  fill?(request: FillRequest): Promise<number>;
+}
+
+export interface FolderFacts {
+  /** The public key of the pair that opens the folder (SPKI). */
+  readonly spki: Uint8Array;
+  /** False for a handover. */
+  readonly isBackup: boolean;
+}
+
+export interface StoredCertificate {
+  /** The id of its key, in hex. */
+  readonly id: string;
+  /** The name in the expectation of the action that stores certificates. */
+  readonly name: string;
+}

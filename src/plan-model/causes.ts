@@ -1,0 +1,40 @@
+/**
+ * The causes to which code reacts. Released journals, plans, ledger files and JSON documents have no field for a cause,
+ * and store it as a part of a sentence. Only this file writes and reads those parts. Their wording must never change.
+ */
+import type { PlanItem } from './model.ts';
+
+const SKIP_CAUSES = ['already-there', 'blocked'] as const;
+
+/** Why a run has skipped an item. An item without a cause was left out by its playbook. */
+export type SkipCause = (typeof SKIP_CAUSES)[number];
+
+/** Returns the `reason` that a journal stores. */
+export const storedReason = (cause: SkipCause | null, text: string): string =>
+  cause === null ? text : `${cause}: ${text}`;
+
+/** Splits a stored `reason` into its cause and the text for people. */
+export function readReason(reason: string | null | undefined): { cause: SkipCause | null; text: string } {
+  const cause = SKIP_CAUSES.find((each) => reason?.startsWith(storedReason(each, ''))) ?? null;
+  return { cause, text: reason?.slice(storedReason(cause, '').length) ?? '' };
+}
+
+/** The cause with which a run skips an item that its plan does not move. */
+export const plannedCause = ({ action }: PlanItem): SkipCause | null =>
+  action === 'duplicate' ? 'already-there' : action === 'block' ? 'blocked' : null;
+
+/** The reason that a check stores for a key that only waits for a statement about other data. */
+export const NO_STATEMENT =
+  'its successor cannot read its data, and nobody has said that no other data needs it; say so with elsewhere under inputs in the migration, or with -i elsewhere=… when you retire it';
+
+export const lacksStatement = (reason: string): boolean => reason === NO_STATEMENT;
+
+/** The start of a plan's warning about data that may be lost. Pages show such a warning as a problem. */
+export const OPEN_DATA = 'data may still need ';
+
+export const isAboutOpenData = (warning: string): boolean => warning.startsWith(OPEN_DATA);
+
+/** The reason of a leftover that its run still needs. */
+export const HELD = 'held by this run until it ends; resume or cancel it';
+
+export const isHeld = ({ reason }: { readonly reason: string }): boolean => reason === HELD;
