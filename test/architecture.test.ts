@@ -5,7 +5,9 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { BUILT_INS } from '../src/adapters/files/adapter.ts';
+import { files as adapter } from '../src/adapters/files/adapter.ts';
+import { BUILT_IN_ROLES, builtInSpecs } from '../src/device/built-in/built-ins.ts';
+import { checkBorder, GATEWAYS } from './support/core-border.ts';
 import {
   type ArchitectureExceptions,
   checkCommentWidths,
@@ -49,6 +51,7 @@ function sources(folder: string): Map<string, string> {
 }
 
 const files = sources('src');
+const core = readFileSync(join(ROOT, 'test/core-modules.txt'), 'utf8').split('\n');
 
 describe('the architecture', () => {
   test('the search finds the source files', () => {
@@ -59,6 +62,17 @@ describe('the architecture', () => {
 
   test('imports go one way', () => {
     expect(formatFindings(checkLayers(files, EXCEPTIONS.imports))).toBe('');
+  });
+
+  test('the core loads jobs and the laboratory only through its gateways', () => {
+    expect(formatFindings(checkBorder(files, core, GATEWAYS))).toBe('');
+    expect(unusedExceptions(GATEWAYS, checkBorder(files, core, {}))).toEqual([]);
+  });
+
+  test('one file reads the causes that are stored in sentences', () => {
+    const others = [...files].filter(([path]) => path !== 'src/plan-model/causes.ts');
+    const hasCause = /already-there[:|]|['`^|]blocked\)?: /;
+    expect(others.filter(([, text]) => hasCause.test(text)).map(([path]) => path)).toEqual([]);
   });
 
   test('no import cycles', () => {
@@ -78,9 +92,9 @@ describe('the architecture', () => {
     expect(formatFindings(checkCommentWidths(new Map(everything)))).toBe('');
   });
 
-  test('only the adapter for files knows the names of its actions', () => {
-    const names = Object.entries(BUILT_INS).flatMap(([role, actions]) =>
-      Object.keys(actions).map((action) => ({ whole: `${role}.${action}`, action })),
+  test('only the built-in roles know the names of their actions', () => {
+    const names = BUILT_IN_ROLES.flatMap((role) =>
+      Object.keys(builtInSpecs(role, adapter)).map((action) => ({ whole: `${role}.${action}`, action })),
     );
     // `file.read(` is a call of a file handle, and short names such as `write` are also ordinary words.
     const patterns = names.flatMap(({ whole, action }) => [
@@ -89,7 +103,7 @@ describe('the architecture', () => {
     ]);
     // Plans of earlier releases record no facts, so their converter has to know the names.
     const others = [...files].filter(
-      ([path]) => !path.startsWith('src/adapters/files/') && path !== 'src/plan-model/facts.ts',
+      ([path]) => !/^src\/(?:adapters\/files|device\/built-in)\//.test(path) && path !== 'src/plan-model/facts.ts',
     );
     expect(
       others.flatMap(([path, text]) =>

@@ -1,7 +1,8 @@
 /**
  * Measures the core: the modules that `migrate` loads, in all its processes, when it moves five keys between two
  * SoftHSM tokens. A security officer has to read them, so the list in core-modules.txt grows only with a reason.
- * `npx vitest run test/core.test.ts --update` writes the list, and prints the number of lines.
+ * `npx vitest run test/core.test.ts --update` writes the list. The test's annotation has the number of lines,
+ * which `--reporter=verbose` shows.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -52,7 +53,7 @@ function nameOf(url: string): string[] {
 
 const linesOf = (path: string): string[] => readFileSync(path, 'utf8').trimEnd().split('\n');
 
-test('migrate loads only the listed modules', async () => {
+test('migrate loads only the listed modules', async ({ annotate }) => {
   const { dir } = new MigrationFixture(entry('source') + entry('target'));
   const log = join(dir, 'modules.log');
   const env = { ...createTokens(), LOADED_MODULES: log, NODE_OPTIONS: `--import=${RECORDER}` };
@@ -66,6 +67,6 @@ test('migrate loads only the listed modules', async () => {
   const modules = [...new Set(loads.flatMap(([, url = '']) => nameOf(url)))].sort();
   const sources = modules.filter((name) => name.startsWith('src/'));
   const lines = sources.flatMap((path) => linesOf(join(REPOSITORY, path))).length;
-  console.info(`migrate loads ${lines} lines in ${sources.length} files.`);
+  await annotate(`migrate loads ${lines} lines in ${sources.length} files.`);
   await expect(`${modules.join('\n')}\n`).toMatchFileSnapshot('core-modules.txt');
 });

@@ -125,7 +125,7 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
     .option('--skip-wait', 'only for a simulated device: destroy without the waiting time', false)
     .addHelpText('after', example('keyferry retire', 'keyferry retire --step 1 --yes'))
     .action(
-      execute(shell, async (command) => (await import('./commands/migrate.ts')).retire(shell, optionsOf(command))),
+      execute(shell, async (command) => (await import('./commands/retire.ts')).retire(shell, optionsOf(command))),
     );
 }
 

@@ -13,7 +13,7 @@ import type { DeviceUse, UsedObject } from '../plan-model/model.ts';
 import { type ClaimFolder, claim, earlierClaims, type Refusal, sharedClaims } from '../storage/claims.ts';
 import { type Home, openHome } from '../storage/home.ts';
 import { type Lock, lockOwner } from '../storage/lock.ts';
-import { sharedFile } from './postgres/shared-file.ts';
+import { sharedFile } from './shared-file.ts';
 
 export interface ClaimOptions {
   /** The path of the state directory. */

@@ -7,8 +7,7 @@ import { basename, join } from 'node:path';
 import { checkFormat, openSqlite, type SqliteDatabase, stateError } from '../storage/sqlite.ts';
 import { createPrivateFile, fileError } from '../storage/write-file.ts';
 import type { InboxMessage } from './owned-run.ts';
-import { sharedFile } from './postgres/shared-file.ts';
-import { withJournals } from './postgres/shared-journals.ts';
+import { sharedFile } from './shared-file.ts';
 
 const INBOX_FILE = 'inbox.db';
 /** Raise it before you add a kind of message, because this version deletes messages that it does not know. */
@@ -31,7 +30,10 @@ export async function postToInbox(dir: string, message: InboxMessage): Promise<v
   const text = JSON.stringify(message);
   if (text.length > MAX_MESSAGE_CHARACTERS) throw new Error(`a message of ${text.length} characters`);
   const file = sharedFile(dir);
-  if (file !== null) return await withJournals(file.url, (journals) => journals.post(basename(dir), text));
+  if (file !== null) {
+    const { withJournals } = await import('./postgres/shared-journals.ts');
+    return await withJournals(file.url, (journals) => journals.post(basename(dir), text));
+  }
   const database = await openInboxFile(dir);
   try {
     translateErrors(dir, () => database.prepare('INSERT INTO messages (message) VALUES (?)').run(text));

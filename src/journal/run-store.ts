@@ -10,13 +10,17 @@ import { newRunId } from '../storage/run-id.ts';
 import { type Inbox, openInbox, parseMessage } from './inbox.ts';
 import type { Journal } from './journal.ts';
 import type { OwnedRun, Ownership, RunStore } from './owned-run.ts';
-import { completeCopy, fetchRuns } from './postgres/journal-copy.ts';
-import { sharedFile } from './postgres/shared-file.ts';
-import { SharedRun } from './postgres/shared-run.ts';
+import type { SharedRun } from './postgres/shared-run.ts';
 import { lockIn, lockRun } from './run-lock.ts';
+import { sharedFile } from './shared-file.ts';
 import type { JournalFile } from './sqlite/journal-reader.ts';
 import type { JournalTuning } from './sqlite/journal-writer.ts';
 import { createJournal, openJournal } from './sqlite/sqlite-journal.ts';
+
+type Postgres = typeof import('./postgres/postgres.ts');
+
+/** Only a command or a run that names a database needs this code. */
+const loadPostgres = (): Promise<Postgres> => import('./postgres/postgres.ts');
 
 /**
  * Opens the run store in the state directory `path`. With `address`, the address of a database, new runs have their
@@ -30,7 +34,7 @@ export async function openRunStore(path: string, tuning: JournalTuning = {}, add
     return own(dir, run, async (share) => {
       const file = sharedFile(dir);
       if (file === null) return await openJournal(options);
-      const shared = share(await SharedRun.take(file, dir, run, isHelp));
+      const shared = share(await (await loadPostgres()).SharedRun.take(file, dir, run, isHelp));
       return await openJournal({ ...options, committer: (journal) => shared.committer(journal) });
     });
   };
@@ -44,6 +48,7 @@ export async function openRunStore(path: string, tuning: JournalTuning = {}, add
       try {
         return await own(dir, run, async (share) => {
           if (address === undefined) return await createJournal(options);
+          const { SharedRun } = await loadPostgres();
           const committer = async (file: JournalFile) =>
             share(await SharedRun.create(address, dir, run)).committer(file);
           return await createJournal({ ...options, committer });
@@ -60,7 +65,12 @@ export async function openRunStore(path: string, tuning: JournalTuning = {}, add
 }
 
 /** Copies the runs of a database into the state directory, so that this machine can continue them. */
-export async function fetchSharedRuns(path: string, address: string, isWorker = false): ReturnType<typeof fetchRuns> {
+export async function fetchSharedRuns(
+  path: string,
+  address: string,
+  isWorker = false,
+): ReturnType<Postgres['fetchRuns']> {
+  const { fetchRuns } = await loadPostgres();
   const home = await openHome(path);
   return await fetchRuns(address, { known: await home.listRuns(), isWorker }, (run) => home.createRun(run));
 }
@@ -78,7 +88,7 @@ export async function refreshRun(dir: string, run: string): Promise<Ownership> {
   const lock = await lockForRun(lockIn(dir), run);
   if (lock === null) return true;
   try {
-    return await completeCopy(file, dir, run);
+    return await (await loadPostgres()).completeCopy(file, dir, run);
   } catch (error) {
     if (error instanceof KeyferryError && error.code === 'journal-unreachable') return null;
     throw error;

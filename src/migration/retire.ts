@@ -2,7 +2,9 @@
  * Retires the old keys of a migration, one named step at a time. It takes only keys for which a check has just found a
  * copy or a finished successor, and never what is left behind or what the list does not name.
  */
+
 import { isKind } from '../device/adapter.ts';
+import { keys as counted } from '../encoding/quantities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { ENCRYPTING } from '../keys/key-record.ts';
 import type { KeyView } from '../ledger/entry.ts';
@@ -13,7 +15,6 @@ import type { Ledger } from '../ledger/ledger.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
 import { checkJson } from '../report/check-report.ts';
 import type { MigrationDocument, StageDocument, Wait } from '../report/documents.ts';
-import { keys as counted } from '../report/page.ts';
 import { isOver } from '../report/run-record.ts';
 import type { Caller } from '../session/caller.ts';
 import { checkOldDevice } from '../session/check-old-device.ts';

@@ -8,6 +8,7 @@ import { deletesSource } from '../plan/routes.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
 import type { Plan } from '../plan-model/model.ts';
 import { nounOf, verbsOf } from '../plan-model/work.ts';
+import { actionsOf } from '../playbook/actions.ts';
 import { inputsOf, isRetiring, type Migration, STAGES, type StageName } from '../playbook/migration-file.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
 import { parsePlaybookDocument } from '../playbook/parse-playbook.ts';
@@ -102,9 +103,9 @@ export async function withSteps(
       return change(entry, index) ?? [];
     });
   const document = playbook.document as Fields;
-  const adapters = await adaptersNamed(Object.values(playbook.devices), options);
+  const adapters = await adaptersNamed(Object.values(playbook.devices), options, actionsOf(playbook));
   return {
-    ...parsePlaybookDocument({ ...document, [block]: changed(document[block]) }, adapters),
+    ...parsePlaybookDocument({ ...document, [block]: changed(document[block]) }, adapters, playbook.files),
     file: playbook.file,
   };
 }

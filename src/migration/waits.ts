@@ -2,6 +2,7 @@
 
 import { relative } from 'node:path';
 import { isKind } from '../device/adapter.ts';
+import { keys as counted } from '../encoding/quantities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { labelText, locatorName } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
@@ -9,7 +10,6 @@ import { isDataDone } from '../ledger/listed-files.ts';
 import { groupBy } from '../lists-by-key.ts';
 import type { LostUses } from '../report/check-report.ts';
 import type { StageDocument, Wait } from '../report/documents.ts';
-import { keys as counted } from '../report/page.ts';
 import type { CheckedObject } from '../workflows/checks/check-device.ts';
 import type { OpenMigration } from './progress.ts';
 

@@ -3,8 +3,8 @@
  * gave it may have changed, and a manifest names the old key.
  */
 
-import type { SourceFile } from '../adapters/files/source-files.ts';
 import type { BoundDevice } from '../device/adapter.ts';
+import type { SourceFile } from '../device/built-in/files-adapter.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import { type KeyRecord, type Locator, labelHex, labelText, type NewName } from '../keys/key-record.ts';
 import type { Gate } from '../ledger/gate/gate.ts';

@@ -1,7 +1,7 @@
 /** Lets the devices of a plan say what each step would do. */
 
-import { withFiles } from '../adapters/files/adapter.ts';
 import type { BoundDevice, Device, Finding } from '../device/adapter.ts';
+import { withBuiltIns } from '../device/built-in/built-ins.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isKeyRef, type KeyRecord } from '../keys/key-record.ts';
@@ -64,7 +64,7 @@ export function previewContext(options: PreviewOptions): PreviewContext {
   return {
     ...options,
     gate: options.ledger && new Gate({ ...gating, openFolders: options.openFolders, now: () => now }),
-    targets: withFiles({
+    targets: withBuiltIns(playbook.files, {
       devices,
       isWriting: writer < lastReader,
       judgeRetirement: (key, days) => judgeRetirement(key, { ledger, days, now }),

@@ -5,12 +5,13 @@
 
 import type { ActionSpec } from '../device/action-spec.ts';
 import type { AdapterSpec } from '../device/adapter.ts';
-import { BUILT_IN_ROLES, builtInSpecs } from '../device/built-in/built-ins.ts';
+import { BUILT_IN_ROLES, builtInSpecs, VERIFY } from '../device/built-in/built-ins.ts';
 import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
 import { CONTRACTS, isContract } from '../device/kit/contracts.ts';
 import { suggestion } from '../schema/nearest.ts';
+import type { Playbook } from './model.ts';
 import { ACTION_PATTERN } from './shape.ts';
-import { entriesOf, fieldOf, type Problems, type SourceNode, textOf } from './source-tree.ts';
+import { entriesOf, fieldOf, fromJson, itemsOf, type Problems, type SourceNode, textOf } from './source-tree.ts';
 import { RESERVED_ROLES } from './symbols.ts';
 
 export interface Roles {
@@ -24,6 +25,26 @@ export interface ActionCallSite {
   readonly action: string;
   readonly spec: ActionSpec;
 }
+
+type Call = Pick<ActionCallSite, 'target' | 'action'>;
+
+function callOf(text: string): Call {
+  const dot = text.indexOf('.');
+  return { target: text.slice(0, dot), action: text.slice(dot + 1) };
+}
+
+/** Returns every `do` of a playbook that has not been checked yet, so that the code for its actions can be loaded. */
+export function callsIn(node: SourceNode | undefined): readonly Call[] {
+  const text = textOf(fieldOf(node, 'do'));
+  const inner = [...itemsOf(node), ...entriesOf(node).map(({ value }) => value)].flatMap(callsIn);
+  return text === undefined ? inner : [callOf(text), ...inner];
+}
+
+/** Returns the names of the actions that a playbook asks of devices and files. */
+export const actionsIn = (playbook: SourceNode | undefined): readonly string[] =>
+  callsIn(playbook).flatMap(({ target, action }) => (target === VERIFY ? [] : [action]));
+
+export const actionsOf = ({ document, name }: Playbook): readonly string[] => actionsIn(fromJson(document, name));
 
 export function readRoles(
   node: SourceNode | undefined,
@@ -62,9 +83,7 @@ export function readAction(step: SourceNode, roles: Roles, problems: Problems): 
   const node = fieldOf(step, 'do');
   const text = textOf(node);
   if (node?.kind !== 'scalar' || text === undefined || !new RegExp(ACTION_PATTERN).test(text)) return undefined;
-  const dot = text.indexOf('.');
-  const target = text.slice(0, dot);
-  const action = text.slice(dot + 1);
+  const { target, action } = callOf(text);
   const builtIn = BUILT_IN_ROLES.includes(target) ? builtInSpecs(target, roles.files) : undefined;
   const role = roles.devices.get(target);
   if (builtIn === undefined && role === null) return undefined;
@@ -80,7 +99,11 @@ export function readAction(step: SourceNode, roles: Roles, problems: Problems): 
   const spec = Object.hasOwn(actions, action) ? actions[action] : undefined;
   if (spec === undefined) {
     const owner = builtIn === undefined ? `${target} (${role?.name ?? ''})` : target;
-    problems.add(node.at(dot + 1), `${owner} has no action ${action}`, suggestion(action, Object.keys(actions)));
+    problems.add(
+      node.at(target.length + 1),
+      `${owner} has no action ${action}`,
+      suggestion(action, Object.keys(actions)),
+    );
     return undefined;
   }
   return { target, action, spec };

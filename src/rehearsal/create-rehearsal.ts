@@ -109,7 +109,7 @@ async function requireUnused(path: string, dir: string): Promise<void> {
 async function twinBuilders({ devices }: DevicesFile): Promise<ReadonlyMap<string, TwinBuilder>> {
   const builders = new Map<string, TwinBuilder>();
   for (const settings of Object.values(devices)) {
-    const twin = (await adapterOf(settings)).drivers.simulated?.twin;
+    const twin = (await adapterOf({ ...settings, driver: 'simulated' }, [])).drivers.simulated?.twin;
     if (twin !== undefined) builders.set(settings.name, twin);
   }
   return builders;

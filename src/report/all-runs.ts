@@ -2,7 +2,9 @@
  * Shows the latest state of each key after several runs, for `report --all`. A key that one run could not move may have
  * arrived with a later run.
  */
+
 import { createHash } from 'node:crypto';
+import { count } from '../encoding/quantities.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
 import { reportHeading, reportLine } from './csv.ts';
 import { deviceTable, KEY_COLUMNS, keyRow, simulatedNote } from './html.ts';
@@ -13,7 +15,7 @@ import { html, type Markup } from './markup.ts';
 import { approvalsOfAll, headlineOf, stagesPicture } from './migration-summary.ts';
 import type { Overview } from './overview.ts';
 import { concernTexts, exceptionsOf } from './overview-parts.ts';
-import { attention, count, pageLines, signatureLines, table, time } from './page.ts';
+import { attention, pageLines, signatureLines, table, time } from './page.ts';
 import { overridesOf, type RunRecord } from './run-record.ts';
 
 /** Collects runs, which must be added from the oldest to the newest. */

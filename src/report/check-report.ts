@@ -1,5 +1,6 @@
 /** Sums up the result of `keyferry check`, for its screen and for the evidence of a whole migration. */
 
+import { count, keys } from '../encoding/quantities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { usersIn } from '../keys/allowed-losses.ts';
 import { labelText, shownLabel } from '../keys/key-record.ts';
@@ -7,7 +8,6 @@ import type { Decision } from '../ledger/entry.ts';
 import { FINDINGS, type Finding, isCleared } from '../ledger/gate/findings.ts';
 import { type CheckResult, type ListedObject, notesOf, type RecordHead } from '../ledger/records.ts';
 import { groupBy } from '../lists-by-key.ts';
-import { count, keys } from './page.ts';
 
 export interface CheckRow {
   readonly label: string;

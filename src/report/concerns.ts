@@ -4,6 +4,7 @@
  */
 
 import { currentApprovals, isUnsigned } from '../approvals/state.ts';
+import { count, keys } from '../encoding/quantities.ts';
 import { OBJECT_NOUNS } from '../keys/other-object.ts';
 import { isOff, type KeyEntry } from '../ledger/entry.ts';
 import type { Opener } from '../ledger/folders.ts';
@@ -13,7 +14,7 @@ import type { FilePlace, ListedFile } from '../ledger/listed-files.ts';
 import { outcomeOf, type Place, type PlacedKey, type Places } from '../ledger/places.ts';
 import { groupBy } from '../lists-by-key.ts';
 import type { Concern, KnownRuns } from './overview.ts';
-import { count, keys, time } from './page.ts';
+import { time } from './page.ts';
 import { type RunRecord, retryable } from './run-record.ts';
 import {
   checkOf,

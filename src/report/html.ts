@@ -1,6 +1,7 @@
 /** Writes the record of a run as an HTML page for people: what happened, what needs attention, and every key. */
 
 import { createHash } from 'node:crypto';
+import { count, keys } from '../encoding/quantities.ts';
 import { VERIFY_CHECK } from '../journal/entry.ts';
 import type { StoredItem } from '../journal/journal.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
@@ -19,10 +20,8 @@ import { type Overview, overviewOf } from './overview.ts';
 import { concernTexts, exceptionsOf } from './overview-parts.ts';
 import {
   attention,
-  count,
   facts,
   type KeyRow,
-  keys,
   labelOf,
   NOT_RECORDED,
   pageLines,

@@ -1,7 +1,8 @@
 /** Lists keys on the part of a page that is printed, and for which people sign. */
+import { count, keys } from '../encoding/quantities.ts';
 import { addTo } from '../lists-by-key.ts';
 import { html, type Markup } from './markup.ts';
-import { count, keys, tableCells } from './page.ts';
+import { tableCells } from './page.ts';
 
 /** People sign for these keys, so all of them are printed. Only a list that nobody would read is cut. */
 export const PRINTED_KEYS = 2000;

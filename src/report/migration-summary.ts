@@ -1,11 +1,12 @@
 /** Creates the first part of the page of a whole migration, for readers who will not read the rest. */
+import { count, keys } from '../encoding/quantities.ts';
 import { isOff, type KeyEntry } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { Places } from '../ledger/places.ts';
 import { nounOf, verbsOf } from '../plan-model/work.ts';
 import { html, type Markup } from './markup.ts';
 import type { Overview } from './overview.ts';
-import { count, keys, table, time } from './page.ts';
+import { table, time } from './page.ts';
 import type { RunRecord } from './run-record.ts';
 
 /** The number of objects that have reached each stage. An object also counts for the stages that it has passed. */

@@ -2,6 +2,7 @@
  * Shows the ledger as the state of a whole migration: how many objects are where, what needs attention, and which
  * command comes next. All screens and pages take these facts from here, so that they agree.
  */
+import { count, keys } from '../encoding/quantities.ts';
 import { isOff } from '../ledger/entry.ts';
 import { DAY_MS, dayOf, retirementOf } from '../ledger/gate/waiting-time.ts';
 import type { Ledger } from '../ledger/ledger.ts';
@@ -9,7 +10,7 @@ import { type Place, type Places, placesIn } from '../ledger/places.ts';
 import { concernsOf } from './concerns.ts';
 import { type Stages, stagesOf } from './migration-summary.ts';
 import { nextStep } from './next-step.ts';
-import { count, keys, time } from './page.ts';
+import { time } from './page.ts';
 import type { RunRecord } from './run-record.ts';
 import { checkOf } from './suggested-commands.ts';
 

@@ -3,6 +3,7 @@
  * of keys that can be searched and sorted. A page is a single file that loads nothing else. The keys are stored as
  * data, because a browser needs seconds to display a table of 10,000 rows.
  */
+
 import { createHash } from 'node:crypto';
 import { readable, shownLabel } from '../keys/key-record.ts';
 import type { PlanItem } from '../plan-model/model.ts';
@@ -15,8 +16,6 @@ export const PAGE_START = '<!doctype html>\n<html lang="en" data-by="keyferry">'
 
 export const NOT_RECORDED = 'not recorded';
 
-export const count = (value: number): string => value.toLocaleString('en-US');
-export const keys = (value: number, noun = 'key'): string => `${count(value)} ${noun}${value === 1 ? '' : 's'}`;
 /** Formats a time in UTC, because people in other time zones may read the page, also years later. */
 export const time = (at: number): string => `${new Date(at).toISOString().slice(0, 19).replace('T', ' ')} UTC`;
 

@@ -3,6 +3,7 @@
  * what would happen to every key.
  */
 
+import { count, keys } from '../encoding/quantities.ts';
 import { keyKind } from '../keys/key-record.ts';
 import { differenceSentences } from '../plan/differences.ts';
 import { isAboutOpenData } from '../plan-model/causes.ts';
@@ -19,18 +20,7 @@ import { EXPOSED, FOR_PEOPLE, isForPeople, nothingToDo, nounOf, sourceFate, verb
 import { simulatedNote } from './html.ts';
 import { keyList, PRINTED_KEYS } from './key-list.ts';
 import { html, type Markup } from './markup.ts';
-import {
-  attention,
-  count,
-  facts,
-  type KeyRow,
-  keys,
-  labelOf,
-  pageLines,
-  signatureLines,
-  table,
-  withoutOwnName,
-} from './page.ts';
+import { attention, facts, type KeyRow, labelOf, pageLines, signatureLines, table, withoutOwnName } from './page.ts';
 
 /**
  * The page prints at most this many keys that simply move, and as many that are already there. The full list is only on

@@ -14,6 +14,7 @@ import { lockedDevices, usableMechanisms } from '../plan/routes.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
 import type { PlanHead, PlanItem } from '../plan-model/model.ts';
+import { actionsIn, actionsOf } from '../playbook/actions.ts';
 import { bindContracts, contractRoles } from '../playbook/bind-contracts.ts';
 import { bindDevices } from '../playbook/bind-devices.ts';
 import { requireStatements, resolveInputs, type SecretsMode } from '../playbook/inputs.ts';
@@ -28,7 +29,7 @@ import { hasRetiredKeys } from './key-history.ts';
 import { deviceOpener, type OpenedDevices, openDevices } from './open-devices.ts';
 import { adapterNames, adaptersNamed, type DevicesSource, readDevices } from './read-devices.ts';
 import { ledgerIn } from './read-ledger.ts';
-import { adapterOf } from './registry.ts';
+import { adapterOf, namesJob } from './registry.ts';
 import { withResultDevices } from './result-devices.ts';
 
 export interface BoundPlaybook {
@@ -88,7 +89,7 @@ export async function pinnedPlaybook(plan: PlanHead, source: DevicesSource): Pro
   const document = pinnedDocument(plan);
   const tree = fromJson(document, 'pinned playbook');
   const names = [...adapterNames(tree), ...plan.devices.map(({ adapter }) => adapter)];
-  const adapters = await adaptersNamed(names, source);
+  const adapters = await adaptersNamed(names, source, actionsIn(tree));
   const playbook = parsePlaybookDocument(document, adapters, await filesNamedIn(tree));
   const planned = plan.devices.filter(({ role }) => contractRoles(playbook).includes(role));
   const real = planned.map(
@@ -115,7 +116,7 @@ export async function playbookFor(
 ): Promise<Playbook> {
   const adapters = new Map<string, AdapterSpec>();
   for (const [role, settings] of devices)
-    if (contractRoles(playbook).includes(role)) adapters.set(role, await adapterOf(settings));
+    if (contractRoles(playbook).includes(role)) adapters.set(role, await adapterOf(settings, actionsOf(playbook)));
   return bindContracts(playbook, adapters, inputs);
 }
 
@@ -151,12 +152,15 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
   const bound = bindDevices({ playbook: { devices: needed(general.devices) }, file, overrides });
   const playbook = await playbookFor(general, bound, inputs);
   // A migration can get a manifest while a run waits. So the gate gets the adapter before the first intent.
-  if (playbook.files !== undefined || hasGatedStep(playbook)) ledger.files.adapter = (await loadFileJob()).files;
+  const needsFiles = playbook.files !== undefined || hasGatedStep(playbook);
+  if (needsFiles) ledger.files.adapter = (await loadFileJob()).files;
+  const withoutJobs = await Promise.all([...bound.values()].map((settings) => adapterOf(settings, [])));
   const order = Object.keys(file.devices);
   const open = await deviceOpener(caller, {
     options,
     sessions: playbook.policy.concurrency,
     wrapMechanisms: usableMechanisms(playbook, inputs),
+    needsJobs: needsFiles || withoutJobs.some((adapter) => namesJob(adapter, actionsOf(playbook))),
     order,
   });
   const declared = await openDevices(caller, bound, open);

@@ -1,5 +1,7 @@
 /** Opens an old device and those that have its keys now, finds out whether it can go, and records the result. */
+
 import type { BoundDevice } from '../device/adapter.ts';
+import { keys } from '../encoding/quantities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { LOSS_NAMES, LOSSES_PATTERN, lossesIn } from '../keys/allowed-losses.ts';
 import { whyNoStatement } from '../keys/statement.ts';
@@ -10,7 +12,6 @@ import { writeRecord } from '../ledger/records.ts';
 import { consentIn } from '../ledger/run-facts.ts';
 import { rollbacksOf, runsOf, type WayBack, wayBackFor } from '../ledger/way-back.ts';
 import { type CheckReport, checkReport, checkRow, lostUsesOf } from '../report/check-report.ts';
-import { keys } from '../report/page.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { type CheckedDevice, type CheckedObject, checkDevice } from '../workflows/checks/check-device.ts';
 import type { Caller, SessionOptions } from './caller.ts';

@@ -1,7 +1,9 @@
 /** Loads the code for files, which a plain move of keys does not need. */
+
 import { FILES } from '../device/built-in/built-ins.ts';
 import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
-import { entriesOf, fieldOf, itemsOf, type SourceNode, textOf } from '../playbook/source-tree.ts';
+import { callsIn } from '../playbook/actions.ts';
+import { fieldOf, type SourceNode } from '../playbook/source-tree.ts';
 import { loadFiles } from './registry.ts';
 
 type FileJob = { readonly files: FilesAdapter } & typeof import('../ledger/manifest-rows.ts') &
@@ -24,10 +26,9 @@ export async function loadFileJob(): Promise<FileJob> {
 
 /** Loads the adapter unless the playbook is known to have neither `items` nor an action on files. */
 export async function filesNamedIn(playbook: SourceNode | undefined): Promise<FilesAdapter | undefined> {
-  const isNamed = playbook === undefined || fieldOf(playbook, 'items') !== undefined || actsOnFiles(playbook);
+  const isNamed =
+    playbook === undefined ||
+    fieldOf(playbook, 'items') !== undefined ||
+    callsIn(playbook).some(({ target }) => target === FILES);
   return isNamed ? (await loadFileJob()).files : undefined;
 }
-
-const actsOnFiles = (node: SourceNode): boolean =>
-  textOf(fieldOf(node, 'do'))?.startsWith(`${FILES}.`) === true ||
-  [...itemsOf(node), ...entriesOf(node).map(({ value }) => value)].some(actsOnFiles);

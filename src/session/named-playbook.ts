@@ -12,6 +12,7 @@ import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isPlanFile } from '../plan/plan-file.ts';
 import { unusedFileNotes } from '../plan-model/model.ts';
+import { actionsIn } from '../playbook/actions.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
 import { loadPlaybook } from '../playbook/parse-playbook.ts';
 import { readNamedFile, textFrom } from '../storage/read-file.ts';
@@ -86,7 +87,7 @@ export async function folderPlaybooks(): Promise<ReadonlyMap<string, Buffer>> {
 
 async function load(file: string, source?: DevicesSource): Promise<Playbook> {
   const tree = treeOf(file);
-  return loadPlaybook(file, await adaptersNamed(adapterNames(tree), source), await filesNamedIn(tree));
+  return loadPlaybook(file, await adaptersNamed(adapterNames(tree), source, actionsIn(tree)), await filesNamedIn(tree));
 }
 
 /** Returns null if the file has mistakes. Rejects if it cannot be read. */

@@ -42,18 +42,17 @@ function hideSecrets(root: SourceNode | undefined, { input = {} }: DevicesSource
   hideFromPrograms([...secretVariablesIn(root), ...ofInputs]);
 }
 
-/** Loads these adapters. The devices file is read only for those that are not part of keyferry. */
+/** Loads these adapters without their simulators. The devices file is read only for external adapters. */
 export function adaptersNamed(
   names: readonly string[],
   source?: DevicesSource,
   actions?: readonly string[],
 ): Promise<AdapterRegistry> {
   const isKnown = source === undefined || names.every((name) => BUILT_IN_ADAPTERS.includes(name) || isContract(name));
-  return loadAdapters(
-    (name) => names.includes(name),
-    isKnown ? {} : plugInsOf(treeOf(source.devices), source),
+  return loadAdapters((name) => names.includes(name), isKnown ? {} : plugInsOf(treeOf(source.devices), source), {
     actions,
-  );
+    simulators: [],
+  });
 }
 
 function plugInsOf(root: SourceNode | undefined, source: DevicesSource): Record<string, () => Promise<Adapter>> {
@@ -70,7 +69,13 @@ function plugInsOf(root: SourceNode | undefined, source: DevicesSource): Record<
 
 async function load(root: SourceNode | undefined, source: DevicesSource): Promise<DevicesFile> {
   const names = adapterNames(root);
-  const adapters = await loadAdapters((name) => names.includes(name), plugInsOf(root, source), []);
+  const simulators = entriesOf(fieldOf(root, 'devices')).flatMap(({ value }) =>
+    textOf(fieldOf(value, 'driver')) === 'simulated' ? (textOf(fieldOf(value, 'adapter')) ?? []) : [],
+  );
+  const adapters = await loadAdapters((name) => names.includes(name), plugInsOf(root, source), {
+    actions: [],
+    simulators,
+  });
   const file = loadDevicesFile({ path: source.devices, adapters });
   for (const { adapter, driver } of Object.values(file.devices))
     hideFromPrograms(adapters[adapter]?.drivers[driver]?.secretVariables ?? []);

@@ -1,16 +1,13 @@
 /** Reads the ledger of a state directory. Everything that speaks about the whole migration begins here. */
-import { existsSync, readdirSync } from 'node:fs';
-import { dirname, join, relative, resolve } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import { addRecord } from '../ledger/record-facts.ts';
 import { readRecord, recordPaths, type StoredRecord } from '../ledger/records.ts';
 import { addRun } from '../ledger/run-facts.ts';
-import { AllRuns } from '../report/all-runs.ts';
-import { type KnownRuns, type Overview, overviewOf } from '../report/overview.ts';
+import type { KnownRuns } from '../report/overview.ts';
 import { type RunRecord, readRunRecord } from '../report/run-record.ts';
 import { loadFileJob } from './file-job.ts';
-import { findRun, runsIn } from './find-run.ts';
+import { runsIn } from './find-run.ts';
 import { type GivenMigration, readMigrations } from './read-migration.ts';
 import { readRun } from './read-run.ts';
 
@@ -31,7 +28,7 @@ export async function forEachRun(
   return errors;
 }
 
-const unreadableRuns = (errors: ReadonlyMap<string, KeyferryError>): string[] =>
+export const unreadableRuns = (errors: ReadonlyMap<string, KeyferryError>): string[] =>
   [...errors].map(([run, { message }]) => `Run ${run} cannot be read, and its keys are missing here: ${message}`);
 
 /** `use` gets each run while its journal is open. */
@@ -85,34 +82,3 @@ async function withMigrations(home: string, given: GivenMigration): Promise<Ledg
 
 export const ledgerIn = async (home: string, given: GivenMigration = {}): Promise<Ledger> =>
   (await knownRuns(home, undefined, given)).ledger;
-
-/** Rejects with `run-unknown` if there is neither a run nor a check. */
-export async function overviewIn(home: string, use?: (record: RunRecord) => Promise<void>): Promise<Overview> {
-  const known = await knownRuns(home, use);
-  if (known.records.length + known.unreadable.length + known.ledger.checks.size === 0) await findRun(home);
-  return overviewOf({ ...known, manifest: known.ledger.files.hasLists ? undefined : manifestBeside(home) });
-}
-
-const MANIFEST = 'files.csv';
-
-/** Finds the list of files that people have prepared in the folder of the migration, or in one of its folders. */
-function manifestBeside(home: string): string | undefined {
-  const folder = dirname(resolve(home));
-  try {
-    const folders = readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isDirectory());
-    const paths = ['.', ...folders.map(({ name }) => name)].map((name) => join(folder, name, MANIFEST));
-    const [found, ...others] = paths.filter((path) => existsSync(path));
-    return found === undefined || others.length > 0 ? undefined : relative('.', found);
-  } catch {
-    // The overview then suggests the usual name.
-    return undefined;
-  }
-}
-
-/** Runs that cannot be read are named in `unreadable`. Rejects with `run-unknown` if there are no runs. */
-export async function allRunsIn(home: string, isMapping = false): Promise<AllRuns> {
-  await findRun(home);
-  const all = new AllRuns(isMapping);
-  all.unreadable.push(...unreadableRuns(await forEachRun(home, (record) => all.add(record))));
-  return all;
-}

@@ -47,28 +47,43 @@ const ADAPTERS: Readonly<Record<string, Loaders>> = {
 
 export const BUILT_IN_ADAPTERS: readonly string[] = Object.keys(ADAPTERS);
 
-const load = async ({ real, simulated }: Loaders): Promise<Adapter> => {
-  const [adapter, driver] = await Promise.all([real(), simulated?.()]);
-  return driver === undefined ? adapter : { ...adapter, drivers: { simulated: driver, ...adapter.drivers } };
-};
+/** Names the parts of an adapter that the caller needs. Each default loads everything. */
+export interface Needs {
+  /** The actions of a playbook. The adapter gets its jobs only if these need them. */
+  readonly actions?: readonly string[] | undefined;
+  /** The adapters whose simulators are needed. */
+  readonly simulators?: readonly string[];
+}
 
 /**
- * Loads the wanted adapters, of keyferry and of `others`. The result also contains the names of all others, for
- * suggestions in messages. Reading an adapter that was not loaded is a bug and throws.
- * With `actions`, an adapter gets its jobs only if these actions need them.
+ * Loads the wanted adapters, of keyferry and of `others`. The result also contains the names of all other adapters and
+ * drivers, for suggestions in messages. Reading one that was not loaded is a bug and throws.
  */
 export async function loadAdapters(
   isWanted: (name: string) => boolean = () => true,
   others: Readonly<Record<string, () => Promise<Adapter>>> = {},
-  actions?: readonly string[],
+  needs: Needs = {},
 ): Promise<AdapterRegistry> {
   const registry: Record<string, Adapter> = {};
   const outside = Object.entries(others).map(([name, real]) => [name, { real }] as const);
   for (const [name, loaders] of [...Object.entries(ADAPTERS), ...outside]) {
-    if (isWanted(name)) registry[name] = await withJobs(await load(loaders), actions);
-    else Object.defineProperty(registry, name, { enumerable: true, get: () => notLoaded(name) });
+    if (isWanted(name)) registry[name] = await load(name, loaders, needs);
+    else addName(registry, name);
   }
   return registry;
+}
+
+async function load(name: string, { real, simulated }: Loaders, { actions, simulators }: Needs): Promise<Adapter> {
+  const [adapter, driver] = await Promise.all([real(), simulators?.includes(name) === false ? null : simulated?.()]);
+  if (simulated === undefined) return await withJobs(adapter, actions);
+  const drivers = Object.assign(driver ? { simulated: driver } : addName({}, 'simulated'), adapter.drivers);
+  return await withJobs({ ...adapter, drivers }, actions);
+}
+
+/** Adds the jobs to the adapter, unless `actions` lists only actions of a move. Rejects with `adapter-not-loaded`. */
+export async function withJobs(adapter: Adapter, actions?: Needs['actions']): Promise<Adapter> {
+  const jobs = actions === undefined || namesJob(adapter, actions) ? await adapter.loadJobs?.() : undefined;
+  return jobs === undefined ? adapter : { ...adapter, ...jobs };
 }
 
 /**
@@ -78,20 +93,19 @@ export async function loadAdapters(
 export const namesJob = (adapter: Adapter, actions: readonly string[]): boolean =>
   adapter.loadJobs !== undefined && actions.some((action) => !Object.hasOwn(adapter.actions, action));
 
-/** Adds the jobs to the adapter, unless `actions` lists only actions of a move. Rejects with `adapter-not-loaded`. */
-export async function withJobs(adapter: Adapter, actions?: readonly string[]): Promise<Adapter> {
-  const jobs = actions === undefined || namesJob(adapter, actions) ? await adapter.loadJobs?.() : undefined;
-  return jobs === undefined ? adapter : { ...adapter, ...jobs };
-}
+const addName = (parts: object, name: string): object =>
+  Object.defineProperty(parts, name, { enumerable: true, get: () => notLoaded(name) });
 
 function notLoaded(name: string): never {
-  throw new Error(`the adapter ${name} was asked for and not loaded`);
+  throw new Error(`${name} was asked for and not loaded`);
 }
 
-/** Returns the adapter of a checked devices-file entry. `actions` has the same meaning as in `loadAdapters`. */
-export async function adapterOf({ adapter, plugIn }: DeviceSettings, actions?: readonly string[]): Promise<Adapter> {
+/** Returns the adapter of a checked devices-file entry. It has its simulator only if the entry names that driver. */
+export async function adapterOf(settings: DeviceSettings, actions?: Needs['actions']): Promise<Adapter> {
+  const { adapter, driver, plugIn } = settings;
   if (plugIn !== undefined) return await (await import('./plug-ins.ts')).importPlugIn(adapter, plugIn);
-  return await withJobs(await load(ADAPTERS[adapter] ?? notLoaded(adapter)), actions);
+  const simulators = driver === 'simulated' ? [adapter] : [];
+  return await load(adapter, ADAPTERS[adapter] ?? notLoaded(adapter), { actions, simulators });
 }
 
 /** Loads a PKCS#11 module in a process of its own, and lists its tokens. The caller checks that it is trustworthy. */

@@ -63,7 +63,7 @@ export async function surveyDevice(
     const [source, ...targets] = [...devices.values()];
     if (source === undefined) throw new Error(`device "${name}" was opened and is not there`);
     const ledger = await ledgerIn(options.home, options);
-    const adapter = await adapterOf(source.settings);
+    const adapter = await adapterOf(source.settings, []);
     const keys: KeyRecord[] = [];
     for await (const batch of source.device.inventory({ kcv: false }))
       display.show(keys.push(...batch.map(listedRecord)), null);
@@ -207,6 +207,7 @@ async function successorsOn(
     const staying = keys.filter(
       (key) => isFor(key) && !key.exportable && (key.type !== 'other' || key.algorithm !== undefined),
     );
+    if (staying.length === 0) continue;
     const calls = staying.map((key) => ({ like: keyRefOf(key, source.settings.name) }));
     const answers = await target.device.preview(action, calls, null);
     await inParallel(staying.entries(), keysAtOnce([target]), async ([index, old]) => {

@@ -4,10 +4,11 @@
  */
 
 import type { DeviceDescription } from '../device/adapter.ts';
+import { keys as inWords } from '../encoding/quantities.ts';
 import { keyKind, shownLabel } from '../keys/key-record.ts';
 import { keyList, type ListedKey } from '../report/key-list.ts';
 import { html } from '../report/markup.ts';
-import { attention, facts, keys as inWords, type KeyRow, pageLines, signatureLines } from '../report/page.ts';
+import { attention, facts, type KeyRow, pageLines, signatureLines } from '../report/page.ts';
 import { SURVEY_ROUTES, type SurveyedKey, type SurveyRoute } from './survey.ts';
 
 /** The style sheet has only colours for the results of a run. Each route gets the colour of the most similar result. */

@@ -25,7 +25,7 @@ const BASE = ['keys', 'schema', 'storage', 'encoding', 'lists', 'errors'];
 
 const BELOW_SESSION = [
   ...['workflows', 'report', 'plan', 'plan-model', 'ledger', 'journal', 'journal-port', 'playbook', 'approvals'],
-  ...['adapter-registry', 'adapter-port', 'files', 'hosting', ...BASE],
+  ...['adapter-registry', 'adapter-port', 'proof', 'built-in', 'hosting', ...BASE],
 ];
 
 /** What devices and their simulators handle beside keys. Those above get it through the port. */
@@ -35,6 +35,7 @@ const DEVICE_DATA = ['certificates', 'encrypted-data'];
 const ROOMS: Readonly<Record<string, string>> = {
   'src/device/kit/': 'kit',
   'src/device/store/': 'store',
+  'src/device/built-in/': 'built-in',
   'src/adapters/files/': 'files',
   'src/device/hosting/': 'hosting',
   'src/adapters/pkcs11/': 'pkcs11',
@@ -89,23 +90,34 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'who agreed is settled without a run or a device, so that others can check it too',
   },
   workflows: {
-    may: ['files', 'approvals', 'plan', 'ledger', 'plan-model', 'playbook', 'journal-port', 'adapter-port', ...BASE],
+    may: [
+      'built-in',
+      'proof',
+      'approvals',
+      'plan',
+      'ledger',
+      'plan-model',
+      'playbook',
+      'journal-port',
+      'adapter-port',
+      ...BASE,
+    ],
     reason: 'the engine knows devices and the journal as ports only, so that it runs over fakes and over other stores',
   },
   plan: {
-    may: ['files', 'ledger', 'plan-model', 'journal-port', 'playbook', 'adapter-port', ...BASE],
+    may: ['built-in', 'proof', 'ledger', 'plan-model', 'journal-port', 'playbook', 'adapter-port', ...BASE],
     reason: 'a plan is data made from reads; it must not know how it will be run or stored in a journal',
   },
   ledger: {
-    may: ['files', 'plan-model', 'journal-port', 'adapter-port', ...BASE],
+    may: ['built-in', 'proof', 'plan-model', 'journal-port', 'adapter-port', ...BASE],
     reason: 'plans, runs and reports all ask the ledger and its gate, so it may know none of them',
   },
   'plan-model': {
-    may: ['files', 'playbook', 'adapter-port', ...BASE],
+    may: ['built-in', 'playbook', 'adapter-port', ...BASE],
     reason: 'the journal and the report read it too, so it may not pull in the planner',
   },
   playbook: {
-    may: ['files', 'kit', 'adapter-port', ...BASE],
+    may: ['built-in', 'kit', 'adapter-port', ...BASE],
     reason: 'a playbook is checked before any device is open, from declarations alone',
   },
   report: {
@@ -118,7 +130,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
       'a simulator speaks the codecs and constants of the real device, and knows nothing of the engine that drives it',
   },
   runbook: {
-    may: ['files', 'plan', 'plan-model', 'playbook', 'adapter-port', ...BASE],
+    may: ['built-in', 'plan', 'plan-model', 'playbook', 'adapter-port', ...BASE],
     reason:
       'a runbook is text made from a plan: what people type into a tool is data of the adapters, and no device is open',
   },
@@ -135,7 +147,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'every layer imports the port, so it may import none of them',
   },
   'adapter-registry': {
-    may: ['adapter', 'pkcs11', 'simulators', 'adapter-port', ...BASE],
+    may: ['adapter', 'pkcs11', 'files', 'simulators', 'adapter-port', ...BASE],
     reason: 'the registry lists each adapter with its drivers, the simulated one included',
   },
   adapter: {
@@ -148,8 +160,16 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'what the PKCS#11 adapters share must not know which of them is using it',
   },
   files: {
-    may: ['kit', 'adapter-port', 'cloud-packages', 'encrypted-data', ...BASE],
-    reason: 'files are a device that every playbook has, so those above may know it, and it may know none of them',
+    may: ['built-in', 'proof', 'kit', 'adapter-port', 'cloud-packages', 'encrypted-data', ...BASE],
+    reason: 'files are an adapter, so it answers what the core asks and knows nothing of the engine',
+  },
+  'built-in': {
+    may: ['kit', 'adapter-port', 'encrypted-data', ...BASE],
+    reason: 'the core declares here what it asks about files, and only the registry knows who answers',
+  },
+  proof: {
+    may: ['adapter-port', ...BASE],
+    reason: 'plans, runs and the gate all ask whether two keys are the same, so the answer may know none of them',
   },
   hosting: {
     may: ['kit', 'adapter-port', ...BASE],
@@ -185,7 +205,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     may: ['keys', 'schema', 'encoding', 'errors'],
     reason: 'storage is files, locks and SQLite; what they hold belongs to others',
   },
-  encoding: { may: [], reason: 'how bytes become text does not depend on what they mean' },
+  encoding: { may: [], reason: 'how bytes and numbers become text does not depend on what they mean' },
   lists: { may: [], reason: 'maps and lists do not depend on what they hold' },
   errors: { may: [], reason: 'errors are thrown everywhere, so they may depend on nothing' },
 };
@@ -260,7 +280,7 @@ function scanAll(files: SourceFiles): readonly Scanned[] {
   return known;
 }
 
-function resolveImport(from: string, specifier: string): string | null {
+export function resolveImport(from: string, specifier: string): string | null {
   return specifier.startsWith('.') ? posix.normalize(posix.join(posix.dirname(from), specifier)) : null;
 }
 

@@ -9,6 +9,8 @@ export interface ImportUse {
   /** Counts from 1. */
   readonly line: number;
   readonly isTypeOnly: boolean;
+  /** True for `import()`, which loads the module only when that line runs. */
+  readonly isLazy: boolean;
   /** A file that is no module: `new URL('../package.json', import.meta.url)`. */
   readonly isData: boolean;
 }
@@ -160,6 +162,7 @@ function findImports(text: string, bare: string): ImportUse[] {
         specifier,
         line: bare.slice(0, start).split('\n').length,
         isTypeOnly: form === FORMS[0] && isTypeStatement(bare, match.index),
+        isLazy: form === FORMS[2],
         isData: form === FORMS[3] && !specifier.endsWith('.ts'),
         at: start,
       });

@@ -1,6 +1,5 @@
 /** The adapter for files: it lists them, has the actions of the role `file`, and proves which key reads a file. */
 
-import { builtInSpecs, withBuiltIns } from '../../device/built-in/built-ins.ts';
 import type { FilesAdapter } from '../../device/built-in/files-adapter.ts';
 import { checkFolder } from './actions/check-folder.ts';
 import { commitFile } from './actions/commit.ts';
@@ -54,7 +53,3 @@ export const files: FilesAdapter = {
   readsOriginal,
   verifyResult,
 };
-
-export { FILES } from '../../device/built-in/built-ins.ts';
-export const withFiles = withBuiltIns.bind(null, files);
-export const BUILT_INS = { verify: builtInSpecs('verify', files), file: builtInSpecs('file', files) };

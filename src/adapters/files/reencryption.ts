@@ -263,5 +263,3 @@ async function encryptPiece(to: ContentKey, data: Uint8Array, isLast: boolean) {
   padded.fill(0);
   return encrypted;
 }
-
-export { verifyResult } from './result-proof.ts';

@@ -127,5 +127,3 @@ function nameMatcher(pattern: string): (name: string) => boolean {
   const expression = new RegExp(`^${source}$`, 'su');
   return (name) => expression.test(formOf(name)) && (!name.startsWith('.') || pattern.startsWith('.'));
 }
-
-export type { SourceFile };

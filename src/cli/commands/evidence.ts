@@ -5,6 +5,7 @@
 import { createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 'node:crypto';
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join, resolve, sep } from 'node:path';
+import { quantity } from '../../encoding/quantities.ts';
 import { quoted } from '../../encoding/shell-word.ts';
 import { Interruption } from '../../errors/interruption.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -37,7 +38,8 @@ import {
 } from '../../report/evidence-of-migration.ts';
 import { isOver, type RunRecord, readRunRecord } from '../../report/run-record.ts';
 import { findRun, runsIn } from '../../session/find-run.ts';
-import { knownRuns, overviewIn } from '../../session/read-ledger.ts';
+import { knownRuns } from '../../session/read-ledger.ts';
+import { overviewIn } from '../../session/read-overview.ts';
 import { readRun } from '../../session/read-run.ts';
 import { openHome } from '../../storage/home.ts';
 import { pemFrom, readNamedFile, readRegularFile } from '../../storage/read-file.ts';
@@ -46,7 +48,6 @@ import { type NewFile, writeWholeFile, writeWholeFolder } from '../../storage/wr
 import type { CommonOptions, Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { canAsk } from '../terminal/prompt.ts';
-import { quantity } from '../terminal/quantities.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { promptSecret } from '../terminal/secret-prompt.ts';
 

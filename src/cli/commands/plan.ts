@@ -101,7 +101,7 @@ async function showOtherRoutes(screen: Screen, plan: Plan, { playbook, devices }
     ({ action, source: item }) => action === 'skip' && item.kind === 'key' && !item.record.exportable,
   );
   if (source === undefined || target === undefined || !isHeld) return;
-  if ((await adapterOf(source)).cloning === undefined) return;
+  if ((await adapterOf(source, [])).cloning === undefined) return;
   const command = `survey ${quoted(source.name)} --to ${quoted(target.settings.name)}`;
   await screen.next(command, 'see whether the tools of the vendor can copy the non-exportable keys');
 }

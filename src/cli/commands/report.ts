@@ -8,7 +8,7 @@ import type { AllRuns } from '../../report/all-runs.ts';
 import type { Mappings } from '../../report/mapping.ts';
 import { type RunRecord, readRunRecord } from '../../report/run-record.ts';
 import { findRun } from '../../session/find-run.ts';
-import { allRunsIn, overviewIn } from '../../session/read-ledger.ts';
+import { allRunsIn, overviewIn } from '../../session/read-overview.ts';
 import { readRun } from '../../session/read-run.ts';
 import { readRegularFile } from '../../storage/read-file.ts';
 import { writeWholeFile } from '../../storage/write-file.ts';

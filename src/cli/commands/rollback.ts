@@ -3,6 +3,7 @@
  * run is unfinished, it is cancelled first.
  */
 
+import { quantity } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { nounOf, verbsOf, workOf } from '../../plan-model/work.ts';
 import { isOver } from '../../report/run-record.ts';
@@ -11,7 +12,6 @@ import { recordOf } from '../../session/read-run.ts';
 import { nothingToRollBack, withRollback } from '../../session/roll-back-run.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { confirm } from '../terminal/prompt.ts';
-import { quantity } from '../terminal/quantities.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { continueAndFollow, following } from '../views/follow-run.ts';
 import { rollbackView } from '../views/rollback-view.ts';

@@ -5,13 +5,13 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { join, resolve } from 'node:path';
 import type { DeviceSettings, FillRequest, KeyDevice } from '../../device/adapter.ts';
+import { quantity } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type KeyRecord, labelText } from '../../keys/key-record.ts';
 import { deviceOpener, namedDevice, openDevices } from '../../session/open-devices.ts';
 import { readDevices } from '../../session/read-devices.ts';
 import { type NewFile, writeWholeFolder } from '../../storage/write-file.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
-import { quantity } from '../terminal/quantities.ts';
 
 export interface FillOptions {
   readonly count: number;

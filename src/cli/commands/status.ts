@@ -4,7 +4,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { outcomeWord } from '../../plan-model/work.ts';
 import { isForWorkers, isOver, type RunRecord, readRunRecord } from '../../report/run-record.ts';
 import { findRun, shortName } from '../../session/find-run.ts';
-import { overviewIn } from '../../session/read-ledger.ts';
+import { overviewIn } from '../../session/read-overview.ts';
 import { readRun, recordOf } from '../../session/read-run.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { progressDisplay } from '../terminal/progress-display.ts';

@@ -4,12 +4,12 @@
  * there is no progress, because stderr is reserved for the error.
  */
 
+import { bytesText, count, duration } from '../../encoding/quantities.ts';
 import type { ReadingDisplay } from '../../session/caller.ts';
 import type { Progress } from '../../workflows/engine.ts';
 import { laidOut, truncate } from './display-width.ts';
 import type { Io } from './io.ts';
 import { withOptions } from './printed-commands.ts';
-import { bytesText, count, duration } from './quantities.ts';
 
 export interface ProgressDisplay {
   show(progress: Progress): void;

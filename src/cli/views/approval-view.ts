@@ -2,10 +2,10 @@
 
 import { isUnsigned } from '../../approvals/state.ts';
 import { type ApprovalRecord, expiryText } from '../../approvals/statement.ts';
+import { dateTime } from '../../encoding/quantities.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
 import { actionOf, approvalJson, mayStillSign, type PlanSteps } from '../../report/approval-json.ts';
 import { escapeControls } from '../terminal/display-width.ts';
-import { dateTime } from '../terminal/quantities.ts';
 import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 

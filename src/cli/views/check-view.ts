@@ -1,7 +1,8 @@
 /** Shows the result of `keyferry check`. */
+
+import { count } from '../../encoding/quantities.ts';
 import { type CheckReport, type CheckRow, checkJson } from '../../report/check-report.ts';
 import { escapeControls } from '../terminal/display-width.ts';
-import { count } from '../terminal/quantities.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { tableLines } from '../terminal/table.ts';
 import { LABEL, REASON_COLUMN } from './item-table.ts';

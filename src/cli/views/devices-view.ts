@@ -1,8 +1,8 @@
 /** Shows devices: identity, trust and capabilities, or why a device cannot be used. */
 import type { DeviceDescription, DeviceSettings } from '../../device/adapter.ts';
+import { count } from '../../encoding/quantities.ts';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import { escapeControls } from '../terminal/display-width.ts';
-import { count } from '../terminal/quantities.ts';
 import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { deviceKind } from './device-kind.ts';

@@ -1,8 +1,8 @@
 /** Shows the keys of a device. */
 
+import { quantity } from '../../encoding/quantities.ts';
 import { type KeyRecord, keyKind } from '../../keys/key-record.ts';
 import { keyJson } from '../../report/key-json.ts';
-import { quantity } from '../terminal/quantities.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';

@@ -1,7 +1,8 @@
 /** Shows the plan and the result of `migrate` and `retire`, each on one screen. */
+
+import { count, quantity } from '../../encoding/quantities.ts';
 import type { MigrationDocument, StageDocument } from '../../report/documents.ts';
 import { escapeControls } from '../terminal/display-width.ts';
-import { count, quantity } from '../terminal/quantities.ts';
 import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 

@@ -2,11 +2,12 @@
  * Shows how far a whole migration is: a bar, the number of keys in each place, what needs attention, and the next
  * command.
  */
+
+import { count, quantity } from '../../encoding/quantities.ts';
 import type { Place } from '../../ledger/places.ts';
 import { type Concern, type Overview, PLACES } from '../../report/overview.ts';
 import { overviewJson, placeRows } from '../../report/overview-parts.ts';
 import { escapeControls, folded } from '../terminal/display-width.ts';
-import { count, quantity } from '../terminal/quantities.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { type Paint, tableLines } from '../terminal/table.ts';

@@ -3,6 +3,7 @@
  * comes last.
  */
 
+import { count, duration, quantity } from '../../encoding/quantities.ts';
 import { keyKind } from '../../keys/key-record.ts';
 import { addTo } from '../../lists-by-key.ts';
 import { differenceSentences } from '../../plan/differences.ts';
@@ -23,7 +24,6 @@ import { exposureOf, nothingToDo, nounOf, sourceFate, verbsOf } from '../../plan
 import { canaryName } from '../../playbook/canary-kinds.ts';
 import { planJson } from '../../report/plan-json.ts';
 import { escapeControls } from '../terminal/display-width.ts';
-import { count, duration, quantity } from '../terminal/quantities.ts';
 import type { Screen } from '../terminal/screen.ts';
 import { resultLines } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';

@@ -1,10 +1,10 @@
 /** Says what a rehearsal shows and what it cannot know: on the screen, and in the folder itself. */
 
+import { duration, quantity } from '../../encoding/quantities.ts';
 import { quoted } from '../../encoding/shell-word.ts';
 import { REHEARSAL_LIMITS, type Rehearsal, type RehearsedDevice } from '../../rehearsal/rehearsal.ts';
 import type { Trial } from '../../rehearsal/trials.ts';
 import { escapeControls } from '../terminal/display-width.ts';
-import { duration, quantity } from '../terminal/quantities.ts';
 import type { Screen } from '../terminal/screen.ts';
 
 const withoutTwin = (names: readonly string[]): readonly string[] =>

@@ -1,7 +1,8 @@
 /** Shows what `keyferry rollback` will delete, what stays, and why. */
+
+import { count, quantity } from '../../encoding/quantities.ts';
 import { rollbackJson } from '../../session/roll-back-run.ts';
 import type { RollbackItem } from '../../workflows/cleanup/rollback-judgement.ts';
-import { count, quantity } from '../terminal/quantities.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';
 import { LABEL, paintedCell } from './item-table.ts';

@@ -1,5 +1,6 @@
 /** Shows the progress of a run and its result. */
 
+import { count, duration, quantity } from '../../encoding/quantities.ts';
 import { missedCount } from '../../plan/missed-keys.ts';
 import { isHeld, readReason } from '../../plan-model/causes.ts';
 import { nothingToDo, nounOf, outcomeWord, TRIAL, verbsOf, workOf } from '../../plan-model/work.ts';
@@ -8,7 +9,6 @@ import { isOver, nothingLeft, retryable } from '../../report/run-record.ts';
 import type { RunObserver, RunResult } from '../../workflows/engine.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { type ProgressDisplay, phaseWords } from '../terminal/progress-display.ts';
-import { count, duration, quantity } from '../terminal/quantities.ts';
 import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { failureJson, failureText } from './failure-view.ts';

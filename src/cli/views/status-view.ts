@@ -2,6 +2,7 @@
 
 import { currentApprovals, isUnsigned } from '../../approvals/state.ts';
 import type { ApprovalRecord } from '../../approvals/statement.ts';
+import { count, dateTime, duration, quantity } from '../../encoding/quantities.ts';
 import type { StoredItem } from '../../journal/journal.ts';
 import { keyKind } from '../../keys/key-record.ts';
 import { missedCount, missedKeys } from '../../plan/missed-keys.ts';
@@ -21,7 +22,6 @@ import {
 import type { Progress } from '../../workflows/engine.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { ProgressDisplay } from '../terminal/progress-display.ts';
-import { count, dateTime, duration, quantity } from '../terminal/quantities.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';

@@ -1,6 +1,7 @@
 /** Shows a survey: a summary that fits on a screen, or every key as a page, CSV, JSON or CycloneDX. */
 
 import { createHash } from 'node:crypto';
+import { count, quantity } from '../../encoding/quantities.ts';
 import { keyKind, shownLabel } from '../../keys/key-record.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { type CsvColumns, csvHeading, csvLine } from '../../report/csv.ts';
@@ -10,7 +11,6 @@ import { CYCLONEDX_START, surveyCyclonedx } from '../../survey/survey-cyclonedx.
 import type { DeviceSurvey } from '../../survey/survey-device.ts';
 import { surveyJson } from '../../survey/survey-json.ts';
 import { escapeControls } from '../terminal/display-width.ts';
-import { count, quantity } from '../terminal/quantities.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';
 

@@ -3,6 +3,7 @@
  * would create its own wrapping keys and ask for its own approvals, so `plan` and `run` name the first one.
  */
 import { canonicalJson } from '../../encoding/canonical-json.ts';
+import { count } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { locatorName } from '../../keys/key-record.ts';
 import { pinnedDocument } from '../../plan-model/digest.ts';
@@ -13,7 +14,6 @@ import { runsIn } from '../../session/find-run.ts';
 import { readRun } from '../../session/read-run.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';
-import { count } from '../terminal/quantities.ts';
 
 /** Says enough about a run to tell it from others. */
 export function runInWords({ run, plan, state, counts, isOwned, isRollback }: RunRecord): string {

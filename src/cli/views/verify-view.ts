@@ -1,11 +1,11 @@
 /** Shows the result of `keyferry verify`. */
 
+import { count, quantity } from '../../encoding/quantities.ts';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { VerifiedCounts } from '../../journal/entry.ts';
 import { comparedJson } from '../../session/compare-run.ts';
 import { countVerdict, NONE_VERIFIED, type VerifiedItem, verdictOf } from '../../workflows/checks/verify-run.ts';
 import { escapeControls } from '../terminal/display-width.ts';
-import { count, quantity } from '../terminal/quantities.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { tableLines } from '../terminal/table.ts';

@@ -15,10 +15,11 @@ import { SAME_KEY } from './same-key.ts';
 
 /** The role of the actions on files. */
 export const FILES = 'file';
-export const BUILT_IN_ROLES: readonly string[] = ['verify', FILES];
+export const VERIFY = 'verify';
+export const BUILT_IN_ROLES: readonly string[] = [VERIFY, FILES];
 
 /** The action that compares two keys, as playbooks write it. */
-export const COMPARISON = `verify.${SAME_KEY.name}`;
+export const COMPARISON = `${VERIFY}.${SAME_KEY.name}`;
 
 /** The columns of a manifest. Expressions can use each of them. */
 export const ROW_COLUMNS: readonly string[] = ['path', 'key', 'algorithm', 'iv', 'aad', 'sha256', 'new-key'];

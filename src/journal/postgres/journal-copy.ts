@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import type { PlanItem } from '../../plan-model/model.ts';
 import { openSqlite, type SqliteDatabase } from '../../storage/sqlite.ts';
 import type { Entry } from '../entry.ts';
+import { type SharedFile, writeSharedFile } from '../shared-file.ts';
 import { type GroupEffect, GroupWriter, openForWriting } from '../sqlite/commit-group.ts';
 import { decodeEntry } from '../sqlite/entry-json.ts';
 import { type JournalFile, readOpenIntents } from '../sqlite/journal-reader.ts';
@@ -14,7 +15,6 @@ import { writeNewJournal } from '../sqlite/new-journal.ts';
 import { OpenIntents } from '../sqlite/open-intents.ts';
 import { JOURNAL_FILE } from '../sqlite/schema.ts';
 import { type Holder, isSameHash, journalForeign } from './holders.ts';
-import { type SharedFile, writeSharedFile } from './shared-file.ts';
 import { type SharedEntry, type SharedJournals, withJournals } from './shared-journals.ts';
 
 /** The copy of a journal in the state directory. */

@@ -8,13 +8,13 @@ import { uptime } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { ItemRange } from '../journal.ts';
+import { type SharedFile, writeSharedFile } from '../shared-file.ts';
 import type { Machine, SharedWork } from '../shared-work.ts';
 import type { GroupEffect } from '../sqlite/commit-group.ts';
 import type { JournalFile } from '../sqlite/journal-reader.ts';
 import type { Committer } from '../sqlite/journal-writer.ts';
 import { type Holder, runTaken } from './holders.ts';
 import { createFromCopy, fetchEntries, giveBackEntries, JournalCopy } from './journal-copy.ts';
-import { type SharedFile, writeSharedFile } from './shared-file.ts';
 import { type SharedEntry, SharedJournals } from './shared-journals.ts';
 
 /** How long a machine waits before it asks again for items, while others still work on the last ones. */

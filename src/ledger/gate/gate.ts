@@ -28,6 +28,7 @@ import {
   usesIn,
 } from '../../keys/key-record.ts';
 import { NO_STATEMENT } from '../../plan-model/causes.ts';
+import { hasMaterial, readIfThere, refOn } from '../../proof/material.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import type { Consent } from '../current-migration.ts';
 import { isOff } from '../entry.ts';
@@ -38,7 +39,6 @@ import { DeviceIndex } from './device-index.ts';
 import { FINDINGS, type Finding } from './findings.ts';
 import { NO_NEEDS, type OpenFolders, pairNeeds } from './folder-pairs.ts';
 import type { ListedData } from './listed-data.ts';
-import { hasMaterial, readIfThere, refOn } from './material.ts';
 import { OldKey } from './old-key.ts';
 import {
   copiesOf,

@@ -2,8 +2,8 @@
  * Compares all keys of a run with their sources again, for `keyferry verify`, and records the result in the journal.
  */
 
-import { verifyResult } from '../../adapters/files/reencryption.ts';
 import type { Fact } from '../../device/action-spec.ts';
+import { requireFiles } from '../../device/built-in/built-ins.ts';
 import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
 import type { ErrorCode } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -248,13 +248,13 @@ function noteVerdict(journal: Journal, stored: StoredItem, verified: VerifiedIte
 /** An error that concerns only this item becomes its result. */
 async function verifyItem(run: Verifying, stored: StoredItem): Promise<Result> {
   const { source } = stored.item;
-  const { each, over } = run.playbook;
+  const { each, over, files } = run.playbook;
   const target = targetKeyOf(stored);
   const isData = each.some(({ spec }) => spec.establishes === 'result' || spec.establishes === 'result-in-place');
   try {
     if (source.kind === 'file' && target === null && isData)
       return {
-        verification: await verifyResult(run.devices, run.moved?.today(source.path) ?? source.path),
+        verification: await requireFiles(files).verifyResult(run.devices, run.moved?.today(source.path) ?? source.path),
         error: null,
       };
     if (target === null || (source.kind === 'key' && over?.kind !== 'keys')) return { verification: null, error: null };

@@ -3,9 +3,9 @@
  * run created it, if it has not changed since, and if the gate lets it go. Everything else stays, with a reason.
  */
 
-import { FILES } from '../../adapters/files/adapter.ts';
 import { arrivalOf, isUndoable } from '../../device/action-spec.ts';
 import type { Expectation, Outputs } from '../../device/adapter.ts';
+import { FILES } from '../../device/built-in/built-ins.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { CallId, Verification } from '../../journal/entry.ts';
 import { type StoredItem, targetKeyOf } from '../../journal/journal.ts';

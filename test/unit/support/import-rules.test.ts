@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { checkBorder } from '../../support/core-border.ts';
 import {
   checkCommentWidths,
   checkHabits,
@@ -405,5 +406,22 @@ describe('habits', () => {
 
   test('a word inside a name is fine', () => {
     expect(checkHabits(files({ 'src/cli/common-name.ts': 'export const defaultName = 1;' }))).toEqual([]);
+  });
+});
+
+describe('the border of the core', () => {
+  const [CORE, JOB] = ['src/plan/make-plan.ts', 'src/adapters/files/adapter.ts'];
+  const check = (text: string, gateways = {}) => places(checkBorder(files({ [CORE]: text }), [CORE], gateways));
+
+  test('only a gateway loads a job, and only with import()', () => {
+    const lazily = "await import('../adapters/files/adapter.ts');";
+    expect(check(lazily)).toEqual([`${CORE}:1`]);
+    expect(check(lazily, { [CORE]: 'a reason' })).toEqual([]);
+    expect(check("import { files } from '../adapters/files/adapter.ts';", { [CORE]: 'a reason' })).toHaveLength(1);
+    expect(check("import type { Files } from '../adapters/files/adapter.ts';")).toEqual([]);
+  });
+
+  test('the list of the core cannot take in a job', () => {
+    expect(places(checkBorder(files({ [JOB]: '' }), [JOB], {}))).toEqual([`${JOB}:1`]);
   });
 });

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { MOVE_ACTION_SPECS, READ_ACTIONS } from '../../../../src/adapters/pkcs11/actions/actions.ts';
 import { PKCS11_ACTION_SPECS } from '../../../../src/adapters/pkcs11/jobs/jobs.ts';
+import { actionsIn } from '../../../../src/playbook/actions.ts';
 import { fromJson } from '../../../../src/playbook/source-tree.ts';
-import { actionsIn } from '../../../../src/session/named-actions.ts';
 import { adaptersNamed } from '../../../../src/session/read-devices.ts';
 
 test('the core knows which actions only read, also those of jobs', () => {

@@ -1,7 +1,7 @@
 /** Remembers in the folder of a run which database has its journal. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { writeWholeFile } from '../../storage/write-file.ts';
+import { writeWholeFile } from '../storage/write-file.ts';
 
 /**
  * In the folder of a run whose journal is in a database: the address of the database, and the last process of this

@@ -5,6 +5,8 @@ export const count = (value: number): string => value.toLocaleString('en-US');
 export const quantity = (value: number, singular: string, plural = `${singular}s`): string =>
   `${count(value)} ${value === 1 ? singular : plural}`;
 
+export const keys = (value: number, noun = 'key'): string => quantity(value, noun);
+
 /** For example `950 bytes`, `3.2 MB` or `41 GB`. */
 export function bytesText(bytes: number): string {
   const power = Math.min(4, Math.floor(Math.log10(Math.max(1, bytes)) / 3));

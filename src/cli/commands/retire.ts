@@ -1,0 +1,44 @@
+/** The command `retire` takes one step of the retirement, with the screens of `migrate`. */
+import { quantity } from '../../encoding/quantities.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { type RetirementStep, type RetireOptions, retire as retireKeys } from '../../migration/retire.ts';
+import type { MigrationDocument } from '../../report/documents.ts';
+import type { Shell } from '../shell.ts';
+import { canAsk } from '../terminal/prompt.ts';
+import { createScreen } from '../terminal/screen.ts';
+import { attended, type Options, withWave } from './migrate.ts';
+
+const QUESTIONS: Readonly<Record<string, string>> = {
+  'retire-1': 'Step 1: stop encrypting and signing with KEYS?',
+  'retire-2': 'Step 2: switch off KEYS?',
+  'retire-3': 'Step 3: destroy KEYS for ever?',
+};
+
+export async function retire(
+  shell: Shell,
+  given: Options & Omit<RetireOptions, 'step'> & { readonly step?: string },
+): Promise<number> {
+  if (given.yes && given.step === undefined)
+    throw new KeyferryError('usage', '--yes needs --step, so that a repeated command never takes the next step.', {
+      hint: 'See where the keys stand with: keyferry retire --dry-run',
+    });
+  const step = given.step === undefined ? undefined : (Number(given.step) as RetirementStep);
+  // Nobody could agree to the next step, so the command only shows it.
+  const options = { ...given, step, dryRun: given.dryRun || (step === undefined && !canAsk(shell.io)) };
+  const question = ({ stages: [stage], from }: MigrationDocument): string =>
+    (QUESTIONS[stage?.stage ?? ''] ?? '').replace(
+      'KEYS',
+      () => `${quantity((stage?.summary.move || stage?.summary.duplicate) ?? 0, 'key')} on ${from}`,
+    );
+  const { document, exitCode } = await attended(shell, options, question, (attendant) =>
+    retireKeys(shell, options, attendant),
+  );
+  if (options.json) return exitCode;
+  const screen = createScreen(shell.io);
+  const taken = Number(document.stages[0]?.stage.at(-1) ?? step ?? 3);
+  if (document.state === 'planned' && document.stages.length > 0)
+    await screen.next(withWave(`retire --step ${taken}`, given.wave));
+  if (document.state === 'done')
+    await screen.next(taken < 3 ? withWave(`retire --step ${taken + 1}`, given.wave) : 'check');
+  return exitCode;
+}

@@ -1,2 +1,0 @@
-/** The questions about key material that gate.ts asks. */
-export { hasMaterial, readIfThere, refOn } from '../../proof/material.ts';

@@ -1,0 +1,60 @@
+/**
+ * The border of the core. The core is what test/core-modules.txt lists. It reaches jobs and the laboratory only with
+ * `import()`, and only in the files that are listed here.
+ */
+import { type Exceptions, type Finding, resolveImport, type SourceFiles } from './import-rules.ts';
+import { scanSource } from './source-scan.ts';
+
+/** The beginnings of the paths that only some migrations need. */
+const JOBS = [
+  'src/adapters/files/',
+  'src/adapters/pkcs11/jobs/',
+  'src/adapters/pkcs11/runbook/',
+  'src/formats/cloud-packages/',
+  'src/journal/postgres/',
+  'src/ledger/gate/listed-data.ts',
+  'src/ledger/manifest-rows.ts',
+  'src/ledger/moved-manifest.ts',
+  'src/migration/retire.ts',
+  'src/report/markup.ts',
+  'src/report/page.ts',
+  'src/runbook/',
+  'src/session/remote-device.ts',
+];
+const LABORATORY = ['src/simulators/', 'src/rehearsal/', 'src/testing/'];
+
+/** The help lists the names in these files. They load their simulators with `import()`. */
+const NAMES_FOR_THE_HELP = [
+  'src/simulators/consoles/editions.ts',
+  'src/simulators/consoles/tools.ts',
+  'src/simulators/served.ts',
+];
+
+/** The files of the core that may load a job or a simulator, each with the occasion. */
+export const GATEWAYS: Exceptions = {
+  'src/session/registry.ts': 'a devices file names a simulator, or something names files',
+  'src/session/file-job.ts': 'a playbook, a migration or a stored run names files',
+  'src/session/open-devices.ts': 'a devices file names another host',
+  'src/adapters/pkcs11/load-jobs.ts': 'a playbook names an action that is not part of a move',
+  'src/adapters/pkcs11/adapter.ts': 'the writer of runbooks comes with the jobs',
+  'src/journal/run-store.ts': 'a command or a stored run names a database',
+  'src/journal/inbox.ts': 'a stored run names a database',
+  'src/ledger/gate/gate.ts': 'the ledger lists files for a key',
+  'src/simulators/consoles/tools.ts': 'the command console names a tool',
+  'src/simulators/served.ts': 'the command simulator serve names a service',
+};
+
+const isOutside = (path: string): boolean =>
+  !NAMES_FOR_THE_HELP.includes(path) && [...JOBS, ...LABORATORY].some((start) => path.startsWith(start));
+
+export function checkBorder(files: SourceFiles, core: readonly string[], gateways: Exceptions): Finding[] {
+  return core.flatMap((file) => {
+    const finding = (line: number, message: string): Finding[] => [{ file, line, rule: 'border', message }];
+    if (isOutside(file)) return finding(1, 'is a job or a part of the laboratory, but a plain migrate loads it');
+    return scanSource(files.get(file) ?? '').imports.flatMap(({ specifier, line, isTypeOnly, isLazy }) => {
+      const target = resolveImport(file, specifier);
+      if (target === null || isTypeOnly || !isOutside(target) || (isLazy && Object.hasOwn(gateways, file))) return [];
+      return finding(line, `imports ${target}: the core loads it only with import(), in one of its gateways`);
+    });
+  });
+}
