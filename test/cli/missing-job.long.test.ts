@@ -1,12 +1,15 @@
-/** A package that lacks the adapter for files still moves keys, but never clears a key that files may need. */
+/** A package that lacks the folder of a job still moves keys, but never clears a key whose proof needs that job. */
+
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { createCipheriv } from 'node:crypto';
+import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { REPOSITORY } from '../support/built-cli.ts';
 import { MANIFEST, OLD_KEY, STATED, withListedFiles } from '../support/listed-data.ts';
 import { MigrationFixture } from '../support/migration-fixture.ts';
+import { filesUnder } from '../support/playbook-fixture.ts';
 
 const DESTROY = `keyferry: 1
 playbook: destroy
@@ -17,17 +20,22 @@ each:
     with: { key: "\${{ key }}" }
 `;
 
-const damaged = mkdtempSync(join(tmpdir(), 'keyferry-damaged-'));
-afterAll(() => rmSync(damaged, { recursive: true, force: true }));
+const FILES = 'adapters/files';
+const PKCS11_JOBS = 'adapters/pkcs11/jobs';
+
+const packages = mkdtempSync(join(tmpdir(), 'keyferry-damaged-'));
+afterAll(() => rmSync(packages, { recursive: true, force: true }));
 beforeAll(() => {
-  for (const name of ['node_modules', 'package.json', 'playbooks'])
-    symlinkSync(join(REPOSITORY, name), join(damaged, name));
-  cpSync(join(REPOSITORY, 'dist'), join(damaged, 'dist'), { recursive: true });
-  rmSync(join(damaged, 'dist/adapters/files'), { recursive: true });
+  for (const job of [FILES, PKCS11_JOBS]) {
+    cpSync(join(REPOSITORY, 'dist'), join(packages, job, 'dist'), { recursive: true });
+    for (const name of ['node_modules', 'package.json', 'playbooks'])
+      symlinkSync(join(REPOSITORY, name), join(packages, job, name));
+    rmSync(join(packages, job, 'dist', job), { recursive: true });
+  }
 });
 
-function runDamaged({ dir }: MigrationFixture, args: readonly string[]): { code: number | null; output: string } {
-  const command = [join(damaged, 'dist/main.js'), ...args];
+function runWithout(job: string, { dir }: MigrationFixture, args: readonly string[]) {
+  const command = [join(packages, job, 'dist/main.js'), ...args];
   const { status, stdout, stderr } = spawnSync(process.execPath, command, { cwd: dir, encoding: 'utf8' });
   return { code: status, output: stdout + stderr };
 }
@@ -43,10 +51,10 @@ async function expectRefusals(fixture: MigrationFixture): Promise<void> {
     ['run', 'destroy.yaml', '--yes'],
     ['run', 'destroy.yaml', '--yes', '--override', 'the files are obsolete, says Anna Berg'],
   ]) {
-    const { code, output } = runDamaged(fixture, [...args, '--json']);
+    const { code, output } = runWithout(FILES, fixture, [...args, '--json']);
     expect([args, code], output).toEqual([args, 8]);
     expect(output).toContain('"package-unloadable"');
-    expect(output).toContain('adapters/files');
+    expect(output).toContain(FILES);
   }
   expect(await fixture.labels('source', 'key.encrypt && key.decrypt')).toEqual([OLD_KEY]);
 }
@@ -63,10 +71,31 @@ test('the key stays if only a stored run names its files', async () => {
   await expectRefusals(fixture);
 });
 
-test('keys without files still move', async () => {
+test('the key stays if its successor must decrypt a file, and the device cannot load its jobs', async () => {
+  const fixture = await withListedFiles();
+  await fixture.migrate(0, '--allow-plaintext', '--cut-over');
+  // An application writes the file again, so no record shows which key reads it.
+  const iv = /^a\.bin,.*?,aes-cbc,(?:0x)?(\w+)/m.exec(readFileSync(join(fixture.dir, `${MANIFEST}.new`), 'utf8'))?.[1];
+  const key = filesUnder(fixture).keys.get(OLD_KEY)?.new ?? '';
+  const cipher = createCipheriv('aes-256-cbc', key, Buffer.from(iv ?? '', 'hex'));
+  fixture.write(
+    'data/a.bin',
+    Buffer.concat([cipher.update('A later version of this file. '.repeat(9)), cipher.final()]),
+  );
+  fixture.write('destroy.yaml', DESTROY);
+  await fixture.json(0, 'check');
+  for (const args of [['check'], ['retire', '--step', '1', '--yes'], ['run', 'destroy.yaml', '--yes']]) {
+    const { code, output } = runWithout(PKCS11_JOBS, fixture, args);
+    expect(code, output).toBeGreaterThan(1);
+    expect(output).toContain(PKCS11_JOBS);
+  }
+  expect(await fixture.labels('source', 'key.encrypt && key.decrypt')).toEqual([OLD_KEY]);
+});
+
+test.each([FILES, PKCS11_JOBS])('exportable keys still move without %s', async (job) => {
   const fixture = new MigrationFixture();
   await fixture.fill('payments-', 2);
-  const { code, output } = runDamaged(fixture, ['migrate', '--yes']);
+  const { code, output } = runWithout(job, fixture, ['migrate', '--yes']);
   expect(code, output).toBe(0);
   expect(await fixture.labels('target')).toEqual(['payments-0001', 'payments-0002']);
 });
