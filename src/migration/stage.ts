@@ -5,6 +5,7 @@ import { KeyNotes } from '../keys/key-notes.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { differenceSentences } from '../plan/differences.ts';
 import { deletesSource } from '../plan/routes.ts';
+import { leftBehindIn } from '../plan-model/causes.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
 import type { Plan } from '../plan-model/model.ts';
 import { nounOf, verbsOf } from '../plan-model/work.ts';
@@ -191,8 +192,6 @@ export const canStart = ({ stage, summary, blocks, exposesPlaintext }: StageDocu
 
 const MAX_REASONS = 8;
 const EXAMPLES = 3;
-/** A warning of a plan begins with the step that has found it. */
-const LEFT_BEHIND = /^\S+ step \S+ \(\S+\.report-certificates\): (.*)$/s;
 
 export function stageDocument({ name, note }: Stage, { head, items }: Plan): StageDocument {
   const reasonsOf = (action: string): StageDocument['blocked'] =>
@@ -222,7 +221,7 @@ export function stageDocument({ name, note }: Stage, { head, items }: Plan): Sta
     mechanisms: head.mechanisms ?? {},
     differences: differenceSentences(head.differences),
     notes: note === undefined ? notes.sentences : [note, ...notes.sentences],
-    leftBehind: head.warnings.flatMap((warning) => LEFT_BEHIND.exec(warning)?.[1] ?? []),
+    leftBehind: head.warnings.flatMap((warning) => leftBehindIn(warning) ?? []),
     exposesPlaintext: head.exposesPlaintext,
     quorum: Math.max(0, ...[...head.prepare, ...head.each].map(({ quorum = 0 }) => quorum)),
     blocks: head.blocks,

@@ -2,6 +2,7 @@
  * The causes to which code reacts. Released journals, plans, ledger files and JSON documents have no field for a cause,
  * and store it as a part of a sentence. Only this file writes and reads those parts. Their wording must never change.
  */
+import type { Step } from '../playbook/model.ts';
 import type { PlanItem } from './model.ts';
 
 const SKIP_CAUSES = ['already-there', 'blocked'] as const;
@@ -33,6 +34,14 @@ export const lacksStatement = (reason: string): boolean => reason === NO_STATEME
 export const OPEN_DATA = 'data may still need ';
 
 export const isAboutOpenData = (warning: string): boolean => warning.startsWith(OPEN_DATA);
+
+/** Returns a plan's block or warning for the finding of a step that runs only once. */
+export const stepSentence = ({ block, id, target, action }: Step, reason: string): string =>
+  `${block} step ${id} (${target}.${action}): ${reason}`;
+
+/** Returns the finding of such a warning if it names objects that no key takes along. */
+export const leftBehindIn = (warning: string): string | undefined =>
+  /^\S+ step \S+ \(\S+\.report-certificates\): (.*)$/s.exec(warning)?.[1];
 
 /** The reason of a leftover that its run still needs. */
 export const HELD = 'held by this run until it ends; resume or cancel it';

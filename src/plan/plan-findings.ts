@@ -3,6 +3,7 @@
 import type { BoundDevice, Finding } from '../device/adapter.ts';
 import { COMPARISON } from '../device/built-in/built-ins.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { stepSentence } from '../plan-model/causes.ts';
 import { EXPOSED, TO_PEOPLE } from '../plan-model/work.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { gateFindings } from './gate-findings.ts';
@@ -29,12 +30,11 @@ export async function planFindings(
   const warnings: string[] = [];
   const once = [...playbook.prepare, ...(playbook.canary === null ? [] : [playbook.canary]), ...playbook.finally];
   for (const step of once) {
-    const at = `${step.block} step ${step.id} (${step.target}.${step.action})`;
     for (const finding of await previewOnce(step, context)) {
       // These findings concern single keys. They are reported by the preview of the items.
       if (finding.level === 'missing' || finding.outputs !== undefined) continue;
       const isDecisive = finding.level === 'block' || finding.level === 'skip';
-      (isDecisive ? blocks : warnings).push(`${at}: ${finding.reason}`);
+      (isDecisive ? blocks : warnings).push(stepSentence(step, finding.reason));
     }
   }
   for (const route of context.routes.filter((each) => isRouteFixed(each, context.planScope))) {

@@ -2,6 +2,7 @@
  * Builds the data of checked playbooks without the parser, so that errors in the parser do not make the planner's tests
  * fail.
  */
+import { files } from '../../src/adapters/files/adapter.ts';
 import type { ActionSpec } from '../../src/device/action-spec.ts';
 import type { Expression, Json, Playbook, Reference, Scope, Step, Template } from '../../src/playbook/model.ts';
 import { type ObjectShape, optional, type Shape, type ValueType } from '../../src/schema/shape.ts';
@@ -96,6 +97,7 @@ export function aPlaybook(rest: Partial<Playbook> = {}): Playbook {
   return {
     name: 'test-route',
     title: 'A route of the test',
+    files,
     devices: { source: 'fake-adapter', target: 'fake-adapter' },
     inputs: { bits: { type: 'integer' } },
     over: { kind: 'keys', from: 'source', where: null, place: PLACE },

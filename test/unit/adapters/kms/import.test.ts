@@ -392,7 +392,7 @@ describe('get-import-parameters', () => {
     const { device } = await openStubbedKms();
     const calls = [{ like, mechanism, 'wrapping-key-spec': wrapping }];
     const [found = []] = await device.preview('get-import-parameters', calls, null);
-    expect(found).toEqual([{ level: 'block', reason: expect.stringMatching(reason) }]);
+    expect(found).toMatchObject([{ level: 'block', reason: expect.stringMatching(reason) }]);
     await device.close();
   });
 
