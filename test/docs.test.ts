@@ -59,6 +59,33 @@ describe('the reference of playbooks, devices files and actions', () => {
   });
 });
 
+describe('docs/audit.md', () => {
+  test('has the rows of the table of evidence, each with its evidence in the same order', () => {
+    const namesIn = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map(([, name]) => name);
+    const inCode = [...read('src/proof/prove.ts').matchAll(/^ {2}(\w+): \[([^\]]+)\]/gm)].map(
+      ([, purpose, row = '']) => [purpose, ...namesIn(row, /by\.(\w+)/g)],
+    );
+    const table = /^\| purpose \|.*\n(?:\|.*\n)+/m.exec(read('docs/audit.md'))?.[0] ?? '';
+    const onPage = [...table.matchAll(/^\| `(\w+)` \|.*\|(.*)\|$/gm)].map(([, purpose, row = '']) => [
+      purpose,
+      ...namesIn(row, /`(\w+)`/g),
+    ]);
+    expect(inCode).not.toEqual([]);
+    expect(onPage).toEqual(inCode);
+  });
+});
+
+describe('CONTRIBUTING.md', () => {
+  test('names only files that exist as the places of a key type', () => {
+    const rows = [...read('CONTRIBUTING.md').matchAll(/^\|[^|]+\| `((?:src|playbooks)[\w/-]*)` \|(.*)\|$/gm)];
+    const paths = rows.flatMap(([, folder = '', files = '']) =>
+      [...files.matchAll(/`([\w/-]+\.(?:ts|yaml))`/g)].map(([, file = '']) => join(folder, file)),
+    );
+    expect(paths).not.toEqual([]);
+    expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
+  });
+});
+
 describe('exit codes', () => {
   test('include the exit code of every error', () => {
     const unknown = Object.entries(ERROR_CODES).filter(([, spec]) => !EXIT_CODES.has(spec.exitCode));
