@@ -22,8 +22,8 @@ import { commandName } from '../terminal/printed-commands.ts';
 import { canAsk, confirm } from '../terminal/prompt.ts';
 import { createScreen, type Screen } from '../terminal/screen.ts';
 import { following } from '../views/follow-run.ts';
-import { planView } from '../views/plan-view.ts';
-import { countVerified, verifyView } from '../views/verify-view.ts';
+import { printPlan } from '../views/plan-view.ts';
+import { countVerified, showVerified } from '../views/verify-view.ts';
 import { migrate } from './migrate.ts';
 import { changesOnlySimulators, isBlocked } from './plan.ts';
 import { fillDevice } from './simulator-fill.ts';
@@ -98,7 +98,7 @@ async function showMigration(
 ): Promise<number> {
   await guide.step('The plan says what would happen to every key, and why', [`keyferry plan ${playbook}`]);
   const plan = await planFor(shell, bound, { fingerprint: true });
-  if (!options.json) await planView(createScreen(shell.io), { isJson: false, allItems: false }).show(plan);
+  if (!options.json) await printPlan(createScreen(shell.io), plan, { json: false, items: false });
   if (isBlocked(plan.head))
     throw new KeyferryError('plan-blocked', 'The plan of the demo is blocked; nothing was changed.');
   if (!options.yes) await confirm(shell.io, question, { isEnterYes: changesOnlySimulators(plan.head) });
@@ -116,10 +116,11 @@ async function showMigration(
   if (result.exitCode !== 0) return result.exitCode;
   if (!options.json) {
     await guide.step('keyferry compares every key with its source again', ['keyferry verify']);
-    const view = verifyView(createScreen(shell.io), false);
-    const counts = await annotateRun(options.home, result.run, (journal, isRecorded) =>
-      view.show(result.run, verifyRun({ journal, playbook: bound.playbook, devices: bound.devices, isRecorded })),
-    );
+    const screen = createScreen(shell.io);
+    const counts = await annotateRun(options.home, result.run, (journal, isRecorded) => {
+      const items = verifyRun({ journal, playbook: bound.playbook, devices: bound.devices, isRecorded });
+      return showVerified(screen, { run: result.run, items }, false);
+    });
     isVerified = counts.different === 0;
     await bound.close();
     await guide.step(

@@ -7,7 +7,7 @@ import { adapterOf } from '../../session/registry.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import type { DeviceLine } from '../views/devices-view.ts';
-import { devicesView } from '../views/devices-view.ts';
+import { showDevices } from '../views/devices-view.ts';
 
 export interface DevicesOptions extends CommonOptions {
   /** The name of the device to test. */
@@ -47,7 +47,7 @@ export async function devices(shell: Shell, names: readonly string[], options: D
       }
     }),
   );
-  await devicesView(createScreen(shell.io), options.json).show(lines);
+  await showDevices(createScreen(shell.io), lines, options.json);
   const exitCodes = lines.flatMap(({ error }) => (error === null ? [] : [error.exitCode]));
   return exitCodes.length === 0 ? 0 : Math.max(...exitCodes);
 }

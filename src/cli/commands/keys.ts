@@ -11,7 +11,7 @@ import { deviceOpener, namedDevice, openDevices } from '../../session/open-devic
 import { readDevices } from '../../session/read-devices.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
-import { keysView } from '../views/keys-view.ts';
+import { showKeys } from '../views/keys-view.ts';
 
 export interface KeysOptions {
   readonly where?: string;
@@ -40,7 +40,7 @@ export async function keys(shell: Shell, name: string, options: CommonOptions & 
       display.stop();
     }
     records.sort((a, b) => compareLocators(a.locator, b.locator));
-    await keysView(createScreen(shell.io), options.json).show(records);
+    await showKeys(createScreen(shell.io), records, options.json);
     return 0;
   } finally {
     await close();

@@ -4,7 +4,7 @@ import { PAGE_START } from '../../report/page.ts';
 import { overviewIn } from '../../session/read-ledger.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen, resultLines } from '../terminal/screen.ts';
-import { overviewView } from '../views/overview-view.ts';
+import { showOverview } from '../views/overview-view.ts';
 import { writeReport } from './report.ts';
 
 interface OverviewOptions {
@@ -16,7 +16,7 @@ interface OverviewOptions {
 export async function overview(shell: Shell, options: CommonOptions & OverviewOptions): Promise<number> {
   const screen = createScreen(shell.io);
   if (options.format === undefined) {
-    await overviewView(screen, options).show(await overviewIn(options.home));
+    await showOverview(screen, await overviewIn(options.home), options);
     return 0;
   }
   const all = new AllRuns();

@@ -12,7 +12,7 @@ import { adapterOf } from '../../session/registry.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen, resultLines, type Screen } from '../terminal/screen.ts';
 import { showOpenHandovers } from '../views/open-handovers.ts';
-import { planView } from '../views/plan-view.ts';
+import { printPlan } from '../views/plan-view.ts';
 import { showUnfinishedRuns } from '../views/unfinished-runs.ts';
 import { writeReport } from './report.ts';
 
@@ -55,7 +55,7 @@ export async function runPlan(shell: Shell, file: string, options: CommonOptions
     if (options.out !== undefined) {
       await writePlanFile(options.out, plan, { force: options.force });
     }
-    await planView(screen, { isJson: options.json, allItems: options.items, isVerbose: options.verbose }).show(plan);
+    await printPlan(screen, plan, options);
     if (options.out !== undefined && !options.json)
       await screen.note(
         `Plan written to ${options.out}. Run it with: keyferry ${runOf(options.out, bound, plan, shell)}`,
@@ -116,7 +116,7 @@ export async function showPlan(
   const plan = await readPlanFile(file);
   const screen = createScreen(shell.io);
   if (options.format === 'html') return await onlyPage(screen, plan, options.out);
-  await planView(screen, { isJson: options.json, allItems: options.items, isVerbose: options.verbose }).show(plan);
+  await printPlan(screen, plan, options);
   await writePage(screen, plan, options.html);
   return isBlocked(plan.head) ? 3 : 0;
 }

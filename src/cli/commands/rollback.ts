@@ -14,7 +14,7 @@ import { confirm } from '../terminal/prompt.ts';
 import { quantity } from '../terminal/quantities.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { continueAndFollow, following } from '../views/follow-run.ts';
-import { rollbackView } from '../views/rollback-view.ts';
+import { showRollback } from '../views/rollback-view.ts';
 import { changesOnlySimulators } from './plan.ts';
 
 export interface RollbackOptions {
@@ -52,14 +52,14 @@ export async function rollback(
     if (!isOver((await recordOf(options.home, run)).state)) return exitCode;
   }
   return await withRollback(shell, options, run, async ({ items, start }) => {
-    const view = rollbackView(createScreen(shell.io), {
+    const { keys, staying } = await showRollback(createScreen(shell.io), items, {
+      run,
       isJson: options.json,
+      isShown: !options.json || options.dryRun,
       allItems: options.items,
       kind: workOf(plan).undoes,
       noun: nounOf(plan),
     });
-    const isShown = !options.json || options.dryRun;
-    const { keys, staying } = await view.plan(run, items, isShown);
     if (keys.length === 0 && staying > 0) {
       if (options.dryRun) return 3;
       throw nothingToRollBack(run);

@@ -18,7 +18,7 @@ import { escapeControls } from '../terminal/display-width.ts';
 import { agrees, canAsk, confirm } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { continueAndFollow, following } from '../views/follow-run.ts';
-import { planView } from '../views/plan-view.ts';
+import { printPlan } from '../views/plan-view.ts';
 import { showUnfinishedRuns } from '../views/unfinished-runs.ts';
 import { changesOnlySimulators, isBlocked, runPlan } from './plan.ts';
 
@@ -67,9 +67,7 @@ async function shownRun(shell: Shell, ready: ReadyRun, options: CommonOptions & 
   const { plan } = ready;
   const screen = createScreen(shell.io);
   if (!options.json || options.dryRun)
-    await planView(screen, { isJson: options.json, allItems: options.items, isVerbose: options.verbose }).show(
-      options.json ? plan : remainingPlan(plan, ready),
-    );
+    await printPlan(screen, options.json ? plan : remainingPlan(plan, ready), options);
   if (!options.json) {
     if (ready.stale.size > 0)
       await screen.note(

@@ -13,7 +13,7 @@ import { confirm } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { showOpenHandovers } from '../views/open-handovers.ts';
 import type { ListedRun } from '../views/runs-view.ts';
-import { runsView } from '../views/runs-view.ts';
+import { showPruned, showRuns } from '../views/runs-view.ts';
 
 export interface PruneOptions {
   readonly keep: number;
@@ -35,7 +35,7 @@ async function listedRuns(home: string): Promise<readonly ListedRun[]> {
 
 export async function list(shell: Shell, options: CommonOptions): Promise<number> {
   const screen = createScreen(shell.io);
-  await runsView(screen, options.json).show(await listedRuns(options.home));
+  await showRuns(screen, await listedRuns(options.home), options.json);
   if (!options.json) await showOpenHandovers(screen, options.home);
   return 0;
 }
@@ -54,6 +54,6 @@ export async function prune(shell: Shell, options: CommonOptions & PruneOptions)
     .map(({ run }) => run);
   if (old.length > 0 && !options.yes) await confirm(shell.io, `Delete the records of ${old.length} runs?`);
   await home.deleteRuns(old);
-  await runsView(createScreen(shell.io), options.json).pruned(old, needed);
+  await showPruned(createScreen(shell.io), old, needed, options.json);
   return 0;
 }

@@ -4,7 +4,7 @@ import { readPlaybook, sayUnusedFiles } from '../../session/named-playbook.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import type { CheckedPlaybook } from '../views/validate-view.ts';
-import { validateView } from '../views/validate-view.ts';
+import { showValidation } from '../views/validate-view.ts';
 
 export async function validate(shell: Shell, files: readonly string[], options: CommonOptions): Promise<number> {
   const checked: CheckedPlaybook[] = [];
@@ -18,6 +18,6 @@ export async function validate(shell: Shell, files: readonly string[], options: 
       checked.push({ file, title: null, error });
     }
   }
-  await validateView(createScreen(shell.io), options.json).show(checked);
+  await showValidation(createScreen(shell.io), checked, options.json);
   return checked.some(({ error }) => error !== null) ? 2 : 0;
 }

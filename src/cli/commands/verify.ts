@@ -11,7 +11,7 @@ import { knownRuns } from '../../session/read-ledger.ts';
 import type { VerifiedItem } from '../../workflows/checks/verify-run.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
-import { type UnverifiedRun, verifyAllView, verifyView } from '../views/verify-view.ts';
+import { showVerified, type UnverifiedRun, verifyAllView } from '../views/verify-view.ts';
 
 type Options = CommonOptions & VerifyOptions;
 
@@ -26,7 +26,7 @@ export async function verify(shell: Shell, requestedRun: string | undefined, opt
   if (run !== named && !json) await screen.note(`Verifying run ${run}, because no newer run has anything to compare.`);
   const { ledger, otherRuns } = await aroundRun(home, run);
   const { different } = await withComparison(shell, { run, options, ledger }, (items, noun) =>
-    verifyView(screen, json, noun).show(run, items, otherRuns),
+    showVerified(screen, { run, items, noun, otherRuns }, json),
   );
   return different === 0 ? 0 : 5;
 }

@@ -15,55 +15,29 @@ export interface DeviceLine {
   readonly error: KeyferryError | null;
 }
 
-export interface DevicesView {
-  show(lines: readonly DeviceLine[]): Promise<void>;
+export async function showDevices(screen: Screen, lines: readonly DeviceLine[], isJson: boolean): Promise<void> {
+  if (isJson) return await screen.json({ devices: lines.map(deviceJson) });
+  if (lines.length === 0) await screen.result('The devices file has no devices.');
+  for (const line of lines) await screen.result(deviceText(line, screen.styles).join('\n'));
 }
 
-export function devicesView(screen: Screen, isJson: boolean): DevicesView {
-  return isJson ? new DevicesJson(screen) : new DevicesHuman(screen);
-}
-
-export class DevicesJson implements DevicesView {
-  readonly #screen: Screen;
-
-  constructor(screen: Screen) {
-    this.#screen = screen;
-  }
-
-  async show(lines: readonly DeviceLine[]): Promise<void> {
-    const devices = lines.map(({ settings, description, error }) => ({
-      name: settings.name,
-      adapter: settings.adapter,
-      driver: settings.driver,
-      reachable: description !== null,
-      trust: description?.trust ?? null,
-      serial: description?.serial ?? null,
-      label: description?.label ?? null,
-      manufacturer: description?.manufacturer ?? null,
-      model: description?.model ?? null,
-      firmware: description?.firmware || null,
-      capabilities: description?.capabilities ?? null,
-      host: settings.remote?.host ?? null,
-      hostKeyferry: description?.host?.keyferry ?? null,
-      hostNode: description?.host?.node ?? null,
-      error: error === null ? null : { code: error.code, message: error.message, hint: error.hint },
-    }));
-    await this.#screen.json({ devices });
-  }
-}
-
-export class DevicesHuman implements DevicesView {
-  readonly #screen: Screen;
-
-  constructor(screen: Screen) {
-    this.#screen = screen;
-  }
-
-  async show(lines: readonly DeviceLine[]): Promise<void> {
-    if (lines.length === 0) await this.#screen.result('The devices file has no devices.');
-    for (const line of lines) await this.#screen.result(deviceText(line, this.#screen.styles).join('\n'));
-  }
-}
+const deviceJson = ({ settings, description, error }: DeviceLine): object => ({
+  name: settings.name,
+  adapter: settings.adapter,
+  driver: settings.driver,
+  reachable: description !== null,
+  trust: description?.trust ?? null,
+  serial: description?.serial ?? null,
+  label: description?.label ?? null,
+  manufacturer: description?.manufacturer ?? null,
+  model: description?.model ?? null,
+  firmware: description?.firmware || null,
+  capabilities: description?.capabilities ?? null,
+  host: settings.remote?.host ?? null,
+  hostKeyferry: description?.host?.keyferry ?? null,
+  hostNode: description?.host?.node ?? null,
+  error: error === null ? null : { code: error.code, message: error.message, hint: error.hint },
+});
 
 function deviceText({ settings, description, error }: DeviceLine, styles: Styles): string[] {
   const heading = `${styles.bold(escapeControls(settings.name))}  ${deviceKind(settings)}`;

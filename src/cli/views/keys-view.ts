@@ -8,64 +8,40 @@ import type { Styles } from '../terminal/styles.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';
 import { LABEL, labelOfKey, paintedCell, REASON_COLUMN } from './item-table.ts';
 
-export interface KeysView {
-  show(keys: Iterable<KeyRecord>): Promise<void>;
-}
+export const showKeys = (screen: Screen, keys: Iterable<KeyRecord>, isJson: boolean): Promise<void> =>
+  isJson ? resultLines(screen, jsonLines(keys)) : showTable(screen, keys);
 
-export function keysView(screen: Screen, isJson: boolean): KeysView {
-  return isJson ? new KeysJson(screen) : new KeysHuman(screen);
-}
-
-export class KeysJson implements KeysView {
-  readonly #screen: Screen;
-
-  constructor(screen: Screen) {
-    this.#screen = screen;
+function* jsonLines(keys: Iterable<KeyRecord>): Iterable<string> {
+  let previous = '';
+  let start = '{"keys":[';
+  for (const record of keys) {
+    if (previous !== '') yield `${previous},`;
+    previous = start + JSON.stringify(keyJson(record));
+    start = '';
   }
+  yield `${start}${previous}]}`;
+}
 
-  async show(keys: Iterable<KeyRecord>): Promise<void> {
-    function* lines(): Iterable<string> {
-      let previous = '';
-      let start = '{"keys":[';
-      for (const record of keys) {
-        if (previous !== '') yield `${previous},`;
-        previous = start + JSON.stringify(keyJson(record));
-        start = '';
-      }
-      yield `${start}${previous}]}`;
+async function showTable(screen: Screen, keys: Iterable<KeyRecord>): Promise<void> {
+  const { styles, width } = screen;
+  const columns = [
+    LABEL,
+    { title: 'ID', shrinkTo: 8 },
+    { title: 'CLASS' },
+    { title: 'TYPE' },
+    { title: 'KCV' },
+    { title: 'EXPORTABLE' },
+    REASON_COLUMN,
+  ];
+  let total = 0;
+  function* rows(): Iterable<readonly Cell[]> {
+    for (const record of keys) {
+      total += 1;
+      yield row(record, styles);
     }
-    await resultLines(this.#screen, lines());
   }
-}
-
-export class KeysHuman implements KeysView {
-  readonly #screen: Screen;
-
-  constructor(screen: Screen) {
-    this.#screen = screen;
-  }
-
-  async show(keys: Iterable<KeyRecord>): Promise<void> {
-    const { styles, width } = this.#screen;
-    const columns = [
-      LABEL,
-      { title: 'ID', shrinkTo: 8 },
-      { title: 'CLASS' },
-      { title: 'TYPE' },
-      { title: 'KCV' },
-      { title: 'EXPORTABLE' },
-      REASON_COLUMN,
-    ];
-    let total = 0;
-    function* rows(): Iterable<readonly Cell[]> {
-      for (const record of keys) {
-        total += 1;
-        yield row(record, styles);
-      }
-    }
-    await resultLines(this.#screen, tableLines(rows(), { columns, styles, width }));
-    await this.#screen.result(total === 0 ? 'No keys.' : styles.dim(quantity(total, 'key')));
-  }
+  await resultLines(screen, tableLines(rows(), { columns, styles, width }));
+  await screen.result(total === 0 ? 'No keys.' : styles.dim(quantity(total, 'key')));
 }
 
 const restrictionText = ({ restrictions = {} }: KeyRecord): string =>

@@ -12,10 +12,6 @@ import type { Styles } from '../terminal/styles.ts';
 import { type Paint, tableLines } from '../terminal/table.ts';
 import { LABEL, paintedCell } from './item-table.ts';
 
-export interface OverviewView {
-  show(overview: Overview): Promise<void>;
-}
-
 export interface OverviewOptions {
   readonly json: boolean;
   /** True to list every key. */
@@ -24,22 +20,8 @@ export interface OverviewOptions {
   readonly carried: string;
 }
 
-export const overviewView = (screen: Screen, options: OverviewOptions): OverviewView =>
-  options.json ? new OverviewJson(screen, options) : new OverviewHuman(screen, options);
-
-export class OverviewJson implements OverviewView {
-  readonly #screen: Screen;
-  readonly #options: OverviewOptions;
-
-  constructor(screen: Screen, options: OverviewOptions) {
-    this.#screen = screen;
-    this.#options = options;
-  }
-
-  async show(overview: Overview): Promise<void> {
-    await this.#screen.json(overviewJson(overview, this.#options));
-  }
-}
+export const showOverview = (screen: Screen, overview: Overview, options: OverviewOptions): Promise<void> =>
+  options.json ? screen.json(overviewJson(overview, options)) : showText(screen, overview, options);
 
 const ORDER = Object.keys(PLACES) as readonly Place[];
 
@@ -64,67 +46,60 @@ const LOOKS: Readonly<Record<Place, readonly [symbol: string, style: Exclude<key
 const WIDEST = 72;
 const SHOWN_LABELS = 5;
 
-export class OverviewHuman implements OverviewView {
-  readonly #screen: Screen;
-  readonly #options: OverviewOptions;
-
-  constructor(screen: Screen, options: OverviewOptions) {
-    this.#screen = screen;
-    this.#options = options;
-  }
-
-  async show(overview: Overview): Promise<void> {
-    const { styles, width } = this.#screen;
-    const { counts, concerns, knowledge, next, runs, sentence, total } = overview;
-    await this.#screen.result(
-      `${styles.bold(escapeControls(sentence))} ${styles.dim(`(after ${quantity(runs, 'run')})`)}`,
-    );
-    if (total > 0) {
-      await resultLines(this.#screen, [
-        '',
-        `  ${bar(overview, Math.min(WIDEST, (width ?? WIDEST + 4) - 4), styles)}`,
-        '',
-        ...ORDER.filter((place) => counts[place] > 0).map((place) => {
-          const [symbol, style] = LOOKS[place];
-          return `  ${count(counts[place]).padStart(8)}  ${styles[style](symbol)} ${PLACES[place].name}`;
-        }),
-        '',
-      ]);
-    }
-    if (this.#options.items) await this.#items(overview);
-    await this.#screen.result(styles.bold('What needs attention:'));
-    if (concerns.length === 0) await this.#screen.result('  Nothing.');
-    for (const concern of concerns) await this.#concern(concern, next);
-    if (knowledge.length > 0) await this.#screen.text('\n');
-    for (const line of knowledge) await this.#screen.result(styles.dim(escapeControls(line)));
-    if (next === null) return;
-    await this.#screen.text('\n');
-    await this.#screen.next(escapeControls(next));
-  }
-
-  async #concern({ text, keys, command }: Concern, next: string | null): Promise<void> {
-    const { styles, width } = this.#screen;
-    const more = keys.length > SHOWN_LABELS ? `, and ${count(keys.length - SHOWN_LABELS)} more (--items)` : '';
-    const labels = `    ${keys.slice(0, SHOWN_LABELS).map(escapeControls).join(', ')}${more}`;
-    await resultLines(this.#screen, [
-      ...folded(`  ${styles.yellow('!')} ${escapeControls(text)}`, width),
-      ...(keys.length === 0 ? [] : folded(styles.dim(labels), width)),
-      ...(command === null || command === next
-        ? []
-        : [`    ${styles.cyan('keyferry')} ${escapeControls(command + this.#options.carried)}`]),
+async function showText(screen: Screen, overview: Overview, options: OverviewOptions): Promise<void> {
+  const { styles, width } = screen;
+  const { counts, concerns, knowledge, next, runs, sentence, total } = overview;
+  await screen.result(`${styles.bold(escapeControls(sentence))} ${styles.dim(`(after ${quantity(runs, 'run')})`)}`);
+  if (total > 0) {
+    await resultLines(screen, [
+      '',
+      `  ${bar(overview, Math.min(WIDEST, (width ?? WIDEST + 4) - 4), styles)}`,
+      '',
+      ...ORDER.filter((place) => counts[place] > 0).map((place) => {
+        const [symbol, style] = LOOKS[place];
+        return `  ${count(counts[place]).padStart(8)}  ${styles[style](symbol)} ${PLACES[place].name}`;
+      }),
+      '',
     ]);
   }
+  if (options.items) await showItems(screen, overview);
+  await screen.result(styles.bold('What needs attention:'));
+  if (concerns.length === 0) await screen.result('  Nothing.');
+  for (const concern of concerns) await showConcern(screen, concern, next, options.carried);
+  if (knowledge.length > 0) await screen.text('\n');
+  for (const line of knowledge) await screen.result(styles.dim(escapeControls(line)));
+  if (next === null) return;
+  await screen.text('\n');
+  await screen.next(escapeControls(next));
+}
 
-  async #items(overview: Overview): Promise<void> {
-    const { styles, width } = this.#screen;
-    const rows = [...placeRows(overview)].map(({ label, kind, place, run }) => {
-      const paint: Paint = styles[LOOKS[place][1]];
-      return [label, kind, paintedCell(PLACES[place].name, paint), run ?? '-'];
-    });
-    const columns = [LABEL, { title: 'TYPE' }, { title: 'WHERE' }, { title: 'RUN' }];
-    await resultLines(this.#screen, tableLines(rows, { columns, styles, width }));
-    await this.#screen.text('\n');
-  }
+async function showConcern(
+  screen: Screen,
+  { text, keys, command }: Concern,
+  next: string | null,
+  carried: string,
+): Promise<void> {
+  const { styles, width } = screen;
+  const more = keys.length > SHOWN_LABELS ? `, and ${count(keys.length - SHOWN_LABELS)} more (--items)` : '';
+  const labels = `    ${keys.slice(0, SHOWN_LABELS).map(escapeControls).join(', ')}${more}`;
+  await resultLines(screen, [
+    ...folded(`  ${styles.yellow('!')} ${escapeControls(text)}`, width),
+    ...(keys.length === 0 ? [] : folded(styles.dim(labels), width)),
+    ...(command === null || command === next
+      ? []
+      : [`    ${styles.cyan('keyferry')} ${escapeControls(command + carried)}`]),
+  ]);
+}
+
+async function showItems(screen: Screen, overview: Overview): Promise<void> {
+  const { styles, width } = screen;
+  const rows = [...placeRows(overview)].map(({ label, kind, place, run }) => {
+    const paint: Paint = styles[LOOKS[place][1]];
+    return [label, kind, paintedCell(PLACES[place].name, paint), run ?? '-'];
+  });
+  const columns = [LABEL, { title: 'TYPE' }, { title: 'WHERE' }, { title: 'RUN' }];
+  await resultLines(screen, tableLines(rows, { columns, styles, width }));
+  await screen.text('\n');
 }
 
 /** Every place with keys gets at least one cell, so that three failures among 3,000 keys stay visible. */

@@ -31,36 +31,20 @@ import { type Cell, type Column, tableLines } from '../terminal/table.ts';
 import { deviceKind } from './device-kind.ts';
 import { LABEL, labelOfItem, REASON_COLUMN } from './item-table.ts';
 
-export interface PlanView {
-  show(plan: Plan): Promise<void>;
-}
-
 export interface PlanViewOptions {
-  readonly isJson: boolean;
+  readonly json: boolean;
   /** If true, shows all items. If false, shows only the first blocked and moving items, and counts the others. */
-  readonly allItems: boolean;
+  readonly items: boolean;
   /** If false, a terminal gets only what the answer depends on. Files and pipes always get the whole plan. */
-  readonly isVerbose?: boolean;
+  readonly verbose?: boolean;
 }
 
-export function planView(screen: Screen, options: PlanViewOptions): PlanView {
-  if (options.isJson) return new PlanJson(screen);
-  const isShort = screen.width !== null && options.isVerbose !== true && !options.allItems;
+export function printPlan(screen: Screen, plan: Plan, options: PlanViewOptions): Promise<void> {
+  if (options.json) return screen.json(planJson(plan));
+  const isShort = screen.width !== null && options.verbose !== true && !options.items;
   return isShort
-    ? { show: (plan) => screen.result(shortPlan(plan, screen.styles).join('\n')) }
-    : new PlanHuman(screen, options.allItems);
-}
-
-export class PlanJson implements PlanView {
-  readonly #screen: Screen;
-
-  constructor(screen: Screen) {
-    this.#screen = screen;
-  }
-
-  async show(plan: Plan): Promise<void> {
-    await this.#screen.json(planJson(plan));
-  }
+    ? screen.result(shortPlan(plan, screen.styles).join('\n'))
+    : showWholePlan(screen, plan, options.items);
 }
 
 /** Without `--items`, at most this many blocked and this many moving items are shown. */
@@ -70,76 +54,66 @@ const SHOWN_REASONS = 8;
 /** The short plan shows this many reasons for each kind of item. */
 const SHORT_REASONS = 4;
 
-export class PlanHuman implements PlanView {
-  readonly #screen: Screen;
-  readonly #allItems: boolean;
+/** The summary comes last, because the question whether to run the plan follows it. */
+async function showWholePlan(screen: Screen, { head, items }: Plan, allItems: boolean): Promise<void> {
+  const { styles } = screen;
+  const noun = items[0]?.source.kind === 'file' ? 'file' : nounOf(head);
+  const nouns = `${noun}s`;
+  const heading = nouns.charAt(0).toUpperCase() + nouns.slice(1);
+  const of = (...actions: readonly PlanItem['action'][]) => items.filter(({ action }) => actions.includes(action));
+  const missed = asksForAll(head) ? of('skip') : [];
+  const others = missed.length > 0 ? of('duplicate') : of('skip', 'duplicate');
+  await showLines(screen, [
+    `${styles.bold(`Plan: ${escapeControls(head.title)}`)} ${styles.dim(`(${escapeControls(head.playbook)})`)}`,
+    `Digest ${head.digest}`,
+    ...(head.playbookFile === undefined ? [] : [`Playbook ${escapeControls(playbookFileText(head.playbookFile))}`]),
+    '',
+    ...deviceLines(head.devices, styles),
+    ...(head.devices.length === 0 ? [] : ['']),
+    ...inputLines(head, styles),
+    ...stepLines(`Before the ${nouns}:`, head.prepare, styles),
+    ...stepLines(canaryTitle(head), canaryLines(head), styles),
+    ...stepLines(`For each ${noun}:`, head.each, styles),
+    ...stepLines(`After each ${noun}, even if it failed:`, head.afterEach ?? [], styles),
+    ...stepLines('At the end:', head.finally, styles),
+    ...mechanismSentences(head).flatMap((sentence) => [escapeControls(sentence), '']),
+    ...noteLines(head, styles),
+    ...differenceLines(head, styles),
+  ]);
+  await showItems(screen, styles.red(`Blocked ${nouns}:`), of('block'), allItems);
+  const verbs = verbsOf(head);
+  const will = head.blocks.length > 0 ? 'would' : 'will';
+  await showItems(screen, `${heading} that ${will} ${verbs.will}:`, of('move'), allItems);
+  await showItems(screen, styles.red(`${heading} that will be missing:`), missed, allItems);
+  if (allItems) await showItems(screen, `Not ${verbs.not}:`, others, allItems);
+  else await showLines(screen, reasonLines(others, `Not ${verbs.not}:`, styles));
+  await showLines(screen, closingLines(head, nouns, styles));
+}
 
-  constructor(screen: Screen, allItems: boolean) {
-    this.#screen = screen;
-    this.#allItems = allItems;
-  }
+async function showLines(screen: Screen, lines: readonly string[]): Promise<void> {
+  if (lines.length > 0) await screen.result(lines.join('\n'));
+}
 
-  /** The summary comes last, because the question whether to run the plan follows it. */
-  async show({ head, items }: Plan): Promise<void> {
-    const { styles } = this.#screen;
-    const noun = items[0]?.source.kind === 'file' ? 'file' : nounOf(head);
-    const nouns = `${noun}s`;
-    const heading = nouns.charAt(0).toUpperCase() + nouns.slice(1);
-    const of = (...actions: readonly PlanItem['action'][]) => items.filter(({ action }) => actions.includes(action));
-    const missed = asksForAll(head) ? of('skip') : [];
-    const others = missed.length > 0 ? of('duplicate') : of('skip', 'duplicate');
-    await this.#lines([
-      `${styles.bold(`Plan: ${escapeControls(head.title)}`)} ${styles.dim(`(${escapeControls(head.playbook)})`)}`,
-      `Digest ${head.digest}`,
-      ...(head.playbookFile === undefined ? [] : [`Playbook ${escapeControls(playbookFileText(head.playbookFile))}`]),
-      '',
-      ...deviceLines(head.devices, styles),
-      ...(head.devices.length === 0 ? [] : ['']),
-      ...inputLines(head, styles),
-      ...stepLines(`Before the ${nouns}:`, head.prepare, styles),
-      ...stepLines(canaryTitle(head), canaryLines(head), styles),
-      ...stepLines(`For each ${noun}:`, head.each, styles),
-      ...stepLines(`After each ${noun}, even if it failed:`, head.afterEach ?? [], styles),
-      ...stepLines('At the end:', head.finally, styles),
-      ...mechanismSentences(head).flatMap((sentence) => [escapeControls(sentence), '']),
-      ...noteLines(head, styles),
-      ...differenceLines(head, styles),
-    ]);
-    await this.#items(styles.red(`Blocked ${nouns}:`), of('block'));
-    const verbs = verbsOf(head);
-    const will = head.blocks.length > 0 ? 'would' : 'will';
-    await this.#items(`${heading} that ${will} ${verbs.will}:`, of('move'));
-    await this.#items(styles.red(`${heading} that will be missing:`), missed);
-    if (this.#allItems) await this.#items(`Not ${verbs.not}:`, others);
-    else await this.#lines(reasonLines(others, `Not ${verbs.not}:`, styles));
-    await this.#lines(closingLines(head, nouns, styles));
-  }
-
-  async #lines(lines: readonly string[]): Promise<void> {
-    if (lines.length > 0) await this.#screen.result(lines.join('\n'));
-  }
-
-  async #items(title: string, items: readonly PlanItem[]): Promise<void> {
-    if (items.length === 0) return;
-    const { styles, width } = this.#screen;
-    const shown = this.#allItems ? items : items.slice(0, SHOWN);
-    const isOfFiles = shown[0]?.source.kind === 'file';
-    const columns = isOfFiles
-      ? [{ ...LABEL, title: 'FILE' }, { title: 'SIZE' }]
-      : [LABEL, ID, { title: 'TYPE' }, { title: 'KCV' }];
-    const hasReasons = shown.some((item) => reasonsOf(item) !== '');
-    await this.#lines([styles.bold(title)]);
-    await resultLines(
-      this.#screen,
-      tableLines(
-        shown.map((item) => itemRow(item, this.#screen.withOptions(reasonsOf(item)))),
-        { columns: hasReasons ? [...columns, REASON_COLUMN] : columns, styles, width },
-      ),
-    );
-    if (items.length > shown.length)
-      await this.#lines([styles.dim(`… and ${count(items.length - shown.length)} more; --items shows all`)]);
-    await this.#lines(['']);
-  }
+async function showItems(screen: Screen, title: string, items: readonly PlanItem[], allItems: boolean): Promise<void> {
+  if (items.length === 0) return;
+  const { styles, width } = screen;
+  const shown = allItems ? items : items.slice(0, SHOWN);
+  const isOfFiles = shown[0]?.source.kind === 'file';
+  const columns = isOfFiles
+    ? [{ ...LABEL, title: 'FILE' }, { title: 'SIZE' }]
+    : [LABEL, ID, { title: 'TYPE' }, { title: 'KCV' }];
+  const hasReasons = shown.some((item) => reasonsOf(item) !== '');
+  await showLines(screen, [styles.bold(title)]);
+  await resultLines(
+    screen,
+    tableLines(
+      shown.map((item) => itemRow(item, screen.withOptions(reasonsOf(item)))),
+      { columns: hasReasons ? [...columns, REASON_COLUMN] : columns, styles, width },
+    ),
+  );
+  if (items.length > shown.length)
+    await showLines(screen, [styles.dim(`… and ${count(items.length - shown.length)} more; --items shows all`)]);
+  await showLines(screen, ['']);
 }
 
 /**

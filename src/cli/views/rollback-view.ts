@@ -13,11 +13,6 @@ export interface RollbackCounts {
   readonly staying: number;
 }
 
-export interface RollbackView {
-  /** Reads all items. Prints them only if `isShown` is true. */
-  plan(run: string, items: AsyncIterable<RollbackItem>, isShown: boolean): Promise<RollbackCounts>;
-}
-
 /**
  * The words for each kind of rollback: copies of keys are deleted, their usage is switched on again, results of files
  * are deleted, old files come back.
@@ -42,14 +37,21 @@ const KINDS = {
 } as const;
 
 interface ViewOptions {
+  readonly run: string;
   readonly isJson: boolean;
+  /** If false, the JSON document is not printed. Text is always printed. */
+  readonly isShown: boolean;
   readonly allItems: boolean;
   readonly kind: keyof typeof KINDS;
   readonly noun: string;
 }
 
-export const rollbackView = (screen: Screen, options: ViewOptions): RollbackView =>
-  options.isJson ? new RollbackJson(screen, options) : new RollbackHuman(screen, options);
+/** Reads and counts all items, even if it does not print them. */
+export const showRollback = (
+  screen: Screen,
+  items: AsyncIterable<RollbackItem>,
+  options: ViewOptions,
+): Promise<RollbackCounts> => (options.isJson ? showJson(screen, items, options) : showText(screen, items, options));
 
 class Tally {
   readonly keys: number[] = [];
@@ -61,33 +63,26 @@ class Tally {
   }
 }
 
-class RollbackJson implements RollbackView {
-  readonly #screen: Screen;
-  readonly #kind: ViewOptions['kind'];
-
-  constructor(screen: Screen, { kind }: ViewOptions) {
-    this.#screen = screen;
-    this.#kind = kind;
-  }
-
-  async plan(run: string, items: AsyncIterable<RollbackItem>, isShown: boolean): Promise<RollbackCounts> {
-    const tally = new Tally();
-    const kind = this.#kind;
-    async function* lines(): AsyncIterable<string> {
-      yield `{"run":${JSON.stringify(run)},"items":[`;
-      let previous: string | null = null;
-      for await (const item of items) {
-        if (previous !== null) yield `${previous},`;
-        tally.add(item);
-        previous = JSON.stringify(rollbackJson(item, kind));
-      }
-      if (previous !== null) yield previous;
-      yield `],"summary":${JSON.stringify({ delete: tally.keys.length, stay: tally.staying })}}`;
+async function showJson(
+  screen: Screen,
+  items: AsyncIterable<RollbackItem>,
+  { run, kind, isShown }: ViewOptions,
+): Promise<RollbackCounts> {
+  const tally = new Tally();
+  async function* lines(): AsyncIterable<string> {
+    yield `{"run":${JSON.stringify(run)},"items":[`;
+    let previous: string | null = null;
+    for await (const item of items) {
+      if (previous !== null) yield `${previous},`;
+      tally.add(item);
+      previous = JSON.stringify(rollbackJson(item, kind));
     }
-    if (isShown) await resultLines(this.#screen, lines());
-    else for await (const item of items) tally.add(item);
-    return tally;
+    if (previous !== null) yield previous;
+    yield `],"summary":${JSON.stringify({ delete: tally.keys.length, stay: tally.staying })}}`;
   }
+  if (isShown) await resultLines(screen, lines());
+  else for await (const item of items) tally.add(item);
+  return tally;
 }
 
 /** The source key can decrypt what a copy has encrypted, except on key services: no other device reads their format. */
@@ -99,44 +94,34 @@ const IN_USE = [
 /** Number of keys of each kind that are shown without `--items`. */
 const SHOWN = 20;
 
-class RollbackHuman implements RollbackView {
-  readonly #screen: Screen;
-  readonly #limit: number;
-  readonly #kind: keyof typeof KINDS;
-  readonly #noun: string;
-
-  constructor(screen: Screen, { allItems, kind, noun }: ViewOptions) {
-    this.#noun = noun;
-    this.#screen = screen;
-    this.#kind = kind;
-    this.#limit = allItems ? Number.POSITIVE_INFINITY : SHOWN;
+async function showText(
+  screen: Screen,
+  items: AsyncIterable<RollbackItem>,
+  { run, kind, noun, allItems }: ViewOptions,
+): Promise<RollbackCounts> {
+  const { styles, width } = screen;
+  const { heading, undone, before, stays: stayed, isDeleted } = KINDS[kind];
+  const tally = new Tally();
+  const limit = allItems ? Number.POSITIVE_INFINITY : SHOWN;
+  const staying: (readonly Cell[])[] = [];
+  const leaving: (readonly Cell[])[] = [];
+  for await (const item of items) {
+    tally.add(item);
+    const { label, objects, stays, overridden } = item;
+    const names = objects.map(({ device, object }) => `${device}: ${object}`).join('; ') || before;
+    const what = overridden === undefined ? names : `OVERRIDDEN: ${overridden}; ${names}`;
+    if (stays !== null && staying.length < limit)
+      staying.push([label, paintedCell(stayed, styles.yellow), screen.withOptions(stays)]);
+    if (stays === null && leaving.length < limit)
+      leaving.push([label, paintedCell(undone, isDeleted ? styles.red : styles.green), what]);
   }
-
-  async plan(run: string, items: AsyncIterable<RollbackItem>): Promise<RollbackCounts> {
-    const { styles, width } = this.#screen;
-    const { heading, undone, before, stays: stayed, isDeleted } = KINDS[this.#kind];
-    const tally = new Tally();
-    const staying: (readonly Cell[])[] = [];
-    const leaving: (readonly Cell[])[] = [];
-    for await (const item of items) {
-      tally.add(item);
-      const { label, objects, stays, overridden } = item;
-      const names = objects.map(({ device, object }) => `${device}: ${object}`).join('; ') || before;
-      const what = overridden === undefined ? names : `OVERRIDDEN: ${overridden}; ${names}`;
-      if (stays !== null && staying.length < this.#limit)
-        staying.push([label, paintedCell(stayed, styles.yellow), this.#screen.withOptions(stays)]);
-      if (stays === null && leaving.length < this.#limit)
-        leaving.push([label, paintedCell(undone, isDeleted ? styles.red : styles.green), what]);
-    }
-    const columns = [LABEL, { title: heading }, { title: 'REASON, OR OBJECTS', wraps: true }];
-    await resultLines(this.#screen, tableLines([...staying, ...leaving], { columns, styles, width }));
-    const hidden = tally.keys.length + tally.staying - staying.length - leaving.length;
-    if (hidden > 0) await this.#screen.result(styles.dim(`… and ${count(hidden)} more; --items shows all`));
-    await this.#screen.result(`${SUMMARIES[this.#kind](tally, this.#noun)}  ${styles.dim(`run ${run}`)}`);
-    if (tally.keys.length > 0 && this.#kind === 'copies')
-      await this.#screen.result(IN_USE.map(styles.yellow).join('\n'));
-    return tally;
-  }
+  const columns = [LABEL, { title: heading }, { title: 'REASON, OR OBJECTS', wraps: true }];
+  await resultLines(screen, tableLines([...staying, ...leaving], { columns, styles, width }));
+  const hidden = tally.keys.length + tally.staying - staying.length - leaving.length;
+  if (hidden > 0) await screen.result(styles.dim(`… and ${count(hidden)} more; --items shows all`));
+  await screen.result(`${SUMMARIES[kind](tally, noun)}  ${styles.dim(`run ${run}`)}`);
+  if (tally.keys.length > 0 && kind === 'copies') await screen.result(IN_USE.map(styles.yellow).join('\n'));
+  return tally;
 }
 
 function restoredSummary({ keys, staying }: RollbackCounts): string {

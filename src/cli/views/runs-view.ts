@@ -15,80 +15,60 @@ export interface ListedRun {
   readonly error: KeyferryError | null;
 }
 
-export interface RunsView {
-  show(runs: readonly ListedRun[]): Promise<void>;
-  /** `needed`: how many other finished runs stay because they know where keys are. */
-  pruned(runs: readonly string[], needed: number): Promise<void>;
-}
+export const showRuns = (screen: Screen, runs: readonly ListedRun[], isJson: boolean): Promise<void> =>
+  isJson ? showJson(screen, runs) : showTable(screen, runs);
 
-export function runsView(screen: Screen, isJson: boolean): RunsView {
-  return isJson ? new RunsJson(screen) : new RunsHuman(screen);
-}
-
-export class RunsJson implements RunsView {
-  readonly #screen: Screen;
-
-  constructor(screen: Screen) {
-    this.#screen = screen;
-  }
-
-  async show(runs: readonly ListedRun[]): Promise<void> {
-    const listed = runs.map(({ run, record, error }) =>
-      record === null
-        ? { run, state: null, error: { code: error?.code ?? null, message: error?.message ?? null } }
-        : {
-            ...summaryJson(record),
-            owned: record.isOwned,
-            playbook: record.plan.playbook,
-            startedAt: new Date(record.startedAt).toISOString(),
-          },
-    );
-    await this.#screen.json({ runs: listed });
-  }
-
-  async pruned(runs: readonly string[]): Promise<void> {
-    await this.#screen.json({ pruned: runs });
-  }
+async function showJson(screen: Screen, runs: readonly ListedRun[]): Promise<void> {
+  const listed = runs.map(({ run, record, error }) =>
+    record === null
+      ? { run, state: null, error: { code: error?.code ?? null, message: error?.message ?? null } }
+      : {
+          ...summaryJson(record),
+          owned: record.isOwned,
+          playbook: record.plan.playbook,
+          startedAt: new Date(record.startedAt).toISOString(),
+        },
+  );
+  await screen.json({ runs: listed });
 }
 
 /** All columns fit on terminals with at least this width in cells. */
 const WIDE = 110;
 
-export class RunsHuman implements RunsView {
-  readonly #screen: Screen;
+async function showTable(screen: Screen, runs: readonly ListedRun[]): Promise<void> {
+  if (runs.length === 0) return await screen.result('No runs yet. Start one with: keyferry run PLAYBOOK');
+  const { styles, width } = screen;
+  const right = { align: 'right' } as const;
+  const columns = [
+    { title: 'RUN' },
+    { title: 'STARTED' },
+    { title: 'STATE' },
+    { title: 'KEYS', ...right },
+    { title: 'DONE', ...right },
+    { title: 'SKIPPED', ...right },
+    { title: 'FAILED', ...right },
+    { title: 'PLAYBOOK', shrinkTo: 12 },
+  ];
+  // The id of a run begins with its start time, so a narrow terminal does not need the column with the start time.
+  const isShown = (_: unknown, column: number): boolean => column !== 1 || width === null || width >= WIDE;
+  const rows = runs.map((run) => row(run, styles).filter(isShown));
+  await resultLines(screen, tableLines(rows, { columns: columns.filter(isShown), styles, width }));
+}
 
-  constructor(screen: Screen) {
-    this.#screen = screen;
-  }
-
-  async show(runs: readonly ListedRun[]): Promise<void> {
-    if (runs.length === 0) return await this.#screen.result('No runs yet. Start one with: keyferry run PLAYBOOK');
-    const { styles, width } = this.#screen;
-    const right = { align: 'right' } as const;
-    const columns = [
-      { title: 'RUN' },
-      { title: 'STARTED' },
-      { title: 'STATE' },
-      { title: 'KEYS', ...right },
-      { title: 'DONE', ...right },
-      { title: 'SKIPPED', ...right },
-      { title: 'FAILED', ...right },
-      { title: 'PLAYBOOK', shrinkTo: 12 },
-    ];
-    // The id of a run begins with its start time, so a narrow terminal does not need the column with the start time.
-    const isShown = (_: unknown, column: number): boolean => column !== 1 || width === null || width >= WIDE;
-    const rows = runs.map((run) => row(run, styles).filter(isShown));
-    await resultLines(this.#screen, tableLines(rows, { columns: columns.filter(isShown), styles, width }));
-  }
-
-  async pruned(runs: readonly string[], needed: number): Promise<void> {
-    await this.#screen.result(
-      runs.length === 0 ? 'Nothing to delete.' : `Deleted the records of ${quantity(runs.length, 'run')}.`,
-    );
-    if (needed === 0) return;
-    const stay = needed === 1 ? 'stays, because it knows' : 'stay, because they know';
-    await this.#screen.note(`${quantity(needed, 'finished run')} ${stay} where keys and files are.`);
-  }
+/** `needed`: how many other finished runs stay because they know where keys are. */
+export async function showPruned(
+  screen: Screen,
+  runs: readonly string[],
+  needed: number,
+  isJson: boolean,
+): Promise<void> {
+  if (isJson) return await screen.json({ pruned: runs });
+  await screen.result(
+    runs.length === 0 ? 'Nothing to delete.' : `Deleted the records of ${quantity(runs.length, 'run')}.`,
+  );
+  if (needed === 0) return;
+  const stay = needed === 1 ? 'stays, because it knows' : 'stay, because they know';
+  await screen.note(`${quantity(needed, 'finished run')} ${stay} where keys and files are.`);
 }
 
 function row({ run, record, error }: ListedRun, styles: Styles): readonly Cell[] {

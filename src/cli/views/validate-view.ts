@@ -11,49 +11,28 @@ export interface CheckedPlaybook {
   readonly error: KeyferryError | null;
 }
 
-export interface ValidateView {
-  show(checked: readonly CheckedPlaybook[]): Promise<void>;
+export const showValidation = (screen: Screen, checked: readonly CheckedPlaybook[], isJson: boolean): Promise<void> =>
+  isJson ? showJson(screen, checked) : showText(screen, checked);
+
+async function showJson(screen: Screen, checked: readonly CheckedPlaybook[]): Promise<void> {
+  const playbooks = checked.map(({ file, title, error }) => ({
+    file,
+    title,
+    valid: error === null,
+    code: error?.code ?? null,
+    message: error?.message ?? null,
+    problems: error?.diagnostics ?? [],
+  }));
+  await screen.json({ valid: playbooks.every(({ valid }) => valid), playbooks });
 }
 
-export function validateView(screen: Screen, isJson: boolean): ValidateView {
-  return isJson ? new ValidateJson(screen) : new ValidateHuman(screen);
-}
-
-export class ValidateJson implements ValidateView {
-  readonly #screen: Screen;
-
-  constructor(screen: Screen) {
-    this.#screen = screen;
-  }
-
-  async show(checked: readonly CheckedPlaybook[]): Promise<void> {
-    const playbooks = checked.map(({ file, title, error }) => ({
-      file,
-      title,
-      valid: error === null,
-      code: error?.code ?? null,
-      message: error?.message ?? null,
-      problems: error?.diagnostics ?? [],
-    }));
-    await this.#screen.json({ valid: playbooks.every(({ valid }) => valid), playbooks });
-  }
-}
-
-export class ValidateHuman implements ValidateView {
-  readonly #screen: Screen;
-
-  constructor(screen: Screen) {
-    this.#screen = screen;
-  }
-
-  async show(checked: readonly CheckedPlaybook[]): Promise<void> {
-    const { styles } = this.#screen;
-    for (const { file, title, error } of checked) {
-      await this.#screen.result(
-        error === null
-          ? `${styles.green('Valid:')} ${escapeControls(file)}  ${styles.dim(escapeControls(title ?? ''))}`
-          : failureText(error, styles),
-      );
-    }
+async function showText(screen: Screen, checked: readonly CheckedPlaybook[]): Promise<void> {
+  const { styles } = screen;
+  for (const { file, title, error } of checked) {
+    await screen.result(
+      error === null
+        ? `${styles.green('Valid:')} ${escapeControls(file)}  ${styles.dim(escapeControls(title ?? ''))}`
+        : failureText(error, styles),
+    );
   }
 }

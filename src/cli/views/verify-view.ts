@@ -13,9 +13,12 @@ import { LABEL, paintedCell, REASON_COLUMN } from './item-table.ts';
 
 type Noun = 'key' | 'file' | 'object';
 
-export interface VerifyView {
-  /** `otherRuns`: the runs with keys or files that were not compared. */
-  show(run: string, items: AsyncIterable<VerifiedItem>, otherRuns?: readonly string[]): Promise<VerifiedCounts>;
+interface ComparedRun {
+  readonly run: string;
+  readonly items: AsyncIterable<VerifiedItem>;
+  readonly noun?: Noun;
+  /** The runs with keys or files that were not compared. */
+  readonly otherRuns?: readonly string[];
 }
 
 /** A run whose keys were not compared to the end. */
@@ -40,9 +43,8 @@ function sumOf(one: VerifiedCounts, other: VerifiedCounts): VerifiedCounts {
   return sum;
 }
 
-export function verifyView(screen: Screen, isJson: boolean, noun: Noun = 'key'): VerifyView {
-  return isJson ? new VerifyJson(screen) : new VerifyHuman(screen, noun);
-}
+export const showVerified = (screen: Screen, compared: ComparedRun, isJson: boolean): Promise<VerifiedCounts> =>
+  isJson ? showJson(screen, compared) : showText(screen, compared);
 
 /** Counts the results and calls `failed` for each failure. Stores no items, because there may be a million. */
 export async function countVerified(
@@ -57,33 +59,21 @@ export async function countVerified(
   return counts;
 }
 
-export class VerifyJson implements VerifyView {
-  readonly #screen: Screen;
-
-  constructor(screen: Screen) {
-    this.#screen = screen;
-  }
-
-  async show(
-    run: string,
-    items: AsyncIterable<VerifiedItem>,
-    otherRuns: readonly string[] = [],
-  ): Promise<VerifiedCounts> {
-    let counts = NONE_VERIFIED;
-    async function* lines(): AsyncIterable<string> {
-      yield `{"run":${JSON.stringify(run)},"items":[`;
-      let previous: string | null = null;
-      for await (const item of items) {
-        if (previous !== null) yield `${previous},`;
-        counts = countVerdict(counts, item);
-        previous = JSON.stringify(comparedJson(item));
-      }
-      if (previous !== null) yield previous;
-      yield `],${JSON.stringify({ summary: counts, otherRuns: otherRuns.length === 0 ? undefined : otherRuns }).slice(1)}`;
+async function showJson(screen: Screen, { run, items, otherRuns = [] }: ComparedRun): Promise<VerifiedCounts> {
+  let counts = NONE_VERIFIED;
+  async function* lines(): AsyncIterable<string> {
+    yield `{"run":${JSON.stringify(run)},"items":[`;
+    let previous: string | null = null;
+    for await (const item of items) {
+      if (previous !== null) yield `${previous},`;
+      counts = countVerdict(counts, item);
+      previous = JSON.stringify(comparedJson(item));
     }
-    await resultLines(this.#screen, lines());
-    return counts;
+    if (previous !== null) yield previous;
+    yield `],${JSON.stringify({ summary: counts, otherRuns: otherRuns.length === 0 ? undefined : otherRuns }).slice(1)}`;
   }
+  await resultLines(screen, lines());
+  return counts;
 }
 
 /** Each element of `runs` is the document of `verify RUN`. */
@@ -97,7 +87,7 @@ class VerifyAllJson implements VerifyAllView {
 
   async add(run: string, items: AsyncIterable<VerifiedItem>): Promise<void> {
     await this.#screen.text(this.#counts === null ? '{"runs":[' : ',');
-    this.#counts = sumOf(this.#counts ?? NONE_VERIFIED, await new VerifyJson(this.#screen).show(run, items));
+    this.#counts = sumOf(this.#counts ?? NONE_VERIFIED, await showJson(this.#screen, { run, items }));
   }
 
   async end(runs: readonly UnverifiedRun[]): Promise<VerifiedCounts> {
@@ -112,34 +102,22 @@ class VerifyAllJson implements VerifyAllView {
 /** Number of failures shown. */
 const SHOWN = 40;
 
-export class VerifyHuman implements VerifyView {
-  readonly #screen: Screen;
-  readonly #noun: Noun;
-
-  constructor(screen: Screen, noun: Noun) {
-    this.#screen = screen;
-    this.#noun = noun;
-  }
-
-  async show(
-    run: string,
-    items: AsyncIterable<VerifiedItem>,
-    otherRuns: readonly string[] = [],
-  ): Promise<VerifiedCounts> {
-    const screen = this.#screen;
-    const { styles } = screen;
-    const first: VerifiedItem[] = [];
-    const counts = await countVerified(items, (item) => {
-      if (first.length < SHOWN) first.push(item);
-    });
-    await showFailures(screen, first, counts.different);
-    await screen.result(`${verdict(counts, styles, this.#noun)}  ${styles.dim(`run ${run}`)}`);
-    if (otherRuns.length === 0) return counts;
-    const others = quantity(otherRuns.length, 'other run has', 'other runs have');
-    await screen.result(styles.yellow(`${others} keys or files that were not compared.`));
-    await screen.next('verify --all', 'compare them too');
-    return counts;
-  }
+async function showText(
+  screen: Screen,
+  { run, items, noun = 'key', otherRuns = [] }: ComparedRun,
+): Promise<VerifiedCounts> {
+  const { styles } = screen;
+  const first: VerifiedItem[] = [];
+  const counts = await countVerified(items, (item) => {
+    if (first.length < SHOWN) first.push(item);
+  });
+  await showFailures(screen, first, counts.different);
+  await screen.result(`${verdict(counts, styles, noun)}  ${styles.dim(`run ${run}`)}`);
+  if (otherRuns.length === 0) return counts;
+  const others = quantity(otherRuns.length, 'other run has', 'other runs have');
+  await screen.result(styles.yellow(`${others} keys or files that were not compared.`));
+  await screen.next('verify --all', 'compare them too');
+  return counts;
 }
 
 type Failure = VerifiedItem & { readonly run?: string };

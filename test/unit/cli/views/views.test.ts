@@ -2,10 +2,10 @@ import { describe, expect, test } from 'vitest';
 import { laidOut } from '../../../../src/cli/terminal/display-width.ts';
 import type { Screen } from '../../../../src/cli/terminal/screen.ts';
 import { createStyles } from '../../../../src/cli/terminal/styles.ts';
-import { keysView } from '../../../../src/cli/views/keys-view.ts';
-import { PlanHuman, planView } from '../../../../src/cli/views/plan-view.ts';
+import { showKeys } from '../../../../src/cli/views/keys-view.ts';
+import { printPlan } from '../../../../src/cli/views/plan-view.ts';
 import { runView } from '../../../../src/cli/views/run-view.ts';
-import { verifyView } from '../../../../src/cli/views/verify-view.ts';
+import { showVerified } from '../../../../src/cli/views/verify-view.ts';
 import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
 import type { KeyRecord } from '../../../../src/keys/key-record.ts';
 import type { PlanHead, PlanItem, PlanStepLine } from '../../../../src/plan-model/model.ts';
@@ -58,7 +58,7 @@ describe('a plan as text', () => {
     { allItems = false, width = null }: { readonly allItems?: boolean; readonly width?: number | null } = {},
   ): Promise<string> {
     const { screen, out } = aScreen(width);
-    await new PlanHuman(screen, allItems).show({ head: aPlanHead(head), items });
+    await printPlan(screen, { head: aPlanHead(head), items }, { json: false, items: allItems, verbose: true });
     return out();
   }
 
@@ -217,7 +217,7 @@ describe('a plan as text', () => {
 describe('a plan as JSON', () => {
   async function shown({ plan }: MadePlan) {
     const { screen, out } = aScreen();
-    await planView(screen, { isJson: true, allItems: false }).show(plan);
+    await printPlan(screen, plan, { json: true, items: false });
     return JSON.parse(out());
   }
 
@@ -257,7 +257,7 @@ describe('a plan as JSON', () => {
 describe('a list of keys', () => {
   async function json(...records: readonly KeyRecord[]): Promise<{ keys: Record<string, unknown>[] }> {
     const { screen, out } = aScreen();
-    await keysView(screen, true).show(records);
+    await showKeys(screen, records, true);
     return JSON.parse(out());
   }
 
@@ -299,14 +299,14 @@ describe('a list of keys', () => {
     ['a label that is not text', 'ff00', '0xff00'],
   ])('shows %s in readable form', async (_name, hex, shown) => {
     const { screen, out } = aScreen();
-    await keysView(screen, false).show([aRecord(hex, { labelIsHex: true })]);
+    await showKeys(screen, [aRecord(hex, { labelIsHex: true })], false);
     expect(out()).toContain(`\n${shown} `);
   });
 
   test('is an empty list as JSON and a sentence as text if there are no keys', async () => {
     expect(await json()).toEqual({ keys: [] });
     const { screen, out } = aScreen();
-    await keysView(screen, false).show([]);
+    await showKeys(screen, [], false);
     expect(out()).toBe('No keys.\n');
   });
 });
@@ -434,7 +434,7 @@ describe('the result of verify', () => {
 
   test.each([true, false])('counts a missing key as different (JSON: %s)', async (isJson) => {
     const { screen, out } = aScreen();
-    expect(await verifyView(screen, isJson).show('r-1', stream(same, gone))).toEqual({
+    expect(await showVerified(screen, { run: 'r-1', items: stream(same, gone) }, isJson)).toEqual({
       same: 1,
       different: 1,
       notCompared: 0,
@@ -449,17 +449,17 @@ describe('the result of verify', () => {
       verification: { method: 'none', strength: 'none', result: 'not-compared' },
     };
     const { screen, out } = aScreen();
-    expect(await verifyView(screen, isJson).show('r-1', stream(same, unseen))).toEqual({
+    expect(await showVerified(screen, { run: 'r-1', items: stream(same, unseen) }, isJson)).toEqual({
       same: 1,
       different: 0,
       notCompared: 1,
     });
     if (!isJson) expect(out()).toContain('1 key cannot be compared from outside the device');
     const alone = aScreen();
-    await verifyView(alone.screen, false).show('r-1', stream(unseen));
+    await showVerified(alone.screen, { run: 'r-1', items: stream(unseen) }, false);
     expect(alone.out()).not.toContain('all match');
     const empty = aScreen();
-    await verifyView(empty.screen, false).show('r-1', stream());
+    await showVerified(empty.screen, { run: 'r-1', items: stream() }, false);
     expect(empty.out()).toContain('No key of this run has arrived, so there is nothing to compare.');
     expect(empty.out()).not.toContain('all match');
   });
