@@ -5,7 +5,7 @@ import { checkOldDevice } from '../../session/check-old-device.ts';
 import { recordMigration, USUAL_MIGRATION } from '../../session/read-migration.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
-import { checkView } from '../views/check-view.ts';
+import { showCheck } from '../views/check-view.ts';
 
 export interface CheckOptions {
   readonly leave?: string;
@@ -25,6 +25,6 @@ export async function check(
   const names = old === undefined ? { old: migration?.from ?? '', others: [migration?.to ?? ''] } : { old, others };
   const { report, unusedRows } = await checkOldDevice(shell, names, { ...options, migrationFile: migration?.file });
   if (migration !== null) await recordMigration(options.home, migration);
-  await checkView(createScreen(shell.io), options).show(report, unusedRows);
+  await showCheck(createScreen(shell.io), report, unusedRows, options);
   return report.canGo ? 0 : 5;
 }

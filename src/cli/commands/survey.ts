@@ -7,7 +7,7 @@ import { surveyCommands } from '../../survey/survey-commands.ts';
 import { surveyDevice } from '../../survey/survey-device.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
-import { type SurveyFormat, surveyFile, surveyView } from '../views/survey-view.ts';
+import { type SurveyFormat, showSurvey, surveyFile } from '../views/survey-view.ts';
 import { writeReport } from './report.ts';
 
 export interface SurveyOptions {
@@ -28,6 +28,6 @@ export async function survey(shell: Shell, name: string, options: CommonOptions 
   }
   const format = options.format ?? (options.json ? 'json' : 'summary');
   const commands = format === 'summary' ? await surveyCommands(name, result.keys) : [];
-  await surveyView(screen, format).show({ ...result, commands });
+  await showSurvey(screen, { ...result, commands }, format);
   return 0;
 }

@@ -6,27 +6,26 @@ import { resultLines, type Screen } from '../terminal/screen.ts';
 import { tableLines } from '../terminal/table.ts';
 import { LABEL, REASON_COLUMN } from './item-table.ts';
 
-export interface CheckView {
-  /** `unusedRows`: the rows of `--leave` that name no object of the device. */
-  show(report: CheckReport, unusedRows: readonly string[]): Promise<void>;
-}
-
 interface ViewOptions {
   readonly json: boolean;
   /** True to list every object. Otherwise only those that still need the old device are listed. */
   readonly items: boolean;
 }
 
-export const checkView = (screen: Screen, { json, items }: ViewOptions): CheckView => ({
-  show: (report, unusedRows) => {
-    const rows = report.groups.flatMap((group) => (items || !group.mayGo ? group.rows : []));
-    return json
-      ? screen.json({ ...checkJson(report), unusedRows, items: rows })
-      : showText(screen, report, { rows, unusedRows, items });
-  },
-});
+/** `unusedRows`: the rows of `--leave` that name no object of the device. */
+export function showCheck(
+  screen: Screen,
+  report: CheckReport,
+  unusedRows: readonly string[],
+  { json, items }: ViewOptions,
+): Promise<void> {
+  const rows = report.groups.flatMap((group) => (items || !group.mayGo ? group.rows : []));
+  return json
+    ? screen.json({ ...checkJson(report), unusedRows, items: rows })
+    : showText(screen, report, { rows, unusedRows, items });
+}
 
-interface Listed {
+interface Listed extends Pick<ViewOptions, 'items'> {
   readonly rows: readonly CheckRow[];
   readonly unusedRows: readonly string[];
 }
@@ -34,11 +33,7 @@ interface Listed {
 /** Number of objects that are shown without `--items`. */
 const SHOWN = 20;
 
-async function showText(
-  screen: Screen,
-  report: CheckReport,
-  listed: Listed & Pick<ViewOptions, 'items'>,
-): Promise<void> {
+async function showText(screen: Screen, report: CheckReport, listed: Listed): Promise<void> {
   const { styles, width } = screen;
   const { head, canGo, sentence, groups, problems } = report;
   const { rows, unusedRows, items } = listed;

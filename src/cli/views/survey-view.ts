@@ -21,10 +21,6 @@ export interface SurveyResult extends DeviceSurvey {
 
 export type SurveyFormat = 'summary' | 'csv' | 'html' | 'json' | 'cyclonedx';
 
-export interface SurveyView {
-  show(result: SurveyResult): Promise<void>;
-}
-
 const WRITERS: Readonly<
   Record<SurveyFormat, (result: SurveyResult, screen: Screen) => AsyncIterable<string> | Iterable<string>>
 > = {
@@ -53,14 +49,12 @@ export async function surveyFile(
   return { lines: WRITERS[format](result, screen), start: starts[format] };
 }
 
-export const surveyView = (screen: Screen, format: SurveyFormat): SurveyView => ({
-  show: async (result) => {
-    await resultLines(screen, WRITERS[format](result, screen));
-    if (format !== 'summary' || result.keys.length === 0) return;
-    for (const { purpose, command } of result.commands) await screen.next(command, purpose);
-    await screen.next(`${commandOf(result)} --format html --out survey.html`);
-  },
-});
+export async function showSurvey(screen: Screen, result: SurveyResult, format: SurveyFormat): Promise<void> {
+  await resultLines(screen, WRITERS[format](result, screen));
+  if (format !== 'summary' || result.keys.length === 0) return;
+  for (const { purpose, command } of result.commands) await screen.next(command, purpose);
+  await screen.next(`${commandOf(result)} --format html --out survey.html`);
+}
 
 const commandOf = ({ source, targets }: SurveyResult): string =>
   `survey ${source.settings.name}${targets.map((each) => ` --to ${each.settings.name}`).join('')}`;
