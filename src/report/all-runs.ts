@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { KeyNotes } from '../keys/key-notes.ts';
 import { reportHeading, reportLine } from './csv.ts';
 import { deviceTable, KEY_COLUMNS, keyRow, simulatedNote } from './html.ts';
-import { itemJson, summaryJson } from './json.ts';
+import { itemJson, jsonListLines, summaryJson } from './json.ts';
 import { LatestItems } from './latest-items.ts';
 import { type Mapping, type Mappings, mappingsOf } from './mapping.ts';
 import { html, type Markup } from './markup.ts';
@@ -68,8 +68,7 @@ export async function* allRunsJson({ records, unreadable, latest }: AllRuns): As
     startedAt: new Date(record.startedAt).toISOString(),
   }));
   yield `{"runs":${JSON.stringify(listed)},"unreadable":${JSON.stringify(unreadable)},"items":[`;
-  for (const [index, { run, stored, plan }] of latest.all.entries())
-    yield `${JSON.stringify({ run, ...itemJson(stored, plan) })}${index === latest.all.length - 1 ? '' : ','}`;
+  yield* jsonListLines(latest.all, ({ run, stored, plan }) => ({ run, ...itemJson(stored, plan) }));
   yield ']}';
 }
 

@@ -125,11 +125,19 @@ export async function* jsonReport(record: RunRecord): AsyncIterable<string> {
     verifications: verificationsOf(record).map(({ at, ...counts }) => ({ at: time(at), ...counts })),
   };
   yield `${JSON.stringify(head).slice(0, -1)},"items":[`;
+  yield* jsonListLines(record.items(), (stored) => itemJson(stored, plan));
+  yield `],"checks":${JSON.stringify(record.checks.map((check) => ({ ...check, at: time(check.at) })))}}`;
+}
+
+/** Streams the elements of a JSON list, one in each line, without the brackets. */
+export async function* jsonListLines<Item>(
+  items: AsyncIterable<Item> | Iterable<Item>,
+  toJson: (item: Item) => object,
+): AsyncIterable<string> {
   let previous: string | null = null;
-  for await (const stored of record.items()) {
+  for await (const item of items) {
     if (previous !== null) yield `${previous},`;
-    previous = JSON.stringify(itemJson(stored, plan));
+    previous = JSON.stringify(toJson(item));
   }
   if (previous !== null) yield previous;
-  yield `],"checks":${JSON.stringify(record.checks.map((check) => ({ ...check, at: time(check.at) })))}}`;
 }

@@ -1,4 +1,6 @@
 /** Shows what `keyferry rollback` will delete, what stays, and why. */
+
+import { jsonListLines } from '../../report/json.ts';
 import { rollbackJson } from '../../session/roll-back-run.ts';
 import type { RollbackItem } from '../../workflows/cleanup/rollback-judgement.ts';
 import { count, quantity } from '../terminal/quantities.ts';
@@ -71,13 +73,10 @@ async function showJson(
   const tally = new Tally();
   async function* lines(): AsyncIterable<string> {
     yield `{"run":${JSON.stringify(run)},"items":[`;
-    let previous: string | null = null;
-    for await (const item of items) {
-      if (previous !== null) yield `${previous},`;
+    yield* jsonListLines(items, (item) => {
       tally.add(item);
-      previous = JSON.stringify(rollbackJson(item, kind));
-    }
-    if (previous !== null) yield previous;
+      return rollbackJson(item, kind);
+    });
     yield `],"summary":${JSON.stringify({ delete: tally.keys.length, stay: tally.staying })}}`;
   }
   if (isShown) await resultLines(screen, lines());

@@ -2,6 +2,7 @@
 
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { VerifiedCounts } from '../../journal/entry.ts';
+import { jsonListLines } from '../../report/json.ts';
 import { comparedJson } from '../../session/compare-run.ts';
 import { countVerdict, NONE_VERIFIED, type VerifiedItem, verdictOf } from '../../workflows/checks/verify-run.ts';
 import { escapeControls } from '../terminal/display-width.ts';
@@ -63,13 +64,10 @@ async function showJson(screen: Screen, { run, items, otherRuns = [] }: Compared
   let counts = NONE_VERIFIED;
   async function* lines(): AsyncIterable<string> {
     yield `{"run":${JSON.stringify(run)},"items":[`;
-    let previous: string | null = null;
-    for await (const item of items) {
-      if (previous !== null) yield `${previous},`;
+    yield* jsonListLines(items, (item) => {
       counts = countVerdict(counts, item);
-      previous = JSON.stringify(comparedJson(item));
-    }
-    if (previous !== null) yield previous;
+      return comparedJson(item);
+    });
     yield `],${JSON.stringify({ summary: counts, otherRuns: otherRuns.length === 0 ? undefined : otherRuns }).slice(1)}`;
   }
   await resultLines(screen, lines());
