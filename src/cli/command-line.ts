@@ -5,6 +5,7 @@
 import { fileURLToPath } from 'node:url';
 import { type Argument, Command, CommanderError, Help, type Option } from 'commander';
 import { quoted } from '../encoding/shell-word.ts';
+import { capitalised } from '../encoding/wording.ts';
 import { ERROR_CODES, type ErrorCode } from '../errors/codes.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { packagedPlaybooks, packageVersion } from '../session/package-files.ts';
@@ -65,8 +66,7 @@ function usageError(error: CommanderError): KeyferryError {
   const similar = suggestion.join(' ').replace(/^\(|\)$/g, '');
   const [, unknown] = /^unknown command '(.*)'$/.exec(message) ?? [];
   const hint = unknown === undefined ? similar : (intendedCommand(unknown) ?? (similar || LIST_COMMANDS));
-  const text = message.charAt(0).toUpperCase() + message.slice(1);
-  return new KeyferryError('usage', text, hint === '' ? {} : { hint });
+  return new KeyferryError('usage', capitalised(message), hint === '' ? {} : { hint });
 }
 
 /**

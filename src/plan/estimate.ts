@@ -2,6 +2,7 @@
 
 import type { ActionSpec } from '../device/action-spec.ts';
 import type { BoundDevice, Capabilities, Trust } from '../device/adapter.ts';
+import { quantity } from '../encoding/wording.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { mayRun, previewArguments } from './preview-arguments.ts';
@@ -93,7 +94,7 @@ export function estimate(
   const forKeys = Math.max(0.1, inTenths(moving + settling));
   const forPairs = inTenths(pairSeconds(playbook, scope, devices));
   const seconds = inTenths(forKeys + forPairs);
-  const atBest = `${counted(moves)}: at least ${atLeast(forKeys)}`;
+  const atBest = `${quantity(moves, 'key')}: at least ${atLeast(forKeys)}`;
   if (settling > moving) return { seconds, inWords: `${atBest}, because ${whyWaiting}` };
   const pairs = forPairs === 0 ? '' : `, and includes ${forPairs} s to generate RSA key pairs`;
   return {
@@ -120,8 +121,6 @@ function pairSeconds({ prepare }: Playbook, scope: Scope, devices: ReadonlyMap<s
       return sum + RSA_2048_SECONDS[trust] * (bits / 2048) ** 4;
     }, 0);
 }
-
-const counted = (keys: number): string => `${keys.toLocaleString('en-US')} key${keys === 1 ? '' : 's'}`;
 
 const atLeast = (seconds: number): string =>
   seconds < 120

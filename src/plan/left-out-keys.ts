@@ -2,6 +2,7 @@
  * Says which keys of the source device a playbook leaves out, and what the operator can change if it was not meant to.
  */
 import { quoted } from '../encoding/shell-word.ts';
+import { count, firstNames, namesAndMore } from '../encoding/wording.ts';
 import type { Expression, Playbook, Scope } from '../playbook/model.ts';
 import { losesKeys } from './plan-findings.ts';
 import { keyScope, type OverKeys, type SourceKey } from './sources.ts';
@@ -23,11 +24,11 @@ export function leftOutWarnings(choice: KeyChoice): readonly string[] {
   const nouns = choice.over.isObjects ? 'objects besides keys' : 'keys';
   if (keys.length === 0) return [`${device} has no ${nouns}`];
   if (leftOut === 0) return unclear;
-  const total = keys.length.toLocaleString('en-US');
+  const total = count(keys.length);
   const fact =
     chosen.length === 0
       ? `the playbook selects none of the ${nouns} on ${device} (${total})`
-      : `the playbook leaves out ${leftOut.toLocaleString('en-US')} of ${total} ${nouns} on ${device}`;
+      : `the playbook leaves out ${count(leftOut)} of ${total} ${nouns} on ${device}`;
   if (choice.over.isObjects) return [fact, ...unclear];
   const labels = chosen.length === 0 ? otherLabels(choice) : '';
   return [fact + publicHalves(keys, leftOut) + nearMisses(choice) + labels, ...unclear];
@@ -51,8 +52,7 @@ export function leftOutByDefault({ keys, over, playbook, inputs }: KeyChoice): n
 export function unselectedWarnings(listed: readonly SourceKey[], device: string, total: number): readonly string[] {
   const keys = listed.filter(({ record }) => record.class !== 'public');
   const others = keys.filter(({ isChosen }) => !isChosen).map(({ record }) => record.label);
-  const count = (number: number): string => number.toLocaleString('en-US');
-  const examples = `${others.slice(0, 3).join(', ')}${others.length > 3 ? ', …' : ''}`;
+  const examples = firstNames(others, 3);
   return [
     ...(keys.length < total ? [`the list names ${count(keys.length)} of the ${count(total)} keys on ${device}`] : []),
     ...(others.length > 0 ? [`the playbook leaves out ${count(others.length)} of the listed keys: ${examples}`] : []),
@@ -67,7 +67,7 @@ function publicHalves(keys: readonly SourceKey[], leftOut: number): string {
   const halves = keys.filter(({ isChosen, record }) => !isChosen && record.class === 'public' && pairs.has(record.id));
   if (halves.length === 0) return '';
   if (leftOut === 1) return '; it is the public key of a selected pair';
-  const many = halves.length === leftOut ? 'all' : halves.length.toLocaleString('en-US');
+  const many = halves.length === leftOut ? 'all' : count(halves.length);
   return `; ${many} of them ${halves.length === 1 ? 'is the public key' : 'are public keys'} of selected pairs`;
 }
 
@@ -114,14 +114,12 @@ function otherLabels({ keys, over, inputs, playbook }: KeyChoice): string {
   );
   const [largest, ...more] = labelBeginnings(matching.map(({ record }) => record.label));
   if (largest === undefined) return '';
-  const fact = `; ${matching.length.toLocaleString('en-US')} ${matching.length === 1 ? 'key has another label' : 'keys have other labels'}`;
+  const fact = `; ${count(matching.length)} ${matching.length === 1 ? 'key has another label' : 'keys have other labels'}`;
   // A command that can be copied must not name keys that the operator has not chosen for destruction.
   if (losesKeys(playbook)) return `${fact}; to select keys, use -i ${input}=TEXT with the beginning of their labels`;
   const [text, many] = largest;
   const wish = `-i ${quoted(`${input}=${text}`)}`;
-  return more.length === 0
-    ? `${fact}; try ${wish}`
-    : `${fact}; try ${wish} (${many.toLocaleString('en-US')}), or -i ${input}= for all`;
+  return more.length === 0 ? `${fact}; try ${wish}` : `${fact}; try ${wish} (${count(many)}), or -i ${input}= for all`;
 }
 
 /**
@@ -156,13 +154,10 @@ function unclearWarning(device: string, keys: readonly SourceKey[]): readonly st
   const unclear = keys.filter(({ isChosen, isUnclear }) => isUnclear && !isChosen).map(({ record }) => record);
   const [first] = unclear;
   if (first === undefined) return [];
-  const names = unclear
-    .slice(0, NAMED_KEYS)
-    .map(({ label, id }) =>
-      label === '' && id === '' ? 'one without a name' : `"${label}"${id === '' ? '' : ` (id ${id})`}`,
-    );
-  const more = unclear.length > NAMED_KEYS ? ` and ${unclear.length - NAMED_KEYS} more` : '';
+  const names = unclear.map(({ label, id }) =>
+    label === '' && id === '' ? 'one without a name' : `"${label}"${id === '' ? '' : ` (id ${id})`}`,
+  );
   return [
-    `not selected, although you may want these keys: ${names.join(', ')}${more} on ${device}; the first ${first.reason}`,
+    `not selected, although you may want these keys: ${namesAndMore(names, NAMED_KEYS)} on ${device}; the first ${first.reason}`,
   ];
 }

@@ -2,6 +2,8 @@
  * Warns in plans that data may still need keys that were replaced. Their successors cannot read it, because they are
  * new keys.
  */
+
+import { count, firstNames } from '../encoding/wording.ts';
 import type { KeyEntry } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { isDataDone, type OldData } from '../ledger/listed-files.ts';
@@ -54,8 +56,7 @@ const openKeys = (keys: Iterable<KeyEntry>, ledger: Ledger, afterRun: (data: Old
 
 function warning(labels: readonly string[], which: string): readonly string[] {
   if (labels.length === 0) return [];
-  const names = `${labels.slice(0, NAMED).join(', ')}${labels.length > NAMED ? ', …' : ''}`;
   return [
-    `${START}${labels.length.toLocaleString('en-US')} ${which} (${names}); see what is open with: keyferry overview`,
+    `${START}${count(labels.length)} ${which} (${firstNames(labels, NAMED)}); see what is open with: keyferry overview`,
   ];
 }

@@ -2,6 +2,8 @@
  * Warns in plans that copy keys whose retirement has begun. A copy gets the uses that its source has now, and the gate
  * refuses a copy that lacks a use which the retirement has switched off.
  */
+
+import { count, firstNames } from '../encoding/wording.ts';
 import { USAGE_ATTRIBUTES, type Usage } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { PlanItem, PlanStepLine } from '../plan-model/model.ts';
@@ -27,9 +29,8 @@ export function switchedOffWarnings({ each, items }: PlannedWork, ledger: Ledger
     if (off.length > 0) labels.push(entry.label);
   }
   if (labels.length === 0) return [];
-  const names = `${labels.slice(0, NAMED).join(', ')}${labels.length > NAMED ? ', …' : ''}`;
   const uses = USAGE_ATTRIBUTES.filter((use) => lacking.has(use)).join(', ');
   return [
-    `the retirement has switched off ${uses} on ${labels.length.toLocaleString('en-US')} of these keys (${names}), and a copy gets only the uses that are on; to copy all uses, roll back the retirement first`,
+    `the retirement has switched off ${uses} on ${count(labels.length)} of these keys (${firstNames(labels, NAMED)}), and a copy gets only the uses that are on; to copy all uses, roll back the retirement first`,
   ];
 }

@@ -7,6 +7,7 @@
 import { arrivalOf } from '../device/action-spec.ts';
 import { type BoundDevice, isNotYet } from '../device/adapter.ts';
 import { builtInAction } from '../device/built-in/built-ins.ts';
+import { quantity } from '../encoding/wording.ts';
 import { isKeyRef, type KeyRecord, renamed } from '../keys/key-record.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import type { SamePaths } from '../storage/same-path.ts';
@@ -51,7 +52,7 @@ export const prepareProblems = (places: readonly Places[]): string[] =>
     .filter(({ free, reserved }) => reserved > free)
     .map(
       ({ device, free, reserved }) =>
-        `${device} has ${count(free, 'free place')}, but the prepare block creates ${count(reserved, 'key object')}; delete objects on the device`,
+        `${device} has ${quantity(free, 'free place')}, but the prepare block creates ${quantity(reserved, 'key object')}; delete objects on the device`,
     );
 
 /**
@@ -66,11 +67,8 @@ export function takePlaces(places: readonly Places[], scope: Scope, moves: numbe
     return null;
   }
   const wrapping = full.reserved === 0 ? '' : `, ${full.reserved} of them for the prepare block`;
-  return `no room on ${full.device}: ${count(full.free, 'free place')}${wrapping}, and ${count(moves, 'key')} before this one; delete objects there or move fewer keys`;
+  return `no room on ${full.device}: ${quantity(full.free, 'free place')}${wrapping}, and ${quantity(moves, 'key')} before this one; delete objects there or move fewer keys`;
 }
-
-const count = (number: number, noun: string): string =>
-  `${number.toLocaleString('en-US')} ${noun}${number === 1 ? '' : 's'}`;
 
 /** An id or name that a key will get on the target device, or a file that a step writes for it. */
 export interface ArrivalName {

@@ -1,5 +1,6 @@
 /** Finds the device of the devices file that stands for each role of a playbook. */
 import { type DeviceSettings, isKind } from '../device/adapter.ts';
+import { capitalised } from '../encoding/wording.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { suggestion } from '../schema/nearest.ts';
 import type { DevicesFile } from './devices-file.ts';
@@ -45,11 +46,7 @@ export function bindDevices({ playbook, file, overrides }: BindRequest): Map<str
   // A role without a device of its name can take one with any name.
   const choice = missing.filter((name) => roles.includes(name)).map((role) => ` --device ${role}=NAME`);
   const hint = `Choose devices of the devices file with${choice.join('')}, or rename them there.`;
-  throw new KeyferryError(
-    'device-unknown',
-    `${text.charAt(0).toUpperCase()}${text.slice(1)}.`,
-    choice.length === 0 ? {} : { hint },
-  );
+  throw new KeyferryError('device-unknown', `${capitalised(text)}.`, choice.length === 0 ? {} : { hint });
 }
 
 const inBrackets = (hint: string | undefined): string => (hint === undefined ? '' : ` (${hint})`);

@@ -4,6 +4,7 @@
  */
 
 import type { DeviceDescription } from '../device/adapter.ts';
+import { namesAndMore } from '../encoding/wording.ts';
 import { ATTRIBUTE_NAMES, type KeyRecord, kebabName, locatorName, readable } from '../keys/key-record.ts';
 import { namesOf } from '../keys/restrictions.ts';
 import { addTo, groupBy } from '../lists-by-key.ts';
@@ -40,10 +41,7 @@ function differentKeys(real: readonly KeyRecord[], twin: readonly KeyRecord[]): 
     else for (const point of differentPoints(key, match)) note(`Other ${point} than on the real device`, key);
   }
   for (const key of [...twins.values()].flat()) note('Only on the simulated device', key);
-  return [...labels].map(([sentence, names]) => {
-    const more = names.length > NAMED ? ` and ${names.length - NAMED} more` : '';
-    return `${sentence}: ${names.slice(0, NAMED).join(', ')}${more}.`;
-  });
+  return [...labels].map(([sentence, names]) => `${sentence}: ${namesAndMore(names, NAMED)}.`);
 }
 
 const nameOf = ({ locator }: KeyRecord): string => locatorName({ ...locator, serial: '' });

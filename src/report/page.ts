@@ -4,19 +4,21 @@
  * data, because a browser needs seconds to display a table of 10,000 rows.
  */
 import { createHash } from 'node:crypto';
+import { quantity } from '../encoding/wording.ts';
 import { readable, shownLabel } from '../keys/key-record.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import { countsBar, type Share } from './charts.ts';
 import { type Content, embeddedJson, html, Markup } from './markup.ts';
 import { PAGE_SCRIPT, PAGE_STYLE } from './page-assets.ts';
 
+export { count } from '../encoding/wording.ts';
+
 /** Every page begins with this text. */
 export const PAGE_START = '<!doctype html>\n<html lang="en" data-by="keyferry">';
 
 export const NOT_RECORDED = 'not recorded';
 
-export const count = (value: number): string => value.toLocaleString('en-US');
-export const keys = (value: number, noun = 'key'): string => `${count(value)} ${noun}${value === 1 ? '' : 's'}`;
+export const keys = (value: number, noun = 'key'): string => quantity(value, noun);
 /** Formats a time in UTC, because people in other time zones may read the page, also years later. */
 export const time = (at: number): string => `${new Date(at).toISOString().slice(0, 19).replace('T', ' ')} UTC`;
 

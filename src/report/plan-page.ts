@@ -3,6 +3,7 @@
  * what would happen to every key.
  */
 
+import { capitalised } from '../encoding/wording.ts';
 import { keyKind } from '../keys/key-record.ts';
 import { differenceSentences } from '../plan/differences.ts';
 import { isAboutOpenData } from '../plan/open-data.ts';
@@ -51,7 +52,7 @@ const STYLES: Readonly<Record<PlanItem['action'], string>> = {
 };
 
 /** Warnings begin in lower case, because the terminal writes "Note:" before them. */
-const asSentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
+const asSentence = (text: string): string => `${capitalised(text)}.`;
 
 const whyOf = (item: PlanItem): string =>
   withoutOwnName([item.reason, ...item.notes].filter((text) => text !== null).join('; '), item);

@@ -1,5 +1,6 @@
 /** Opens an old device and those that have its keys now, finds out whether it can go, and records the result. */
 import type { BoundDevice } from '../device/adapter.ts';
+import { firstNames } from '../encoding/wording.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { LOSS_NAMES, LOSSES_PATTERN, lossesIn } from '../keys/allowed-losses.ts';
 import { whyNoStatement } from '../keys/statement.ts';
@@ -91,7 +92,7 @@ function wayBackNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonl
     labels.push(checkRow(object).label);
   }
   if (labels.length === 0) return [];
-  const which = `${keys(labels.length)} (${labels.slice(0, 3).join(', ')}${labels.length > 3 ? ', …' : ''})`;
+  const which = `${keys(labels.length)} (${firstNames(labels, 3)})`;
   return [
     `The retirement has switched off uses of ${which} that the migration needs again. To copy such a key with all its uses, or to re-encrypt its files, first run: ${rollbacksOf(runsOf(ways))}`,
   ];

@@ -2,6 +2,7 @@
 import { readdir, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { ManifestRow, SourceFile } from '../../device/built-in/files-adapter.ts';
+import { namesAndMore } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FileNames, formOf } from '../../storage/file-names.ts';
 import { systemReason } from '../../storage/read-file.ts';
@@ -50,9 +51,7 @@ export async function manifestFiles(path: string, onProgress?: (count: number) =
   return files.map((file) => {
     const others = repeated.get(file.place ?? '')?.filter((place) => place !== file.place) ?? [];
     if (others.length === 0 || file.problem !== undefined) return file;
-    const more = others.length > NAMED_ROWS ? ` and ${others.length - NAMED_ROWS} more` : '';
-    const named = others.slice(0, NAMED_ROWS).join(', ');
-    return { ...file, problem: `${file.place}: the same file is listed at ${named}${more}` };
+    return { ...file, problem: `${file.place}: the same file is listed at ${namesAndMore(others, NAMED_ROWS)}` };
   });
 }
 

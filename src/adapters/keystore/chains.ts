@@ -1,6 +1,7 @@
 /** Finds the certificates of a key by its public key and by signatures, because PEM and JWK sets state no links. */
 import type { X509Certificate } from 'node:crypto';
 import type { StoredObject } from '../../device/store/key-store.ts';
+import { namesAndMore } from '../../encoding/wording.ts';
 import { certificateFields } from '../../formats/certificates/certificate-fields.ts';
 import type { Certificates } from '../../formats/certificates/certificates.ts';
 import { labelHex, readable } from '../../keys/key-record.ts';
@@ -17,10 +18,7 @@ interface Link {
 /** The maximum number of objects that a plan lists by name, because a trust store has hundreds. */
 const MAX_NAMES = 5;
 
-export function inWords(names: readonly string[]): string {
-  const more = names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : '';
-  return `${names.slice(0, MAX_NAMES).join(', ')}${more}`;
-}
+export const inWords = (names: readonly string[]): string => namesAndMore(names, MAX_NAMES);
 
 export class Chains {
   readonly #links: readonly Link[];

@@ -24,6 +24,7 @@ import { ActingDevice } from '../../device/kit/acting-device.ts';
 import { type Arguments, block, markerOf, type Source } from '../../device/kit/action.ts';
 import { readText } from '../../device/kit/setting-values.ts';
 import type { Surroundings } from '../../device/twin.ts';
+import { namesAndMore } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Fingerprint, FingerprintMethod } from '../../keys/fingerprint.ts';
 import { isKeyRef, type KeyRecord, type KeyRef, type Locator, labelHex } from '../../keys/key-record.ts';
@@ -172,7 +173,7 @@ export class KmsDevice extends ActingDevice<KmsConnection> implements KeyDevice 
     await catalog.load();
     const parts = [...catalog.closed].sort();
     if (parts.length === 0) return [];
-    const name = `the keys ${parts.slice(0, 5).join(', ')}${parts.length > 5 ? ` and ${parts.length - 5} more` : ''}`;
+    const name = `the keys ${namesAndMore(parts, 5)}`;
     return [{ kind: 'hidden', id: '', label: labelHex('hidden keys'), name, digest: null, owners: [], parts }];
   }
 

@@ -2,6 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import type { ActionSpec } from '../../device/action-spec.ts';
 import { BUILT_IN_ROLES, builtInSpecs } from '../../device/built-in/built-ins.ts';
+import { capitalised } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { factOf } from '../../plan/gated-steps.ts';
@@ -61,7 +62,7 @@ async function allActions(): Promise<readonly OfferedAction[]> {
 }
 
 const sentences = (...parts: readonly (string | undefined | false)[]): string =>
-  parts.flatMap((part) => (part ? [`${part.charAt(0).toUpperCase()}${part.slice(1)}.`] : [])).join(' ');
+  parts.flatMap((part) => (part ? [`${capitalised(part)}.`] : [])).join(' ');
 
 const defaultOf = (value: unknown): string | false => value !== undefined && `default: ${JSON.stringify(value)}`;
 

@@ -1,4 +1,6 @@
 /** The command `playbooks`: lists the playbooks that come with keyferry by their job. */
+
+import { capitalised } from '../../encoding/wording.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { playbooksByJob } from '../../session/playbook-jobs.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
@@ -15,7 +17,7 @@ export async function playbooks({ io }: Shell, { json }: CommonOptions): Promise
   const lines = [...groupBy(all, ({ job }) => job)].flatMap(([job, group]) =>
     definitionLines(
       screen,
-      `${job.charAt(0).toUpperCase()}${job.slice(1)}`,
+      capitalised(job),
       group.map(({ name, title }) => [name, title]),
     ),
   );

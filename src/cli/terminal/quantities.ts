@@ -1,9 +1,8 @@
 /** Formats numbers, durations and dates for people, for example `12,345` and `3 min 20 s`. */
 
-export const count = (value: number): string => value.toLocaleString('en-US');
+import { quantity } from '../../encoding/wording.ts';
 
-export const quantity = (value: number, singular: string, plural = `${singular}s`): string =>
-  `${count(value)} ${value === 1 ? singular : plural}`;
+export { count, quantity } from '../../encoding/wording.ts';
 
 /** For example `950 bytes`, `3.2 MB` or `41 GB`. */
 export function bytesText(bytes: number): string {

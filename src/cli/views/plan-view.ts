@@ -3,6 +3,7 @@
  * comes last.
  */
 
+import { capitalised } from '../../encoding/wording.ts';
 import { keyKind } from '../../keys/key-record.ts';
 import { addTo } from '../../lists-by-key.ts';
 import { differenceSentences } from '../../plan/differences.ts';
@@ -59,7 +60,7 @@ async function showWholePlan(screen: Screen, { head, items }: Plan, allItems: bo
   const { styles } = screen;
   const noun = items[0]?.source.kind === 'file' ? 'file' : nounOf(head);
   const nouns = `${noun}s`;
-  const heading = nouns.charAt(0).toUpperCase() + nouns.slice(1);
+  const heading = capitalised(nouns);
   const of = (...actions: readonly PlanItem['action'][]) => items.filter(({ action }) => actions.includes(action));
   const missed = asksForAll(head) ? of('skip') : [];
   const others = missed.length > 0 ? of('duplicate') : of('skip', 'duplicate');

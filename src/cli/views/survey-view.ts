@@ -1,6 +1,7 @@
 /** Shows a survey: a summary that fits on a screen, or every key as a page, CSV, JSON or CycloneDX. */
 
 import { createHash } from 'node:crypto';
+import { firstNames } from '../../encoding/wording.ts';
 import { keyKind, shownLabel } from '../../keys/key-record.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { type CsvColumns, csvHeading, csvLine } from '../../report/csv.ts';
@@ -96,8 +97,7 @@ async function* summaryLines({ source, targets, keys }: SurveyResult, screen: Sc
     const groups = groupsOf(keys, route);
     const reasons = groups.slice(0, SHOWN_REASONS).map(([reason, group]) => {
       const labels = group.map(({ record }) => shownLabel(record) || record.id).sort(collator.compare);
-      const more = labels.length > SHOWN_LABELS ? ', …' : '';
-      return `${groups.length > 1 ? `${count(group.length)}: ` : ''}${reason} (${labels.slice(0, SHOWN_LABELS).join(', ')}${more})`;
+      return `${groups.length > 1 ? `${count(group.length)}: ` : ''}${reason} (${firstNames(labels, SHOWN_LABELS)})`;
     });
     const total = groups.reduce((sum, [, group]) => sum + group.length, 0);
     const hidden = groups.slice(SHOWN_REASONS).reduce((sum, [, group]) => sum + group.length, 0);

@@ -5,6 +5,7 @@
 import { rm } from 'node:fs/promises';
 import { type FilesConnection, fileAction } from '../../../device/built-in/connection.ts';
 import { ABSENT, block, done } from '../../../device/kit/action.ts';
+import { namesAndMore } from '../../../encoding/wording.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { object, path, required } from '../../../schema/shape.ts';
 import { systemReason } from '../../../storage/read-file.ts';
@@ -69,9 +70,8 @@ async function write(
   await writeArtifact({ path: file, bytes, replace: true });
   notice(`The new keys, algorithms and IVs of the files are in ${file}`);
   if (unproven.length > 0) {
-    const more = unproven.length > NAMED_FILES ? ` and ${unproven.length - NAMED_FILES} more` : '';
     notice(
-      `Check the rows of these files. They keep the key and IV from an earlier commit, which keyferry could not prove again: ${unproven.slice(0, NAMED_FILES).join(', ')}${more}`,
+      `Check the rows of these files. They keep the key and IV from an earlier commit, which keyferry could not prove again: ${namesAndMore(unproven, NAMED_FILES)}`,
     );
   }
   return file;
