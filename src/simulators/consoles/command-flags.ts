@@ -86,3 +86,11 @@ export function flagUsage(table: FlagTable, separator = ' '): string {
     })
     .join(' ');
 }
+
+/** The declaration of a command that takes flags. `Session` is the state of its tool. */
+export interface FlagCommand<Session, Table extends FlagTable> {
+  readonly name: string;
+  readonly summary: string;
+  readonly flags: Table;
+  run(session: Session, flags: Flags<Table>): Promise<void> | void;
+}

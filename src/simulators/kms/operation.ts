@@ -4,6 +4,7 @@
  */
 
 import type { Place } from './arn.ts';
+import { findKey } from './find-key.ts';
 import type { WrappingKeys } from './import-token.ts';
 import type { KeyRecord } from './key-record.ts';
 import type { Entry, StateView } from './key-store.ts';
@@ -58,6 +59,18 @@ const operation = <M extends Members>(isRead: boolean, members: M, act: Act<M>):
 export const readOperation = <M extends Members>(members: M, act: Act<M>): Operation => operation(true, members, act);
 export const changeOperation = <M extends Members>(members: M, act: Act<M>): Operation =>
   operation(false, members, act);
+
+/** An operation that changes only the key in `KeyId` and has no output. `update` returns the new record, or refuses. */
+export const keyUpdate = <M extends Members>(
+  members: M,
+  update: (key: KeyRecord, input: InputOf<M>, context: OperationContext) => KeyRecord,
+): Operation =>
+  changeOperation({ KeyId: requiredKeyId, ...members }, (context, input) =>
+    context.change((state) => {
+      const key = findKey(state, context.place, (input as InputOf<{ KeyId: typeof requiredKeyId }>).KeyId);
+      return { entries: [{ kind: 'key', key: update(key, input as InputOf<M>, context) }], result: null };
+    }),
+  );
 
 /** Collects all problems of an input, because the service reports them together. */
 type Problems = string[];

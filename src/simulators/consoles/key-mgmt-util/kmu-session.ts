@@ -10,7 +10,7 @@ import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { type HsmNode, HsmRefusal, type NodeSession, type SimulatedCluster } from '../../cluster/cluster.ts';
 import { FileProblem } from '../../named-files.ts';
 import type { DirectCryptoki } from '../../pkcs11/direct-cryptoki.ts';
-import { type Flags, type FlagTable, flagUsage, parseFlags } from '../command-flags.ts';
+import { type FlagCommand, type FlagTable, flagUsage, parseFlags } from '../command-flags.ts';
 import { type ConsoleCommand, Misuse } from '../command-line.ts';
 import type { Terminal } from '../console.ts';
 import type { Edition } from '../editions.ts';
@@ -193,16 +193,9 @@ export function refusalOf(error: unknown): Refusal | null {
   return translated instanceof KeyferryError ? translated.message : error.message;
 }
 
-export interface KmuCommandParts<Table extends FlagTable> {
-  readonly name: string;
-  readonly summary: string;
-  readonly flags: Table;
-  run(k: KmuSession, flags: Flags<Table>): Promise<void> | void;
-}
-
 export type KmuCommand = ConsoleCommand<KmuSession>;
 
-export function kmuCommand<Table extends FlagTable>(parts: KmuCommandParts<Table>): KmuCommand {
+export function kmuCommand<Table extends FlagTable>(parts: FlagCommand<KmuSession, Table>): KmuCommand {
   const { name, summary, flags } = parts;
   const usage = flagUsage(flags);
   return {

@@ -10,7 +10,7 @@ import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { LUNA_HA_MODEL, lunaClassicSimulator } from '../../luna-classic/driver.ts';
 import type { DirectCryptoki } from '../../pkcs11/direct-cryptoki.ts';
 import { openSimulatedModule } from '../../pkcs11/driver.ts';
-import { type Flags, type FlagTable, flagUsage, parseFlags } from '../command-flags.ts';
+import { type FlagCommand, type Flags, type FlagTable, flagUsage, parseFlags } from '../command-flags.ts';
 import { type ConsoleCommand, Misuse, numberOf } from '../command-line.ts';
 import type { ConsoleDevice, ConsoleGround, Terminal } from '../console.ts';
 
@@ -94,14 +94,7 @@ export function parseLunaFlags<Table extends FlagTable>(table: Table, words: rea
   return parseFlags(table, parts);
 }
 
-interface LunaCommandParts<Table extends FlagTable> {
-  readonly name: string;
-  readonly summary: string;
-  readonly flags: Table;
-  run(client: LunaClient, flags: Flags<Table>): Promise<void> | void;
-}
-
-export function lunaCommand<Table extends FlagTable>(parts: LunaCommandParts<Table>): LunaCommand {
+export function lunaCommand<Table extends FlagTable>(parts: FlagCommand<LunaClient, Table>): LunaCommand {
   const { name, summary, flags } = parts;
   const usage = flagUsage(flags, '=');
   return {

@@ -2,8 +2,8 @@
 import { findKey } from '../find-key.ts';
 import { POLICY_NAME, requirePolicy } from '../key-policy.ts';
 import {
-  changeOperation,
   flag,
+  keyUpdate,
   paging,
   policyName,
   policyText,
@@ -27,20 +27,13 @@ export const getKeyPolicy = readOperation(
   },
 );
 
-export const putKeyPolicy = changeOperation(
-  {
-    KeyId: requiredKeyId,
-    PolicyName: policyName,
-    Policy: required(policyText),
-    BypassPolicyLockoutSafetyCheck: flag,
+export const putKeyPolicy = keyUpdate(
+  { PolicyName: policyName, Policy: required(policyText), BypassPolicyLockoutSafetyCheck: flag },
+  (key, { PolicyName, Policy, BypassPolicyLockoutSafetyCheck }, { place, callerArn }) => {
+    requireDefault(PolicyName);
+    requirePolicy(Policy, { place, callerArn, isBypassed: BypassPolicyLockoutSafetyCheck === true });
+    return { ...key, policy: Policy };
   },
-  ({ place, callerArn, change }, { KeyId, PolicyName, Policy, BypassPolicyLockoutSafetyCheck }) =>
-    change((state) => {
-      const key = findKey(state, place, KeyId);
-      requireDefault(PolicyName);
-      requirePolicy(Policy, { place, callerArn, isBypassed: BypassPolicyLockoutSafetyCheck === true });
-      return { entries: [{ kind: 'key', key: { ...key, policy: Policy } }], result: null };
-    }),
 );
 
 export const listKeyPolicies = readOperation({ KeyId: requiredKeyId, ...paging }, ({ view, place }, { KeyId }) => {

@@ -30,6 +30,7 @@ import {
   description,
   flag,
   integer,
+  keyUpdate,
   listOf,
   oneOf,
   pageOf,
@@ -170,13 +171,10 @@ export const getKeyLastUsage = readOperation({ KeyId: requiredKeyId }, ({ view, 
 const DEFAULT_WINDOW_DAYS = 30;
 
 const switching = (isEnabled: boolean) =>
-  changeOperation({ KeyId: requiredKeyId }, ({ place, change }, { KeyId }) =>
-    change((state) => {
-      const key = findKey(state, place, KeyId);
-      requireState(key, place, 'Enabled', 'Disabled');
-      return { entries: [{ kind: 'key', key: { ...key, isEnabled } }], result: null };
-    }),
-  );
+  keyUpdate({}, (key, _input, { place }) => {
+    requireState(key, place, 'Enabled', 'Disabled');
+    return { ...key, isEnabled };
+  });
 
 export const enableKey = switching(true);
 export const disableKey = switching(false);
@@ -216,12 +214,7 @@ export const cancelKeyDeletion = changeOperation({ KeyId: requiredKeyId }, ({ pl
   }),
 );
 
-export const updateKeyDescription = changeOperation(
-  { KeyId: requiredKeyId, Description: required(description) },
-  ({ place, change }, { KeyId, Description }) =>
-    change((state) => {
-      const key = findKey(state, place, KeyId);
-      refusePendingDeletion(key, place);
-      return { entries: [{ kind: 'key', key: { ...key, description: Description } }], result: null };
-    }),
-);
+export const updateKeyDescription = keyUpdate({ Description: required(description) }, (key, input, { place }) => {
+  refusePendingDeletion(key, place);
+  return { ...key, description: input.Description };
+});

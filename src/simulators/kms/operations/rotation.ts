@@ -20,10 +20,10 @@ import {
   stateOf,
 } from '../key-record.ts';
 import { materialBytesOf } from '../key-specs.ts';
-import type { StateView } from '../key-store.ts';
 import {
   changeOperation,
   integer,
+  keyUpdate,
   type OperationContext,
   oneOf,
   pageOf,
@@ -36,36 +36,30 @@ import { refuse } from '../service-error.ts';
 const DEFAULT_PERIOD_DAYS = 365;
 const MAX_ON_DEMAND = 25;
 
-function symmetricKey(state: StateView, place: Place, reference: string): KeyRecord {
-  const key = findKey(state, place, reference);
+function requireSymmetric(key: KeyRecord, place: Place): void {
   if (!isSymmetric(key))
     refuse(
       'UnsupportedOperationException',
       `${keyArn(place, key.id)} keySpec is ${key.spec} which is not valid for this operation.`,
     );
-  return key;
 }
 
-export const enableKeyRotation = changeOperation(
-  { KeyId: requiredKeyId, RotationPeriodInDays: integer(90, 2560) },
-  ({ place, nowMs, change }, { KeyId, RotationPeriodInDays }) =>
-    change((state) => {
-      const key = symmetricKey(state, place, KeyId);
-      requireOrigin(key, place, 'AWS_KMS');
-      requireState(key, place, 'Enabled');
-      const periodDays = RotationPeriodInDays ?? key.rotation?.periodDays ?? DEFAULT_PERIOD_DAYS;
-      return { entries: [{ kind: 'key', key: { ...key, rotation: { periodDays, sinceMs: nowMs } } }], result: null };
-    }),
-);
+function requireAutomaticRotation(key: KeyRecord, place: Place): void {
+  requireSymmetric(key, place);
+  requireOrigin(key, place, 'AWS_KMS');
+  requireState(key, place, 'Enabled');
+}
 
-export const disableKeyRotation = changeOperation({ KeyId: requiredKeyId }, ({ place, change }, { KeyId }) =>
-  change((state) => {
-    const key = symmetricKey(state, place, KeyId);
-    requireOrigin(key, place, 'AWS_KMS');
-    requireState(key, place, 'Enabled');
-    return { entries: [{ kind: 'key', key: { ...key, rotation: null } }], result: null };
-  }),
-);
+export const enableKeyRotation = keyUpdate({ RotationPeriodInDays: integer(90, 2560) }, (key, input, context) => {
+  requireAutomaticRotation(key, context.place);
+  const periodDays = input.RotationPeriodInDays ?? key.rotation?.periodDays ?? DEFAULT_PERIOD_DAYS;
+  return { ...key, rotation: { periodDays, sinceMs: context.nowMs } };
+});
+
+export const disableKeyRotation = keyUpdate({}, (key, _input, { place }) => {
+  requireAutomaticRotation(key, place);
+  return { ...key, rotation: null };
+});
 
 export const getKeyRotationStatus = readOperation({ KeyId: requiredKeyId }, ({ view, place }, { KeyId }) => {
   const key = findKey(view, place, KeyId);
@@ -105,7 +99,8 @@ const isMissingSomewhere = (
 export const rotateKeyOnDemand = changeOperation({ KeyId: requiredKeyId }, (context, { KeyId }) => {
   const { place, nowMs, rotationMs, change } = context;
   return change((state) => {
-    const key = symmetricKey(state, place, KeyId);
+    const key = findKey(state, place, KeyId);
+    requireSymmetric(key, place);
     const arn = keyArn(place, key.id);
     if (key.replication !== undefined)
       refuse('UnsupportedOperationException', `${arn} is a replica key. Only its primary key can be rotated.`);
@@ -140,7 +135,8 @@ export const listKeyRotations = readOperation(
   { KeyId: requiredKeyId, IncludeKeyMaterial: oneOf(['ALL_KEY_MATERIAL', 'ROTATIONS_ONLY']), ...paging },
   (context, { KeyId, IncludeKeyMaterial, Limit, Marker }) => {
     const { view, place } = context;
-    const key = symmetricKey(view, place, KeyId);
+    const key = findKey(view, place, KeyId);
+    requireSymmetric(key, place);
     refusePendingDeletion(key, place);
     const listed = key.materials
       .map((material, at) => ({ material, name: String(at).padStart(6, '0') }))

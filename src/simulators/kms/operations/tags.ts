@@ -1,38 +1,20 @@
 /** TagResource, UntagResource and ListResourceTags. */
 import { findKey } from '../find-key.ts';
 import { refusePendingDeletion } from '../key-record.ts';
-import {
-  changeOperation,
-  listOf,
-  pageOf,
-  paging,
-  readOperation,
-  required,
-  requiredKeyId,
-  tag,
-  text,
-} from '../operation.ts';
+import { keyUpdate, listOf, pageOf, paging, readOperation, required, requiredKeyId, tag, text } from '../operation.ts';
 import { withTags } from '../tags.ts';
 
-export const tagResource = changeOperation(
-  { KeyId: requiredKeyId, Tags: required(listOf(tag)) },
-  ({ place, change }, { KeyId, Tags }) =>
-    change((state) => {
-      const key = findKey(state, place, KeyId);
-      refusePendingDeletion(key, place);
-      return { entries: [{ kind: 'key', key: { ...key, tags: withTags(key.tags, Tags) } }], result: null };
-    }),
-);
+export const tagResource = keyUpdate({ Tags: required(listOf(tag)) }, (key, { Tags }, { place }) => {
+  refusePendingDeletion(key, place);
+  return { ...key, tags: withTags(key.tags, Tags) };
+});
 
-export const untagResource = changeOperation(
-  { KeyId: requiredKeyId, TagKeys: required(listOf(text({ min: 1, max: 128 }))) },
-  ({ place, change }, { KeyId, TagKeys }) =>
-    change((state) => {
-      const key = findKey(state, place, KeyId);
-      refusePendingDeletion(key, place);
-      const tags = key.tags.filter(([name]) => !TagKeys.includes(name));
-      return { entries: [{ kind: 'key', key: { ...key, tags } }], result: null };
-    }),
+export const untagResource = keyUpdate(
+  { TagKeys: required(listOf(text({ min: 1, max: 128 }))) },
+  (key, { TagKeys }, { place }) => {
+    refusePendingDeletion(key, place);
+    return { ...key, tags: key.tags.filter(([name]) => !TagKeys.includes(name)) };
+  },
 );
 
 export const listResourceTags = readOperation(
