@@ -5,6 +5,8 @@
 import { KeyferryError } from '../../../../errors/keyferry-error.ts';
 import type { Secret } from '../../../../keys/secret.ts';
 import { optional, path, required, withDefault } from '../../../../schema/shape.ts';
+import type { ToolRole } from '../admin-tool.ts';
+import type { SessionChange } from '../officer-session.ts';
 
 export const service = <const Name extends string>(values: readonly Name[]) =>
   required({ kind: 'enum', values, description: 'user: changes of users. quorum: changes of quorum values' });
@@ -38,3 +40,22 @@ export function checkPassword(password: Secret): Secret {
   if (text.length >= 8 && text.length <= 32 && !/[\r\n]/.test(text)) return password;
   throw new KeyferryError('argument-invalid', 'The new password must be one line of 8 to 32 characters.');
 }
+
+export interface UserArguments {
+  readonly username: string;
+  readonly role: ToolRole;
+  readonly approval?: string;
+}
+
+const USER_VERBS = { create: 'create', delete: 'delete', 'change-password': 'change the password of' } as const;
+
+export const userChange = (
+  verb: keyof typeof USER_VERBS,
+  { username, role, approval }: UserArguments,
+): SessionChange => ({
+  what: `${USER_VERBS[verb]} the ${role} ${username.toLowerCase()}`,
+  service: 'user',
+  as: 'admin',
+  command: ['user', verb, '--username', username.toLowerCase(), '--role', role],
+  approval,
+});

@@ -7,26 +7,12 @@
 
 import { ambiguous, block, done } from '../../../../device/kit/action.ts';
 import { object } from '../../../../schema/shape.ts';
-import { sameUser, type ToolRole } from '../admin-tool.ts';
+import { sameUser } from '../admin-tool.ts';
 import { adminAction } from '../administration.ts';
-import { changeInSession, reconcileInSession, type SessionChange } from '../officer-session.ts';
-import { approval, checkPassword, newPassword, role, username } from './arguments.ts';
+import { changeInSession, reconcileInSession } from '../officer-session.ts';
+import { approval, checkPassword, newPassword, role, type UserArguments, userChange, username } from './arguments.ts';
 
-interface PasswordChange {
-  readonly username: string;
-  readonly role: ToolRole;
-  readonly approval?: string;
-}
-
-const changeOf = ({ username, role, approval }: PasswordChange): SessionChange => ({
-  what: `change the password of the ${role} ${username.toLowerCase()}`,
-  service: 'user',
-  as: 'admin',
-  command: ['user', 'change-password', '--username', username.toLowerCase(), '--role', role],
-  approval,
-});
-
-const unknown = async ({ username, role }: PasswordChange) =>
+const unknown = async ({ username, role }: UserArguments) =>
   ambiguous(`whether ${role} ${username} has the new password cannot be asked, and a wrong try counts`);
 
 export const changePassword = adminAction({
@@ -51,11 +37,11 @@ export const changePassword = adminAction({
     }
     if ((await admin.user(name, role)) === undefined)
       throw admin.fail('device-refused', `the cluster has no ${role} ${name}.`);
-    const change = changeOf(args);
+    const change = userChange('change-password', args);
     if (args.approval !== undefined) return await changeInSession(admin, change, () => unknown(args));
     const newPassword = checkPassword(args.password);
     await admin.change(change.what, { args: change.command, as: 'admin', newPassword }, async () => true);
     return done({});
   },
-  reconcile: (admin, { args }) => reconcileInSession(admin, changeOf(args), () => unknown(args)),
+  reconcile: (admin, { args }) => reconcileInSession(admin, userChange('change-password', args), () => unknown(args)),
 });

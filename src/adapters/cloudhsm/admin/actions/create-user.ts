@@ -7,8 +7,8 @@ import type { Expectation, Reconciliation } from '../../../../device/adapter.ts'
 import { ABSENT, ambiguous, applied, block, done } from '../../../../device/kit/action.ts';
 import { object } from '../../../../schema/shape.ts';
 import { type Administration, adminAction } from '../administration.ts';
-import { changeInSession, reconcileInSession, type SessionChange } from '../officer-session.ts';
-import { approval, checkPassword, newPassword, role, username } from './arguments.ts';
+import { changeInSession, reconcileInSession } from '../officer-session.ts';
+import { approval, checkPassword, newPassword, role, type UserArguments, userChange, username } from './arguments.ts';
 
 /**
  * Returns the users with this name in every role. The cluster may allow the same name in two roles, but people expect a
@@ -17,24 +17,10 @@ import { approval, checkPassword, newPassword, role, username } from './argument
 const usersNamed = async (admin: Administration, name: string) =>
   (await admin.users()).filter((user) => user.name === name.toLowerCase());
 
-interface NewUser {
-  readonly username: string;
-  readonly role: string;
-  readonly approval?: string;
-}
-
-const changeOf = ({ username, role, approval }: NewUser): SessionChange => ({
-  what: `create the ${role} ${username.toLowerCase()}`,
-  service: 'user',
-  as: 'admin',
-  command: ['user', 'create', '--username', username.toLowerCase(), '--role', role],
-  approval,
-});
-
 /** Says whether the cluster has the user, who did not exist when the intent was written. */
 async function reconcileChange(
   admin: Administration,
-  { username, role }: NewUser,
+  { username, role }: UserArguments,
   expectation: Expectation | undefined,
 ): Promise<Reconciliation> {
   const name = username.toLowerCase();
@@ -80,7 +66,7 @@ export const createUser = adminAction({
         `the user ${name} already exists, created by somebody else, and was not changed.`,
       );
     }
-    const change = changeOf(args);
+    const change = userChange('create', args);
     if (args.approval !== undefined)
       return await changeInSession(admin, change, () => reconcileChange(admin, args, expectation));
     const newPassword = checkPassword(args.password);
@@ -92,5 +78,5 @@ export const createUser = adminAction({
     return done({ user: name });
   },
   reconcile: (admin, { args, expectation }) =>
-    reconcileInSession(admin, changeOf(args), () => reconcileChange(admin, args, expectation)),
+    reconcileInSession(admin, userChange('create', args), () => reconcileChange(admin, args, expectation)),
 });

@@ -3,26 +3,11 @@
 import type { Reconciliation } from '../../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, done, note } from '../../../../device/kit/action.ts';
 import { object } from '../../../../schema/shape.ts';
-import type { ToolRole } from '../admin-tool.ts';
 import { type Administration, adminAction } from '../administration.ts';
-import { activeToken, changeInSession, reconcileInSession, type SessionChange } from '../officer-session.ts';
-import { approval, role, username } from './arguments.ts';
+import { activeToken, changeInSession, reconcileInSession } from '../officer-session.ts';
+import { approval, role, type UserArguments, userChange, username } from './arguments.ts';
 
-interface OldUser {
-  readonly username: string;
-  readonly role: ToolRole;
-  readonly approval?: string;
-}
-
-const changeOf = ({ username, role, approval }: OldUser): SessionChange => ({
-  what: `delete the ${role} ${username.toLowerCase()}`,
-  service: 'user',
-  as: 'admin',
-  command: ['user', 'delete', '--username', username.toLowerCase(), '--role', role],
-  approval,
-});
-
-async function reconcileChange(admin: Administration, { username, role }: OldUser): Promise<Reconciliation> {
+async function reconcileChange(admin: Administration, { username, role }: UserArguments): Promise<Reconciliation> {
   const remaining = await admin.user(username.toLowerCase(), role);
   if (remaining === undefined) return applied(done({}));
   if (remaining.disagreements.length === 0) return ABSENT;
@@ -51,7 +36,7 @@ export const deleteUser = adminAction({
     if (before === undefined && (approval === undefined || (await activeToken(admin, 'user')) !== undefined)) {
       throw admin.fail('device-refused', `the cluster has no ${role} ${name}.`);
     }
-    const change = changeOf(args);
+    const change = userChange('delete', args);
     if (approval !== undefined) return await changeInSession(admin, change, () => reconcileChange(admin, args));
     await admin.change(change.what, { args: change.command, as: 'admin' }, async () => {
       const now = await admin.user(name, role);
@@ -59,5 +44,6 @@ export const deleteUser = adminAction({
     });
     return done({});
   },
-  reconcile: (admin, { args }) => reconcileInSession(admin, changeOf(args), () => reconcileChange(admin, args)),
+  reconcile: (admin, { args }) =>
+    reconcileInSession(admin, userChange('delete', args), () => reconcileChange(admin, args)),
 });
