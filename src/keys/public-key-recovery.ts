@@ -5,6 +5,7 @@
  */
 import { createECDH, createHash, createPublicKey, ECDH, verify } from 'node:crypto';
 import { contentOf, elementsOf } from '../encoding/der.ts';
+import { bigintOf, bytesOf, inverse } from './big-numbers.ts';
 import { spkiFromPoint } from './curve.ts';
 import type { NamedCurve } from './key-record.ts';
 import { CURVE_PARAMETERS } from './key-types.ts';
@@ -40,28 +41,14 @@ function fieldOf(curve: NamedCurve): Field {
   const [, prime = algorithm] = elementsOf(field);
   const result = {
     name: named.asymmetricKeyDetails?.namedCurve ?? curve,
-    prime: numberOf(contentOf(prime)),
-    order: numberOf(contentOf(order)),
+    prime: bigintOf(contentOf(prime)),
+    order: bigintOf(contentOf(order)),
   };
   FIELDS.set(curve, result);
   return result;
 }
 
-const numberOf = (bytes: Uint8Array): bigint => BigInt(`0x${Buffer.from(bytes).toString('hex') || '0'}`);
-const bytesOf = (number: bigint, length: number): Buffer =>
-  Buffer.from(number.toString(16).padStart(2 * length, '0'), 'hex');
 const modulo = (number: bigint, by: bigint): bigint => ((number % by) + by) % by;
-
-/** The extended Euclidean algorithm. */
-function inverse(number: bigint, by: bigint): bigint {
-  let [rest, next, factor, nextFactor] = [by, modulo(number, by), 0n, 1n];
-  while (next !== 0n) {
-    const quotient = rest / next;
-    [rest, next] = [next, rest - quotient * next];
-    [factor, nextFactor] = [nextFactor, factor - quotient * nextFactor];
-  }
-  return modulo(factor, by);
-}
 
 /**
  * Returns the public key (SPKI, DER) that both signatures belong to, or null if there is none. The second signature
@@ -86,26 +73,28 @@ function candidates(curve: NamedCurve, { data, signature }: EcdsaSignature): Uin
   const { name, prime, order } = fieldOf(curve);
   const { fieldBytes } = CURVE_PARAMETERS[curve];
   const half = signature.length / 2;
-  const [r, s] = [numberOf(signature.subarray(0, half)), numberOf(signature.subarray(half))];
+  const [r, s] = [bigintOf(signature.subarray(0, half)), bigintOf(signature.subarray(half))];
   const digest = createHash('sha256').update(data).digest();
   const surplusBits = Math.max(0, 8 * digest.length - order.toString(2).length);
-  const e = numberOf(digest) >> BigInt(surplusBits);
+  const e = bigintOf(digest) >> BigInt(surplusBits);
   const multiplier = (factor: bigint) => {
     const ecdh = createECDH(name);
-    ecdh.setPrivateKey(bytesOf(modulo(factor * inverse(r, order), order), Math.ceil(order.toString(16).length / 2)));
+    ecdh.setPrivateKey(
+      bytesOf(modulo(factor * (inverse(r, order) ?? 0n), order), Math.ceil(order.toString(16).length / 2)),
+    );
     return ecdh;
   };
   const pointWithX = (x: Uint8Array): readonly [bigint, bigint] => {
     const point = Buffer.from(ECDH.convertKey(Buffer.from([2, ...x]), name, undefined, undefined, 'uncompressed'));
-    return [numberOf(point.subarray(1, 1 + fieldBytes)), numberOf(point.subarray(1 + fieldBytes))];
+    return [bigintOf(point.subarray(1, 1 + fieldBytes)), bigintOf(point.subarray(1 + fieldBytes))];
   };
   try {
     const signed = multiplier(s).computeSecret(Buffer.from([2, ...bytesOf(r, fieldBytes)]));
     const [x, y] = pointWithX(signed);
     const base = multiplier(-e).getPublicKey();
-    const [baseX, baseY] = [numberOf(base.subarray(1, 1 + fieldBytes)), numberOf(base.subarray(1 + fieldBytes))];
+    const [baseX, baseY] = [bigintOf(base.subarray(1, 1 + fieldBytes)), bigintOf(base.subarray(1 + fieldBytes))];
     return [y, prime - y].map((eitherY) => {
-      const slope = modulo((baseY - eitherY) * inverse(baseX - x, prime), prime);
+      const slope = modulo((baseY - eitherY) * (inverse(baseX - x, prime) ?? 0n), prime);
       const sumX = modulo(slope * slope - x - baseX, prime);
       const sumY = modulo(slope * (x - sumX) - eitherY, prime);
       return Buffer.concat([Buffer.of(4), bytesOf(sumX, fieldBytes), bytesOf(sumY, fieldBytes)]);

@@ -5,7 +5,7 @@
  */
 import { createECDH } from 'node:crypto';
 import { contentOf, derElement, derInteger, elementsOf, TAG } from '../encoding/der.ts';
-import { bigintOf, bytesOf, inverse } from './big-numbers.ts';
+import { bigintOf, bytesOf, inverse } from '../keys/big-numbers.ts';
 
 /** The order of the base point of each curve, by OpenSSL's name (SEC 2 v2, RFC 5639 §3). */
 const ORDERS = {

@@ -2,12 +2,13 @@
  * Opens SQLite databases and converts SQLite's errors to KeyferryErrors. Node has SQLite from 22.13 on. For Node 20, a
  * package has the same API and includes its binaries, so nothing is compiled.
  */
-import { accessSync, constants, existsSync, statfsSync } from 'node:fs';
+import { existsSync, statfsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { ErrorCode } from '../errors/codes.ts';
 import { type CallOutcome, KeyferryError } from '../errors/keyferry-error.ts';
+import { isWritable } from './write-file.ts';
 
 export type SqliteValue = null | number | bigint | string | Uint8Array;
 export type SqliteRow = Readonly<Record<string, SqliteValue>>;
@@ -39,15 +40,6 @@ export interface SqliteOpenOptions {
   readonly busyTimeoutMs?: number;
   /** Tests replace this function, because root may write everywhere. */
   readonly canWrite?: (folder: string) => boolean;
-}
-
-function isWritable(folder: string): boolean {
-  try {
-    accessSync(folder, constants.W_OK);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 /**

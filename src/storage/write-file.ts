@@ -4,7 +4,17 @@
  * deletes it. On file systems without hard links, such as exFAT, a crash can also leave an empty file under a new name.
  */
 import { createHash, randomBytes } from 'node:crypto';
-import { chmodSync, closeSync, existsSync, linkSync, lstatSync, openSync, rmSync } from 'node:fs';
+import {
+  accessSync,
+  chmodSync,
+  closeSync,
+  constants,
+  existsSync,
+  linkSync,
+  lstatSync,
+  openSync,
+  rmSync,
+} from 'node:fs';
 import { chmod, link, lstat, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
@@ -321,5 +331,14 @@ export async function freshFolder(base: string): Promise<string> {
     const folder = number === 1 ? base : `${base}-${number}`;
     // If the name cannot be looked up, whoever creates the folder reports why.
     if (!(await pathExists(folder).catch(() => false))) return folder;
+  }
+}
+
+export function isWritable(folder: string): boolean {
+  try {
+    accessSync(folder, constants.W_OK);
+    return true;
+  } catch {
+    return false;
   }
 }

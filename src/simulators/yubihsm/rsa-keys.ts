@@ -12,7 +12,7 @@ import {
 import { promisify } from 'node:util';
 import { rsaModulusBytes } from '../../adapters/yubihsm/wire/algorithms.ts';
 import { decodeRsaBody, encodeRsaBody, type RsaBody } from '../../adapters/yubihsm/wire/wrapped-object.ts';
-import { bigintOf, bytesOf, inverse } from '../big-numbers.ts';
+import { bigintOf, bytesOf, inverse } from '../../keys/big-numbers.ts';
 
 /** All RSA keys of the device have this public exponent and two primes of half the modulus length (RFC 8017 §3.2). */
 const EXPONENT = 65537n;

@@ -1,14 +1,9 @@
-/**
- * check-address compares the recipient's wrapping key in a parcel with the fingerprint that somebody at the other place
- * has read out. Neither plan nor error shows the right fingerprint, because then people would no longer ask for it.
- * check-custodians-address also takes a key that may be outside any device.
- */
-import { accessSync, constants } from 'node:fs';
 import type { Outputs } from '../../../device/adapter.ts';
 import { block, done } from '../../../device/kit/action.ts';
 import { type Keeper, keeperOf, readFingerprint } from '../../../keys/address-fingerprint.ts';
 import { pemFromSpki } from '../../../keys/public-key.ts';
 import { object, required } from '../../../schema/shape.ts';
+import { isWritable } from '../../../storage/write-file.ts';
 import type { Parcel } from '../parcel.ts';
 import { parcelAction } from './parcel-action.ts';
 
@@ -18,15 +13,6 @@ const input = object({
     description: 'The fingerprint of the public key, as the people with the private key read it out',
   }),
 });
-
-function isWritable(folder: string): boolean {
-  try {
-    accessSync(folder, constants.W_OK);
-    return true;
-  } catch {
-    return false;
-  }
-}
 
 /** Returns the reason why nothing may be wrapped with this key, or null. */
 function problemOf({ spki, folder }: Parcel, fingerprint: string, keepers: readonly Keeper[]): string | null {
