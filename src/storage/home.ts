@@ -29,8 +29,6 @@ export interface Home {
   deleteRuns(runs: readonly string[]): Promise<void>;
   /** Returns the runs that have a journal, oldest first. */
   listRuns(): Promise<readonly string[]>;
-  /** Returns null if there is no run. */
-  latestRun(): Promise<string | null>;
   /**
    * Returns the folder in which the running processes of this state directory say what they use. Creates it if
    * necessary.
@@ -140,10 +138,6 @@ class HomeFolder implements Home {
     } catch (error) {
       throw fileError(error, `The runs in ${this.path} could not be listed`);
     }
-  }
-
-  async latestRun(): Promise<string | null> {
-    return (await this.listRuns()).at(-1) ?? null;
   }
 
   async runDir(run: string): Promise<string> {

@@ -26,7 +26,7 @@ const STANDARD_MECHANISMS = mechanismsWithout(
 const RSA_BITS = { minKeySize: 2048, maxKeySize: 4096 } as const;
 
 /** SHA-224 is allowed in addition to the usual hashes (user guide, PKCS#11 mechanisms, note on OAEP). */
-const OAEP = { hashes: [CKM.SHA_1, CKM.SHA224, CKM.SHA256, CKM.SHA384, CKM.SHA512], matchingMgf: true } as const;
+const OAEP = { hashes: [CKM.SHA_1, CKM.SHA224, CKM.SHA256, CKM.SHA384, CKM.SHA512] } as const;
 
 /** User guide, PKCS#11 mechanisms, "Maximum data size for each mechanism". */
 const DATA_BYTES: Readonly<Record<number, number>> = {

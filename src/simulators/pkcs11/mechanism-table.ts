@@ -59,11 +59,8 @@ export interface MechanismRow {
   readonly maxKeySize: number;
   /** CKF_… bits: the functions that accept this mechanism. */
   readonly flags: number;
-  /**
-   * For OAEP: `hashes` lists CKM_… numbers. With `matchingMgf`, the MGF must use the same hash. Absent: only SHA-1 with
-   * MGF1-SHA-1.
-   */
-  readonly oaep?: { readonly hashes: readonly number[]; readonly matchingMgf: boolean };
+  /** For OAEP: `hashes` lists CKM_… numbers, and the MGF must use the same hash. Absent: only SHA-1. */
+  readonly oaep?: { readonly hashes: readonly number[] };
   /** For signature mechanisms that hash the data themselves. */
   readonly hash?: 'sha1' | 'sha224' | 'sha256' | 'sha384' | 'sha512';
   /** The largest number of bytes that C_Encrypt and C_Decrypt accept. Absent: no limit. */
@@ -132,7 +129,7 @@ export const GENERIC_MECHANISMS: readonly MechanismRow[] = [
   row(CKM.RSA_PKCS, 'rsa-pkcs', RSA, CIPHER | MAC | KEY_WRAP),
   {
     ...row(CKM.RSA_PKCS_OAEP, 'rsa-oaep', RSA, CIPHER | KEY_WRAP),
-    oaep: { hashes: [CKM.SHA_1, CKM.SHA256, CKM.SHA384, CKM.SHA512], matchingMgf: true },
+    oaep: { hashes: [CKM.SHA_1, CKM.SHA256, CKM.SHA384, CKM.SHA512] },
   },
   row(CKM.EC_KEY_PAIR_GEN, 'ec-key-pair-gen', [256, 521], F.GENERATE_KEY_PAIR),
   row(CKM.GENERIC_SECRET_KEY_GEN, 'generic-key-gen', [1, 1024], F.GENERATE),
@@ -152,7 +149,7 @@ export const GENERIC_MECHANISMS: readonly MechanismRow[] = [
   { ...row(CKM.SHA256_HMAC, 'hmac', [1, 1024], MAC), hash: 'sha256' },
   {
     ...row(CKM.RSA_AES_KEY_WRAP, 'rsa-aes-kwp', RSA, KEY_WRAP),
-    oaep: { hashes: [CKM.SHA_1, CKM.SHA256, CKM.SHA384, CKM.SHA512], matchingMgf: true },
+    oaep: { hashes: [CKM.SHA_1, CKM.SHA256, CKM.SHA384, CKM.SHA512] },
   },
 ];
 

@@ -16,7 +16,7 @@ const HASHES: Readonly<Record<number, { readonly name: OaepHash; readonly mgf: n
   [CKM.SHA512]: { name: 'sha512', mgf: CKG.MGF1_SHA512, bytes: 64 },
 };
 
-const SHA1_ONLY = { hashes: [CKM.SHA_1], matchingMgf: true } as const;
+const SHA1_ONLY = { hashes: [CKM.SHA_1] } as const;
 
 /**
  * node:crypto uses one hash for the label and the MGF. Parameters with two different hashes are therefore refused even

@@ -30,7 +30,7 @@ describe('the runs of a state directory', () => {
     await again.readInbox(async (message) => void messages.push(message));
     expect(messages).toHaveLength(1);
     await again.close();
-    expect(await home.latestRun()).toBe(run);
+    expect(await home.listRuns()).toEqual([run]);
   });
 
   it('close their inbox and release their lock even if the journal cannot be closed', async () => {
@@ -61,7 +61,7 @@ describe('the runs of a state directory', () => {
     await expect(store.create({ head: aHead(run), items })).rejects.toThrow('the plan went away');
     expect(await readdir(join(path, 'runs'))).toEqual([]);
     await expect(store.open(run)).rejects.toMatchObject({ code: 'run-unknown' });
-    expect(await home.latestRun()).toBeNull();
+    expect(await home.listRuns()).toEqual([]);
   });
 
   it('release their lock if the journal cannot be opened', async () => {

@@ -131,7 +131,6 @@ describe('runs', () => {
   it('are listed oldest first, when they have a journal', async () => {
     const { path, home } = await aHome();
     expect(await home.listRuns()).toEqual([]);
-    expect(await home.latestRun()).toBeNull();
     for (const run of ['20261122-101530-000002', '20261121-101530-000001', '20261123-101530-000003']) {
       await writeFile(join(await home.createRun(run), 'journal.db'), '');
     }
@@ -143,7 +142,6 @@ describe('runs', () => {
       '20261122-101530-000002',
       '20261123-101530-000003',
     ]);
-    expect(await home.latestRun()).toBe('20261123-101530-000003');
     expect(await home.runDir('20261121-101530-000001')).toBe(join(path, 'runs', '20261121-101530-000001'));
   });
 

@@ -27,15 +27,6 @@ export function labelOf(text: string): Uint8Array {
   return bytes;
 }
 
-/** Returns null if the bytes are not UTF-8. They are then shown in hex. */
-export function labelText(label: Uint8Array): string | null {
-  try {
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(label);
-  } catch {
-    return null;
-  }
-}
-
 export function trimLabel(padded: Uint8Array): Uint8Array {
   let length = padded.length;
   while (length > 0 && padded[length - 1] === 0) length -= 1;

@@ -4,7 +4,6 @@ import {
   ByteReader,
   ByteWriter,
   labelOf,
-  labelText,
   trimLabel,
   WireError,
 } from '../../../../../src/adapters/yubihsm/wire/bytes.ts';
@@ -92,7 +91,7 @@ describe('reader and writer', () => {
       0xdeadbeef,
       0xfedcba9876543210n,
     ]);
-    expect(labelText(reader.label())).toBe('k');
+    expect(new TextDecoder().decode(reader.label())).toBe('k');
     expect(reader.remaining).toBe(1);
     expect([...reader.rest()]).toEqual([7]);
     reader.end();
@@ -148,7 +147,7 @@ describe('labels', () => {
     '%j comes back as it was',
     (text) => {
       const padded = new ByteWriter().label(labelOf(text)).toBytes();
-      expect(labelText(trimLabel(padded))).toBe(text);
+      expect(new TextDecoder().decode(trimLabel(padded))).toBe(text);
     },
   );
 
@@ -158,12 +157,6 @@ describe('labels', () => {
       expect(() => labelOf(text)).toThrow(WireError);
     },
   );
-
-  test('that are not UTF-8 are not text', () => {
-    expect(labelText(Uint8Array.of(0xff, 0xfe))).toBeNull();
-    expect(labelText(Uint8Array.of(0xc3))).toBeNull();
-    expect(labelText(Uint8Array.of(0xef, 0xbb, 0xbf, 0x61))).toBe('\ufeffa');
-  });
 
   test('of any bytes come back but for zeros at the end', () => {
     fc.assert(
