@@ -15,7 +15,7 @@ type Plan = Partial<Pick<PlanHead, 'document'>>;
 const hasPolicy = (playbook: unknown, name: 'complete' | 'not-empty'): boolean =>
   (playbook as { readonly policy?: Readonly<Record<string, unknown>> | null } | null)?.policy?.[name] === true;
 
-/** Playbooks ask for all keys with `complete` in their policy. */
+/** True if the playbook sets `complete: true` in its policy. A key that the run leaves out then counts as missed. */
 export const asksForAll = ({ document = null }: Plan): boolean => hasPolicy(pinnedDocument({ document }), 'complete');
 
 /** A key that was there already is not missed. */

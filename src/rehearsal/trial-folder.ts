@@ -88,7 +88,7 @@ interface Faults {
   readonly 'hsm-faults'?: undefined;
 }
 
-/** Delays of the rehearsal affect every call, so they are no faults. */
+/** Returns the entries of the setting `faults` that apply to every call. They are the rehearsal's delays. */
 function delaysOf({ values }: DeviceSettings): Faults {
   const own = values.faults as readonly Readonly<Record<string, unknown>>[] | undefined;
   if (own === undefined) return {};

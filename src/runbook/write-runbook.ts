@@ -24,7 +24,7 @@ export async function writeRunbook(plan: Plan, pinned: Playbook, adapters: Runbo
       hint: 'Run the plan with keyferry, or make a plan without the new names.',
     });
   const { head } = plan;
-  // The playbook may ask for any PKCS#11 device. The tools are those of the device that the plan has.
+  // A playbook may accept any PKCS#11 device, but each vendor has its own tools. So use the adapters of the plan.
   const devices = Object.fromEntries(head.devices.map(({ role, adapter }) => [role, adapter]));
   const playbook = { ...effectivePlaybook(pinned, head.summary.move > 0), devices: { ...pinned.devices, ...devices } };
   if (head.summary.move > MAX_KEYS) {

@@ -25,8 +25,8 @@ export async function init(shell: Shell, dir: string, options: InitOptions): Pro
   const files = await writeChosen(shell, dir, options);
   const inDir = dir === '.' ? [] : [`cd ${quoted(dir)}`];
   const logins = [...new Set(Object.values(host))].map((each) => `ssh ${quoted(each)} keyferry --version`);
-  // Devices on other hosts are to become real ones soon. Real devices get no sample keys, and nothing runs on them
-  // before somebody has read the plan.
+  // With --host, the operator is preparing real devices. So the next commands create no sample keys and stop at the
+  // plan, which somebody must read before a run.
   const isTrial = logins.length === 0 && files.sample !== null;
   const fill = isTrial ? [`simulator fill ${files.sample} --count 10 --prefix payments-`] : [];
   const commands = ['devices', ...fill, `plan ${files.playbook}`, ...(isTrial ? [`run ${files.playbook}`] : [])].map(
