@@ -20,7 +20,6 @@ import {
   getStorageInfo,
   OPTION,
   readSwitches,
-  setOption,
 } from '../../src/adapters/yubihsm/commands/device.ts';
 import {
   decryptEcb,
@@ -82,6 +81,7 @@ import {
   wrapData,
 } from '../support/yubihsm-commands.ts';
 import { aPrivateKey, modulusOf, primesOf } from '../support/yubihsm-device-keys.ts';
+import { setOption } from '../support/yubihsm-set-option.ts';
 
 function connectorOf(device: SimulatedYubiHsm): Connector {
   return {

@@ -62,8 +62,6 @@ export function createSimulatedModule(options: SimulatedModuleOptions): Simulate
   return new Module(options);
 }
 
-const MAX_RANDOM_BYTES = 65_536;
-
 const asksForPin = ({ key }: CryptoInput): boolean => has(key, FLAG.ALWAYS_AUTHENTICATE);
 
 class Module implements SimulatedModule {
@@ -236,14 +234,6 @@ class Module implements SimulatedModule {
 
   findObjects(session: Handle, template: readonly Attribute[], limit?: number): Handle[] {
     return this.#quick('C_FindObjects', (sessions) => sessions.of(session).find(template, limit));
-  }
-
-  C_GenerateRandom(session: Handle, length: number): Uint8Array {
-    return this.#quick('C_GenerateRandom', (sessions) => {
-      sessions.of(session);
-      if (!Number.isInteger(length) || length < 1 || length > MAX_RANDOM_BYTES) refuse(CKR.ARGUMENTS_BAD);
-      return randomBytes(length);
-    });
   }
 
   encrypt(session: Handle, mechanism: Mechanism, key: Handle, data: Uint8Array): Promise<Uint8Array> {

@@ -116,7 +116,6 @@ export interface Cryptoki {
    * Calls C_FindObjectsInit, then C_FindObjects until nothing is left or `limit` is reached, then C_FindObjectsFinal.
    */
   findObjects(session: Handle, template: readonly Attribute[], limit?: number): Promise<Handle[]>;
-  C_GenerateRandom(session: Handle, length: number): Promise<Uint8Array>;
   /**
    * Calls C_EncryptInit and C_Encrypt. `decrypt` and `sign` do the same with their functions, and call `authorise`
    * between them if there is one.

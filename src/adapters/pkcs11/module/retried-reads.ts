@@ -67,7 +67,6 @@ const READING_CALLS = [
   'C_GetMechanismList',
   'C_GetMechanismInfo',
   'findObjects',
-  'C_GenerateRandom',
   'encrypt',
   'decrypt',
   'sign',

@@ -125,7 +125,6 @@ const CALLS: Descriptions = {
     (session, attributes, limit) => ({ session, template: template(attributes), limit }),
     (objects) => ({ objects }),
   ],
-  C_GenerateRandom: [(session, length) => ({ session, length }), bytes],
   encrypt: [useOfKey, bytes],
   decrypt: [useOfKey, bytes],
   sign: [useOfKey, bytes],

@@ -44,7 +44,6 @@ const FUNCTIONS = {
   C_WrapKey: [60, 6],
   C_UnwrapKey: [61, 8],
   C_DeriveKey: [62, 6],
-  C_GenerateRandom: [64, 3],
 } as const;
 
 export type FunctionName = keyof typeof FUNCTIONS;

@@ -217,14 +217,6 @@ export class NativeCryptoki implements Cryptoki {
     });
   }
 
-  async C_GenerateRandom(session: Handle, length: number): Promise<Uint8Array> {
-    return await this.#functions.withMemory(async (memory) => {
-      const { address, bytes } = memory.room(length);
-      await this.#functions.call('C_GenerateRandom', session, address, length);
-      return new Uint8Array(bytes);
-    });
-  }
-
   encrypt(session: Handle, mechanism: Mechanism, key: Handle, data: Uint8Array): Promise<Uint8Array> {
     return this.#use(['C_EncryptInit', 'C_Encrypt'], session, mechanism, key, data);
   }

@@ -110,18 +110,6 @@ export const getStorageInfo: Command<void, StorageInfo> = {
 export const OPTION = { forceAudit: 1, commandAudit: 3, algorithmToggle: 4, fipsMode: 5 } as const;
 export const OPTION_VALUE = { off: 0, on: 1, fixed: 2 } as const;
 
-export interface SetOption {
-  readonly option: number;
-  readonly value: Uint8Array;
-}
-
-export const setOption: Command<SetOption, void> = {
-  code: COMMAND['set-option'],
-  effect: 'change',
-  encode: ({ option, value }) => new ByteWriter().u8(option).u16(value.length).bytes(value).toBytes(),
-  decode: decodeNothing,
-};
-
 export const getOption: Command<{ readonly option: number }, Uint8Array> = {
   code: COMMAND['get-option'],
   effect: 'read',

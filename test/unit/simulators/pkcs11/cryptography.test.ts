@@ -138,10 +138,4 @@ describe('encrypting, decrypting, signing', () => {
     ] as const;
     for (const [call, wanted] of refusals) expect(await slowRefusalOf(call)).toBe(wanted);
   });
-
-  it('include random bytes', () => {
-    const { module, session } = aModule();
-    expect(module.C_GenerateRandom(session, 24)).toHaveLength(24);
-    expect(() => module.C_GenerateRandom(session, 0)).toThrow(/ARGUMENTS_BAD/);
-  });
 });

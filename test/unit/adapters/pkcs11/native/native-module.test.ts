@@ -195,10 +195,6 @@ describe('with SoftHSM,', () => {
     expect([...(id?.value ?? [])]).toEqual([1, 2, 3]);
   });
 
-  test('two calls for random bytes return different bytes', async () => {
-    expect(await module.C_GenerateRandom(session, 16)).not.toEqual(await module.C_GenerateRandom(session, 16));
-  });
-
   test('errors name the call and its return value, also from worker threads', async () => {
     const { publicKey } = await generatePair();
     const fixed = await generateAes();
@@ -241,7 +237,7 @@ describe('with SoftHSM,', () => {
       hasReturned = true;
     });
     const ended = calls.end();
-    await expect(other.C_GenerateRandom(session, 16)).rejects.toMatchObject({ value: CKR.FUNCTION_CANCELED });
+    await expect(other.findObjects(session, [])).rejects.toMatchObject({ value: CKR.FUNCTION_CANCELED });
     await expect(other.encrypt(session, ECB, 1n, new Uint8Array(16))).rejects.toMatchObject({
       value: CKR.FUNCTION_CANCELED,
     });

@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type DeviceLog, setLogIndex } from '../../../../../src/adapters/yubihsm/commands/audit-log.ts';
-import { OPTION, setOption } from '../../../../../src/adapters/yubihsm/commands/device.ts';
+import { OPTION } from '../../../../../src/adapters/yubihsm/commands/device.ts';
 import { EVIDENCE_COMMANDS } from '../../../../../src/adapters/yubihsm/objects/request-checks.ts';
 import { COMMAND } from '../../../../../src/adapters/yubihsm/wire/frame.ts';
 import type { KeyDevice } from '../../../../../src/device/adapter.ts';
@@ -14,6 +14,7 @@ import {
   type YubiHsmFixture,
   yubihsmFixture,
 } from '../../../../support/yubihsm-adapter-devices.ts';
+import { setOption } from '../../../../support/yubihsm-set-option.ts';
 
 let fixture: YubiHsmFixture;
 const open = async (rights = {}) => {

@@ -13,10 +13,10 @@ import {
   OPTION,
   readSwitch,
   readSwitches,
-  setOption,
 } from '../../../../../src/adapters/yubihsm/commands/device.ts';
 import { WireError } from '../../../../../src/adapters/yubihsm/wire/bytes.ts';
 import { blinkDevice, echo, resetDevice } from '../../../../support/yubihsm-commands.ts';
+import { setOption } from '../../../../support/yubihsm-set-option.ts';
 import {
   describeCommands,
   type Example,
