@@ -60,14 +60,10 @@ export interface ApprovalGround {
 export const DEFAULT_VALID_FOR_MS = 24 * 60 * 60 * 1000;
 const NONCE_BYTES = 16;
 
-export interface RequestWish {
-  readonly generation: number;
-  readonly step: string;
-  readonly quorum: number;
+export interface RequestWish extends Omit<ApprovalRequest, 'nonce' | 'expiresAt'> {
   readonly validForMs: number;
   /** Milliseconds since the epoch. */
   readonly now: number;
-  readonly about?: ApprovalSubject;
 }
 
 export function newRequest(wish: RequestWish): ApprovalRequest {

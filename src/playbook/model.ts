@@ -1,13 +1,8 @@
 /** The data of a checked playbook. It is plain data except for the compiled expressions and the adapter for files. */
 import type { ActionSpec } from '../device/action-spec.ts';
 import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
+import type { SourcePlace } from '../errors/problems.ts';
 import type { ValueType } from '../schema/shape.ts';
-
-export interface Place {
-  readonly file: string;
-  readonly line: number;
-  readonly column: number;
-}
 
 export interface Playbook {
   readonly name: string;
@@ -51,7 +46,7 @@ export type Over =
       readonly from: string;
       readonly where: Expression | null;
       readonly isObjects?: true;
-      readonly place: Place;
+      readonly place: SourcePlace;
     }
   | {
       readonly kind: 'files';
@@ -60,7 +55,7 @@ export type Over =
       readonly files: Template;
       /** True if `files` names a manifest that lists the files. */
       readonly isManifest: boolean;
-      readonly place: Place;
+      readonly place: SourcePlace;
     };
 
 export interface InputSpec {
@@ -94,7 +89,7 @@ export interface Step {
   readonly approval: Approval | null;
   readonly rollback: RollbackCall | null;
   readonly exposesPlaintext: boolean;
-  readonly place: Place;
+  readonly place: SourcePlace;
 }
 
 export interface Approval {
@@ -153,7 +148,7 @@ export interface Expression {
   readonly type: ValueType;
   /** Everything that the expression refers to. */
   readonly references: readonly Reference[];
-  readonly place: Place;
+  readonly place: SourcePlace;
   /** Throws only KeyferryError `argument-invalid`, with the place of the expression. */
   evaluate(scope: Scope): unknown;
   /**

@@ -4,6 +4,13 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 
 export const LOOPBACK = '127.0.0.1';
 
+export interface ListeningServer {
+  /** For example `http://127.0.0.1:8080`. */
+  readonly url: string;
+  /** Also closes open connections, but not the simulated device or service. */
+  close(): Promise<void>;
+}
+
 /** Returns the port. With 0, the system chooses a free port. */
 export function listen(server: Server, port: number): Promise<number> {
   return new Promise((resolve, reject) => {

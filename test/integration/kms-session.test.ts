@@ -4,9 +4,10 @@
  */
 import { createHash, generateKeyPairSync, randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type KmsServer, serveKms } from '../../src/simulators/kms/kms-server.ts';
+import { serveKms } from '../../src/simulators/kms/kms-server.ts';
 import { type KmsService, openKmsService } from '../../src/simulators/kms/kms-service.ts';
 import { OPERATIONS } from '../../src/simulators/kms/operation-table.ts';
+import type { ListeningServer } from '../../src/simulators/listen.ts';
 import { type Answer, base64, WRAPPING_KEY, wrapFor } from '../support/kms-service-client.ts';
 import { answerProblems, operationOf } from '../support/kms-service-model.ts';
 
@@ -14,7 +15,7 @@ import { answerProblems, operationOf } from '../support/kms-service-model.ts';
 const ALWAYS_REFUSED = ['UpdatePrimaryRegion'];
 
 let service: KmsService;
-let server: KmsServer;
+let server: ListeningServer;
 const answered = new Set<string>();
 const findings: string[] = [];
 

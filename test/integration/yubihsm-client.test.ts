@@ -66,7 +66,8 @@ import { COMMAND, LARGE_MESSAGE_BYTES } from '../../src/adapters/yubihsm/wire/fr
 import { OBJECT_TYPE } from '../../src/adapters/yubihsm/wire/objects.ts';
 import { digestOfLabel, rsaUnwrap } from '../../src/adapters/yubihsm/wire/rsa-wrap.ts';
 import { Secret } from '../../src/keys/secret.ts';
-import { type ServedConnector, serveConnector } from '../../src/simulators/yubihsm/connector-server.ts';
+import type { ListeningServer } from '../../src/simulators/listen.ts';
+import { serveConnector } from '../../src/simulators/yubihsm/connector-server.ts';
 import { DroppedReply, type YubiHsmFault } from '../../src/simulators/yubihsm/faults.ts';
 import { openSimulatedYubiHsm, type SimulatedYubiHsm } from '../../src/simulators/yubihsm/simulated-yubihsm.ts';
 import {
@@ -103,7 +104,7 @@ function connectorOf(device: SimulatedYubiHsm): Connector {
 }
 
 let device: SimulatedYubiHsm;
-let served: ServedConnector | undefined;
+let served: ListeningServer | undefined;
 let connector: Connector;
 
 async function start(way: 'in process' | 'over HTTP', faults: readonly YubiHsmFault[] = []): Promise<void> {

@@ -16,12 +16,13 @@ import {
 import { Agent, request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CAPABILITY_NAMES, capabilityMask } from '../../src/adapters/yubihsm/wire/capabilities.ts';
-import { type ServedConnector, serveConnector } from '../../src/simulators/yubihsm/connector-server.ts';
+import type { ListeningServer } from '../../src/simulators/listen.ts';
+import { serveConnector } from '../../src/simulators/yubihsm/connector-server.ts';
 import type { FirmwareLevel } from '../../src/simulators/yubihsm/firmware.ts';
 import { openSimulatedYubiHsm } from '../../src/simulators/yubihsm/simulated-yubihsm.ts';
 import { bytes, http, ShellSession } from '../support/yubihsm-shell-bytes.ts';
 
-const served: ServedConnector[] = [];
+const served: ListeningServer[] = [];
 async function serve(firmware: FirmwareLevel): Promise<string> {
   const connector = await serveConnector(await openSimulatedYubiHsm({ stateDir: null, firmware }), { port: 0 });
   served.push(connector);

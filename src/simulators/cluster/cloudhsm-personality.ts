@@ -4,6 +4,7 @@
  */
 import { CLOUDHSM_CKM, CLOUDHSM_PROFILE } from '../../adapters/cloudhsm/profile.ts';
 import { CKA, CKF_MECHANISM, CKK, CKM, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
+import { USES } from '../pkcs11/attributes.ts';
 import type { PersonalityOptions } from '../pkcs11/driver.ts';
 import { ECDSA_MECHANISMS, type MechanismRow, mechanismsWithout, vendorAesWrap } from '../pkcs11/mechanism-table.ts';
 import {
@@ -73,8 +74,6 @@ const FIPS_MECHANISMS: readonly MechanismRow[] = MECHANISMS.flatMap((row) => {
   if (row.type === CKM.DES3_ECB || row.type === CKM.DES3_CBC) return { ...row, flags: CKF_MECHANISM.DECRYPT };
   return row.type === CKM.RSA_PKCS ? { ...row, flags: row.flags & CKF_MECHANISM.SIGN } : row;
 });
-
-const USES = [CKA.ENCRYPT, CKA.DECRYPT, CKA.SIGN, CKA.VERIFY, CKA.WRAP, CKA.UNWRAP, CKA.DERIVE];
 
 /** User guide, `pkcs11-attributes-interpreting`: a new key has no use, except that a generated secret can sign. */
 const DEFAULTS: readonly DefaultRow[] = [

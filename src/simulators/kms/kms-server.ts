@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import { LOOPBACK, listen } from '../listen.ts';
+import { type ListeningServer, LOOPBACK, listen } from '../listen.ts';
 import type { KmsService } from './kms-service.ts';
 import { jsonResponse } from './service-error.ts';
 
@@ -42,13 +42,6 @@ const HEADERS_TIMEOUT_MS = 10_000;
 const REQUEST_TIMEOUT_MS = 30_000;
 const MAX_CONNECTIONS = 1_000;
 
-export interface KmsServer {
-  /** For example `http://127.0.0.1:8080`. */
-  readonly url: string;
-  /** Also closes open connections, but not the service. May be called twice. */
-  close(): Promise<void>;
-}
-
 export interface KmsServerOptions {
   /** 0: any free port. */
   readonly port: number;
@@ -58,7 +51,7 @@ export interface KmsServerOptions {
 }
 
 /** Rejects with KeyferryError `usage` if the port is not available. */
-export async function serveKms(service: KmsService, options: KmsServerOptions): Promise<KmsServer> {
+export async function serveKms(service: KmsService, options: KmsServerOptions): Promise<ListeningServer> {
   const server = createServer(
     {
       headersTimeout: options.headersTimeoutMs ?? HEADERS_TIMEOUT_MS,

@@ -250,3 +250,6 @@ export class ValueList {
     return copy;
   }
 }
+
+/** The attributes that say what a key may be used for. */
+export const USES = [CKA.ENCRYPT, CKA.DECRYPT, CKA.SIGN, CKA.VERIFY, CKA.WRAP, CKA.UNWRAP, CKA.DERIVE];

@@ -2,24 +2,14 @@
  * C_SetAttributeValue: which attributes may change, in which direction and by whom (pkcs11-base v2.40 §4.1.1, §4.4 and
  * the key tables).
  */
-import { CKA, CKR } from '../../adapters/pkcs11/module/constants.ts';
+import { CKR } from '../../adapters/pkcs11/module/constants.ts';
 import type { Attribute } from '../../adapters/pkcs11/module/cryptoki.ts';
-import { type AttributeRow, attributeRow, CLASS_BIT, FLAG } from './attributes.ts';
+import { type AttributeRow, attributeRow, CLASS_BIT, FLAG, USES } from './attributes.ts';
 import { refuse } from './direct-cryptoki.ts';
 import type { Personality } from './personality.ts';
 import { copyOf, has, type SimulatedObject } from './simulated-object.ts';
 import type { Role } from './slot.ts';
 import { checkForm } from './template.ts';
-
-const USES: ReadonlySet<number> = new Set([
-  CKA.ENCRYPT,
-  CKA.DECRYPT,
-  CKA.SIGN,
-  CKA.VERIFY,
-  CKA.WRAP,
-  CKA.UNWRAP,
-  CKA.DERIVE,
-]);
 
 /** Returns a changed copy of the object. If one attribute is refused, nothing changes. */
 export function changedObject(
@@ -43,7 +33,7 @@ export function changedObject(
     checkDeviceChanges(personality, row);
     const newFlag = checkForm(row, value);
     const { fixedUsage = false, oneWayUsage = false } = personality.defects ?? {};
-    if (USES.has(type) && (fixedUsage || (oneWayUsage && newFlag))) refuse(CKR.ATTRIBUTE_READ_ONLY);
+    if (USES.some((use) => use === type) && (fixedUsage || (oneWayUsage && newFlag))) refuse(CKR.ATTRIBUTE_READ_ONLY);
     checkDirection(personality, row, { newFlag, current: (flags & (1 << row.bit)) !== 0, login });
     if (row.bit < 0) values.set(type, new Uint8Array(value));
     else flags = newFlag ? flags | (1 << row.bit) : flags & ~(1 << row.bit);

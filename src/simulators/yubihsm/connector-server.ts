@@ -5,7 +5,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import { LOOPBACK, listen } from '../listen.ts';
+import { type ListeningServer, LOOPBACK, listen } from '../listen.ts';
 import { DroppedReply } from './faults.ts';
 import type { SimulatedYubiHsm } from './simulated-yubihsm.ts';
 
@@ -21,17 +21,10 @@ export interface ConnectorOptions {
   readonly port: number;
 }
 
-export interface ServedConnector {
-  /** For example `http://127.0.0.1:12345`. */
-  readonly url: string;
-  /** Also closes open connections, but not the device. */
-  close(): Promise<void>;
-}
-
 type ServedDevice = Pick<SimulatedYubiHsm, 'exchange' | 'status'>;
 
 /** Rejects with KeyferryError `usage` if the port is not available. */
-export async function serveConnector(device: ServedDevice, { port }: ConnectorOptions): Promise<ServedConnector> {
+export async function serveConnector(device: ServedDevice, { port }: ConnectorOptions): Promise<ListeningServer> {
   const server = createServer({
     requestTimeout: REQUEST_TIMEOUT_MS,
     headersTimeout: REQUEST_TIMEOUT_MS,

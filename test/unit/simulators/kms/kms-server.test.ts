@@ -1,10 +1,11 @@
 import { connect } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { KmsFault } from '../../../../src/simulators/kms/faults.ts';
-import { type KmsServer, serveKms } from '../../../../src/simulators/kms/kms-server.ts';
+import { serveKms } from '../../../../src/simulators/kms/kms-server.ts';
+import type { ListeningServer } from '../../../../src/simulators/listen.ts';
 import { aKmsService, type KmsUnderTest } from '../../../support/kms-service-client.ts';
 
-const open: KmsServer[] = [];
+const open: ListeningServer[] = [];
 afterEach(async () => {
   for (const server of open.splice(0)) await server.close();
 });

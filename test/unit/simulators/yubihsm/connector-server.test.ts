@@ -2,11 +2,12 @@
 import { request } from 'node:http';
 import { connect } from 'node:net';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { type ServedConnector, serveConnector } from '../../../../src/simulators/yubihsm/connector-server.ts';
+import type { ListeningServer } from '../../../../src/simulators/listen.ts';
+import { serveConnector } from '../../../../src/simulators/yubihsm/connector-server.ts';
 import { openSimulatedYubiHsm, type SimulatedYubiHsm } from '../../../../src/simulators/yubihsm/simulated-yubihsm.ts';
 
 let device: SimulatedYubiHsm;
-let served: ServedConnector;
+let served: ListeningServer;
 
 beforeEach(async () => {
   const faults = [{ command: 'get-device-info', kind: 'lose-reply' }] as const;
