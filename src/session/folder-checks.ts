@@ -12,7 +12,7 @@ import { addFolders } from '../ledger/run-facts.ts';
 import type { PlanFindings } from '../plan/plan-findings.ts';
 import type { Playbook } from '../playbook/model.ts';
 import type { Caller } from './caller.ts';
-import { type OpenDevice, openDevices } from './open-devices.ts';
+import { type OpenDevice, withOpenDevice } from './open-devices.ts';
 import { forEachRun } from './read-ledger.ts';
 
 interface FolderContext {
@@ -34,12 +34,7 @@ async function lookAt<T>(
   try {
     const bound = [...(devices?.values() ?? [])].find((device) => device.settings.name === settings.name);
     if (bound !== undefined) return await look(bound);
-    const opened = await openDevices(caller, new Map([[settings.name, settings]]), open);
-    try {
-      return await look(opened.devices.get(settings.name) as BoundDevice);
-    } finally {
-      await opened.close();
-    }
+    return await withOpenDevice(caller, settings, open, look);
   } catch (error) {
     if (error instanceof KeyferryError && error.code !== 'interrupted') return error;
     throw error;

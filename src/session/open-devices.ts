@@ -217,3 +217,18 @@ function combinedError(failures: readonly unknown[]): unknown {
     cause: first,
   });
 }
+
+/** Opens one device for `work`, and closes it afterwards, also if `work` fails. */
+export async function withOpenDevice<Result>(
+  caller: Caller,
+  settings: DeviceSettings,
+  open: OpenDevice,
+  work: (bound: BoundDevice) => Promise<Result>,
+): Promise<Result> {
+  const { devices, close } = await openDevices(caller, new Map([[settings.name, settings]]), open);
+  try {
+    return await work(devices.get(settings.name) as BoundDevice);
+  } finally {
+    await close();
+  }
+}

@@ -1,7 +1,7 @@
 /** The command `devices --test`: runs the conformance suite on one device, with throw-away keys, and writes a page. */
 import type { AdapterSpec, BoundDevice, DeviceSettings } from '../../device/adapter.ts';
 import { PAGE_START } from '../../report/page.ts';
-import { deviceOpener, openDevices } from '../../session/open-devices.ts';
+import { deviceOpener, withOpenDevice } from '../../session/open-devices.ts';
 import { packageVersion } from '../../session/package-files.ts';
 import { type CaseResult, type DeviceTest, isKeyService, testDevice } from '../../testing/device-test.ts';
 import { TEST_LABEL } from '../../testing/fixture.ts';
@@ -24,9 +24,7 @@ export async function devicesTest(
 ): Promise<number> {
   const { name } = settings;
   const open = await deviceOpener(shell, { options, sessions: SESSIONS });
-  const opened = await openDevices(shell, new Map([[name, settings]]), open);
-  try {
-    const bound = opened.devices.get(name) as BoundDevice;
+  return await withOpenDevice(shell, settings, open, async (bound) => {
     const { description } = bound;
     await shell.mention(
       `The test creates, uses and deletes throw-away keys on ${name} (${description.trust}, serial ` +
@@ -50,9 +48,7 @@ export async function devicesTest(
     return test.left.length === 0 && test.cases.every(({ status }) => status === 'passed' || status === 'skipped')
       ? 0
       : 1;
-  } finally {
-    await opened.close();
-  }
+  });
 }
 
 /** The first Ctrl-C ends the test after its keys are deleted. The second ends it at once, and the result is null. */

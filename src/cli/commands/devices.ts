@@ -1,7 +1,7 @@
 /** The command `devices`: opens every device in the devices file and shows what it can do, or why it cannot be used. */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { deviceOpener, namedDevice, openDevices } from '../../session/open-devices.ts';
+import { deviceOpener, namedDevice, withOpenDevice } from '../../session/open-devices.ts';
 import { readDevices } from '../../session/read-devices.ts';
 import { adapterOf } from '../../session/registry.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
@@ -37,9 +37,7 @@ export async function devices(shell: Shell, names: readonly string[], options: D
   const lines = await Promise.all(
     selectedDevices.map(async (settings): Promise<DeviceLine> => {
       try {
-        const opened = await openDevices(shell, new Map([[settings.name, settings]]), open);
-        const description = opened.devices.get(settings.name)?.description ?? null;
-        await opened.close();
+        const description = await withOpenDevice(shell, settings, open, async (bound) => bound.description);
         return { settings, description, error: null };
       } catch (error) {
         if (!(error instanceof KeyferryError)) throw error;

@@ -7,7 +7,7 @@ import type { KeyRecord } from '../../keys/key-record.ts';
 import { compareLocators, keyScope } from '../../plan/sources.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
 import { compileKeyCondition } from '../../playbook/condition.ts';
-import { deviceOpener, namedDevice, openDevices } from '../../session/open-devices.ts';
+import { deviceOpener, namedDevice, withOpenDevice } from '../../session/open-devices.ts';
 import { readDevices } from '../../session/read-devices.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
@@ -23,10 +23,7 @@ export async function keys(shell: Shell, name: string, options: CommonOptions & 
   const condition = options.where === undefined ? null : compileKeyCondition(options.where);
   const matchesWhere = (record: KeyRecord): boolean => condition === null || condition(keyScope(record, name));
   const open = await deviceOpener(shell, { options });
-  const { devices, close } = await openDevices(shell, new Map([[name, settings]]), open);
-  try {
-    const device = devices.get(name)?.device;
-    if (device === undefined) throw new Error(`device "${name}" was opened and is not there`);
+  return await withOpenDevice(shell, settings, open, async ({ device }) => {
     const records: KeyRecord[] = [];
     const display = await shell.showReading('keys');
     try {
@@ -42,7 +39,5 @@ export async function keys(shell: Shell, name: string, options: CommonOptions & 
     records.sort((a, b) => compareLocators(a.locator, b.locator));
     await showKeys(createScreen(shell.io), records, options.json);
     return 0;
-  } finally {
-    await close();
-  }
+  });
 }

@@ -7,7 +7,7 @@ import { join, resolve } from 'node:path';
 import type { DeviceSettings, FillRequest, KeyDevice } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type KeyRecord, labelText } from '../../keys/key-record.ts';
-import { deviceOpener, namedDevice, openDevices } from '../../session/open-devices.ts';
+import { deviceOpener, namedDevice, withOpenDevice } from '../../session/open-devices.ts';
 import { readDevices } from '../../session/read-devices.ts';
 import { type NewFile, writeWholeFolder } from '../../storage/write-file.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
@@ -58,14 +58,7 @@ async function withSimulator<T>(
     );
   }
   const open = await deviceOpener(shell, { options, sessions: 4 });
-  const { devices, close } = await openDevices(shell, new Map([[name, settings]]), open);
-  try {
-    const device = devices.get(name)?.device;
-    if (device === undefined) throw new Error(`${name} was not opened`);
-    return await work(device);
-  } finally {
-    await close();
-  }
+  return await withOpenDevice(shell, settings, open, ({ device }) => work(device));
 }
 
 export interface EncryptOptions {
