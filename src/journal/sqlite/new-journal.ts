@@ -40,9 +40,13 @@ export interface ItemsCommitment {
 const TURN = 2_000;
 
 export interface NewJournal {
+  /** The run's folder. It must exist and be private. */
   readonly dir: string;
   readonly head: Extract<Entry, { kind: 'run' }>;
-  /** In plan order. `index` counts from 0. */
+  /**
+   * In plan order. `index` counts from 0. All items start as `pending`, whatever action the plan has for them. The
+   * engine records what happens to each.
+   */
   readonly items: Iterable<PlanItem>;
   readonly clock: () => number;
 }

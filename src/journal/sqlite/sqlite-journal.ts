@@ -9,7 +9,6 @@
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { PlanItem } from '../../plan-model/model.ts';
 import { openSqlite } from '../../storage/sqlite.ts';
 import { fileError, pathExists } from '../../storage/write-file.ts';
 import type { Entry, ItemState } from '../entry.ts';
@@ -29,19 +28,11 @@ import {
   readSkippedBy,
 } from './journal-reader.ts';
 import { type Committer, type JournalTuning, JournalWriter } from './journal-writer.ts';
-import { writeNewJournal } from './new-journal.ts';
+import { type NewJournal, writeNewJournal } from './new-journal.ts';
 import { APPLICATION_ID, JOURNAL_FILE, PARTIAL_FILE } from './schema.ts';
 
-export interface CreateJournalOptions extends JournalTuning {
-  /** The run's folder. It must exist and be private. */
-  readonly dir: string;
+export interface CreateJournalOptions extends JournalTuning, Omit<NewJournal, 'clock'> {
   readonly run: string;
-  readonly head: Extract<Entry, { kind: 'run' }>;
-  /**
-   * In plan order. All items start as `pending`, whatever action the plan has for them. The engine records what happens
-   * to each.
-   */
-  readonly items: Iterable<PlanItem>;
 }
 
 export interface OpenJournalOptions extends JournalTuning {

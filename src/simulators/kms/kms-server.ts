@@ -50,7 +50,7 @@ export interface KmsServerOptions {
   readonly requestTimeoutMs?: number;
 }
 
-/** Rejects with KeyferryError `usage` if the port is not available. */
+/** Rejects with KeyferryError `usage` if the port is not available. The server may be closed twice. */
 export async function serveKms(service: KmsService, options: KmsServerOptions): Promise<ListeningServer> {
   const server = createServer(
     {

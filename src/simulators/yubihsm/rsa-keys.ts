@@ -11,6 +11,7 @@ import {
 } from 'node:crypto';
 import { promisify } from 'node:util';
 import { rsaModulusBytes } from '../../adapters/yubihsm/wire/algorithms.ts';
+import { modulusBytes } from '../../adapters/yubihsm/wire/rsa-wrap.ts';
 import { decodeRsaBody, encodeRsaBody, type RsaBody } from '../../adapters/yubihsm/wire/wrapped-object.ts';
 import { bigintOf, bytesOf, inverse } from '../../keys/big-numbers.ts';
 
@@ -87,8 +88,6 @@ export const rsaPublicKey = (modulus: Uint8Array): KeyObject =>
 
 /** The shortest padding of an encrypted message in PKCS #1 v1.5 (RFC 8017 §7.2.2). */
 const SHORTEST_PADDING = 8;
-
-const modulusBytes = (key: KeyObject): number => (key.asymmetricKeyDetails?.modulusLength ?? 0) / 8;
 
 /** Null if the padding is wrong (RFC 8017 §7.2.2). */
 export function decryptPkcs1(key: KeyObject, ciphertext: Uint8Array): Uint8Array | null {

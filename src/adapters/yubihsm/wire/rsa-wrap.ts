@@ -109,7 +109,7 @@ function checkedHashBytes(parameters: OaepParameters): number {
   return size;
 }
 
-const modulusBytes = (key: KeyObject): number => (key.asymmetricKeyDetails?.modulusLength ?? 0) / 8;
+export const modulusBytes = (key: KeyObject): number => (key.asymmetricKeyDetails?.modulusLength ?? 0) / 8;
 
 /** Throws RangeError if the message is too long for the key. */
 export function oaepEncrypt(key: KeyObject, message: Uint8Array, parameters: OaepParameters): Uint8Array {
