@@ -3,6 +3,8 @@
  * new keys.
  */
 
+import { count } from '../encoding/quantities.ts';
+import { firstNames } from '../encoding/wording.ts';
 import type { KeyEntry } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { isDataDone, type OldData } from '../ledger/listed-files.ts';
@@ -51,8 +53,7 @@ const openKeys = (keys: Iterable<KeyEntry>, ledger: Ledger, afterRun: (data: Old
 
 function warning(labels: readonly string[], which: string): readonly string[] {
   if (labels.length === 0) return [];
-  const names = `${labels.slice(0, NAMED).join(', ')}${labels.length > NAMED ? ', …' : ''}`;
   return [
-    `${OPEN_DATA}${labels.length.toLocaleString('en-US')} ${which} (${names}); see what is open with: keyferry overview`,
+    `${OPEN_DATA}${count(labels.length)} ${which} (${firstNames(labels, NAMED)}); see what is open with: keyferry overview`,
   ];
 }

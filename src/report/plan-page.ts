@@ -4,6 +4,7 @@
  */
 
 import { count, keys } from '../encoding/quantities.ts';
+import { capitalised } from '../encoding/wording.ts';
 import { keyKind } from '../keys/key-record.ts';
 import { differenceSentences } from '../plan/differences.ts';
 import { isAboutOpenData } from '../plan-model/causes.ts';
@@ -41,7 +42,7 @@ const STYLES: Readonly<Record<PlanItem['action'], string>> = {
 };
 
 /** Warnings begin in lower case, because the terminal writes "Note:" before them. */
-const asSentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
+const asSentence = (text: string): string => `${capitalised(text)}.`;
 
 const whyOf = (item: PlanItem): string =>
   withoutOwnName([item.reason, ...item.notes].filter((text) => text !== null).join('; '), item);

@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { count, quantity } from '../../encoding/quantities.ts';
+import { firstNames } from '../../encoding/wording.ts';
 import { keyKind, shownLabel } from '../../keys/key-record.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { type CsvColumns, csvHeading, csvLine } from '../../report/csv.ts';
@@ -20,10 +21,6 @@ export interface SurveyResult extends DeviceSurvey {
 }
 
 export type SurveyFormat = 'summary' | 'csv' | 'html' | 'json' | 'cyclonedx';
-
-export interface SurveyView {
-  show(result: SurveyResult): Promise<void>;
-}
 
 const WRITERS: Readonly<
   Record<SurveyFormat, (result: SurveyResult, screen: Screen) => AsyncIterable<string> | Iterable<string>>
@@ -53,14 +50,12 @@ export async function surveyFile(
   return { lines: WRITERS[format](result, screen), start: starts[format] };
 }
 
-export const surveyView = (screen: Screen, format: SurveyFormat): SurveyView => ({
-  show: async (result) => {
-    await resultLines(screen, WRITERS[format](result, screen));
-    if (format !== 'summary' || result.keys.length === 0) return;
-    for (const { purpose, command } of result.commands) await screen.next(command, purpose);
-    await screen.next(`${commandOf(result)} --format html --out survey.html`);
-  },
-});
+export async function showSurvey(screen: Screen, result: SurveyResult, format: SurveyFormat): Promise<void> {
+  await resultLines(screen, WRITERS[format](result, screen));
+  if (format !== 'summary' || result.keys.length === 0) return;
+  for (const { purpose, command } of result.commands) await screen.next(command, purpose);
+  await screen.next(`${commandOf(result)} --format html --out survey.html`);
+}
 
 const commandOf = ({ source, targets }: SurveyResult): string =>
   `survey ${source.settings.name}${targets.map((each) => ` --to ${each.settings.name}`).join('')}`;
@@ -102,8 +97,7 @@ async function* summaryLines({ source, targets, keys }: SurveyResult, screen: Sc
     const groups = groupsOf(keys, route);
     const reasons = groups.slice(0, SHOWN_REASONS).map(([reason, group]) => {
       const labels = group.map(({ record }) => shownLabel(record) || record.id).sort(collator.compare);
-      const more = labels.length > SHOWN_LABELS ? ', …' : '';
-      return `${groups.length > 1 ? `${count(group.length)}: ` : ''}${reason} (${labels.slice(0, SHOWN_LABELS).join(', ')}${more})`;
+      return `${groups.length > 1 ? `${count(group.length)}: ` : ''}${reason} (${firstNames(labels, SHOWN_LABELS)})`;
     });
     const total = groups.reduce((sum, [, group]) => sum + group.length, 0);
     const hidden = groups.slice(SHOWN_REASONS).reduce((sum, [, group]) => sum + group.length, 0);
