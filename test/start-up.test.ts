@@ -56,6 +56,7 @@ const ALLOWED = new Set([
   'src/cli/terminal/styles.ts',
   // Repeats the options of the operator in suggested commands.
   'src/encoding/shell-word.ts',
+  'src/encoding/wording.ts',
   'src/errors/brand.ts',
   'src/errors/codes.ts',
   'src/errors/interruption.ts',

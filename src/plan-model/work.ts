@@ -6,7 +6,7 @@ import type { Fact } from '../device/action-spec.ts';
 import { factLines } from './facts.ts';
 import type { PlanHead, PlanStepLine } from './model.ts';
 
-/** package: keys are wrapped into files. other: no step establishes anything about the items. */
+/** What a run does with its items. With `package`, it wraps keys into files. With `other`, it proves nothing. */
 export type WorkKind = NonNullable<PlanStepLine['work']> | 'move' | 'package' | 'other';
 
 export interface Work {

@@ -34,6 +34,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   {
     name: 'the retirement compares the copy with the record of the move, and not with the old key',
     replacements: [
+      [OLD_KEY, 'import { needsChallenge,', 'import { hasMaterial, needsChallenge,'],
       atStartOf(
         OLD_KEY,
         'async compare(holder, candidate)',
@@ -77,7 +78,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a file that was written with the old key after its commit counts as safe',
     replacements: [
-      ['ledger/gate/listed-data.js', 'await whyChangedUnreadable(path, record, { devices, manifest })', 'null'],
+      ['adapters/files/changed-file.js', 'await whyChangedUnreadable(path, record, { devices, manifest })', 'null'],
     ],
     sequence: { theme: 'data', victim: 'fixed-aes', start: 3, steps: ['write order old', STEP_1, ...STEPS_2_AND_3] },
     violation: UNREADABLE_FILE,
@@ -109,7 +110,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     name: 'a receipt is signed for another HMAC key with the same name',
     replacements: [
       [
-        'adapters/pkcs11/actions/compare-sealed.js',
+        'adapters/pkcs11/jobs/backups/compare-sealed.js',
         'sameFingerprint(fingerprint, sealed.recorded) && fingerprint',
         'sealed.recorded',
       ],

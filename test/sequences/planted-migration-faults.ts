@@ -10,9 +10,9 @@ const RETIRE = ['retire 1', 'retire 2', 'wait', 'retire 3'];
 const NO_MANIFEST = atStartOf(LEDGER, 'manifestsOf(serial)', 'return [];');
 const NO_NEW_NAMES = atStartOf('plan/new-names.js', 'async function withNewKeys(files, context)', 'return files;');
 const NO_MOVED_MANIFEST: Replacement = [
-  'ledger/run-facts.js',
-  'project && movedManifest(record.plan, project)',
-  'null',
+  'session/read-ledger.js',
+  'job?.movedManifest(record.plan, job.projectOf(home, ledger.migrations, job.files))',
+  'undefined',
 ];
 
 /** These faults have destroyed a key that was still needed. */

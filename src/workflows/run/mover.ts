@@ -220,7 +220,7 @@ export class Mover {
  */
 const MAX_WAITING = 100;
 
-/** After so many bad keys in a row, a machine that helps with a run takes no others. */
+/** A machine that helps with a run stops taking keys after this many have failed in a row. */
 const MAX_BAD = 3;
 const SICK_HINT = 'Check the devices of this machine. The other machines go on with the run.';
 
