@@ -2,11 +2,20 @@
  * The abilities that only some devices have. Their methods stand directly on the device, because a device in another
  * process is called by their names.
  */
+
+import type { Fingerprint } from '../keys/fingerprint.ts';
 import type { KeyRef } from '../keys/key-record.ts';
+import type { SentKey, TrialRequest, Tried } from '../keys/trial.ts';
 import type { CreationRecord, CryptRequest, CryptResult, FillRequest, OtherObject } from './adapter.ts';
 import type { Surroundings } from './twin.ts';
 
-export type Abilities = ShowsContents & FindsRemains & CachesKeys & EncryptsData & CarriesKeys & ServesLaboratory;
+export type Abilities = ShowsContents &
+  FindsRemains &
+  CachesKeys &
+  EncryptsData &
+  CarriesKeys &
+  TriesRoutes &
+  ServesLaboratory;
 
 /** Helps `check` to see everything that would be lost with the device. */
 interface ShowsContents {
@@ -58,6 +67,23 @@ export interface CarriesKeys {
 }
 
 export const carriesKeys = (device: Partial<CarriesKeys>): device is CarriesKeys => device.folder !== undefined;
+
+/**
+ * The device takes part in the trials of src/plan/trials.ts. These methods create only session objects, and never use
+ * a real key. They reject only if the device is lost.
+ */
+export interface TriesRoutes {
+  /** Returns the public key (SPKI) of a throw-away pair under which this device receives keys. */
+  trialPair(bits: number): Promise<Tried<Uint8Array>>;
+  /** Generates a throw-away key, and wraps it for the device that has the pair. */
+  sendTrialKey(request: TrialRequest, publicKey: Uint8Array): Promise<Tried<SentKey>>;
+  /** Returns the fingerprint of the copy of a secret. Without `sent`, the device gets a test key from keyferry. */
+  receiveTrialKey(request: TrialRequest, sent?: SentKey): Promise<Tried<Fingerprint | null>>;
+  /** Destroys all objects of the trials. */
+  endTrials(): Promise<void>;
+}
+
+export const triesRoutes = (device: Partial<TriesRoutes>): device is TriesRoutes => device.trialPair !== undefined;
 
 /** No migration needs these methods. */
 interface ServesLaboratory {

@@ -142,6 +142,8 @@ export interface Capabilities {
   /** keyferry's names of the wrapping mechanisms that both the device and keyferry support. */
   readonly wrap: readonly string[];
   readonly unwrap: readonly string[];
+  /** The fallbacks of src/keys/wrap-mechanism.ts whose parts the device lists. Only a trial shows which ones work. */
+  readonly fallbacks?: Readonly<Record<'wrap' | 'unwrap', readonly string[]>>;
   readonly generate: readonly KeyType[];
   readonly fingerprints: readonly FingerprintMethod[];
   /** For each algorithm of `crypt`: how many bytes of data the device can encrypt, or null if there is no limit. */
@@ -196,16 +198,22 @@ export interface Finding {
   readonly weakness?: string | undefined;
   /** For `block`: another object is in the way, so the call may work with another name. */
   readonly isNameTaken?: true;
-  /** For `block`. lost-certificates: the target cannot store the certificates, so the key could move without them. */
-  readonly cause?: 'lost-certificates';
-  /** For `block`: the reason without its advice to use another mechanism, which the plan may have tried already. */
+  /**
+   * For `block`. lost-certificates: the target cannot store the certificates, so the key could move without them.
+   * weak-mechanism: the key could move if the operator allowed this mechanism.
+   */
+  readonly cause?: 'lost-certificates' | 'weak-mechanism';
+  /**
+   * Set if the mechanism is the cause of a `block`: the reason without its advice to use another mechanism, which the
+   * plan may have tried already.
+   */
   readonly fact?: string;
 }
 
 /** Blocks a call because of its mechanism. `advice` names another mechanism. */
-export const blockMechanism = (fact: string, advice: string): Finding => ({
+export const blockMechanism = (fact: string, advice?: string): Finding => ({
   level: 'block',
-  reason: `${fact}; ${advice}`,
+  reason: advice === undefined ? fact : `${fact}; ${advice}`,
   fact,
 });
 

@@ -268,6 +268,10 @@ export interface KeyRef {
   readonly salt?: string;
   /** The name that a list of keys gives to the copy or successor of this key. */
   readonly newName?: NewName;
+  /** The fallback of wrap-mechanism.ts that the plan has chosen for this key. Devices use a fallback for no other key. */
+  readonly fallback?: string;
+  /** Only in previews: the plan sends a throw-away key of this kind, so the device need not guess what it can wrap. */
+  readonly isTried?: true;
 }
 
 /** A part that is absent stays as it is on the source. */
@@ -311,3 +315,13 @@ export const canReadData = (keyClass: KeyClass, uses: readonly Usage[]): boolean
 
 /** True if both check values are known, and differ. */
 export const isOtherKcv = (a: string | null, b: string | null): boolean => a !== null && b !== null && a !== b;
+
+/** Returns the values of the argument `attributes` under the names that adapters use. */
+export function keyAttributes(values: Readonly<Record<string, boolean | undefined>> = {}): KeyAttributes {
+  const known: { [name in AttributeName]?: boolean } = {};
+  for (const [kebab, value] of Object.entries(values)) {
+    const name = attributeFromKebab(kebab);
+    if (name !== undefined) known[name] = value;
+  }
+  return known;
+}

@@ -2,6 +2,7 @@
  * The wrapping mechanisms that playbooks can name. Adapters map them to the numbers and parameters of their device. Two
  * devices may use a different hash or padding for the same mechanism number, so a canary key tests each route first.
  */
+import type { KeyRecord } from './key-record.ts';
 
 export interface WrapMechanism {
   readonly name: string;
@@ -73,9 +74,54 @@ export const WRAP_MECHANISMS = {
 
 export type WrapMechanismName = keyof typeof WRAP_MECHANISMS;
 
+export const mechanismNamed = (name: string): WrapMechanism | undefined =>
+  Object.hasOwn(WRAP_MECHANISMS, name) ? WRAP_MECHANISMS[name as WrapMechanismName] : undefined;
+
 const HASH_BYTES = { sha1: 20, sha256: 32, sha384: 48, sha512: 64 } as const;
 
 /** The longest payload in bytes that RSA-OAEP can encrypt: modulus − 2·hash − 2 (RFC 8017 §7.1.1). */
 export function oaepCapacity(modulusBits: number, hash: keyof typeof HASH_BYTES): number {
   return Math.ceil(modulusBits / 8) - 2 * HASH_BYTES[hash] - 2;
+}
+
+/** The parts of a mechanism that need the operator's consent in the input `allow_weak`, each with its cost. */
+export const WEAK_PARTS = {
+  'aes-cbc-pad': 'AES-CBC-PAD has no integrity check, so only the comparison shows a changed key',
+  'rsa-pkcs1': 'RSA PKCS#1 v1.5 is open to padding oracles while the wrapping pair exists',
+} as const;
+export type WeakPart = keyof typeof WEAK_PARTS;
+
+/**
+ * A mechanism for two PKCS#11 devices that have no better one in common. Only `mechanism: auto` chooses it, and no file
+ * can name it. With a `tail`, the `head` wraps an ephemeral AES-256 key, and the tail wraps the key under that one.
+ */
+export interface Fallback {
+  readonly head: 'rsa-oaep-sha256' | 'rsa-oaep-sha1' | 'rsa-pkcs1';
+  readonly tail?: 'aes-kwp' | 'aes-kw' | 'aes-cbc-pad';
+}
+
+/** Best first. */
+export const FALLBACKS: ReadonlyMap<string, Fallback> = new Map<string, Fallback>([
+  ['rsa-aes-kw-sha256', { head: 'rsa-oaep-sha256', tail: 'aes-kw' }],
+  ['rsa-aes-kw-sha1', { head: 'rsa-oaep-sha1', tail: 'aes-kw' }],
+  ['rsa-aes-cbc-pad-sha256', { head: 'rsa-oaep-sha256', tail: 'aes-cbc-pad' }],
+  ['rsa-aes-cbc-pad-sha1', { head: 'rsa-oaep-sha1', tail: 'aes-cbc-pad' }],
+  ['rsa-pkcs1', { head: 'rsa-pkcs1' }],
+  ['rsa-pkcs1-aes-kwp', { head: 'rsa-pkcs1', tail: 'aes-kwp' }],
+  ['rsa-pkcs1-aes-kw', { head: 'rsa-pkcs1', tail: 'aes-kw' }],
+  ['rsa-pkcs1-aes-cbc-pad', { head: 'rsa-pkcs1', tail: 'aes-cbc-pad' }],
+]);
+
+export function weakPartsOf(mechanism: string | undefined): readonly WeakPart[] {
+  const { head, tail } = FALLBACKS.get(mechanism ?? '') ?? {};
+  return (Object.keys(WEAK_PARTS) as WeakPart[]).filter((part) => part === head || part === tail);
+}
+
+/**
+ * False for keys that the fallback might refuse or change because of their length, which one trial cannot rule out.
+ * PKCS#8 has no fixed length, so it needs a tail that pads. Some devices pad a secret with zero bytes under AES.
+ */
+export function carries({ tail }: Fallback, { class: keyClass, bits }: Pick<KeyRecord, 'class' | 'bits'>): boolean {
+  if (keyClass !== 'secret') return tail === 'aes-kwp' || tail === 'aes-cbc-pad';
+  return tail === undefined || (bits >= 128 && bits % 64 === 0);
 }

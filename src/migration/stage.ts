@@ -219,6 +219,7 @@ export function stageDocument({ name, note }: Stage, { head, items }: Plan): Sta
     summary: head.summary,
     renamed: items.filter(({ action, source }) => action === 'move' && source.kind === 'key' && source.newName).length,
     mechanisms: head.mechanisms ?? {},
+    trials: head.trials ?? [],
     differences: differenceSentences(head.differences),
     notes: note === undefined ? notes.sentences : [note, ...notes.sentences],
     leftBehind: head.warnings.flatMap((warning) => leftBehindIn(warning) ?? []),

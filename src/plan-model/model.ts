@@ -7,6 +7,7 @@ import type { FileRow } from '../device/built-in/files-adapter.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
+import { type Trial, trialSentences } from '../keys/trial.ts';
 import type { CanaryKind } from '../playbook/canary-kinds.ts';
 import type { Json, PlaybookFile } from '../playbook/model.ts';
 import type { Listing } from './key-list.ts';
@@ -170,6 +171,8 @@ export interface PlanHead {
   readonly canaryMechanisms?: Readonly<Record<string, string>>;
   /** Only with `mechanism: auto`: how many keys move with each mechanism. */
   readonly mechanisms?: Readonly<Record<string, number>>;
+  /** The results of the throw-away keys that the plan has sent. The digest does not cover them. */
+  readonly trials?: readonly Trial[];
   readonly afterEach?: readonly PlanStepLine[];
   readonly exposesPlaintext: boolean;
   readonly estimateSeconds: number;
@@ -205,6 +208,8 @@ export interface PlanHead {
    * migration. Absent in runs of earlier releases.
    */
   readonly typedInputs?: readonly string[];
+  /** Only in a journal: true if the run leaves out what is blocked, and so also a kind of key whose canary fails. */
+  readonly skipsBlocked?: true;
   /** Only in a journal: the names of the migrations that the gate has read when the run started. */
   readonly gatedBy?: readonly string[];
   /** Only in a journal: the absolute path of the state directory at the start. Absent in runs of earlier releases. */
@@ -243,12 +248,12 @@ export function summaryOf(items: readonly PlanItem[]): PlanSummary {
   return { total: items.length, ...counts };
 }
 
-/** Says which mechanisms the plan has chosen. Empty if the playbook names its mechanisms itself. */
-export function mechanismSentences({ mechanisms = {} }: PlanHead): readonly string[] {
+/** Says which mechanisms the plan has chosen with `mechanism: auto`, and what its trials have shown. */
+export function mechanismSentences({ mechanisms = {}, trials = [] }: PlanHead): readonly string[] {
   const parts = Object.entries(mechanisms).map(
     ([name, count]) => `${name} for ${count.toLocaleString('en-US')} ${count === 1 ? 'key' : 'keys'}`,
   );
-  return parts.length === 0 ? [] : [`Wrapping: ${parts.join(', ')}.`];
+  return [...(parts.length === 0 ? [] : [`Wrapping: ${parts.join(', ')}.`]), ...trialSentences(trials)];
 }
 
 /** Returns the name of the migration whose command has made the plan. */

@@ -1,62 +1,180 @@
 /**
- * Resolves `mechanism: auto`: each key gets the first candidate that no preview blocks. That is not always the
- * strongest one, because services refuse some mechanisms for some keys, and devices pad secrets under AES.
+ * Resolves `mechanism: auto`: each key gets the first rung of a ladder that no preview and no trial blocks. That is not
+ * always the strongest one, because services refuse some mechanisms for some keys, and devices pad secrets under AES.
+ * Between two PKCS#11 devices, the ladder ends with the fallbacks of src/keys/wrap-mechanism.ts.
  */
 
-import type { BoundDevice, Finding } from '../device/adapter.ts';
+import { blockMechanism, type Finding } from '../device/adapter.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
+import type { Trial } from '../keys/trial.ts';
+import { carries, FALLBACKS, WEAK_PARTS, weakPartsOf } from '../keys/wrap-mechanism.ts';
 import type { PlanHead, PlanItem } from '../plan-model/model.ts';
 import { choosesMechanisms, isAuto } from '../playbook/auto-mechanism.ts';
 import { type CanaryKind, canaryKindOf, canaryName, ownCanaryName } from '../playbook/canary-kinds.ts';
-import type { Playbook, Scope } from '../playbook/model.ts';
-import type { Route } from './routes.ts';
+import type { Scope } from '../playbook/model.ts';
+import { namedSteps } from './preview-arguments.ts';
+import { isDeletedAgain, type Route } from './routes.ts';
+import { hasTrials, type Trying } from './trials.ts';
+import { wrappingPair } from './wrapping-length.ts';
 
 const OAEP = ['rsa-oaep-sha256', 'rsa-oaep-sha1'];
 const RSA_AES = ['rsa-aes-kwp-sha256', 'rsa-aes-kwp-sha1'];
-
-interface Choosing {
-  readonly playbook: Playbook;
-  readonly routes: readonly Route[];
-  readonly devices: ReadonlyMap<string, BoundDevice>;
-  readonly planScope: Scope;
-}
 
 /** RSA-OAEP keeps the exact length of a secret. Most private keys are too long for it. */
 const orderFor = (keyClass: KeyRecord['class']): readonly string[] =>
   keyClass === 'secret' ? [...OAEP, ...RSA_AES] : [...RSA_AES, ...OAEP];
 
 /** The devices that wrap and unwrap with `auto`, each with the mechanisms that it has. */
-const abilities = ({ routes, devices }: Choosing) =>
+const abilities = ({ routes, devices }: Trying) =>
   routes
     .filter(({ mechanism }) => isAuto(mechanism))
     .flatMap((route) =>
       (['wrap', 'unwrap'] as const).flatMap((verb) => {
         const bound = devices.get(route[verb]?.target ?? '');
-        return bound === undefined
-          ? []
-          : [{ name: bound.settings.name, verb, has: bound.description.capabilities[verb] }];
+        if (bound === undefined) return [];
+        const { [verb]: has, fallbacks } = bound.description.capabilities;
+        return [{ name: bound.settings.name, verb, has, fallbacks: fallbacks?.[verb] ?? [] }];
       }),
     );
 
-/** Returns the mechanisms that both devices have, in the order in which the plan tries them. */
-export function candidatesFor(keyClass: KeyRecord['class'], context: Choosing): readonly string[] {
-  const all = abilities(context);
-  return orderFor(keyClass).filter((name) => all.every(({ has }) => has.includes(name)));
+type LadderKey = Pick<KeyRecord, 'class' | 'bits'>;
+
+/** The mechanisms that both devices of a plan have. */
+export class Ladder {
+  readonly #abilities: ReturnType<typeof abilities>;
+  readonly #hasTrials: boolean;
+
+  constructor(context: Trying) {
+    this.#abilities = abilities(context);
+    this.#hasTrials = context.routes.every((route) => !isAuto(route.mechanism) || hasTrials(route, context));
+  }
+
+  /** Returns the mechanisms for the key, in the order in which the plan tries them. */
+  rungs(key: LadderKey): readonly string[] {
+    const all = this.#abilities;
+    const fallbacks = [...FALLBACKS].filter(
+      ([name, parts]) => this.#hasTrials && carries(parts, key) && all.every((each) => each.fallbacks.includes(name)),
+    );
+    const usual = orderFor(key.class).filter((name) => all.every(({ has }) => has.includes(name)));
+    return [...usual, ...fallbacks.map(([name]) => name)];
+  }
+
+  begin(key: LadderKey): Climb {
+    const rungs = this.rungs(key);
+    const refusals = new Map<string, readonly Finding[]>();
+    const current = (): string => rungs[refusals.size] ?? 'rsa-oaep-sha256';
+    return {
+      get mechanism() {
+        return current();
+      },
+      stepDown: (blocks) => {
+        if (rungs.length > 0) refusals.set(current(), blocks);
+        // Between two PKCS#11 devices, every block that depends on the mechanism says so.
+        return refusals.size < rungs.length && (!this.#hasTrials || blocks.some(isOfMechanism));
+      },
+      reasons: () => this.#reasons(key, refusals),
+    };
+  }
+
+  #reasons(key: LadderKey, refusals: ReadonlyMap<string, readonly Finding[]>): readonly string[] {
+    const usual = new Map([...refusals].filter(([name]) => !FALLBACKS.has(name)));
+    if (!this.#hasTrials || refusals.size === 0)
+      return usual.size === 0 ? [this.#noCommonMechanism()] : refusalsInWords(usual);
+    const last = [...refusals.values()].at(-1) ?? [];
+    const others = last.filter((finding) => !isOfMechanism(finding)).map(({ reason }) => reason);
+    if (!last.some(isOfMechanism)) return others;
+    const offer = [...refusals.values()].flat().find(({ cause }) => cause === 'weak-mechanism');
+    const gap = this.#missingRoute(key);
+    if (offer !== undefined) return [...others, gap ?? 'no better mechanism works for this key', offer.reason];
+    return gap === null
+      ? refusalsInWords(usual)
+      : [...others, `${gap}, and no other mechanism works between the two devices`];
+  }
+
+  /** Says which device lacks the best route for the key. Returns null if both have it. */
+  #missingRoute({ class: keyClass }: LadderKey): string | null {
+    const [title, names] = keyClass === 'secret' ? ['RSA-OAEP', OAEP] : ['the RSA-AES key wrap', RSA_AES];
+    if (names.some((name) => this.#abilities.every(({ has }) => has.includes(name)))) return null;
+    const lacking = this.#abilities.filter(({ has }) => !names.some((name) => has.includes(name)));
+    const parts = keyClass === 'secret' ? '' : ', which needs RSA-OAEP and aes-kwp';
+    const why =
+      lacking.length === 0
+        ? `${this.#abilities.map(({ name }) => name).join(' and ')} have no hash in common for it`
+        : `${lacking.map(({ name, verb }) => `${name} cannot ${verb}`).join(' and ')} with it`;
+    return `the best route for this key is ${title}${parts}, but ${why}`;
+  }
+
+  #noCommonMechanism(): string {
+    const parts = this.#abilities.map(({ name, verb, has }) => {
+      const usable = orderFor('secret').filter((each) => has.includes(each));
+      return `${name} can ${verb} with ${usable.join(', ') || 'none'}`;
+    });
+    return `the devices have no RSA mechanism in common: ${[...new Set(parts)].join(', and ')}`;
+  }
 }
 
-export function noCommonMechanism(context: Choosing): string {
-  const parts = abilities(context).map(({ name, verb, has }) => {
-    const usable = orderFor('secret').filter((each) => has.includes(each));
-    return `${name} can ${verb} with ${usable.join(', ') || 'none'}`;
-  });
-  return `the devices have no RSA mechanism in common: ${[...new Set(parts)].join(', and ')}`;
+/** The way of one key down the ladder. */
+export interface Climb {
+  /** The mechanism to preview next. */
+  readonly mechanism: string;
+  /** Takes note of what blocks this mechanism. Returns false if no other one can help. */
+  stepDown(blocks: readonly Finding[]): boolean;
+  /** Says why the key is blocked, after the last step down. */
+  reasons(): readonly string[];
+}
+
+const isOfMechanism = ({ fact }: Finding): boolean => fact !== undefined;
+
+/** Blocks a key whose trial was refused. A weak mechanism also needs consent, and gets a note with its cost. */
+export function trialFinding(trial: Trial, scope: Scope, context: Trying): Finding | null {
+  if (trial.result === 'refused') return blockMechanism(trial.reason);
+  const parts = weakPartsOf(trial.mechanism);
+  if (parts.length === 0) return null;
+  const cost = parts.map((part) => WEAK_PARTS[part]).join(', and ');
+  const allowed = String(scope.inputs[CONSENT] ?? '')
+    .split(',')
+    .map((name) => name.trim());
+  const isFit = isFitForWeak(scope, context);
+  if (isFit && parts.every((part) => allowed.includes(part)))
+    return { level: 'note', reason: `moves under ${trial.mechanism}, as ${CONSENT} allows: ${cost}` };
+  const works = trial.result === 'works' ? 'works' : `may work (${trial.reason})`;
+  const way = `${isFit ? 'set' : 'use to-hsm with'} the input ${CONSENT}=${parts.join(',')}`;
+  return {
+    ...blockMechanism(`${trial.mechanism} ${works}, but ${cost}; to accept that, ${way}`),
+    cause: 'weak-mechanism',
+  };
+}
+
+const CONSENT = 'allow_weak';
+
+/**
+ * A weak mechanism needs a pair that exists for one run, and a strong comparison. Its result must go only to the step
+ * that unwraps it, so that no file keeps it.
+ */
+function isFitForWeak(scope: Scope, { playbook, routes }: Trying): boolean {
+  const { each, afterEach, inputs, verify } = playbook;
+  const isCompared = verify !== 'weak' && each.some((step) => step.spec.role?.kind === 'compare' && step.when === null);
+  const isShortLived = (route: Route): boolean => {
+    const pair = wrappingPair(route, playbook, scope);
+    const readers = [...each, ...afterEach].filter((step) => namedSteps(step).includes(route.wrap?.id ?? ''));
+    return (
+      pair !== null &&
+      isDeletedAgain(pair.generator, playbook.finally) &&
+      readers.every((step) => step === route.unwrap)
+    );
+  };
+  return (
+    Object.hasOwn(inputs, CONSENT) &&
+    isCompared &&
+    routes.filter(({ mechanism }) => isAuto(mechanism)).every(isShortLived)
+  );
 }
 
 /**
  * Joins the reasons for which each candidate was blocked. A reason that holds for all of them does not depend on the
  * mechanism. The others stand with their candidates, without the advice to use a mechanism that has failed too.
  */
-export function refusalsInWords(refusals: ReadonlyMap<string, readonly Finding[]>): string[] {
+function refusalsInWords(refusals: ReadonlyMap<string, readonly Finding[]>): string[] {
   const lists = [...refusals.values()];
   const withoutAdvice = ({ fact, reason }: Finding): string => fact ?? reason;
   const isCommon = ({ reason }: Finding): boolean => lists.every((list) => list.some((each) => each.reason === reason));
@@ -77,7 +195,7 @@ export function refusalsInWords(refusals: ReadonlyMap<string, readonly Finding[]
 export function chosenMechanisms(
   items: readonly PlanItem[],
   others: readonly CanaryKind[],
-  context: Choosing,
+  context: Trying,
 ): Pick<PlanHead, 'mechanisms' | 'canaryMechanisms'> {
   const { playbook, planScope } = context;
   if (!choosesMechanisms(playbook)) return {};
@@ -92,7 +210,7 @@ export function chosenMechanisms(
     if (kind !== null && sent.includes(canaryName(kind))) canaryMechanisms[canaryName(kind)] ??= source.mechanism;
   }
   // If no canary is like the real keys, the playbook's own one still tests the devices.
-  const [first] = candidatesFor('secret', context);
+  const first = new Ladder(context).rungs({ class: 'secret', bits: 256 }).find((name) => !FALLBACKS.has(name));
   if (own !== null && first !== undefined && Object.keys(canaryMechanisms).length === 0) canaryMechanisms[own] = first;
   return { mechanisms, canaryMechanisms };
 }

@@ -5,8 +5,9 @@
  * 2. The devices say what each step would do. The first finding that decides an item counts. But for blocked items, all
  *    reasons are collected, so that the operator can fix them together. If the target already has a key, it counts as a
  *    duplicate only if no step is missing. Otherwise it moves, and the run finishes it.
- * 3. A second copy of a source key is a duplicate of the first one.
- * 4. A key is blocked if an earlier key of the plan takes its name or the last free place on the target. The same goes
+ * 3. A key that would move is blocked if a throw-away key of its kind does not arrive (trials.ts).
+ * 4. A second copy of a source key is a duplicate of the first one.
+ * 5. A key is blocked if an earlier key of the plan takes its name or the last free place on the target. The same goes
  *    for its id if ids are unique there. Otherwise the key gets a note.
  */
 
@@ -16,19 +17,21 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
 import { isKeyRef, type KeyRecord } from '../keys/key-record.ts';
+import { isTooLongToTry } from '../keys/trial.ts';
 import { rollbacksOf, switchingRuns } from '../ledger/way-back.ts';
 import { groupBy } from '../lists-by-key.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { SamePaths } from '../storage/same-path.ts';
-import { candidatesFor, noCommonMechanism, refusalsInWords } from './choose-mechanism.ts';
+import { type Climb, Ladder, trialFinding } from './choose-mechanism.ts';
 import { gateFindings, noteRefutation, withNamesakeJudged } from './gate-findings.ts';
 import { mayRun, previewArguments } from './preview-arguments.ts';
 import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './routes.ts';
 import { adoptOutputs, compareLocators, itemScope, keyScope } from './sources.ts';
 import { type PreviewContext, previewCalls } from './step-preview.ts';
 import { arrivalNames, clashText, type Places, placesOf, takePlaces } from './target-room.ts';
+import { hasTrials } from './trials.ts';
 import { lengthProblem } from './wrapping-length.ts';
 
 /** An item whose action is not decided yet. */
@@ -187,24 +190,18 @@ async function previewGroup<Item extends Candidate>(
   context: PreviewContext,
 ): Promise<readonly Decision<Item>[]> {
   const drafts = new Map<Item, Draft>();
-  const refusals = new Map<Item, Map<string, readonly Finding[]>>();
-  const byClass = { secret: candidatesFor('secret', context), other: candidatesFor('private', context) };
-  /** Returns the mechanisms to try for `auto`, or null if there is nothing to choose. */
-  const choices = ({ source, problem }: Item): readonly string[] | null => {
+  const ladder = choosesMechanisms(context.playbook) ? new Ladder(context) : null;
+  const climbs = new Map<Item, Climb>();
+  for (const candidate of call.flat()) {
+    const { source, problem } = candidate;
     const isOpen = source.kind === 'key' && source.mechanism === undefined && problem === undefined;
-    return isOpen && choosesMechanisms(context.playbook)
-      ? byClass[source.record.class === 'secret' ? 'secret' : 'other']
-      : null;
-  };
+    if (isOpen && ladder !== null) climbs.set(candidate, ladder.begin(source.record));
+  }
+  const isTried = context.trials !== undefined && context.routes.some((route) => hasTrials(route, context));
   let open = call.flatMap((group) => group.map((candidate) => ({ candidate, twins: group.length })));
-  for (let round = 0; open.length > 0; round += 1) {
+  while (open.length > 0) {
     const asked = open.flatMap(({ candidate, twins }) => {
-      const mechanisms = choices(candidate);
-      const draft = draftOf(
-        candidate,
-        context,
-        mechanisms === null ? undefined : (mechanisms[round] ?? 'rsa-oaep-sha256'),
-      );
+      const draft = draftOf(candidate, context, climbs.get(candidate)?.mechanism, isTried);
       drafts.set(candidate, draft);
       if (twins > 1) draft.notes.push(`${twins} keys of this plan have its material`);
       if (candidate.problem !== undefined) block(draft, candidate.problem);
@@ -216,16 +213,10 @@ async function previewGroup<Item extends Candidate>(
     const skipped = asked.filter(({ action }) => action === 'skip');
     await inParallel(skipped, keysAtOnce(context.devices.values()), (draft) => noteRefutation(draft, context));
     open = open.filter(({ candidate }) => {
-      const [mechanisms, draft] = [choices(candidate), drafts.get(candidate)];
-      if (mechanisms === null || draft?.action !== 'block') return false;
-      const tried = (refusals.get(candidate) ?? new Map()).set(mechanisms[round], draft.blocks);
-      refusals.set(candidate, tried);
-      if (round + 1 < mechanisms.length) return true;
-      draft.reasons.splice(
-        0,
-        Infinity,
-        ...(mechanisms.length === 0 ? [noCommonMechanism(context)] : refusalsInWords(tried)),
-      );
+      const [climb, draft] = [climbs.get(candidate), drafts.get(candidate)];
+      if (climb === undefined || draft?.action !== 'block') return false;
+      if (climb.stepDown(draft.blocks)) return true;
+      draft.reasons.splice(0, Infinity, ...climb.reasons());
       return false;
     });
   }
@@ -249,10 +240,20 @@ function addWayBack({ record, scope, reasons }: Draft, { gate, playbook }: Previ
 const isMoving = (playbook: Playbook): boolean =>
   playbook.each.some((step) => step.spec.role?.kind !== 'replace' && makesCopy(step, playbook));
 
-function draftOf({ source }: Candidate, context: PreviewContext, mechanism: string | undefined): Draft {
+function draftOf(
+  { source }: Candidate,
+  context: PreviewContext,
+  mechanism: string | undefined,
+  isTried: boolean,
+): Draft {
   const [{ inputs }, { over }] = [context.planScope, context.playbook];
   if (source.kind === 'file') return newDraft({ inputs, steps: {}, item: itemScope(source) }, null);
-  const key = keyScope(source.record, over?.kind === 'keys' ? over.from : '', { mechanism, ...source });
+  const key = keyScope(
+    source.record,
+    over?.kind === 'keys' ? over.from : '',
+    { mechanism, ...source },
+    isTried && !isTooLongToTry(source.record),
+  );
   return newDraft({ inputs, steps: {}, key }, source.record);
 }
 
@@ -299,6 +300,7 @@ async function previewItems(drafts: readonly Draft[], context: PreviewContext): 
       for (const problem of problems) block(draft, problem);
     });
   }
+  await tryRoutes(drafts, context);
   for (const step of context.playbook.afterEach) {
     const moving = drafts.filter((draft) => draft.action === 'move');
     await previewStep(step, moving, context, (draft, findings) => {
@@ -314,6 +316,21 @@ async function previewItems(drafts: readonly Draft[], context: PreviewContext): 
       if (isLeft) addOnce(reasons, 'its file still holds the key in plaintext');
     }
   }
+}
+
+/** Only a key that would still move, and that the target lacks, is worth a trial. Trials of all kinds run side by side. */
+async function tryRoutes(drafts: readonly Draft[], context: PreviewContext): Promise<void> {
+  const { trials, devices } = context;
+  if (trials === undefined) return;
+  await inParallel(drafts, keysAtOnce(devices.values()), async (draft) => {
+    const { action, there, record, scope } = draft;
+    if (action !== 'move' || there !== null || record === null) return;
+    for (const trial of await trials.ofKey(record, scope, context)) {
+      const finding = trialFinding(trial, scope, context);
+      if (finding?.level === 'block') block(draft, finding);
+      else if (finding !== null) addOnce(draft.notes, finding.reason);
+    }
+  });
 }
 
 /** `steps` are all steps of `each`, or only those after a step whose result exists already. */

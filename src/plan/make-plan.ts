@@ -1,4 +1,4 @@
-/** Makes a plan: what a run would do with every key, and why. The planner reads devices but never changes them. */
+/** Makes a plan: what a run would do with every key, and why. The planner leaves every device as it is. */
 
 import { randomBytes } from 'node:crypto';
 import type { Fact } from '../device/action-spec.ts';
@@ -25,6 +25,7 @@ import { mayRun, templateReferences } from './preview-arguments.ts';
 import { deletesOnlyTemporaryObjects, deletesSource, effectivePlaybook, routesOf } from './routes.ts';
 import { previewContext } from './step-preview.ts';
 import { switchedOffWarnings } from './switched-off-keys.ts';
+import { type TrialMemory, Trials } from './trials.ts';
 
 export interface MakePlanOptions {
   readonly playbook: Playbook;
@@ -49,6 +50,8 @@ export interface MakePlanOptions {
   readonly openFolders?: OpenFolders;
   /** Looks at devices that the playbook does not name. Default: nothing. */
   readonly lookAround?: () => Promise<PlanFindings>;
+  /** The results of the trials that earlier plans of the same command have made. */
+  readonly trials?: TrialMemory | undefined;
   readonly now?: () => Date;
   /** Default: 16 random bytes. */
   readonly salt?: Uint8Array;
@@ -67,7 +70,9 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const salt = options.salt ?? saltOf(devices) ?? randomBytes(16);
   const { ledger = new Ledger(), override, keyList, migration } = options;
   const gateWarnings = new Set<string>();
+  const trials = new Trials(options.trials);
   const context = previewContext({
+    trials,
     playbook,
     devices,
     salt: options.fingerprint ? salt : null,
@@ -93,7 +98,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     present,
     leftOutByDefault = 0,
     blocks = [],
-  } = await planItems(context, options.onProgress, keyList);
+  } = await planItems(context, options.onProgress, keyList).finally(() => trials.end());
   if (present !== undefined) options.onInventory?.(present);
   const having = (gate: PlanItem['gate']): number =>
     items.filter((item) => item.gate === gate && item.action === 'move').length;
@@ -121,6 +126,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     canary: effective.canary === null ? null : stepLine(effective.canary, devices, playbook),
     ...(canaries.length === 0 ? {} : { moreCanaries: canaries }),
     ...chosenMechanisms(items, canaries, context),
+    ...(trials.results.length === 0 ? {} : { trials: trials.results }),
     each,
     afterEach: lines(playbook.afterEach),
     finally: lines(effective.finally),

@@ -5,6 +5,7 @@
 import { arrivalOf } from '../device/action-spec.ts';
 import { type BoundDevice, blockMechanism, type Capabilities, type Finding } from '../device/adapter.ts';
 import { FINGERPRINT_METHODS, type FingerprintMethod } from '../keys/fingerprint.ts';
+import { isAuto } from '../playbook/auto-mechanism.ts';
 import type { Playbook, Scope, Step, Template } from '../playbook/model.ts';
 import {
   isExpressionKnown,
@@ -61,6 +62,12 @@ export function routesOf(playbook: Playbook): readonly Route[] {
   return routes;
 }
 
+/** True if the route wraps the keys of the plan, and not a key that the playbook creates for itself. */
+export function wrapsItem({ wrap }: Route): boolean {
+  const payload = wrap?.spec.role?.kind === 'wrap' ? wrap.with[wrap.spec.role.payload] : undefined;
+  return payload !== undefined && templateReferences(payload).some(({ kind }) => kind === 'key');
+}
+
 function mechanismOf(step: Pick<Step, 'with' | 'spec'>): Template | null {
   const fallback = step.spec.input.fields[MECHANISM]?.default;
   return step.with[MECHANISM] ?? (fallback === undefined ? null : { kind: 'literal', value: fallback });
@@ -110,7 +117,8 @@ export function routeProblems(route: Route, scope: Scope, devices: Devices): Fin
     if (step === null || bound === undefined || !mayRun(step, scope)) {
       return [];
     }
-    const able = bound.description.capabilities[verb];
+    const { [verb]: able, fallbacks } = bound.description.capabilities;
+    if (isAuto(route.mechanism) && fallbacks?.[verb].includes(mechanism)) return [];
     const has = able.length === 0 ? 'none' : able.join(', ');
     return able.includes(mechanism)
       ? []

@@ -16,6 +16,7 @@ import { ChallengedCopies } from './challenged-copies.ts';
 import type { Draft } from './decide-items.ts';
 import { arrivalDevices, commonFingerprints, type Route, writesReceipt } from './routes.ts';
 import { adoptOutputs } from './sources.ts';
+import type { Trials } from './trials.ts';
 
 type Findings = readonly Finding[];
 
@@ -30,6 +31,8 @@ export interface PreviewContext {
   /** Absent if the steps are previewed only to find copies that exist already. */
   readonly gate?: Gate | undefined;
   readonly challengedCopies?: ChallengedCopies;
+  /** Absent if the steps are previewed only to find copies that exist already. */
+  readonly trials?: Trials;
   /** The reason with which the operator overrides the gate. */
   readonly override?: string | undefined;
   /** The name of the migration whose stage is planned. */

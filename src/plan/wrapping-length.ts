@@ -6,7 +6,7 @@
 import { blockMechanism, type Finding } from '../device/adapter.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import { payloadSize } from '../keys/payload-size.ts';
-import { oaepCapacity, WRAP_MECHANISMS, type WrapMechanism } from '../keys/wrap-mechanism.ts';
+import { mechanismNamed, oaepCapacity } from '../keys/wrap-mechanism.ts';
 import type { Playbook, Scope, Step, Template } from '../playbook/model.ts';
 import {
   isTemplateKnown,
@@ -16,23 +16,19 @@ import {
   templateReferences,
   templateValue,
 } from './preview-arguments.ts';
-import type { Route } from './routes.ts';
-
-const MECHANISMS: Readonly<Record<string, WrapMechanism>> = WRAP_MECHANISMS;
+import { type Route, wrapsItem } from './routes.ts';
 
 /** Returns null if the key of the item fits, or if this is not known before the run. */
 export function lengthProblem(
-  { wrap, mechanism }: Route,
+  route: Route,
   { record, scope }: { readonly record: KeyRecord | null; readonly scope: Scope },
   playbook: Playbook,
 ): Finding | null {
-  if (record === null || wrap === null || mechanism === null || wrap.spec.role?.kind !== 'wrap' || !mayRun(wrap, scope))
-    return null;
-  const { payload, wrappingKey } = wrap.spec.role;
-  const isItem = templateReferences(wrap.with[payload] ?? NOTHING).some(({ kind }) => kind === 'key');
-  if (!isItem || !isTemplateKnown(mechanism, scope)) return null;
-  const { name, kind, hash = 'sha1' } = MECHANISMS[String(templateValue(mechanism, scope))] ?? { name: '', kind: null };
-  const bits = modulusBits(wrap.with[wrappingKey] ?? NOTHING, [...playbook.prepare, ...playbook.each], scope);
+  const { wrap, mechanism } = route;
+  if (record === null || wrap === null || mechanism === null || !mayRun(wrap, scope)) return null;
+  if (!wrapsItem(route) || !isTemplateKnown(mechanism, scope)) return null;
+  const { name, kind, hash = 'sha1' } = mechanismNamed(String(templateValue(mechanism, scope))) ?? {};
+  const bits = wrappingPair(route, playbook, scope)?.bits ?? null;
   const bytes = payloadSize(record)?.usual;
   if (kind !== 'rsa-oaep' || bits === null || bytes === undefined || bytes <= oaepCapacity(bits, hash)) return null;
   return blockMechanism(
@@ -41,15 +37,24 @@ export function lengthProblem(
   );
 }
 
-const NOTHING: Template = { kind: 'literal', value: null };
+interface WrappingPair {
+  readonly generator: Step;
+  readonly bits: number;
+}
 
-/** Follows the public key of a pair back to the step that generates the pair. Returns null if there is no such step. */
-function modulusBits(template: Template, steps: readonly Step[], scope: Scope): number | null {
+/** Returns null if the route does not wrap under an RSA pair that the run generates. */
+export function wrappingPair({ wrap }: Route, { prepare, each }: Playbook, scope: Scope): WrappingPair | null {
+  const key = wrap?.spec.role?.kind === 'wrap' ? wrap.with[wrap.spec.role.wrappingKey] : undefined;
+  return key === undefined ? null : pairBehind(key, [...prepare, ...each], scope);
+}
+
+/** Follows the public key of a pair back to the step that generates the pair. */
+function pairBehind(template: Template, steps: readonly Step[], scope: Scope): WrappingPair | null {
   const [id, ...others] = stepsIn(templateReferences(template));
   const step = steps.find((candidate) => candidate.id === id);
   if (step === undefined || others.length > 0) return null;
   const bits = previewArguments(step, scope)['modulus-bits'];
-  if (typeof bits === 'number') return bits;
+  if (typeof bits === 'number') return { generator: step, bits };
   const [source, ...more] = Object.values(step.with).filter((value) => stepsIn(templateReferences(value)).length > 0);
-  return source === undefined || more.length > 0 ? null : modulusBits(source, steps, scope);
+  return source === undefined || more.length > 0 ? null : pairBehind(source, steps, scope);
 }

@@ -59,6 +59,10 @@ export const oldKeyFingerprints = ({ old, copy }: Gated): Answer => byMaterials(
 export const listedFingerprints = async ({ planned, key }: Planned): Answer =>
   sameFingerprint(planned, key.locator.fingerprint) ? { isSame: true, method: planned.method } : null;
 
+/** Each device has computed the fingerprint of a throw-away key. */
+export const trialFingerprints = async (facts: Readonly<{ sent: Fingerprint; arrived: Fingerprint | null }>): Answer =>
+  byFingerprints(facts.sent, facts.arrived);
+
 /** The copy computes the fingerprint that the source has shown to this plan. */
 export const plannedFingerprint = async ({ planned, key, holder, salt }: Planned): Answer =>
   byFingerprints(planned, (await holder?.device.fingerprint({ key, salt, methods: [planned.method] })) ?? null);

@@ -7,6 +7,8 @@ import * as by from './evidence.ts';
 const EVIDENCE = {
   /** A plan finds the copy on the target already. It only predicts, so a public key stands for its private key. */
   plan: [by.listedFingerprints, by.plannedFingerprint],
+  /** A throw-away secret has gone from the source to the target. A private key is compared where it arrives. */
+  trial: [by.trialFingerprints],
   /** A plan or a run finds a key with the name of the copy, and one of the devices has no fingerprints for it. */
   namesake: [by.otherType, by.challenge],
   /** Both keys are at hand, so no record counts. The run must notice a broken copy even if it cannot compare it. */

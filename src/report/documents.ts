@@ -2,7 +2,9 @@
  * The documents that commands print with `--json`, and that the library returns. Fields may be added but never renamed,
  * because other programs read them. docs/8-reference/command-line.md says what they mean.
  */
+
 import type { ErrorRecord } from '../errors/keyferry-error.ts';
+import type { Trial } from '../keys/trial.ts';
 
 /** The output of `keyferry plan --json`. */
 export interface PlanDocument {
@@ -26,6 +28,8 @@ export interface PlanDocument {
   readonly items: readonly PlannedItem[];
   /** Only with `mechanism: auto`: how many keys move with each mechanism. */
   readonly mechanisms?: Readonly<Record<string, number>> | undefined;
+  /** The results of the throw-away keys that the plan has sent, for each kind of key and each mechanism. */
+  readonly trials?: readonly Trial[] | undefined;
   readonly prepare: readonly PlannedStep[];
   readonly canary: PlannedStep | null;
   readonly moreCanaries: readonly string[];
@@ -245,6 +249,7 @@ export interface StageDocument {
   /** The number of keys that get a new name. */
   readonly renamed: number;
   readonly mechanisms: Readonly<Record<string, number>>;
+  readonly trials: readonly Trial[];
   readonly differences: readonly string[];
   /** The notes of the plan about the keys that move, such as a part of a key that stays behind. */
   readonly notes: readonly string[];

@@ -25,6 +25,7 @@ export function planJson({ head, items }: Plan): PlanDocument {
     summary: { total, move, skip, block, duplicate },
     items: items.map(itemJson),
     mechanisms: head.mechanisms,
+    trials: head.trials,
     prepare: head.prepare,
     canary: head.canary ?? null,
     moreCanaries: (head.moreCanaries ?? []).map(canaryName),

@@ -28,7 +28,7 @@ export function valueProblem(value: unknown, shape: Shape): string | undefined {
       if (typeof value !== 'string') return requirement;
       return parseDuration(value) === undefined ? (durationLimit(value) ?? requirement) : undefined;
     case 'enum':
-      return shape.values.some((known) => known === value) ? undefined : requirement;
+      return [...shape.values, ...(shape.unlisted ?? [])].some((known) => known === value) ? undefined : requirement;
     case 'list':
       return Array.isArray(value) ? firstMisfit(value.entries(), shape.of) : requirement;
     case 'map':

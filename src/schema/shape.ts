@@ -22,7 +22,13 @@ export type Shape =
   | { readonly kind: 'number'; readonly description?: string }
   | { readonly kind: 'boolean'; readonly description?: string }
   | { readonly kind: 'duration'; readonly description?: string }
-  | { readonly kind: 'enum'; readonly values: readonly (string | number)[]; readonly description?: string }
+  | {
+      readonly kind: 'enum';
+      readonly values: readonly (string | number)[];
+      /** Further values that keyferry itself may pass. No file can name them. */
+      readonly unlisted?: readonly string[];
+      readonly description?: string;
+    }
   | { readonly kind: 'list'; readonly of: Shape; readonly description?: string }
   | { readonly kind: 'map'; readonly of: Shape; readonly keyPattern?: string; readonly description?: string }
   | {

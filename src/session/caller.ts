@@ -2,8 +2,10 @@
  * The work on devices and runs reaches the program that has asked for it through a Caller. It never prints, and knows
  * no terminal and no signal.
  */
+
 import type { Secret } from '../keys/secret.ts';
 import type { PlanProgress } from '../plan/plan-items.ts';
+import type { TrialMemory } from '../plan/trials.ts';
 
 export interface Caller {
   /** The variables that devices files and inputs can name. */
@@ -12,6 +14,8 @@ export interface Caller {
   askSecret(label: string): Promise<Secret>;
   /** Set by a command that opens devices several times. It keeps typed secrets, so that each is asked for once. */
   readonly typedSecrets?: Map<string, Secret>;
+  /** Set by a command that makes several plans, so that each route is tried once. */
+  readonly trials?: TrialMemory;
   /** Gets the references, such as `env:VAR`, of the secret inputs by their names. No plan or run stores them. */
   onSecretInputs(references: Readonly<Record<string, string>>): void;
   /** Passes on a sentence about the work. */

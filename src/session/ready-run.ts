@@ -94,6 +94,7 @@ export async function planFor(
       },
       openFolders: bound.openFolders,
       lookAround: bound.lookAround,
+      trials: caller.trials,
       fingerprint: options.fingerprint,
       version: packageVersion(),
       onProgress: display.show,

@@ -92,13 +92,14 @@ export async function start(
 }
 
 /** Adds what only the start of a run knows. The digest does not cover it, and no plan file can bring it along. */
-function journalHead({ plan: { head }, bound }: ReadyRun, { home, typedInputs }: StartOptions): PlanHead {
+function journalHead({ plan: { head }, bound }: ReadyRun, { home, typedInputs, skipBlocked }: StartOptions): PlanHead {
   const names = head.devices.flatMap(({ serial }) =>
     bound.ledger.migrationsOf(serial).flatMap(({ name }) => name ?? []),
   );
   return {
     ...head,
     typedInputs,
+    ...(skipBlocked === true && { skipsBlocked: true }),
     stateDirectory: resolve(home),
     gatedBy: names.length === 0 ? undefined : [...new Set(names)],
   };

@@ -68,6 +68,7 @@ export async function surveyDevice(
     for await (const batch of source.device.inventory({ kcv: false }))
       display.show(keys.push(...batch.map(listedRecord)), null);
     const certificates = await certificatesOf(source, keys, adapter);
+    const { trials = new Map() } = caller;
     const destinations: Destination[] = [];
     for (const target of targets) {
       const isSameKind = target.settings.adapter === source.settings.adapter;
@@ -76,7 +77,7 @@ export async function surveyDevice(
         name: target.settings.name,
         cloning: cloning ?? null,
         successors: await successorsOn(source, target, { keys, certificates, ledger }),
-        ...(await routesTo(source, target, { keys, ledger, onProgress: display.show })),
+        ...(await routesTo(source, target, { keys, ledger, onProgress: display.show, trials })),
       });
     }
     const tested = targets.length === 0 ? await withWrapRefusals(source, keys) : keys;
@@ -95,7 +96,7 @@ export async function surveyDevice(
 async function routesTo(
   source: BoundDevice,
   target: BoundDevice,
-  { keys, ...planning }: Pick<SurveyRequest, 'keys'> & Pick<MakePlanOptions, 'ledger' | 'onProgress'>,
+  { keys, ...planning }: Pick<SurveyRequest, 'keys'> & Pick<MakePlanOptions, 'ledger' | 'onProgress' | 'trials'>,
 ): Promise<Pick<Destination, 'planned' | 'throughFiles'>> {
   const all = ROUTES.filter(({ from, to }) => is(source, from) && is(target, to));
   // An edited copy in this folder may ask for approvals, which another playbook would leave out.

@@ -3,7 +3,7 @@
  * actions are in the folders actions and jobs.
  */
 
-import type { EncryptsData, FindsRemains, StoredCertificate } from '../../device/abilities.ts';
+import type { EncryptsData, FindsRemains, StoredCertificate, TriesRoutes } from '../../device/abilities.ts';
 import type {
   ChallengeRequest,
   CryptRequest,
@@ -34,6 +34,7 @@ import {
   type Locator,
 } from '../../keys/key-record.ts';
 import { objectInWords } from '../../keys/other-object.ts';
+import type { SentKey, TrialRequest, Tried } from '../../keys/trial.ts';
 import { MOVE_ACTIONS } from './actions/actions.ts';
 import { loadJobs } from './load-jobs.ts';
 import { asKeyferryError } from './module/ckr-errors.ts';
@@ -52,6 +53,7 @@ import { answerChallenge, makeChallenge } from './operations/challenge.ts';
 import { checkAndFingerprint, checkValue, fingerprintKey } from './operations/fingerprints.ts';
 import { isPair } from './operations/pair-proof.ts';
 import { withLabelLimit } from './probes/label-limit.ts';
+import { type RouteTrials, trialsOf } from './probes/route-trial.ts';
 import { withWriteProtection } from './probes/write-protection.ts';
 import type { Token } from './token.ts';
 
@@ -67,7 +69,7 @@ export interface Pkcs11DeviceOptions {
   readonly close: () => Promise<void>;
 }
 
-export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice, EncryptsData, FindsRemains {
+export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice, EncryptsData, FindsRemains, TriesRoutes {
   readonly #token: Token;
   readonly #options: Pkcs11DeviceOptions;
   readonly fill?: (request: FillRequest) => Promise<number>;
@@ -263,6 +265,26 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice, Encr
       const objects = [...token.index.entries()].map(([name]) => parseName(name));
       return objects.filter((object) => carriesMark(object, ...marks)).map((object) => token.ref(object));
     });
+  }
+
+  async trialPair(bits: number): Promise<Tried<Uint8Array>> {
+    return await this.#inTrial((trials) => trials.pair(bits));
+  }
+
+  async sendTrialKey(request: TrialRequest, publicKey: Uint8Array): Promise<Tried<SentKey>> {
+    return await this.#inTrial((trials) => trials.send(request, publicKey));
+  }
+
+  async receiveTrialKey(request: TrialRequest, sent?: SentKey): Promise<Tried<Fingerprint | null>> {
+    return await this.#inTrial((trials) => trials.receive(request, sent));
+  }
+
+  async endTrials(): Promise<void> {
+    await this.#inTrial((trials) => trials.end());
+  }
+
+  #inTrial<Result>(work: (trials: RouteTrials) => Promise<Result>): Promise<Result> {
+    return this.#token.guard('reading', 'try the route with a throw-away key', () => work(trialsOf(this.#token)));
   }
 
   async close(): Promise<void> {

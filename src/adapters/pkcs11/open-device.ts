@@ -22,6 +22,7 @@ import { CKF, CKM, CKR, CKU } from './module/constants.ts';
 import { type Cryptoki, CryptokiError, type TokenInfo } from './module/cryptoki.ts';
 import { withRetriedReads } from './module/retried-reads.ts';
 import { dataCiphers } from './operations/data-ciphers.ts';
+import { fallbacksOf, type Verb } from './operations/fallbacks.ts';
 import { fingerprintMethods, probeDigest } from './operations/fingerprints.ts';
 import { findSessionKeyWay } from './operations/session-keys.ts';
 import { onlyDecryptsTripleDes } from './probes/key-limits.ts';
@@ -94,6 +95,7 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     const abilities: Abilities = {
       wrap: new Map(),
       unwrap: new Map(),
+      fallbacks: { wrap: new Map(), unwrap: new Map() },
       sessionKeyWay: null,
       canDigestKeys: false,
       onlyDecryptsTripleDes: false,
@@ -155,6 +157,10 @@ async function probeMechanisms(token: Token, abilities: Abilities, options: Open
   const tested = await resolveWrapMechanisms(token, mechanismsToTest(options));
   abilities.wrap = allowedOf(tested.wrap, 'wrap', options.capabilities);
   abilities.unwrap = allowedOf(tested.unwrap, 'unwrap', options.capabilities);
+  // A list of mechanisms in the settings also rules out the fallbacks, and so does `probe: false`.
+  const fallbacks = (verb: Verb): Abilities['wrap'] =>
+    allowedOf(token.isProbing ? fallbacksOf(token, verb) : new Map(), verb, options.capabilities);
+  abilities.fallbacks = { wrap: fallbacks('wrap'), unwrap: fallbacks('unwrap') };
   if (token.isProbing) abilities.sessionKeyWay = await findSessionKeyWay(token);
   abilities.onlyDecryptsTripleDes = await onlyDecryptsTripleDes(token);
 }
@@ -206,6 +212,7 @@ function describe(options: OpenPkcs11Options, token: Token, trust: Trust): Devic
 
 function capabilitiesOf(options: OpenPkcs11Options, token: Token): Capabilities {
   const overrides = options.capabilities ?? {};
+  const { fallbacks } = token.abilities;
   const methods = fingerprintMethods(token);
   const generate = Object.entries(KEY_GENERATION)
     .filter(([, number]) => token.mechanisms.has(number))
@@ -215,6 +222,7 @@ function capabilitiesOf(options: OpenPkcs11Options, token: Token): Capabilities 
   return {
     wrap: [...token.abilities.wrap.keys()],
     unwrap: [...token.abilities.unwrap.keys()],
+    fallbacks: { wrap: [...fallbacks.wrap.keys()], unwrap: [...fallbacks.unwrap.keys()] },
     generate: [...generate, ...(hasRsa ? ['rsa' as const] : []), ...(hasEc ? ['ec' as const] : [])],
     fingerprints: FINGERPRINT_METHODS.filter(
       (method) => methods.includes(method) && (overrides.fingerprints?.includes(method) ?? true),

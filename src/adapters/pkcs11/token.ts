@@ -43,6 +43,7 @@ function whole(facts: KeyFacts): KeyFacts {
 export interface Abilities {
   wrap: ReadonlyMap<string, ResolvedWrap>;
   unwrap: ReadonlyMap<string, ResolvedWrap>;
+  fallbacks: Readonly<Record<'wrap' | 'unwrap', ReadonlyMap<string, ResolvedWrap>>>;
   /** Null if the device cannot create a session key with a known value. */
   sessionKeyWay: SessionKeyWay | null;
   /** True if the device computes digests of keys (C_DigestKey). */

@@ -1,6 +1,7 @@
 /** Shows the plan and the result of `migrate` and `retire`, each on one screen. */
 
 import { count, quantity } from '../../encoding/quantities.ts';
+import { obstacleSentences } from '../../keys/trial.ts';
 import type { MigrationDocument, StageDocument } from '../../report/documents.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';
@@ -68,6 +69,7 @@ export async function showMigrationPlan(
   const notes = working.flatMap((stage) =>
     stage.isLater ? [] : [...stage.notes, ...(copiesObjects ? [] : stage.leftBehind)],
   );
+  notes.push(...plan.stages.flatMap(({ isLater, trials }) => (isLater ? [] : obstacleSentences(trials))));
   const lines = [
     ...headLines(plan, styles),
     ...(working.length === 0

@@ -76,7 +76,10 @@ async function showWholePlan(screen: Screen, { head, items }: Plan, allItems: bo
     ...stepLines(`For each ${noun}:`, head.each, styles),
     ...stepLines(`After each ${noun}, even if it failed:`, head.afterEach ?? [], styles),
     ...stepLines('At the end:', head.finally, styles),
-    ...mechanismSentences(head).flatMap((sentence) => [escapeControls(sentence), '']),
+    ...mechanismSentences(head).flatMap((sentence, at, { length }) => [
+      escapeControls(sentence),
+      ...(at === length - 1 ? [''] : []),
+    ]),
     ...noteLines(head, styles),
     ...differenceLines(head, styles),
   ]);

@@ -1,17 +1,9 @@
 /** Arguments and outputs that several actions share. */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import {
-  ATTRIBUTE_NAMES,
-  type AttributeName,
-  attributeFromKebab,
-  isObjectClass,
-  type KeyAttributes,
-  type KeyRef,
-  kebabName,
-} from '../../keys/key-record.ts';
+import { ATTRIBUTE_NAMES, type AttributeName, isObjectClass, type KeyRef, kebabName } from '../../keys/key-record.ts';
 import type { ObjectName } from '../../keys/other-object.ts';
-import { WRAP_MECHANISMS } from '../../keys/wrap-mechanism.ts';
+import { FALLBACKS, WRAP_MECHANISMS } from '../../keys/wrap-mechanism.ts';
 import { object, optional, required, withDefault } from '../../schema/shape.ts';
 import type { OutputSpec } from '../action-spec.ts';
 
@@ -54,6 +46,8 @@ export const mechanism = {
   values: Object.keys(WRAP_MECHANISMS),
   description: 'Wrapping mechanism',
 } as const;
+/** For the two actions with which a key can take a fallback. */
+export const mechanismOrFallback = { ...mechanism, unlisted: [...FALLBACKS.keys()] } as const;
 const BOOLEAN = optional({ kind: 'boolean' });
 export const attributes = optional({
   ...object(
@@ -63,16 +57,6 @@ export const attributes = optional({
   ),
   description: 'Attributes of the new key that differ from the default',
 });
-
-/** Returns the values of the argument `attributes` under the names that adapters use. */
-export function keyAttributes(values: Readonly<Record<string, boolean | undefined>> = {}): KeyAttributes {
-  const known: { [name in AttributeName]?: boolean } = {};
-  for (const [kebab, value] of Object.entries(values)) {
-    const name = attributeFromKebab(kebab);
-    if (name !== undefined) known[name] = value;
-  }
-  return known;
-}
 
 /** Returns the reference if it names a certificate, a public key or a data object of its own. */
 export function asObject(ref: KeyRef): KeyRef & { readonly locator: ObjectName } {

@@ -1,11 +1,10 @@
 /** The actions with which a KeyStore receives wrapped keys. They recognise a key that has arrived already. */
 
 import { foreignDifferences, keyDifference } from '../../keys/differences.ts';
-import { type KeyRef, labelText, USAGE_ATTRIBUTES, type Usage, usageOf } from '../../keys/key-record.ts';
+import { type KeyRef, keyAttributes, labelText, USAGE_ATTRIBUTES, type Usage, usageOf } from '../../keys/key-record.ts';
 import type { WrappedKey } from '../../keys/wrapped-key.ts';
 import { type LastingArgsOf, object, optional } from '../../schema/shape.ts';
 import { done, note } from '../kit/action.ts';
-import { keyAttributes } from '../kit/arguments.ts';
 import { targetCompanions } from '../kit/companions.ts';
 import { GENERATE_RSA_KEY_PAIR, UNWRAP_INPUT } from '../kit/contracts.ts';
 import { UNWRAP_KEY } from '../kit/create-object.ts';

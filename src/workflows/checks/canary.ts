@@ -4,14 +4,16 @@
  * meaning, and the canary shows this. One more canary follows for each other kind of key in the plan, and each is
  * deleted before the next one is generated. In a run that retires keys, the usage of the canary is switched off and on
  * again, because a device may refuse either.
+ *
+ * A canary that fails ends the run. But a run that leaves out blocked keys goes on with the kinds that have passed.
  */
 
 import type { Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { CANARY_ITEM } from '../../journal/entry.ts';
-import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
+import { isKeyRef, type KeyRecord, type KeyRef } from '../../keys/key-record.ts';
 import { keyScope } from '../../plan/sources.ts';
-import { canaryName, canaryStep, ownCanaryName } from '../../playbook/canary-kinds.ts';
+import { canaryKindOf, canaryName, canaryStep, ownCanaryName } from '../../playbook/canary-kinds.ts';
 import type { Step } from '../../playbook/model.ts';
 import { withRetry } from '../calls/retry.ts';
 import { boundDevice } from '../calls/run-devices.ts';
@@ -53,8 +55,20 @@ interface Remaining {
 
 type Prepared = Readonly<Record<string, Outputs>>;
 
+type Failure = Pick<SequenceContext, 'failure' | 'reason'>;
+
 /** `untested`: why the canary did not take the way of the real keys. */
 type Result = Pick<SequenceContext, 'verification'> | { readonly untested: string };
+
+/** The fields of a check that say how a canary has ended. */
+interface CheckDetail {
+  readonly generation?: number;
+  readonly kind?: string;
+  readonly why?: string;
+  readonly untested?: string;
+  /** Set if the canary has failed, and the run has gone on without its kind. */
+  readonly isLeftOut?: true;
+}
 
 export async function sendCanary(run: CanaryRun, prepared: Prepared): Promise<void> {
   const { canaries, afterSeq } = remainingCanaries(run);
@@ -62,19 +76,85 @@ export async function sendCanary(run: CanaryRun, prepared: Prepared): Promise<vo
     const { step, kind } = canary;
     const earlierCalls = index === 0 ? await historyOf(run, step, afterSeq) : new Map<string, EarlierCall>();
     const result = await send(run, canary, prepared, earlierCalls);
-    await run.journal.append({
-      kind: 'check',
-      name: index === canaries.length - 1 ? CHECK : PART_CHECK,
-      result: 'passed',
-      detail: { generation: run.generation, ...(kind === null ? {} : { kind }), ...result },
-    });
-    run.observer.notice(`canary: ${inWords(run, canary, result)}`);
+    const detail = { generation: run.generation, ...(kind === null ? {} : { kind }) };
+    const { passed, failed } = outcomes(run);
+    const isLast = index === canaries.length - 1;
+    const isLastChance = isLast && passed.size === 0;
+    if (!('failure' in result)) {
+      const name = isLast && failed.size === 0 ? CHECK : PART_CHECK;
+      if (isLastChance && failed.size > 0 && 'untested' in result) throw refusal([...failed.values()].join('; '), null);
+      await run.journal.append({ kind: 'check', name, result: 'passed', detail: { ...detail, ...result } });
+      run.observer.notice(`canary: ${inWords(run, canary, result)}`);
+      continue;
+    }
+    const why = result.failure?.message ?? result.reason ?? 'it was skipped';
+    const isLeftOut = run.plan.skipsBlocked === true && !isLastChance && !isRetiring(run);
+    const failure = { ...detail, why, ...(isLeftOut && { isLeftOut }) };
+    await run.journal.append({ kind: 'check', name: CHECK, result: 'failed', detail: failure });
+    if (!isLeftOut) throw refusal(failureInWords(kind, why), result.failure);
+    run.observer.notice(`canary: ${failureInWords(kind, why)} No key of this kind moves.`);
   }
+}
+
+const failureInWords = (kind: string | null, why: string): string =>
+  `the ${nameOf({ kind })} did not pass all steps: ${why}`;
+
+const refusal = (message: string, cause: KeyferryError | null): Suspension =>
+  new Suspension(
+    'refused',
+    new KeyferryError(
+      'canary-failed',
+      message,
+      cause === null ? {} : { cause, hint: cause.hint, native: cause.native },
+    ),
+  );
+
+type CheckedRun = Pick<CanaryRun, 'journal' | 'generation' | 'playbook' | 'plan'>;
+
+/** Yields the checks of the canaries of this generation that do not have to be sent again. */
+function* endedCanaries({ journal, generation }: CheckedRun) {
+  for (const { entry, seq } of journal.entries({ kinds: ['check'] })) {
+    if (entry.kind !== 'check' || (entry.name !== CHECK && entry.name !== PART_CHECK)) continue;
+    const detail = (entry.detail ?? {}) as CheckDetail;
+    const hasPassed = entry.result === 'passed';
+    if (detail.generation === generation && (hasPassed || detail.isLeftOut === true))
+      yield { seq, detail, hasPassed, isFinal: hasPassed && entry.name === CHECK };
+  }
+}
+
+/** Returns the kinds whose canaries have gone the whole way, and those that have failed, each with the reason. */
+function outcomes(run: CheckedRun): { readonly passed: Set<string>; readonly failed: Map<string, string> } {
+  const [passed, failed] = [new Set<string>(), new Map<string, string>()];
+  for (const { detail, hasPassed } of endedCanaries(run)) {
+    const kind = detail.kind ?? ownCanaryName(run.playbook, run.plan.inputs) ?? '';
+    if (!hasPassed) failed.set(kind, failureInWords(detail.kind ?? null, detail.why ?? ''));
+    else if (detail.untested === undefined) passed.add(kind);
+  }
+  return { passed, failed };
+}
+
+/**
+ * Returns a function that says why a key must not move, or returns null if it may. After a canary has failed, only the
+ * kinds whose own canaries have passed move.
+ */
+export function canaryObjections(run: CheckedRun): (key: KeyRecord) => KeyferryError | null {
+  if (run.plan.skipsBlocked !== true) return () => null;
+  const { passed, failed } = outcomes(run);
+  return (key) => {
+    const [first] = failed.values();
+    if (first === undefined) return null;
+    const kind = canaryKindOf(key);
+    const name = kind === null ? '' : canaryName(kind);
+    if (passed.has(name)) return null;
+    const why = failed.get(name) ?? `no canary is like this key, and ${first}`;
+    return new KeyferryError('canary-failed', `the key was not touched, because ${why}`);
+  };
 }
 
 const isRetiring = ({ playbook }: CanaryRun): boolean => playbook.each.some(({ spec }) => spec.role?.kind === 'retire');
 
-const nameOf = ({ kind }: Canary): string => (kind === null ? 'throw-away key' : `throw-away ${kind} key`);
+const nameOf = ({ kind }: Pick<Canary, 'kind'>): string =>
+  kind === null ? 'throw-away key' : `throw-away ${kind} key`;
 
 function inWords(run: CanaryRun, canary: Canary, result: Result): string {
   if ('untested' in result) return `${canary.kind} keys move without a test: ${result.untested}`;
@@ -88,7 +168,7 @@ async function send(
   canary: Canary,
   prepared: Prepared,
   earlierCalls: Map<string, EarlierCall>,
-): Promise<Result> {
+): Promise<Result | Failure> {
   const { step, kind } = canary;
   const { afterEach } = run.playbook;
   const retires = isRetiring(run);
@@ -105,7 +185,7 @@ async function send(
     const { failure } = creation;
     if (kind !== null && creationVerdict === 'failed' && failure?.scope === 'item')
       return { untested: failure.message };
-    throw await recordFailure(run, canary, creation);
+    return { failure, reason: creation.reason };
   }
 
   const transfer = await transferContext(run, { ...canary, key }, prepared, earlierCalls);
@@ -125,12 +205,12 @@ async function send(
   await undo(run, creation);
   if (retires && verdict === 'done' && !isUndone) {
     const reason = `${key.device} switched off the usage of the throw-away key, but not on again; no real key was changed`;
-    throw await recordFailure(run, canary, { failure: null, reason });
+    return { failure: null, reason };
   }
   // The author of the playbook has chosen only the first canary to fit its checks.
   if (kind !== null && verdict === 'skipped') return { untested: transfer.reason ?? 'a check skipped the canary' };
   if (verdict !== 'done' || transfer.verification?.result === 'different')
-    throw await recordFailure(run, canary, transfer);
+    return { failure: transfer.failure, reason: transfer.reason };
   return { verification: transfer.verification };
 }
 
@@ -212,8 +292,9 @@ async function transferContext(
   });
 }
 
-/** Returns the canaries that have not passed in this generation, in the order of the plan. */
-function remainingCanaries({ playbook, plan, journal, generation }: CanaryRun): Remaining {
+/** Returns the canaries that have not ended in this generation, in the order of the plan. */
+function remainingCanaries(run: CanaryRun): Remaining {
+  const { playbook, plan } = run;
   let afterSeq = -1;
   if (playbook.canary === null) return { canaries: [], afterSeq };
   const { canaryMechanisms: mechanisms } = plan;
@@ -225,33 +306,10 @@ function remainingCanaries({ playbook, plan, journal, generation }: CanaryRun): 
     const step = canaryStep(playbook, kind);
     if (step !== null) canaries.push({ step, kind: canaryName(kind), mechanism: mechanisms?.[canaryName(kind)] });
   }
-  for (const { entry, seq } of journal.entries({ kinds: ['check'] })) {
-    if (entry.kind !== 'check' || entry.result !== 'passed') continue;
-    if ((entry.detail as { generation?: number } | null)?.generation !== generation) continue;
-    if (entry.name === CHECK) return { canaries: [], afterSeq };
-    if (entry.name !== PART_CHECK) continue;
+  for (const { seq, isFinal } of endedCanaries(run)) {
+    if (isFinal) return { canaries: [], afterSeq };
     canaries.shift();
     afterSeq = seq;
   }
   return { canaries, afterSeq };
-}
-
-async function recordFailure(
-  run: CanaryRun,
-  canary: Canary,
-  { failure, reason }: Pick<SequenceContext, 'failure' | 'reason'>,
-): Promise<Suspension> {
-  const why = failure?.message ?? reason ?? 'it was skipped';
-  await run.journal.append({
-    kind: 'check',
-    name: CHECK,
-    result: 'failed',
-    detail: { generation: run.generation, ...(canary.kind === null ? {} : { kind: canary.kind }), why },
-  });
-  return new Suspension(
-    'refused',
-    new KeyferryError('canary-failed', `the ${nameOf(canary)} did not pass all steps: ${why}`, {
-      ...(failure === null ? {} : { cause: failure, hint: failure.hint, native: failure.native }),
-    }),
-  );
 }

@@ -1,4 +1,5 @@
 /** Runs all steps for one item, and records in the journal how that ended. */
+
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { ItemState } from '../../journal/entry.ts';
 import { wipeClearKeys } from '../../keys/clear-key.ts';
@@ -9,6 +10,7 @@ import type { Scope, Step } from '../../playbook/model.ts';
 import { withRetry } from '../calls/retry.ts';
 import { boundDevice, requireDevicesAfter } from '../calls/run-devices.ts';
 import { suspensionOf } from '../calls/suspension.ts';
+import { canaryObjections } from '../checks/canary.ts';
 import { keepLastingFailure } from '../checks/verify-run.ts';
 import { readEarlierCalls } from '../step/earlier-calls.ts';
 import { itemContext, readSource } from '../step/item-context.ts';
@@ -28,7 +30,7 @@ export interface ItemEnd {
   /** `pending`: this machine could not move the item, and leaves it to the owner of the run. */
   readonly state: ItemState;
   readonly error: KeyferryError | null;
-  /** Set if a retry has run no step, because the item still has a fault that only people can correct. */
+  /** Set if no step has run: the canary of the key has failed, or a retry finds a fault that only people can correct. */
   readonly isUntouched?: true;
 }
 
@@ -45,6 +47,7 @@ export type MoveItem = (item: PlanItem, onAnswered: () => void) => Promise<ItemE
 export function itemMover(run: RunContext, prepared: Scope['steps']): MoveItem {
   const { each, afterEach } = run.playbook;
   const sequence = new Sequence({ onFailure: 'stop', undo: true }, each, afterEach);
+  const objectionTo = canaryObjections(run);
   return async (item, onAnswered) => {
     const query = { item: item.index, steps: [...each, ...afterEach], scopes: ['each', 'after-each'] } as const;
     const earlierCalls = await readEarlierCalls(run, query);
@@ -52,6 +55,8 @@ export function itemMover(run: RunContext, prepared: Scope['steps']): MoveItem {
       recordEnd(run, item, { context, ending, failure, openStep: each.find(({ id }) => earlierCalls.has(id)) });
     const contextFor = (source: SequenceContext['source']): SequenceContext =>
       itemContext(run, item, { source, prepared, earlierCalls, chain: sequence.chain });
+    const objection = item.source.kind === 'key' ? objectionTo(item.source.record) : null;
+    if (objection !== null) return { ...(await record(null, 'failed', objection)), isUntouched: true };
     let context: SequenceContext;
     try {
       const lasting = run.generation > 1 && earlierCalls.size === 0 ? await keepLastingFailure(run, item) : null;

@@ -49,7 +49,7 @@ export class Mover {
   #badInARow = 0;
   /** The number of failed items in the whole run, when the previous item of this machine ended. */
   #failed: number;
-  /** Items that a retry has left untouched. They say nothing about the route, so they do not stop the run. */
+  /** Items that have ended badly without a step. They say nothing about the route, so they do not stop the run. */
   #untouched = 0;
 
   constructor(run: RunContext, moveItem: MoveItem, onFinished: (item: PlanItem) => void) {
@@ -179,7 +179,7 @@ export class Mover {
 
   #judge(end: ItemEnd, isFirst: boolean): void {
     if (end.isUntouched) {
-      this.#untouched += 1;
+      if (end.state !== 'pending') this.#untouched += 1;
       return;
     }
     const isBad = end.state === 'failed' || end.state === 'needs-attention' || end.state === 'pending';

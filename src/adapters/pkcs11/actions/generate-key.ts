@@ -1,10 +1,17 @@
 /** generate-key generates a symmetric key on the device. The key is extractable only if the playbook says so. */
 
 import { block, done } from '../../../device/kit/action.ts';
-import { attributes, extractable, id, keyAttributes, label } from '../../../device/kit/arguments.ts';
+import { attributes, extractable, id, label } from '../../../device/kit/arguments.ts';
 import { planArguments } from '../../../device/kit/check-arguments.ts';
 import { CREATES_KEY } from '../../../device/kit/create-object.ts';
-import { type KeyAttributes, type KeyType, labelHex, labelText, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
+import {
+  type KeyAttributes,
+  type KeyType,
+  keyAttributes,
+  labelHex,
+  labelText,
+  USAGE_ATTRIBUTES,
+} from '../../../keys/key-record.ts';
 import { SECRET_BYTES } from '../../../keys/key-types.ts';
 import { type LastingArgsOf, object, optional, required } from '../../../schema/shape.ts';
 import { KEY_GENERATION, ulongAttribute } from '../module/attribute-codec.ts';

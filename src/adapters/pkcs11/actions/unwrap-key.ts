@@ -4,13 +4,12 @@
  * back. src/device/kit/create-object.ts calls the functions below in the right order.
  */
 
-import type { Finding, Violation } from '../../../device/adapter.ts';
+import { blockMechanism, type Finding, type Violation } from '../../../device/adapter.ts';
 import { inParallel } from '../../../device/in-parallel.ts';
 import { block, done } from '../../../device/kit/action.ts';
-import { artifact, attributes, id, key, keyAttributes, mechanism } from '../../../device/kit/arguments.ts';
+import { artifact, attributes, id, key, mechanismOrFallback } from '../../../device/kit/arguments.ts';
 import { UNWRAP_KEY } from '../../../device/kit/create-object.ts';
-import type { KeyAttributes } from '../../../keys/key-record.ts';
-import { type KeyRef, labelHex } from '../../../keys/key-record.ts';
+import { type KeyAttributes, type KeyRef, keyAttributes, labelHex } from '../../../keys/key-record.ts';
 import type { WrappedPayload } from '../../../keys/wrapped-key.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { type ArgsOf, type LastingArgsOf, object, optional } from '../../../schema/shape.ts';
@@ -21,6 +20,7 @@ import { mechanismOfAlgorithm, whyUnmovable } from '../objects/key-algorithms.ts
 import { inWords, locate, sameLabelNotes } from '../objects/locate.ts';
 import type { ObjectName } from '../objects/object-index.ts';
 import { differencesAfterSetting, templateOf } from '../objects/template.ts';
+import { mechanismOn } from '../operations/fallbacks.ts';
 import { isPair } from '../operations/pair-proof.ts';
 import { unwrap } from '../operations/unwrap.ts';
 import { lacksCurve, missingCurve } from '../probes/curve-probe.ts';
@@ -40,7 +40,7 @@ const input = object({
   'wrapped-key': artifact(isWrappedKey, 'The wrapped key from wrap-key'),
   'unwrapping-key': key('The key that decrypts it'),
   like: key('The new key gets label, id, type and usage of this key'),
-  mechanism: optional(mechanism),
+  mechanism: optional(mechanismOrFallback),
   attributes,
   label: optional({ kind: 'string', description: 'A label to use instead of that of the key in like' }),
   id,
@@ -67,7 +67,7 @@ function targetOf({ locator }: KeyRef, { id, label, 'new-id': hasNewId }: Partia
  * PKCS#11 gives `encrypt`, `verify` and `wrap` to the public key of a pair, and devices refuse them for the private
  * key.
  */
-function usageIn(payload: WrappedPayload | null | undefined): KeyAttributes | undefined {
+export function usageIn(payload: WrappedPayload | null | undefined): KeyAttributes | undefined {
   if (payload?.class !== 'private') return payload?.usage;
   const { encrypt: _encrypt, verify: _verify, wrap: _wrap, ...usage } = payload.usage ?? {};
   return usage;
@@ -90,7 +90,7 @@ export function mechanismFor(
   if (name !== wrapped.mechanism) {
     throw token.fail('argument-invalid', `the key was wrapped with ${wrapped.mechanism}, not with ${name}.`);
   }
-  const wrap = token.abilities.unwrap.get(name);
+  const wrap = mechanismOn(token, 'unwrap', name, args.like);
   if (wrap === undefined) throw token.fail('capability-missing', `${missing(token, name)}.`);
   const { payload } = wrapped;
   const like = args.like.locator;
@@ -130,10 +130,11 @@ export async function unwrapBlocks(
   args: Pick<Partial<Args>, 'wrapped-key' | 'like' | 'mechanism'>,
 ): Promise<readonly Finding[]> {
   const { like, mechanism = args['wrapped-key']?.mechanism } = args;
-  const wrap = mechanism === undefined ? undefined : token.abilities.unwrap.get(mechanism);
-  if (mechanism !== undefined && wrap === undefined) return [block(missing(token, mechanism))];
-  const refusal = wrap === undefined ? null : await hybridRefusal(token, wrap);
-  if (refusal !== null) return [block(refusal)];
+  const wrap = mechanism === undefined ? undefined : mechanismOn(token, 'unwrap', mechanism, like);
+  if (mechanism !== undefined && wrap === undefined) return [blockMechanism(missing(token, mechanism))];
+  const isToTest = wrap !== undefined && wrap.kind !== 'fallback' && like?.isTried !== true;
+  const refusal = isToTest ? await hybridRefusal(token, wrap) : null;
+  if (refusal !== null) return [blockMechanism(refusal)];
   const record = like?.record;
   const curve = like?.locator.class === 'private' ? record?.curve : undefined;
   if (like?.locator.type !== 'other')
@@ -143,8 +144,8 @@ export async function unwrapBlocks(
   if (unmovable !== null) return record?.exportable === false ? [] : [block(unmovable)];
   const isUsable = token.mechanisms.has(mechanismOfAlgorithm(record?.algorithm) ?? -1);
   if (!isUsable) return [block(`${token.name} does not support ${record?.algorithm} keys`)];
-  const unable = wrap === undefined || !record?.exportable ? null : await curveRefusal(token, wrap, record.algorithm);
-  return unable === null ? [] : [block(unable)];
+  const unable = isToTest && record?.exportable ? await curveRefusal(token, wrap, record.algorithm) : null;
+  return unable === null ? [] : [blockMechanism(unable)];
 }
 
 export const unwrapKey = pkcs11Creation({
@@ -206,7 +207,7 @@ export const unwrapKey = pkcs11Creation({
     const handle = await token.guard(
       'changing',
       () => `unwrap the ${inWords(name)}`,
-      () => unwrap(token, wrap, args['wrapped-key'], unwrapping, template, args.like.locator.fingerprint),
+      () => unwrap(token, wrap, args['wrapped-key'], unwrapping, template, args.like.locator),
     );
     return [handle];
   },

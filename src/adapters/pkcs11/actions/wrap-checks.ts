@@ -16,6 +16,8 @@ import type { Token } from '../token.ts';
 export interface Refusal {
   readonly code: ErrorCode;
   readonly reason: string;
+  /** True if another mechanism may work. */
+  readonly isOfMechanism?: true;
 }
 
 /** Says why the token does not offer the mechanism, and which ones it offers. */
@@ -54,17 +56,28 @@ async function exportRefusal(token: Token, payload: KeyFacts, wrapping: KeyFacts
 
 /**
  * Refuses a private key if a test with a temporary private key has shown that it cannot be wrapped. Returns null for
- * all other keys.
+ * all other keys. That key is an EC key. `isPlanned`: a trial may have shown since that RSA keys are wrapped.
  */
-export async function privateKeyRefusal(token: Token, wrap: ResolvedWrap, payload: KeyFacts): Promise<Refusal | null> {
-  if (payload.class !== 'private') return null;
+export async function privateKeyRefusal(
+  token: Token,
+  wrap: ResolvedWrap,
+  payload: KeyFacts,
+  isPlanned = false,
+): Promise<Refusal | null> {
+  if (payload.class !== 'private' || wrap.kind === 'fallback') return null;
   const { type, curve } = payload;
-  if (type !== 'other' && wrap.kind === 'aes-kwp' && (await curveVerdict(token, wrap, 'P-256')) === 'refuses')
+  const isLikeTestKey = !(isPlanned && type === 'rsa');
+  if (
+    isLikeTestKey &&
+    type !== 'other' &&
+    wrap.kind === 'aes-kwp' &&
+    (await curveVerdict(token, wrap, 'P-256')) === 'refuses'
+  )
     return { code: 'key-not-extractable', reason: `${token.name} does not wrap private keys` };
   if (curve !== undefined && (await refusesCurve(token, wrap, curve)))
     return { code: 'key-not-extractable', reason: `${token.name} does not wrap ${curve} keys` };
   const verdict = await privateKeyVerdict(token, wrap);
-  if (verdict === 'refuses') {
+  if (verdict === 'refuses' && isLikeTestKey) {
     return { code: 'key-not-extractable', reason: `${token.name} does not wrap private keys with ${wrap.name}` };
   }
   if (verdict === 'other-format') {
@@ -111,12 +124,14 @@ function sizeRefusal(wrap: ResolvedWrap, payload: KeyFacts, wrapping: KeyFacts |
     return {
       code: 'device-refused',
       reason: `its ${about(payload, bytes)} do not fit: ${wrap.name} takes at most ${capacity}${hybrid}`,
+      isOfMechanism: true,
     };
   }
   if (wrap.kind === 'aes-kw' && bytes % 8 !== 0) {
     return {
       code: 'device-refused',
       reason: `its ${about(payload, bytes)} are not a multiple of 8, as ${wrap.name} requires`,
+      isOfMechanism: true,
     };
   }
   return null;
@@ -126,9 +141,11 @@ function sizeRefusal(wrap: ResolvedWrap, payload: KeyFacts, wrapping: KeyFacts |
 const about = (payload: KeyFacts, bytes: number): string =>
   payload.class === 'private' ? `about ${bytes} bytes (PKCS#8)` : `${bytes} bytes`;
 
+const isUnderRsa = ({ kind }: ResolvedWrap): boolean =>
+  kind === 'rsa-oaep' || kind === 'rsa-aes-kwp' || kind === 'fallback';
+
 function wrappingKeyRefusal(wrap: ResolvedWrap, wrapping: KeyFacts): Refusal | null {
-  const isRsa = wrap.kind === 'rsa-oaep' || wrap.kind === 'rsa-aes-kwp';
-  const isFitting = isRsa
+  const isFitting = isUnderRsa(wrap)
     ? wrapping.class === 'public' && wrapping.type === 'rsa'
     : wrapping.class === 'secret' && wrapping.type === 'aes';
   if (!isFitting)
@@ -151,8 +168,8 @@ export function wrongLength(
   wrapping: KeyFacts,
   bytes: Uint8Array,
 ): string | null {
-  const isRsa = wrap.kind === 'rsa-oaep' || wrap.kind === 'rsa-aes-kwp';
-  if (isRsa && wrapping.bits === 0) return null;
+  // No file holds the result of a fallback, and its copy is compared in the same run.
+  if (wrap.kind === 'fallback' || (isUnderRsa(wrap) && wrapping.bits === 0)) return null;
   const modulus = Math.ceil(wrapping.bits / 8);
   if (wrap.kind === 'rsa-oaep') return bytes.length === modulus ? null : `${modulus}`;
   const head = wrap.kind === 'rsa-aes-kwp' ? modulus : 0;

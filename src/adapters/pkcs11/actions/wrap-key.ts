@@ -1,14 +1,15 @@
 /** wrap-key encrypts a key under another key, inside the device. */
 
-import type { Finding } from '../../../device/adapter.ts';
+import { blockMechanism, type Finding } from '../../../device/adapter.ts';
 import { block, done, note } from '../../../device/kit/action.ts';
-import { key, mechanism } from '../../../device/kit/arguments.ts';
+import { key, mechanismOrFallback } from '../../../device/kit/arguments.ts';
 import { type KeyRef, usageOf } from '../../../keys/key-record.ts';
 import { oaepCapacity } from '../../../keys/wrap-mechanism.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { object, optional, required } from '../../../schema/shape.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
 import { inWords, locate } from '../objects/locate.ts';
+import { mechanismOn } from '../operations/fallbacks.ts';
 import { wrapBy } from '../operations/hybrid-wrap.ts';
 import { paddingRefusal } from '../probes/secret-padding.ts';
 import type { ResolvedWrap } from '../probes/wrap-probe.ts';
@@ -46,11 +47,10 @@ async function refusalOf(
   payload: KeyFacts,
   wrapping: KeyFacts | null,
 ): Promise<Refusal | null> {
-  const refusal =
-    (await wrapRefusal(token, wrap, payload, wrapping)) ?? (await privateKeyRefusal(token, wrap, payload));
+  const refusal = await wrapRefusal(token, wrap, payload, wrapping);
   if (refusal !== null) return refusal;
   const reason = await paddingRefusal(token, wrap, payload);
-  return reason === null ? null : { code: 'mechanism-invalid', reason };
+  return reason === null ? null : { code: 'mechanism-invalid', reason, isOfMechanism: true };
 }
 
 /** Says in the plan what speaks against wrapping this key. `wrappingKey` is absent if it does not exist yet. */
@@ -59,22 +59,25 @@ export async function previewWrap(
   { key, mechanism, strict, 'wrapping-bits': wrappingBits }: Partial<WrapRequest>,
   wrappingKey?: KeyRef,
 ): Promise<readonly Finding[]> {
-  const wrap = mechanism === undefined ? undefined : token.abilities.wrap.get(mechanism);
-  if (mechanism !== undefined && wrap === undefined) return [block(whyMissing(token, mechanism))];
+  const wrap = mechanism === undefined ? undefined : mechanismOn(token, 'wrap', mechanism, key);
+  if (mechanism !== undefined && wrap === undefined) return [blockMechanism(whyMissing(token, mechanism))];
   if (key === undefined || wrap === undefined) return [];
   return await token.guard('reading', 'check whether keys can be wrapped', async () => {
     const payload = await payloadFacts(token, key);
     const wrapping = wrappingKey === undefined ? null : await wrappingFacts(token, wrappingKey);
-    const refusal = await refusalOf(token, wrap, payload, wrapping);
-    if (refusal !== null) return [block(refusal.reason)];
+    const refusal =
+      (await refusalOf(token, wrap, payload, wrapping)) ??
+      (key.isTried === true ? null : await privateKeyRefusal(token, wrap, payload));
+    if (refusal !== null) return [refusal.isOfMechanism ? blockMechanism(refusal.reason) : block(refusal.reason)];
     if (wrap.kind === 'rsa-oaep' && wrappingBits !== undefined && payload.class === 'secret') {
       const capacity = oaepCapacity(wrappingBits, wrap.hash ?? 'sha1');
       const limit = `${wrap.name} takes at most ${capacity} under a wrapping key of ${wrappingBits} bits`;
-      if (payload.bits > 8 * capacity) return [block(`its ${payload.bits / 8} bytes do not fit: ${limit}`)];
+      if (payload.bits > 8 * capacity) return [blockMechanism(`its ${payload.bits / 8} bytes do not fit: ${limit}`)];
     }
-    const padding = await privateKeyNote(token, wrap, payload);
+    // A trial shows whether the target takes a key with padding.
+    const padding = key.isTried === true && strict !== true ? null : await privateKeyNote(token, wrap, payload);
     if (padding === null) return [];
-    return [strict === true ? block(padding) : note(padding)];
+    return [strict === true ? blockMechanism(padding) : note(padding)];
   });
 }
 
@@ -84,7 +87,7 @@ export async function wrapUnder(
   { key, mechanism, strict }: WrapRequest,
   findWrapping: () => Promise<KeyFacts>,
 ): Promise<WrappedKey> {
-  const wrap = token.abilities.wrap.get(mechanism);
+  const wrap = mechanismOn(token, 'wrap', mechanism, key);
   if (wrap === undefined) throw token.fail('capability-missing', `${whyMissing(token, mechanism)}.`);
   return await token.guard(
     'reading',
@@ -92,7 +95,8 @@ export async function wrapUnder(
     async () => {
       const wrapping = await findWrapping();
       const payload = await payloadFacts(token, key);
-      const refusal = await refusalOf(token, wrap, payload, wrapping);
+      const refusal =
+        (await refusalOf(token, wrap, payload, wrapping)) ?? (await privateKeyRefusal(token, wrap, payload, true));
       if (refusal !== null) {
         throw token.fail(refusal.code, `the ${inWords(payload)} cannot be wrapped: ${refusal.reason}.`);
       }
@@ -129,7 +133,7 @@ export const wrapKey = pkcs11Action({
     input: object({
       key: key('The key to wrap'),
       'wrapping-key': key('The key that encrypts it'),
-      mechanism: required(mechanism),
+      mechanism: required(mechanismOrFallback),
       'wrapping-bits': optional({
         kind: 'integer',
         minimum: 1024,

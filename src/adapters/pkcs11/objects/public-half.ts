@@ -256,16 +256,17 @@ async function pointWith(token: Token, wanted: Fingerprint | null, curve: NamedC
 }
 
 /**
- * NSS creates an EC private key only if the template has this attribute with the public key. The public key is on the
- * device already. Returns null if it is not.
+ * NSS creates an EC private key only if the template has this attribute with the public key. Unless its point is known,
+ * the public key must be on the device already. Returns null if it is not.
  */
 export async function nssPublicValue(
   token: Token,
   { id, fingerprint }: Pick<Locator, 'id' | 'fingerprint'>,
   curve: NamedCurve,
+  knownPoint?: Uint8Array,
 ): Promise<Attribute | null> {
-  const [sameId] = id === '' ? [] : await pointsWithId(token, id, curve);
-  const point = sameId ?? (await pointWith(token, fingerprint, curve));
+  const [sameId] = id === '' || knownPoint !== undefined ? [] : await pointsWithId(token, id, curve);
+  const point = knownPoint ?? sameId ?? (await pointWith(token, fingerprint, curve));
   const value = point === undefined ? null : barePoint(curve, point);
   return value === null ? null : { type: CKA.NSS_DB, value };
 }

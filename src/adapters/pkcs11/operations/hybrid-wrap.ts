@@ -5,6 +5,7 @@
  * ephemeral key. To unwrap, the device opens both parts in the same order. Neither key leaves the device in plaintext,
  * and the ephemeral key is destroyed afterwards.
  */
+import { randomBytes } from 'node:crypto';
 import type { ErrorCode, ErrorScope } from '../../../errors/codes.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyAttributes } from '../../../keys/key-record.ts';
@@ -68,12 +69,19 @@ async function wrapInTwoCalls(token: Token, session: Handle, composition: Compos
   try {
     await requireAttributes(token, session, oneUse, WRAPS_ONCE, 'nothing was wrapped');
     const head = await module.C_WrapKey(session, oaep, wrapping, oneUse);
-    const tail = await module.C_WrapKey(session, keyWrap, oneUse, payload);
-    return new Uint8Array(Buffer.concat([head, tail]));
+    const iv = randomBytes(ivLength(keyWrap));
+    const tail = await module.C_WrapKey(session, withIv(keyWrap, iv), oneUse, payload);
+    return new Uint8Array(Buffer.concat([head, iv, tail]));
   } finally {
     await destroy(token, session, oneUse);
   }
 }
+
+/** AES-CBC-PAD gets a random IV, which travels between the two parts. */
+const ivLength = ({ type }: Mechanism): number => (type === CKM.AES_CBC_PAD ? 16 : 0);
+
+const withIv = (mechanism: Mechanism, value: Uint8Array): Mechanism =>
+  value.length === 0 ? mechanism : { ...mechanism, parameter: { kind: 'bytes', value: new Uint8Array(value) } };
 
 /** The device must not give the ephemeral key more rights than requested. */
 async function requireAttributes(
@@ -143,7 +151,9 @@ export async function unwrapBy(
     const oneUse = await openOneUseKey(token, session, wrap, unwrapping, bytes.subarray(0, headLength));
     try {
       await requireAttributes(token, session, oneUse, UNWRAPS_ONCE, 'nothing was created');
-      return await token.module.C_UnwrapKey(session, keyWrap, oneUse, bytes.subarray(headLength), attributes);
+      const tailStart = headLength + ivLength(keyWrap);
+      const mechanism = withIv(keyWrap, bytes.subarray(headLength, tailStart));
+      return await token.module.C_UnwrapKey(session, mechanism, oneUse, bytes.subarray(tailStart), attributes);
     } catch (error) {
       // After an unexplained failure, the device may have created the key all the same.
       throw isUndecryptable(error) ? undecryptable(token, error) : error;

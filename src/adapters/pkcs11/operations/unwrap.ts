@@ -3,6 +3,7 @@
  * secret keys this is CKA_VALUE_LEN, for EC private keys CKA_NSS_DB. A refused template has created nothing, so
  * `makeWith` can try the next one.
  */
+import { ecFromSpki } from '../../../keys/curve.ts';
 import type { Fingerprint } from '../../../keys/fingerprint.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { hexOf, ulongAttribute } from '../module/attribute-codec.ts';
@@ -19,22 +20,27 @@ const formName = ({ name }: Pick<UnwrapMechanism, 'name'>, keyClass: string): st
 export const needsLength = (token: Token, wrap: Pick<UnwrapMechanism, 'name' | 'valueLenOnUnwrap'>): boolean =>
   needsDisputed(token, formName(wrap, 'secret')) ?? wrap.valueLenOnUnwrap;
 
-/**
- * `fingerprint`: that of the key in `wrapped`, if it is known. It finds a public key with another id. Throws
- * CryptokiError.
- */
+/** Leads to the public key of a wrapped private key. */
+interface PublicKeyHint {
+  /** Finds a public key with another id. */
+  readonly fingerprint?: Fingerprint | null;
+  /** The public key itself, if the device does not have it. */
+  readonly spki?: Uint8Array | undefined;
+}
+
+/** Throws CryptokiError. */
 export async function unwrap(
   token: Token,
   wrap: UnwrapMechanism,
   { payload, bytes }: WrappedKey,
   unwrapping: Handle,
   template: Template,
-  fingerprint: Fingerprint | null = null,
+  hint: PublicKeyHint = {},
 ): Promise<Handle> {
   const disputed = {
     name: formName(wrap, payload?.class ?? ''),
     isLikely: payload?.class === 'secret' && wrap.valueLenOnUnwrap,
-    read: () => disputedAttribute(token, payload, template, fingerprint),
+    read: () => disputedAttribute(token, payload, template, hint),
   };
   return await makeWith(
     token,
@@ -49,11 +55,11 @@ async function disputedAttribute(
   token: Token,
   payload: WrappedKey['payload'],
   { required }: Template,
-  fingerprint: Fingerprint | null,
+  { fingerprint = null, spki }: PublicKeyHint,
 ): Promise<Attribute | null> {
   if (payload?.class === 'secret' && payload.type !== 'des3' && payload.bits > 0)
     return ulongAttribute(CKA.VALUE_LEN, payload.bits / 8);
   if (payload?.class !== 'private' || payload.curve === undefined) return null;
   const id = hexOf(required.find(({ type }) => type === CKA.ID)?.value ?? null);
-  return await nssPublicValue(token, { id, fingerprint }, payload.curve);
+  return await nssPublicValue(token, { id, fingerprint }, payload.curve, spki && ecFromSpki(spki)?.point);
 }

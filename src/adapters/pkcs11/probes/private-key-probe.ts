@@ -2,7 +2,8 @@
  * Tests whether the device wraps private keys with a mechanism, and whether the result is PKCS#8. The standard allows
  * RSA-OAEP only for secret keys. Some devices use it for private keys too, but their list of mechanisms does not say
  * so. So before the first private key, the device wraps a temporary EC key under a public key of this process, which
- * then opens the result. Each token and mechanism is tested once.
+ * then opens the result. Each token and mechanism is tested once. A plan between two PKCS#11 devices relies on the
+ * trial of route-trial.ts instead.
  */
 import { createPrivateKey, createPublicKey } from 'node:crypto';
 import type { NamedCurve } from '../../../keys/key-record.ts';

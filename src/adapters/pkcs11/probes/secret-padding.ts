@@ -25,7 +25,8 @@ export async function paddingRefusal(
   { class: keyClass, type, bits, handle }: Pick<KeyFacts, 'class' | 'type' | 'bits' | 'handle'>,
 ): Promise<string | null> {
   const hasWholeBlocks = type === 'aes' || type === 'des3' || (bits > 0 && bits % 64 === 0);
-  if (keyClass !== 'secret' || hasWholeBlocks || wrap.kind === 'rsa-oaep') return null;
+  // A plan chooses a fallback with an AES key only for secrets that need no padding.
+  if (keyClass !== 'secret' || hasWholeBlocks || wrap.kind === 'rsa-oaep' || wrap.kind === 'fallback') return null;
   const verdict = await verdictFor(token, wrap);
   // A device that refuses other lengths delivers no wrong key. If the length is not known, the run finds it out.
   if (verdict === 'keeps' || (verdict === 'refuses' && bits === 0)) return null;

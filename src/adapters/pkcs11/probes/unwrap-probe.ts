@@ -1,14 +1,17 @@
 /**
  * Tests whether a device unwraps the RSA-AES key wrap in two calls. Its list of mechanisms cannot say this, because
  * some devices do not let a key that has arrived wrapped unwrap another one. So before a plan accepts such keys, the
- * device unwraps a temporary key of this process, once for each mechanism.
+ * device unwraps a temporary key of this process, once for each mechanism. Between two PKCS#11 devices, the trial of
+ * route-trial.ts takes the place of this test.
  */
-import { constants, createCipheriv, publicEncrypt, randomBytes } from 'node:crypto';
+
+import { randomBytes } from 'node:crypto';
 import type { ErrorCode } from '../../../errors/codes.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { generateOnCurve } from '../../../keys/curve.ts';
 import type { NamedCurve } from '../../../keys/key-record.ts';
 import { CURVE_BY_ALGORITHM, CURVE_PARAMETERS, kindOnCurve } from '../../../keys/key-types.ts';
+import { wrapUnderRsa } from '../../../keys/test-key.ts';
 import type { WrappedPayload } from '../../../keys/wrapped-key.ts';
 import { boolAttribute, sessionKeyTemplate } from '../module/attribute-codec.ts';
 import { asKeyferryError, isUnexplained } from '../module/ckr-errors.ts';
@@ -19,7 +22,7 @@ import { transportPair } from '../operations/transport-pair.ts';
 import { unwrap } from '../operations/unwrap.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
-import { attempt, discard, KWP_IV, type ResolvedWrap } from './wrap-probe.ts';
+import { attempt, discard, type ResolvedWrap } from './wrap-probe.ts';
 
 const REFUSALS = new Answers<string | null>();
 
@@ -72,11 +75,9 @@ async function probe(token: Token, wrap: ResolvedWrap, kind: Kind): Promise<stri
   // Without a temporary key pair, there is no test. The canary of the run still goes the whole way.
   if (pair === null) return null;
   const { bytes, payload, template } = await temporaryKey(kind);
-  const oneUse = randomBytes(32);
-  const padding = { padding: constants.RSA_PKCS1_OAEP_PADDING, oaepHash: wrap.hash ?? 'sha1' };
-  const cipher = createCipheriv('id-aes256-wrap-pad', oneUse, KWP_IV);
-  const parts = [publicEncrypt({ key: pair.publicKey, ...padding }, oneUse), cipher.update(bytes), cipher.final()];
-  const wrapped = { kind: 'wrapped-key', mechanism: wrap.name, bytes: Buffer.concat(parts), payload } as const;
+  const wrappedBytes = wrapUnderRsa(wrap.name, pair.publicKey, bytes);
+  if (wrappedBytes === null) return null;
+  const wrapped = { kind: 'wrapped-key', mechanism: wrap.name, bytes: wrappedBytes, payload } as const;
   try {
     await discard(token, await unwrap(token, wrap, wrapped, pair.privateKey, template));
     return null;

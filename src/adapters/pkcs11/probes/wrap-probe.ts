@@ -29,14 +29,14 @@ import { type KeyWrapFormat, keyWrapFormat } from './key-wrap-format.ts';
 
 export interface ResolvedWrap {
   readonly name: string;
-  readonly kind: WrapMechanism['kind'];
+  readonly kind: WrapMechanism['kind'] | 'fallback';
   readonly hash?: WrapMechanism['hash'];
   /**
-   * Wraps or unwraps the key in one call. If `keyWrap` is set, this is the first of two calls: RSA-OAEP for an
+   * Wraps or unwraps the key in one call. If `keyWrap` is set, this is the first of two calls: RSA for an
    * ephemeral AES key.
    */
   readonly mechanism: Mechanism;
-  /** The second call: RFC 5649 for the payload, under the ephemeral key. */
+  /** The second call, which wraps the payload under the ephemeral key. Only a fallback uses another one than RFC 5649. */
   readonly keyWrap?: Mechanism;
   readonly valueLenOnUnwrap: boolean;
   /** True if a test has confirmed what the mechanism does. */
@@ -117,7 +117,7 @@ export async function importProbeKey(token: Token, ownSession?: Handle): Promise
 
 /** `kind` is `rsa-oaep` or the RSA-AES key wrap. */
 export interface RsaFormat {
-  readonly kind: WrapMechanism['kind'];
+  readonly kind: ResolvedWrap['kind'];
   readonly hash: NonNullable<WrapMechanism['hash']>;
 }
 
@@ -177,6 +177,18 @@ function withHybrids(resolved: ReadonlyMap<string, ResolvedWrap>, canCombine = t
   return all;
 }
 
+/** The temporary key that is wrapped. `ciphertext` shows its value, and is null on a device without AES-ECB. */
+interface Payload {
+  readonly handle: Handle;
+  readonly ciphertext: Uint8Array | null;
+}
+
+/** Without `bytes`, the key decrypts the blocks of its results itself, which takes 24 calls for each format. */
+interface TemporaryKek {
+  readonly handle: Handle;
+  readonly bytes: Uint8Array | null;
+}
+
 class WrapProbe {
   readonly wrap = new Map<string, ResolvedWrap>();
   readonly unwrap = new Map<string, ResolvedWrap>();
@@ -186,12 +198,11 @@ class WrapProbe {
   readonly #flags = new Map<number, Promise<number>>();
   readonly #made: Handle[] = [];
   readonly #formats = new Map<number, Promise<KeyWrapFormat | 'none' | 'unknown'>>();
-  #payload: Promise<{ readonly handle: Handle; readonly ciphertext: Uint8Array } | null> | undefined;
-  #kek: Promise<Handle | null> | undefined;
+  #payload: Promise<Payload | null> | undefined;
+  #kek: Promise<TemporaryKek | null> | undefined;
   #publicKey: Promise<Handle | null> | undefined;
   /** RSA-OAEP, once a test has proven it. */
   #oaep: { readonly mechanism: Mechanism; readonly format: RsaFormat; readonly publicKey: Handle } | undefined;
-  #kekBytes: Promise<Uint8Array | null> | undefined;
 
   constructor(token: Token) {
     this.#token = token;
@@ -276,17 +287,15 @@ class WrapProbe {
   }
 
   async #format(mechanism: Mechanism): Promise<KeyWrapFormat | 'none' | 'unknown'> {
-    this.#kek ??= this.#generate(boolAttributes({ WRAP: true, DECRYPT: true, EXTRACTABLE: true }));
-    const kek = await this.#kek;
+    this.#kek ??= this.#readableKek();
     const payload = await this.#payloadKey();
-    if (kek === null || payload === null) return 'unknown';
+    const { handle: kek, bytes: kekBytes = null } = (await this.#kek) ?? {};
+    if (kek === undefined || payload === null) return 'unknown';
     const { module, pool } = this.#token;
     const wrapped = await attempt(() =>
       pool.use((session) => module.C_WrapKey(session, mechanism, kek, payload.handle)),
     );
     if (wrapped === null) return 'none';
-    this.#kekBytes ??= this.#takeOut(kek);
-    const kekBytes = await this.#kekBytes;
     const decryptBlock = async (block: Uint8Array): Promise<Uint8Array> =>
       kekBytes === null
         ? await pool.use((session) => module.decrypt(session, { type: CKM.AES_ECB }, kek, block))
@@ -297,33 +306,43 @@ class WrapProbe {
   }
 
   /**
-   * Returns the bytes of the temporary wrapping key, which saves 24 calls for each format, or null if the device does
-   * not wrap it under RSA.
+   * Generates a wrapping key whose results this process can read. Hardened devices refuse a key that both wraps and
+   * decrypts, so the key decrypts only if the device does not export it under RSA.
    */
-  async #takeOut(kek: Handle): Promise<Uint8Array | null> {
+  async #readableKek(): Promise<TemporaryKek | null> {
+    const onlyWrapping =
+      this.#oaep && (await this.#generate(boolAttributes({ WRAP: true, DECRYPT: false, EXTRACTABLE: true })));
+    const bytes = onlyWrapping ? await this.#takeOut(onlyWrapping) : null;
+    if (onlyWrapping && bytes !== null) return { handle: onlyWrapping, bytes };
+    const handle = this.#token.mechanisms.has(CKM.AES_ECB)
+      ? await this.#generate(boolAttributes({ WRAP: true, DECRYPT: true }))
+      : null;
+    return handle === null ? null : { handle, bytes: null };
+  }
+
+  /** Returns the bytes of a temporary key, or null if the device does not wrap it under RSA. */
+  async #takeOut(key: Handle): Promise<Uint8Array | null> {
     if (this.#oaep === undefined) return null;
     const { mechanism, format, publicKey } = this.#oaep;
     const { module, pool } = this.#token;
-    const wrapped = await attempt(() => pool.use((session) => module.C_WrapKey(session, mechanism, publicKey, kek)));
+    const wrapped = await attempt(() => pool.use((session) => module.C_WrapKey(session, mechanism, publicKey, key)));
     return wrapped === null ? null : await openProbe(wrapped, format);
   }
 
-  #payloadKey(): Promise<{ readonly handle: Handle; readonly ciphertext: Uint8Array } | null> {
+  #payloadKey(): Promise<Payload | null> {
     this.#payload ??= (async () => {
       const handle = await this.#generate([boolAttribute(CKA.ENCRYPT, true), boolAttribute(CKA.EXTRACTABLE, true)]);
       if (handle === null) return null;
-      const { module, pool } = this.#token;
-      const ciphertext = await attempt(() =>
-        pool.use((session) => module.encrypt(session, { type: CKM.AES_ECB }, handle, PROBE_BLOCKS)),
-      );
-      return ciphertext === null ? null : { handle, ciphertext };
+      const { module, pool, mechanisms } = this.#token;
+      const encrypt = () => pool.use((session) => module.encrypt(session, { type: CKM.AES_ECB }, handle, PROBE_BLOCKS));
+      return { handle, ciphertext: mechanisms.has(CKM.AES_ECB) ? await attempt(encrypt) : null };
     })();
     return this.#payload;
   }
 
   async #generate(usage: readonly Attribute[]): Promise<Handle | null> {
     const { module, pool, mechanisms } = this.#token;
-    if (!mechanisms.has(CKM.AES_KEY_GEN) || !mechanisms.has(CKM.AES_ECB)) return null;
+    if (!mechanisms.has(CKM.AES_KEY_GEN)) return null;
     const template = [
       ulongAttribute(CKA.CLASS, CKO.SECRET_KEY),
       ulongAttribute(CKA.KEY_TYPE, CKK.AES),
@@ -339,15 +358,18 @@ class WrapProbe {
   }
 
   async cleanUp(): Promise<void> {
-    (await this.#kekBytes)?.fill(0);
+    (await this.#kek)?.bytes?.fill(0);
     await allOf(this.#made.map((handle) => discard(this.#token, handle)));
   }
 }
 
-/** True if `key` is the AES-128 key that encrypted the probe blocks to `ciphertext`. Wipes `key`. */
-function isKeyOf(key: Uint8Array, ciphertext: Uint8Array): boolean {
+/**
+ * True if `key` is the AES-128 key that encrypted the probe blocks to `ciphertext`. Without a ciphertext, the integrity
+ * check of the format and the length must do. Wipes `key`.
+ */
+function isKeyOf(key: Uint8Array, ciphertext: Uint8Array | null): boolean {
   if (key.length !== 16) return false;
   const actual = createCipheriv('aes-128-ecb', key, null).setAutoPadding(false).update(PROBE_BLOCKS);
   key.fill(0);
-  return actual.equals(ciphertext);
+  return ciphertext === null || actual.equals(ciphertext);
 }

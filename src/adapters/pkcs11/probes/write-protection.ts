@@ -13,7 +13,7 @@ import type { Token } from '../token.ts';
 const WRITING_LOGINS = new WeakSet<Token['login']>();
 
 /** Some tokens say themselves that they are write-protected. Others only give sessions that can read. */
-async function whyReadOnly(token: Token): Promise<string | null> {
+export async function whyReadOnly(token: Token): Promise<string | null> {
   const remedy =
     'open it with the right to write, or leave out the steps that create, change or delete something there';
   if ((token.info.flags & CKF.WRITE_PROTECTED) !== 0) return `the token of ${token.name} is write-protected; ${remedy}`;

@@ -20,7 +20,7 @@ import {
   ENCRYPTING,
   type KeyAttributes,
 } from '../../../keys/key-record.ts';
-import { WRAP_MECHANISMS, type WrapMechanism } from '../../../keys/wrap-mechanism.ts';
+import { FALLBACKS, mechanismNamed } from '../../../keys/wrap-mechanism.ts';
 import { arrivingAttributes, fileOf, generatedAttributes, keyOf, numberOf, outputsOf, textOf } from './outputs.ts';
 
 const ckaName = (name: string): string => `CKA_${name.replaceAll(/([A-Z])/g, '_$1').toUpperCase()}`;
@@ -40,10 +40,13 @@ const GENERATORS: Readonly<Record<string, string>> = {
 
 const HASH_NAMES = { sha1: 'SHA_1', sha256: 'SHA256', sha384: 'SHA384', sha512: 'SHA512' } as const;
 
-const MECHANISMS: Readonly<Record<string, WrapMechanism>> = WRAP_MECHANISMS;
-
 function mechanismInWords(name: string | null): string {
-  const mechanism = name === null ? undefined : MECHANISMS[name];
+  if (name === 'rsa-pkcs1') return 'mechanism CKM_RSA_PKCS';
+  if (name === 'aes-cbc-pad') return 'mechanism CKM_AES_CBC_PAD and a random IV';
+  const { head, tail } = FALLBACKS.get(name ?? '') ?? {};
+  if (head !== undefined && tail !== undefined)
+    return `two calls: an ephemeral AES-256 key with ${mechanismInWords(head)}, and the key under that one with ${mechanismInWords(tail)}`;
+  const mechanism = mechanismNamed(name ?? '');
   if (mechanism === undefined) return 'the mechanism that the key was wrapped with';
   if (mechanism.hash === undefined) return `the device's mechanism for ${mechanism.source}`;
   const hash = HASH_NAMES[mechanism.hash];

@@ -3,9 +3,8 @@
  * key and the playbook. Each of them may be missing.
  */
 
-import { keyAttributes } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { type KeyRef, labelHex } from '../../../keys/key-record.ts';
+import { type KeyRef, keyAttributes, labelHex } from '../../../keys/key-record.ts';
 import { CURVE_PARAMETERS } from '../../../keys/key-types.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { AES_ALGORITHM, algorithmOfCurve, CURVE_ALGORITHM, RSA_ALGORITHM } from '../objects/key-model.ts';

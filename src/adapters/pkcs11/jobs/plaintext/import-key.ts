@@ -6,7 +6,7 @@
 
 import type { ActionCall, Finding, Violation } from '../../../../device/adapter.ts';
 import { block, blocksOnError, done, note, type Source } from '../../../../device/kit/action.ts';
-import { attributes, id, keyAttributes, optionalArtifact, optionalKey } from '../../../../device/kit/arguments.ts';
+import { attributes, id, optionalArtifact, optionalKey } from '../../../../device/kit/arguments.ts';
 import { isLater } from '../../../../device/kit/check-arguments.ts';
 import { IMPORT_KEY } from '../../../../device/kit/create-object.ts';
 import { KeyferryError } from '../../../../errors/keyferry-error.ts';
@@ -19,7 +19,7 @@ import {
   fingerprintClearKey,
   isClearKey,
 } from '../../../../keys/clear-key.ts';
-import { type KeyAttributes, labelHex } from '../../../../keys/key-record.ts';
+import { type KeyAttributes, keyAttributes, labelHex } from '../../../../keys/key-record.ts';
 import { type LastingArgsOf, object, optional, path } from '../../../../schema/shape.ts';
 import {
   lostRestrictions,

@@ -7,8 +7,8 @@
 
 import type { Finding } from '../../../../device/adapter.ts';
 import { block, done, note } from '../../../../device/kit/action.ts';
-import { attributes, key, keyAttributes } from '../../../../device/kit/arguments.ts';
-import { CURVES, type Curve, type KeyAttributes } from '../../../../keys/key-record.ts';
+import { attributes, key } from '../../../../device/kit/arguments.ts';
+import { CURVES, type Curve, type KeyAttributes, keyAttributes } from '../../../../keys/key-record.ts';
 import { CURVE_PARAMETERS } from '../../../../keys/key-types.ts';
 import { spkiSha256 } from '../../../../keys/public-key.ts';
 import { type LastingArgsOf, object, withDefault } from '../../../../schema/shape.ts';

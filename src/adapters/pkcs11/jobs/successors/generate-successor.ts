@@ -7,9 +7,16 @@
 
 import type { Finding, Outputs } from '../../../../device/adapter.ts';
 import { block, done, note } from '../../../../device/kit/action.ts';
-import { attributes, key, keyAttributes } from '../../../../device/kit/arguments.ts';
+import { attributes, key } from '../../../../device/kit/arguments.ts';
 import { CREATES_KEY } from '../../../../device/kit/create-object.ts';
-import { type KeyAttributes, type KeyRecord, type KeyRef, type KeyType, usageOf } from '../../../../keys/key-record.ts';
+import {
+  type KeyAttributes,
+  type KeyRecord,
+  type KeyRef,
+  type KeyType,
+  keyAttributes,
+  usageOf,
+} from '../../../../keys/key-record.ts';
 import { addTo } from '../../../../lists-by-key.ts';
 import { type LastingArgsOf, object, withDefault } from '../../../../schema/shape.ts';
 import {

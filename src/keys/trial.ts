@@ -1,0 +1,85 @@
+/** The values of a trial, in which a plan sends a throw-away key from one PKCS#11 device to another. */
+import { groupBy } from '../lists-by-key.ts';
+import type { Fingerprint, FingerprintMethod } from './fingerprint.ts';
+import { type KeyAttributes, type KeyRecord, keyKind } from './key-record.ts';
+import type { WrappedKey } from './wrapped-key.ts';
+
+/** Keys of one kind get the same calls and templates when they move. */
+export interface TrialKind extends Pick<KeyRecord, 'class' | 'type' | 'bits' | 'curve' | 'algorithm'> {
+  readonly usage: KeyAttributes;
+}
+
+/** For example `aes-256` or `ec P-384`. */
+export const kindName = (kind: Omit<TrialKind, 'usage'>): string =>
+  kind.type === 'ec' && kind.curve !== undefined ? `ec ${kind.curve}` : keyKind(kind);
+
+/** A longer RSA key can take a device minutes to generate. */
+export const isTooLongToTry = ({ type, bits }: Pick<TrialKind, 'type' | 'bits'>): boolean =>
+  type === 'rsa' && bits > 4096;
+
+export interface TrialRequest {
+  readonly kind: TrialKind;
+  readonly mechanism: string;
+  /** Set if `mechanism` needs an AES key: the mechanism with which that key travels first. */
+  readonly kekMechanism?: string | undefined;
+  /** The length of the RSA pair that the target generates. */
+  readonly pairBits: number;
+  /** The protection and the uses that the playbook asks for the copy. */
+  readonly arriving: KeyAttributes;
+  readonly salt: Uint8Array;
+  /** A secret is compared with the first of these methods that works on the source. */
+  readonly methods: readonly FingerprintMethod[];
+}
+
+export interface SentKey {
+  readonly kek?: WrappedKey | undefined;
+  readonly wrapped: WrappedKey;
+  /** Only for a secret key. */
+  readonly fingerprint: Fingerprint | null;
+  /** Only for a private key: its public key (SPKI). */
+  readonly spki?: Uint8Array | undefined;
+}
+
+/** Says why a device has not done its part of a trial. `reason` is a sentence without codes or times. */
+export interface Obstacle {
+  readonly result: 'refused' | 'not-tried';
+  readonly device: string;
+  readonly reason: string;
+  /** For example `C_UnwrapKey`. Absent if no call has failed. */
+  readonly call?: string | undefined;
+  /** For example `CKR_MECHANISM_INVALID`. */
+  readonly code?: string | undefined;
+  /** True if only the throw-away key is missing, so that a test key of keyferry can still try the target. */
+  readonly lacksKey?: true;
+}
+
+export type Tried<Value> = { readonly result: 'works'; readonly value: Value } | Obstacle;
+
+/** The result for one kind of key and one mechanism, as a plan stores it. */
+export type Trial = { readonly kind: string; readonly mechanism: string } & (
+  | { readonly result: 'works' }
+  | Omit<Obstacle, 'lacksKey'>
+);
+
+/** For example `target does not unwrap aes-256 keys with rsa-pkcs1 (C_UnwrapKey: CKR_MECHANISM_INVALID)`. */
+export const obstacleInWords = ({ reason, call, code }: Omit<Obstacle, 'lacksKey'>): string =>
+  call === undefined ? reason : `${reason} (${call}: ${code})`;
+
+const kindsOf = (trials: readonly Trial[]): string => [...new Set(trials.map(({ kind }) => kind))].join(', ');
+
+/** Describes the trials that have not worked. A refusal is left out if another mechanism works for its kind. */
+export function obstacleSentences(trials: readonly Trial[]): readonly string[] {
+  const isWorking = (kind: string): boolean => trials.some((each) => each.kind === kind && each.result === 'works');
+  const open = trials.flatMap((trial) =>
+    trial.result === 'works' || (trial.result === 'refused' && isWorking(trial.kind)) ? [] : [trial],
+  );
+  return [...groupBy(open, obstacleInWords)].map(
+    ([obstacle, same]) =>
+      `${same[0]?.result === 'refused' ? 'Refused' : 'Not tried'} for ${kindsOf(same)}: ${obstacle}.`,
+  );
+}
+
+export function trialSentences(trials: readonly Trial[]): readonly string[] {
+  const working = kindsOf(trials.filter(({ result }) => result === 'works'));
+  return [...(working === '' ? [] : [`Tried with throw-away keys: ${working}.`]), ...obstacleSentences(trials)];
+}
