@@ -64,11 +64,12 @@ const PRIVATE_OBJECTS: readonly Attribute[] = [boolAttribute(CKA.TOKEN, true), b
 /** Several, because another call may be deleting the first one. */
 const WITNESSES = 4;
 
+/** Some devices generate only secret keys that are private and sensitive. */
 const PRIVATE_SESSION_KEY: readonly Attribute[] = [
   ulongAttribute(CKA.CLASS, CKO.SECRET_KEY),
   ulongAttribute(CKA.KEY_TYPE, CKK.AES),
   ulongAttribute(CKA.VALUE_LEN, 32),
-  ...boolAttributes({ TOKEN: false, PRIVATE: true, ENCRYPT: true }),
+  ...boolAttributes({ TOKEN: false, PRIVATE: true, SENSITIVE: true, ENCRYPT: true }),
 ];
 
 /** A module's own handles have 64 bits. The bits above hold the number of the login, which is 0 for the first one. */
@@ -95,6 +96,16 @@ interface Loss {
 
 type ModuleCall = (...args: readonly unknown[]) => Promise<unknown>;
 
+/** Returns a function that starts each call after the previous one has succeeded or failed. */
+function oneAtATime(): (call: () => Promise<unknown>) => Promise<unknown> {
+  let last: Promise<unknown> = Promise.resolve();
+  return (call) => {
+    const result = last.then(call);
+    last = result.catch(() => undefined);
+    return result;
+  };
+}
+
 export class Connection {
   /** The module as all other code uses it. */
   readonly module: Cryptoki;
@@ -107,6 +118,8 @@ export class Connection {
    * no other work.
    */
   #anchor: Handle = 0n;
+  /** Any caller may need the anchor for a proof, but a session takes one call at a time (pkcs11-base §5.6). */
+  readonly #anchorCalls = oneAtATime();
   #login = 0n;
   /** A private token object that this login has shown and that keyferry has not deleted. */
   #witness: Handle | null = null;
@@ -117,7 +130,7 @@ export class Connection {
   #isReady: Promise<void> = Promise.resolve();
   /** The module's handles of all objects that this login has begun to delete. */
   readonly #deleted = new Set<Handle>();
-  #lastDeletion: Promise<unknown> = Promise.resolve();
+  readonly #deletions = oneAtATime();
   #canSearchPrivate = true;
   #callsUnderWay = 0;
   #whenQuiet: () => void = () => undefined;
@@ -180,10 +193,9 @@ export class Connection {
   async #call(name: string, ...args: readonly unknown[]): Promise<unknown> {
     const { module, hasSerialDeletions } = this.#options;
     const call = (): Promise<unknown> => (Reflect.get(module, name) as ModuleCall).apply(module, args.map(ownHandle));
-    if (name !== 'C_DestroyObject' || hasSerialDeletions !== true) return await call();
-    const deletion = this.#lastDeletion.then(call);
-    this.#lastDeletion = deletion.catch(() => undefined);
-    return await deletion;
+    const inTurn = name === 'C_DestroyObject' && hasSerialDeletions === true ? () => this.#deletions(call) : call;
+    const usesAnchor = args[0] === this.#anchor && name !== 'C_OpenSession' && !WITHOUT_SESSION.has(name);
+    return await (usesAnchor ? this.#anchorCalls(inTurn) : inTurn());
   }
 
   /** Sessions are not closed while `work` is using them, because some modules crash then. */

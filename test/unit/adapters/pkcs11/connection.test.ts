@@ -1,8 +1,14 @@
-import { describe, expect, it } from 'vitest';
+import { setImmediate } from 'node:timers/promises';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { Connection } from '../../../../src/adapters/pkcs11/login/connection.ts';
 import { createLoginGuard } from '../../../../src/adapters/pkcs11/login/login.ts';
 import { CKA, CKR, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
-import { type Cryptoki, CryptokiError, type Handle } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
+import {
+  type Attribute,
+  type Cryptoki,
+  CryptokiError,
+  type Handle,
+} from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { Secret } from '../../../../src/keys/secret.ts';
@@ -268,6 +274,54 @@ it('a login does not count as lost because keyferry has just deleted the objects
   expect(await connection.module.findObjects(own, template({ LABEL: 'none' }))).toEqual([]);
   expect(module.findObjects(session, template({ TOKEN: true }))).toHaveLength(2);
   await connection.close();
+});
+
+describe('the proof of the login on an empty token', () => {
+  async function connectionWith(isProbing: boolean, stub: (real: Cryptoki) => Partial<Cryptoki>): Promise<Connection> {
+    const real = inPromises(aModule().module);
+    const stubbed = stub(real);
+    const connection = new Connection({
+      authorise: () => Promise.reject(new Error('no key asks for the PIN here')),
+      device: 'hsm',
+      module: new Proxy(real, { get: (_real, name) => Reflect.get(stubbed, name) ?? Reflect.get(real, name) }),
+      slot: 0n,
+      isLoginRequired: true,
+      isProbing,
+      logIn: async () => undefined,
+    });
+    await connection.open();
+    onTestFinished(() => connection.close());
+    return connection;
+  }
+
+  it('never gives a session two searches at the same time', async () => {
+    const searching = new Set<Handle>();
+    const { module } = await connectionWith(false, (real) => ({
+      findObjects: async (session, ...args) => {
+        if (searching.has(session)) throw new CryptokiError('C_FindObjectsInit', CKR.OPERATION_ACTIVE);
+        searching.add(session);
+        await setImmediate();
+        searching.delete(session);
+        return await real.findObjects(session, ...args);
+      },
+    }));
+    const sessions = await Promise.all([0, 1, 2].map(() => module.C_OpenSession(0n)));
+    expect(await Promise.all(sessions.map((session) => module.findObjects(session, [])))).toEqual([[], [], []]);
+  });
+
+  it('asks for a session key that is private and sensitive', async () => {
+    const templates: (readonly Attribute[])[] = [];
+    const { module } = await connectionWith(true, (real) => ({
+      C_GenerateKey: (session, mechanism, attributes) => {
+        templates.push(attributes);
+        return real.C_GenerateKey(session, mechanism, attributes);
+      },
+    }));
+    await module.findObjects(await module.C_OpenSession(0n), []);
+    expect(templates).toEqual([
+      expect.arrayContaining([...template({ TOKEN: false, PRIVATE: true, SENSITIVE: true })]),
+    ]);
+  });
 });
 
 describe('a key that asks for the PIN at each use', () => {
