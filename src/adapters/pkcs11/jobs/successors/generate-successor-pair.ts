@@ -38,6 +38,7 @@ import { canSign } from '../../operations/signature.ts';
 import { successorFindings } from '../../probes/key-limits.ts';
 import type { Token } from '../../token.ts';
 import { kindOf, namesakeFinding, nameTaken, RENAME, replaceableKey } from './generate-successor.ts';
+import { generationFindings } from './generation-trial.ts';
 
 const input = object({
   like: key('The private key to replace. The new key pair gets its label, id and usage'),
@@ -97,8 +98,22 @@ async function findingsFor(token: Token, args: Args): Promise<readonly Finding[]
   return [
     ...(await restrictionFindings(token, { ...locator, isGenerated: true }, args)),
     ...(record === undefined ? [] : successorFindings(token, record)),
+    ...(await trialFindings(token, requireSuccessor(token, args))),
     finding,
   ];
+}
+
+async function trialFindings(token: Token, successor: NewPair): Promise<readonly Finding[]> {
+  const type = await pairGenerator(token, successor.kind);
+  if (typeof type === 'string') return [block(type)];
+  const templates = pairTemplates(token, successor, '');
+  return await generationFindings(token, {
+    kind: { class: 'private', type: successor.kind.type },
+    words: kindOf(successor.kind),
+    templates: [templates.public, templates.private],
+    generate: async (session, [publicPart = [], privatePart = []]) =>
+      Object.values(await token.module.C_GenerateKeyPair(session, { type }, publicPart, privatePart)),
+  });
 }
 
 async function findingFor(token: Token, args: Args): Promise<Finding> {

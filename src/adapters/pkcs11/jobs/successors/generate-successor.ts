@@ -25,6 +25,8 @@ import {
   NO_USAGE,
   secretKeyTemplate,
 } from '../../actions/generate-key.ts';
+import { KEY_GENERATION } from '../../module/attribute-codec.ts';
+import { CKM } from '../../module/constants.ts';
 import type { Handle } from '../../module/cryptoki.ts';
 import { pkcs11Creation } from '../../objects/creation.ts';
 import { inWords } from '../../objects/locate.ts';
@@ -32,6 +34,7 @@ import { nameOf, type ObjectIndex, type ObjectName, parseName } from '../../obje
 import { differences } from '../../objects/template.ts';
 import { successorFindings } from '../../probes/key-limits.ts';
 import type { Token } from '../../token.ts';
+import { generationFindings } from './generation-trial.ts';
 
 const SAME = 'same';
 
@@ -149,6 +152,16 @@ function weaknessOf(existing: Described, successor: Described): string | undefin
   return sensitive !== true && successor.attributes.sensitive !== false ? 'is not sensitive' : undefined;
 }
 
+function trialFindings(token: Token, successor: NewSecretKey): Promise<readonly Finding[]> {
+  const mechanism = { type: KEY_GENERATION[successor.type] ?? CKM.AES_KEY_GEN };
+  return generationFindings(token, {
+    kind: { class: 'secret', type: successor.type },
+    words: kindOf(successor),
+    templates: [secretKeyTemplate(token, successor, '')],
+    generate: async (session, [attributes = []]) => [await token.module.C_GenerateKey(session, mechanism, attributes)],
+  });
+}
+
 async function findingsFor(token: Token, existing: Existing, args: Args): Promise<readonly Finding[]> {
   const successor = successorOf(token, args);
   if (typeof successor === 'string') return [block(successor)];
@@ -169,6 +182,7 @@ async function findingsFor(token: Token, existing: Existing, args: Args): Promis
   const losses = [
     ...(await restrictionFindings(token, kind, args)),
     ...successorFindings(token, { ...successor, ...kind }),
+    ...(await trialFindings(token, successor)),
   ];
   const replaced = note(`gets a successor: ${kindOf(successor)}, with new material`);
   if (other === undefined) return [...losses, replaced];
