@@ -35,7 +35,9 @@ import {
 } from './progress.ts';
 import { sharingStages } from './sharing.ts';
 import {
+  byReason,
   canStart,
+  type Explained,
   type MigrationOptions,
   planStage,
   playbookOf,
@@ -75,7 +77,14 @@ export async function migrate(
   const runs = [...(await resumeOwnRuns(work, (stage) => !isRetiring(stage)))];
   if (runs.some(({ state }) => !isOver(state))) return resultOf(work, { runs });
 
-  const { stages: forKeys, listed, unlistedVersions, isNeeded, hasLostRows } = await findKeyStages(work, leave);
+  const {
+    stages: forKeys,
+    unplanned,
+    listed,
+    unlistedVersions,
+    isNeeded,
+    hasLostRows,
+  } = await findKeyStages(work, leave);
   const stages = [...forKeys, ...(await otherStages(work, isNeeded))];
   const consentFor = ({ name }: Stage) => ({
     allowPlaintext: options.allowPlaintext,
@@ -84,9 +93,15 @@ export async function migrate(
   });
   const plans = new Map<Stage, StageDocument>();
   const hasWork = (plan: StageDocument): boolean => plan.isLater === true || plan.summary.move > 0;
+  const describe = async (stage: Stage): Promise<StageDocument> => {
+    const plan = await planStage(work, stage);
+    for (const { source } of plan.items)
+      if (source.kind === 'key') unplanned.delete(locatorName(source.record.locator));
+    return stageDocument(stage, plan);
+  };
   for (const stage of stages) {
     const isLater = [...plans].some(([{ name }, plan]) => NEEDS[stage.name]?.includes(name) && hasWork(plan));
-    plans.set(stage, { ...stageDocument(stage, await planStage(work, stage)), ...(isLater ? { isLater } : {}) });
+    plans.set(stage, { ...(await describe(stage)), ...(isLater ? { isLater } : {}) });
   }
   dropFinishedData(plans);
   const isAllowed = (stage: Stage, plan: StageDocument): boolean =>
@@ -94,10 +109,14 @@ export async function migrate(
     (plan.isLater === true ? stage.name !== 'data' || options.allowPlaintext : canStart(plan, consentFor(stage)));
   const startable = [...plans].filter(([stage, plan]) => isAllowed(stage, plan)).map(([stage]) => stage);
   const shown = (): StageDocument[] => [...plans.values()];
-  const planned = (shownStages: readonly StageDocument[]): MigrationResult =>
-    resultOf({ ...work, options: { ...options, dryRun: true } }, { runs, stages: shownStages });
-  if (options.dryRun) return planned(shown());
-  if (startable.some((stage) => plans.get(stage)?.isLater !== true)) await confirm?.(planned(shown()).document);
+  const planned = (parts: Pick<MigrationDocument, 'stages' | 'withoutStage'>): MigrationResult =>
+    resultOf({ ...work, options: { ...options, dryRun: true } }, { runs, ...parts });
+  const wholePlan = planned({
+    stages: shown(),
+    withoutStage: unplanned.size === 0 ? undefined : byReason([...unplanned.values()]),
+  });
+  if (options.dryRun) return wholePlan;
+  if (startable.some((stage) => plans.get(stage)?.isLater !== true)) await confirm?.(wholePlan.document);
   else startable.length = 0;
 
   /** Returns false if a run has not ended well. */
@@ -122,7 +141,7 @@ export async function migrate(
     plans.set(stage, stageDocument(stage, await planStage(work, stage)));
   const sharing = new Map([...plans].filter(([stage, plan]) => stage.name === 'share' && isAllowed(stage, plan)));
   if (sharing.size > 0) {
-    await confirm?.(planned([...sharing.values()]).document);
+    await confirm?.(planned({ stages: [...sharing.values()] }).document);
     if (!(await runAll([...sharing.keys()]))) return resultOf(work, { runs, stages: shown() });
     ({ check, objects } = await checkOpenObjects(work));
   }
@@ -134,6 +153,8 @@ export async function migrate(
 
 interface FoundStages {
   readonly stages: readonly Stage[];
+  /** The keys that need a stage, by `locatorName`, with the reason of the survey. A plan that has a key removes it. */
+  readonly unplanned: Map<string, Explained>;
   /** Null: the migration has no list of keys. */
   readonly listed: ReadonlyMap<string, Listing> | null;
   /** The names of later versions of listed keys that have no row of their own. */
@@ -164,8 +185,21 @@ async function findKeyStages(work: OpenMigration, leave: LeaveList | null): Prom
     (each) => each.versionOf !== undefined && labels.has(each.versionOf) && !isChosen(each),
   );
   const unlistedVersions = new Set(versions.map(({ locator }) => locatorName(locator)));
-  return { stages: await keyStages(work, chosen, listed), listed, unlistedVersions, isNeeded, hasLostRows };
+  const unplanned = new Map(
+    chosen
+      .filter(needsStage)
+      .map(({ record, reason }) => [locatorName(record.locator), { label: record.label, reason }]),
+  );
+  return { stages: await keyStages(work, chosen, listed), unplanned, listed, unlistedVersions, isNeeded, hasLostRows };
 }
+
+const isReplaced = ({ route }: SurveyedKey): boolean => route === 're-encrypt' || route === 're-issue';
+
+/** False for a key that has its copy or its successor. Public keys go with their private keys, or as objects. */
+const needsStage = (key: SurveyedKey): boolean =>
+  key.route !== 'nothing' &&
+  key.record.class !== 'public' &&
+  (!isReplaced(key) || key.to === undefined || REPLACING.some((stage) => STAGES[stage] === key.by));
 
 /** Returns only the objects for which the old device is still needed. */
 async function checkOpenObjects({ caller, migration, options }: OpenMigration): Promise<{
@@ -186,13 +220,19 @@ async function keyStages(
   listed: ReadonlyMap<string, Listing> | null,
 ): Promise<readonly Stage[]> {
   const { migration, mover, from, to } = work;
-  const playbookFor = ({ record, route, by }: SurveyedKey): string | undefined => {
+  const playbookFor = (key: SurveyedKey): string | undefined => {
+    const { record, route, by } = key;
     if (route === 'nothing' || record.class === 'public') return undefined;
     if (REPLACING.some((stage) => STAGES[stage] === by)) return by;
     // A MAC key gets a successor too. Whether the old MACs still need checking is then a question about data.
     const isMacKey = route === 'decide' && record.class === 'secret' && record.attributes.sign === true;
-    if (!record.exportable)
-      return isMacKey && isKind(from, 'pkcs11') && isKind(to, 'pkcs11') ? STAGES.replace : undefined;
+    if (!record.exportable) {
+      // The survey does not know the inputs, so the plan decides about the keys for which it has found no successor.
+      const isOpen = isMacKey || (isReplaced(key) && key.to === undefined);
+      if (!isOpen || !isKind(from, 'pkcs11') || !isKind(to, 'pkcs11')) return undefined;
+      if (record.class === 'secret') return record.attributes.extractable === true ? undefined : STAGES.replace;
+      return record.attributes.sign === true ? STAGES['replace-pairs'] : undefined;
+    }
     if (migration.playbooks?.move !== undefined) return STAGES.move;
     const isDirect = ROUTES.some(({ name, restoredBy }) => name === by && restoredBy === undefined);
     // The survey does not know the inputs, so the plan decides about the keys for which it has found no playbook.

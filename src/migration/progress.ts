@@ -134,13 +134,15 @@ export interface MigrationResult {
   readonly exitCode: number;
 }
 
-type Parts = Partial<Pick<MigrationDocument, 'stages' | 'waitingFor' | 'check' | 'standing' | 'waitingTimeEnds'>> & {
+type Parts = Partial<
+  Pick<MigrationDocument, 'stages' | 'withoutStage' | 'waitingFor' | 'check' | 'standing' | 'waitingTimeEnds'>
+> & {
   readonly runs?: readonly RunResult[];
 };
 
 /** A run that has not ended well decides the state. Then come blocked keys, and then the work for people. */
 export function resultOf({ migration, options, from, to }: OpenMigration, parts: Parts): MigrationResult {
-  const { stages = [], runs = [], check = null, standing, waitingTimeEnds } = parts;
+  const { stages = [], runs = [], check = null, standing, waitingTimeEnds, withoutStage } = parts;
   const stopped = runs.findLast(({ exitCode }) => exitCode !== 0);
   const isSigning = stopped?.error?.code === 'approval-waiting';
   const signatures = {
@@ -158,6 +160,6 @@ export function resultOf({ migration, options, from, to }: OpenMigration, parts:
   const simulated = [from, to].filter(({ driver }) => driver === 'simulated').map(({ name }) => name);
   const names = { migration: migration.migration, from: from.name, to: to.name, wave: options.wave ?? null, simulated };
   const error = isSigning ? undefined : stopped?.error?.toRecord();
-  const found = { waitingFor, check, standing, waitingTimeEnds, error };
+  const found = { withoutStage, waitingFor, check, standing, waitingTimeEnds, error };
   return { document: { ...names, state, stages, runs: runs.map(summaryJson), ...found }, exitCode };
 }

@@ -193,21 +193,24 @@ export const canStart = ({ stage, summary, blocks, exposesPlaintext }: StageDocu
 const MAX_REASONS = 8;
 const EXAMPLES = 3;
 
+export interface Explained {
+  readonly label: string;
+  readonly reason?: string | null | undefined;
+}
+
+/** The most frequent reason comes first. */
+export const byReason = (items: readonly Explained[]): StageDocument['blocked'] =>
+  [...groupBy(items, ({ reason }) => reason ?? '')]
+    .sort(([, one], [, other]) => other.length - one.length)
+    .map(([reason, all]) => ({
+      reason,
+      count: all.length,
+      examples: all.slice(0, EXAMPLES).map(({ label }) => label),
+    }));
+
 export function stageDocument({ name, note }: Stage, { head, items }: Plan): StageDocument {
   const reasonsOf = (action: string): StageDocument['blocked'] =>
-    [
-      ...groupBy(
-        items.filter((item) => item.action === action),
-        ({ reason }) => reason ?? '',
-      ),
-    ]
-      .sort(([, one], [, other]) => other.length - one.length)
-      .slice(0, MAX_REASONS)
-      .map(([reason, all]) => ({
-        reason,
-        count: all.length,
-        examples: all.slice(0, EXAMPLES).map(({ label }) => label),
-      }));
+    byReason(items.filter((item) => item.action === action)).slice(0, MAX_REASONS);
   const noun = items[0]?.source.kind === 'file' ? 'file' : nounOf(head);
   const notes = new KeyNotes(noun);
   for (const item of items) if (item.action === 'move') notes.add(item.label, item.notes);

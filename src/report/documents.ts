@@ -215,6 +215,8 @@ export interface MigrationDocument {
   /** `done` is about this command and the keys of its list or wave. `check` is about the whole old device. */
   readonly state: 'planned' | 'done' | 'waiting' | 'blocked' | 'paused' | 'failed';
   readonly stages: readonly StageDocument[];
+  /** Only in a plan of `migrate`: the keys that no stage can move or replace, by reason. Absent if there are none. */
+  readonly withoutStage?: StageDocument['blocked'] | undefined;
   /** The runs that the command has started or continued. */
   readonly runs: readonly RunDocument[];
   readonly waitingFor: readonly Wait[];

@@ -37,6 +37,9 @@ function stageLine(stage: StageDocument, isCuttingOver: boolean): string {
   return `  ${isLater ? 'then ' : ''}${amount} will ${will} (${details.join(', ')})`;
 }
 
+const groupText = (group: StageDocument['blocked'][number], noun: string): string =>
+  `${quantity(group.count, noun)} (${group.examples.join(', ')}${group.count > group.examples.length ? ', …' : ''}): ${group.reason}`;
+
 /** A reason stands once, with its count. */
 function blockLines({ stages }: MigrationDocument, styles: Styles): string[] {
   return stages.flatMap(({ isLater, blocks, blocked, summary, noun }) => {
@@ -44,10 +47,7 @@ function blockLines({ stages }: MigrationDocument, styles: Styles): string[] {
     const others = summary.block - blocked.reduce((sum, group) => sum + group.count, 0);
     return [
       ...blocks,
-      ...blocked.map(
-        (group) =>
-          `${quantity(group.count, noun)} (${group.examples.join(', ')}${group.count > group.examples.length ? ', …' : ''}): ${group.reason}`,
-      ),
+      ...blocked.map((group) => groupText(group, noun)),
       ...(others > 0 ? [`${quantity(others, noun)} for other reasons`] : []),
     ].map((text) => `${styles.red('Blocked:')} ${escapeControls(text)}`);
   });
@@ -76,6 +76,10 @@ export async function showMigrationPlan(
     ...differences.map((sentence) => styles.dim(`Copies differ for ${escapeControls(sentence)}`)),
     ...noteLines(notes, styles),
     ...blockLines(plan, styles),
+    ...(plan.withoutStage ?? []).map(
+      (group) =>
+        `${styles.yellow(`Stays on ${escapeControls(plan.from)}:`)} ${escapeControls(groupText(group, 'key'))}`,
+    ),
   ];
   await screen.result(lines.join('\n'));
 }
