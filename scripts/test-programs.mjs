@@ -46,6 +46,11 @@ export const PROGRAMS = [
     why: 'it passes on the PKCS#11 calls to hosts without keyferry',
   },
   {
+    places: ['x86_64', 'aarch64'].map((machine) => `/usr/lib/${machine}-linux-gnu/pkcs11/p11-kit-client.so`),
+    debianPackage: 'p11-kit-modules',
+    why: 'its client reaches a token through a socket, and cannot read some attributes',
+  },
+  {
     places: ['/usr/bin/pkcs11-tool', '/usr/local/bin/pkcs11-tool', '/opt/homebrew/bin/pkcs11-tool'],
     debianPackage: 'opensc',
     why: 'it uses the keys that have come back from Vault, as an application does',

@@ -8,6 +8,7 @@
 import { realpathSync } from 'node:fs';
 import { hostname } from 'node:os';
 import type { BoundDevice } from '../device/adapter.ts';
+import { withoutTag } from '../device/serial-numbers.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { DeviceUse, UsedObject } from '../plan-model/model.ts';
 import { type ClaimFolder, claim, earlierClaims, type Refusal, sharedClaims } from '../storage/claims.ts';
@@ -178,7 +179,9 @@ const unprotected = (home: Home, why: string): string =>
 const PLACES = ['state', 'endpoint', 'url', 'library-parameters'];
 
 /** Identifies the device by its serial number, because one device can have several names in devices files. */
-function idOf({ settings: { values, remote }, description: { serial, trust } }: BoundDevice): string {
+function idOf({ settings: { values, remote }, description }: BoundDevice): string {
+  // Another state directory may know the device without its tag.
+  const [serial, trust] = [withoutTag(description.serial), description.trust];
   const places = trust === 'hardware' ? [] : PLACES.map((name) => values[name] ?? null);
   // Paths on another host mean nothing here, and several accounts there can reach one device. Without a host, the text
   // is the same as in older versions.

@@ -2,6 +2,7 @@
 
 import type { BoundDevice, Finding } from '../device/adapter.ts';
 import { COMPARISON } from '../device/built-in/built-ins.ts';
+import { isConstantSerial } from '../device/serial-numbers.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { stepSentence } from '../plan-model/causes.ts';
 import { EXPOSED, TO_PEOPLE } from '../plan-model/work.ts';
@@ -143,11 +144,13 @@ function deviceWarnings(playbook: Playbook, devices: ReadonlyMap<string, BoundDe
         `the keys leave hardware: ${source.settings.name} is hardware and ${target.settings.name} is ${target.description.trust}`,
       );
     }
-    if (source?.description.serial === target.description.serial && placeOf(source) !== placeOf(target)) {
-      warnings.push(
-        `${source.settings.name} and ${target.settings.name} show the same serial number, so keyferry takes them for one device, and retires no key of ${source.settings.name}; if they are two devices, let one module reach both, and choose them with slot:`,
-      );
-    }
+    if (source?.description.serial !== target.description.serial || source.settings.name === target.settings.name)
+      continue;
+    const sameSerial = `${source.settings.name} and ${target.settings.name} show the same serial number, so keyferry takes them for one device, and retires no key of ${source.settings.name}`;
+    // Only the adapter for CloudHSM tells tokens apart by their slots.
+    const bySlot = '; if they are two devices, let one module reach both, and choose them with slot:';
+    if (placeOf(source) !== placeOf(target) || isConstantSerial(source.description.serial))
+      warnings.push(sameSerial + (target.settings.adapter === 'cloudhsm' ? bySlot : ''));
   }
   const busy = new Set(playbook.each.map((step) => step.target));
   for (const [role, { settings, description }] of devices) {

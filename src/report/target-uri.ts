@@ -1,4 +1,5 @@
 /** Gives the PKCS#11 URI (RFC 7512) by which applications find a key on its new device. */
+import { withoutTag } from '../device/serial-numbers.ts';
 import { pkcs11Uri } from '../encoding/pkcs11-uri.ts';
 import { type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { type KeyClass, labelText } from '../keys/key-record.ts';
@@ -24,7 +25,7 @@ export function targetUri(stored: StoredItem, plan: PlanHead): string | null {
   const device = plan.devices.find(({ serial }) => serial === locator.serial);
   if (device === undefined || !PKCS11_ADAPTERS.includes(device.adapter) || !leavesKeys(plan)) return null;
   // The serial number has the slot behind it if the module shows one number for several tokens.
-  const [, serial = device.serial, slot] = /^(.*)@(\d+)$/.exec(device.serial) ?? [];
+  const [, serial = withoutTag(device.serial), slot] = /^(.*)@(\d+)$/.exec(device.serial) ?? [];
   return pkcs11Uri({
     'slot-id': slot,
     serial,

@@ -162,6 +162,7 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
     wrapMechanisms: usableMechanisms(playbook, inputs),
     needsJobs: needsFiles || withoutJobs.some((adapter) => namesJob(adapter, actionsOf(playbook))),
     order,
+    plannedSerials: plan?.devices.map(({ serial }) => serial),
   });
   const declared = await openDevices(caller, bound, open);
   const opened = await withResultDevices(caller, declared, {

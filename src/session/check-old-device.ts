@@ -1,6 +1,7 @@
 /** Opens an old device and those that have its keys now, finds out whether it can go, and records the result. */
 
 import type { BoundDevice } from '../device/adapter.ts';
+import { isConstantSerial, WAY_TO_TWO_DEVICES } from '../device/serial-numbers.ts';
 import { keys } from '../encoding/quantities.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
@@ -117,6 +118,12 @@ function requireConsents({ elsewhere = '', allow_lost: losses }: SessionOptions[
 function requireOtherDevices(old: BoundDevice, others: readonly BoundDevice[]): void {
   const same = others.find(({ description }) => description.serial === old.description.serial);
   if (same === undefined) return;
+  if (same.settings.name !== old.settings.name && isConstantSerial(old.description.serial))
+    throw new KeyferryError(
+      'usage',
+      `${old.settings.name} and ${same.settings.name} show the same serial number, and nothing proves that they are two devices, so nothing was checked.`,
+      { hint: `${WAY_TO_TWO_DEVICES}.` },
+    );
   throw new KeyferryError(
     'usage',
     `${old.settings.name} and ${same.settings.name} are the same device, so nothing was checked.`,

@@ -13,6 +13,7 @@ import type { ObjectShape } from '../schema/shape.ts';
 import { openHome } from '../storage/home.ts';
 import { requireTrustworthy } from '../storage/trusted-file.ts';
 import type { Caller, SessionOptions } from './caller.ts';
+import { type Described, doubtAbout, serialTagOf } from './nss-databases.ts';
 import { driverOf } from './registry.ts';
 
 /** Finds a device by its name in the devices file. Throws `device-unknown` with the most similar name as a hint. */
@@ -55,6 +56,8 @@ export interface OpenOptions {
    * Default: `all`.
    */
   readonly needed?: 'all' | 'any';
+  /** The serial numbers in the stored plan for which the devices are opened. */
+  readonly plannedSerials?: readonly string[] | undefined;
 }
 
 export async function deviceOpener(caller: Caller, request: OpenOptions): Promise<OpenDevice> {
@@ -63,6 +66,7 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
   // until the token is locked.
   await openHome(options.home);
   const openings = new Map<string, Promise<BoundDevice>>();
+  const described: Described[] = [];
   const notice = caller.notice;
   /**
    * Waits for the devices before this one in `order`. Devices open in parallel, but PINs are asked for one at a time: a
@@ -85,6 +89,7 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
       wrapMechanisms,
       needsJobs,
       notice,
+      serialTag: await serialTagOf(settings, options, request.plannedSerials),
       packedKeys: async (serial, salt) => (await import('./folder-history.ts')).packedKeys(options.home, serial, salt),
       env: caller.env,
       secret: async (setting, variable) => {
@@ -112,7 +117,15 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
       device = await openHere(settings, context);
     } else
       device = await (await import('./remote-device.ts')).openRemoteDevice(settings, settings.remote, context, notice);
-    return { role, settings, description: await device.describe(), device };
+    const bound = { role, settings, description: await device.describe(), device };
+    // With `any`, each device is only shown, and no key counts as a copy.
+    const doubt = needed === 'all' ? doubtAbout(bound, described) : null;
+    if (doubt !== null) {
+      await device.close();
+      throw doubt;
+    }
+    described.push({ settings, description: bound.description });
+    return bound;
   };
   return (role, settings) => {
     const opening = open(role, settings);

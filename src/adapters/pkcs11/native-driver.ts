@@ -167,6 +167,7 @@ export async function openNative(
     retryPin: context.retryPin,
     wrapMechanisms: context.wrapMechanisms,
     needsJobs: context.needsJobs,
+    serialTag: context.serialTag,
     capabilities: readCapabilities(values, profile),
     ...withoutUndefined<{ libraryParameters?: string }>({ libraryParameters: readText(values, 'library-parameters') }),
   });

@@ -6,6 +6,7 @@
 
 import type { Capabilities, DeviceDescription, OpenContext, Trust } from '../../device/adapter.ts';
 import { allOf } from '../../device/in-parallel.ts';
+import { taggedSerial, ZERO_SERIAL } from '../../device/serial-numbers.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import type { KeyType } from '../../keys/key-record.ts';
@@ -47,6 +48,7 @@ export interface OpenPkcs11Options {
   readonly capabilities?: CapabilityOverrides;
   readonly wrapMechanisms?: OpenContext['wrapMechanisms'];
   readonly needsJobs?: OpenContext['needsJobs'];
+  readonly serialTag?: OpenContext['serialTag'];
   readonly login: LoginGuard;
   /** Absolute path of the state directory. Absent: nothing about the token is remembered there. */
   readonly home?: string;
@@ -98,7 +100,11 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
       canDigestKeys: false,
       onlyDecryptsTripleDes: false,
     };
-    const token = await makeToken(options, connection, { info, isPinTyped, abilities });
+    const token = await makeToken(options, connection, {
+      info: withTag(info, options.serialTag),
+      isPinTyped,
+      abilities,
+    });
     connection.onLoginLost = () => token.dropHandles();
     const [, canDigestKeys, trust] = await allOf([
       probeMechanisms(token, abilities, options),
@@ -120,6 +126,12 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     throw asKeyferryError(error, { device: name, operation: `open the token "${info.label}"`, effect: 'reading' });
   }
 }
+
+/** The login uses the number without the tag, because refused PINs are remembered under that number. */
+const withTag = (info: TokenInfo, tag: string | undefined): TokenInfo =>
+  tag === undefined || info.serial !== ZERO_SERIAL
+    ? info
+    : { ...info, serial: taggedSerial(tag), shownSerial: info.serial };
 
 async function makeToken(
   options: OpenPkcs11Options,

@@ -1,6 +1,7 @@
 /** Says whether a key service may need the material of a key that is about to go. */
 import { existsSync } from 'node:fs';
 import type { BoundDevice } from '../../device/adapter.ts';
+import { withoutTag } from '../../device/serial-numbers.ts';
 import type { Ledger } from '../ledger.ts';
 import type { OldKey } from './old-key.ts';
 
@@ -28,8 +29,10 @@ async function hasTriedBackup(old: OldKey, ledger: Ledger): Promise<boolean> {
     const folder = ledger.folders.get(packing.locator.serial);
     const trial = ledger.find({ locator: packing.locator })?.trial;
     if (packing.state !== 'holds' || !folder?.isBackup || trial === undefined || trial.at < packing.at) continue;
+    // A tag proves two devices only if one command has opened both.
     const isOpenedElsewhere =
-      trial.by.devices.every((device) => device.serial !== serial) && !ledger.folders.isClosed(folder);
+      trial.by.devices.every((device) => withoutTag(device.serial) !== withoutTag(serial)) &&
+      !ledger.folders.isClosed(folder);
     if (isOpenedElsewhere && existsSync(folder.path) && (await old.wasSourceOf(packing)) === true) return true;
   }
   return false;

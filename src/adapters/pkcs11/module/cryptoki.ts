@@ -45,7 +45,7 @@ export interface TokenInfo {
   readonly slot: SlotId;
   readonly label: string;
   readonly serial: string;
-  /** Set if the module shows this number for several tokens. `serial` then has the slot number too. */
+  /** Set if the module shows this number for several tokens. `serial` then has the slot number or a tag too. */
   readonly shownSerial?: string;
   readonly manufacturer: string;
   readonly model: string;
