@@ -147,10 +147,9 @@ function deviceWarnings(playbook: Playbook, devices: ReadonlyMap<string, BoundDe
     if (source?.description.serial !== target.description.serial || source.settings.name === target.settings.name)
       continue;
     const sameSerial = `${source.settings.name} and ${target.settings.name} show the same serial number, so keyferry takes them for one device, and retires no key of ${source.settings.name}`;
-    // Only the adapter for CloudHSM tells tokens apart by their slots.
-    const bySlot = '; if they are two devices, let one module reach both, and choose them with slot:';
-    if (placeOf(source) !== placeOf(target) || isConstantSerial(source.description.serial))
-      warnings.push(sameSerial + (target.settings.adapter === 'cloudhsm' ? bySlot : ''));
+    if (isConstantSerial(source.description.serial)) warnings.push(sameSerial);
+    else if (placeOf(source) !== placeOf(target))
+      warnings.push(`${sameSerial}; if they are two devices, let one module reach both, and choose them with slot:`);
   }
   const busy = new Set(playbook.each.map((step) => step.target));
   for (const [role, { settings, description }] of devices) {
