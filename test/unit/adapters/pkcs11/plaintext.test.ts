@@ -45,6 +45,13 @@ const kcvOf = (bytes: Uint8Array): string =>
     .toString('hex')
     .slice(0, 6);
 
+it('makes an imported key non-extractable afterwards if the device ignores this at first', async () => {
+  const { device } = await openStubbed({ personality: { defects: { unwrappedExtractable: true } } });
+  const { outputs, violations } = await device.perform(call({ path: keyFile(randomBytes(32)) }));
+  expect(violations).toEqual([]);
+  expect((await device.read(outputs.key as KeyRef)).attributes.extractable).toBe(false);
+});
+
 describe.each([
   ['cloudhsm', cloudhsm],
   ['luna-classic', lunaClassic],

@@ -18,7 +18,7 @@ import { confirmed } from '../../module/confirmed-failure.ts';
 import { CKA } from '../../module/constants.ts';
 import type { KeyFacts } from '../../objects/key-facts.ts';
 import { inWords } from '../../objects/locate.ts';
-import { differences, templateOf } from '../../objects/template.ts';
+import { differencesAfterSetting, templateOf } from '../../objects/template.ts';
 import { fingerprintKey } from '../../operations/fingerprints.ts';
 import { isPair } from '../../operations/pair-proof.ts';
 import { unwrap } from '../../operations/unwrap.ts';
@@ -112,7 +112,7 @@ export const tryKey = pkcs11Action({
             );
           return done(
             { method: method ?? 'unwrapped', strength: method === null ? 'none' : 'strong' },
-            await differences(token, arrived.handle, template),
+            await differencesAfterSetting(token, arrived.handle, template),
           );
         });
       },

@@ -34,7 +34,7 @@ import { CKA } from '../../module/constants.ts';
 import { nameFor, pkcs11Creation, type Target } from '../../objects/creation.ts';
 import { duplicatesOn } from '../../objects/duplicates.ts';
 import { inWords } from '../../objects/locate.ts';
-import { differences, templateOf } from '../../objects/template.ts';
+import { differencesAfterSetting, templateOf } from '../../objects/template.ts';
 import { TRANSIT_KEK } from '../../objects/wrapping-attributes.ts';
 import { fingerprintKey, fingerprintMethods } from '../../operations/fingerprints.ts';
 import { transportPair } from '../../operations/transport-pair.ts';
@@ -208,7 +208,11 @@ const creation = pkcs11Creation({
       },
       [
         ...(isSame ? [] : [other]),
-        ...(await differences(token, handle, templateOf(token, { ...name, label, attributes: attributesOf(args) }))),
+        ...(await differencesAfterSetting(
+          token,
+          handle,
+          templateOf(token, { ...name, label, attributes: attributesOf(args) }),
+        )),
         ...(await lostRestrictions(token, handle, name, args, mark)),
       ],
     );
