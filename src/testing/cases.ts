@@ -128,12 +128,9 @@ const keyCases = (route: Route): readonly Case[] => [
     name: 'encrypts data in one piece or several, decrypts it again, and notices forged data',
     async check(fixture) {
       const ciphers = Object.entries(fixture.description.capabilities.ciphers ?? {});
-      same(
-        fixture.device.crypt !== undefined,
-        ciphers.length > 0,
-        'A device lists ciphers if and only if it has crypt.',
-      );
+      // An adapter can have crypt for all its devices, although some of them have no cipher.
       if (ciphers.length === 0) skip('The device encrypts no data.');
+      holds(fixture.device.crypt !== undefined, 'A device that lists ciphers must have crypt.');
       for (const [name, limit] of ciphers) await checkCipher(fixture, route, name as DataCipherName, limit);
     },
   },

@@ -59,6 +59,14 @@ describe('the test of a device', () => {
     expect(await listKeys(device)).toEqual(before);
   });
 
+  it('skips the encryption of data on a device that has no cipher, although its adapter has crypt', async () => {
+    const vault = new Vault();
+    const device = deviceOver(vault);
+    device.crypt = () => expect.fail('no cipher is listed');
+    const { cases } = await run(toyAdapter(vault), device);
+    expect(cases.filter(({ name }) => name.startsWith('encrypts data'))).toMatchObject([{ status: 'skipped' }]);
+  });
+
   it('stores its mark before the first change, and deletes the key of a lost reply', async () => {
     const [vault, home] = [new Vault(), temporaryHome()];
     const [real, device] = [deviceOver(vault), deviceOver(vault)];
