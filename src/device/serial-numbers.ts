@@ -20,6 +20,9 @@ export const hasTag = (serial: string): boolean => serial.startsWith(TAGGED);
 /** Returns the number that the token itself shows. */
 export const withoutTag = (serial: string): string => (hasTag(serial) ? ZERO_SERIAL : serial);
 
+/** wolfPKCS11 begins its numbers with zero bytes. People do not see them, but stored plans and ledgers have them. */
+export const serialText = (serial: string): string => serial.replace(/^\0+/, '');
+
 /** For messages about two devices with the same constant number. */
 export const WAY_TO_TWO_DEVICES =
   'keyferry tells apart only local NSS databases, in a state directory that has not known them as one device. Otherwise, move the keys with "keyferry run to-hsm", compare them with "keyferry verify", and replace and retire keys with the tools of the vendor';

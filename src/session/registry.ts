@@ -109,8 +109,8 @@ export async function adapterOf(settings: DeviceSettings, actions?: Needs['actio
 }
 
 /** Loads a PKCS#11 module in a process of its own, and lists its tokens. The caller checks that it is trustworthy. */
-export const tokensOfModule: typeof import('../adapters/pkcs11/adapter.ts').tokensOfModule = async (path) =>
-  await (await import('../adapters/pkcs11/adapter.ts')).tokensOfModule(path);
+export const tokensOfModule: typeof import('../adapters/pkcs11/adapter.ts').tokensOfModule = async (module) =>
+  await (await import('../adapters/pkcs11/adapter.ts')).tokensOfModule(module);
 
 export async function driverOf(settings: DeviceSettings): Promise<Driver> {
   const driver = (await adapterOf(settings, [])).drivers[settings.driver];

@@ -8,6 +8,7 @@ import { parse } from 'yaml';
 import { parsePkcs11Uri } from '../../src/encoding/pkcs11-uri.ts';
 import { type CliOptions, type CliResult, startCli } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
+import { makeNssToken } from '../support/nss.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../support/softhsm.ts';
 import { TokenOracle } from '../support/token-oracle.ts';
 
@@ -82,6 +83,20 @@ test('loads only a trusted module that the operator picks, and survives its cras
   expect(stdout).toMatch(/writable\.so can be written by others.*crashing\.so crashed/s);
   expect(names.filter((name) => existsSync(join(cwd, `${name}.loaded`)))).toEqual(['crashing']);
   expect(existsSync(join(cwd, 'none'))).toBe(false);
+});
+
+test('offers modules that p11-kit does not know, and asks for the folders of NSS databases', async () => {
+  const [old, next] = ['nss-old', 'nss-new'].map((name) => makeNssToken(join(cwd, name), '1234'));
+  const database = (folder: string): readonly string[] => ['softokn3', folder, 'NSS Certificate DB'];
+  const picks = ['real tokens', 'softokn3', 'nowhere', ...database('nss-old'), ...database('nss-new')];
+  const { code, stdout } = await initWith('nss', picks);
+  expect(code, stdout).toBe(0);
+  expect(stdout).toMatch(/p11-kit-client\.so.*nowhere has no NSS database/s);
+  expect(stdout).not.toMatch(/pkcs11-spy|p11-kit-trust/);
+  expect(yamlIn('nss/devices.yaml').devices).toMatchObject({
+    source: { 'library-parameters': old?.parameters, token: old?.token },
+    target: { 'library-parameters': next?.parameters, token: next?.token },
+  });
 });
 
 test('finds two tokens, and the report names each moved key by a URI', async () => {

@@ -5,7 +5,7 @@
  */
 import type { Adapter } from '../../device/adapter.ts';
 import { MOVE_ACTION_SPECS } from './actions/actions.ts';
-import type { ListedToken } from './host/list-tokens.ts';
+import type { ListedToken, ModuleToList } from './host/list-tokens.ts';
 import { jobsWith } from './load-jobs.ts';
 import { CKG, CKM, LUNA_CKM } from './module/constants.ts';
 import { nativeDriver } from './native-driver.ts';
@@ -57,5 +57,5 @@ export const pkcs11: Adapter = {
   loadJobs: () => jobsWith(import('./runbook/in-words.ts').then(({ inWords }) => inWords)),
 };
 
-export const tokensOfModule = async (path: string): Promise<readonly ListedToken[]> =>
-  await (await import('./host/list-tokens.ts')).tokensOfModule(path);
+export const tokensOfModule = async (module: ModuleToList): Promise<readonly ListedToken[]> =>
+  await (await import('./host/list-tokens.ts')).tokensOfModule(module);

@@ -1,5 +1,7 @@
 /** The command `devices --test`: runs the conformance suite on one device, with throw-away keys, and writes a page. */
+
 import type { AdapterSpec, BoundDevice, DeviceSettings } from '../../device/adapter.ts';
+import { serialText } from '../../device/serial-numbers.ts';
 import { PAGE_START } from '../../report/page.ts';
 import { deviceOpener, withOpenDevice } from '../../session/open-devices.ts';
 import { packageVersion } from '../../session/package-files.ts';
@@ -28,7 +30,7 @@ export async function devicesTest(
     const { description } = bound;
     await shell.mention(
       `The test creates, uses and deletes throw-away keys on ${name} (${description.trust}, serial ` +
-        `${description.serial}). Their labels begin with "${TEST_LABEL}". Other keys are only listed.`,
+        `${serialText(description.serial)}). Their labels begin with "${TEST_LABEL}". Other keys are only listed.`,
     );
     if (isKeyService(adapter))
       await shell.notice('A key service may charge for about 20 keys, and keeps deleted keys for some days.');

@@ -1,5 +1,7 @@
 /** Shows devices: identity, trust and capabilities, or why a device cannot be used. */
+
 import type { DeviceDescription, DeviceSettings } from '../../device/adapter.ts';
+import { serialText } from '../../device/serial-numbers.ts';
 import { count } from '../../encoding/quantities.ts';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import { escapeControls } from '../terminal/display-width.ts';
@@ -53,7 +55,7 @@ function deviceText({ settings, description, error }: DeviceLine, styles: Styles
     ...(host === undefined
       ? []
       : [['on host', escapeControls(`${host.name} (keyferry ${host.keyferry}, Node.js ${host.node})`)] as const]),
-    ['token', `"${escapeControls(description.label)}", serial ${escapeControls(description.serial)}`],
+    ['token', `"${escapeControls(description.label)}", serial ${escapeControls(serialText(description.serial))}`],
     ['device', escapeControls(`${description.manufacturer} ${description.model}${firmware}`)],
     ['wraps with', capabilities.wrap.join(', ') || 'nothing'],
     ['unwraps with', capabilities.unwrap.join(', ') || 'nothing'],

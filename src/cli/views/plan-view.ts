@@ -3,6 +3,7 @@
  * comes last.
  */
 
+import { serialText } from '../../device/serial-numbers.ts';
 import { count, duration, quantity } from '../../encoding/quantities.ts';
 import { capitalised } from '../../encoding/wording.ts';
 import { keyKind } from '../../keys/key-record.ts';
@@ -212,7 +213,7 @@ function deviceLines(devices: readonly PlanDevice[], styles: Styles): string[] {
   return devices.map((device) => {
     const name = device.name === device.role ? device.role : `${device.role} → ${device.name}`;
     const trust = device.trust === 'hardware' ? styles.green('hardware') : styles.yellow(device.trust.toUpperCase());
-    return `  ${styles.bold(escapeControls(name))}  ${deviceKind(device)}, token "${escapeControls(device.label)}", serial ${escapeControls(device.serial)}  ${trust}`;
+    return `  ${styles.bold(escapeControls(name))}  ${deviceKind(device)}, token "${escapeControls(device.label)}", serial ${escapeControls(serialText(device.serial))}  ${trust}`;
   });
 }
 

@@ -2,6 +2,7 @@
 
 import { currentApprovals, isUnsigned } from '../../approvals/state.ts';
 import type { ApprovalRecord } from '../../approvals/statement.ts';
+import { serialText } from '../../device/serial-numbers.ts';
 import { count, dateTime, duration, quantity } from '../../encoding/quantities.ts';
 import type { StoredItem } from '../../journal/journal.ts';
 import { keyKind } from '../../keys/key-record.ts';
@@ -190,7 +191,7 @@ function summaryText(record: RunRecord, styles: Styles, isCalm: boolean): string
     ...machineLines(record, styles, isCalm),
     ...record.devices.map((device) => {
       const trust = device.trust === 'hardware' ? device.trust : styles.yellow(device.trust.toUpperCase());
-      return `  ${escapeControls(device.role)}: ${escapeControls(device.name)}, serial ${escapeControls(device.serial)}, ${trust}`;
+      return `  ${escapeControls(device.role)}: ${escapeControls(device.name)}, serial ${escapeControls(serialText(device.serial))}, ${trust}`;
     }),
   ];
   return [...lines, ...leftoverLines([...record.held, ...record.leftovers], styles).map((line) => `  ${line}`)];

@@ -1,4 +1,7 @@
 /** Lets the operator pick two tokens. A module is loaded only after the operator has picked it, and nobody logs in. */
+import { existsSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { serialText } from '../../device/serial-numbers.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { expandPath } from '../../playbook/source-tree.ts';
 import { tokensOfModule } from '../../session/registry.ts';
@@ -13,6 +16,7 @@ type Token = Awaited<ReturnType<typeof tokensOfModule>>[number];
 
 interface PickedToken {
   readonly module: InstalledModule;
+  readonly libraryParameters: string | undefined;
   /** All tokens of the module. */
   readonly tokens: readonly Token[];
   readonly token: Token;
@@ -29,19 +33,24 @@ async function pickToken(io: Io, role: string, source?: PickedToken): Promise<Pi
   for (;;) {
     const module = await pickModule(io, role, source?.module);
     try {
-      const tokens = await trustedTokens(module);
+      const libraryParameters = basename(module.path) === 'libsoftokn3.so' ? await nssParameters(io, role) : undefined;
+      const tokens = await trustedTokens(module, libraryParameters);
       // Two modules can show the same token, for example a vendor's module and p11-kit's proxy.
       const isSource = ({ serial, label, slot }: Token): boolean =>
         serial === source?.token.serial &&
         label === source.token.label &&
+        libraryParameters === source.libraryParameters &&
         (module.path !== source.module.path || slot === source.token.slot);
       const [first, ...others] = tokens
         .filter((token) => !isSource(token))
-        .map((token) => ({ token, title: escapeControls(`${token.label} (${token.model}, serial ${token.serial})`) }))
+        .map((token) => ({
+          token,
+          title: escapeControls(`${token.label} (${token.model}, serial ${serialText(token.serial)})`),
+        }))
         .sort((a, b) => a.title.localeCompare(b.title, 'en'));
       if (first !== undefined) {
         const { token } = await choose(io, `Which token ${role}?`, [first, ...others]);
-        return { module, tokens, token };
+        return { module, libraryParameters, tokens, token };
       }
       await io.stderr.write(`This module shows no ${tokens.length === 0 ? 'initialised' : 'other'} token.\n`);
     } catch (error) {
@@ -69,19 +78,33 @@ async function pickModule(io: Io, role: string, earlier?: InstalledModule): Prom
   });
 }
 
-function trustedTokens({ path, configuration }: InstalledModule): Promise<readonly Token[]> {
+/** NSS opens the database that its parameters name, and would create one in any other folder. */
+async function nssParameters(io: Io, role: string): Promise<string> {
+  const folder = expandPath((await answerTo(io, `Folder of the NSS database that ${role}: `)) ?? '', '.');
+  if (!existsSync(join(folder, 'key4.db')))
+    throw new KeyferryError('file-unreadable', `${folder} has no NSS database (key4.db).`, {
+      hint: 'Name another folder, or create the database first: certutil -N -d sql:FOLDER',
+    });
+  return `configdir='sql:${folder.replaceAll(/['\\]/g, '\\$&')}' certPrefix='' keyPrefix='' secmod='secmod.db' flags=`;
+}
+
+function trustedTokens(
+  { path, configuration }: InstalledModule,
+  libraryParameters?: string,
+): Promise<readonly Token[]> {
   for (const file of [configuration ?? [], path].flat()) requireTrustworthy(file, { isSecret: false });
-  return tokensOfModule(path);
+  return tokensOfModule({ path, libraryParameters });
 }
 
 /** Serial numbers and slots can change, so the entry has them only if the label is not enough. */
-function entryOf({ module, tokens, token }: PickedToken): DeviceEntry {
+function entryOf({ module, libraryParameters, tokens, token }: PickedToken): DeviceEntry {
   const namesakes = tokens.filter(({ label }) => label === token.label);
   const twins = namesakes.filter(({ serial }) => serial === token.serial);
   return {
     adapter: module.adapter,
     driver: 'pkcs11',
     module: module.path,
+    ...(libraryParameters !== undefined && { 'library-parameters': libraryParameters }),
     token: token.label,
     ...(namesakes.length > 1 && { serial: token.serial }),
     ...(twins.length > 1 && { slot: String(token.slot) }),

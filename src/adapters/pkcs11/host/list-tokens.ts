@@ -13,6 +13,11 @@ export interface ListedToken extends Pick<TokenInfo, 'slot' | 'label' | 'serial'
   readonly hasPinPad: boolean;
 }
 
+export interface ModuleToList {
+  readonly path: string;
+  readonly libraryParameters?: string;
+}
+
 type Answer = { readonly tokens: readonly TokenInfo[] } | { readonly failure: Parameters<typeof fromFailure>[0] };
 
 const PROGRAM = fileURLToPath(new URL(`./list-tokens-main${extname(import.meta.url)}`, import.meta.url));
@@ -20,7 +25,7 @@ const PROGRAM = fileURLToPath(new URL(`./list-tokens-main${extname(import.meta.u
 /** The client of a network HSM that cannot reach its device may wait for minutes. */
 const TIMEOUT_MS = 60_000;
 
-export async function tokensOfModule(path: string): Promise<readonly ListedToken[]> {
+export async function tokensOfModule({ path, libraryParameters }: ModuleToList): Promise<readonly ListedToken[]> {
   const child = fork(PROGRAM, [], {
     execArgv: loaderOptions(PROGRAM),
     env: programEnvironment(),
@@ -33,7 +38,7 @@ export async function tokensOfModule(path: string): Promise<readonly ListedToken
     child.once('message', resolve);
     child.once('error', () => resolve(null));
     child.once('close', () => resolve(null));
-    child.send(path, () => undefined);
+    child.send({ path, libraryParameters }, () => undefined);
   });
   if (answer === null) {
     const fate = child.killed ? `gave no answer for ${TIMEOUT_MS / 1000} s` : 'crashed';
