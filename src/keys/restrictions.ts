@@ -26,7 +26,7 @@ export type RestrictionName = (typeof RESTRICTION_NAMES)[number];
  */
 export type Restrictions = { readonly [name in RestrictionName]?: string };
 
-/** Stands in place of a value that the device has, but does not show. No copy can get it. */
+/** Stands in place of a value that cannot be read. The key may have the restriction, and no copy can get it. */
 export const HIDDEN = 'not shown';
 
 export const namesOf = (values: Restrictions): readonly RestrictionName[] =>

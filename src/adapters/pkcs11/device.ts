@@ -5,6 +5,8 @@
 
 import type { EncryptsData, FindsRemains, StoredCertificate } from '../../device/abilities.ts';
 import type {
+  ActionCall,
+  ActionResult,
   ChallengeRequest,
   CryptRequest,
   CryptResult,
@@ -99,6 +101,11 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice, Encr
     const { spec } = await this.action(action);
     const findings = await withWriteProtection(this.#token, spec, calls, await super.preview(action, calls, salt));
     return withLabelLimit(this.#token, spec, calls, findings);
+  }
+
+  override perform(call: ActionCall): Promise<ActionResult> {
+    if (call.mark !== undefined) this.#token.mark = call.mark.text;
+    return super.perform(call);
   }
 
   async ping(): Promise<void> {

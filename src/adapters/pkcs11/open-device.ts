@@ -22,6 +22,7 @@ import { asKeyferryError } from './module/ckr-errors.ts';
 import { CKF, CKM, CKR, CKU } from './module/constants.ts';
 import { type Cryptoki, CryptokiError, type TokenInfo } from './module/cryptoki.ts';
 import { withRetriedReads } from './module/retried-reads.ts';
+import { DISPENSABLE } from './objects/key-facts.ts';
 import { dataCiphers } from './operations/data-ciphers.ts';
 import { fingerprintMethods, probeDigest } from './operations/fingerprints.ts';
 import { findSessionKeyWay } from './operations/session-keys.ts';
@@ -59,7 +60,7 @@ export interface OpenPkcs11Options {
 /** Rejects with `token-not-found`, `token-ambiguous`, `device-lost` or a login error. */
 export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs11Device> {
   const { name } = options;
-  const module = withRetriedReads(options.module);
+  const module = withRetriedReads(options.module, options.capabilities?.probe === false ? [] : DISPENSABLE);
   if (options.capabilities?.probe !== false) prepareProbePair();
   if (options.needsJobs === true) await loadJobs();
   const info = await selectToken(name, module, options.selector, options.profile);

@@ -91,6 +91,8 @@ export class Token {
   readonly abilities: Readonly<Abilities>;
   /** The latest salt of a call, which Pkcs11Device sets. With it, fingerprints distinguish keys with the same name. */
   salt: Uint8Array | null = null;
+  /** The mark of the latest call that had one, which Pkcs11Device sets. It begins the ids of the run's own keys. */
+  mark: string | null = null;
   #login: object = {};
   #hasUniqueIds: boolean | null = null;
   #refreshing: Promise<void> | null = null;
@@ -197,10 +199,10 @@ export class Token {
     return this.cache.recentFacts(handle) ?? (await this.facts(handle, keyClass));
   }
 
-  /** Returns CKA_CHECK_VALUE. It is read now if it was not read with the other facts. */
+  /** Returns CKA_CHECK_VALUE. It is read now if it was not read with the other facts. Null if it cannot be read. */
   async shownCheckValue(facts: KeyFacts): Promise<string | null> {
     return facts.checkValue === undefined
-      ? checkValueIn(await this.read(facts.handle, [CKA.CHECK_VALUE]))
+      ? checkValueIn(await this.read(facts.handle, [CKA.CHECK_VALUE]).catch(partialReadings))
       : facts.checkValue;
   }
 

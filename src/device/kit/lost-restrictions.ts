@@ -6,7 +6,13 @@
 import { LOSSES_PATTERN, lossesIn } from '../../keys/allowed-losses.ts';
 import { type Difference, foreignDifferences } from '../../keys/differences.ts';
 import { isKeyRef } from '../../keys/key-record.ts';
-import { namesOf, RESTRICTION_NAMES, type RestrictionName, type Restrictions } from '../../keys/restrictions.ts';
+import {
+  HIDDEN,
+  namesOf,
+  RESTRICTION_NAMES,
+  type RestrictionName,
+  type Restrictions,
+} from '../../keys/restrictions.ts';
 import { optional } from '../../schema/shape.ts';
 import { type ActionSpec, arrivalOf } from '../action-spec.ts';
 import type { Finding } from '../adapter.ts';
@@ -28,23 +34,25 @@ export const allowedLosses = (text = ''): ReadonlySet<string> => new Set(lossesI
 export const allowing = (names: readonly RestrictionName[], allowed = ''): string =>
   `allow-lost (-i allow_lost=${[...new Set([...allowedLosses(allowed), ...names])].filter(Boolean).join(',')})`;
 
-/** `lost`: the names of the restrictions that the device cannot give to the new key. */
-export function lossFindings(
-  lost: readonly RestrictionName[],
-  device: string,
-  allowed: string | undefined,
-): readonly Finding[] {
+/** `lost`: the restrictions of the source key that the device cannot give to the new key. */
+export function lossFindings(lost: Restrictions, device: string, allowed: string | undefined): readonly Finding[] {
   const allowedNames = allowedLosses(allowed);
-  const blocking = lost.filter((name) => !allowedNames.has(name));
-  const accepted = lost.filter((name) => allowedNames.has(name));
-  const remedy = `to move it without, set ${allowing(blocking, allowed)}`;
+  const blocking = namesOf(lost).filter((name) => !allowedNames.has(name));
+  const accepted = namesOf(lost).filter((name) => allowedNames.has(name));
+  const listed = (names: readonly RestrictionName[], isHidden: boolean): string =>
+    names.filter((name) => (lost[name] === HIDDEN) === isHidden).join(', ');
+  const [refused, unknown] = [listed(blocking, false), listed(blocking, true)];
+  const [dropped, unread] = [listed(accepted, false), listed(accepted, true)];
+  const reasons = [
+    refused && `${device} cannot give its copy the restriction ${refused}`,
+    unknown &&
+      `${unknown} cannot be read on the old device, so the key may have a restriction that its copy would lack`,
+    `to move it without, set ${allowing(blocking, allowed)}`,
+  ];
   return [
-    ...(blocking.length > 0
-      ? [block(`${device} cannot give its copy the restriction ${blocking.join(', ')}; ${remedy}`)]
-      : []),
-    ...(accepted.length > 0
-      ? [note(`arrives without the restriction ${accepted.join(', ')}, as allow-lost permits`)]
-      : []),
+    ...(blocking.length > 0 ? [block(reasons.filter(Boolean).join('; '))] : []),
+    ...(dropped ? [note(`arrives without the restriction ${dropped}, as allow-lost permits`)] : []),
+    ...(unread ? [note(`${unread} cannot be read, so the copy gets none, as allow-lost permits`)] : []),
   ];
 }
 
@@ -53,7 +61,7 @@ export function lossesWithout(spec: ActionSpec, args: Arguments, device: string)
   const like = args[arrivalOf(spec)?.like ?? ''];
   const restrictions: Restrictions = (isKeyRef(like) && like.record?.restrictions) || {};
   const allowed = args['allow-lost'];
-  return lossFindings(namesOf(restrictions), device, typeof allowed === 'string' ? allowed : undefined);
+  return lossFindings(restrictions, device, typeof allowed === 'string' ? allowed : undefined);
 }
 
 /** The other attributes that the copy lacks on such a device. Empty if the call brings no copy there. */

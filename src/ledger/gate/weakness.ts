@@ -3,7 +3,7 @@
  */
 import { usersIn } from '../../keys/allowed-losses.ts';
 import type { KeyRecord, Usage } from '../../keys/key-record.ts';
-import { namesOf } from '../../keys/restrictions.ts';
+import { HIDDEN, namesOf } from '../../keys/restrictions.ts';
 
 interface Expected extends Pick<KeyRecord, 'restrictions'> {
   readonly uses: readonly Usage[];
@@ -40,12 +40,20 @@ export function weaknessOf(
     return { finding: 'lost-use', reason: `cannot be used (${copy.unusableState})` };
   const lacked = [...uses.filter((use) => copy.attributes[use] !== true), ...lostUsers];
   const lost = lacked.filter((name) => !allowed.includes(name));
+  // Two values that cannot be read are not known to be equal.
   const dropped = namesOf(restrictions).filter(
-    (each) => copy.restrictions?.[each] !== restrictions[each] && !allowed.includes(each),
+    (each) =>
+      (restrictions[each] === HIDDEN || copy.restrictions?.[each] !== restrictions[each]) && !allowed.includes(each),
   );
   if (lost.length > 0)
     return { finding: 'lost-use', reason: lacking(lost), lost: dropped.length === 0 ? lost : undefined };
-  return dropped.length === 0
-    ? null
-    : { finding: 'lost-restriction', reason: `lacks the restriction ${dropped.join(', ')}` };
+  if (dropped.length === 0) return null;
+  const isUnread = dropped.some((each) => restrictions[each] === HIDDEN || copy.restrictions?.[each] === HIDDEN);
+  const names = dropped.join(', ');
+  return {
+    finding: 'lost-restriction',
+    reason: isUnread
+      ? `may lack the restriction ${names}, because a value cannot be read`
+      : `lacks the restriction ${names}`,
+  };
 }

@@ -99,6 +99,10 @@ export interface Defects {
    * has, even if the template says false.
    */
   readonly widensWrappingKeys?: boolean;
+  /** A request for a wrap, unwrap or derive template fails with CKR_DEVICE_ERROR. Seen on p11-kit 0.24.1. */
+  readonly unreadableTemplates?: boolean;
+  /** A request for CKA_CHECK_VALUE fails with -1. Seen on wolfPKCS11 2.1. */
+  readonly unreadableCheckValue?: boolean;
   /**
    * C_SetAttributeValue refuses to change how a key can be used, although CKA_MODIFIABLE is true. PKCS#11 allows this.
    */

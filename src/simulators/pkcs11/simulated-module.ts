@@ -4,6 +4,7 @@
  * here and calls the file that holds its rules. Functions that the port does not have are missing: digests,
  * verification, derivation, multi-part operations and read-only sessions.
  */
+
 import { randomBytes } from 'node:crypto';
 import { CKA, CKF_MECHANISM, CKR } from '../../adapters/pkcs11/module/constants.ts';
 import type {
@@ -16,6 +17,7 @@ import type {
   SlotId,
   TokenInfo,
 } from '../../adapters/pkcs11/module/cryptoki.ts';
+import { NESTED_TEMPLATES } from '../../adapters/pkcs11/module/nested-template.ts';
 import { seededRandom } from '../planned-faults.ts';
 import { FLAG } from './attributes.ts';
 import { type CreationContext, checkPair, createFromTemplate, generateSecret, makePair } from './create-key.ts';
@@ -212,7 +214,9 @@ class Module implements SimulatedModule {
   C_GetAttributeValue(session: Handle, object: Handle, types: readonly number[]): AttributeReading[] {
     return this.#quick('C_GetAttributeValue', (sessions) => {
       const target = sessions.of(session).resolve(object, CKR.OBJECT_HANDLE_INVALID);
-      const unknown = this.#personality.unknownAttributes;
+      const { unknownAttributes: unknown, defects } = this.#personality;
+      if (defects?.unreadableTemplates && types.some((type) => NESTED_TEMPLATES.has(type))) refuse(CKR.DEVICE_ERROR);
+      if (defects?.unreadableCheckValue && types.includes(CKA.CHECK_VALUE)) refuse(-1);
       const lacking = lackingRow(this.#personality, target)?.attributes ?? [];
       return types.map((type) => {
         const value = unknown.includes(type) || lacking.includes(type) ? null : readAttribute(target, type);

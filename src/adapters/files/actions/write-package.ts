@@ -18,7 +18,6 @@ import {
   usageNote,
 } from '../../../formats/cloud-packages/cloud-package.ts';
 import { SIGNATURE_PADDINGS } from '../../../formats/cloud-packages/cloud-service.ts';
-import { namesOf } from '../../../keys/restrictions.ts';
 import { WRAP_MECHANISMS } from '../../../keys/wrap-mechanism.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { type ArgsOf, object, optional, path, required } from '../../../schema/shape.ts';
@@ -106,7 +105,7 @@ export const writePackage = fileAction({
     if (findings[0]?.level === 'block') return findings;
     const { title } = CLOUD_SERVICES[service as CloudServiceName];
     // The clouds know none of these restrictions.
-    const losses = lossFindings(namesOf(args.like?.record?.restrictions ?? {}), title, args['allow-lost']);
+    const losses = lossFindings(args.like?.record?.restrictions ?? {}, title, args['allow-lost']);
     if (losses.some(({ level }) => level === 'block')) return losses;
     const files = packagePaths(base, service);
     for (const file of files)

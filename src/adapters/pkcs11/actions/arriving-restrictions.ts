@@ -8,7 +8,13 @@ import type { Finding, Mark, Violation } from '../../../device/adapter.ts';
 import { block } from '../../../device/kit/action.ts';
 import { allowedLosses, allowing, allowLost, lossFindings } from '../../../device/kit/lost-restrictions.ts';
 import type { KeyClass, KeyRef } from '../../../keys/key-record.ts';
-import { namesOf, type RestrictionName, type Restrictions, withoutRestrictions } from '../../../keys/restrictions.ts';
+import {
+  HIDDEN,
+  namesOf,
+  type RestrictionName,
+  type Restrictions,
+  withoutRestrictions,
+} from '../../../keys/restrictions.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { optional } from '../../../schema/shape.ts';
 import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
@@ -89,7 +95,11 @@ export async function restrictionFindings(
   if (sourceRestrictions(args).destroyable !== undefined && becomesDeletable(args)) lost.push('destroyable');
   const isUndeletable = restrictions.destroyable !== undefined && args['allow-undeletable'] !== true;
   return [
-    ...lossFindings(lost, token.name, args['allow-lost']),
+    ...lossFindings(
+      withoutRestrictions(sourceRestrictions(args), (name) => !lost.includes(name)),
+      token.name,
+      args['allow-lost'],
+    ),
     ...(isUndeletable ? [block(undeletable(args['allow-lost']))] : []),
   ];
 }
@@ -132,11 +142,14 @@ export async function lostRestrictions(
     return namesOf(restrictions).filter((name) => actual[name] !== restrictions[name]);
   };
   if (namesOf(restrictions).length === 0) return [];
-  const ignored = await missingNames();
+  // A value that the source has not shown cannot be set, and its absence says nothing about this device.
+  const isKnown = (name: RestrictionName): boolean => restrictions[name] !== HIDDEN;
+  const missing = await missingNames();
+  const ignored = missing.filter(isKnown);
   if (ignored.length > 0) await setSingly(token, handle, kind.class, restrictions, ignored);
   const allowed = allowedLosses(args['allow-lost']);
-  const lost = ignored.length === 0 ? [] : await missingNames();
-  for (const name of lost) token.restrictionMemory.add(kind.class, name);
+  const lost = ignored.length === 0 ? missing : await missingNames();
+  for (const name of lost.filter(isKnown)) token.restrictionMemory.add(kind.class, name);
   return lost
     .filter((name) => !allowed.has(name))
     .map((name) => ({

@@ -283,7 +283,10 @@ const VENDOR_DEFINED = 0x80000000;
 /** True if the module failed without a reason. Some objects cause such an error every time. */
 export const isUnexplained = (error: unknown): error is CryptokiError =>
   error instanceof CryptokiError &&
-  (error.value === CKR.FUNCTION_FAILED || error.value === CKR.GENERAL_ERROR || error.value >= VENDOR_DEFINED);
+  (error.value === CKR.FUNCTION_FAILED ||
+    error.value === CKR.GENERAL_ERROR ||
+    error.value >= VENDOR_DEFINED ||
+    error.value < 0);
 
 /** True if the same call in the same session may succeed a moment later. */
 export function mayPass(error: unknown): error is CryptokiError {

@@ -269,9 +269,9 @@ const CKR_NAMES: ReadonlyMap<number, string> = new Map(
   Object.entries(CKR).map(([name, value]) => [value, `CKR_${name}`]),
 );
 
-/** Returns a name such as `CKR_KEY_UNEXTRACTABLE`, or `CKR_0x80000001` for an unknown value. */
+/** Returns a name such as `CKR_KEY_UNEXTRACTABLE`, `CKR_0x80000001` for an unknown value, or `error -1`. */
 export function ckrName(value: number): string {
-  return CKR_NAMES.get(value) ?? `CKR_0x${value.toString(16)}`;
+  return CKR_NAMES.get(value) ?? (value < 0 ? `error ${value}` : `CKR_0x${value.toString(16)}`);
 }
 
 /** Token info flags (pkcs11-base §3.2). */

@@ -3,8 +3,9 @@
  * throttling"). All other code gets an answer or an error from here, and never a failure in place of a value.
  */
 import { setTimeout } from 'node:timers/promises';
+import { sessionKeyTemplate, ulongAttribute } from './attribute-codec.ts';
 import { isFailedRead, mayPass } from './ckr-errors.ts';
-import { CKA } from './constants.ts';
+import { CKA, CKK, CKM, CKO } from './constants.ts';
 import { type AttributeReading, type Cryptoki, CryptokiError, type Handle } from './cryptoki.ts';
 
 /** The pauses before the second and each later attempt. */
@@ -76,8 +77,9 @@ const READING_CALLS = [
 
 type ModuleCall = (...args: readonly unknown[]) => Promise<unknown>;
 
-export function withRetriedReads(module: Cryptoki): Cryptoki {
-  const reader = new AttributeReader(module);
+/** If one of the attributes (CKA_…) in `testable` fails on a throw-away AES key too, it is not asked for again. */
+export function withRetriedReads(module: Cryptoki, testable: readonly number[]): Cryptoki {
+  const reader = new AttributeReader(module, testable);
   const calls = new Map<string | symbol, unknown>([['C_GetAttributeValue', reader.read.bind(reader)]]);
   for (const name of READING_CALLS) {
     const call: ModuleCall = (...args) => withRetry(() => (module[name] as ModuleCall).apply(module, [...args]));
@@ -91,55 +93,116 @@ export function withRetriedReads(module: Cryptoki): Cryptoki {
   });
 }
 
+const THROW_AWAY_KEY = [
+  ...sessionKeyTemplate(CKO.SECRET_KEY, CKK.AES, { PRIVATE: true, SENSITIVE: true, ENCRYPT: true }),
+  ulongAttribute(CKA.VALUE_LEN, 32),
+];
+
+type Ask = (types: readonly number[]) => Promise<AttributeReading[]>;
+
 class AttributeReader {
   readonly #module: Cryptoki;
-  /** The attributes (CKA_…) that have kept failing for an object. Thousands of keys need not all wait for them. */
+  /** The attributes (CKA_…) that may still be read from a throw-away key. */
+  readonly #untested: Set<number>;
+  /** The attributes that have kept failing for an object. Thousands of keys need not all wait for them. */
   readonly #failing = new Set<number>();
+  /** The attributes that have failed for a throw-away key too, with their errors. */
+  readonly #unreadable = new Map<number, number>();
+  /** Settles when the first failed request has been examined. That examination never waits for another one. */
+  #firstFailure: Promise<unknown> | undefined;
 
-  constructor(module: Cryptoki) {
+  constructor(module: Cryptoki, testable: readonly number[]) {
     this.#module = module;
+    this.#untested = new Set(testable);
   }
 
   /** Rejects with UnreadAttributes, or with the module's error if the object cannot be read at all. */
   async read(session: Handle, object: Handle, types: readonly number[]): Promise<AttributeReading[]> {
-    const ask = (asked: readonly number[]) => this.#module.C_GetAttributeValue(session, object, asked);
+    const readings = await this.#readPartly(session, object, types);
+    const failure = readings.find((reading) => reading.failure !== undefined)?.failure;
+    if (failure !== undefined) throw new UnreadAttributes(failure, readings);
+    return readings;
+  }
+
+  async #readPartly(session: Handle, object: Handle, types: readonly number[]): Promise<PartialReading[]> {
+    if (this.#unreadable.size > 0 && types.some((type) => this.#unreadable.has(type))) {
+      const others = types.filter((type) => !this.#unreadable.has(type));
+      const readings = others.length === 0 ? [] : await this.#readPartly(session, object, others);
+      return types.map((type) => readings[others.indexOf(type)] ?? unread(type, this.#unreadable.get(type)));
+    }
+    const ask = this.#asker(session, object);
     const suspects = this.#failing.size === 0 ? [] : types.filter((type) => this.#failing.has(type));
     try {
       return await (suspects.length > 0 ? ask(types) : withRetry(() => ask(types), isFailedRead));
     } catch (error) {
       if (!isFailedRead(error)) throw error;
     }
+    // Many keys fail at the same time, and the first one shows what the others need not ask for.
+    if (this.#firstFailure !== undefined) await this.#firstFailure;
+    if (types.some((type) => this.#unreadable.has(type))) return await this.#readPartly(session, object, types);
+    const readings = this.#examine(session, object, types, suspects);
+    this.#firstFailure ??= readings.catch(() => undefined);
+    return await readings;
+  }
+
+  #asker(session: Handle, object: Handle): Ask {
+    return (types) => this.#module.C_GetAttributeValue(session, object, types);
+  }
+
+  /** Finds out which attributes of a request fail. */
+  async #examine(
+    session: Handle,
+    object: Handle,
+    types: readonly number[],
+    suspects: readonly number[],
+  ): Promise<PartialReading[]> {
+    const ask = this.#asker(session, object);
     // One call for each attribute would add to the load of a busy device. So it must first answer a smaller request.
     const others = types.filter((type) => !suspects.includes(type));
-    const first = suspects.length > 0 && others.length > 0 ? others : [CKA.CLASS];
-    const known = await (first === others
-      ? this.read(session, object, others).catch(partialReadings)
-      : withRetry(() => ask(first), isFailedRead));
+    const known = await (suspects.length > 0 && others.length > 0
+      ? this.#readPartly(session, object, others)
+      : withRetry(() => ask([CKA.CLASS]), isFailedRead));
     const readings: PartialReading[] = [];
-    for (const type of types)
-      readings.push(known.find((reading) => reading.type === type) ?? (await this.#readSingly(ask, type)));
-    const failure = readings.find((reading) => reading.failure !== undefined)?.failure;
-    if (failure !== undefined) throw new UnreadAttributes(failure, readings);
+    for (const type of types) {
+      const pausesMs = this.#failing.has(type) ? NO_PAUSES : PAUSES_MS;
+      const reading: PartialReading =
+        known.find((each) => each.type === type) ?? (await readSingly(ask, type, pausesMs));
+      if (reading.failure !== undefined) this.#failing.add(type);
+      readings.push(reading);
+    }
+    const tested = readings.filter(({ type, failure }) => failure !== undefined && this.#untested.delete(type));
+    if (tested.length > 0) await this.#test(session, tested);
     return readings;
   }
 
-  async #readSingly(
-    ask: (types: readonly number[]) => Promise<AttributeReading[]>,
-    type: number,
-  ): Promise<PartialReading> {
+  /** If the test itself fails, it shows nothing, and every key is still asked. */
+  async #test(session: Handle, failed: readonly PartialReading[]): Promise<void> {
     try {
-      const [reading] = await withRetry(
-        () => ask([type]),
-        isFailedRead,
-        this.#failing.has(type) ? NO_PAUSES : PAUSES_MS,
-      );
-      return reading ?? { type, value: null };
+      const key = await this.#module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, THROW_AWAY_KEY);
+      try {
+        for (const { type } of failed) {
+          const { failure } = await readSingly(this.#asker(session, key), type, PAUSES_MS);
+          if (failure !== undefined) this.#unreadable.set(type, failure);
+        }
+      } finally {
+        await withRetry(() => this.#module.C_DestroyObject(session, key));
+      }
     } catch (error) {
-      if (!isFailedRead(error)) throw error;
-      // If the device has stopped answering in the meantime, the failure says nothing about this attribute.
-      await withRetry(() => ask([CKA.CLASS]), isFailedRead, NO_PAUSES);
-      this.#failing.add(type);
-      return { type, value: null, failure: error.value };
+      if (!(error instanceof CryptokiError)) throw error;
     }
+  }
+}
+
+const unread = (type: number, failure: number | undefined): PartialReading => ({ type, value: null, failure });
+
+async function readSingly(ask: Ask, type: number, pausesMs: readonly number[]): Promise<PartialReading> {
+  try {
+    const [reading] = await withRetry(() => ask([type]), isFailedRead, pausesMs);
+    return reading ?? { type, value: null };
+  } catch (error) {
+    if (!isFailedRead(error)) throw error;
+    // If the device has stopped answering in the meantime, the failure says nothing about this attribute.
+    await withRetry(() => ask([CKA.CLASS]), isFailedRead, NO_PAUSES);
+    return unread(type, error.value);
   }
 }

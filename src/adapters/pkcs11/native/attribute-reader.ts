@@ -8,6 +8,7 @@ import { CKA_OF } from '../module/attribute-codec.ts';
 import { CKA, CKR } from '../module/constants.ts';
 import { type AttributeReading, CryptokiError, type Handle } from '../module/cryptoki.ts';
 import { encodeTemplate, NESTED_TEMPLATES } from '../module/nested-template.ts';
+import { restrictionTypes } from '../objects/restrictions.ts';
 import { CK_ATTRIBUTE_BYTES, type ModuleFunctions } from './module-functions.ts';
 
 export interface ObjectToRead {
@@ -69,8 +70,27 @@ const PARTIAL: ReadonlySet<number> = new Set([CKR.ATTRIBUTE_TYPE_INVALID, CKR.AT
  */
 const UNLIMITED: ReadonlySet<number> = new Set([CKA.LABEL, CKA.ID, CKA.VALUE, CKA.APPLICATION]);
 
-/** Throws CryptokiError. */
+const RESTRICTIONS: ReadonlySet<number> = new Set([...restrictionTypes('secret'), ...restrictionTypes('private')]);
+
+/** Throws CryptokiError, also for a restriction that the module hides, because the object may have it. */
 export async function readAttributes(from: ObjectToRead, types: readonly number[]): Promise<AttributeReading[]> {
+  const refusals = new Set<number>();
+  const readings = await readSome({ ...from, refusals }, types);
+  if (!refusals.has(CKR.ATTRIBUTE_SENSITIVE)) return readings;
+  for (const { type, value } of readings) {
+    if (value !== null || !RESTRICTIONS.has(type)) continue;
+    if (types.length === 1) throw new CryptokiError('C_GetAttributeValue', CKR.ATTRIBUTE_SENSITIVE);
+    await readAttributes(from, [type]);
+  }
+  return readings;
+}
+
+interface Request extends ObjectToRead {
+  /** Collects the errors with which the module has returned only some attributes. */
+  readonly refusals: Set<number>;
+}
+
+async function readSome(from: Request, types: readonly number[]): Promise<AttributeReading[]> {
   const readExactly = async (asked: readonly number[]) => await readWith(from, asked, await readLengths(from, asked));
   if (from.isSessionObject) return await readExactly(types);
   let readings: AttributeReading[];
@@ -116,19 +136,21 @@ async function readNested({ functions, session, object }: ObjectToRead, type: nu
 
 /** Returns null for attributes that the module does not return. */
 async function readLengths(
-  { functions, session, object }: ObjectToRead,
+  { functions, session, object, refusals }: Request,
   types: readonly number[],
 ): Promise<(number | null)[]> {
   return await functions.withMemory(async (memory) => {
     const template = memory.ulongs(...types.flatMap((type) => [type, 0, usualLength(type)]));
-    await callForSome(() => functions.call('C_GetAttributeValue', session, object, template.address, types.length));
+    await callForSome(refusals, () =>
+      functions.call('C_GetAttributeValue', session, object, template.address, types.length),
+    );
     return types.map((_, index) => lengthIn(template.bytes, index));
   });
 }
 
 /** Reads the attributes whose length is not null. */
 async function readWith(
-  from: ObjectToRead,
+  from: Request,
   types: readonly number[],
   lengths: readonly (number | null)[],
 ): Promise<AttributeReading[]> {
@@ -148,7 +170,7 @@ async function readWith(
         length,
       ]),
     );
-    const isWhole = await callForSome(() =>
+    const isWhole = await callForSome(from.refusals, () =>
       functions.call('C_GetAttributeValue', session, object, template.address, requested.length),
     );
     return new Map(
@@ -179,13 +201,14 @@ async function nestedValue(from: ObjectToRead, type: number, length: number | nu
 }
 
 /** Returns false if the module returned only some of the attributes. */
-async function callForSome(call: () => Promise<void>): Promise<boolean> {
+async function callForSome(refusals: Set<number>, call: () => Promise<void>): Promise<boolean> {
   try {
     await call();
     return true;
   } catch (error) {
-    if (error instanceof CryptokiError && PARTIAL.has(error.value)) return false;
-    throw error;
+    if (!(error instanceof CryptokiError) || !PARTIAL.has(error.value)) throw error;
+    refusals.add(error.value);
+    return false;
   }
 }
 

@@ -156,7 +156,8 @@ export class ModuleFunctions {
         run.async(...args, (error: unknown, result) => (error ? reject(error) : resolve(result)));
       });
     });
-    check(name, Number(value));
+    // wolfPKCS11 returns negative numbers, which a `number` cannot hold exactly as unsigned ones.
+    check(name, Number(BigInt.asIntN(64, BigInt(value))));
   }
 
   #function(name: FunctionName): Koffi.KoffiFunc<(...args: Argument[]) => Argument> {

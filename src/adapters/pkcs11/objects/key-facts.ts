@@ -103,6 +103,12 @@ const valueAt = (readings: readonly AttributeReading[], index: number): Uint8Arr
  */
 const TYPES_WITH_CHECK_VALUE: readonly number[] = [...TYPES.secret, CKA.CHECK_VALUE];
 
+/** The attributes of an AES key without which a key of any kind can still be named, moved and compared. */
+export const DISPENSABLE: readonly number[] = [
+  ...restrictionTypes('secret'),
+  ...[CKA.CHECK_VALUE, CKA.UNIQUE_ID, CKA.KEY_GEN_MECHANISM, CKA.TRUSTED],
+];
+
 export interface FactsRequest {
   readonly handle: Handle;
   /** The class in which the object was found. It is not read again. */

@@ -8,6 +8,7 @@
 import type { ErrorCode, ErrorScope } from '../../../errors/codes.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyAttributes } from '../../../keys/key-record.ts';
+import { HIDDEN } from '../../../keys/restrictions.ts';
 import { boolAttribute, CKA_OF, CKO_OF, sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
 import { asKeyferryError, hadNoEffect, isGone, isUndecryptable, isUnexplained } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKM, ckrName } from '../module/constants.ts';
@@ -165,9 +166,15 @@ async function modulusBytes(token: Token, unwrapping: Handle): Promise<number> {
     token.fail(code, `the unwrapping key cannot open the RSA-AES key wrap: ${reason}. ${NOTHING_CREATED}`);
   if (facts.type !== 'rsa') throw refuse('argument-invalid', 'it is not an RSA private key');
   if (facts.bits === 0) throw refuse('capability-missing', 'the device does not show its length');
-  if (facts.restrictions?.['unwrap-template'] !== undefined) {
+  const template = facts.restrictions?.['unwrap-template'];
+  // keyferry gives no template to its own pairs, so it need not read one.
+  const isOwn = facts.attributes.token === false || (token.mark !== null && facts.id.startsWith(token.mark));
+  if (template !== undefined && !(template === HIDDEN && isOwn)) {
     const reason = 'the device would apply its unwrap template to the ephemeral key, and not to the new key';
-    throw refuse('key-not-permitted', reason);
+    throw refuse(
+      'key-not-permitted',
+      template === HIDDEN ? `it may have a template that cannot be read, and ${reason}` : reason,
+    );
   }
   return Math.ceil(facts.bits / 8);
 }

@@ -4,7 +4,7 @@
  */
 import { parametersOf } from '../../../keys/curve.ts';
 import type { KeyClass, KeyType } from '../../../keys/key-record.ts';
-import type { RestrictionName, Restrictions } from '../../../keys/restrictions.ts';
+import { HIDDEN, type RestrictionName, type Restrictions } from '../../../keys/restrictions.ts';
 import { boolAttribute, ckkOf, KEY_GENERATION, ulongAttribute } from '../module/attribute-codec.ts';
 import { isTemplateRefusal } from '../module/ckr-errors.ts';
 import { CKA, CKM, CKO } from '../module/constants.ts';
@@ -62,7 +62,7 @@ async function isRefused(
     const isKept = async (handle: Handle): Promise<boolean> => {
       const request = { handle, keyClass: kind.class, withCheckValue: false };
       const { facts } = await token.pool.use((session) => readFacts(token.module, session, request));
-      return more.length === 0 || facts.restrictions?.[name] !== undefined;
+      return more.length === 0 || (facts.restrictions?.[name] ?? HIDDEN) !== HIDDEN;
     };
     let handles: readonly Handle[] = [];
     try {

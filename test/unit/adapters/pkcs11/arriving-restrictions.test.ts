@@ -114,6 +114,17 @@ describe('a key that arrives with restrictions', () => {
     expect(blocks((await arrive(options)).before)).toContain('the restriction end-date;');
   });
 
+  it('needs consent for a value that cannot be read, and later keys still get that restriction', async () => {
+    const open = { home: temporaryHome() };
+    const restrictions = { 'end-date': 'not shown' };
+    expect(blocks((await arrive({ restrictions, open })).before)).toMatch(
+      /^end-date cannot be read.*allow_lost=end-date/,
+    );
+    const allowed = await arrive({ restrictions, open, more: { 'allow-lost': 'end-date' } });
+    expect((await allowed.perform()).violations).toEqual([]);
+    expect(blocks((await arrive({ restrictions: { 'end-date': '2027-12-31' }, open })).before)).toBe('');
+  });
+
   it('gets a restriction afterwards if the device refuses it in the template', async () => {
     const { device, perform } = await arrive({
       restrictions: { 'end-date': '2027-12-31' },

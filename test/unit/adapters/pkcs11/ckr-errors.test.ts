@@ -66,6 +66,7 @@ describe('the meaning of a return value', () => {
       outcome: 'unknown',
       native: { name: 'CKR_0x80000123' },
     });
+    expect(converted(-1, 'changing')).toMatchObject({ outcome: 'unknown', native: { name: 'error -1' } });
   });
 
   it('is an unknown outcome if the check after a change fails, whatever the reason', () => {

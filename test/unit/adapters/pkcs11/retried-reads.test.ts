@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { CKA, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
-import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
+import { CryptokiError, type Handle } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { listKeys, makeKey, makeRoute, openStubbed, SALT, wrapCall } from '../../../support/pkcs11-devices.ts';
 
 /** A device whose reads of one attribute, or whose encryptions and decryptions, fail as often as `fault` says. */
@@ -66,7 +66,7 @@ describe('a read that fails', () => {
     await expect(device.perform(wrapCall(odd, route))).rejects.toMatchObject({ code: 'device-busy' });
   });
 
-  it('for ever makes a restriction hidden, and later keys need few calls for it', async () => {
+  it('for a throw-away key too makes a restriction hidden, and is not repeated for later keys', async () => {
     const { device, fault, requests, key } = await failingDevice();
     Object.assign(fault, { attribute: CKA.UNWRAP_TEMPLATE, times: Number.POSITIVE_INFINITY, code: CKR.DEVICE_ERROR });
     expect(await device.read(key)).toMatchObject({
@@ -75,7 +75,26 @@ describe('a read that fails', () => {
     });
     requests.length = 0;
     expect(await device.read(key)).toMatchObject({ attributes: { decrypt: true }, bits: 256 });
-    expect(requests.length).toBeLessThan(10);
+    expect(requests.filter((types) => types.includes(CKA.UNWRAP_TEMPLATE))).toEqual([]);
+    expect(await listKeys(device)).toHaveLength(1);
+  });
+
+  it('for one key only is still sent for the other keys', async () => {
+    let odd: Handle | undefined;
+    const { device } = await openStubbed({
+      stub: (real) => ({
+        C_GetAttributeValue: (session, object, types) => {
+          const [label] = real.C_GetAttributeValue(session, object, [CKA.LABEL]);
+          if (Buffer.from(label?.value ?? []).toString() === 'odd') odd = object;
+          if (object === odd && types.includes(CKA.END_DATE))
+            throw new CryptokiError('C_GetAttributeValue', CKR.GENERAL_ERROR);
+          return real.C_GetAttributeValue(session, object, types);
+        },
+      }),
+    });
+    const [hidden, plain] = [await makeKey(device, { label: 'odd' }), await makeKey(device, { label: 'plain' })];
+    expect((await device.read(hidden)).restrictions).toEqual({ 'end-date': 'not shown' });
+    expect((await device.read(plain)).restrictions).toBeUndefined();
   });
 });
 

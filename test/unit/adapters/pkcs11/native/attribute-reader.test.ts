@@ -130,6 +130,12 @@ describe('a module that deviates from the standard', () => {
     expect(await read([CKA.LABEL, CKA.MODULUS, CKA.ID])).toEqual([label, null, null]);
   });
 
+  test('a restriction that the module calls sensitive is not returned as missing', async () => {
+    expect(await read([CKA.END_DATE, CKA.PRIME_1])).toEqual([null, null]);
+    module = new FakeModule([...KEY, [CKA.END_DATE, 'sensitive']]);
+    await expect(read([CKA.LABEL, CKA.END_DATE])).rejects.toMatchObject({ value: CKR.ATTRIBUTE_SENSITIVE });
+  });
+
   test('a failure is thrown, and never returned as a missing attribute', async () => {
     module = new FakeModule(KEY, { failsAt: [CKA.KEY_TYPE] });
     await expect(read([CKA.KEY_TYPE, CKA.LABEL])).rejects.toMatchObject({ value: CKR.FUNCTION_FAILED });
