@@ -6,6 +6,7 @@
 
 import type { Capabilities, DeviceDescription, OpenContext, Trust } from '../../device/adapter.ts';
 import { allOf } from '../../device/in-parallel.ts';
+import { taggedSerial, ZERO_SERIAL } from '../../device/serial-numbers.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import type { KeyType } from '../../keys/key-record.ts';
@@ -21,6 +22,7 @@ import { asKeyferryError } from './module/ckr-errors.ts';
 import { CKF, CKM, CKR, CKU } from './module/constants.ts';
 import { type Cryptoki, CryptokiError, type TokenInfo } from './module/cryptoki.ts';
 import { withRetriedReads } from './module/retried-reads.ts';
+import { DISPENSABLE } from './objects/key-facts.ts';
 import { dataCiphers } from './operations/data-ciphers.ts';
 import { fallbacksOf, type Verb } from './operations/fallbacks.ts';
 import { fingerprintMethods, probeDigest } from './operations/fingerprints.ts';
@@ -48,6 +50,7 @@ export interface OpenPkcs11Options {
   readonly capabilities?: CapabilityOverrides;
   readonly wrapMechanisms?: OpenContext['wrapMechanisms'];
   readonly needsJobs?: OpenContext['needsJobs'];
+  readonly serialTag?: OpenContext['serialTag'];
   readonly login: LoginGuard;
   /** Absolute path of the state directory. Absent: nothing about the token is remembered there. */
   readonly home?: string;
@@ -58,7 +61,7 @@ export interface OpenPkcs11Options {
 /** Rejects with `token-not-found`, `token-ambiguous`, `device-lost` or a login error. */
 export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs11Device> {
   const { name } = options;
-  const module = withRetriedReads(options.module);
+  const module = withRetriedReads(options.module, options.capabilities?.probe === false ? [] : DISPENSABLE);
   if (options.capabilities?.probe !== false) prepareProbePair();
   if (options.needsJobs === true) await loadJobs();
   const info = await selectToken(name, module, options.selector, options.profile);
@@ -100,7 +103,11 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
       canDigestKeys: false,
       onlyDecryptsTripleDes: false,
     };
-    const token = await makeToken(options, connection, { info, isPinTyped, abilities });
+    const token = await makeToken(options, connection, {
+      info: withTag(info, options.serialTag),
+      isPinTyped,
+      abilities,
+    });
     connection.onLoginLost = () => token.dropHandles();
     const [, canDigestKeys, trust] = await allOf([
       probeMechanisms(token, abilities, options),
@@ -122,6 +129,12 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     throw asKeyferryError(error, { device: name, operation: `open the token "${info.label}"`, effect: 'reading' });
   }
 }
+
+/** The login uses the number without the tag, because refused PINs are remembered under that number. */
+const withTag = (info: TokenInfo, tag: string | undefined): TokenInfo =>
+  tag === undefined || info.serial !== ZERO_SERIAL
+    ? info
+    : { ...info, serial: taggedSerial(tag), shownSerial: info.serial };
 
 async function makeToken(
   options: OpenPkcs11Options,
