@@ -4,7 +4,7 @@
  */
 
 import { LUNA_CLASSIC_PROFILE } from '../../adapters/luna-classic/profile.ts';
-import { CKA, CKM, CKO, LUNA_CKM } from '../../adapters/pkcs11/module/constants.ts';
+import { CKA, CKM, CKO, CKR, LUNA_CKM } from '../../adapters/pkcs11/module/constants.ts';
 import type { DeviceSettings, Driver } from '../../device/adapter.ts';
 import { optional } from '../../schema/shape.ts';
 import { openSimulated, type PersonalityOptions, SIMULATED_SETTINGS, type SimulatedDevice } from '../pkcs11/driver.ts';
@@ -106,7 +106,9 @@ export function lunaClassicPersonality(options: LunaOptions): Personality {
     privateKeysWrappable: options.isKeyExport === true,
     // `cmu list` shows handles for later calls, and each call of cmu logs in again.
     keepsHandles: true,
-    createClasses: [CKO.PUBLIC_KEY, CKO.SECRET_KEY],
+    // A Luna takes no secret or private key in plaintext (https://github.com/ThalesGroup/pycryptoki/issues/23).
+    createClasses: [CKO.PUBLIC_KEY],
+    refusals: { ...GENERIC_PERSONALITY.refusals, createObject: CKR.TEMPLATE_INCONSISTENT },
     defects: options.defects,
   };
 }

@@ -146,6 +146,11 @@ export interface Personality {
   readonly checkValueOnUnwrap: 'computed' | 'empty';
   /** True if CKA_PRIVATE is always true, even if the template says otherwise. */
   readonly alwaysPrivate?: boolean;
+  /**
+   * True if the template of a secret key must switch on CKA_SENSITIVE and CKA_PRIVATE, as on Luna Cloud HSM (Luna SDK
+   * guide, `design/attribute_defaults.htm`). The simulator refuses others with CKR_TEMPLATE_INCONSISTENT.
+   */
+  readonly needsProtectedSecrets?: boolean;
   /** True if handles stay valid when a login ends. PKCS#11 ends those of private objects. */
   readonly keepsHandles?: boolean;
   /** Limits for generated RSA key pairs. Absent: any odd exponent from 3, and any length that the mechanism allows. */

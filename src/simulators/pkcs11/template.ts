@@ -152,6 +152,9 @@ export function checkTemplate(template: readonly Attribute[], context: TemplateC
   // pkcs11-base v2.40 §4.9: only a private object can ask for the PIN at each use.
   const asksAlways = (flags & FLAG.ALWAYS_AUTHENTICATE) !== 0;
   if (asksAlways && !isPrivate(template, context, cls, keyType)) refuse(CKR.TEMPLATE_INCONSISTENT);
+  const isProtected = (flags & FLAG.SENSITIVE) !== 0 && (flags & FLAG.PRIVATE) !== 0;
+  if (context.personality.needsProtectedSecrets === true && cls === CKO.SECRET_KEY && !isProtected)
+    refuse(CKR.TEMPLATE_INCONSISTENT);
   return { class: cls, keyType, flags, given, values };
 }
 

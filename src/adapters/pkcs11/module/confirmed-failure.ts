@@ -57,6 +57,8 @@ async function canReadAny(token: Token): Promise<boolean> {
 
 const CONTROL_KEY = [
   boolAttribute(CKA.TOKEN, false),
+  boolAttribute(CKA.PRIVATE, true),
+  boolAttribute(CKA.SENSITIVE, true),
   boolAttribute(CKA.ENCRYPT, true),
   ulongAttribute(CKA.VALUE_LEN, 32),
 ];

@@ -6,13 +6,13 @@
 import { createCipheriv } from 'node:crypto';
 import type { ChallengeKind } from '../../../device/adapter.ts';
 import { PROBE_BLOCKS } from '../../../keys/fingerprint.ts';
-import { sessionKeyTemplate } from '../module/attribute-codec.ts';
-import { CKK, CKM, CKO, CKR } from '../module/constants.ts';
+import { boolAttribute } from '../module/attribute-codec.ts';
+import { CKA, CKM, CKR } from '../module/constants.ts';
 import { CryptokiError, type Handle } from '../module/cryptoki.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
 import type { Token } from '../token.ts';
 import { isProbeRefused } from './fingerprints.ts';
-import { createSessionKey } from './session-keys.ts';
+import { createSessionKey, unwrapSessionKey } from './session-keys.ts';
 
 const ECB: Readonly<Record<string, number>> = { aes: CKM.AES_ECB, des3: CKM.DES3_ECB };
 
@@ -60,12 +60,10 @@ export async function answerChallenge(
       return Buffer.compare(opened, request.data) === 0;
     }
     if (facts.attributes.unwrap !== true || facts.type !== 'aes' || keyWrap === undefined) return null;
-    const template = sessionKeyTemplate(CKO.SECRET_KEY, CKK.AES, { ENCRYPT: true });
     let opened: Handle;
     try {
-      opened = await pool.use((session) =>
-        module.C_UnwrapKey(session, keyWrap.mechanism, facts.handle, request.challenge, template),
-      );
+      const uses = [boolAttribute(CKA.ENCRYPT, true)];
+      opened = await unwrapSessionKey(token, keyWrap, facts.handle, request.challenge, uses);
     } catch (error) {
       // The integrity check of RFC 3394 failed, so a different key wrapped the data.
       if (error instanceof CryptokiError && WRONG_KEY.has(error.value)) return false;

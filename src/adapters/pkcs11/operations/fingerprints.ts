@@ -16,7 +16,7 @@ import {
 } from '../../../keys/fingerprint.ts';
 import type { AttributeName, KeyType } from '../../../keys/key-record.ts';
 
-import { boolAttribute, CKA_OF, KEY_GENERATION, ulongAttribute } from '../module/attribute-codec.ts';
+import { boolAttribute, boolAttributes, CKA_OF, KEY_GENERATION, ulongAttribute } from '../module/attribute-codec.ts';
 import { isGone, isTemplateRefusal, isUnable } from '../module/ckr-errors.ts';
 import { CKA, CKM, CKR } from '../module/constants.ts';
 import { CryptokiError } from '../module/cryptoki.ts';
@@ -162,7 +162,7 @@ export async function worksWithOthers(token: Token, type: KeyType, method: KeyUs
   const { module, pool } = token;
   const attributes = { [PERMISSION[method]]: true };
   const template = [
-    boolAttribute(CKA.TOKEN, false),
+    ...boolAttributes({ TOKEN: false, PRIVATE: true, SENSITIVE: true }),
     boolAttribute(CKA_OF[PERMISSION[method]], true),
     ...(type === 'des3' ? [] : [ulongAttribute(CKA.VALUE_LEN, 32)]),
   ];

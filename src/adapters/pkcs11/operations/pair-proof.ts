@@ -73,7 +73,7 @@ const byDecryption: Proof = async (token, { handle, type, attributes }, publicKe
   return data.equals(opened);
 };
 
-const SESSION_KEY = sessionKeyTemplate(CKO.SECRET_KEY, CKK.AES, { ENCRYPT: true });
+const SESSION_KEY = sessionKeyTemplate(CKO.SECRET_KEY, CKK.AES, { PRIVATE: true, SENSITIVE: true, ENCRYPT: true });
 const SESSION_KEY_BYTES = 32;
 
 /**

@@ -11,6 +11,7 @@ import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.t
 import { wrapBlocks } from '../probes/key-wrap-format.ts';
 import { attempt, discard, importProbeKey, openProbe, type ResolvedWrap } from '../probes/wrap-probe.ts';
 import type { Token } from '../token.ts';
+import { unwrap } from './unwrap.ts';
 
 /**
  * create: the device accepts the value in plaintext.
@@ -18,7 +19,14 @@ import type { Token } from '../token.ts';
  */
 export type SessionKeyWay = 'create' | 'unwrap';
 
-const AES_SESSION_KEY: readonly Attribute[] = sessionKeyTemplate(CKO.SECRET_KEY, CKK.AES);
+/**
+ * IBM's EP11 token takes only sensitive keys (https://www.ibm.com/docs/en/linuxonibm/lxce/lxce_restrictions.html).
+ * Luna Cloud HSM takes only keys that are also private (Luna SDK guide, `design/attribute_defaults.htm`).
+ */
+const AES_SESSION_KEY: readonly Attribute[] = sessionKeyTemplate(CKO.SECRET_KEY, CKK.AES, {
+  PRIVATE: true,
+  SENSITIVE: true,
+});
 
 /** Returns null if the device refuses both ways. */
 export async function findSessionKeyWay(token: Token): Promise<SessionKeyWay | null> {
@@ -40,45 +48,52 @@ export async function createSessionKey(token: Token, value: Uint8Array, use: num
   return await make(token, token.abilities.sessionKeyWay ?? 'create', value, use);
 }
 
+/**
+ * Unwraps a session key of 16 bytes under RFC 3394. A Luna needs its length in the template, and other devices refuse
+ * it there. Throws CryptokiError.
+ */
+export function unwrapSessionKey(
+  token: Token,
+  keyWrap: ResolvedWrap,
+  kek: Handle,
+  bytes: Uint8Array,
+  attributes: readonly Attribute[],
+): Promise<Handle> {
+  const payload = { class: 'secret', type: 'aes', bits: 128 } as const;
+  const wrapped = { kind: 'wrapped-key', mechanism: keyWrap.name, bytes, payload } as const;
+  return unwrap(token, keyWrap, wrapped, kek, { required: [...AES_SESSION_KEY, ...attributes], optional: [] });
+}
+
 async function make(token: Token, way: SessionKeyWay, value: Uint8Array, use: number): Promise<Handle> {
-  const { module } = token;
-  if (way === 'create') {
-    const template = [
-      ...AES_SESSION_KEY,
-      boolAttribute(CKA.SENSITIVE, false),
-      boolAttribute(CKA.EXTRACTABLE, true),
-      boolAttribute(use, true),
-      { type: CKA.VALUE, value },
-    ];
-    return await token.pool.use((session) => module.C_CreateObject(session, template));
+  const { module, pool } = token;
+  const attributes = [boolAttribute(CKA.EXTRACTABLE, true), boolAttribute(use, true)];
+  const keyWrap = token.abilities.unwrap.get('aes-kw');
+  if (way === 'create' || keyWrap === undefined) {
+    const template = [...AES_SESSION_KEY, ...attributes, { type: CKA.VALUE, value }];
+    return await pool.use((session) => module.C_CreateObject(session, template));
   }
   const oaep = [...token.abilities.wrap.values()].find(({ kind, isProven }) => kind === 'rsa-oaep' && isProven);
-  return await token.pool.use(async (session) => {
-    const kek = await module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, [
+  const kek = await pool.use((session) =>
+    module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, [
       ...AES_SESSION_KEY,
       ulongAttribute(CKA.VALUE_LEN, 16),
       boolAttribute(CKA.ENCRYPT, true),
       boolAttribute(CKA.UNWRAP, true),
       ...(oaep === undefined ? [] : [boolAttribute(CKA.EXTRACTABLE, true)]),
-    ]);
-    try {
-      const kekBytes = oaep === undefined ? null : await takeOut(token, session, kek, oaep);
-      const wrapped = await wrapBlocks(value, async (block) =>
-        kekBytes === null
-          ? await module.encrypt(session, { type: CKM.AES_ECB }, kek, block)
-          : createCipheriv('aes-128-ecb', kekBytes, null).setAutoPadding(false).update(block),
-      );
-      kekBytes?.fill(0);
-      const mechanism = token.abilities.unwrap.get('aes-kw')?.mechanism ?? { type: CKM.AES_KEY_WRAP };
-      return await module.C_UnwrapKey(session, mechanism, kek, wrapped, [
-        ...AES_SESSION_KEY,
-        boolAttribute(CKA.EXTRACTABLE, true),
-        boolAttribute(use, true),
-      ]);
-    } finally {
-      await module.C_DestroyObject(session, kek);
-    }
-  });
+    ]),
+  );
+  try {
+    const kekBytes = oaep === undefined ? null : await pool.use((session) => takeOut(token, session, kek, oaep));
+    const wrapped = await wrapBlocks(value, async (block) =>
+      kekBytes === null
+        ? await pool.use((session) => module.encrypt(session, { type: CKM.AES_ECB }, kek, block))
+        : createCipheriv('aes-128-ecb', kekBytes, null).setAutoPadding(false).update(block),
+    );
+    kekBytes?.fill(0);
+    return await unwrapSessionKey(token, keyWrap, kek, wrapped, attributes);
+  } finally {
+    await token.destroy(kek);
+  }
 }
 
 /**

@@ -2,7 +2,7 @@ import { createCipheriv, createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { cloudhsm } from '../../../../src/adapters/cloudhsm/adapter.ts';
 import { lunaClassic } from '../../../../src/adapters/luna-classic/adapter.ts';
-import { CKA, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { CKA, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { wrapBlocks } from '../../../../src/adapters/pkcs11/probes/key-wrap-format.ts';
 import { FINGERPRINT_METHODS } from '../../../../src/keys/fingerprint.ts';
@@ -52,6 +52,21 @@ describe('session keys with a known value', () => {
     const other = await makeKey(target, { ...WRAP_ONLY, label: 'other' });
     expect(await target.answer({ ...answer, key: other })).toBe(false);
     await Promise.all([source.close(), target.close()]);
+  });
+
+  it.each([
+    ['needs the length of an unwrapped key', { createClasses: [CKO.PUBLIC_KEY], valueLenOnUnwrap: 'required' }],
+    ['refuses that length', { createClasses: [CKO.PUBLIC_KEY], valueLenOnUnwrap: 'rejected' }],
+    ['takes only sensitive and private keys', { needsProtectedSecrets: true }],
+    ['unwraps only sensitive and private keys', { createClasses: [CKO.PUBLIC_KEY], needsProtectedSecrets: true }],
+  ] as const)('compare a wrapping key in one session on a device that %s', async (_, personality) => {
+    const { device } = await openStubbed({ personality, open: { sessions: 1 } });
+    const [key, other] = [await makeKey(device, WRAP_ONLY), await makeKey(device, { ...WRAP_ONLY, label: 'other' })];
+    expect((await device.fingerprint({ key, salt: SALT, methods: ['wrap-kw'] }))?.method).toBe('wrap-kw');
+    const challenge = await device.challenge({ key, kind: 'wrap', data: SALT });
+    if (challenge === null) throw new Error('no challenge');
+    expect(await device.answer({ key, kind: 'wrap', challenge, data: SALT })).toBe(true);
+    expect(await device.answer({ key: other, kind: 'wrap', challenge, data: SALT })).toBe(false);
   });
 
   it('are not needed if the device can compute the digest of a key', async () => {
