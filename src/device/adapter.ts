@@ -107,7 +107,13 @@ export interface OtherObject {
   readonly owners: readonly string[];
   /** Stands for content that cannot be read, such as hidden domains. A decision covers only the parts of its time. */
   readonly parts?: readonly string[];
+  /** For `hidden`: the device has failed to list the objects of this kind. There may be any number of them. */
+  readonly unlisted?: ObjectClass | 'other';
 }
+
+/** True if the device has listed its other objects, and no search for them has failed. */
+export const isWholeList = (objects: readonly OtherObject[] | null | undefined): boolean =>
+  objects?.every(({ unlisted }) => unlisted === undefined) ?? false;
 
 /** True for certificates and public keys. The content of any other object may be a secret. */
 export const isPublicObject = ({ kind }: Pick<OtherObject, 'kind'>): boolean =>

@@ -1,5 +1,5 @@
 /** Records all objects of the source device when a run starts, so that the ledger knows those that no run selects. */
-import type { BoundDevice } from '../device/adapter.ts';
+import { type BoundDevice, isWholeList } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { viewOf } from '../ledger/entry.ts';
 import { type RecordLine, writeRecord } from '../ledger/records.ts';
@@ -30,7 +30,7 @@ export async function takeInventory(
   }
   const { serial, adapter } = source.description;
   const device = { name: source.settings.name, adapter, serial };
-  const size = { isComplete: objects !== null, total: keys.length + lone.length };
+  const size = { isComplete: isWholeList(objects), total: keys.length + lone.length };
   await writeRecord(home, { kind: 'inventory', at: Date.now(), device, others: [], salt: '', ...size }, lines());
 }
 

@@ -45,7 +45,7 @@ import { recordOf } from './objects/key-record.ts';
 import { inWords, locate } from './objects/locate.ts';
 import { parseName, put } from './objects/object-index.ts';
 import { locateObject, loneObjects, recordOfObject } from './objects/object-store.ts';
-import { otherObjects, unknownObjects } from './objects/other-objects.ts';
+import { allOtherObjects } from './objects/other-objects.ts';
 import { spkiOf } from './objects/public-half.ts';
 import { hasUnnamed, isUnfinished } from './objects/unfinished.ts';
 import { answerChallenge, makeChallenge } from './operations/challenge.ts';
@@ -233,10 +233,9 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice, Encr
   }
 
   async otherObjects(salt: Uint8Array | null): Promise<readonly OtherObject[]> {
-    return await this.#token.guard('reading', 'read the objects besides keys', async () => [
-      ...(await otherObjects(this.#token, salt)),
-      ...(await unknownObjects(this.#token, salt)),
-    ]);
+    return await this.#token.guard('reading', 'read the objects besides keys', () =>
+      allOtherObjects(this.#token, salt),
+    );
   }
 
   async surroundings(): Promise<Surroundings> {

@@ -3,6 +3,7 @@
  * first needed. It only suggests keys: the gate reads each of them again before it relies on one.
  */
 import type { BoundDevice, OtherObject } from '../../device/adapter.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { compactLocator } from '../../keys/compact-record.ts';
 import { formsOfKey } from '../../keys/key-name.ts';
 import type { Locator } from '../../keys/key-record.ts';
@@ -100,6 +101,11 @@ export class DeviceIndex {
       // A device without a list proves no certificate of a copy. If it is the old device, the check says that it has
       // seen only the keys.
       const listed = await this.bound.device.otherObjects?.(null);
+      const failed = listed?.find(({ unlisted }) => unlisted === 'certificate');
+      if (failed !== undefined) {
+        const { name } = this.bound.settings;
+        throw new KeyferryError('device-refused', `${name}: could not list ${failed.name}.`, { device: name });
+      }
       const all = listed?.filter(({ kind }) => kind === 'certificate') ?? [];
       const byOwner = new Map<string, OtherObject[]>();
       for (const certificate of all) for (const owner of certificate.owners) addTo(byOwner, owner, certificate);

@@ -66,6 +66,9 @@ export const SIMULATED_SETTINGS: ObjectShape = {
           'fixed-usage',
           'one-way-usage',
           'write-protected',
+          'no-data-class',
+          'fails-data-search',
+          'fails-certificate-search',
         ],
       },
       description: 'known bugs and restrictions of real devices, to test that keyferry detects them',
@@ -225,6 +228,9 @@ function readDefects(setting: unknown): Defects {
     fixedUsage: names.includes('fixed-usage'),
     oneWayUsage: names.includes('one-way-usage'),
     writeProtected: names.includes('write-protected'),
+    noDataClass: names.includes('no-data-class'),
+    failsDataSearch: names.includes('fails-data-search'),
+    failsCertificateSearch: names.includes('fails-certificate-search'),
   };
 }
 

@@ -107,6 +107,15 @@ export interface Defects {
   readonly oneWayUsage?: boolean;
   /** The token has CKF_WRITE_PROTECTED: its objects can be used, but nothing can be created, changed or deleted. */
   readonly writeProtected?: boolean;
+  /**
+   * A search for CKO_DATA fails with CKR_ATTRIBUTE_VALUE_INVALID, which pkcs11-base v2.40 §5.7 allows for
+   * C_FindObjectsInit.
+   */
+  readonly noDataClass?: boolean;
+  /** A search for CKO_DATA fails with CKR_FUNCTION_FAILED, which says nothing about the class. */
+  readonly failsDataSearch?: boolean;
+  /** The same for CKO_CERTIFICATE. */
+  readonly failsCertificateSearch?: boolean;
 }
 
 export interface Personality {

@@ -31,7 +31,7 @@ import { SessionTable } from './session-table.ts';
 import { changedObject } from './set-attribute-value.ts';
 import { allows, has, isHiddenDate, readAttribute, type SimulatedObject } from './simulated-object.ts';
 import type { Slot } from './slot.ts';
-import { type CheckedTemplate, requestedFlags } from './template.ts';
+import { type CheckedTemplate, checkSearch, requestedFlags } from './template.ts';
 import { unwrapKey, wrapKey } from './wrap-key.ts';
 
 export interface SimulatedModuleOptions {
@@ -233,7 +233,11 @@ class Module implements SimulatedModule {
   }
 
   findObjects(session: Handle, template: readonly Attribute[], limit?: number): Handle[] {
-    return this.#quick('C_FindObjects', (sessions) => sessions.of(session).find(template, limit));
+    return this.#quick('C_FindObjects', (sessions) => {
+      const slot = sessions.of(session);
+      checkSearch(template, this.#personality);
+      return slot.find(template, limit);
+    });
   }
 
   encrypt(session: Handle, mechanism: Mechanism, key: Handle, data: Uint8Array): Promise<Uint8Array> {

@@ -83,6 +83,14 @@ function ulongIn(template: readonly Attribute[], type: number): number | null {
   return null;
 }
 
+/** Refuses a search for a class that the device cannot list. */
+export function checkSearch(template: readonly Attribute[], { defects = {} }: Personality): void {
+  const cls = readUlong(template.find(({ type }) => type === CKA.CLASS)?.value ?? new Uint8Array());
+  if (cls === CKO.DATA && defects.noDataClass === true) refuse(CKR.ATTRIBUTE_VALUE_INVALID);
+  if (cls === CKO.DATA && defects.failsDataSearch === true) refuse(CKR.FUNCTION_FAILED);
+  if (cls === CKO.CERTIFICATE && defects.failsCertificateSearch === true) refuse(CKR.FUNCTION_FAILED);
+}
+
 /**
  * Combines the value in the template with the one that the mechanism implies. Refuses if they differ or if both are
  * missing.

@@ -5,7 +5,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { carriesKeys } from '../../device/abilities.ts';
-import { type BoundDevice, isPublicObject, type OtherObject } from '../../device/adapter.ts';
+import { type BoundDevice, isPublicObject, isWholeList, type OtherObject } from '../../device/adapter.ts';
 import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
@@ -89,8 +89,8 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   const judgeObject = (object: OtherObject) => check.judgeObject(object, elsewhere.get(contentOf(object)));
   for await (const object of inOrder(lone, OBJECTS_AT_ONCE, judgeObject))
     onProgress(objects.push(object), keys.length + lone.length);
-  const isComplete = listed !== undefined;
-  const notes = await withRetry(clock, () => notesAbout(old, isComplete));
+  const isComplete = isWholeList(listed);
+  const notes = await withRetry(clock, () => notesAbout(old, listed !== undefined));
   await decisions.save();
   const named = ({ settings, description }: BoundDevice) => ({
     name: settings.name,
@@ -109,12 +109,12 @@ const OBJECTS_AT_ONCE = 4;
 
 async function notesAbout(
   { settings: { name }, description, device }: BoundDevice,
-  isComplete: boolean,
+  hasList: boolean,
 ): Promise<string[]> {
   const { adapter, scope } = description;
   const unlisted = `keyferry has seen only keys on ${name}, because the adapter ${adapter} does not declare that it lists everything. Look for certificates and other objects with the tools of the device.`;
   return [
-    ...(isComplete ? [] : [unlisted]),
+    ...(hasList ? [] : [unlisted]),
     ...(scope === undefined ? [] : [`The check of ${name} speaks only for ${scope}.`]),
     ...((await device.notes?.()) ?? []),
   ];
@@ -191,6 +191,8 @@ class Check {
     const { owners: _owners, parts: _parts, ...object } = listed;
     const { old, ledger } = this.#options;
     const result = ((): CheckResult => {
+      if (object.unlisted !== undefined)
+        return { finding: 'unreadable', reason: `keyferry could not list ${object.name}` };
       if (object.kind === 'hidden') return { finding: 'hidden', reason: `the login cannot see ${object.name}` };
       if (object.digest === null) return { finding: 'unreadable', reason: 'the device does not show its content' };
       if (holder === undefined) return { finding: 'only-here', reason: 'no other device has the same content' };

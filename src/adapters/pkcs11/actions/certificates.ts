@@ -6,7 +6,7 @@
  */
 
 import { X509Certificate } from 'node:crypto';
-import type { ActionResult, Violation } from '../../../device/adapter.ts';
+import type { ActionResult, Finding, Violation } from '../../../device/adapter.ts';
 import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
 import { artifact, key, permanent } from '../../../device/kit/arguments.ts';
 import { certificateFindings, certificateOutputs, certificatesInWords } from '../../../device/kit/companions.ts';
@@ -76,8 +76,12 @@ export const reportCertificates = pkcs11Action({
   },
   preview: (token) =>
     token.guard('reading', 'read the objects without a private key', async () => {
-      const lone = (await otherObjects(token, null)).filter(({ owners }) => owners.length === 0);
-      return Object.entries(LONE_KINDS).flatMap(([kind, words]) => {
+      const failures: Finding[] = [];
+      const objects = await otherObjects(token, null, ({ words }) => {
+        failures.push(note(`keyferry could not list ${words} on ${token.name}. If there are any, they stay there`));
+      });
+      const lone = objects.filter(({ owners }) => owners.length === 0);
+      const staying = Object.entries(LONE_KINDS).flatMap(([kind, words]) => {
         const names = lone.filter((object) => object.kind === kind).map(({ name }) => name);
         const others = names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : '';
         const which = `${words} stay on ${token.name}: ${names.slice(0, MAX_NAMES).join(', ')}${others}`;
@@ -85,6 +89,7 @@ export const reportCertificates = pkcs11Action({
           ? []
           : [note(`${which}. If your applications need them, use the playbook copy-objects or hsm-backup-objects`)];
       });
+      return [...staying, ...failures];
     }),
   perform: async () => done({}),
 });

@@ -17,6 +17,7 @@ import type { Attribute, Handle } from '../module/cryptoki.ts';
 import type { PartialReading } from '../module/retried-reads.ts';
 import { type ArrivingObject, sampleOf, templateWith } from '../probes/trait-probe.ts';
 import type { Token } from '../token.ts';
+import { findObjectsOf } from './class-search.ts';
 import { createObject } from './template.ts';
 import { traitsIn, traitTypes } from './traits.ts';
 
@@ -25,9 +26,11 @@ type Stored = Required<Certificate>;
 /** CKC_X_509, the value of CKA_CERTIFICATE_TYPE. */
 const X_509 = 0;
 
+const X_509_TYPE = ulongAttribute(CKA.CERTIFICATE_TYPE, X_509);
+
 const X_509_OBJECTS: readonly Attribute[] = [
   ulongAttribute(CKA.CLASS, CKO.CERTIFICATE),
-  ulongAttribute(CKA.CERTIFICATE_TYPE, X_509),
+  X_509_TYPE,
   boolAttribute(CKA.TOKEN, true),
 ];
 
@@ -182,9 +185,8 @@ class CertificateList {
 
   async #search(): Promise<void> {
     const startedAtMs = performance.now();
-    const { module, pool } = this.#token;
     const earlierHandles = [...this.#certificates.keys()];
-    const handles = await pool.use((session) => module.findObjects(session, X_509_OBJECTS));
+    const handles = await findObjectsOf(this.#token, 'certificate', [X_509_TYPE]);
     const existing = new Set(handles);
     for (const handle of earlierHandles) if (!existing.has(handle)) this.#certificates.delete(handle);
     const newHandles = handles.filter((handle) => !this.#certificates.has(handle));

@@ -29,6 +29,7 @@ import type { Handle } from '../module/cryptoki.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
 import { certificateTraits, spkiOfCertificate } from './certificates.ts';
+import { findObjectsOf } from './class-search.ts';
 import { otherObjects } from './other-objects.ts';
 import { findSpki } from './public-half.ts';
 import { traitsIn, traitTypes } from './traits.ts';
@@ -79,7 +80,7 @@ function namesOn(token: Token, objectClass: ObjectClass, isFresh = false): Promi
 
 async function listNames(token: Token, objectClass: ObjectClass): Promise<Names> {
   const names: Names = new Map();
-  await inParallel(await token.find(objectClass), token.parallel, async (handle) => {
+  await inParallel(await findObjectsOf(token, objectClass), token.parallel, async (handle) => {
     const readings = await token.read(handle, [idType(objectClass), CKA.LABEL]).catch((error: unknown) => {
       if (!isGone(error)) throw error;
     });
@@ -97,7 +98,7 @@ export async function noteCreated(token: Token, object: ReadObject): Promise<voi
 /** Reads the objects with this name. `isSearched`: also finds those that were created since the class was listed. */
 export async function namesakesOf(token: Token, name: ObjectName, isSearched = false): Promise<readonly ReadObject[]> {
   const handles = isSearched
-    ? await token.find(name.class, [{ type: CKA.LABEL, value: bytesOf(name.label) }])
+    ? await findObjectsOf(token, name.class, [{ type: CKA.LABEL, value: bytesOf(name.label) }])
     : ((await namesOn(token, name.class)).get(nameOf(name)) ?? []);
   const namesakes: ReadObject[] = [];
   for (const handle of handles) {

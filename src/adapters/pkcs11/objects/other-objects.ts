@@ -9,7 +9,7 @@ import { inParallel } from '../../../device/in-parallel.ts';
 import { listedObject } from '../../../device/kit/listed-object.ts';
 import { labelHex, labelText } from '../../../keys/key-record.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
-import { boolAttribute, hexOf, ulongAttribute, ulongOf } from '../module/attribute-codec.ts';
+import { hexOf, ulongOf } from '../module/attribute-codec.ts';
 import { isGone } from '../module/ckr-errors.ts';
 import { CKA, CKO } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
@@ -22,11 +22,45 @@ import {
   nameIn,
   spkiOfCertificate,
 } from './certificates.ts';
+import { CLASS_WORDS, FailedSearch, findObjectsOf, type SearchedClass } from './class-search.ts';
 import { type ObjectName, parseName } from './object-index.ts';
 import { findSpki, privateKeyOf } from './public-half.ts';
 
+/** Says what to do if the device cannot list a class. */
+type OnFailure = (failure: FailedSearch) => void;
+
+const rethrow: OnFailure = (failure) => {
+  throw failure;
+};
+
+/** Resolves with an empty list after `onFailure` has returned. */
+const listOr = <T>(onFailure: OnFailure, list: Promise<readonly T[]>): Promise<readonly T[]> =>
+  list.catch((error: unknown) => {
+    if (!(error instanceof FailedSearch)) throw error;
+    onFailure(error);
+    return [];
+  });
+
+/** Lists everything besides the keys. One entry stands for each class that the device cannot list. */
+export async function allOtherObjects(token: Token, salt: Uint8Array | null): Promise<readonly OtherObject[]> {
+  const unlisted = new Map<SearchedClass, OtherObject>();
+  const note: OnFailure = ({ searched, words: name }) => {
+    const label = labelHex(`unlisted ${CLASS_WORDS[searched]}`);
+    unlisted.set(searched, { kind: 'hidden', unlisted: searched, id: '', label, name, digest: null, owners: [] });
+  };
+  return [
+    ...(await otherObjects(token, salt, note)),
+    ...(await unknownObjects(token, salt, note)),
+    ...unlisted.values(),
+  ];
+}
+
 /** Throws CryptokiError. */
-export async function otherObjects(token: Token, salt: Uint8Array | null): Promise<readonly OtherObject[]> {
+export async function otherObjects(
+  token: Token,
+  salt: Uint8Array | null,
+  onFailure: OnFailure = rethrow,
+): Promise<readonly OtherObject[]> {
   await token.ensureIndexed();
   const pairIds = new Set<string>();
   const publicKeys: (ObjectName & { readonly handle: Handle })[] = [];
@@ -35,7 +69,11 @@ export async function otherObjects(token: Token, salt: Uint8Array | null): Promi
     if (object.class === 'private' && object.id !== '') pairIds.add(object.id);
     if (object.class === 'public') publicKeys.push({ ...object, handle });
   }
-  const [found, data] = await Promise.all([certificates(token, pairIds), dataObjects(token, salt)]);
+  const [stored, data] = await Promise.all([
+    listOr(onFailure, certificates(token, pairIds)),
+    listOr(onFailure, dataObjects(token, salt)),
+  ]);
+  const found = [...stored];
   for (const { handle, id, label } of publicKeys.filter((key) => !pairIds.has(key.id))) {
     const half = await findSpki(token, await token.recentFacts(handle, 'public'));
     if ('spki' in half && (await privateKeyOf(token, half.spki)) !== null) continue;
@@ -69,8 +107,7 @@ async function certificates(token: Token, pairIds: ReadonlySet<string>): Promise
 }
 
 async function dataObjects(token: Token, salt: Uint8Array | null): Promise<readonly OtherObject[]> {
-  const template = [ulongAttribute(CKA.CLASS, CKO.DATA), boolAttribute(CKA.TOKEN, true)];
-  const handles = await token.pool.use((session) => token.module.findObjects(session, template));
+  const handles = await findObjectsOf(token, 'data');
   return await inParallel(handles, token.parallel, async (handle): Promise<OtherObject> => {
     const attributes = await token.read(handle, [CKA.LABEL, CKA.APPLICATION]);
     const [label = '', id = ''] = attributes.map((attribute) => hexOf(attribute?.value ?? null));
@@ -93,16 +130,22 @@ async function contentDigest(token: Token, handle: Handle, salt: Uint8Array): Pr
 
 /** CKO_HW_FEATURE, CKO_MECHANISM and CKO_PROFILE describe the device, and hold nothing of its users. */
 const DEVICE_CLASSES: readonly number[] = [5, 7, 9];
-const LISTED_CLASSES: readonly number[] = [CKO.DATA, CKO.PUBLIC_KEY, CKO.PRIVATE_KEY, CKO.SECRET_KEY];
+const KEY_CLASSES: readonly number[] = [CKO.PUBLIC_KEY, CKO.PRIVATE_KEY, CKO.SECRET_KEY];
 
 /**
  * Lists the objects that keyferry cannot copy: certificates that are not X.509, domain parameters, OTP keys, and the
- * classes of vendors. Call it after `otherObjects`. Throws CryptokiError.
+ * classes of vendors. A certificate or data object that the search for its class has missed is listed here too. Call it
+ * after `otherObjects`. Throws CryptokiError.
  */
-export async function unknownObjects(token: Token, salt: Uint8Array | null): Promise<readonly OtherObject[]> {
-  const everything = token.pool.use((session) => token.module.findObjects(session, [boolAttribute(CKA.TOKEN, true)]));
+async function unknownObjects(
+  token: Token,
+  salt: Uint8Array | null,
+  onFailure: OnFailure,
+): Promise<readonly OtherObject[]> {
+  const find = (searched: SearchedClass): Promise<readonly Handle[]> =>
+    listOr(onFailure, findObjectsOf(token, searched));
   // Some modules show certificates only to a search for their class.
-  const [all, certificates, data] = await Promise.all([everything, token.find('certificate'), token.find('data')]);
+  const [all, certificates, data] = await Promise.all([find('other'), find('certificate'), find('data')]);
   const handles = new Set([...all, ...certificates].filter((handle) => !isListedCertificate(token, handle)));
   for (const handle of data) handles.delete(handle);
   for (const [, handle] of token.index.entries()) handles.delete(handle);
@@ -118,7 +161,7 @@ export async function unknownObjects(token: Token, salt: Uint8Array | null): Pro
 async function unknownObject(token: Token, handle: Handle, salt: Uint8Array | null): Promise<readonly OtherObject[]> {
   const attribute = async (type: number) => (await token.read(handle, [type]))[0]?.value ?? null;
   const objectClass = ulongOf(await attribute(CKA.CLASS));
-  if (LISTED_CLASSES.includes(objectClass) || DEVICE_CLASSES.includes(objectClass)) return [];
+  if (KEY_CLASSES.includes(objectClass) || DEVICE_CLASSES.includes(objectClass)) return [];
   const [label, id] = [hexOf(await attribute(CKA.LABEL)), hexOf(await attribute(CKA.ID))];
   const className = `class 0x${objectClass.toString(16)}`;
   const value = salt === null ? null : await attribute(CKA.VALUE);

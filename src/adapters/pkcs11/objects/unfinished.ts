@@ -20,6 +20,7 @@ import {
 } from '../operations/fingerprints.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
+import { searchClass } from './class-search.ts';
 import type { KeyFacts } from './key-facts.ts';
 
 const NO_SALT = new Uint8Array(0);
@@ -80,10 +81,8 @@ async function searchUnnamed(token: Token): Promise<boolean> {
 async function unnamed(token: Token): Promise<Handle[]> {
   const { module, pool } = token;
   const candidates = new Set(await pool.use((session) => module.findObjects(session, [])));
-  for (const number of Object.values(CKO)) {
-    const template = [ulongAttribute(CKA.CLASS, number)];
-    for (const handle of await pool.use((session) => module.findObjects(session, template))) candidates.delete(handle);
-  }
+  for (const number of Object.values(CKO))
+    for (const handle of await searchClass(token, number, [])) candidates.delete(handle);
   const emptyObjects: Handle[] = [];
   for (const handle of candidates)
     if (await pool.use((session) => isWithoutClass(module, session, handle))) emptyObjects.push(handle);
