@@ -493,8 +493,14 @@ class EarlierItems {
       draft.reasons.splice(0, draft.reasons.length, reason);
     }
     this.#previous = draft;
-    // A key that is already on the target needs no new id and no new place.
-    if (draft.there !== null || draft.action !== 'move') return;
+    if (draft.action !== 'move') return;
+    if (draft.there !== null) {
+      // A key that is already on the target needs no new id and no new place, but its missing certificates do.
+      const certificates = this.#places.filter(({ kind }) => kind === 'certificates');
+      const overflow = takePlaces(certificates, draft.scope, this.#moves);
+      if (overflow !== null) block(draft, overflow);
+      return;
+    }
     const { playbook, targets } = this.#context;
     const names = arrivalNames(draft.record, draft.scope, playbook, { targets, files: this.#files });
     for (const name of names) {

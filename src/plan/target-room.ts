@@ -1,14 +1,15 @@
 /**
  * Checks that all keys of a plan fit on the device that receives them: there must be enough free places, and no two
  * keys may use an id or name that must be unique. Keys from `prepare` stay for the whole run. Each item adds the keys
- * that `each` creates and does not delete.
+ * that `each` creates and does not delete, and its certificates.
  */
 
 import { arrivalOf } from '../device/action-spec.ts';
-import { type BoundDevice, isNotYet } from '../device/adapter.ts';
+import { type BoundDevice, type Finding, isNotYet } from '../device/adapter.ts';
 import { builtInAction } from '../device/built-in/built-ins.ts';
+import { type CertificateRoom, certificateOverflow } from '../device/kit/companions.ts';
 import { quantity } from '../encoding/quantities.ts';
-import { isKeyRef, type KeyRecord, renamed } from '../keys/key-record.ts';
+import { isKeyRef, isObjectClass, type KeyRecord, renamed } from '../keys/key-record.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import type { SamePaths } from '../storage/same-path.ts';
 import { isTemplateKnown, mayRun, previewArguments, templateValue } from './preview-arguments.ts';
@@ -18,7 +19,8 @@ import type { PreviewContext } from './step-preview.ts';
 type Devices = ReadonlyMap<string, BoundDevice>;
 
 /** Free and used places for keys on one device. Devices that do not report their capacity are not checked. */
-export interface Places {
+interface KeyPlaces {
+  readonly kind: 'keys';
   readonly device: string;
   readonly free: number;
   /** Number of places for the keys that `prepare` creates. */
@@ -29,13 +31,26 @@ export interface Places {
   taken: number;
 }
 
+/** The certificates that the items so far bring to one device. The previews of the steps know how many fit. */
+interface CertificatePlaces {
+  readonly kind: 'certificates';
+  readonly device: string;
+  readonly steps: readonly Step[];
+  readonly taken: Set<string>;
+}
+
+export type Places = KeyPlaces | CertificatePlaces;
+
 export function placesOf(playbook: Playbook, devices: Devices): readonly Places[] {
   const kept = playbook.each.filter((step) => isKept(step, playbook));
-  return [...devices].flatMap(([role, { settings, description }]) => {
+  return [...devices].flatMap(([role, { settings, description }]): Places[] => {
     const free = description.capabilities.capacity;
     const reserved = createdKeys(playbook.prepare, role);
     const steps = kept.filter((step) => createdKeys([step], role) > 0);
-    return free === null ? [] : [{ device: settings.name, free, reserved, steps, taken: 0 }];
+    const device = settings.name;
+    const own = playbook.each.filter((step) => step.target === role);
+    const certificates: Places = { kind: 'certificates', device, steps: own, taken: new Set() };
+    return free === null ? [certificates] : [certificates, { kind: 'keys', device, free, reserved, steps, taken: 0 }];
   });
 }
 
@@ -49,6 +64,7 @@ const keyOutputs = ({ spec }: Step) =>
 /** Lists the devices that do not even have room for the keys of `prepare`. */
 export const prepareProblems = (places: readonly Places[]): string[] =>
   places
+    .filter((place) => place.kind === 'keys')
     .filter(({ free, reserved }) => reserved > free)
     .map(
       ({ device, free, reserved }) =>
@@ -56,14 +72,27 @@ export const prepareProblems = (places: readonly Places[]): string[] =>
     );
 
 /**
- * Reserves places for the keys of one more item. `moves` is the number of keys before it. If a device is full, returns
- * a message and reserves nothing.
+ * Reserves places for the keys and certificates of one more item. `moves` is the number of keys before it. If a device
+ * is full, returns the reason and reserves nothing.
  */
-export function takePlaces(places: readonly Places[], scope: Scope, moves: number): string | null {
+export function takePlaces(all: readonly Places[], scope: Scope, moves: number): string | Finding | null {
+  const reservations: (() => void)[] = [];
+  for (const { device, steps, taken } of all.filter((place) => place.kind === 'certificates')) {
+    const rooms = steps.flatMap(({ id }) => (scope.steps[id]?.certificateRoom as CertificateRoom | undefined) ?? []);
+    if (rooms[0] === undefined) continue;
+    const needed = [...new Set(rooms.flatMap((room) => room.needed))].filter((name) => !taken.has(name));
+    const ref = scope.key?.ref;
+    const isKey = isKeyRef(ref) && !isObjectClass(ref.locator.class);
+    const overflow = certificateOverflow(device, { ...rooms[0], needed }, { earlier: taken.size, isKey });
+    if (overflow !== null) return overflow;
+    reservations.push(...needed.map((name) => () => taken.add(name)));
+  }
+  const places = all.filter((place) => place.kind === 'keys');
   const needs = places.map(({ steps }) => steps.filter((step) => mayRun(step, scope)).flatMap(keyOutputs).length);
   const full = places.find(({ free, reserved, taken }, at) => needs[at] && reserved + taken + needs[at] > free);
   if (full === undefined) {
     for (const [at, place] of places.entries()) place.taken += needs[at] ?? 0;
+    for (const reserve of reservations) reserve();
     return null;
   }
   const wrapping = full.reserved === 0 ? '' : `, ${full.reserved} of them for the prepare block`;

@@ -59,7 +59,9 @@ export const CLOUDHSM_PROFILE: Pkcs11Profile = {
   privateKeyWrapping: { allowed: true, reason: '' },
   // The cluster copies new keys to its other HSMs after the call returns.
   settle: { reads: 4, intervalMs: 500 },
-  rates: {},
+  // User guide, `pkcs11-certificate-storage-limits`. The rates are those of one HSM, and the limit is for the cluster.
+  rates: { 'certificate-reads': 10, 'certificate-writes': 1 },
+  certificateLimit: 60,
   // The limit depends on the HSM type, which PKCS#11 does not show. Operators can set `capabilities: { key-limit }` in
   // the devices file.
   keyLimit: null,

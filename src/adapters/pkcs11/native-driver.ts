@@ -36,7 +36,11 @@ export const CAPABILITIES_SHAPE: ObjectShape = {
       kind: 'boolean',
       description: 'whether the device stores certificates; by default, a temporary certificate shows it',
     }),
-    rates: optional({ kind: 'map', of: { kind: 'number' }, description: 'calls per second for each action' }),
+    rates: optional({
+      kind: 'map',
+      of: { kind: 'number' },
+      description: 'calls per second for each action, and for certificate-reads and certificate-writes',
+    }),
     probe: optional({
       kind: 'boolean',
       description: 'false: keyferry creates no temporary session keys to test the mechanisms',

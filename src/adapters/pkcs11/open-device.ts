@@ -17,6 +17,7 @@ import type { LoginGuard } from './login/login.ts';
 import { selectToken, type TokenSelector } from './login/select-token.ts';
 import { SessionPool } from './login/session-pool.ts';
 import { KEY_GENERATION } from './module/attribute-codec.ts';
+import { withCertificateRates } from './module/certificate-rates.ts';
 import { asKeyferryError } from './module/ckr-errors.ts';
 import { CKF, CKM, CKR, CKU } from './module/constants.ts';
 import { type Cryptoki, CryptokiError, type TokenInfo } from './module/cryptoki.ts';
@@ -57,7 +58,7 @@ export interface OpenPkcs11Options {
 /** Rejects with `token-not-found`, `token-ambiguous`, `device-lost` or a login error. */
 export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs11Device> {
   const { name } = options;
-  const module = withRetriedReads(options.module);
+  const module = withRetriedReads(withCertificateRates(options.module, ratesOf(options)));
   if (options.capabilities?.probe !== false) prepareProbePair();
   if (options.needsJobs === true) await loadJobs();
   const info = await selectToken(name, module, options.selector, options.profile);
@@ -226,6 +227,10 @@ function capabilitiesOf(options: OpenPkcs11Options, token: Token): Capabilities 
     sessions: token.pool.limit,
     capacity: null,
     settle: token.settle,
-    rates: { ...token.profile.rates, ...overrides.rates },
+    rates: ratesOf(options),
   };
+}
+
+function ratesOf({ profile, capabilities }: OpenPkcs11Options): Capabilities['rates'] {
+  return { ...profile.rates, ...capabilities?.rates };
 }

@@ -57,6 +57,8 @@ export interface Pkcs11Profile {
   readonly certainHmacBytes?: number;
   /** Says in the plan how the device gets a storage for certificates, which then takes no session objects. */
   readonly certificateAdvice?: string;
+  /** The number of certificates that fit. Absent: no limit is known. */
+  readonly certificateLimit?: number;
   /** The longest label of a key. Absent: no limit is known. */
   readonly maxLabelBytes?: number;
   /** True if C_SetAttributeValue works. */
@@ -69,7 +71,7 @@ export interface Pkcs11Profile {
    */
   readonly privateKeyWrapping: { readonly allowed: boolean; readonly reason: string; readonly byPolicy?: true };
   readonly settle: { readonly reads: number; readonly intervalMs: number };
-  /** Calls per second for each action. */
+  /** Calls per second for each action, and for `certificate-reads` and `certificate-writes`. */
   readonly rates: Readonly<Record<string, number>>;
   /** The number of keys of all classes that fit, or null if the device does not say. */
   readonly keyLimit: number | null;

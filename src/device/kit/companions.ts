@@ -13,6 +13,34 @@ import { EXPORT_CERTIFICATES, IMPORT_CERTIFICATES, IMPORT_PUBLIC_HALF, REPORT_CE
 export const certificatesInWords = ({ length }: readonly unknown[]): string =>
   length === 1 ? '1 certificate' : `${length} certificates`;
 
+/** How a plan's reason for `lost-certificates` ends. */
+export const WITHOUT_CERTIFICATES =
+  'to move the key alone, leave out import-certificates (-i without_certificates=true)';
+
+/**
+ * The output `certificateRoom` of a preview, on a device that holds only so many certificates. A preview sees only some
+ * keys, so the plan adds up what all of them need (src/plan/target-room.ts).
+ */
+export interface CertificateRoom {
+  readonly limit: number;
+  readonly stored: number;
+  /** Names the certificates that the call would create. Keys with the same issuer use one name for it. */
+  readonly needed: readonly string[];
+}
+
+/** Blocks a call whose certificates do not fit after `earlier` ones of the same plan. Returns null if they fit. */
+export function certificateOverflow(
+  device: string,
+  { limit, stored, needed }: CertificateRoom,
+  { earlier = 0, isKey }: { readonly earlier?: number; readonly isKey: boolean },
+): Finding | null {
+  if (needed.length === 0 || stored + earlier + needed.length <= limit) return null;
+  const before = earlier === 0 ? '' : `, and gets ${earlier} earlier in this plan`;
+  const fact = `no room for ${certificatesInWords(needed)} on ${device}: it holds at most ${limit}, has ${stored}${before}`;
+  const reason = `${fact}; delete certificates there`;
+  return isKey ? { ...block(`${reason} or, ${WITHOUT_CERTIFICATES}`), cause: 'lost-certificates' } : block(reason);
+}
+
 export const certificateOutputs = (data: Certificates): Outputs => ({
   data,
   pem: data.certificates.map(({ der }) => new X509Certificate(der).toString()).join(''),
@@ -56,7 +84,7 @@ export function targetCompanions<Connection extends ActingConnection>(): Action<
   const refusal = ({ name = 'the device' }: Connection, { certificates }: Certificates): string | null =>
     certificates.length === 0
       ? null
-      : `has ${certificatesInWords(certificates)}, but keyferry stores none on ${name}; to move the key alone, leave out import-certificates (-i without_certificates=true)`;
+      : `has ${certificatesInWords(certificates)}, but keyferry stores none on ${name}; ${WITHOUT_CERTIFICATES}`;
   return [
     action({
       spec: {

@@ -116,11 +116,20 @@ function keyLimits(type: HsmType): KeyLimit[] {
   ];
 }
 
+/** User guide, `pkcs11-certificate-storage-limits`, for a cluster with one HSM. */
+const CERTIFICATE_LIMIT: KeyLimit = { classes: [CKO.CERTIFICATE], count: 60, refusal: CKR.FUNCTION_FAILED };
+const CERTIFICATE_RATES = { read: 10, write: 1 } as const;
+
 export const CLOUDHSM_PIN = 'crypto_user:simulated-password';
 
 export function cloudhsmPersonality(
-  options: PersonalityOptions & { readonly hsmType: HsmType; readonly isFips?: boolean },
+  options: PersonalityOptions & {
+    readonly hsmType: HsmType;
+    readonly isFips?: boolean;
+    readonly storesCertificates?: boolean;
+  },
 ): Personality {
+  const { storesCertificates = false } = options;
   return {
     ...GENERIC_PERSONALITY,
     name: 'cloudhsm',
@@ -142,11 +151,12 @@ export function cloudhsmPersonality(
     defaults: DEFAULTS,
     lackingAttributes: LACKING_ATTRIBUTES,
     maxLabelBytes: CLOUDHSM_PROFILE.maxLabelBytes,
-    // Certificate storage is off, as it is in a new client configuration.
-    createClasses: [CKO.PUBLIC_KEY, CKO.PRIVATE_KEY, CKO.SECRET_KEY],
+    // Certificate storage is off in a new client configuration.
+    createClasses: [CKO.PUBLIC_KEY, CKO.PRIVATE_KEY, CKO.SECRET_KEY, ...(storesCertificates ? [CKO.CERTIFICATE] : [])],
+    certificateRates: storesCertificates ? CERTIFICATE_RATES : undefined,
     changeable: [],
     uniqueIds: true,
-    keyLimits: keyLimits(options.hsmType),
+    keyLimits: [...keyLimits(options.hsmType), CERTIFICATE_LIMIT],
     unknownAttributes: [
       CKA.SIGN_RECOVER,
       CKA.VERIFY_RECOVER,

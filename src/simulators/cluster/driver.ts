@@ -68,6 +68,10 @@ export const simulatedCloudhsm: Driver = {
         { kind: 'boolean', description: 'the cluster is in FIPS mode, in which triple-DES keys only decrypt' },
         false,
       ),
+      'certificate-storage': optional({
+        kind: 'boolean',
+        description: 'true: the device stores 60 certificates, at the rates of one HSM; it has no effect with nodes',
+      }),
       ...CLUSTER_FIELDS,
       'admin-pin': ADMIN_PIN,
       'attestation-root': optional(
@@ -91,9 +95,11 @@ export const simulatedCloudhsm: Driver = {
     };
     // A simulated cluster has one slot, which devices files may also call 0.
     const slot = values.slot === 0 ? undefined : values.slot;
+    const storesCertificates = values['certificate-storage'] === true && !isCluster(values);
     const device = await openSimulated({ ...settings, values: { ...values, slot } }, context, {
-      profile: { ...CLOUDHSM_PROFILE, settle: SETTLE },
-      personality: (options) => cloudhsmPersonality({ ...options, hsmType, isFips: values.fips === true }),
+      profile: { ...CLOUDHSM_PROFILE, settle: SETTLE, ...(storesCertificates ? {} : { rates: {} }) },
+      personality: (options) =>
+        cloudhsmPersonality({ ...options, hsmType, isFips: values.fips === true, storesCertificates }),
       ...(isCluster(values) ? { source } : {}),
       ...(limit === null ? {} : { capabilities: { keyLimit: limit.keys } }),
     });

@@ -112,7 +112,7 @@ export class Partition {
     for (const limit of this.#personality.keyLimits) {
       if (!limit.classes.includes(cls)) continue;
       const used = limit.classes.reduce((sum, each) => sum + (this.#counts.get(each) ?? 0), 0);
-      if (used + more > limit.count) refuse(CKR.DEVICE_MEMORY);
+      if (used + more > limit.count) refuse(limit.refusal ?? CKR.DEVICE_MEMORY);
     }
     if (!this.#personality.uniqueIds) return;
     const key = idKey(cls, id);

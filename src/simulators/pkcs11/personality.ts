@@ -5,6 +5,7 @@
  */
 import { CKA, CKK, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
 import { NAMED_CURVES, type NamedCurve } from '../../keys/key-record.ts';
+import type { CertificateRates } from './certificate-throttle.ts';
 import {
   ECDSA_MECHANISMS,
   GENERIC_MECHANISMS,
@@ -70,6 +71,8 @@ export interface LackingRow {
 export interface KeyLimit {
   readonly classes: readonly number[];
   readonly count: number;
+  /** Another return value for a device that has reached the limit. */
+  readonly refusal?: number;
 }
 
 /** The CKR_… return values that differ between devices. */
@@ -141,6 +144,8 @@ export interface Personality {
   /** True if only one object of each class may have a certain CKA_ID. An empty CKA_ID may repeat. */
   readonly uniqueIds: boolean;
   readonly keyLimits: readonly KeyLimit[];
+  /** Absent: calls for certificates are not throttled. */
+  readonly certificateRates?: CertificateRates | undefined;
   /**
    * CKA_… numbers that the device does not support. Templates with them fail with CKR_ATTRIBUTE_TYPE_INVALID, and
    * reading them returns nothing.

@@ -18,6 +18,7 @@ import type {
 } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { seededRandom } from '../planned-faults.ts';
 import { FLAG } from './attributes.ts';
+import { CertificateThrottle } from './certificate-throttle.ts';
 import { type CreationContext, checkPair, createFromTemplate, generateSecret, makePair } from './create-key.ts';
 import { CryptoPool } from './crypto-pool.ts';
 import { asCryptokiError, type DirectCryptoki, Refusal, refuse } from './direct-cryptoki.ts';
@@ -31,7 +32,7 @@ import { SessionTable } from './session-table.ts';
 import { changedObject } from './set-attribute-value.ts';
 import { allows, has, isHiddenDate, readAttribute, type SimulatedObject } from './simulated-object.ts';
 import type { Slot } from './slot.ts';
-import { type CheckedTemplate, checkSearch, requestedFlags } from './template.ts';
+import { type CheckedTemplate, checkSearch, classIn, requestedFlags } from './template.ts';
 import { unwrapKey, wrapKey } from './wrap-key.ts';
 
 export interface SimulatedModuleOptions {
@@ -66,6 +67,7 @@ const asksForPin = ({ key }: CryptoInput): boolean => has(key, FLAG.ALWAYS_AUTHE
 
 class Module implements SimulatedModule {
   readonly #personality: Personality;
+  readonly #throttle: CertificateThrottle;
   readonly #random: () => number;
   readonly #tokens: Tokens;
   readonly #pool: CryptoPool;
@@ -76,6 +78,7 @@ class Module implements SimulatedModule {
 
   constructor(options: SimulatedModuleOptions) {
     this.#personality = options.personality;
+    this.#throttle = new CertificateThrottle(options.personality.certificateRates);
     this.#random = seededRandom(options.handleSeed ?? randomBytes(4).readUInt32LE());
     this.#tokens = options.tokens ?? openTokens(options.personality, options.stateDir, this.#random);
     this.#firstSession = options.firstSession ?? 1 + Math.floor(this.#random() * 0x1000_0000);
@@ -192,6 +195,7 @@ class Module implements SimulatedModule {
   C_CreateObject(session: Handle, template: readonly Attribute[]): Handle {
     return this.#quick('C_CreateObject', (sessions) => {
       const slot = sessions.of(session);
+      this.#throttle.admit(classIn(template), 'write');
       return (
         this.#add(slot, [createFromTemplate(this.#creation(session, slot), template)])[0] ?? refuse(CKR.GENERAL_ERROR)
       );
@@ -205,6 +209,7 @@ class Module implements SimulatedModule {
       const target = slot.resolve(object, CKR.OBJECT_HANDLE_INVALID);
       slot.permit(target, 'destroy');
       if (!has(target, FLAG.DESTROYABLE)) refuse(CKR.ACTION_PROHIBITED);
+      this.#throttle.admit(target.class, 'write');
       slot.remove(target);
     });
   }
@@ -212,6 +217,7 @@ class Module implements SimulatedModule {
   C_GetAttributeValue(session: Handle, object: Handle, types: readonly number[]): AttributeReading[] {
     return this.#quick('C_GetAttributeValue', (sessions) => {
       const target = sessions.of(session).resolve(object, CKR.OBJECT_HANDLE_INVALID);
+      this.#throttle.admit(target.class, 'read', CKR.DEVICE_ERROR);
       const unknown = this.#personality.unknownAttributes;
       const lacking = lackingRow(this.#personality, target)?.attributes ?? [];
       return types.map((type) => {
@@ -236,6 +242,7 @@ class Module implements SimulatedModule {
     return this.#quick('C_FindObjects', (sessions) => {
       const slot = sessions.of(session);
       checkSearch(template, this.#personality);
+      this.#throttle.admit(classIn(template), 'read');
       return slot.find(template, limit);
     });
   }

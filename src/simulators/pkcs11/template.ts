@@ -83,9 +83,13 @@ function ulongIn(template: readonly Attribute[], type: number): number | null {
   return null;
 }
 
+/** Returns null if the template names no class. */
+export const classIn = (template: readonly Attribute[]): number | null =>
+  readUlong(template.find(({ type }) => type === CKA.CLASS)?.value ?? new Uint8Array());
+
 /** Refuses a search for a class that the device cannot list. */
 export function checkSearch(template: readonly Attribute[], { defects = {} }: Personality): void {
-  const cls = readUlong(template.find(({ type }) => type === CKA.CLASS)?.value ?? new Uint8Array());
+  const cls = classIn(template);
   if (cls === CKO.DATA && defects.noDataClass === true) refuse(CKR.ATTRIBUTE_VALUE_INVALID);
   if (cls === CKO.DATA && defects.failsDataSearch === true) refuse(CKR.FUNCTION_FAILED);
   if (cls === CKO.CERTIFICATE && defects.failsCertificateSearch === true) refuse(CKR.FUNCTION_FAILED);

@@ -9,7 +9,12 @@ import { X509Certificate } from 'node:crypto';
 import type { ActionResult, Finding, Violation } from '../../../device/adapter.ts';
 import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
 import { artifact, key, permanent } from '../../../device/kit/arguments.ts';
-import { certificateFindings, certificateOutputs, certificatesInWords } from '../../../device/kit/companions.ts';
+import {
+  certificateFindings,
+  certificateOutputs,
+  certificatesInWords,
+  WITHOUT_CERTIFICATES,
+} from '../../../device/kit/companions.ts';
 import { EXPORT_CERTIFICATES } from '../../../device/kit/contracts.ts';
 import { type Certificate, type Certificates, isCertificates } from '../../../formats/certificates/certificates.ts';
 import type { Difference } from '../../../keys/differences.ts';
@@ -30,7 +35,7 @@ import {
 import { inWords, locate } from '../objects/locate.ts';
 import { otherObjects } from '../objects/other-objects.ts';
 import { findSpki } from '../objects/public-half.ts';
-import { certificateRefusal } from '../probes/certificate-probe.ts';
+import { certificateRefusal, roomFindings } from '../probes/certificate-probe.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 
 const read = (token: Token, key: KeyRef, isFresh = false): Promise<Certificates> =>
@@ -170,8 +175,12 @@ export const importCertificates = pkcs11Action({
     const missing = [...own, ...issuers];
     if (missing.length === 0) return [];
     const refusal = await token.guard('reading', 'test the storage of certificates', () => certificateRefusal(token));
-    if (refusal === null) return [{ level: 'missing', reason: `${certificatesInWords(missing)} missing` }];
-    const reason = `has ${certificatesInWords(missing)}, but ${refusal}; to move the key alone, leave out import-certificates (-i without_certificates=true)`;
+    if (refusal === null) {
+      const needed = [...own.map((each) => `${like.locator.id}/${placeOf(each)}`), ...issuers.map(digestOf)];
+      const room = await token.guard('reading', 'count the certificates', () => roomFindings(token, needed, true));
+      return [{ level: 'missing', reason: `${certificatesInWords(missing)} missing` }, ...room];
+    }
+    const reason = `has ${certificatesInWords(missing)}, but ${refusal}; ${WITHOUT_CERTIFICATES}`;
     return [{ ...block(reason), cause: 'lost-certificates' }];
   },
   differences: (token, { certificates, like }) =>

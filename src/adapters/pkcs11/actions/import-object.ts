@@ -24,7 +24,7 @@ import { lookRepeatedly } from '../objects/locate.ts';
 import { hasContent, namesakesOf, noteCreated, readObject } from '../objects/object-store.ts';
 import { publicTemplate } from '../objects/public-template.ts';
 import { createObject, type Template } from '../objects/template.ts';
-import { certificateRefusal } from '../probes/certificate-probe.ts';
+import { certificateRefusal, roomFindings } from '../probes/certificate-probe.ts';
 import { type ArrivingObject, fateOn, sampleOf, templateWith } from '../probes/trait-probe.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 
@@ -112,7 +112,9 @@ export const importObject = pkcs11Action({
       const outputs = outputsFor(token, { ...locator, serial: token.serial });
       if (matches.includes(true)) return [{ level: 'duplicate', reason: `already on ${token.name}`, outputs }];
       const hasOther = locator.class === 'data' && matches.includes(false);
-      return blocks(hasOther ? otherContent(token) : await refusalOf(token, like));
+      const refusal = hasOther ? otherContent(token) : await refusalOf(token, like);
+      if (refusal !== null || locator.class !== 'certificate') return blocks(refusal);
+      return await roomFindings(token, [`${locator.id}/${locator.label}/${locator.uniqueId}`], false);
     });
   },
   differences: (token, { like, content }) =>

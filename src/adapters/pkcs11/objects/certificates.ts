@@ -299,6 +299,13 @@ export async function createCertificate(
 ): Promise<Certificate | null> {
   const { template } = await arrivingCertificate(token, certificate, id);
   const list = listOn(token);
+  const limit = token.profile.certificateLimit;
+  // A full store fails without a reason, and the run would take that for a lost answer.
+  if (limit !== undefined && [...(await list.all(MAX_AGE_MS)).values()].flat().length >= limit) {
+    list.expire();
+    const hint = 'Delete certificates that no application needs, then try again.';
+    throw token.fail('device-refused', `it has ${limit} certificates, and holds no more.`, hint);
+  }
   try {
     const handle = await createObject(token, template);
     return await list.readBack(handle);

@@ -1,5 +1,8 @@
-/** Finds out before a run whether a device stores certificates. The list of mechanisms does not say so. */
+/** Finds out before a run whether a device stores certificates, and whether more of them fit. */
 import { sign } from 'node:crypto';
+import type { Finding } from '../../../device/adapter.ts';
+import { note } from '../../../device/kit/action.ts';
+import { type CertificateRoom, certificateOverflow } from '../../../device/kit/companions.ts';
 import { certificateToSign } from '../../../formats/certificates/sample-certificate.ts';
 import { withSignature } from '../../../formats/certificates/x509-parts.ts';
 import { labelHex } from '../../../keys/key-record.ts';
@@ -18,6 +21,19 @@ const REFUSALS = new Answers<string | null>();
 /** Returns the reason for the plan if the device stores no certificates, or else null. Throws CryptokiError. */
 export function certificateRefusal(token: Token): Promise<string | null> {
   return REFUSALS.get(token, 'certificates', () => findRefusal(token));
+}
+
+/** `needed` names the certificates that a call would create. Throws CryptokiError. */
+export async function roomFindings(
+  token: Token,
+  needed: readonly string[],
+  isKey: boolean,
+): Promise<readonly Finding[]> {
+  const limit = token.profile.certificateLimit;
+  if (limit === undefined) return [];
+  const stored = [...(await allCertificates(token, true)).values()].flat().length;
+  const certificateRoom: CertificateRoom = { limit, stored, needed };
+  return [certificateOverflow(token.name, certificateRoom, { isKey }) ?? { ...note(''), outputs: { certificateRoom } }];
 }
 
 async function findRefusal(token: Token): Promise<string | null> {
