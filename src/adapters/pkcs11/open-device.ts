@@ -18,6 +18,7 @@ import type { LoginGuard } from './login/login.ts';
 import { selectToken, type TokenSelector } from './login/select-token.ts';
 import { SessionPool } from './login/session-pool.ts';
 import { KEY_GENERATION } from './module/attribute-codec.ts';
+import { withCertificateRates } from './module/certificate-rates.ts';
 import { asKeyferryError } from './module/ckr-errors.ts';
 import { CKF, CKM, CKR, CKU } from './module/constants.ts';
 import { type Cryptoki, CryptokiError, type TokenInfo } from './module/cryptoki.ts';
@@ -61,7 +62,8 @@ export interface OpenPkcs11Options {
 /** Rejects with `token-not-found`, `token-ambiguous`, `device-lost` or a login error. */
 export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs11Device> {
   const { name } = options;
-  const module = withRetriedReads(options.module, options.capabilities?.probe === false ? [] : DISPENSABLE);
+  const paced = withCertificateRates(options.module, ratesOf(options));
+  const module = withRetriedReads(paced, options.capabilities?.probe === false ? [] : DISPENSABLE);
   if (options.capabilities?.probe !== false) prepareProbePair();
   if (options.needsJobs === true) await loadJobs();
   const info = await selectToken(name, module, options.selector, options.profile);
@@ -247,6 +249,10 @@ function capabilitiesOf(options: OpenPkcs11Options, token: Token): Capabilities 
     sessions: token.pool.limit,
     capacity: null,
     settle: token.settle,
-    rates: { ...token.profile.rates, ...overrides.rates },
+    rates: ratesOf(options),
   };
+}
+
+function ratesOf({ profile, capabilities }: OpenPkcs11Options): Capabilities['rates'] {
+  return { ...profile.rates, ...capabilities?.rates };
 }

@@ -20,6 +20,7 @@ import type {
 import { NESTED_TEMPLATES } from '../../adapters/pkcs11/module/nested-template.ts';
 import { seededRandom } from '../planned-faults.ts';
 import { FLAG } from './attributes.ts';
+import { CertificateThrottle } from './certificate-throttle.ts';
 import { type CreationContext, checkPair, createFromTemplate, generateSecret, makePair } from './create-key.ts';
 import { CryptoPool } from './crypto-pool.ts';
 import { asCryptokiError, type DirectCryptoki, Refusal, refuse } from './direct-cryptoki.ts';
@@ -33,7 +34,7 @@ import { SessionTable } from './session-table.ts';
 import { changedObject } from './set-attribute-value.ts';
 import { allows, has, isHiddenDate, readAttribute, type SimulatedObject } from './simulated-object.ts';
 import type { Slot } from './slot.ts';
-import { type CheckedTemplate, requestedFlags } from './template.ts';
+import { type CheckedTemplate, checkSearch, classIn, requestedFlags } from './template.ts';
 import { unwrapKey, wrapKey } from './wrap-key.ts';
 
 export interface SimulatedModuleOptions {
@@ -68,6 +69,7 @@ const asksForPin = ({ key }: CryptoInput): boolean => has(key, FLAG.ALWAYS_AUTHE
 
 class Module implements SimulatedModule {
   readonly #personality: Personality;
+  readonly #throttle: CertificateThrottle;
   readonly #random: () => number;
   readonly #tokens: Tokens;
   readonly #pool: CryptoPool;
@@ -78,6 +80,7 @@ class Module implements SimulatedModule {
 
   constructor(options: SimulatedModuleOptions) {
     this.#personality = options.personality;
+    this.#throttle = new CertificateThrottle(options.personality.certificateRates);
     this.#random = seededRandom(options.handleSeed ?? randomBytes(4).readUInt32LE());
     this.#tokens = options.tokens ?? openTokens(options.personality, options.stateDir, this.#random);
     this.#firstSession = options.firstSession ?? 1 + Math.floor(this.#random() * 0x1000_0000);
@@ -194,6 +197,7 @@ class Module implements SimulatedModule {
   C_CreateObject(session: Handle, template: readonly Attribute[]): Handle {
     return this.#quick('C_CreateObject', (sessions) => {
       const slot = sessions.of(session);
+      this.#throttle.admit(classIn(template), 'write');
       return (
         this.#add(slot, [createFromTemplate(this.#creation(session, slot), template)])[0] ?? refuse(CKR.GENERAL_ERROR)
       );
@@ -207,6 +211,7 @@ class Module implements SimulatedModule {
       const target = slot.resolve(object, CKR.OBJECT_HANDLE_INVALID);
       slot.permit(target, 'destroy');
       if (!has(target, FLAG.DESTROYABLE)) refuse(CKR.ACTION_PROHIBITED);
+      this.#throttle.admit(target.class, 'write');
       slot.remove(target);
     });
   }
@@ -214,6 +219,7 @@ class Module implements SimulatedModule {
   C_GetAttributeValue(session: Handle, object: Handle, types: readonly number[]): AttributeReading[] {
     return this.#quick('C_GetAttributeValue', (sessions) => {
       const target = sessions.of(session).resolve(object, CKR.OBJECT_HANDLE_INVALID);
+      this.#throttle.admit(target.class, 'read', CKR.DEVICE_ERROR);
       const { unknownAttributes: unknown, defects } = this.#personality;
       if (defects?.unreadableTemplates && types.some((type) => NESTED_TEMPLATES.has(type))) refuse(CKR.DEVICE_ERROR);
       if (defects?.unreadableCheckValue && types.includes(CKA.CHECK_VALUE)) refuse(-1);
@@ -237,7 +243,12 @@ class Module implements SimulatedModule {
   }
 
   findObjects(session: Handle, template: readonly Attribute[], limit?: number): Handle[] {
-    return this.#quick('C_FindObjects', (sessions) => sessions.of(session).find(template, limit));
+    return this.#quick('C_FindObjects', (sessions) => {
+      const slot = sessions.of(session);
+      checkSearch(template, this.#personality);
+      this.#throttle.admit(classIn(template), 'read');
+      return slot.find(template, limit);
+    });
   }
 
   encrypt(session: Handle, mechanism: Mechanism, key: Handle, data: Uint8Array): Promise<Uint8Array> {

@@ -83,6 +83,18 @@ function ulongIn(template: readonly Attribute[], type: number): number | null {
   return null;
 }
 
+/** Returns null if the template names no class. */
+export const classIn = (template: readonly Attribute[]): number | null =>
+  readUlong(template.find(({ type }) => type === CKA.CLASS)?.value ?? new Uint8Array());
+
+/** Refuses a search for a class that the device cannot list. */
+export function checkSearch(template: readonly Attribute[], { defects = {} }: Personality): void {
+  const cls = classIn(template);
+  if (cls === CKO.DATA && defects.noDataClass === true) refuse(CKR.ATTRIBUTE_VALUE_INVALID);
+  if (cls === CKO.DATA && defects.failsDataSearch === true) refuse(CKR.FUNCTION_FAILED);
+  if (cls === CKO.CERTIFICATE && defects.failsCertificateSearch === true) refuse(CKR.FUNCTION_FAILED);
+}
+
 /**
  * Combines the value in the template with the one that the mechanism implies. Refuses if they differ or if both are
  * missing.
@@ -152,6 +164,9 @@ export function checkTemplate(template: readonly Attribute[], context: TemplateC
   // pkcs11-base v2.40 §4.9: only a private object can ask for the PIN at each use.
   const asksAlways = (flags & FLAG.ALWAYS_AUTHENTICATE) !== 0;
   if (asksAlways && !isPrivate(template, context, cls, keyType)) refuse(CKR.TEMPLATE_INCONSISTENT);
+  const isProtected = (flags & FLAG.SENSITIVE) !== 0 && (flags & FLAG.PRIVATE) !== 0;
+  if (context.personality.needsProtectedSecrets === true && cls === CKO.SECRET_KEY && !isProtected)
+    refuse(CKR.TEMPLATE_INCONSISTENT);
   return { class: cls, keyType, flags, given, values };
 }
 
