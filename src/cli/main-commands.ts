@@ -135,15 +135,21 @@ export function addLookCommands(program: Command, shell: Shell): void {
     .summary('check the devices and show what they support')
     .description(
       'Logs in to the devices in the devices file and shows what they support. Exit code 7 if a device cannot be used. ' +
-        'With --test, exit code 1 if a case fails or a key of the test is left.',
+        'With --test, exit code 1 if a case fails or a key of the test is left. ' +
+        'With --test and two PKCS#11 devices, a throw-away key of each kind goes from the first to the second; exit code 1 if none arrives.',
     )
-    .argument('[NAME...]', 'only these devices')
+    .argument('[NAME...]', 'only these devices; with --test: the target')
     .option('--test <NAME>', 'test this device with throw-away keys, and write the result as a page')
     .option('-y, --yes', 'with --test: do not ask', false)
     .option('-o, --out <FILE>', 'with --test: the file of the page (default: keyferry-test-NAME.html)')
     .addHelpText(
       'after',
-      example('keyferry devices', 'keyferry devices --devices lab.yaml --json', 'keyferry devices --test target'),
+      example(
+        'keyferry devices',
+        'keyferry devices --devices lab.yaml --json',
+        'keyferry devices --test target',
+        'keyferry devices --test source target',
+      ),
     )
     .action(
       execute(shell, async (command, names: readonly string[]) =>

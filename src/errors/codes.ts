@@ -53,7 +53,7 @@ export const ERROR_CODES = {
       'Correct the listed differences on each HSM, then try again.',
     ],
     'canary-failed': [
-      'The test with a throw-away key failed, so no real key was moved.',
+      'The test with a throw-away key failed, so no real key of its kind was moved.',
       'Fix the cause that the message names, then start a new run.',
     ],
     interrupted: ['The run was interrupted and can be resumed.', 'Continue the run with: keyferry resume'],

@@ -268,7 +268,7 @@ export interface KeyRef {
   readonly salt?: string;
   /** The name that a list of keys gives to the copy or successor of this key. */
   readonly newName?: NewName;
-  /** The fallback of wrap-mechanism.ts that the plan has chosen for this key. Devices use a fallback for no other key. */
+  /** The fallback of wrap-mechanism.ts that the plan has chosen for this key. A device uses no other one. */
   readonly fallback?: string;
   /** Only in previews: the plan sends a throw-away key of this kind, so the device need not guess what it can wrap. */
   readonly isTried?: true;

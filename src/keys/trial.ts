@@ -1,5 +1,4 @@
 /** The values of a trial, in which a plan sends a throw-away key from one PKCS#11 device to another. */
-import { groupBy } from '../lists-by-key.ts';
 import type { Fingerprint, FingerprintMethod } from './fingerprint.ts';
 import { type KeyAttributes, type KeyRecord, keyKind } from './key-record.ts';
 import type { WrappedKey } from './wrapped-key.ts';
@@ -60,26 +59,3 @@ export type Trial = { readonly kind: string; readonly mechanism: string } & (
   | { readonly result: 'works' }
   | Omit<Obstacle, 'lacksKey'>
 );
-
-/** For example `target does not unwrap aes-256 keys with rsa-pkcs1 (C_UnwrapKey: CKR_MECHANISM_INVALID)`. */
-export const obstacleInWords = ({ reason, call, code }: Omit<Obstacle, 'lacksKey'>): string =>
-  call === undefined ? reason : `${reason} (${call}: ${code})`;
-
-const kindsOf = (trials: readonly Trial[]): string => [...new Set(trials.map(({ kind }) => kind))].join(', ');
-
-/** Describes the trials that have not worked. A refusal is left out if another mechanism works for its kind. */
-export function obstacleSentences(trials: readonly Trial[]): readonly string[] {
-  const isWorking = (kind: string): boolean => trials.some((each) => each.kind === kind && each.result === 'works');
-  const open = trials.flatMap((trial) =>
-    trial.result === 'works' || (trial.result === 'refused' && isWorking(trial.kind)) ? [] : [trial],
-  );
-  return [...groupBy(open, obstacleInWords)].map(
-    ([obstacle, same]) =>
-      `${same[0]?.result === 'refused' ? 'Refused' : 'Not tried'} for ${kindsOf(same)}: ${obstacle}.`,
-  );
-}
-
-export function trialSentences(trials: readonly Trial[]): readonly string[] {
-  const working = kindsOf(trials.filter(({ result }) => result === 'works'));
-  return [...(working === '' ? [] : [`Tried with throw-away keys: ${working}.`]), ...obstacleSentences(trials)];
-}

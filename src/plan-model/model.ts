@@ -7,10 +7,11 @@ import type { FileRow } from '../device/built-in/files-adapter.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
-import { type Trial, trialSentences } from '../keys/trial.ts';
+import type { Trial } from '../keys/trial.ts';
 import type { CanaryKind } from '../playbook/canary-kinds.ts';
 import type { Json, PlaybookFile } from '../playbook/model.ts';
 import type { Listing } from './key-list.ts';
+import { trialSentences } from './trial-sentences.ts';
 
 /**
  * The newest format. A plan has format 1 unless it needs more: format 2 has lists of keys and the choices of

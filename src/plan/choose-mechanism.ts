@@ -4,7 +4,7 @@
  * Between two PKCS#11 devices, the ladder ends with the fallbacks of src/keys/wrap-mechanism.ts.
  */
 
-import { blockMechanism, type Finding } from '../device/adapter.ts';
+import { type BoundDevice, blockMechanism, type Finding } from '../device/adapter.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import type { Trial } from '../keys/trial.ts';
 import { carries, FALLBACKS, WEAK_PARTS, weakPartsOf } from '../keys/wrap-mechanism.ts';
@@ -24,34 +24,52 @@ const RSA_AES = ['rsa-aes-kwp-sha256', 'rsa-aes-kwp-sha1'];
 const orderFor = (keyClass: KeyRecord['class']): readonly string[] =>
   keyClass === 'secret' ? [...OAEP, ...RSA_AES] : [...RSA_AES, ...OAEP];
 
-/** The devices that wrap and unwrap with `auto`, each with the mechanisms that it has. */
-const abilities = ({ routes, devices }: Trying) =>
-  routes
-    .filter(({ mechanism }) => isAuto(mechanism))
-    .flatMap((route) =>
-      (['wrap', 'unwrap'] as const).flatMap((verb) => {
-        const bound = devices.get(route[verb]?.target ?? '');
-        if (bound === undefined) return [];
-        const { [verb]: has, fallbacks } = bound.description.capabilities;
-        return [{ name: bound.settings.name, verb, has, fallbacks: fallbacks?.[verb] ?? [] }];
-      }),
-    );
+/** A device that wraps or unwraps, with the mechanisms that it has. */
+interface Side {
+  readonly name: string;
+  readonly verb: 'wrap' | 'unwrap';
+  readonly has: readonly string[];
+  readonly fallbacks: readonly string[];
+}
+
+function sideOf(bound: BoundDevice | undefined, verb: Side['verb']): readonly Side[] {
+  if (bound === undefined) return [];
+  const { [verb]: has, fallbacks } = bound.description.capabilities;
+  return [{ name: bound.settings.name, verb, has, fallbacks: fallbacks?.[verb] ?? [] }];
+}
 
 type LadderKey = Pick<KeyRecord, 'class' | 'bits'>;
 
-/** The mechanisms that both devices of a plan have. */
+/** The mechanisms that both devices of a route have. */
 export class Ladder {
-  readonly #abilities: ReturnType<typeof abilities>;
+  readonly #sides: readonly Side[];
   readonly #hasTrials: boolean;
 
-  constructor(context: Trying) {
-    this.#abilities = abilities(context);
-    this.#hasTrials = context.routes.every((route) => !isAuto(route.mechanism) || hasTrials(route, context));
+  private constructor(sides: readonly Side[], isTried: boolean) {
+    this.#sides = sides;
+    this.#hasTrials = isTried;
+  }
+
+  /** For the routes of a plan with `mechanism: auto`. */
+  static of(context: Trying): Ladder {
+    const routes = context.routes.filter(({ mechanism }) => isAuto(mechanism));
+    const sides = routes.flatMap((route) =>
+      (['wrap', 'unwrap'] as const).flatMap((verb) => sideOf(context.devices.get(route[verb]?.target ?? ''), verb)),
+    );
+    return new Ladder(
+      sides,
+      routes.every((route) => hasTrials(route, context)),
+    );
+  }
+
+  /** For two devices that take part in trials. */
+  static between(source: BoundDevice, target: BoundDevice): Ladder {
+    return new Ladder([...sideOf(source, 'wrap'), ...sideOf(target, 'unwrap')], true);
   }
 
   /** Returns the mechanisms for the key, in the order in which the plan tries them. */
   rungs(key: LadderKey): readonly string[] {
-    const all = this.#abilities;
+    const all = this.#sides;
     const fallbacks = [...FALLBACKS].filter(
       ([name, parts]) => this.#hasTrials && carries(parts, key) && all.every((each) => each.fallbacks.includes(name)),
     );
@@ -94,18 +112,18 @@ export class Ladder {
   /** Says which device lacks the best route for the key. Returns null if both have it. */
   #missingRoute({ class: keyClass }: LadderKey): string | null {
     const [title, names] = keyClass === 'secret' ? ['RSA-OAEP', OAEP] : ['the RSA-AES key wrap', RSA_AES];
-    if (names.some((name) => this.#abilities.every(({ has }) => has.includes(name)))) return null;
-    const lacking = this.#abilities.filter(({ has }) => !names.some((name) => has.includes(name)));
+    if (names.some((name) => this.#sides.every(({ has }) => has.includes(name)))) return null;
+    const lacking = this.#sides.filter(({ has }) => !names.some((name) => has.includes(name)));
     const parts = keyClass === 'secret' ? '' : ', which needs RSA-OAEP and aes-kwp';
     const why =
       lacking.length === 0
-        ? `${this.#abilities.map(({ name }) => name).join(' and ')} have no hash in common for it`
+        ? `${this.#sides.map(({ name }) => name).join(' and ')} have no hash in common for it`
         : `${lacking.map(({ name, verb }) => `${name} cannot ${verb}`).join(' and ')} with it`;
     return `the best route for this key is ${title}${parts}, but ${why}`;
   }
 
   #noCommonMechanism(): string {
-    const parts = this.#abilities.map(({ name, verb, has }) => {
+    const parts = this.#sides.map(({ name, verb, has }) => {
       const usable = orderFor('secret').filter((each) => has.includes(each));
       return `${name} can ${verb} with ${usable.join(', ') || 'none'}`;
     });
@@ -174,7 +192,7 @@ function isFitForWeak(scope: Scope, { playbook, routes }: Trying): boolean {
  * Joins the reasons for which each candidate was blocked. A reason that holds for all of them does not depend on the
  * mechanism. The others stand with their candidates, without the advice to use a mechanism that has failed too.
  */
-function refusalsInWords(refusals: ReadonlyMap<string, readonly Finding[]>): string[] {
+export function refusalsInWords(refusals: ReadonlyMap<string, readonly Finding[]>): string[] {
   const lists = [...refusals.values()];
   const withoutAdvice = ({ fact, reason }: Finding): string => fact ?? reason;
   const isCommon = ({ reason }: Finding): boolean => lists.every((list) => list.some((each) => each.reason === reason));
@@ -210,7 +228,9 @@ export function chosenMechanisms(
     if (kind !== null && sent.includes(canaryName(kind))) canaryMechanisms[canaryName(kind)] ??= source.mechanism;
   }
   // If no canary is like the real keys, the playbook's own one still tests the devices.
-  const first = new Ladder(context).rungs({ class: 'secret', bits: 256 }).find((name) => !FALLBACKS.has(name));
+  const first = Ladder.of(context)
+    .rungs({ class: 'secret', bits: 256 })
+    .find((name) => !FALLBACKS.has(name));
   if (own !== null && first !== undefined && Object.keys(canaryMechanisms).length === 0) canaryMechanisms[own] = first;
   return { mechanisms, canaryMechanisms };
 }

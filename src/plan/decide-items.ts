@@ -190,7 +190,7 @@ async function previewGroup<Item extends Candidate>(
   context: PreviewContext,
 ): Promise<readonly Decision<Item>[]> {
   const drafts = new Map<Item, Draft>();
-  const ladder = choosesMechanisms(context.playbook) ? new Ladder(context) : null;
+  const ladder = choosesMechanisms(context.playbook) ? Ladder.of(context) : null;
   const climbs = new Map<Item, Climb>();
   for (const candidate of call.flat()) {
     const { source, problem } = candidate;
@@ -318,7 +318,7 @@ async function previewItems(drafts: readonly Draft[], context: PreviewContext): 
   }
 }
 
-/** Only a key that would still move, and that the target lacks, is worth a trial. Trials of all kinds run side by side. */
+/** Only a key that would still move, and that the target lacks, is worth a trial. The trials run side by side. */
 async function tryRoutes(drafts: readonly Draft[], context: PreviewContext): Promise<void> {
   const { trials, devices } = context;
   if (trials === undefined) return;

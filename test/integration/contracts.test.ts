@@ -100,8 +100,8 @@ describe('mechanism: auto', () => {
     fixture.write(
       'changed.plan',
       readFileSync(join(fixture.dir, 'first.plan'), 'utf8').replace(
-        '"mechanism":"rsa-oaep-sha1"',
-        '"mechanism":"rsa-oaep-sha256"',
+        '"mechanism":"rsa-oaep-sha1"}',
+        '"mechanism":"rsa-oaep-sha256"}',
       ),
     );
     expect(errorOf(await fixture.keyferry('run', 'changed.plan', '--yes', '--json'))).toMatchObject({

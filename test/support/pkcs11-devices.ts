@@ -72,6 +72,7 @@ export async function openStubbed(
       return typeof own === 'function' ? own.bind(target) : own;
     },
   });
+  let isClosed = false;
   const device = await openPkcs11Device({
     name: 'stubbed',
     adapter: 'luna-classic',
@@ -83,10 +84,13 @@ export async function openStubbed(
     sessions: 4,
     trust: 'simulated',
     login: plainLogin,
-    onClose: () => real.close(),
+    onClose: async () => {
+      isClosed = true;
+      await real.close();
+    },
     ...options.open,
   });
-  onTestFinished(() => device.close());
+  onTestFinished(() => (isClosed ? undefined : device.close()));
   return { device, module };
 }
 

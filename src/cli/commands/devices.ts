@@ -10,7 +10,7 @@ import type { DeviceLine } from '../views/devices-view.ts';
 import { showDevices } from '../views/devices-view.ts';
 
 export interface DevicesOptions extends CommonOptions {
-  /** The name of the device to test. */
+  /** The name of the device to test. With one more name, it is the source of the trials. */
   readonly test?: string;
   readonly yes: boolean;
   readonly out?: string;
@@ -19,11 +19,14 @@ export interface DevicesOptions extends CommonOptions {
 export async function devices(shell: Shell, names: readonly string[], options: DevicesOptions): Promise<number> {
   if (options.test === undefined && (options.yes || options.out !== undefined))
     throw new KeyferryError('usage', 'The options --yes and --out need --test NAME.');
-  if (options.test !== undefined && names.length > 0)
-    throw new KeyferryError('usage', 'The option --test takes one device, so leave out the other names.');
+  if (options.test !== undefined && names.length > 1)
+    throw new KeyferryError('usage', 'The option --test takes one device, or a source and a target.');
   const file = await readDevices(options);
   if (options.test !== undefined) {
     const settings = namedDevice(file, options.test);
+    const [target] = names.map((name) => namedDevice(file, name));
+    if (target !== undefined)
+      return await (await import('./route-test.ts')).routeTest(shell, [settings, target], options);
     const adapter = await adapterOf(settings);
     return await (await import('./devices-test.ts')).devicesTest(shell, settings, adapter, options);
   }

@@ -3,7 +3,7 @@
 import type { DeviceDescription } from '../../device/adapter.ts';
 import { keys } from '../../encoding/quantities.ts';
 import { countsBar } from '../../report/charts.ts';
-import { html } from '../../report/markup.ts';
+import { html, type Markup } from '../../report/markup.ts';
 import { attention, facts, PAGE_START, pageHead, table, time } from '../../report/page.ts';
 import type { CaseResult, DeviceTest, LeftKey } from '../../testing/device-test.ts';
 import { escapeControls } from '../terminal/display-width.ts';
@@ -72,14 +72,11 @@ export interface TestOrigin {
   readonly at: number;
 }
 
-/** The page names neither the device nor a key, and has no message of the device, because such messages name keys. */
-export function testPage(test: DeviceTest, { description, version, at }: TestOrigin): string {
-  const { adapter, driver, trust, manufacturer, model, firmware, capabilities } = description;
-  const title = `${manufacturer} ${model}: ${summaryOf(test)}`;
-  const problems = withStatus(test, 'failed').map(({ name, reason }) => `${name}. ${reason}`);
-  if (test.left?.length !== 0) problems.push('Keys of the test may be left on the device.');
+export const PAGE_FOOTER = html`<footer><p class="soft">This page has no secrets, no serial number and no labels of keys.</p></footer>`;
+
+export function deviceFacts({ adapter, driver, trust, firmware, capabilities }: DeviceDescription): Markup {
   const list = (names: readonly string[]): readonly string[] => [names.join(', ') || 'nothing'];
-  const device = facts([
+  return facts([
     ['Adapter', [`${adapter} with driver ${driver} (${trust})`]],
     ['Firmware', [firmware || 'not reported']],
     ['Wraps with', list(capabilities.wrap)],
@@ -87,6 +84,14 @@ export function testPage(test: DeviceTest, { description, version, at }: TestOri
     ['Generates', list(capabilities.generate)],
     ['Compares by', list(capabilities.fingerprints)],
   ]);
+}
+
+/** The page names neither the device nor a key, and has no message of the device, because such messages name keys. */
+export function testPage(test: DeviceTest, { description, version, at }: TestOrigin): string {
+  const { manufacturer, model } = description;
+  const title = `${manufacturer} ${model}: ${summaryOf(test)}`;
+  const problems = withStatus(test, 'failed').map(({ name, reason }) => `${name}. ${reason}`);
+  if (test.left?.length !== 0) problems.push('Keys of the test may be left on the device.');
   const rows = test.cases.map(({ name, status, reason }) => [STATUSES[status].words, name, reason]);
   const page = html`${pageHead(title)}
 <body><main>
@@ -95,11 +100,11 @@ ${countsBar(sharesOf(test))}
 <h2>Needs attention</h2>
 ${attention(problems, [])}
 <h2>Device</h2>
-${device}
+${deviceFacts(description)}
 <h2>All cases</h2>
 ${table(['Result', 'Case', 'Reason'], rows)}
 </main>
-<footer><p class="soft">This page has no secrets, no serial number and no labels of keys.</p></footer>
+${PAGE_FOOTER}
 </body>
 </html>
 `;

@@ -1,7 +1,7 @@
 /** Shows the plan and the result of `migrate` and `retire`, each on one screen. */
 
 import { count, quantity } from '../../encoding/quantities.ts';
-import { obstacleSentences } from '../../keys/trial.ts';
+import { obstacleSentences } from '../../plan-model/trial-sentences.ts';
 import type { MigrationDocument, StageDocument } from '../../report/documents.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';

@@ -30,7 +30,7 @@ export interface ItemEnd {
   /** `pending`: this machine could not move the item, and leaves it to the owner of the run. */
   readonly state: ItemState;
   readonly error: KeyferryError | null;
-  /** Set if no step has run: the canary of the key has failed, or a retry finds a fault that only people can correct. */
+  /** Set if no step has run, because a canary has failed or a retry finds a fault that only people can correct. */
   readonly isUntouched?: true;
 }
 

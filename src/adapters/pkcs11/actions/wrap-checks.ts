@@ -18,6 +18,8 @@ export interface Refusal {
   readonly reason: string;
   /** True if another mechanism may work. */
   readonly isOfMechanism?: true;
+  /** Names such a mechanism. */
+  readonly advice?: string | undefined;
 }
 
 /** Says why the token does not offer the mechanism, and which ones it offers. */
@@ -120,10 +122,11 @@ function sizeRefusal(wrap: ResolvedWrap, payload: KeyFacts, wrapping: KeyFacts |
   if (wrap.kind === 'rsa-oaep') {
     const capacity = oaepCapacity(wrapping?.bits || LONGEST_MODULUS_BITS, wrap.hash ?? 'sha1');
     if (bytes <= capacity) return null;
-    const hybrid = payload.class === 'private' ? `; rsa-aes-kwp-${wrap.hash} takes any length` : '';
+    const advice = payload.class === 'private' ? `rsa-aes-kwp-${wrap.hash} takes any length` : undefined;
     return {
       code: 'device-refused',
-      reason: `its ${about(payload, bytes)} do not fit: ${wrap.name} takes at most ${capacity}${hybrid}`,
+      reason: `its ${about(payload, bytes)} do not fit: ${wrap.name} takes at most ${capacity}`,
+      advice,
       isOfMechanism: true,
     };
   }

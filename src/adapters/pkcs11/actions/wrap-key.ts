@@ -68,7 +68,8 @@ export async function previewWrap(
     const refusal =
       (await refusalOf(token, wrap, payload, wrapping)) ??
       (key.isTried === true ? null : await privateKeyRefusal(token, wrap, payload));
-    if (refusal !== null) return [refusal.isOfMechanism ? blockMechanism(refusal.reason) : block(refusal.reason)];
+    if (refusal !== null)
+      return [refusal.isOfMechanism ? blockMechanism(refusal.reason, refusal.advice) : block(refusal.reason)];
     if (wrap.kind === 'rsa-oaep' && wrappingBits !== undefined && payload.class === 'secret') {
       const capacity = oaepCapacity(wrappingBits, wrap.hash ?? 'sha1');
       const limit = `${wrap.name} takes at most ${capacity} under a wrapping key of ${wrappingBits} bits`;
@@ -98,7 +99,8 @@ export async function wrapUnder(
       const refusal =
         (await refusalOf(token, wrap, payload, wrapping)) ?? (await privateKeyRefusal(token, wrap, payload, true));
       if (refusal !== null) {
-        throw token.fail(refusal.code, `the ${inWords(payload)} cannot be wrapped: ${refusal.reason}.`);
+        const { reason } = blockMechanism(refusal.reason, refusal.advice);
+        throw token.fail(refusal.code, `the ${inWords(payload)} cannot be wrapped: ${reason}.`);
       }
       const padding = strict === true ? await privateKeyNote(token, wrap, payload) : null;
       if (padding !== null) throw token.fail('mechanism-invalid', `${padding}.`);

@@ -36,7 +36,7 @@ export interface ResolvedWrap {
    * ephemeral AES key.
    */
   readonly mechanism: Mechanism;
-  /** The second call, which wraps the payload under the ephemeral key. Only a fallback uses another one than RFC 5649. */
+  /** The second call, which wraps the payload under the ephemeral key. It is RFC 5649, except in a fallback. */
   readonly keyWrap?: Mechanism;
   readonly valueLenOnUnwrap: boolean;
   /** True if a test has confirmed what the mechanism does. */

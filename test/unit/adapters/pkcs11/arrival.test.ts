@@ -280,7 +280,9 @@ describe('wrapping', () => {
       outcome: 'not-applied',
     });
     const [known] = await device.preview('wrap-key', [wrapCall(key, route).args], null);
-    expect(known).toEqual([{ level: 'block', reason: 'its 215 bytes do not fit: rsa-oaep-sha1 takes at most 214' }]);
+    expect(known).toMatchObject([
+      { level: 'block', reason: 'its 215 bytes do not fit: rsa-oaep-sha1 takes at most 214' },
+    ]);
     // The planner checks the length for a wrapping key that does not exist yet.
     expect(await device.preview('wrap-key', [{ key, mechanism: 'rsa-oaep-sha1' }], null)).toEqual([[]]);
   });

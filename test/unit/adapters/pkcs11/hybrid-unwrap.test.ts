@@ -115,7 +115,7 @@ describe('a plan that unwraps the RSA-AES key wrap in two calls', () => {
       level: 'block',
       reason: expect.stringMatching(/^stubbed cannot unwrap keys with rsa-aes-kwp-sha256: .*CKR_TEMPLATE_INCONSISTENT/),
     };
-    expect({ findings, left }).toEqual({ findings: [[finding], [finding]], left: 2 });
+    expect({ findings, left }).toMatchObject({ findings: [[finding], [finding]], left: 2 });
   });
 });
 

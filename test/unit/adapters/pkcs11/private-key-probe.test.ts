@@ -63,7 +63,7 @@ describe('wrapping a private key directly with RSA-OAEP', () => {
     const args = wrapArgs(privateKey, wrapper, 'rsa-oaep-sha256');
     const reason =
       'its about 241 bytes (PKCS#8) do not fit: rsa-oaep-sha256 takes at most 190; rsa-aes-kwp-sha256 takes any length';
-    expect(await device.preview('wrap-key', [args], null)).toEqual([[{ level: 'block', reason }]]);
+    expect(await device.preview('wrap-key', [args], null)).toMatchObject([[{ level: 'block', reason }]]);
     await expect(device.perform({ action: 'wrap-key', args })).rejects.toMatchObject({ code: 'device-refused' });
     const long = await importWrapper(device, OUTSIDE_LONG);
     const wrapped = await wrapWith(device, privateKey, long, 'rsa-oaep-sha256');

@@ -1,0 +1,78 @@
+/** Searches pairs of odd devices for a plan that promises too much, refuses too much, or leaves something behind. */
+
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { kindName } from '../../src/keys/trial.ts';
+import { mechanismSentences } from '../../src/plan-model/model.ts';
+import { type OddDevice, oddDevice, openOdd } from '../support/odd-devices.ts';
+import {
+  type Ends,
+  LABELS,
+  type Label,
+  movableByHand,
+  newEstate,
+  planBetween,
+  runBetween,
+  shippedPlaybook,
+  tokenObjects,
+} from '../support/odd-moves.ts';
+import { sized } from '../support/sizes.ts';
+
+const TO_HSM = shippedPlaybook('to-hsm');
+const CONSENTS = {
+  allow_weak: 'aes-cbc-pad,rsa-pkcs1',
+  allow_lost: 'wrap-template,unwrap-template,derive-template',
+  wrapping_bits: 2048,
+};
+
+/** The key can travel, but the plan names what the operator must accept first. */
+const NAMES_A_WAY = /verify: weak/;
+
+async function withEnds<T>(
+  estate: string,
+  [from, to]: readonly OddDevice[],
+  use: (ends: Ends) => Promise<T>,
+): Promise<T> {
+  const ends = [await openOdd('source', from ?? {}, { estate }), await openOdd('target', to ?? {})] as const;
+  return await use(ends).finally(() => Promise.all(ends.map(({ bound }) => bound.device.close())));
+}
+
+it('keeps the three rules of a plan between odd devices', async () => {
+  const estate = await newEstate();
+  const seen = { moved: 0, byFallback: 0, blocked: 0 };
+  const holds = async (source: OddDevice, target: OddDevice): Promise<void> => {
+    const unlimited = [source, target].map((odd) => ({ ...odd, maxSessions: 0 }));
+    const movable = await withEnds(estate, unlimited, movableByHand);
+    await withEnds(estate, [source, target], async (ends) => {
+      const before = tokenObjects(ends[0]);
+      const plan = await planBetween(ends, TO_HSM, CONSENTS);
+      expect(plan.items.map(({ label }) => label).sort()).toEqual(LABELS.toSorted());
+      expect(ends.map(tokenObjects)).toEqual([before, []]);
+      for (const { label, action, reason } of plan.items)
+        if (action !== 'move' && movable.includes(label as Label))
+          expect(`${label}: ${reason} ${mechanismSentences(plan.head).join(' ')}`, label).toMatch(NAMES_A_WAY);
+
+      if (plan.head.summary.move > 0 && plan.head.blocks.length === 0) await runBetween(ends, TO_HSM, plan);
+      const arrived = tokenObjects(ends[1]);
+      expect(tokenObjects(ends[0])).toEqual(before);
+      expect(before).toEqual(expect.arrayContaining(arrived));
+      for (const { label, action, source: key } of plan.items) {
+        const copies = arrived.filter((object) => object.startsWith(`${label}/`));
+        const whole = before.filter((object) => object.startsWith(`${label}/`));
+        if (key.kind !== 'key') continue;
+        const isTried = plan.head.trials?.some(
+          ({ kind, mechanism, result }) =>
+            result === 'works' && kind === kindName(key.record) && mechanism === key.mechanism,
+        );
+        const isRefusedOnToken = target.policies?.some((policy) =>
+          policy.endsWith(`${label.toUpperCase()} key on the token`),
+        );
+        if (action !== 'move' || isRefusedOnToken) expect(copies, label).toEqual([]);
+        else if (isTried || copies.length > 0) expect(copies, label).toEqual(whole);
+        seen[copies.length === 0 ? 'blocked' : /cbc|pkcs1|kw-/.test(key.mechanism ?? '') ? 'byFallback' : 'moved'] += 1;
+      }
+    });
+  };
+  await fc.assert(fc.asyncProperty(oddDevice, oddDevice, holds), { numRuns: sized(12, 1000), endOnFailure: true });
+  expect(Math.min(...Object.values(seen))).toBeGreaterThan(0);
+}, 7_200_000);

@@ -1,0 +1,215 @@
+import { describe, expect, it } from 'vitest';
+import { CKA, CKR } from '../../../src/adapters/pkcs11/module/constants.ts';
+import { CryptokiError } from '../../../src/adapters/pkcs11/module/cryptoki.ts';
+import { mechanismSentences, type Plan } from '../../../src/plan-model/model.ts';
+import type { DirectCryptoki } from '../../../src/simulators/pkcs11/direct-cryptoki.ts';
+import { changed, journalOf } from '../../support/engine-harness.ts';
+import { type OddDevice, openOdd } from '../../support/odd-devices.ts';
+import {
+  type Ends,
+  type Label,
+  newEstate,
+  planBetween,
+  runBetween,
+  shippedPlaybook,
+  tokenObjects,
+} from '../../support/odd-moves.ts';
+import { listKeys, makeRoute, refOf, wrapCall } from '../../support/pkcs11-devices.ts';
+
+const TO_HSM = shippedPlaybook('to-hsm');
+const NO_KEY_WRAP: OddDevice = { lacks: ['RSA_AES_KEY_WRAP', 'AES_KEY_WRAP', 'AES_KEY_WRAP_PAD', 'AES_KEY_WRAP_KWP'] };
+const NO_OAEP: OddDevice = { lacks: ['RSA_PKCS_OAEP', 'RSA_AES_KEY_WRAP'] };
+
+type Stub = (real: DirectCryptoki) => Partial<DirectCryptoki>;
+
+const endsWith = async (labels: readonly Label[], source: OddDevice, target: OddDevice, stub?: Stub): Promise<Ends> => [
+  await openOdd('source', source, { estate: await newEstate(labels) }),
+  await openOdd('target', target, { stub }),
+];
+
+/** Maps each label to the mechanism of its key, or to the reason why it does not move. */
+const decisions = ({ items }: Plan) =>
+  Object.fromEntries(
+    items.map(({ label, reason, source }) => [label, reason ?? (source.kind === 'key' && source.mechanism)]),
+  );
+
+describe('the trials of a plan', () => {
+  it('block a refused kind with the device, the call and its code, and let the other kinds move', async () => {
+    const ends = await endsWith(['aes', 'ec'], {}, { policies: ['no unwrapped EC key'] });
+    const plan = await planBetween(ends, TO_HSM);
+    expect(decisions(plan)).toEqual({
+      aes: 'rsa-oaep-sha256',
+      ec: expect.stringContaining('target does not unwrap ec P-256 keys with rsa-aes-kwp-sha256'),
+    });
+    const refusal = { kind: 'ec P-256', result: 'refused', device: 'target', call: 'C_UnwrapKey' };
+    expect(plan.head.trials).toContainEqual(
+      expect.objectContaining({ ...refusal, code: 'CKR_ATTRIBUTE_VALUE_INVALID' }),
+    );
+    expect(JSON.stringify([plan.head.document, plan.items])).not.toContain('CKR_');
+    expect((await runBetween(ends, TO_HSM, plan)).result.state).toBe('done');
+    expect(tokenObjects(ends[1])).toEqual(tokenObjects(ends[0]).filter((object) => object.startsWith('aes/')));
+  });
+
+  it('try only the mechanism that a playbook names', async () => {
+    const playbook = shippedPlaybook('to-hsm', (text) => changed(text, /mechanism: auto/g, 'mechanism: rsa-oaep-sha1'));
+    const plan = await planBetween(await endsWith(['aes'], {}, { policies: [] }), playbook);
+    expect(plan.head.trials).toEqual([{ kind: 'aes-256', mechanism: 'rsa-oaep-sha1', result: 'works' }]);
+  });
+
+  it('repeat a call that fails for a passing reason', async () => {
+    let failures = 0;
+    const ends = await endsWith(['aes'], {}, {}, (real) => ({
+      C_UnwrapKey(...args) {
+        if (failures-- > 0) throw new CryptokiError('C_UnwrapKey', CKR.DEVICE_ERROR);
+        return real.C_UnwrapKey(...args);
+      },
+    }));
+    failures = 2;
+    expect((await planBetween(ends, TO_HSM)).head.trials).toEqual([
+      { kind: 'aes-256', mechanism: 'rsa-oaep-sha256', result: 'works' },
+    ]);
+    expect(failures).toBeLessThan(0);
+  });
+
+  it('refuse a mechanism under which other material arrives', async () => {
+    const ends = await endsWith(['aes'], {}, { lacks: ['RSA_AES_KEY_WRAP'] }, (real) => ({
+      C_UnwrapKey: (session, _mechanism, _key, _wrapped, template) =>
+        real.C_CreateObject(session, [...template, { type: CKA.VALUE, value: new Uint8Array(32) }]),
+    }));
+    expect(decisions(await planBetween(ends, TO_HSM)).aes).toContain('target gets other material for aes-256 keys');
+  });
+
+  it('say that a kind was not tried, and why', async () => {
+    const plan = await planBetween(await endsWith(['aes'], {}, { policies: ['no session objects'] }), TO_HSM);
+    expect(plan.head.summary.move).toBe(1);
+    expect(mechanismSentences(plan.head).at(-1)).toMatch(/^Not tried for aes-256: target has no session objects/);
+  });
+
+  it('try the target with a test key if the source cannot generate the kind', async () => {
+    const source: OddDevice = { lacks: ['GENERIC_SECRET_KEY_GEN'] };
+    const untried = await planBetween(await endsWith(['hmac'], source, {}), TO_HSM);
+    expect(untried.head.trials).toMatchObject([{ result: 'not-tried', reason: 'source cannot generate such a key' }]);
+    const refused = await planBetween(
+      await endsWith(['hmac'], source, { policies: ['no unwrapped generic secret'] }),
+      TO_HSM,
+    );
+    expect(decisions(refused).hmac).toContain('target does not unwrap generic-secret-256 keys');
+  });
+
+  it('create no token object at any call, and destroy their session objects', async () => {
+    const calls: string[] = [];
+    let ends: Ends | undefined;
+    const watch: Stub = (real) =>
+      Object.fromEntries(
+        (['C_CreateObject', 'C_GenerateKey', 'C_GenerateKeyPair', 'C_UnwrapKey', 'C_SetAttributeValue'] as const).map(
+          (name) => [
+            name,
+            async (...args: unknown[]) => {
+              const result = await Reflect.apply(real[name], real, args);
+              // A kill after this call would leave what the state files have now.
+              if (ends !== undefined) expect(ends.map(tokenObjects), name).toEqual(before);
+              calls.push(name);
+              return result;
+            },
+          ],
+        ),
+      );
+    const opened = [
+      await openOdd('source', NO_KEY_WRAP, { estate: await newEstate(), stub: watch }),
+      await openOdd('target', {}, { stub: watch }),
+    ] as const;
+    const objects = () =>
+      Promise.all(opened.map(async ({ module }) => module.findObjects(await module.C_OpenSession(0n), [])));
+    const [before, handles] = [opened.map(tokenObjects), await objects()];
+    ends = opened;
+    await planBetween(opened, TO_HSM);
+    expect(calls).toEqual(expect.arrayContaining(['C_GenerateKeyPair', 'C_UnwrapKey']));
+    expect((await objects()).map(({ length }) => length)).toEqual(handles.map(({ length }) => length));
+  });
+});
+
+describe('a weak mechanism', () => {
+  it.each([
+    ['rsa', NO_KEY_WRAP, 'aes-cbc-pad', 'rsa-aes-cbc-pad-sha256', 'but target cannot unwrap with it'],
+    ['short', NO_OAEP, 'rsa-pkcs1', 'rsa-pkcs1', 'is RSA-OAEP, but target cannot unwrap with it'],
+    ['ec', NO_OAEP, 'rsa-pkcs1', 'rsa-pkcs1-aes-kwp', 'but target cannot unwrap with it'],
+  ] as const)('moves the key %s only with consent', async (label, target, consent, mechanism, gap) => {
+    const ends = await endsWith([label], {}, target);
+    const other = consent === 'rsa-pkcs1' ? 'aes-cbc-pad' : 'rsa-pkcs1';
+    const reason = decisions(await planBetween(ends, TO_HSM, { allow_weak: other }))[label];
+    expect(reason).toContain(`${gap}; ${mechanism} works, but`);
+    expect(reason).toMatch(new RegExp(`set the input allow_weak=${consent}$`));
+    const plan = await planBetween(ends, TO_HSM, { allow_weak: consent });
+    expect(plan.head.mechanisms).toEqual({ [mechanism]: 1 });
+    expect(plan.items[0]?.notes).toContainEqual(
+      expect.stringContaining(`moves under ${mechanism}, as allow_weak allows`),
+    );
+    expect((await runBetween(ends, TO_HSM, plan)).result.state).toBe('done');
+    expect(tokenObjects(ends[1])).toEqual(tokenObjects(ends[0]));
+  });
+
+  it('is not taken if a better one works', async () => {
+    const plan = await planBetween(await endsWith(['aes', 'rsa'], {}, {}), TO_HSM, {
+      allow_weak: 'aes-cbc-pad,rsa-pkcs1',
+    });
+    expect(decisions(plan)).toEqual({ aes: 'rsa-oaep-sha256', rsa: 'rsa-aes-kwp-sha256' });
+  });
+
+  it.each([
+    ['keeps its pair', /\nfinally:[\s\S]*\npolicy:/, '\npolicy:'],
+    ['compares weakly', '\npolicy:', '\nverify: weak\npolicy:'],
+    ['does not compare', / {2}- do: verify.same-key\n.*\n/, ''],
+    [
+      'writes the wrapped key to a file',
+      '  - id: copy\n',
+      `  - do: file.write\n    with: { path: "\${{ key.file_name }}", data: "\${{ steps.wrapped.data }}" }\n  - id: copy\n`,
+    ],
+  ])('is refused for a playbook that %s', async (_, from, to) => {
+    const playbook = shippedPlaybook('to-hsm', (text) => changed(text, from, to));
+    const plan = await planBetween(await endsWith(['aes'], {}, NO_OAEP), playbook, { allow_weak: 'rsa-pkcs1' });
+    expect(decisions(plan).aes).toMatch(/use to-hsm with the input allow_weak=rsa-pkcs1$/);
+  });
+
+  it('can be named neither by a playbook nor by a call', async () => {
+    expect(() =>
+      shippedPlaybook('to-hsm', (text) => changed(text, /mechanism: auto/g, 'mechanism: rsa-pkcs1')),
+    ).toThrow(/rsa-pkcs1/);
+    const [{ bound: source }, { bound: target }] = await endsWith(['aes'], {}, {});
+    const [key] = (await listKeys(source.device)).map(refOf);
+    const call = key && wrapCall(key, await makeRoute(source.device, target.device), 'rsa-pkcs1');
+    await expect(call && source.device.perform(call)).rejects.toMatchObject({ code: 'capability-missing' });
+  });
+});
+
+describe('a canary that fails', () => {
+  const labelsOn = (ends: Ends): string[] => [
+    ...new Set(tokenObjects(ends[1]).map((object) => object.split('/')[0] ?? '')),
+  ];
+
+  it.each([
+    ['RSA', 'rsa', ['aes', 'ec']],
+    ['AES', 'aes', ['ec', 'rsa']],
+  ] as const)('stops only the %s keys in a run that leaves out blocked keys', async (type, label, others) => {
+    const ends = await endsWith(['aes', 'rsa', 'ec'], {}, { policies: [`no unwrapped ${type} key on the token`] });
+    const plan = await planBetween(ends, TO_HSM);
+    expect(plan.head.summary.move).toBe(3);
+    const { fixture, result } = await runBetween(ends, TO_HSM, plan);
+    expect(result).toMatchObject({ counts: { migrated: 2, failed: 1 }, exitCode: 1, leftovers: [] });
+    expect(labelsOn(ends)).toEqual(others);
+    const index = plan.items.findIndex((item) => item.label === label);
+    const entries = (await journalOf(fixture, result.run)).entries.filter(
+      ({ entry }) => 'item' in entry && entry.item === index,
+    );
+    expect(entries).toMatchObject([{ entry: { kind: 'item', state: 'failed', error: { code: 'canary-failed' } } }]);
+  });
+
+  it.each([
+    ['without --skip-blocked', ['aes', 'rsa'], false],
+    ['if no other canary passes', ['rsa'], true],
+  ] as const)('stops all keys %s', async (_, labels, skipsBlocked) => {
+    const ends = await endsWith(labels, {}, { policies: ['no unwrapped RSA key on the token'] });
+    const { result } = await runBetween(ends, TO_HSM, await planBetween(ends, TO_HSM), skipsBlocked);
+    expect(result).toMatchObject({ state: 'failed', error: { code: 'canary-failed' } });
+    expect(labelsOn(ends)).toEqual([]);
+  });
+});
