@@ -238,4 +238,19 @@ describe('wrong input for the two calls', () => {
     });
     expect(objects()).toBe(before);
   });
+
+  it('accepts an RSA key whose template cannot be read only if the run itself has generated it', async () => {
+    const { device, route, wrap } = await twoCalls({ personality: { defects: { unreadableTemplates: true } } });
+    const key = await makeKey(device);
+    const call = unwrapCall(await wrap(key), key, route, {
+      label: 'arrived',
+      'allow-lost': 'wrap-template,unwrap-template,derive-template',
+    });
+    const inRun = (text: string) => device.perform({ ...call, mark: { text, isTemporary: false } });
+    await expect(inRun('abcdef012345')).rejects.toMatchObject({
+      code: 'key-not-permitted',
+      message: expect.stringContaining('a template that cannot be read'),
+    });
+    expect((await inRun((call.args['unwrapping-key'] as KeyRef).locator.id.slice(0, 12))).violations).toEqual([]);
+  });
 });
