@@ -95,5 +95,6 @@ test('a stored plan and its state directory keep an NSS database without a tag',
   expect((await run(0, 'devices', '--json')).stdout).toContain(`${ZEROS}#`);
   await run(0, 'run', 'plan.json', '--yes');
   expect((await run(0, 'devices', '--json')).stdout).not.toContain(`${ZEROS}#`);
+  expect((await run(3, 'migrate', '--dry-run')).stdout).toContain('(fixed): may be on target itself');
   expect((await run(2, 'check', 'source', 'target')).stderr).toContain('nothing proves that they are two devices');
 });

@@ -9,6 +9,7 @@ import type { Finding, Outputs } from '../../../../device/adapter.ts';
 import { block, done, note } from '../../../../device/kit/action.ts';
 import { attributes, key, keyAttributes } from '../../../../device/kit/arguments.ts';
 import { CREATES_KEY } from '../../../../device/kit/create-object.ts';
+import { isConstantSerial } from '../../../../device/serial-numbers.ts';
 import { type KeyAttributes, type KeyRecord, type KeyRef, type KeyType, usageOf } from '../../../../keys/key-record.ts';
 import { addTo } from '../../../../lists-by-key.ts';
 import { type LastingArgsOf, object, withDefault } from '../../../../schema/shape.ts';
@@ -55,6 +56,8 @@ type Args = LastingArgsOf<typeof input>;
 
 /** Returns what is known about the old key, or the reason why this token cannot have its successor. */
 export function replaceableKey(token: Token, { locator, record }: KeyRef): KeyRecord | string {
+  if (locator.serial === token.serial && isConstantSerial(token.serial))
+    return `may be on ${token.name} itself, because both devices show the serial number ${token.serial}; generate the successor with the vendor's tool`;
   if (locator.serial === token.serial)
     return `is on ${token.name} itself, where two keys with the same name could not be told apart; choose another device`;
   return record ?? 'was not selected with "keys" in the playbook, so keyferry does not know its usage';
