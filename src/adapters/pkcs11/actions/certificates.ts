@@ -33,6 +33,7 @@ import {
   issuersOnToken,
 } from '../objects/certificates.ts';
 import { inWords, locate } from '../objects/locate.ts';
+import { trustFindings } from '../objects/nss-trust.ts';
 import { otherObjects } from '../objects/other-objects.ts';
 import { findSpki } from '../objects/public-half.ts';
 import { certificateRefusal, roomFindings } from '../probes/certificate-probe.ts';
@@ -66,7 +67,13 @@ const startOf = ({ der }: Certificate): number => Date.parse(new X509Certificate
 
 export const exportCertificates = pkcs11Action({
   spec: { ...EXPORT_CERTIFICATES, summary: 'Read the certificates that have the id of a key' },
-  preview: async (token, { key }) => (key === undefined ? [] : certificateFindings(await read(token, key))),
+  async preview(token, { key }) {
+    if (key === undefined) return [];
+    const data = await read(token, key);
+    const all = [...data.certificates, ...(data.issuers ?? [])];
+    const trust = await token.guard('reading', 'read the trust flags', () => trustFindings(token, all));
+    return [...certificateFindings(data), ...trust];
+  },
   perform: async (token, { args }) => done(certificateOutputs(await read(token, args.key))),
 });
 

@@ -8,6 +8,8 @@ import { asObject, key } from '../../../device/kit/arguments.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { type ObjectContent, objectInWords } from '../../../keys/other-object.ts';
 import { object } from '../../../schema/shape.ts';
+import { spkiOfCertificate } from '../objects/certificates.ts';
+import { trustFindings } from '../objects/nss-trust.ts';
 import { hasContent, locateObject, whyUncopyable } from '../objects/object-store.ts';
 import { pkcs11Action } from '../token.ts';
 
@@ -37,7 +39,12 @@ function exportAction(isData: boolean, name: string, summary: string) {
       const problem = problemOf(args.key);
       if (problem !== null || isData) return blocks(problem);
       const { content } = await token.guard('reading', 'read the objects', () => locateObject(token, locator));
-      return content === null ? [] : [{ ...note(''), outputs: { content: contentOf(content) } }];
+      if (content === null) return [];
+      const isCertificate = locator.class === 'certificate' && spkiOfCertificate(content) !== null;
+      const trust = await token.guard('reading', 'read the trust flags', () =>
+        trustFindings(token, isCertificate ? [{ der: content }] : []),
+      );
+      return [{ ...note(''), outputs: { content: contentOf(content) } }, ...trust];
     },
     async perform(token, { args }) {
       const { locator } = asObject(args.key);

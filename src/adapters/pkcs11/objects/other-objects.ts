@@ -23,6 +23,7 @@ import {
   spkiOfCertificate,
 } from './certificates.ts';
 import { CLASS_WORDS, FailedSearch, findObjectsOf, type SearchedClass } from './class-search.ts';
+import { trustObjects } from './nss-trust.ts';
 import { type ObjectName, parseName } from './object-index.ts';
 import { findSpki, privateKeyOf } from './public-half.ts';
 
@@ -147,7 +148,8 @@ async function unknownObjects(
   // Some modules show certificates only to a search for their class.
   const [all, certificates, data] = await Promise.all([find('other'), find('certificate'), find('data')]);
   const handles = new Set([...all, ...certificates].filter((handle) => !isListedCertificate(token, handle)));
-  for (const handle of data) handles.delete(handle);
+  const trust = await trustObjects(token, salt);
+  for (const handle of [...data, ...trust.handles]) handles.delete(handle);
   for (const [, handle] of token.index.entries()) handles.delete(handle);
   const found = await inParallel([...handles], token.parallel, (handle) =>
     unknownObject(token, handle, salt).catch((error: unknown) => {
@@ -155,7 +157,7 @@ async function unknownObjects(
       throw error;
     }),
   );
-  return found.flat();
+  return [...trust.objects, ...found.flat()];
 }
 
 async function unknownObject(token: Token, handle: Handle, salt: Uint8Array | null): Promise<readonly OtherObject[]> {

@@ -1,0 +1,118 @@
+/**
+ * Reads the trust flags that NSS keeps beside a certificate, in an object of their own. keyferry does not copy them,
+ * because trust is a decision about the applications of the new device. So plans name them, and `check` counts them.
+ * The numbers are those of pkcs11n.h and pkcs11t.h of NSS.
+ */
+import type { Finding, OtherObject } from '../../../device/adapter.ts';
+import { inParallel } from '../../../device/in-parallel.ts';
+import { note } from '../../../device/kit/action.ts';
+import { listedObject } from '../../../device/kit/listed-object.ts';
+import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
+import type { Certificate } from '../../../formats/certificates/certificates.ts';
+import { labelHex } from '../../../keys/key-record.ts';
+import { hexOf, ulongOf } from '../module/attribute-codec.ts';
+import { CKA } from '../module/constants.ts';
+import type { Handle } from '../module/cryptoki.ts';
+import type { Token } from '../token.ts';
+import { Answers } from '../token-cache.ts';
+import { allCertificates, nameIn } from './certificates.ts';
+import { searchClass } from './class-search.ts';
+
+/** The attributes for TLS servers, TLS clients, e-mail and code signing, in CKO_NSS_TRUST and in CKO_TRUST. */
+const PURPOSES: ReadonlyMap<number, readonly number[]> = new Map([
+  [0xce534353, [0xce536358, 0xce536359, 0xce53635b, 0xce53635a]],
+  [0xb, [0x62c, 0x62d, 0x62f, 0x62e]],
+]);
+
+/** The letters of certutil for the values of CK_TRUST. The values that decide nothing have no letter. */
+const LETTERS: ReadonlyMap<number, string> = new Map([
+  [0, ''],
+  [1, 'P'],
+  [2, 'C'],
+  [3, 'p'],
+  [4, ''],
+  [0xce534351, 'P'],
+  [0xce534352, 'C'],
+  [0xce534353, ''],
+  [0xce534355, ''],
+  [0xce53435a, 'p'],
+  [0xce53435b, 'c'],
+]);
+
+const NO_FLAGS = ',,';
+const UNKNOWN_LETTER = '?';
+
+interface Trust {
+  readonly handle: Handle;
+  /** Issuer and serial number name the certificate. Both are DER, in hex. */
+  readonly issuer: string;
+  readonly serial: string;
+  /** As `certutil -L` shows them, for example `CT,C,C`. */
+  readonly flags: string;
+}
+
+/** Other vendors may use the numbers of NSS for something else. Throws CryptokiError. */
+async function readTrust(token: Token): Promise<readonly Trust[]> {
+  if (!token.info.manufacturer.startsWith('Mozilla')) return [];
+  const found: Trust[] = [];
+  for (const [objectClass, purposes] of PURPOSES) {
+    const read = async (handle: Handle): Promise<Trust> => {
+      const readings = await token.read(handle, [CKA.ISSUER, CKA.SERIAL_NUMBER, ...purposes]);
+      const [issuer = null, serial = null, ...values] = readings.map((reading) => reading?.value ?? null);
+      const [server, client, email, code] = values.map((value) => LETTERS.get(ulongOf(value)) ?? UNKNOWN_LETTER);
+      const tls = client === 'C' ? `${server === 'c' ? '' : server}T` : server || client;
+      return { handle, issuer: hexOf(issuer), serial: hexOf(serial), flags: [tls, email, code].join() };
+    };
+    found.push(...(await inParallel(await searchClass(token, objectClass, []), token.parallel, read)));
+  }
+  return found;
+}
+
+const nameOfTrust = ({ issuer, serial }: Pick<Trust, 'issuer' | 'serial'>): string => `${issuer}/${serial}`;
+
+function nameOfCertificate({ der }: Pick<Certificate, 'der'>): string {
+  const { issuer, serial } = certificateFields(der);
+  return nameOfTrust({ issuer: hexOf(issuer), serial: hexOf(serial) });
+}
+
+const FLAGS = new Answers<ReadonlyMap<string, string>>();
+
+/** Names the trust flags of these certificates in a plan. Throws CryptokiError. */
+export async function trustFindings(
+  token: Token,
+  certificates: readonly Pick<Certificate, 'der'>[],
+): Promise<readonly Finding[]> {
+  if (certificates.length === 0) return [];
+  const all = await FLAGS.get(token, 'flags', async () => {
+    const flagged = (await readTrust(token)).filter(({ flags }) => flags !== NO_FLAGS);
+    return new Map(flagged.map((trust) => [nameOfTrust(trust), trust.flags]));
+  });
+  return (all.size === 0 ? [] : certificates).flatMap((certificate) => {
+    const flags = all.get(nameOfCertificate(certificate));
+    if (flags === undefined) return [];
+    const loss = `keyferry does not copy the NSS trust flags ${flags} of ${nameIn(certificate)}`;
+    return [note(`${loss}; set them for the new device with certutil -M`)];
+  });
+}
+
+/**
+ * Returns the handles of all trust objects, and an entry for each one that has flags. Its content is the same on every
+ * device that gives the certificate the same flags. Throws CryptokiError.
+ */
+export async function trustObjects(
+  token: Token,
+  salt: Uint8Array | null,
+): Promise<{ readonly handles: readonly Handle[]; readonly objects: readonly OtherObject[] }> {
+  const all = await readTrust(token);
+  const flagged = all.filter(({ flags }) => flags !== NO_FLAGS);
+  const certificates = flagged.length === 0 ? [] : [...(await allCertificates(token, true)).values()].flat();
+  const byName = new Map(certificates.map((certificate) => [nameOfCertificate(certificate), certificate]));
+  const objects = flagged.map((trust): OtherObject => {
+    const certificate = byName.get(nameOfTrust(trust));
+    const subject = certificate === undefined ? 'a certificate that is not stored' : nameIn(certificate);
+    const label = labelHex(`trust flags ${trust.flags} of ${subject}`);
+    const content = trust.flags.includes(UNKNOWN_LETTER) ? null : Buffer.from(`${nameOfTrust(trust)}/${trust.flags}`);
+    return listedObject({ kind: 'other', id: trust.serial, label, owners: [] }, content, salt);
+  });
+  return { handles: all.map(({ handle }) => handle), objects };
+}
