@@ -222,6 +222,7 @@ export class KmsConnection {
         region,
         endpoint,
         endpointIs,
+        isMultiRegion: 'MultiRegion' in input && input.MultiRegion === true,
         clockOffsetMs,
         ...profileDetail,
       });

@@ -29,6 +29,8 @@ export interface FailureContext {
   readonly region: string;
   /** The profile that the devices file names. */
   readonly profile?: string;
+  /** True if the call creates a multi-Region key. */
+  readonly isMultiRegion?: boolean;
   /** See KmsTransport. */
   readonly clockOffsetMs?: number;
   /**
@@ -108,7 +110,7 @@ const LACKING = /because no ([\w -]+? policy|permissions boundary) allows/;
 
 function permissionDetails(
   { message }: Error,
-  { operation, profile }: FailureContext,
+  { operation, profile, isMultiRegion }: FailureContext,
   meaning: Meaning,
 ): Pick<Meaning, 'scope' | 'hint'> {
   const signIn = meaning === SIGN_IN_ENDED ? SIGN_IN.exec(message)?.[0] : undefined;
@@ -116,17 +118,19 @@ function permissionDetails(
     return { hint: `Run: ${signIn}${profile === undefined ? '' : ` --profile ${profile}`}. Then try again.` };
   if (meaning !== DENIED) return {};
   const scope = ACCOUNT_WIDE.has(operation) ? 'run' : 'item';
+  // Developer guide, `create-primary-keys` and `multi-region-auth-slr`.
+  const role = isMultiRegion === true ? ' A multi-Region key also needs iam:CreateServiceLinkedRole.' : '';
   const [, denying] = DENYING.exec(message) ?? [];
   if (denying !== undefined)
     return {
       scope,
-      hint: `Change the ${denying} that denies kms:${operation}. Permissions in other policies do not help.`,
+      hint: `Change the ${denying} that denies kms:${operation}. Permissions in other policies do not help.${role}`,
     };
   const [, lacking = 'identity-based policy'] = LACKING.exec(message) ?? [];
   const place = /^(identity|resource)-based/.test(lacking)
     ? "in its IAM policy or the key's policy"
     : `in the ${lacking}`;
-  return { scope, hint: `Allow the caller kms:${operation}${ALSO_NEEDED[operation] ?? ''}, ${place}.` };
+  return { scope, hint: `Allow the caller kms:${operation}${ALSO_NEEDED[operation] ?? ''}, ${place}.${role}` };
 }
 
 function messageOf(error: Error, meaning: Meaning, context: FailureContext, isUnknown: boolean): string {

@@ -10,6 +10,8 @@ import { type FaultPlan, faultsSetting, type PlannedFault } from '../planned-fau
  * later. stale: does the work, but the next `reads` reads of the key or alias, and all reads within `ms`, return the
  * old state. With `isFlipping`, every second read returns the new state. As long as reads do not show a new key, no
  * operation can use it. slow-rotation: RotateKeyOnDemand only starts the rotation, which ends `ms` later.
+ * no-linked-role: the caller lacks iam:CreateServiceLinkedRole, so CreateKey denies a multi-Region key (developer
+ * guide, `create-primary-keys`).
  */
 const KMS_FAULT_KINDS = [
   'throttle',
@@ -21,6 +23,7 @@ const KMS_FAULT_KINDS = [
   'delay',
   'stale',
   'slow-rotation',
+  'no-linked-role',
 ] as const;
 export type KmsFaultKind = (typeof KMS_FAULT_KINDS)[number];
 

@@ -160,7 +160,7 @@ class SimulatedKms implements KmsService {
     requireSignature(request, { mode, region: this.region, credentials, nowMs });
     const faults = this.#faults.all(name);
     if (faults.some(({ kind }) => kind === 'drop-before')) throw new DroppedConnection();
-    this.#refusePlanned(name, faults);
+    this.#refusePlanned(name, faults, (body as { readonly MultiRegion?: unknown } | null)?.MultiRegion === true);
     if (this.#options.rates === 'enforce') this.#quotas.take(name, nowMs);
     this.#store.refresh();
     meetDeadlines(this.#store, nowMs, (id) => this.#regions.having(id, nowMs).length > 0);
@@ -178,12 +178,12 @@ class SimulatedKms implements KmsService {
     this.#store.change(() => ({ entries, result: null }));
   }
 
-  #refusePlanned(operation: string, faults: readonly KmsFault[]): void {
+  #refusePlanned(operation: string, faults: readonly KmsFault[], isMultiRegion: boolean): void {
     for (const { kind } of faults) {
       if (kind === 'throttle') throttle();
       if (kind === 'internal-error') refuse('KMSInternalException');
       if (kind === 'invalid-state') refuse('KMSInvalidStateException');
-      if (kind === 'access-denied')
+      if (kind === 'access-denied' || (kind === 'no-linked-role' && isMultiRegion))
         refuse('AccessDeniedException', `User: ${this.#callerArn} is not authorized to perform: kms:${operation}`);
     }
   }
