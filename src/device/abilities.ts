@@ -6,7 +6,19 @@ import type { KeyRef } from '../keys/key-record.ts';
 import type { CreationRecord, CryptRequest, CryptResult, FillRequest, OtherObject } from './adapter.ts';
 import type { Surroundings } from './twin.ts';
 
-export type Abilities = ShowsContents & FindsRemains & CachesKeys & EncryptsData & CarriesKeys & ServesLaboratory;
+export type Abilities = TestsLimits &
+  ShowsContents &
+  FindsRemains &
+  CachesKeys &
+  EncryptsData &
+  CarriesKeys &
+  ServesLaboratory;
+
+/** Tests that few plans need, so the device does not run them when it is opened. */
+interface TestsLimits {
+  /** True if triple-DES keys decrypt on the device, but do not encrypt. Leaves nothing on the device. */
+  onlyDecryptsTripleDes?(): Promise<boolean>;
+}
 
 /** Helps `check` to see everything that would be lost with the device. */
 interface ShowsContents {

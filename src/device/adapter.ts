@@ -167,6 +167,8 @@ export interface Capabilities {
   readonly sessions: number;
   /** How many more keys fit, or null if the device does not say. */
   readonly capacity: number | null;
+  /** How many more private and public keys fit, if the device has a limit of its own for them. */
+  readonly asymmetricCapacity?: number;
   /**
    * The settle rule: an object counts as absent if `reads` reads in a row do not find it. `intervalMs` is the pause
    * between two reads.

@@ -28,7 +28,7 @@ import { mayRun, previewArguments } from './preview-arguments.ts';
 import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './routes.ts';
 import { adoptOutputs, compareLocators, itemScope, keyScope } from './sources.ts';
 import { type PreviewContext, previewCalls } from './step-preview.ts';
-import { arrivalNames, clashText, type Places, placesOf, takePlaces } from './target-room.ts';
+import { arrivalNames, clashText, type Places, placesOf, takePairPlaces, takePlaces } from './target-room.ts';
 import { lengthProblem } from './wrapping-length.ts';
 
 /** An item whose action is not decided yet. */
@@ -516,6 +516,7 @@ class EarlierItems {
       block(draft, full);
       return;
     }
+    if (draft.record?.class === 'private') draft.notes.push(...takePairPlaces(this.#places));
     this.#moves += 1;
     for (const { text } of names) if (!this.#owners.has(text)) this.#owners.set(text, candidate);
   }

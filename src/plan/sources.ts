@@ -69,18 +69,37 @@ export interface SourceKeysOptions {
 }
 
 /**
- * Reads all keys of the source device once. Devices may return keys in any order, but a plan must always have the same
+ * Reads all keys of the source device. Devices may return keys in any order, but a plan must always have the same
  * one, so the keys are sorted. Rejects with errors of the device or of the `where` expression.
  */
 export async function readSourceKeys(over: OverKeys, options: SourceKeysOptions): Promise<readonly SourceKey[]> {
-  const { inputs } = options;
   const source = options.devices.get(over.from);
   if (source === undefined) {
     throw new KeyferryError('device-unknown', `no device is bound to ${over.from}, where the keys come from`);
   }
+  const query = { ...inventoryQuery(source, options), objects: over.isObjects };
+  const keys = await readKeys(source, query, over, options);
+  if (query.fingerprint === undefined || query.decryptsTripleDes === true || !keys.some(isEncryptingTripleDes))
+    return keys;
+  // These keys need fingerprints that the target can compute too.
+  const targets = arrivalDevices(options.playbook, options.devices);
+  const answers = await Promise.all(targets.map(({ device }) => device.onlyDecryptsTripleDes?.()));
+  return answers.includes(true) ? await readKeys(source, { ...query, decryptsTripleDes: true }, over, options) : keys;
+}
+
+const isEncryptingTripleDes = ({ isChosen, record }: SourceKey): boolean =>
+  isChosen && record.type === 'des3' && record.attributes.encrypt === true;
+
+async function readKeys(
+  source: BoundDevice,
+  query: InventoryQuery,
+  over: OverKeys,
+  options: SourceKeysOptions,
+): Promise<readonly SourceKey[]> {
+  const { inputs } = options;
   const records: KeyRecord[] = [];
   const unclear = new Set<KeyRecord>();
-  for await (const batch of source.device.inventory({ ...inventoryQuery(source, options), objects: over.isObjects })) {
+  for await (const batch of source.device.inventory(query)) {
     for (const object of batch) {
       if (over.isObjects && !isObjectClass(object.class)) continue;
       const record = compactRecord(object);

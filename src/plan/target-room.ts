@@ -29,6 +29,8 @@ interface KeyPlaces {
   readonly steps: readonly Step[];
   /** Number of places that the keys of the items so far need. */
   taken: number;
+  /** Places for private and public keys, if the device has a limit of its own for them. */
+  readonly asymmetric: { readonly free: number; taken: number } | null;
 }
 
 /** The certificates that the items so far bring to one device. The previews of the steps know how many fit. */
@@ -50,7 +52,10 @@ export function placesOf(playbook: Playbook, devices: Devices): readonly Places[
     const device = settings.name;
     const own = playbook.each.filter((step) => step.target === role);
     const certificates: Places = { kind: 'certificates', device, steps: own, taken: new Set() };
-    return free === null ? [certificates] : [certificates, { kind: 'keys', device, free, reserved, steps, taken: 0 }];
+    if (free === null) return [certificates];
+    const { asymmetricCapacity } = description.capabilities;
+    const asymmetric = asymmetricCapacity === undefined ? null : { free: asymmetricCapacity, taken: 0 };
+    return [certificates, { kind: 'keys', device, free, reserved, steps, taken: 0, asymmetric }];
   });
 }
 
@@ -70,6 +75,20 @@ export const prepareProblems = (places: readonly Places[]): string[] =>
       ({ device, free, reserved }) =>
         `${device} has ${quantity(free, 'free place')}, but the prepare block creates ${quantity(reserved, 'key object')}; delete objects on the device`,
     );
+
+/**
+ * Counts one more key pair, and warns if it may not fit. It does not block, because it is not known whether a pair
+ * counts as one key or two. The plan counts two, also for the pairs of `prepare`.
+ */
+export function takePairPlaces(places: readonly Places[]): string[] {
+  return places.flatMap((place) => {
+    if (place.kind !== 'keys' || place.asymmetric === null || place.steps.length === 0) return [];
+    const { device, asymmetric, reserved } = place;
+    asymmetric.taken += 2;
+    if (reserved + asymmetric.taken <= asymmetric.free) return [];
+    return `may not fit: ${device} has room for ${asymmetric.free} more private and public keys, and this plan needs more`;
+  });
+}
 
 /**
  * Reserves places for the keys and certificates of one more item. `moves` is the number of keys before it. If a device

@@ -65,6 +65,8 @@ export const CLOUDHSM_PROFILE: Pkcs11Profile = {
   // The limit depends on the HSM type, which PKCS#11 does not show. Operators can set `capabilities: { key-limit }` in
   // the devices file.
   keyLimit: null,
+  // User guide, `limits`, for hsm2m.medium. The older type holds fewer keys than this in all.
+  asymmetricLimit: 3333,
   // User guide, "Maximum data size for each mechanism" (16,224 for GCM). It does not say whether IV and tag count, so
   // they have room here.
   callBytes: { 'aes-cbc': 16_272, 'des3-cbc': 16_280, 'aes-gcm': 16_224 - GCM_IV_BYTES - GCM_TAG_BYTES },

@@ -51,6 +51,7 @@ import { hasUnnamed, isUnfinished } from './objects/unfinished.ts';
 import { answerChallenge, makeChallenge } from './operations/challenge.ts';
 import { checkAndFingerprint, checkValue, fingerprintKey } from './operations/fingerprints.ts';
 import { isPair } from './operations/pair-proof.ts';
+import { onlyDecryptsTripleDes } from './probes/key-limits.ts';
 import { withLabelLimit } from './probes/label-limit.ts';
 import { withWriteProtection } from './probes/write-protection.ts';
 import type { Token } from './token.ts';
@@ -84,10 +85,17 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice, Encr
 
   async describe(): Promise<DeviceDescription> {
     const { description, keyLimit } = this.#options;
+    const { asymmetricLimit } = this.#token.profile;
     if (keyLimit === null) return description;
     return await this.#token.guard('reading', 'count the keys', async () => {
-      const count = [...(await this.#token.findAll()).values()].flat().length;
-      return { ...description, capabilities: { ...description.capabilities, capacity: Math.max(0, keyLimit - count) } };
+      const handles = await this.#token.findAll();
+      const count = [...handles.values()].flat().length;
+      const asymmetric = count - (handles.get('secret')?.length ?? 0);
+      const room = {
+        capacity: Math.max(0, keyLimit - count),
+        ...(asymmetricLimit === undefined ? {} : { asymmetricCapacity: Math.max(0, asymmetricLimit - asymmetric) }),
+      };
+      return { ...description, capabilities: { ...description.capabilities, ...room } };
     });
   }
 
@@ -224,6 +232,10 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice, Encr
   async repeatedKeys(salt: Uint8Array, expected: KeyCounts | null = null): Promise<readonly (readonly Locator[])[]> {
     const token = this.#token;
     return await token.guard('reading', 'look for repeated keys', () => repeatedKeys(token, salt, expected));
+  }
+
+  async onlyDecryptsTripleDes(): Promise<boolean> {
+    return await this.#token.guard('reading', 'test triple DES', () => onlyDecryptsTripleDes(this.#token));
   }
 
   async repeatedCertificates(): Promise<readonly StoredCertificate[]> {

@@ -157,7 +157,7 @@ async function probeMechanisms(token: Token, abilities: Abilities, options: Open
   abilities.wrap = allowedOf(tested.wrap, 'wrap', options.capabilities);
   abilities.unwrap = allowedOf(tested.unwrap, 'unwrap', options.capabilities);
   if (token.isProbing) abilities.sessionKeyWay = await findSessionKeyWay(token);
-  abilities.onlyDecryptsTripleDes = await onlyDecryptsTripleDes(token);
+  if (token.profile.hasFipsMode === true) await onlyDecryptsTripleDes(token);
 }
 
 /**

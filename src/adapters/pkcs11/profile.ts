@@ -75,6 +75,8 @@ export interface Pkcs11Profile {
   readonly rates: Readonly<Record<string, number>>;
   /** The number of keys of all classes that fit, or null if the device does not say. */
   readonly keyLimit: number | null;
+  /** The number of private and public keys that fit. Absent: they have no limit of their own. */
+  readonly asymmetricLimit?: number;
   /** How many bytes of data one C_Encrypt or C_Decrypt takes. Absent: as many as keyferry ever passes. */
   readonly callBytes?: Readonly<Partial<Record<DataCipherName, number>>>;
   /**

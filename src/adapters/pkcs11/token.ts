@@ -39,7 +39,7 @@ function whole(facts: KeyFacts): KeyFacts {
   return facts;
 }
 
-/** The results of the tests that run when the device is opened. Only open-device.ts writes them. */
+/** The results of the tests that run when the device is opened. open-device.ts writes them. */
 export interface Abilities {
   wrap: ReadonlyMap<string, ResolvedWrap>;
   unwrap: ReadonlyMap<string, ResolvedWrap>;
@@ -47,7 +47,7 @@ export interface Abilities {
   sessionKeyWay: SessionKeyWay | null;
   /** True if the device computes digests of keys (C_DigestKey). */
   canDigestKeys: boolean;
-  /** True if triple-DES keys decrypt here, but do not encrypt. */
+  /** True if triple-DES keys decrypt here, but do not encrypt. False until probes/key-limits.ts has tested it. */
   onlyDecryptsTripleDes: boolean;
 }
 
@@ -88,7 +88,7 @@ export class Token {
   readonly isPinTyped: boolean;
   /** Whether the device stores certificates. Undefined: only a test can show it. */
   readonly storesCertificates: boolean | undefined;
-  readonly abilities: Readonly<Abilities>;
+  readonly abilities: Readonly<Omit<Abilities, 'onlyDecryptsTripleDes'>> & Pick<Abilities, 'onlyDecryptsTripleDes'>;
   /** The latest salt of a call, which Pkcs11Device sets. With it, fingerprints distinguish keys with the same name. */
   salt: Uint8Array | null = null;
   #login: object = {};

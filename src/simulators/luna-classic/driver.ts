@@ -4,7 +4,7 @@
  */
 
 import { LUNA_CLASSIC_PROFILE } from '../../adapters/luna-classic/profile.ts';
-import { CKA, CKM, CKO, CKR, LUNA_CKM } from '../../adapters/pkcs11/module/constants.ts';
+import { CKA, CKF_MECHANISM, CKM, CKO, CKR, LUNA_CKM } from '../../adapters/pkcs11/module/constants.ts';
 import type { DeviceSettings, Driver } from '../../device/adapter.ts';
 import { optional } from '../../schema/shape.ts';
 import { openSimulated, type PersonalityOptions, SIMULATED_SETTINGS, type SimulatedDevice } from '../pkcs11/driver.ts';
@@ -24,7 +24,8 @@ export function lunaClassicSimulator(values: DeviceSettings['values']): Simulate
   return {
     // Simulated members have the same keys when a call returns, so one read is enough.
     profile: { ...LUNA_CLASSIC_PROFILE, settle: { reads: 1, intervalMs: 0 } },
-    personality: (options) => lunaClassicPersonality({ ...options, members, isKeyExport }),
+    personality: (options) =>
+      lunaClassicPersonality({ ...options, members, isKeyExport, isFips: values.fips === true }),
   };
 }
 
@@ -38,6 +39,10 @@ export const simulatedLuna: Driver = {
         minimum: 2,
         maximum: 16,
         description: 'the number of partitions in the HA group',
+      }),
+      fips: optional({
+        kind: 'boolean',
+        description: 'true: triple-DES keys only decrypt, as in FIPS mode from firmware 7.8.4',
       }),
       'key-export': optional({
         kind: 'boolean',
@@ -67,6 +72,11 @@ const MECHANISMS: readonly MechanismRow[] = [
   vendorAesWrap(LUNA_CKM.AES_KWP, 'aes-kwp'),
 ];
 
+/** Luna 7 SDK, `CKM_DES3_CTR`, and revision L of the security policy of the Luna K7. They name no return value. */
+const FIPS_MECHANISMS: readonly MechanismRow[] = MECHANISMS.map((row) =>
+  row.type === CKM.DES3_ECB || row.type === CKM.DES3_CBC ? { ...row, flags: CKF_MECHANISM.DECRYPT } : row,
+);
+
 export const LUNA_CLASSIC_PIN = 'classic-partition-pin';
 /** PKCS#11 has no field that marks the slot of an HA group. The simulator marks it with this model name. */
 export const LUNA_HA_MODEL = 'Luna HA group (simulated)';
@@ -77,6 +87,7 @@ interface LunaOptions extends PersonalityOptions {
   readonly members: number;
   /** True for partition policy 1, "private key wrapping". */
   readonly isKeyExport?: boolean;
+  readonly isFips?: boolean;
 }
 
 export function lunaClassicPersonality(options: LunaOptions): Personality {
@@ -97,7 +108,7 @@ export function lunaClassicPersonality(options: LunaOptions): Personality {
       options.members < 2
         ? [partition(0, label, options.serial)]
         : haGroup(options.members, label, options.serial, partition),
-    mechanisms: MECHANISMS,
+    mechanisms: options.isFips === true ? FIPS_MECHANISMS : MECHANISMS,
     defaults: [
       ...GENERIC_PERSONALITY.defaults,
       // An imported public key cannot wrap until the operator sets CKA_WRAP.

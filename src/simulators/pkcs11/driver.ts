@@ -199,12 +199,21 @@ const ownModule =
 
 /** The driver `simulated` of the adapter pkcs11: one token that does what the standard says. */
 export const simulatedToken: Driver = {
-  settings: SIMULATED_SETTINGS,
+  settings: {
+    ...SIMULATED_SETTINGS,
+    fields: {
+      ...SIMULATED_SETTINGS.fields,
+      nshield: optional({
+        kind: 'boolean',
+        description: 'true: the token shows the manufacturer of an nShield, and generates no exportable token keys',
+      }),
+    },
+  },
   twin: PKCS11_TWIN,
   open: (settings, context) =>
     openSimulated(settings, context, {
       profile: { ...NEUTRAL_PROFILE, settle: { reads: 1, intervalMs: 0 } },
-      personality: genericPersonality,
+      personality: settings.values.nshield === true ? nshieldPersonality : genericPersonality,
     }),
 };
 
@@ -218,6 +227,12 @@ const genericPersonality = ({ label, serial, pin, defects }: PersonalityOptions)
   })),
   defects,
 });
+
+function nshieldPersonality(options: PersonalityOptions): Personality {
+  const generic = genericPersonality(options);
+  const tokens = generic.tokens.map((token) => ({ ...token, manufacturer: 'nCipher (simulated)' }));
+  return { ...generic, tokens, generatesNoExportableKeys: true };
+}
 
 function readDefects(setting: unknown): Defects {
   const names: readonly unknown[] = Array.isArray(setting) ? setting : [];

@@ -134,6 +134,11 @@ export interface Personality {
   readonly unwrappableKeyTypes?: readonly number[];
   /** Absent: the curves in CURVES. */
   readonly curves?: readonly NamedCurve[];
+  /**
+   * True if a generated token key cannot have CKA_EXTRACTABLE, as users report of an nShield with its default settings
+   * (nShield PKCS#11 guide, CKNFAST_OVERRIDE_SECURITY_ASSURANCES). The guide names no return value.
+   */
+  readonly generatesNoExportableKeys?: boolean;
   /** The object classes that C_CreateObject accepts. */
   readonly createClasses: readonly number[];
   /**

@@ -7,6 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { carriesKeys } from '../../device/abilities.ts';
 import { type BoundDevice, isPublicObject, isWholeList, type OtherObject } from '../../device/adapter.ts';
 import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
+import { isNShield, kmdataWarning } from '../../device/nshield.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import type { KeyRecord } from '../../keys/key-record.ts';
@@ -91,6 +92,8 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     onProgress(objects.push(object), keys.length + lone.length);
   const isComplete = isWholeList(listed);
   const notes = await withRetry(clock, () => notesAbout(old, listed !== undefined));
+  for (const { settings, description } of others)
+    if (isNShield(description)) notes.push(`${kmdataWarning(settings.name)}.`);
   await decisions.save();
   const named = ({ settings, description }: BoundDevice) => ({
     name: settings.name,

@@ -4,6 +4,8 @@ import { block, done } from '../../../device/kit/action.ts';
 import { attributes, extractable, id, keyAttributes, label } from '../../../device/kit/arguments.ts';
 import { planArguments } from '../../../device/kit/check-arguments.ts';
 import { CREATES_KEY } from '../../../device/kit/create-object.ts';
+import { EXPORTABLE_KEYS_HINT, isNShield } from '../../../device/nshield.ts';
+import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { type KeyAttributes, type KeyType, labelHex, labelText, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
 import { SECRET_BYTES } from '../../../keys/key-types.ts';
 import { type LastingArgsOf, object, optional, required } from '../../../schema/shape.ts';
@@ -75,6 +77,7 @@ export const secretKeyTemplate = (token: Token, key: NewSecretKey, keyId: string
     id: keyId,
     label: key.label,
     attributes: key.attributes,
+    isGenerated: true,
     restrictions: key.restrictions ?? [],
     // A triple-DES key has only one length, and PKCS#11 modules refuse CKA_VALUE_LEN for it.
     more: key.type === 'des3' ? [] : [ulongAttribute(CKA.VALUE_LEN, key.bits / 8)],
@@ -89,9 +92,25 @@ export function generationProblem(token: Token, { type, bits }: Pick<NewSecretKe
   return SIZES[type](bits) ? null : `${type} keys cannot have ${bits} bits`;
 }
 
+/** Like `token.guard`, and explains why an nShield may have refused. The code of that refusal is not documented. */
+export function generating<T>(
+  token: Token,
+  what: string,
+  { extractable }: KeyAttributes,
+  work: () => Promise<T>,
+): Promise<T> {
+  return token.guard('changing', `generate the ${what}`, work).catch((error: unknown) => {
+    if (!(error instanceof KeyferryError) || extractable !== true || !isNShield(token.info)) throw error;
+    const { code, message, outcome, scope, device, operation, native } = error;
+    if (code !== 'device-refused' && code !== 'outcome-unknown' && code !== 'key-not-permitted') throw error;
+    const hint = EXPORTABLE_KEYS_HINT;
+    throw new KeyferryError(code, message, { outcome, scope, device, operation, native, cause: error.cause, hint });
+  });
+}
+
 export async function generateSecretKey(token: Token, key: NewSecretKey, keyId: string): Promise<Handle> {
   const type = KEY_GENERATION[key.type] ?? CKM.AES_KEY_GEN;
-  return await token.guard('changing', `generate the key "${labelText(key.label) ?? key.label}"`, () =>
+  return await generating(token, `key "${labelText(key.label) ?? key.label}"`, key.attributes, () =>
     makeWith(token, [secretKeyTemplate(token, key, keyId)], ([attributes = []]) =>
       token.pool.use((session) => token.module.C_GenerateKey(session, { type }, attributes)),
     ),

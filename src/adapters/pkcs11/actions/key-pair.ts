@@ -33,6 +33,7 @@ import { differences, makeWith, templateOf } from '../objects/template.ts';
 import { UNWRAPPING_PRIVATE, WRAPPING_PUBLIC } from '../objects/wrapping-attributes.ts';
 import { lacksCurve, missingCurve } from '../probes/curve-probe.ts';
 import type { Token } from '../token.ts';
+import { generating } from './generate-key.ts';
 
 /** The algorithm of a key pair, and its strength. */
 interface PairKind {
@@ -118,7 +119,7 @@ export function pairAttributesFor(usage: KeyAttributes, requested: KeyAttributes
 }
 
 export function pairTemplates(token: Token, { kind, label, attributes, restrictions = [] }: NewPair, id: string) {
-  const common = { type: kind.type, id, label };
+  const common = { type: kind.type, id, label, isGenerated: true };
   return {
     public: templateOf(token, { ...common, class: 'public', attributes: attributes.public, more: kind.domain }),
     private: templateOf(token, { ...common, class: 'private', attributes: attributes.private, restrictions }),
@@ -133,7 +134,7 @@ export async function generatePair(
 ): ReturnType<Cryptoki['C_GenerateKeyPair']> {
   const templates = pairTemplates(token, pair, id);
   const name = labelText(pair.label) ?? pair.label;
-  return await token.guard('changing', `generate the ${pair.kind.type.toUpperCase()} key pair "${name}"`, () =>
+  return await generating(token, `${pair.kind.type.toUpperCase()} key pair "${name}"`, pair.attributes.private, () =>
     makeWith(token, [templates.public, templates.private], ([publicPart = [], privatePart = []]) =>
       token.pool.use((session) =>
         token.module.C_GenerateKeyPair(session, { type: mechanism }, publicPart, privatePart),

@@ -59,6 +59,8 @@ export interface TemplateOptions {
   readonly id: string;
   readonly label: string;
   readonly attributes: KeyAttributes;
+  /** True if the device generates the key. Such a key need not be exportable by default. */
+  readonly isGenerated?: boolean;
   /** Additional attributes, which are passed on unchanged. */
   readonly more?: readonly Attribute[];
   readonly restrictions?: readonly Attribute[];
@@ -95,7 +97,7 @@ export function templateOf(token: Token, options: TemplateOptions): Template {
     }
     // An unwrapped key is exportable by default (pkcs11-base, C_UnwrapKey). openCryptoki 3.8 refuses the attribute with
     // this value.
-    const isLeftOut = (name === 'derive' && !value) || (name === 'extractable' && value);
+    const isLeftOut = (name === 'derive' && !value) || (name === 'extractable' && value && !options.isGenerated);
     (isLeftOut ? optional : required).push(boolAttribute(CKA_OF[name], value));
   }
   const recover = RECOVER[options.class];

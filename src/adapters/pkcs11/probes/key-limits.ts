@@ -48,14 +48,23 @@ export function tripleDesFindings(
   return [note(`${limit}; applications need an AES key for new data`)];
 }
 
+const TRIPLE_DES = new Answers<boolean>();
+
 /**
- * True if the device decrypts with triple DES, but does not encrypt. The return value of such a refusal is not
- * documented, so any error counts if it persists while decryption works. Throws CryptokiError.
+ * True if the device decrypts with triple DES, but does not encrypt. Tests the device once, and notes the answer in its
+ * abilities. Throws CryptokiError.
  */
 export async function onlyDecryptsTripleDes(token: Token): Promise<boolean> {
+  const answer = await TRIPLE_DES.get(token, 'des3', () => testTripleDes(token));
+  token.abilities.onlyDecryptsTripleDes = answer;
+  return answer;
+}
+
+/** The return value of the refusal is not documented, so any error counts if it persists while decryption works. */
+async function testTripleDes(token: Token): Promise<boolean> {
   const { module, pool, info } = token;
   const mechanism = { type: CKM.DES3_ECB };
-  if (token.profile.hasFipsMode !== true || !token.mechanisms.has(mechanism.type)) return false;
+  if (!token.mechanisms.has(mechanism.type)) return false;
   const { flags } = await module.C_GetMechanismInfo(info.slot, mechanism.type);
   if ((flags & (CKF_MECHANISM.ENCRYPT | CKF_MECHANISM.DECRYPT)) === CKF_MECHANISM.DECRYPT) return true;
   const works = async (operation: 'encrypt' | 'decrypt', key: Handle): Promise<boolean> =>

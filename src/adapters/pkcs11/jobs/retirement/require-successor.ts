@@ -7,9 +7,10 @@
 
 import type { Finding } from '../../../../device/adapter.ts';
 import { inParallel } from '../../../../device/in-parallel.ts';
-import { block, done } from '../../../../device/kit/action.ts';
+import { block, done, note } from '../../../../device/kit/action.ts';
 import { optionalArtifact } from '../../../../device/kit/arguments.ts';
 import { REQUIRE_SUCCESSOR } from '../../../../device/kit/contracts.ts';
+import { isNShield, kmdataWarning } from '../../../../device/nshield.ts';
 import { isCertificates } from '../../../../formats/certificates/certificates.ts';
 import { KEY_TYPES, type KeyRef, USAGE_ATTRIBUTES } from '../../../../keys/key-record.ts';
 import { type LastingArgsOf, object } from '../../../../schema/shape.ts';
@@ -107,7 +108,8 @@ export const requireSuccessor = pkcs11Action({
         if (problem !== null) return [block(problem)];
         const old = { like, ...(certificates === undefined ? {} : { certificates }) };
         const found = await knownSuccessor(token, old, salt);
-        return typeof found === 'string' ? [{ level: 'skip', reason: found }] : [];
+        if (typeof found === 'string') return [{ level: 'skip', reason: found }];
+        return isNShield(token.info) ? [note(kmdataWarning(token.name))] : [];
       });
     }),
   async perform(token, { args }) {
