@@ -7,7 +7,7 @@
 import { arrivalOf } from '../device/action-spec.ts';
 import { type BoundDevice, type Finding, isNotYet } from '../device/adapter.ts';
 import { builtInAction } from '../device/built-in/built-ins.ts';
-import { type CertificateRoom, certificateOverflow } from '../device/kit/companions.ts';
+import { type CertificateRoom, certificateOverflow } from '../device/certificate-room.ts';
 import { quantity } from '../encoding/quantities.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, renamed } from '../keys/key-record.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';

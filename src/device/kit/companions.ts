@@ -2,44 +2,18 @@
  * The actions of the contracts for the companions of a private key, on devices that keep a pair in one object and
  * store no certificates for it. A certificate is never dropped without a word.
  */
+
 import { X509Certificate } from 'node:crypto';
 import type { Certificates } from '../../formats/certificates/certificates.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
 import type { Finding, Outputs } from '../adapter.ts';
+import { WITHOUT_CERTIFICATES } from '../certificate-room.ts';
 import type { ActingConnection } from './acting-device.ts';
 import { type Action, actionsOver, block, done, note } from './action.ts';
 import { EXPORT_CERTIFICATES, IMPORT_CERTIFICATES, IMPORT_PUBLIC_HALF, REPORT_CERTIFICATES } from './contracts.ts';
 
 export const certificatesInWords = ({ length }: readonly unknown[]): string =>
   length === 1 ? '1 certificate' : `${length} certificates`;
-
-/** How a plan's reason for `lost-certificates` ends. */
-export const WITHOUT_CERTIFICATES =
-  'to move the key alone, leave out import-certificates (-i without_certificates=true)';
-
-/**
- * The output `certificateRoom` of a preview, on a device that holds only so many certificates. A preview sees only some
- * keys, so the plan adds up what all of them need (src/plan/target-room.ts).
- */
-export interface CertificateRoom {
-  readonly limit: number;
-  readonly stored: number;
-  /** Names the certificates that the call would create. Keys with the same issuer use one name for it. */
-  readonly needed: readonly string[];
-}
-
-/** Blocks a call whose certificates do not fit after `earlier` ones of the same plan. Returns null if they fit. */
-export function certificateOverflow(
-  device: string,
-  { limit, stored, needed }: CertificateRoom,
-  { earlier = 0, isKey }: { readonly earlier?: number; readonly isKey: boolean },
-): Finding | null {
-  if (needed.length === 0 || stored + earlier + needed.length <= limit) return null;
-  const before = earlier === 0 ? '' : `, and gets ${earlier} earlier in this plan`;
-  const fact = `no room for ${certificatesInWords(needed)} on ${device}: it holds at most ${limit}, has ${stored}${before}`;
-  const reason = `${fact}; delete certificates there`;
-  return isKey ? { ...block(`${reason} or, ${WITHOUT_CERTIFICATES}`), cause: 'lost-certificates' } : block(reason);
-}
 
 export const certificateOutputs = (data: Certificates): Outputs => ({
   data,

@@ -7,14 +7,10 @@
 
 import { X509Certificate } from 'node:crypto';
 import type { ActionResult, Finding, Violation } from '../../../device/adapter.ts';
+import { WITHOUT_CERTIFICATES } from '../../../device/certificate-room.ts';
 import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
 import { artifact, key, permanent } from '../../../device/kit/arguments.ts';
-import {
-  certificateFindings,
-  certificateOutputs,
-  certificatesInWords,
-  WITHOUT_CERTIFICATES,
-} from '../../../device/kit/companions.ts';
+import { certificateFindings, certificateOutputs, certificatesInWords } from '../../../device/kit/companions.ts';
 import { EXPORT_CERTIFICATES } from '../../../device/kit/contracts.ts';
 import { type Certificate, type Certificates, isCertificates } from '../../../formats/certificates/certificates.ts';
 import type { Difference } from '../../../keys/differences.ts';

@@ -1,8 +1,8 @@
 /** Finds out before a run whether a device stores certificates, and whether more of them fit. */
 import { sign } from 'node:crypto';
 import type { Finding } from '../../../device/adapter.ts';
+import { type CertificateRoom, certificateOverflow } from '../../../device/certificate-room.ts';
 import { note } from '../../../device/kit/action.ts';
-import { type CertificateRoom, certificateOverflow } from '../../../device/kit/companions.ts';
 import { certificateToSign } from '../../../formats/certificates/sample-certificate.ts';
 import { withSignature } from '../../../formats/certificates/x509-parts.ts';
 import { labelHex } from '../../../keys/key-record.ts';

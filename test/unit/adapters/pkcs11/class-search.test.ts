@@ -5,7 +5,9 @@ import { CKA, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { makeKey, openStubbed } from '../../../support/pkcs11-devices.ts';
 
-/** The search for certificates fails with `refusal`. `byClassAlone` is the answer if its template has only the class. */
+/**
+ * The search for certificates fails with `refusal`. `byClassAlone` is the answer if its template has only the class.
+ */
 async function unlistedAfter(refusal: number, byClassAlone: readonly bigint[] | number): Promise<readonly unknown[]> {
   const { device } = await openStubbed({
     stub: (real) => ({
