@@ -148,7 +148,10 @@ export interface Capabilities {
   /** keyferry's names of the wrapping mechanisms that both the device and keyferry support. */
   readonly wrap: readonly string[];
   readonly unwrap: readonly string[];
-  /** The fallbacks of src/keys/wrap-mechanism.ts whose parts the device lists. Only a trial shows which ones work. */
+  /**
+   * Mechanisms that only a trial can show to work: those that the device lists but could not prove alone, and the
+   * fallbacks of src/keys/wrap-mechanism.ts whose parts it has.
+   */
   readonly fallbacks?: Readonly<Record<'wrap' | 'unwrap', readonly string[]>>;
   readonly generate: readonly KeyType[];
   readonly fingerprints: readonly FingerprintMethod[];
@@ -208,9 +211,10 @@ export interface Finding {
   readonly isNameTaken?: true;
   /**
    * For `block`. lost-certificates: the target cannot store the certificates, so the key could move without them.
-   * weak-mechanism: the key could move if the operator allowed this mechanism.
+   * weak-mechanism: the key could move if the operator allowed this mechanism. unproven-mechanism: a device lists the
+   * mechanism, but neither a test nor a trial could show what it does.
    */
-  readonly cause?: 'lost-certificates' | 'weak-mechanism';
+  readonly cause?: 'lost-certificates' | 'weak-mechanism' | 'unproven-mechanism';
   /**
    * Set if the mechanism is the cause of a `block`: the reason without its advice to use another mechanism, which the
    * plan may have tried already.

@@ -268,8 +268,8 @@ export interface KeyRef {
   readonly salt?: string;
   /** The name that a list of keys gives to the copy or successor of this key. */
   readonly newName?: NewName;
-  /** The fallback of wrap-mechanism.ts that the plan has chosen for this key. A device uses no other one. */
-  readonly fallback?: string;
+  /** The choice of the plan for `mechanism: auto`. A device uses one of its fallbacks only if it stands here. */
+  readonly plannedMechanism?: string;
   /** Only in previews: the plan sends a throw-away key of this kind, so the device need not guess what it can wrap. */
   readonly isTried?: true;
 }

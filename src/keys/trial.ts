@@ -48,6 +48,8 @@ export interface Obstacle {
   readonly call?: string | undefined;
   /** For example `CKR_MECHANISM_INVALID`. */
   readonly code?: string | undefined;
+  /** True if the key has arrived, but the target has no way to compare it. Another mechanism cannot help then. */
+  readonly isUncompared?: true;
   /** True if only the throw-away key is missing, so that a test key of keyferry can still try the target. */
   readonly lacksKey?: true;
 }

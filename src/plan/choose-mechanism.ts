@@ -69,12 +69,22 @@ export class Ladder {
 
   /** Returns the mechanisms for the key, in the order in which the plan tries them. */
   rungs(key: LadderKey): readonly string[] {
-    const all = this.#sides;
-    const fallbacks = [...FALLBACKS].filter(
-      ([name, parts]) => this.#hasTrials && carries(parts, key) && all.every((each) => each.fallbacks.includes(name)),
-    );
-    const usual = orderFor(key.class).filter((name) => all.every(({ has }) => has.includes(name)));
-    return [...usual, ...fallbacks.map(([name]) => name)];
+    const order = orderFor(key.class);
+    const proven = order.filter((name) => this.#isProven(name));
+    if (!this.#hasTrials) return proven;
+    const fallbacks = [...FALLBACKS].flatMap(([name, parts]) => (carries(parts, key) ? [name] : []));
+    const isListed = (name: string): boolean =>
+      this.#sides.every((side) => side.has.includes(name) || side.fallbacks.includes(name));
+    return [...new Set([...proven, ...order, ...fallbacks])].filter(isListed);
+  }
+
+  /** Returns the first mechanism for a secret key that each device has shown by itself. */
+  get firstProven(): string | undefined {
+    return orderFor('secret').find((name) => this.#isProven(name));
+  }
+
+  #isProven(name: string): boolean {
+    return this.#sides.every(({ has }) => has.includes(name));
   }
 
   begin(key: LadderKey): Climb {
@@ -95,13 +105,14 @@ export class Ladder {
   }
 
   #reasons(key: LadderKey, refusals: ReadonlyMap<string, readonly Finding[]>): readonly string[] {
-    const usual = new Map([...refusals].filter(([name]) => !FALLBACKS.has(name)));
+    const usual = new Map([...refusals].filter(([name]) => this.#isProven(name)));
     if (!this.#hasTrials || refusals.size === 0)
       return usual.size === 0 ? [this.#noCommonMechanism()] : refusalsInWords(usual);
     const last = [...refusals.values()].at(-1) ?? [];
     const others = last.filter((finding) => !isOfMechanism(finding)).map(({ reason }) => reason);
     if (!last.some(isOfMechanism)) return others;
-    const offer = [...refusals.values()].flat().find(({ cause }) => cause === 'weak-mechanism');
+    const withCause = (cause: Finding['cause']) => [...refusals.values()].flat().find((each) => each.cause === cause);
+    const offer = withCause('weak-mechanism') ?? withCause('unproven-mechanism');
     const gap = this.#missingRoute(key);
     if (offer !== undefined) return [...others, gap ?? 'no better mechanism works for this key', offer.reason];
     return gap === null
@@ -112,7 +123,7 @@ export class Ladder {
   /** Says which device lacks the best route for the key. Returns null if both have it. */
   #missingRoute({ class: keyClass }: LadderKey): string | null {
     const [title, names] = keyClass === 'secret' ? ['RSA-OAEP', OAEP] : ['the RSA-AES key wrap', RSA_AES];
-    if (names.some((name) => this.#sides.every(({ has }) => has.includes(name)))) return null;
+    if (names.some((name) => this.#isProven(name))) return null;
     const lacking = this.#sides.filter(({ has }) => !names.some((name) => has.includes(name)));
     const parts = keyClass === 'secret' ? '' : ', which needs RSA-OAEP and aes-kwp';
     const why =
@@ -145,7 +156,14 @@ const isOfMechanism = ({ fact }: Finding): boolean => fact !== undefined;
 
 /** Blocks a key whose trial was refused. A weak mechanism also needs consent, and gets a note with its cost. */
 export function trialFinding(trial: Trial, scope: Scope, context: Trying): Finding | null {
-  if (trial.result === 'refused') return blockMechanism(trial.reason);
+  if (trial.result === 'refused' && trial.isUncompared !== true) return blockMechanism(trial.reason);
+  if (trial.result === 'refused' && context.playbook.verify !== 'weak')
+    return { level: 'block', reason: `${trial.reason}; leave the key out, or set "verify: weak" in the playbook` };
+  if (trial.result === 'not-tried' && isOnlyListed(trial.mechanism, context))
+    return {
+      ...blockMechanism(`it is not known whether ${trial.mechanism} works, because ${trial.reason}`),
+      cause: 'unproven-mechanism',
+    };
   const parts = weakPartsOf(trial.mechanism);
   if (parts.length === 0) return null;
   const cost = parts.map((part) => WEAK_PARTS[part]).join(', and ');
@@ -164,6 +182,13 @@ export function trialFinding(trial: Trial, scope: Scope, context: Trying): Findi
 }
 
 const CONSENT = 'allow_weak';
+
+/** True if a device lists the mechanism under a number that may mean something else. */
+const isOnlyListed = (mechanism: string, { devices }: Trying): boolean =>
+  !FALLBACKS.has(mechanism) &&
+  [...devices.values()].some(({ description: { capabilities } }) =>
+    Object.values(capabilities.fallbacks ?? {}).some((names) => names.includes(mechanism)),
+  );
 
 /**
  * A weak mechanism needs a pair that exists for one run, and a strong comparison. Its result must go only to the step
@@ -209,15 +234,18 @@ export function refusalsInWords(refusals: ReadonlyMap<string, readonly Finding[]
   return [...common.map(({ reason }) => reason), `no mechanism works for this key; ${each.join('; ')}`];
 }
 
-/** Returns the fields of the plan's head for `mechanism: auto`. `others` are the kinds of the further canaries. */
+/**
+ * Returns the fields of the plan's head for `mechanism: auto`. `others` are the kinds of the further canaries. Without
+ * `hasOwn`, they take the place of the playbook's own canary.
+ */
 export function chosenMechanisms(
   items: readonly PlanItem[],
-  others: readonly CanaryKind[],
+  { others, hasOwn }: { readonly others: readonly CanaryKind[]; readonly hasOwn: boolean },
   context: Trying,
 ): Pick<PlanHead, 'mechanisms' | 'canaryMechanisms'> {
   const { playbook, planScope } = context;
   if (!choosesMechanisms(playbook)) return {};
-  const own = ownCanaryName(playbook, planScope.inputs);
+  const own = hasOwn ? ownCanaryName(playbook, planScope.inputs) : null;
   const sent = [...(own === null ? [] : [own]), ...others.map(canaryName)];
   const mechanisms: Record<string, number> = {};
   const canaryMechanisms: Record<string, string> = {};
@@ -228,9 +256,7 @@ export function chosenMechanisms(
     if (kind !== null && sent.includes(canaryName(kind))) canaryMechanisms[canaryName(kind)] ??= source.mechanism;
   }
   // If no canary is like the real keys, the playbook's own one still tests the devices.
-  const first = Ladder.of(context)
-    .rungs({ class: 'secret', bits: 256 })
-    .find((name) => !FALLBACKS.has(name));
+  const first = Ladder.of(context).firstProven;
   if (own !== null && first !== undefined && Object.keys(canaryMechanisms).length === 0) canaryMechanisms[own] = first;
   return { mechanisms, canaryMechanisms };
 }

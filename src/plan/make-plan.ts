@@ -111,6 +111,8 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const each = lines(playbook.each);
   const effective = effectivePlaybook(playbook, summary.move > 0);
   const canaries = await moreCanaries(items, context);
+  // A source that cannot generate the canary of the playbook may still generate those of the other kinds.
+  const hasOwn = findings.canaryBlocks.length === 0 || canaries.length === 0 || !choosesMechanisms(playbook);
   const head: HeadWithoutDigest = {
     format: choosesMechanisms(playbook) || keyList !== undefined || items.some(hasNewName) ? PLAN_FORMAT : 1,
     playbook: playbook.name,
@@ -125,7 +127,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     prepare: lines(effective.prepare.filter((step) => mayRun(step, context.planScope))),
     canary: effective.canary === null ? null : stepLine(effective.canary, devices, playbook),
     ...(canaries.length === 0 ? {} : { moreCanaries: canaries }),
-    ...chosenMechanisms(items, canaries, context),
+    ...chosenMechanisms(items, { others: canaries, hasOwn }, context),
     ...(trials.results.length === 0 ? {} : { trials: trials.results }),
     each,
     afterEach: lines(playbook.afterEach),
@@ -135,7 +137,13 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     salt: Buffer.from(salt).toString('hex'),
     fingerprinted: options.fingerprint,
     itemsHash: hashItems(items),
-    blocks: [...blocks, ...findings.blocks, ...(around?.blocks ?? []), ...emptyPlanBlocks(playbook, { summary, each })],
+    blocks: [
+      ...blocks,
+      ...(hasOwn ? findings.canaryBlocks : []),
+      ...findings.blocks,
+      ...(around?.blocks ?? []),
+      ...emptyPlanBlocks(playbook, { summary, each }),
+    ],
     warnings: [
       ...(override === undefined
         ? []

@@ -21,12 +21,14 @@ export interface PlanFindings {
 /** Maps names to the SHA-256 of their public keys. Two names with the same key count as one approver. */
 type Approvers = Readonly<Record<string, string>>;
 
+/** `canaryBlocks` say why the source cannot generate the canary of the playbook. They are not among the `blocks`. */
 export async function planFindings(
   context: PreviewContext,
   approvers: Approvers,
   exposesPlaintext: boolean,
-): Promise<PlanFindings> {
+): Promise<PlanFindings & { readonly canaryBlocks: readonly string[] }> {
   const { playbook, devices } = context;
+  const canaryBlocks: string[] = [];
   const blocks: string[] = [];
   const warnings: string[] = [];
   const once = [...playbook.prepare, ...(playbook.canary === null ? [] : [playbook.canary]), ...playbook.finally];
@@ -35,7 +37,9 @@ export async function planFindings(
       // These findings concern single keys. They are reported by the preview of the items.
       if (finding.level === 'missing' || finding.outputs !== undefined) continue;
       const isDecisive = finding.level === 'block' || finding.level === 'skip';
-      (isDecisive ? blocks : warnings).push(stepSentence(step, finding.reason));
+      (!isDecisive ? warnings : step === playbook.canary ? canaryBlocks : blocks).push(
+        stepSentence(step, finding.reason),
+      );
     }
   }
   for (const route of context.routes.filter((each) => isRouteFixed(each, context.planScope))) {
@@ -47,7 +51,7 @@ export async function planFindings(
     ...prepareProblems(placesOf(playbook, devices)),
   );
   warnings.push(...stepWarnings(playbook, context.planScope, exposesPlaintext), ...deviceWarnings(playbook, devices));
-  return { blocks: [...new Set(blocks)], warnings: [...new Set(warnings)] };
+  return { blocks: [...new Set(blocks)], canaryBlocks, warnings: [...new Set(warnings)] };
 }
 
 async function previewOnce(step: Step, context: PreviewContext): Promise<readonly Finding[]> {

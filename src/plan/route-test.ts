@@ -1,6 +1,8 @@
 /** Tries every mechanism that two PKCS#11 devices have in common, with a throw-away key of each usual kind. */
+
 import type { BoundDevice } from '../device/adapter.ts';
 import { CURVES, type KeyAttributes } from '../keys/key-record.ts';
+import { kindOnCurve } from '../keys/key-types.ts';
 import { kindName, type Trial, type TrialKind } from '../keys/trial.ts';
 import { Ladder } from './choose-mechanism.ts';
 import { Trials } from './trials.ts';
@@ -15,8 +17,9 @@ const KINDS: readonly TrialKind[] = [
   // Some devices pad a secret whose length is not a multiple of 8 bytes.
   ...[160, 256].map((bits): TrialKind => ({ class: 'secret', type: 'generic-secret', bits, usage: MAC })),
   ...[2048, 3072, 4096].map((bits): TrialKind => ({ class: 'private', type: 'rsa', bits, usage: SIGNER })),
-  ...CURVES.map((curve): TrialKind => ({ class: 'private', type: 'ec', bits: 0, curve, usage: SIGNER })),
-  { class: 'private', type: 'other', bits: 0, curve: 'Ed25519', algorithm: 'Ed25519', usage: SIGNER },
+  ...[...CURVES, 'Ed25519' as const].map(
+    (curve): TrialKind => ({ class: 'private', ...kindOnCurve(curve), usage: SIGNER }),
+  ),
 ];
 
 /** The defaults of the playbook to-hsm. */

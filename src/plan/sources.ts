@@ -9,7 +9,6 @@ import type { SourceFile } from '../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { compactRecord } from '../keys/compact-record.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, type KeyRef, type Locator, locatorName } from '../keys/key-record.ts';
-import { FALLBACKS } from '../keys/wrap-mechanism.ts';
 import type { PlannedKey } from '../playbook/key-scope.ts';
 import { keyScope as fieldScope } from '../playbook/key-scope.ts';
 import type { ItemScope, KeyScope, Over, Playbook, Scope } from '../playbook/model.ts';
@@ -27,9 +26,9 @@ export const keyRefOf = (record: KeyRecord, role: string): KeyRef => ({
 
 /** Returns the values that expressions can use. `key` is the KeyRef, and `key.label` is one of its fields. */
 export function keyScope(record: KeyRecord, role: string, planned: PlannedKey = {}, isTried = false): KeyScope {
-  const { newName, mechanism = '' } = planned;
-  const fallback = FALLBACKS.has(mechanism) && { fallback: mechanism };
-  const ref = Object.assign(keyRefOf(record, role), newName && { newName }, fallback, isTried && { isTried });
+  const { newName, mechanism } = planned;
+  const choice = mechanism && { plannedMechanism: mechanism };
+  const ref = Object.assign(keyRefOf(record, role), newName && { newName }, choice, isTried && { isTried });
   return fieldScope(record, ref, planned);
 }
 

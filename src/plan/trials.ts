@@ -126,7 +126,11 @@ export class Trials {
       if (sent.result !== 'works') return (sent.lacksKey && refusalIn(await to.receiveTrialKey(whole))) || sent;
       const { fingerprint } = sent.value;
       // The previews decide about keys that not even their source can compare.
-      if (fingerprint === null && methods !== all) return stop('refused', target, `cannot use ${kind} to compare them`);
+      if (fingerprint === null && methods !== all)
+        return {
+          ...stop('refused', target, `cannot use ${kind}, so a copy could not be compared`),
+          isUncompared: true,
+        };
       const arrived = await to.receiveTrialKey(whole, sent.value);
       if (arrived.result !== 'works') return arrived;
       if (fingerprint === null) return null;

@@ -25,8 +25,8 @@ const CONSENTS = {
   wrapping_bits: 2048,
 };
 
-/** The key can travel, but the plan names what the operator must accept first. */
-const NAMES_A_WAY = /verify: weak/;
+/** The key can travel, but the plan names what the operator must accept first, or a way that it could not try. */
+const NAMES_A_WAY = /verify: weak|it is not known whether [\w-]+ works/;
 
 async function withEnds<T>(
   estate: string,
@@ -34,7 +34,11 @@ async function withEnds<T>(
   use: (ends: Ends) => Promise<T>,
 ): Promise<T> {
   const ends = [await openOdd('source', from ?? {}, { estate }), await openOdd('target', to ?? {})] as const;
-  return await use(ends).finally(() => Promise.all(ends.map(({ bound }) => bound.device.close())));
+  try {
+    return await use(ends);
+  } finally {
+    for (const { bound } of ends) await bound.device.close();
+  }
 }
 
 it('keeps the three rules of a plan between odd devices', async () => {
@@ -68,7 +72,7 @@ it('keeps the three rules of a plan between odd devices', async () => {
           policy.endsWith(`${label.toUpperCase()} key on the token`),
         );
         if (action !== 'move' || isRefusedOnToken) expect(copies, label).toEqual([]);
-        else if (isTried || copies.length > 0) expect(copies, label).toEqual(whole);
+        else if ((isTried && plan.head.blocks.length === 0) || copies.length > 0) expect(copies, label).toEqual(whole);
         seen[copies.length === 0 ? 'blocked' : /cbc|pkcs1|kw-/.test(key.mechanism ?? '') ? 'byFallback' : 'moved'] += 1;
       }
     });

@@ -36,6 +36,7 @@ const isUnwrapOf = (call: Call, keyType: number): boolean =>
 /** Each policy returns true for the calls that it refuses. */
 const POLICIES = {
   'no key that wraps and decrypts': (call: Call) => isSet(call, CKA.WRAP) && isSet(call, CKA.DECRYPT),
+  'no wrapping': (call: Call) => call.name === 'wrap',
   'no foreign wrapping key': (call: Call) => call.name === 'create' && isSet(call, CKA.WRAP),
   'no secret in plaintext': (call: Call) => call.name === 'create' && numberIn(call, CKA.CLASS) === CKO.SECRET_KEY,
   'no unwrapped key that unwraps': (call: Call) => call.name === 'unwrap' && isSet(call, CKA.UNWRAP),
@@ -112,7 +113,7 @@ function withPolicies(real: DirectCryptoki, { refuses = [], policies = [] }: Odd
       return real.C_GenerateKeyPair(session, mechanism, ...templates);
     },
     C_WrapKey(session, mechanism, wrapping, key) {
-      check('C_WrapKey', 'wrap', [], mechanism);
+      check('C_WrapKey', 'wrap', [[]], mechanism);
       return real.C_WrapKey(session, mechanism, wrapping, key);
     },
     C_UnwrapKey(session, mechanism, unwrapping, wrapped, template) {

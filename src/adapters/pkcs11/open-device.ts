@@ -174,7 +174,11 @@ async function probeMechanisms(token: Token, abilities: Abilities, options: Open
   abilities.unwrap = allowedOf(tested.unwrap, 'unwrap', options.capabilities);
   // A list of mechanisms in the settings also rules out the fallbacks, and so does `probe: false`.
   const fallbacks = (verb: Verb): Abilities['wrap'] =>
-    allowedOf(token.isProbing ? fallbacksOf(token, verb) : new Map(), verb, options.capabilities);
+    allowedOf(
+      token.isProbing ? fallbacksOf(token, verb, tested.unproven[verb]) : new Map(),
+      verb,
+      options.capabilities,
+    );
   abilities.fallbacks = { wrap: fallbacks('wrap'), unwrap: fallbacks('unwrap') };
   if (token.isProbing) abilities.sessionKeyWay = await findSessionKeyWay(token);
   if (token.profile.hasFipsMode === true) await onlyDecryptsTripleDes(token);

@@ -96,6 +96,19 @@ describe('the trials of a plan', () => {
     expect(decisions(refused).hmac).toContain('target does not unwrap generic-secret-256 keys');
   });
 
+  it('find a mechanism that a target which wraps nothing cannot show by itself', async () => {
+    const ends = await endsWith(['aes', 'rsa'], {}, { policies: ['no wrapping'] });
+    const plan = await planBetween(ends, TO_HSM);
+    expect(decisions(plan)).toEqual({ aes: 'rsa-oaep-sha256', rsa: 'rsa-aes-kwp-sha256' });
+    await runBetween(ends, TO_HSM, plan);
+    expect(tokenObjects(ends[1])).toEqual(tokenObjects(ends[0]));
+  });
+
+  it('block a kind that the target cannot compare, and name the way on', async () => {
+    const plan = await planBetween(await endsWith(['hmac'], {}, { lacks: ['SHA256_HMAC'] }), TO_HSM);
+    expect(decisions(plan).hmac).toMatch(/^target cannot use generic-secret-256 keys.*verify: weak/);
+  });
+
   it('create no token object at any call, and destroy their session objects', async () => {
     const calls: string[] = [];
     let ends: Ends | undefined;

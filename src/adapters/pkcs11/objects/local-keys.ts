@@ -16,9 +16,14 @@ import { Answers } from '../token-cache.ts';
 
 const MARKING = new Answers<boolean>();
 
-/** False only if a test has shown that the device does not set CKA_LOCAL on pairs that it generates. */
-export function marksLocalKeys(token: Token): Promise<boolean> {
-  return MARKING.get(token, 'local', () => probe(token));
+/**
+ * False only if a test has shown that the device does not set CKA_LOCAL on pairs that it generates. `temporaryKey` is
+ * the private key of a temporary pair that the caller has just generated. It saves the test a pair of its own.
+ */
+export function marksLocalKeys(token: Token, temporaryKey?: Handle): Promise<boolean> {
+  return MARKING.get(token, 'local', async () =>
+    temporaryKey === undefined ? await probe(token) : (await localOf(token, temporaryKey)) === true,
+  );
 }
 
 async function probe(token: Token): Promise<boolean> {

@@ -3,7 +3,7 @@ import type { KeyRef } from '../../../keys/key-record.ts';
 import { FALLBACKS } from '../../../keys/wrap-mechanism.ts';
 import { CKM } from '../module/constants.ts';
 import type { ResolvedWrap } from '../probes/wrap-probe.ts';
-import type { Token } from '../token.ts';
+import type { Abilities, Token } from '../token.ts';
 
 export type Verb = 'wrap' | 'unwrap';
 type Part = Pick<ResolvedWrap, 'mechanism' | 'valueLenOnUnwrap'>;
@@ -11,18 +11,19 @@ type Part = Pick<ResolvedWrap, 'mechanism' | 'valueLenOnUnwrap'>;
 /** These numbers have one meaning on all devices, so they need no test. */
 const LISTED_PARTS: Readonly<Record<string, number>> = { 'rsa-pkcs1': CKM.RSA_PKCS, 'aes-cbc-pad': CKM.AES_CBC_PAD };
 
-function partOf({ abilities, mechanisms }: Token, verb: Verb, name: string): Part | undefined {
+function partOf({ mechanisms }: Token, usable: Abilities['wrap'], name: string): Part | undefined {
   const type = LISTED_PARTS[name];
-  if (type === undefined) return abilities[verb].get(name);
+  if (type === undefined) return usable.get(name);
   return mechanisms.has(type) ? { mechanism: { type }, valueLenOnUnwrap: false } : undefined;
 }
 
-/** Returns the fallbacks whose parts the token has. */
-export function fallbacksOf(token: Token, verb: Verb): Map<string, ResolvedWrap> {
-  const resolved = new Map<string, ResolvedWrap>();
+/** Returns the `unproven` mechanisms of the token, and the fallbacks whose parts it has. */
+export function fallbacksOf(token: Token, verb: Verb, unproven: Abilities['wrap']): Map<string, ResolvedWrap> {
+  const usable = new Map([...unproven, ...token.abilities[verb]]);
+  const resolved = new Map(unproven);
   for (const [name, parts] of FALLBACKS) {
-    const head = partOf(token, verb, parts.head);
-    const tail = parts.tail === undefined ? head : partOf(token, verb, parts.tail);
+    const head = partOf(token, usable, parts.head);
+    const tail = parts.tail === undefined ? head : partOf(token, usable, parts.tail);
     const lacksGenerator = parts.tail !== undefined && verb === 'wrap' && !token.mechanisms.has(CKM.AES_KEY_GEN);
     if (head === undefined || tail === undefined || lacksGenerator) continue;
     const keyWrap = parts.tail === undefined ? undefined : tail.mechanism;
@@ -44,6 +45,7 @@ export const mechanismOn = (
   token: Token,
   verb: Verb,
   name: string,
-  key?: Pick<KeyRef, 'fallback'>,
+  key?: Pick<KeyRef, 'plannedMechanism'>,
 ): ResolvedWrap | undefined =>
-  (key?.fallback === name ? token.abilities.fallbacks[verb] : token.abilities[verb]).get(name);
+  token.abilities[verb].get(name) ??
+  (key?.plannedMechanism === name ? token.abilities.fallbacks[verb].get(name) : undefined);

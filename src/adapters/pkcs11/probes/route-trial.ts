@@ -2,6 +2,7 @@
  * The part of a token in the trial of a route (src/plan/trials.ts). It uses the calls and templates of a real move, but
  * only session objects, which the device deletes itself if this process is killed. It never uses a real key.
  */
+
 import { createPublicKey, randomBytes } from 'node:crypto';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { parametersOf } from '../../../keys/curve.ts';
@@ -17,7 +18,6 @@ import {
   type TrialRequest,
   type Tried,
 } from '../../../keys/trial.ts';
-import { FALLBACKS } from '../../../keys/wrap-mechanism.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { pairAttributes, pairAttributesFor, rsaKind } from '../actions/key-pair.ts';
 import { usageIn } from '../actions/unwrap-key.ts';
@@ -28,6 +28,7 @@ import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.t
 import { withRetry } from '../module/retried-reads.ts';
 import { numbersOfCurve } from '../objects/key-algorithms.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
+import { marksLocalKeys } from '../objects/local-keys.ts';
 import { publicNumbers, spkiAt } from '../objects/public-half.ts';
 import { createObject, differencesAfterSetting, makeWith, type Template, templateOf } from '../objects/template.ts';
 import { TRANSIT_KEK, WRAPPING_PUBLIC } from '../objects/wrapping-attributes.ts';
@@ -137,7 +138,7 @@ export class RouteTrials {
   async end(): Promise<void> {
     const token = this.#token;
     TRIALS.delete(token.login);
-    await Promise.all(this.#handles.map((handle) => discard(token, handle).finally(() => token.cache.forget(handle))));
+    for (const handle of this.#handles) await discard(token, handle).finally(() => token.cache.forget(handle));
   }
 
   async #part<Value>(work: () => Promise<Value>): Promise<Tried<Value>> {
@@ -199,7 +200,7 @@ export class RouteTrials {
   }
 
   #template(
-    kind: Omit<TrialKind, 'usage'>,
+    kind: Omit<TrialKind, 'usage'> & { readonly isGenerated?: true },
     attributes: KeyAttributes,
     more: readonly Attribute[] = [],
     id = newId(),
@@ -229,9 +230,11 @@ export class RouteTrials {
 
   #wrappingPair(bits: number): Promise<SessionKey> {
     return this.#once(`pair ${bits}`, () =>
-      this.#runKey('generate an RSA pair that only unwraps', (isHarmless) => {
+      this.#runKey('generate an RSA pair that only unwraps', async (isHarmless) => {
         const attributes = pairAttributes(isHarmless ? 'signing' : 'wrapping', false);
-        return this.#generatePair({ class: 'private', type: 'rsa', bits }, attributes);
+        const pair = await this.#generatePair({ class: 'private', type: 'rsa', bits }, attributes);
+        await attempt(() => marksLocalKeys(this.#token, pair.handle));
+        return pair;
       }),
     );
   }
@@ -277,8 +280,10 @@ export class RouteTrials {
     const type = KEY_GENERATION[kind.type] ?? CKM.GENERIC_SECRET_KEY_GEN;
     if (!mechanisms.has(type)) throw this.#lacksKey(kind);
     const length = kind.type === 'des3' ? [] : [ulongAttribute(CKA.VALUE_LEN, (kind.bits || 256) / 8)];
-    const handle = await makeWith(this.#token, [this.#template(kind, attributes, length)], ([template = []]) =>
-      pool.use((session) => module.C_GenerateKey(session, { type }, template)),
+    const handle = await makeWith(
+      this.#token,
+      [this.#template({ ...kind, isGenerated: true }, attributes, length)],
+      ([template = []]) => pool.use((session) => module.C_GenerateKey(session, { type }, template)),
     );
     return { handle: this.#keep(handle) };
   }
@@ -296,7 +301,7 @@ export class RouteTrials {
     const id = newId();
     const templates = [
       this.#template({ ...kind, class: 'public' }, attributes.public, domain, id),
-      this.#template(kind, attributes.private, [], id),
+      this.#template({ ...kind, isGenerated: true }, attributes.private, [], id),
     ];
     const pair = await makeWith(token, templates, ([publicPart = [], privatePart = []]) =>
       token.pool.use((session) => token.module.C_GenerateKeyPair(session, { type }, publicPart, privatePart)),
@@ -306,7 +311,7 @@ export class RouteTrials {
   }
 
   #mechanism(verb: Verb, name: string): ResolvedWrap {
-    const wrap = mechanismOn(this.#token, verb, name, FALLBACKS.has(name) ? { fallback: name } : {});
+    const wrap = mechanismOn(this.#token, verb, name, { plannedMechanism: name });
     if (wrap === undefined) throw this.#stop('refused', `${this.#token.name} cannot ${verb} keys with ${name}`);
     return wrap;
   }
@@ -335,11 +340,11 @@ export class RouteTrials {
   ): Promise<Handle> {
     const token = this.#token;
     const wrap = this.#mechanism('unwrap', mechanism);
-    const template = this.#template(kind, attributes);
-    const handle = await this.#call(`unwrap ${kindName(kind)} keys with ${mechanism}`, async () =>
-      this.#keep(await unwrap(token, wrap, sent.wrapped, unwrapping, template, { spki: sent.spki })),
-    );
-    const [violation] = await differencesAfterSetting(token, handle, template);
+    const [handle, violation] = await this.#call(`unwrap ${kindName(kind)} keys with ${mechanism}`, async () => {
+      const template = this.#template(kind, attributes);
+      const copy = this.#keep(await unwrap(token, wrap, sent.wrapped, unwrapping, template, { spki: sent.spki }));
+      return [copy, ...(await differencesAfterSetting(token, copy, template))] as const;
+    });
     if (violation === undefined) return handle;
     throw this.#stop(
       'refused',

@@ -49,12 +49,13 @@ const NAMES = Object.keys(WRAP_MECHANISMS);
 /**
  * Returns the mechanisms that work. All temporary objects are destroyed. `named` lists the mechanisms that the
  * playbook can use; undefined stands for all. If the device lacks one of them, all others are tested too, so that the
- * error message can say what the device has instead.
+ * error message can say what the device has instead. `unproven` has listed mechanisms that only a trial can show to
+ * work, for example on a device that unwraps keys but wraps none.
  */
 export async function resolveWrapMechanisms(
   token: Token,
   named?: readonly string[],
-): Promise<Pick<Abilities, 'wrap' | 'unwrap'>> {
+): Promise<Directions & { readonly unproven: Directions }> {
   const probe = new WrapProbe(token);
   // Fingerprints of keys that can only wrap need aes-kw.
   const isNamed = ({ name }: WrapMechanism): boolean => named?.includes(name) !== false || name === 'aes-kw';
@@ -69,8 +70,22 @@ export async function resolveWrapMechanisms(
   } finally {
     await probe.cleanUp();
   }
-  const wrap = inOrder(withHybrids(probe.wrap, token.mechanisms.has(CKM.AES_KEY_GEN)));
-  return { wrap, unwrap: inOrder(withHybrids(probe.unwrap)) };
+  const canCombine = token.mechanisms.has(CKM.AES_KEY_GEN);
+  const [wrap, unwrap] = [inOrder(withHybrids(probe.wrap, canCombine)), inOrder(withHybrids(probe.unwrap))];
+  const unproven = {
+    wrap: unprovenBeside(wrap, probe.unproven.wrap, canCombine),
+    unwrap: unprovenBeside(unwrap, probe.unproven.unwrap, true),
+  };
+  return { wrap, unwrap, unproven };
+}
+
+type Directions = Pick<Abilities, 'wrap' | 'unwrap'>;
+
+/** An unproven mechanism is worth a trial only if the device has no other one of its kind. */
+function unprovenBeside(known: Abilities['wrap'], unproven: Abilities['wrap'], canCombine: boolean): Abilities['wrap'] {
+  const kinds = new Set([...known.values()].map(({ kind }) => kind));
+  const all = withHybrids(new Map([...known, ...[...unproven].filter(([, { kind }]) => !kinds.has(kind))]), canCombine);
+  return inOrder(new Map([...all].filter(([name]) => !known.has(name))));
 }
 
 /** Sorts the mechanisms as in WRAP_MECHANISMS, so that messages do not depend on the order of the tests. */
@@ -161,7 +176,8 @@ export async function discard(token: Token, object: Handle): Promise<void> {
 
 const AMBIGUOUS: ReadonlySet<number> = new Set([CKM.AES_KEY_WRAP_PAD]);
 
-type Verdict = 'proven' | 'other' | 'unknown';
+/** refused: the device has not wrapped the key. other: the result has another format. */
+type Verdict = 'proven' | 'refused' | 'other' | 'unknown';
 
 /** Adds each RSA-AES key wrap that the device cannot do in one call, but with two of its other mechanisms. */
 function withHybrids(resolved: ReadonlyMap<string, ResolvedWrap>, canCombine = true): Map<string, ResolvedWrap> {
@@ -192,12 +208,13 @@ interface TemporaryKek {
 class WrapProbe {
   readonly wrap = new Map<string, ResolvedWrap>();
   readonly unwrap = new Map<string, ResolvedWrap>();
+  readonly unproven = { wrap: new Map<string, ResolvedWrap>(), unwrap: new Map<string, ResolvedWrap>() };
   readonly #token: Token;
   readonly #tested = new Set<string>();
   /** CKF_… bits by mechanism number. RSA-OAEP has one number for all hashes. */
   readonly #flags = new Map<number, Promise<number>>();
   readonly #made: Handle[] = [];
-  readonly #formats = new Map<number, Promise<KeyWrapFormat | 'none' | 'unknown'>>();
+  readonly #formats = new Map<number, Promise<KeyWrapFormat | Exclude<Verdict, 'proven'>>>();
   #payload: Promise<Payload | null> | undefined;
   #kek: Promise<TemporaryKek | null> | undefined;
   #publicKey: Promise<Handle | null> | undefined;
@@ -242,17 +259,16 @@ class WrapProbe {
       const mechanism: Mechanism =
         rule.oaep === undefined ? { type: number } : { type: number, parameter: { kind: 'oaep', ...rule.oaep } };
       const verdict = this.#token.isProbing ? await this.#judge(descriptor, mechanism) : 'unknown';
-      const isAmbiguous = AMBIGUOUS.has(number) || rule.onlyIfProven?.includes(number) === true;
-      const needsProof = isAmbiguous || descriptor.kind === 'rsa-aes-kwp';
-      if (verdict === 'other' || (verdict === 'unknown' && needsProof)) continue;
-      return {
-        name: descriptor.name,
-        kind: descriptor.kind,
-        hash: descriptor.hash,
-        mechanism,
-        valueLenOnUnwrap: rule.valueLenOnUnwrap,
-        isProven: verdict === 'proven',
-      };
+      const isVendorsOwn = rule.onlyIfProven?.includes(number) === true;
+      const needsProof = AMBIGUOUS.has(number) || isVendorsOwn || descriptor.kind === 'rsa-aes-kwp';
+      const { name, kind, hash } = descriptor;
+      const { valueLenOnUnwrap } = rule;
+      const resolved = { name, kind, hash, mechanism, valueLenOnUnwrap, isProven: verdict === 'proven' };
+      if (verdict === 'proven' || (verdict === 'unknown' && !needsProof)) return resolved;
+      if (verdict === 'other' || isVendorsOwn) continue;
+      const { wrap, unwrap } = this.unproven;
+      for (const each of verdict === 'refused' ? [unwrap] : [wrap, unwrap])
+        if (!each.has(name)) each.set(name, resolved);
     }
     return null;
   }
@@ -263,7 +279,7 @@ class WrapProbe {
     const formatTest = this.#formats.get(mechanism.type) ?? this.#format(mechanism);
     this.#formats.set(mechanism.type, formatTest);
     const format = await formatTest;
-    if (format === 'unknown') return 'unknown';
+    if (format === 'unknown' || format === 'refused') return format;
     return format === descriptor.kind ? 'proven' : 'other';
   }
 
@@ -279,14 +295,14 @@ class WrapProbe {
     const wrapped = await attempt(() =>
       pool.use((session) => module.C_WrapKey(session, mechanism, publicKey, payload.handle)),
     );
-    if (wrapped === null) return 'other';
+    if (wrapped === null) return 'refused';
     const keyBytes = await openProbe(wrapped, format);
     if (keyBytes === null || !isKeyOf(keyBytes, payload.ciphertext)) return 'other';
     if (format.kind === 'rsa-oaep') this.#oaep ??= { mechanism, format, publicKey };
     return 'proven';
   }
 
-  async #format(mechanism: Mechanism): Promise<KeyWrapFormat | 'none' | 'unknown'> {
+  async #format(mechanism: Mechanism): Promise<KeyWrapFormat | Exclude<Verdict, 'proven'>> {
     this.#kek ??= this.#readableKek();
     const payload = await this.#payloadKey();
     const { handle: kek, bytes: kekBytes = null } = (await this.#kek) ?? {};
@@ -295,14 +311,14 @@ class WrapProbe {
     const wrapped = await attempt(() =>
       pool.use((session) => module.C_WrapKey(session, mechanism, kek, payload.handle)),
     );
-    if (wrapped === null) return 'none';
+    if (wrapped === null) return 'refused';
     const decryptBlock = async (block: Uint8Array): Promise<Uint8Array> =>
       kekBytes === null
         ? await pool.use((session) => module.decrypt(session, { type: CKM.AES_ECB }, kek, block))
         : createDecipheriv('aes-128-ecb', kekBytes, null).setAutoPadding(false).update(block);
     const read = await attempt(() => keyWrapFormat(wrapped, 16, decryptBlock));
     if (read === null) return 'unknown';
-    return read.format !== null && isKeyOf(read.key, payload.ciphertext) ? read.format : 'none';
+    return read.format !== null && isKeyOf(read.key, payload.ciphertext) ? read.format : 'other';
   }
 
   /**

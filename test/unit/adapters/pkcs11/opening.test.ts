@@ -60,7 +60,8 @@ describe('opening a device for a playbook', () => {
     const [all, some] = [await open({}), await forPlaybook()];
     expect(some.capabilities.wrap).toEqual(['rsa-oaep-sha256', 'aes-kw', 'aes-kwp', 'rsa-aes-kwp-sha256']);
     expect(some.capabilities.unwrap).toEqual(some.capabilities.wrap);
-    expect({ ...some.capabilities, wrap: [], unwrap: [] }).toEqual({ ...all.capabilities, wrap: [], unwrap: [] });
+    const none = { wrap: [], unwrap: [], fallbacks: [] };
+    expect({ ...some.capabilities, ...none }).toEqual({ ...all.capabilities, ...none });
     // One wrap for each mechanism, and one to export the temporary key.
     expect(some.wraps).toBe(4);
     expect(some.calls).toBeLessThanOrEqual(29);

@@ -60,7 +60,7 @@ describe.each(['aes-kwp', 'rsa-aes-kwp-sha256'])('a secret of 20 bytes under %s'
   it('is blocked on a device that pads it', async () => {
     const { plan, objects } = await withSecret(20, { stub: PADS });
     const reason = expect.stringMatching(/pads secrets with zero bytes .* its 20 bytes would arrive as 24/);
-    expect(await plan(mechanism)).toEqual([{ level: 'block', reason }]);
+    expect(await plan(mechanism)).toMatchObject([{ level: 'block', reason }]);
     expect(await plan('rsa-oaep-sha256')).toEqual([]);
     expect(objects()).toBe(1);
   });
@@ -84,7 +84,7 @@ it('blocks the secret while the device fails the test, and tests again afterward
     }),
   });
   isBusy = true;
-  expect(await plan('aes-kwp')).toEqual([{ level: 'block', reason: expect.stringContaining('could not test') }]);
+  expect(await plan('aes-kwp')).toMatchObject([{ level: 'block', reason: expect.stringContaining('could not test') }]);
   isBusy = false;
   expect(await plan('aes-kwp')).toEqual([]);
 });
