@@ -197,7 +197,7 @@ async function previewGroup<Item extends Candidate>(
     const isOpen = source.kind === 'key' && source.mechanism === undefined && problem === undefined;
     if (isOpen && ladder !== null) climbs.set(candidate, ladder.begin(source.record));
   }
-  const isTried = context.trials !== undefined && context.routes.some((route) => hasTrials(route, context));
+  const isTried = context.routes.some((route) => hasTrials(route, context));
   let open = call.flatMap((group) => group.map((candidate) => ({ candidate, twins: group.length })));
   while (open.length > 0) {
     const asked = open.flatMap(({ candidate, twins }) => {
@@ -318,13 +318,13 @@ async function previewItems(drafts: readonly Draft[], context: PreviewContext): 
   }
 }
 
-/** Only a key that would still move, and that the target lacks, is worth a trial. The trials run side by side. */
+/** A key whose public key or whose copy is on the target already needs its trial too, because the run wraps it. */
 async function tryRoutes(drafts: readonly Draft[], context: PreviewContext): Promise<void> {
   const { trials, devices } = context;
   if (trials === undefined) return;
   await inParallel(drafts, keysAtOnce(devices.values()), async (draft) => {
-    const { action, there, record, scope } = draft;
-    if (action !== 'move' || there !== null || record === null) return;
+    const { action, record, scope } = draft;
+    if (action !== 'move' || record === null) return;
     for (const trial of await trials.ofKey(record, scope, context)) {
       const finding = trialFinding(trial, scope, context);
       if (finding?.level === 'block') block(draft, finding);

@@ -161,6 +161,16 @@ describe('a weak mechanism', () => {
     expect(tokenObjects(ends[1])).toEqual(tokenObjects(ends[0]));
   });
 
+  it('needs consent also if the public key is on the target already', async () => {
+    const ends = await endsWith(['rsa'], {}, NO_KEY_WRAP);
+    const [{ device: source }, { device: target }] = [ends[0].bound, ends[1].bound];
+    const [record] = await listKeys(source, { classes: ['private'] });
+    const key = record && { ...refOf(record), record };
+    const { pem } = (await source.perform({ action: 'export-public-key', args: { key } })).outputs;
+    await target.perform({ action: 'import-public-half', args: { 'public-key': pem, like: key } });
+    expect(decisions(await planBetween(ends, TO_HSM)).rsa).toMatch(/allow_weak=aes-cbc-pad$/);
+  });
+
   it('is not taken if a better one works', async () => {
     const plan = await planBetween(await endsWith(['aes', 'rsa'], {}, {}), TO_HSM, {
       allow_weak: 'aes-cbc-pad,rsa-pkcs1',
