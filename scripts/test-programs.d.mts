@@ -5,4 +5,5 @@ export interface TestProgram {
   readonly why: string;
 }
 export declare const PROGRAMS: readonly TestProgram[];
+export declare const MODULE_PROGRAMS: readonly TestProgram[];
 export declare function describeProgram(program: TestProgram): readonly string[];

@@ -3,6 +3,8 @@
  * Pure. `service` names what the package would start on a public port.
  */
 
+const libraries = (path) => ['x86_64', 'aarch64'].map((machine) => `/usr/lib/${machine}-linux-gnu/${path}`);
+
 export const PROGRAMS = [
   {
     places: ['/usr/bin/aws', '/usr/local/bin/aws', '/opt/homebrew/bin/aws'],
@@ -46,6 +48,16 @@ export const PROGRAMS = [
     why: 'it passes on the PKCS#11 calls to hosts without keyferry',
   },
   {
+    places: libraries('pkcs11/p11-kit-client.so'),
+    debianPackage: 'p11-kit-modules',
+    why: 'it reaches a token through a socket, as the client of a network HSM does',
+  },
+  {
+    places: ['/usr/lib/python3/dist-packages/PyKCS11/__init__.py'],
+    debianPackage: 'python3-pykcs11',
+    why: 'it uses the keys that have moved between different PKCS#11 modules',
+  },
+  {
     places: ['/usr/bin/pkcs11-tool', '/usr/local/bin/pkcs11-tool', '/opt/homebrew/bin/pkcs11-tool'],
     debianPackage: 'opensc',
     why: 'it uses the keys that have come back from Vault, as an application does',
@@ -56,7 +68,7 @@ export const PROGRAMS = [
     why: 'messages advise to decode keys with it, and tests run this advice',
   },
   {
-    places: ['x86_64', 'aarch64'].map((machine) => `/usr/lib/${machine}-linux-gnu/engines-3/pkcs11.so`),
+    places: libraries('engines-3/pkcs11.so'),
     debianPackage: 'libengine-pkcs11-openssl',
     why: 'a TLS server uses moved keys with it',
   },
@@ -81,6 +93,22 @@ export const PROGRAMS = [
     why: 'several machines share the journal of a run in it; each test file starts a server of its own',
   },
 ];
+
+/** Only test/modules/matrix.soak.test.ts needs these. `npm run pretest -- --modules` installs them. */
+export const MODULE_PROGRAMS = [
+  { places: libraries('pkcs11/libopencryptoki.so'), debianPackage: 'opencryptoki', service: 'pkcsslotd' },
+  { places: ['/usr/bin/pkcs11proxyd'], debianPackage: 'caml-crush-server', service: 'caml-crush-server' },
+  { places: libraries('caml-crush/libp11clientunix.so'), debianPackage: 'caml-crush-clients' },
+  { places: ['/usr/bin/swtpm'], debianPackage: 'swtpm' },
+  { places: libraries('libtss2-tcti-swtpm.so.0'), debianPackage: 'libtss2-tcti-swtpm0' },
+  { places: ['/usr/sbin/tpm2-abrmd'], debianPackage: 'tpm2-abrmd', service: 'tpm2-abrmd' },
+  { places: libraries('libtss2-tcti-tabrmd.so.0'), debianPackage: 'libtss2-tcti-tabrmd0' },
+  { places: ['/usr/bin/dbus-daemon'], debianPackage: 'dbus-daemon' },
+  { places: ['/usr/bin/gdbus'], debianPackage: 'libglib2.0-bin' },
+  { places: libraries('pkcs11/libtpm2_pkcs11.so'), debianPackage: 'libtpm2-pkcs11-1' },
+  { places: ['/usr/bin/gnome-keyring-daemon'], debianPackage: 'gnome-keyring' },
+  { places: libraries('pkcs11/gnome-keyring-pkcs11.so'), debianPackage: 'gnome-keyring-pkcs11' },
+].map((program) => ({ ...program, why: 'keys move between all PKCS#11 modules that Debian has' }));
 
 /** Lines for people: what is missing, what it is for, and how to get it. */
 export function describeProgram({ places, debianPackage, why }) {

@@ -64,7 +64,7 @@ jobs:
             work=$(mktemp -d)
             source .ci/require-program.sh
             require_program vault vault
-            npm run test:soak
+            npm run test:soak -- --exclude "test/modules/**"
           '
       # .ci/run gives the current Node only the tests that depend on the version.
       - name: Run npm test and three more long suites on the current Node without root
@@ -88,3 +88,18 @@ jobs:
             npm ci
             KEYFERRY_TEST_SIZE=full npm test
           '
+
+  modules:
+    name: Keys move between all packaged modules
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    container:
+      image: node:20.19.0-bookworm
+      # openCryptoki keeps its token at fixed places, so its test mounts empty folders there. That needs root and these rights.
+      options: --init --tmpfs /dev/shm:rw,exec,size=8g --cap-add SYS_ADMIN --security-opt apparmor=unconfined
+    steps:
+      - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+        with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
+      - run: npm ci && npm run pretest -- --modules && npm run test:soak -- test/modules

@@ -37,6 +37,8 @@ export interface CliOptions {
   readonly signals?: readonly SignalAtEntry[];
   /** True: runs from other state directories cannot see this process, as if it ran on another computer. */
   readonly isElsewhere?: boolean;
+  /** A program with its arguments that starts the process, such as `nsenter`. */
+  readonly launcher?: readonly string[];
   /** Gives the process a terminal of its own. Its whole output is then in `stdout`. */
   readonly hasTerminal?: boolean;
   /** For a process with a terminal: each answer is typed when its question appears, in this order. */
@@ -83,7 +85,8 @@ export function startCli(args: readonly string[], options: CliOptions): RunningC
     ...(options.signals === undefined ? [] : ['--import', preload.href]),
     ...(options.isElsewhere === true ? ['--import', elsewhere.href] : []),
   ];
-  const command = [...(options.hasTerminal ? IN_TERMINAL : []), process.execPath, ...loaded, MAIN, ...args];
+  const launcher = [...(options.launcher ?? []), ...(options.hasTerminal ? IN_TERMINAL : [])];
+  const command = [...launcher, process.execPath, ...loaded, MAIN, ...args];
   const child = spawn(command[0] ?? '', command.slice(1), {
     cwd: options.cwd,
     env: { ...process.env, NO_COLOR: '1', ...options.env },

@@ -5,19 +5,10 @@
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
-import {
-  chmodSync,
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir, userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
-import { PROGRAMS } from '../../scripts/test-programs.mjs';
+import { installed } from './installed.ts';
 
 /** Systems take the ports of outgoing connections from 32768 on. */
 const PORTS = [20_000, 32_000] as const;
@@ -59,7 +50,7 @@ export class SshHosts {
     const started = new SshHosts();
     try {
       for (const name of ['host-key', 'user-key'])
-        execFileSync(program('openssh-client'), ['-q', '-t', 'ed25519', '-N', '', '-f', join(started.#dir, name)]);
+        execFileSync(installed('openssh-client'), ['-q', '-t', 'ed25519', '-N', '', '-f', join(started.#dir, name)]);
       copyFileSync(`${started.userKey}.pub`, started.authorizedKeys);
       if (process.getuid?.() === 0) mkdirSync(EMPTY_FOLDER, { recursive: true, mode: 0o755 });
       for (const [name, environment] of Object.entries(hosts)) {
@@ -211,7 +202,7 @@ SetEnv ${variables.join(' ')}
     writeFileSync(config, [...hosts, all].join(''));
     mkdirSync(join(this.#dir, 'bin'));
     const wrapper = join(this.#dir, 'bin/ssh');
-    const ssh = join(dirname(program('openssh-client')), 'ssh');
+    const ssh = join(dirname(installed('openssh-client')), 'ssh');
     // With -l, a destination such as operator@host leads to the present account too.
     writeFileSync(wrapper, `#!/bin/sh\nexec ${ssh} -F ${config} -l ${userInfo().username} "$@"\n`);
     chmodSync(wrapper, 0o755);
@@ -220,7 +211,7 @@ SetEnv ${variables.join(' ')}
 
 /** Resolves when the server accepts connections. */
 function startServer(config: string): Promise<ChildProcess> {
-  const child = spawn(program('openssh-server'), ['-D', '-e', '-f', config], { stdio: ['ignore', 'ignore', 'pipe'] });
+  const child = spawn(installed('openssh-server'), ['-D', '-e', '-f', config], { stdio: ['ignore', 'ignore', 'pipe'] });
   return new Promise((resolve, reject) => {
     let log = '';
     child.once('error', reject);
@@ -263,11 +254,4 @@ function send(pid: number, signal: NodeJS.Signals): void {
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
   }
-}
-
-function program(debianPackage: string): string {
-  const places = PROGRAMS.find((candidate) => candidate.debianPackage === debianPackage)?.places ?? [];
-  const place = places.find((path) => existsSync(path));
-  if (place === undefined) throw new Error(`none of ${places.join(', ')} is there: install ${debianPackage}`);
-  return place;
 }
