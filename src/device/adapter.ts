@@ -107,7 +107,13 @@ export interface OtherObject {
   readonly owners: readonly string[];
   /** Stands for content that cannot be read, such as hidden domains. A decision covers only the parts of its time. */
   readonly parts?: readonly string[];
+  /** For `hidden`: the device has failed to list the objects of this kind. There may be any number of them. */
+  readonly unlisted?: ObjectClass | 'other';
 }
+
+/** True if the device has listed its other objects, and no search for them has failed. */
+export const isWholeList = (objects: readonly OtherObject[] | null | undefined): boolean =>
+  objects?.every(({ unlisted }) => unlisted === undefined) ?? false;
 
 /** True for certificates and public keys. The content of any other object may be a secret. */
 export const isPublicObject = ({ kind }: Pick<OtherObject, 'kind'>): boolean =>
@@ -142,6 +148,8 @@ export interface Capabilities {
   /** keyferry's names of the wrapping mechanisms that both the device and keyferry support. */
   readonly wrap: readonly string[];
   readonly unwrap: readonly string[];
+  /** The fallbacks of src/keys/wrap-mechanism.ts whose parts the device lists. Only a trial shows which ones work. */
+  readonly fallbacks?: Readonly<Record<'wrap' | 'unwrap', readonly string[]>>;
   readonly generate: readonly KeyType[];
   readonly fingerprints: readonly FingerprintMethod[];
   /** For each algorithm of `crypt`: how many bytes of data the device can encrypt, or null if there is no limit. */
@@ -196,16 +204,22 @@ export interface Finding {
   readonly weakness?: string | undefined;
   /** For `block`: another object is in the way, so the call may work with another name. */
   readonly isNameTaken?: true;
-  /** For `block`. lost-certificates: the target cannot store the certificates, so the key could move without them. */
-  readonly cause?: 'lost-certificates';
-  /** For `block`: the reason without its advice to use another mechanism, which the plan may have tried already. */
+  /**
+   * For `block`. lost-certificates: the target cannot store the certificates, so the key could move without them.
+   * weak-mechanism: the key could move if the operator allowed this mechanism.
+   */
+  readonly cause?: 'lost-certificates' | 'weak-mechanism';
+  /**
+   * Set if the mechanism is the cause of a `block`: the reason without its advice to use another mechanism, which the
+   * plan may have tried already.
+   */
   readonly fact?: string;
 }
 
 /** Blocks a call because of its mechanism. `advice` names another mechanism. */
-export const blockMechanism = (fact: string, advice: string): Finding => ({
+export const blockMechanism = (fact: string, advice?: string): Finding => ({
   level: 'block',
-  reason: `${fact}; ${advice}`,
+  reason: advice === undefined ? fact : `${fact}; ${advice}`,
   fact,
 });
 

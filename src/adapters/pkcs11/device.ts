@@ -3,8 +3,10 @@
  * actions are in the folders actions and jobs.
  */
 
-import type { EncryptsData, FindsRemains, StoredCertificate } from '../../device/abilities.ts';
+import type { EncryptsData, FindsRemains, StoredCertificate, TriesRoutes } from '../../device/abilities.ts';
 import type {
+  ActionCall,
+  ActionResult,
   ChallengeRequest,
   CryptRequest,
   CryptResult,
@@ -34,6 +36,7 @@ import {
   type Locator,
 } from '../../keys/key-record.ts';
 import { objectInWords } from '../../keys/other-object.ts';
+import type { SentKey, TrialRequest, Tried } from '../../keys/trial.ts';
 import { MOVE_ACTIONS } from './actions/actions.ts';
 import { loadJobs } from './load-jobs.ts';
 import { asKeyferryError } from './module/ckr-errors.ts';
@@ -45,13 +48,14 @@ import { recordOf } from './objects/key-record.ts';
 import { inWords, locate } from './objects/locate.ts';
 import { parseName, put } from './objects/object-index.ts';
 import { locateObject, loneObjects, recordOfObject } from './objects/object-store.ts';
-import { otherObjects, unknownObjects } from './objects/other-objects.ts';
+import { allOtherObjects } from './objects/other-objects.ts';
 import { spkiOf } from './objects/public-half.ts';
 import { hasUnnamed, isUnfinished } from './objects/unfinished.ts';
 import { answerChallenge, makeChallenge } from './operations/challenge.ts';
 import { checkAndFingerprint, checkValue, fingerprintKey } from './operations/fingerprints.ts';
 import { isPair } from './operations/pair-proof.ts';
 import { withLabelLimit } from './probes/label-limit.ts';
+import { type RouteTrials, trialsOf } from './probes/route-trial.ts';
 import { withWriteProtection } from './probes/write-protection.ts';
 import type { Token } from './token.ts';
 
@@ -67,7 +71,7 @@ export interface Pkcs11DeviceOptions {
   readonly close: () => Promise<void>;
 }
 
-export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice, EncryptsData, FindsRemains {
+export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice, EncryptsData, FindsRemains, TriesRoutes {
   readonly #token: Token;
   readonly #options: Pkcs11DeviceOptions;
   readonly fill?: (request: FillRequest) => Promise<number>;
@@ -99,6 +103,11 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice, Encr
     const { spec } = await this.action(action);
     const findings = await withWriteProtection(this.#token, spec, calls, await super.preview(action, calls, salt));
     return withLabelLimit(this.#token, spec, calls, findings);
+  }
+
+  override perform(call: ActionCall): Promise<ActionResult> {
+    if (call.mark !== undefined) this.#token.mark = call.mark.text;
+    return super.perform(call);
   }
 
   async ping(): Promise<void> {
@@ -233,10 +242,9 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice, Encr
   }
 
   async otherObjects(salt: Uint8Array | null): Promise<readonly OtherObject[]> {
-    return await this.#token.guard('reading', 'read the objects besides keys', async () => [
-      ...(await otherObjects(this.#token, salt)),
-      ...(await unknownObjects(this.#token, salt)),
-    ]);
+    return await this.#token.guard('reading', 'read the objects besides keys', () =>
+      allOtherObjects(this.#token, salt),
+    );
   }
 
   async surroundings(): Promise<Surroundings> {
@@ -263,6 +271,26 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice, Encr
       const objects = [...token.index.entries()].map(([name]) => parseName(name));
       return objects.filter((object) => carriesMark(object, ...marks)).map((object) => token.ref(object));
     });
+  }
+
+  async trialPair(bits: number): Promise<Tried<Uint8Array>> {
+    return await this.#inTrial((trials) => trials.pair(bits));
+  }
+
+  async sendTrialKey(request: TrialRequest, publicKey: Uint8Array): Promise<Tried<SentKey>> {
+    return await this.#inTrial((trials) => trials.send(request, publicKey));
+  }
+
+  async receiveTrialKey(request: TrialRequest, sent?: SentKey): Promise<Tried<Fingerprint | null>> {
+    return await this.#inTrial((trials) => trials.receive(request, sent));
+  }
+
+  async endTrials(): Promise<void> {
+    await this.#inTrial((trials) => trials.end());
+  }
+
+  #inTrial<Result>(work: (trials: RouteTrials) => Promise<Result>): Promise<Result> {
+    return this.#token.guard('reading', 'try the route with a throw-away key', () => work(trialsOf(this.#token)));
   }
 
   async close(): Promise<void> {

@@ -18,11 +18,14 @@ import type { LoginGuard } from './login/login.ts';
 import { selectToken, type TokenSelector } from './login/select-token.ts';
 import { SessionPool } from './login/session-pool.ts';
 import { KEY_GENERATION } from './module/attribute-codec.ts';
+import { withCertificateRates } from './module/certificate-rates.ts';
 import { asKeyferryError } from './module/ckr-errors.ts';
 import { CKF, CKM, CKR, CKU } from './module/constants.ts';
 import { type Cryptoki, CryptokiError, type TokenInfo } from './module/cryptoki.ts';
 import { withRetriedReads } from './module/retried-reads.ts';
+import { DISPENSABLE } from './objects/key-facts.ts';
 import { dataCiphers } from './operations/data-ciphers.ts';
+import { fallbacksOf, type Verb } from './operations/fallbacks.ts';
 import { fingerprintMethods, probeDigest } from './operations/fingerprints.ts';
 import { findSessionKeyWay } from './operations/session-keys.ts';
 import { onlyDecryptsTripleDes } from './probes/key-limits.ts';
@@ -59,7 +62,8 @@ export interface OpenPkcs11Options {
 /** Rejects with `token-not-found`, `token-ambiguous`, `device-lost` or a login error. */
 export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs11Device> {
   const { name } = options;
-  const module = withRetriedReads(options.module);
+  const paced = withCertificateRates(options.module, ratesOf(options));
+  const module = withRetriedReads(paced, options.capabilities?.probe === false ? [] : DISPENSABLE);
   if (options.capabilities?.probe !== false) prepareProbePair();
   if (options.needsJobs === true) await loadJobs();
   const info = await selectToken(name, module, options.selector, options.profile);
@@ -96,6 +100,7 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     const abilities: Abilities = {
       wrap: new Map(),
       unwrap: new Map(),
+      fallbacks: { wrap: new Map(), unwrap: new Map() },
       sessionKeyWay: null,
       canDigestKeys: false,
       onlyDecryptsTripleDes: false,
@@ -167,6 +172,10 @@ async function probeMechanisms(token: Token, abilities: Abilities, options: Open
   const tested = await resolveWrapMechanisms(token, mechanismsToTest(options));
   abilities.wrap = allowedOf(tested.wrap, 'wrap', options.capabilities);
   abilities.unwrap = allowedOf(tested.unwrap, 'unwrap', options.capabilities);
+  // A list of mechanisms in the settings also rules out the fallbacks, and so does `probe: false`.
+  const fallbacks = (verb: Verb): Abilities['wrap'] =>
+    allowedOf(token.isProbing ? fallbacksOf(token, verb) : new Map(), verb, options.capabilities);
+  abilities.fallbacks = { wrap: fallbacks('wrap'), unwrap: fallbacks('unwrap') };
   if (token.isProbing) abilities.sessionKeyWay = await findSessionKeyWay(token);
   abilities.onlyDecryptsTripleDes = await onlyDecryptsTripleDes(token);
 }
@@ -218,6 +227,7 @@ function describe(options: OpenPkcs11Options, token: Token, trust: Trust): Devic
 
 function capabilitiesOf(options: OpenPkcs11Options, token: Token): Capabilities {
   const overrides = options.capabilities ?? {};
+  const { fallbacks } = token.abilities;
   const methods = fingerprintMethods(token);
   const generate = Object.entries(KEY_GENERATION)
     .filter(([, number]) => token.mechanisms.has(number))
@@ -227,6 +237,7 @@ function capabilitiesOf(options: OpenPkcs11Options, token: Token): Capabilities 
   return {
     wrap: [...token.abilities.wrap.keys()],
     unwrap: [...token.abilities.unwrap.keys()],
+    fallbacks: { wrap: [...fallbacks.wrap.keys()], unwrap: [...fallbacks.unwrap.keys()] },
     generate: [...generate, ...(hasRsa ? ['rsa' as const] : []), ...(hasEc ? ['ec' as const] : [])],
     fingerprints: FINGERPRINT_METHODS.filter(
       (method) => methods.includes(method) && (overrides.fingerprints?.includes(method) ?? true),
@@ -238,6 +249,10 @@ function capabilitiesOf(options: OpenPkcs11Options, token: Token): Capabilities 
     sessions: token.pool.limit,
     capacity: null,
     settle: token.settle,
-    rates: { ...token.profile.rates, ...overrides.rates },
+    rates: ratesOf(options),
   };
+}
+
+function ratesOf({ profile, capabilities }: OpenPkcs11Options): Capabilities['rates'] {
+  return { ...profile.rates, ...capabilities?.rates };
 }

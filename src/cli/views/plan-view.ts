@@ -3,6 +3,7 @@
  * comes last.
  */
 
+import { serialText } from '../../device/serial-numbers.ts';
 import { count, duration, quantity } from '../../encoding/quantities.ts';
 import { capitalised } from '../../encoding/wording.ts';
 import { keyKind } from '../../keys/key-record.ts';
@@ -76,7 +77,10 @@ async function showWholePlan(screen: Screen, { head, items }: Plan, allItems: bo
     ...stepLines(`For each ${noun}:`, head.each, styles),
     ...stepLines(`After each ${noun}, even if it failed:`, head.afterEach ?? [], styles),
     ...stepLines('At the end:', head.finally, styles),
-    ...mechanismSentences(head).flatMap((sentence) => [escapeControls(sentence), '']),
+    ...mechanismSentences(head).flatMap((sentence, at, { length }) => [
+      escapeControls(sentence),
+      ...(at === length - 1 ? [''] : []),
+    ]),
     ...noteLines(head, styles),
     ...differenceLines(head, styles),
   ]);
@@ -212,7 +216,7 @@ function deviceLines(devices: readonly PlanDevice[], styles: Styles): string[] {
   return devices.map((device) => {
     const name = device.name === device.role ? device.role : `${device.role} → ${device.name}`;
     const trust = device.trust === 'hardware' ? styles.green('hardware') : styles.yellow(device.trust.toUpperCase());
-    return `  ${styles.bold(escapeControls(name))}  ${deviceKind(device)}, token "${escapeControls(device.label)}", serial ${escapeControls(device.serial)}  ${trust}`;
+    return `  ${styles.bold(escapeControls(name))}  ${deviceKind(device)}, token "${escapeControls(device.label)}", serial ${escapeControls(serialText(device.serial))}  ${trust}`;
   });
 }
 

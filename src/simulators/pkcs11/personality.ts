@@ -5,6 +5,7 @@
  */
 import { CKA, CKK, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
 import { NAMED_CURVES, type NamedCurve } from '../../keys/key-record.ts';
+import type { CertificateRates } from './certificate-throttle.ts';
 import {
   ECDSA_MECHANISMS,
   GENERIC_MECHANISMS,
@@ -70,6 +71,8 @@ export interface LackingRow {
 export interface KeyLimit {
   readonly classes: readonly number[];
   readonly count: number;
+  /** Another return value for a device that has reached the limit. */
+  readonly refusal?: number;
 }
 
 /** The CKR_… return values that differ between devices. */
@@ -99,6 +102,10 @@ export interface Defects {
    * has, even if the template says false.
    */
   readonly widensWrappingKeys?: boolean;
+  /** A request for a wrap, unwrap or derive template fails with CKR_DEVICE_ERROR. Seen on p11-kit 0.24.1. */
+  readonly unreadableTemplates?: boolean;
+  /** A request for CKA_CHECK_VALUE fails with -1. Seen on wolfPKCS11 2.1. */
+  readonly unreadableCheckValue?: boolean;
   /**
    * C_SetAttributeValue refuses to change how a key can be used, although CKA_MODIFIABLE is true. PKCS#11 allows this.
    */
@@ -107,6 +114,15 @@ export interface Defects {
   readonly oneWayUsage?: boolean;
   /** The token has CKF_WRITE_PROTECTED: its objects can be used, but nothing can be created, changed or deleted. */
   readonly writeProtected?: boolean;
+  /**
+   * A search for CKO_DATA fails with CKR_ATTRIBUTE_VALUE_INVALID, which pkcs11-base v2.40 §5.7 allows for
+   * C_FindObjectsInit.
+   */
+  readonly noDataClass?: boolean;
+  /** A search for CKO_DATA fails with CKR_FUNCTION_FAILED, which says nothing about the class. */
+  readonly failsDataSearch?: boolean;
+  /** The same for CKO_CERTIFICATE. */
+  readonly failsCertificateSearch?: boolean;
 }
 
 export interface Personality {
@@ -132,6 +148,8 @@ export interface Personality {
   /** True if only one object of each class may have a certain CKA_ID. An empty CKA_ID may repeat. */
   readonly uniqueIds: boolean;
   readonly keyLimits: readonly KeyLimit[];
+  /** Absent: calls for certificates are not throttled. */
+  readonly certificateRates?: CertificateRates | undefined;
   /**
    * CKA_… numbers that the device does not support. Templates with them fail with CKR_ATTRIBUTE_TYPE_INVALID, and
    * reading them returns nothing.
@@ -146,6 +164,11 @@ export interface Personality {
   readonly checkValueOnUnwrap: 'computed' | 'empty';
   /** True if CKA_PRIVATE is always true, even if the template says otherwise. */
   readonly alwaysPrivate?: boolean;
+  /**
+   * True if the template of a secret key must switch on CKA_SENSITIVE and CKA_PRIVATE, as on Luna Cloud HSM (Luna SDK
+   * guide, `design/attribute_defaults.htm`). The simulator refuses others with CKR_TEMPLATE_INCONSISTENT.
+   */
+  readonly needsProtectedSecrets?: boolean;
   /** True if handles stay valid when a login ends. PKCS#11 ends those of private objects. */
   readonly keepsHandles?: boolean;
   /** Limits for generated RSA key pairs. Absent: any odd exponent from 3, and any length that the mechanism allows. */

@@ -5,9 +5,11 @@
  * ephemeral key. To unwrap, the device opens both parts in the same order. Neither key leaves the device in plaintext,
  * and the ephemeral key is destroyed afterwards.
  */
+import { randomBytes } from 'node:crypto';
 import type { ErrorCode, ErrorScope } from '../../../errors/codes.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyAttributes } from '../../../keys/key-record.ts';
+import { HIDDEN } from '../../../keys/restrictions.ts';
 import { boolAttribute, CKA_OF, CKO_OF, sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
 import { asKeyferryError, hadNoEffect, isGone, isUndecryptable, isUnexplained } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKM, ckrName } from '../module/constants.ts';
@@ -68,12 +70,19 @@ async function wrapInTwoCalls(token: Token, session: Handle, composition: Compos
   try {
     await requireAttributes(token, session, oneUse, WRAPS_ONCE, 'nothing was wrapped');
     const head = await module.C_WrapKey(session, oaep, wrapping, oneUse);
-    const tail = await module.C_WrapKey(session, keyWrap, oneUse, payload);
-    return new Uint8Array(Buffer.concat([head, tail]));
+    const iv = randomBytes(ivLength(keyWrap));
+    const tail = await module.C_WrapKey(session, withIv(keyWrap, iv), oneUse, payload);
+    return new Uint8Array(Buffer.concat([head, iv, tail]));
   } finally {
     await destroy(token, session, oneUse);
   }
 }
+
+/** AES-CBC-PAD gets a random IV, which travels between the two parts. */
+const ivLength = ({ type }: Mechanism): number => (type === CKM.AES_CBC_PAD ? 16 : 0);
+
+const withIv = (mechanism: Mechanism, value: Uint8Array): Mechanism =>
+  value.length === 0 ? mechanism : { ...mechanism, parameter: { kind: 'bytes', value: new Uint8Array(value) } };
 
 /** The device must not give the ephemeral key more rights than requested. */
 async function requireAttributes(
@@ -143,7 +152,9 @@ export async function unwrapBy(
     const oneUse = await openOneUseKey(token, session, wrap, unwrapping, bytes.subarray(0, headLength));
     try {
       await requireAttributes(token, session, oneUse, UNWRAPS_ONCE, 'nothing was created');
-      return await token.module.C_UnwrapKey(session, keyWrap, oneUse, bytes.subarray(headLength), attributes);
+      const tailStart = headLength + ivLength(keyWrap);
+      const mechanism = withIv(keyWrap, bytes.subarray(headLength, tailStart));
+      return await token.module.C_UnwrapKey(session, mechanism, oneUse, bytes.subarray(tailStart), attributes);
     } catch (error) {
       // After an unexplained failure, the device may have created the key all the same.
       throw isUndecryptable(error) ? undecryptable(token, error) : error;
@@ -165,9 +176,15 @@ async function modulusBytes(token: Token, unwrapping: Handle): Promise<number> {
     token.fail(code, `the unwrapping key cannot open the RSA-AES key wrap: ${reason}. ${NOTHING_CREATED}`);
   if (facts.type !== 'rsa') throw refuse('argument-invalid', 'it is not an RSA private key');
   if (facts.bits === 0) throw refuse('capability-missing', 'the device does not show its length');
-  if (facts.restrictions?.['unwrap-template'] !== undefined) {
+  const template = facts.restrictions?.['unwrap-template'];
+  // keyferry gives no template to its own pairs, so it need not read one.
+  const isOwn = facts.attributes.token === false || (token.mark !== null && facts.id.startsWith(token.mark));
+  if (template !== undefined && !(template === HIDDEN && isOwn)) {
     const reason = 'the device would apply its unwrap template to the ephemeral key, and not to the new key';
-    throw refuse('key-not-permitted', reason);
+    throw refuse(
+      'key-not-permitted',
+      template === HIDDEN ? `it may have a template that cannot be read, and ${reason}` : reason,
+    );
   }
   return Math.ceil(facts.bits / 8);
 }

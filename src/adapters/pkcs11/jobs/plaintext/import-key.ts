@@ -6,7 +6,7 @@
 
 import type { ActionCall, Finding, Violation } from '../../../../device/adapter.ts';
 import { block, blocksOnError, done, note, type Source } from '../../../../device/kit/action.ts';
-import { attributes, id, keyAttributes, optionalArtifact, optionalKey } from '../../../../device/kit/arguments.ts';
+import { attributes, id, optionalArtifact, optionalKey } from '../../../../device/kit/arguments.ts';
 import { isLater } from '../../../../device/kit/check-arguments.ts';
 import { IMPORT_KEY } from '../../../../device/kit/create-object.ts';
 import { KeyferryError } from '../../../../errors/keyferry-error.ts';
@@ -19,7 +19,7 @@ import {
   fingerprintClearKey,
   isClearKey,
 } from '../../../../keys/clear-key.ts';
-import { type KeyAttributes, labelHex } from '../../../../keys/key-record.ts';
+import { type KeyAttributes, keyAttributes, labelHex } from '../../../../keys/key-record.ts';
 import { type LastingArgsOf, object, optional, path } from '../../../../schema/shape.ts';
 import {
   lostRestrictions,
@@ -34,7 +34,7 @@ import { CKA } from '../../module/constants.ts';
 import { nameFor, pkcs11Creation, type Target } from '../../objects/creation.ts';
 import { duplicatesOn } from '../../objects/duplicates.ts';
 import { inWords } from '../../objects/locate.ts';
-import { differences, templateOf } from '../../objects/template.ts';
+import { differencesAfterSetting, templateOf } from '../../objects/template.ts';
 import { TRANSIT_KEK } from '../../objects/wrapping-attributes.ts';
 import { fingerprintKey, fingerprintMethods } from '../../operations/fingerprints.ts';
 import { transportPair } from '../../operations/transport-pair.ts';
@@ -208,7 +208,11 @@ const creation = pkcs11Creation({
       },
       [
         ...(isSame ? [] : [other]),
-        ...(await differences(token, handle, templateOf(token, { ...name, label, attributes: attributesOf(args) }))),
+        ...(await differencesAfterSetting(
+          token,
+          handle,
+          templateOf(token, { ...name, label, attributes: attributesOf(args) }),
+        )),
         ...(await lostRestrictions(token, handle, name, args, mark)),
       ],
     );
