@@ -250,17 +250,23 @@ export async function differences(
  * Like `differences`, but sets the permissions that the device has ignored, and reads them again. Some modules ignore a
  * part of the template of C_UnwrapKey, for example that the key must not be extractable.
  */
-export async function differencesAfterSetting(token: Token, handle: Handle, template: Template): Promise<Violation[]> {
-  const deviations = await findDeviations(token, handle, template);
+export async function differencesAfterSetting(
+  token: Token,
+  handle: Handle,
+  template: Template,
+  ownSession?: Handle,
+): Promise<Violation[]> {
+  const deviations = await findDeviations(token, handle, template, undefined, ownSession);
   const ignored = deviations.flatMap(({ expected }) => (PERMISSIONS.has(expected.type) ? [expected] : []));
   if (ignored.length === 0 || !token.profile.canSetAttributes) return deviations.map(({ violation }) => violation);
+  const set = (session: Handle): Promise<void> => token.module.C_SetAttributeValue(session, handle, ignored);
   try {
-    await token.pool.use((session) => token.module.C_SetAttributeValue(session, handle, ignored));
+    await (ownSession === undefined ? token.pool.use(set) : set(ownSession));
   } catch (error) {
     if (!(error instanceof CryptokiError)) throw error;
   }
   token.cache.forget(handle);
-  return await differences(token, handle, template);
+  return await differences(token, handle, template, undefined, ownSession);
 }
 
 interface Deviation {

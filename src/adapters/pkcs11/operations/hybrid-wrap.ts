@@ -6,6 +6,7 @@
  * and the ephemeral key is destroyed afterwards.
  */
 import { randomBytes } from 'node:crypto';
+import type { Violation } from '../../../device/adapter.ts';
 import type { ErrorCode, ErrorScope } from '../../../errors/codes.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyAttributes } from '../../../keys/key-record.ts';
@@ -14,7 +15,7 @@ import { boolAttribute, CKA_OF, CKO_OF, sessionKeyTemplate, ulongAttribute } fro
 import { asKeyferryError, hadNoEffect, isGone, isUndecryptable, isUnexplained } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKM, ckrName } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle, type Mechanism } from '../module/cryptoki.ts';
-import { differences, makeWith, type Template } from '../objects/template.ts';
+import { differences, differencesAfterSetting, makeWith, type Template } from '../objects/template.ts';
 import type { ResolvedWrap } from '../probes/wrap-probe.ts';
 import type { Token } from '../token.ts';
 
@@ -68,7 +69,7 @@ async function wrapInTwoCalls(token: Token, session: Handle, composition: Compos
   const { module } = token;
   const oneUse = await makeOneUseKey(token, session);
   try {
-    await requireAttributes(token, session, oneUse, WRAPS_ONCE, 'nothing was wrapped');
+    requireAttributes(token, await differences(token, oneUse, WRAPS_ONCE, undefined, session), 'nothing was wrapped');
     const head = await module.C_WrapKey(session, oaep, wrapping, oneUse);
     const iv = randomBytes(ivLength(keyWrap));
     const tail = await module.C_WrapKey(session, withIv(keyWrap, iv), oneUse, payload);
@@ -85,14 +86,7 @@ const withIv = (mechanism: Mechanism, value: Uint8Array): Mechanism =>
   value.length === 0 ? mechanism : { ...mechanism, parameter: { kind: 'bytes', value: new Uint8Array(value) } };
 
 /** The device must not give the ephemeral key more rights than requested. */
-async function requireAttributes(
-  token: Token,
-  session: Handle,
-  oneUse: Handle,
-  template: Template,
-  consequence: string,
-): Promise<void> {
-  const [widened] = await differences(token, oneUse, template, undefined, session);
+function requireAttributes(token: Token, [widened]: readonly Violation[], consequence: string): void {
   if (widened === undefined) return;
   const what = 'the ephemeral key of the RSA-AES key wrap does not have the requested attributes';
   throw token.fail('wrapping-key-widened', `${what}; ${consequence}. ${widened.message}`);
@@ -151,7 +145,11 @@ export async function unwrapBy(
   return await token.pool.use(async (session) => {
     const oneUse = await openOneUseKey(token, session, wrap, unwrapping, bytes.subarray(0, headLength));
     try {
-      await requireAttributes(token, session, oneUse, UNWRAPS_ONCE, 'nothing was created');
+      requireAttributes(
+        token,
+        await differencesAfterSetting(token, oneUse, UNWRAPS_ONCE, session),
+        'nothing was created',
+      );
       const tailStart = headLength + ivLength(keyWrap);
       const mechanism = withIv(keyWrap, bytes.subarray(headLength, tailStart));
       return await token.module.C_UnwrapKey(session, mechanism, oneUse, bytes.subarray(tailStart), attributes);

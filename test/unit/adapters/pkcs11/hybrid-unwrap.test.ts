@@ -138,9 +138,32 @@ describe('the ephemeral key of an unwrapping', () => {
     expect(seen).toEqual([[0, 1, 1, 0, 1, 0, 0, 0, 0, 0, 0]]);
   });
 
+  it('gets its protection before it is used if the device ignores the template, as openCryptoki does', async () => {
+    const seen: (number | undefined)[] = [];
+    const { device, route, wrap } = await twoCalls({
+      personality: { defects: { unwrappedExtractable: true } },
+      sessions: 1,
+      stub: (real) => ({
+        C_UnwrapKey: (session, mechanism, key, bytes, template) => {
+          if (mechanism.type === CKM.AES_KEY_WRAP_KWP)
+            seen.push(real.C_GetAttributeValue(session, key, [CKA.EXTRACTABLE])[0]?.value?.[0]);
+          return real.C_UnwrapKey(session, mechanism, key, bytes, template);
+        },
+      }),
+    });
+    const key = await makeKey(device);
+    const { violations } = await device.perform(unwrapCall(await wrap(key), key, route, { label: 'arrived' }));
+    expect({ seen, violations }).toEqual({ seen: [0], violations: [] });
+  });
+
   it('stops the run if the device gives it more rights than requested', async () => {
     const { device, objects, route, wrap } = await twoCalls({
       personality: { defects: { unwrappedExtractable: true } },
+      stub: () => ({
+        C_SetAttributeValue: () => {
+          throw new CryptokiError('C_SetAttributeValue', CKR.ATTRIBUTE_READ_ONLY);
+        },
+      }),
     });
     const key = await makeKey(device);
     const wrapped = await wrap(key);
