@@ -30,7 +30,7 @@ import { mayRun, previewArguments } from './preview-arguments.ts';
 import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './routes.ts';
 import { adoptOutputs, compareLocators, itemScope, keyScope } from './sources.ts';
 import { type PreviewContext, previewCalls } from './step-preview.ts';
-import { arrivalNames, clashText, type Places, placesOf, takePlaces } from './target-room.ts';
+import { arrivalNames, clashText, type Places, placesOf, takePairPlaces, takePlaces } from './target-room.ts';
 import { hasTrials } from './trials.ts';
 import { lengthProblem } from './wrapping-length.ts';
 
@@ -190,7 +190,7 @@ async function previewGroup<Item extends Candidate>(
   context: PreviewContext,
 ): Promise<readonly Decision<Item>[]> {
   const drafts = new Map<Item, Draft>();
-  const ladder = choosesMechanisms(context.playbook) ? new Ladder(context) : null;
+  const ladder = choosesMechanisms(context.playbook) ? Ladder.of(context) : null;
   const climbs = new Map<Item, Climb>();
   for (const candidate of call.flat()) {
     const { source, problem } = candidate;
@@ -318,7 +318,7 @@ async function previewItems(drafts: readonly Draft[], context: PreviewContext): 
   }
 }
 
-/** Only a key that would still move, and that the target lacks, is worth a trial. Trials of all kinds run side by side. */
+/** Only a key that would still move, and that the target lacks, is worth a trial. The trials run side by side. */
 async function tryRoutes(drafts: readonly Draft[], context: PreviewContext): Promise<void> {
   const { trials, devices } = context;
   if (trials === undefined) return;
@@ -533,6 +533,7 @@ class EarlierItems {
       block(draft, full);
       return;
     }
+    if (draft.record?.class === 'private') draft.notes.push(...takePairPlaces(this.#places));
     this.#moves += 1;
     for (const { text } of names) if (!this.#owners.has(text)) this.#owners.set(text, candidate);
   }

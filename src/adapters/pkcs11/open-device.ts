@@ -177,7 +177,7 @@ async function probeMechanisms(token: Token, abilities: Abilities, options: Open
     allowedOf(token.isProbing ? fallbacksOf(token, verb) : new Map(), verb, options.capabilities);
   abilities.fallbacks = { wrap: fallbacks('wrap'), unwrap: fallbacks('unwrap') };
   if (token.isProbing) abilities.sessionKeyWay = await findSessionKeyWay(token);
-  abilities.onlyDecryptsTripleDes = await onlyDecryptsTripleDes(token);
+  if (token.profile.hasFipsMode === true) await onlyDecryptsTripleDes(token);
 }
 
 /**

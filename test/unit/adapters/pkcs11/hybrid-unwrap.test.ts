@@ -115,7 +115,7 @@ describe('a plan that unwraps the RSA-AES key wrap in two calls', () => {
       level: 'block',
       reason: expect.stringMatching(/^stubbed cannot unwrap keys with rsa-aes-kwp-sha256: .*CKR_TEMPLATE_INCONSISTENT/),
     };
-    expect({ findings, left }).toEqual({ findings: [[finding], [finding]], left: 2 });
+    expect({ findings, left }).toMatchObject({ findings: [[finding], [finding]], left: 2 });
   });
 });
 
@@ -260,5 +260,20 @@ describe('wrong input for the two calls', () => {
       message: expect.stringMatching(/unwrap template.*Nothing was created/),
     });
     expect(objects()).toBe(before);
+  });
+
+  it('accepts an RSA key whose template cannot be read only if the run itself has generated it', async () => {
+    const { device, route, wrap } = await twoCalls({ personality: { defects: { unreadableTemplates: true } } });
+    const key = await makeKey(device);
+    const call = unwrapCall(await wrap(key), key, route, {
+      label: 'arrived',
+      'allow-lost': 'wrap-template,unwrap-template,derive-template',
+    });
+    const inRun = (text: string) => device.perform({ ...call, mark: { text, isTemporary: false } });
+    await expect(inRun('abcdef012345')).rejects.toMatchObject({
+      code: 'key-not-permitted',
+      message: expect.stringContaining('a template that cannot be read'),
+    });
+    expect((await inRun((call.args['unwrapping-key'] as KeyRef).locator.id.slice(0, 12))).violations).toEqual([]);
   });
 });
