@@ -39,7 +39,12 @@ export interface Token {
 /** The folder, the environment and the servers that the two tokens of a pair share. */
 export class Computer {
   readonly dir = mkdtempSync(join(tmpdir(), 'modules-'));
-  readonly env: Record<string, string> = { HOME: this.dir, XDG_RUNTIME_DIR: this.dir };
+  readonly env: Record<string, string> = {
+    HOME: this.dir,
+    XDG_RUNTIME_DIR: this.dir,
+    // NSS derives a key from the PIN for each secret attribute, which would take most of the time.
+    NSS_MAX_MP_PBE_ITERATION_COUNT: '1',
+  };
   /** Every program that loads a module starts behind these words. */
   launcher: readonly string[] = [];
   readonly #servers: ChildProcess[] = [];
