@@ -4,8 +4,7 @@ import type { Pair } from './migrate-pair.ts';
 /** These need only the programs that `npm test` needs. */
 export const QUICK_PAIRS: readonly Pair[] = [
   ['SoftHSM without OAEP', 'NSS 3.87', 'MMMMA', 'allow_weak=rsa-pkcs1'],
-  ['NSS 3.87', 'SoftHSM without AES key wrap', 'AARAA'],
-  ['p11-kit 0.24', 'SoftHSM', 'MMRRM', 'allow_lost=derive-template,unwrap-template,wrap-template'],
+  ['NSS 3.87', 'p11-kit 0.24', 'AARAA'],
 ];
 
 export const PAIRS: readonly Pair[] = [
@@ -19,6 +18,7 @@ export const PAIRS: readonly Pair[] = [
   ['NSS 3.87', 'openCryptoki', 'AAMRA', 'allow_weak=aes-cbc-pad'],
   ['openCryptoki', 'NSS 3.87', 'AAM-A', 'allow_weak=aes-cbc-pad'],
   ['SoftHSM', 'p11-kit 0.24', 'AARRA'],
+  ['p11-kit 0.24', 'SoftHSM', 'MMRRM', 'allow_lost=derive-template,unwrap-template,wrap-template'],
   ['p11-kit 0.26', 'SoftHSM', 'AARRA'],
   ['SoftHSM', 'Caml Crush without rules', 'AARRA'],
   ['SoftHSM', 'Caml Crush', 'RRRRA'],
@@ -26,5 +26,6 @@ export const PAIRS: readonly Pair[] = [
   ['SoftHSM', 'tpm2-pkcs11', 'RRRRR'],
   ['tpm2-pkcs11', 'SoftHSM', '--MM-', 'subject'],
   ['SoftHSM', 'GNOME Keyring', 'RRRRR'],
+  ['NSS 3.87', 'SoftHSM without AES key wrap', 'AARAA'],
   ...QUICK_PAIRS,
 ];
