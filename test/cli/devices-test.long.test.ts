@@ -39,7 +39,7 @@ describe('devices --test', () => {
     expect([code, stderr]).toEqual([2, expect.stringContaining('confirmation-required')]);
     expect(existsSync(join(cwd, '.keyferry', 'device-tests'))).toBe(false);
     expect((await runCli(['devices', '--yes'], { cwd })).stderr).toContain('need --test');
-    expect((await runCli([...TEST, 'other'], { cwd })).stderr).toContain('takes one device');
+    expect((await runCli([...TEST, 'other', 'third'], { cwd })).stderr).toContain('takes one device');
   });
 
   it('deletes its keys after Ctrl-C', async () => {

@@ -111,7 +111,10 @@ export const FIXTURES: Readonly<Record<string, PageFixture>> = {
       await reader.do('keyferry check');
     },
   },
-  'docs/1-start/devices-file.md': { check: (reader) => expect(filesIn(reader, 'test-target.html')).toHaveLength(1) },
+  'docs/1-start/devices-file.md': {
+    check: (reader) =>
+      expect(['test-target.html', 'to-target.html'].flatMap((end) => filesIn(reader, end))).toHaveLength(2),
+  },
   'docs/1-start/rehearse.md': {
     check: async (reader) => {
       shows('16 migrated', /\d trial/)(reader, '');

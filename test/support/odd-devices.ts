@@ -19,7 +19,7 @@ const WRAPS = [
   'AES_CBC_PAD',
 ] as const;
 const OTHERS = ['AES_KEY_GEN', 'GENERIC_SECRET_KEY_GEN', 'EC_KEY_PAIR_GEN', 'AES_ECB', 'SHA256_HMAC'] as const;
-type MechanismName = (typeof WRAPS)[number] | (typeof OTHERS)[number];
+type MechanismName = keyof typeof CKM;
 
 interface Call {
   readonly name: 'generate' | 'create' | 'wrap' | 'unwrap';

@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { CKA, CKR } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../src/adapters/pkcs11/module/cryptoki.ts';
+import { makePlan } from '../../../src/plan/make-plan.ts';
 import { mechanismSentences, type Plan } from '../../../src/plan-model/model.ts';
 import type { DirectCryptoki } from '../../../src/simulators/pkcs11/direct-cryptoki.ts';
-import { changed, journalOf } from '../../support/engine-harness.ts';
+import { changed, inputsOf, journalOf } from '../../support/engine-harness.ts';
 import { type OddDevice, openOdd } from '../../support/odd-devices.ts';
 import {
   type Ends,
@@ -14,7 +15,7 @@ import {
   shippedPlaybook,
   tokenObjects,
 } from '../../support/odd-moves.ts';
-import { listKeys, makeRoute, refOf, wrapCall } from '../../support/pkcs11-devices.ts';
+import { listKeys, makeKey, makeRoute, refOf, wrapCall } from '../../support/pkcs11-devices.ts';
 
 const TO_HSM = shippedPlaybook('to-hsm');
 const NO_KEY_WRAP: OddDevice = { lacks: ['RSA_AES_KEY_WRAP', 'AES_KEY_WRAP', 'AES_KEY_WRAP_PAD', 'AES_KEY_WRAP_KWP'] };
@@ -107,6 +108,33 @@ describe('the trials of a plan', () => {
   it('block a kind that the target cannot compare, and name the way on', async () => {
     const plan = await planBetween(await endsWith(['hmac'], {}, { lacks: ['SHA256_HMAC'] }), TO_HSM);
     expect(decisions(plan).hmac).toMatch(/^target cannot use generic-secret-256 keys.*verify: weak/);
+  });
+
+  it('are not needed to say that the target has no EC keys', async () => {
+    const plan = await planBetween(await endsWith(['ec'], {}, { lacks: ['EC_KEY_PAIR_GEN', 'ECDSA_SHA256'] }), TO_HSM);
+    expect([decisions(plan).ec, plan.head.trials]).toEqual(['target has no mechanism for EC keys', undefined]);
+  });
+
+  it('are made once for each kind, however many keys and plans there are', async () => {
+    let unwraps = 0;
+    const ends = await endsWith(['aes'], {}, {}, (real) => ({
+      C_UnwrapKey(...args) {
+        unwraps += 1;
+        return real.C_UnwrapKey(...args);
+      },
+    }));
+    const { device } = ends[0].bound;
+    for (const label of ['a', 'b', 'c']) await makeKey(device, { label });
+    const devices = new Map(ends.map(({ bound }) => [bound.role, bound]));
+    const options = { playbook: TO_HSM, inputs: await inputsOf(TO_HSM), devices, approvers: {}, fingerprint: true };
+    const trials = new Map();
+    unwraps = 0;
+    for (const version of ['first', 'second'])
+      expect((await makePlan({ ...options, trials, version })).head).toMatchObject({
+        summary: { move: 4 },
+        trials: [{ result: 'works' }],
+      });
+    expect(unwraps).toBe(1);
   });
 
   it('create no token object at any call, and destroy their session objects', async () => {

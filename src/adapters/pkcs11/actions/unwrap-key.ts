@@ -23,7 +23,7 @@ import { differencesAfterSetting, templateOf } from '../objects/template.ts';
 import { mechanismOn } from '../operations/fallbacks.ts';
 import { isPair } from '../operations/pair-proof.ts';
 import { unwrap } from '../operations/unwrap.ts';
-import { lacksCurve, missingCurve } from '../probes/curve-probe.ts';
+import { lacksCurve, missingCurve, missingEc } from '../probes/curve-probe.ts';
 import { lengthFindings, tripleDesFindings } from '../probes/key-limits.ts';
 import { curveRefusal, hybridRefusal } from '../probes/unwrap-probe.ts';
 import type { ResolvedWrap } from '../probes/wrap-probe.ts';
@@ -130,6 +130,8 @@ export async function unwrapBlocks(
   args: Pick<Partial<Args>, 'wrapped-key' | 'like' | 'mechanism'>,
 ): Promise<readonly Finding[]> {
   const { like, mechanism = args['wrapped-key']?.mechanism } = args;
+  const noEc = like?.locator.type === 'ec' ? missingEc(token) : null;
+  if (noEc !== null) return [block(noEc)];
   const wrap = mechanism === undefined ? undefined : mechanismOn(token, 'unwrap', mechanism, like);
   if (mechanism !== undefined && wrap === undefined) return [blockMechanism(missing(token, mechanism))];
   const isToTest = wrap !== undefined && wrap.kind !== 'fallback' && like?.isTried !== true;

@@ -39,3 +39,9 @@ async function refuses(token: Token, curve: NamedCurve): Promise<boolean> {
 /** For plans: says that the device lacks the curve, and what to do. */
 export const missingCurve = (token: Token, curve: NamedCurve): string =>
   `${token.name} does not have the curve ${curve}; leave out the keys on this curve, or create new keys on another one`;
+
+const EC_MECHANISMS = [CKM.EC_KEY_PAIR_GEN, CKM.ECDSA, CKM.ECDSA_SHA256, CKM.ECDH1_DERIVE];
+
+/** Returns a reason for the plan if the device lists nothing that it could do with an EC key. */
+export const missingEc = ({ name, mechanisms }: Token): string | null =>
+  EC_MECHANISMS.some((type) => mechanisms.has(type)) ? null : `${name} has no mechanism for EC keys`;

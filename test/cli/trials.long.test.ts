@@ -1,0 +1,94 @@
+/** Runs the commands that try a route as an operator does, on two SoftHSM tokens with few mechanisms. */
+import { execFileSync } from 'node:child_process';
+import { generateKeyPairSync } from 'node:crypto';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { startCli } from '../support/built-cli.ts';
+import { SOFTHSM_MODULE } from '../support/softhsm.ts';
+
+const PIN = 'pin-of-trials';
+const NAMES = ['frankfurt', 'dublin'];
+/** There is no RSA-OAEP, no triple DES and no EC. */
+const MECHANISMS = ['RSA_PKCS_KEY_PAIR_GEN', 'RSA_PKCS', 'AES_KEY_GEN', 'AES_ECB', 'AES_KEY_WRAP', 'SHA256'];
+
+function twoTokens() {
+  const cwd = mkdtempSync(join(tmpdir(), 'keyferry-trials-'));
+  const env = { SOFTHSM2_CONF: join(cwd, 'softhsm2.conf'), PIN };
+  const tool = (program: string, ...args: string[]): string =>
+    execFileSync(program, args, { env: { ...process.env, ...env }, encoding: 'utf8', stdio: 'pipe' });
+  mkdirSync(join(cwd, 'tokens'));
+  const mechanisms = MECHANISMS.map((name) => `CKM_${name}`).join(',');
+  writeFileSync(env.SOFTHSM2_CONF, `directories.tokendir = ${cwd}/tokens\nslots.mechanisms = ${mechanisms}\n`);
+  for (const name of NAMES)
+    tool('softhsm2-util', '--init-token', '--free', '--label', `${name}-token`, '--pin', PIN, '--so-pin', PIN);
+  const entries = NAMES.map(
+    (name) =>
+      `  ${name}: { adapter: pkcs11, driver: pkcs11, module: ${SOFTHSM_MODULE}, token: ${name}-token, pin: { env: PIN } }\n`,
+  );
+  const kms = '  cloud: { adapter: kms, driver: simulated, state: cloud }\n';
+  writeFileSync(join(cwd, 'devices.yaml'), `devices:\n${entries.join('')}${kms}`, { mode: 0o600 });
+  return {
+    cwd,
+    keyferry: (...args: string[]) => startCli(args, { cwd, env }).result,
+    onSource: (...args: string[]) =>
+      tool('pkcs11-tool', '--module', SOFTHSM_MODULE, '--token-label', 'frankfurt-token', '--pin', PIN, ...args),
+    tokenFiles: () =>
+      readdirSync(join(cwd, 'tokens'), { recursive: true }).filter((name) => String(name).endsWith('.object')),
+  };
+}
+
+describe('devices --test with two devices', () => {
+  it('tries each kind, leaves nothing, and writes a page without names or serial numbers', async () => {
+    const { cwd, keyferry, tokenFiles } = twoTokens();
+    const before = tokenFiles();
+    const { code, stdout } = await keyferry('devices', '--test', ...NAMES);
+    expect(stdout).toMatch(/3\/14 +works +aes-256 +rsa-pkcs1 \(needs allow_weak=rsa-pkcs1\)/);
+    expect(stdout).toMatch(/refused +rsa-2048 +the devices have no mechanism in common/);
+    expect([code, tokenFiles()]).toEqual([0, before]);
+    const page = readFileSync(join(cwd, 'keyferry-test-frankfurt-to-dublin.html'), 'utf8');
+    expect(page).toMatch(/SoftHSM v2: 3 of 14 kinds of key have arrived/);
+    const { stdout: listed } = await keyferry('devices', ...NAMES, '--json');
+    const serials = [...listed.matchAll(/"serial":"(\w+)"/g)].map(([, serial = '']) => serial);
+    expect(serials).toHaveLength(2);
+    for (const word of [...NAMES, ...serials, cwd, PIN]) expect(page).not.toContain(word);
+  });
+
+  it.each([
+    ['frankfurt', 'two different devices'],
+    ['cloud', 'cloud is no PKCS#11 device'],
+    ['dubln', 'dublin'],
+  ])('refuses %s as the target', async (target, message) => {
+    const { code, stderr } = await twoTokens().keyferry('devices', '--test', 'frankfurt', target);
+    expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
+  });
+});
+
+describe('a migration under a weak mechanism', () => {
+  it('waits for consent, and names the cost in the plan, the report and the evidence', async () => {
+    const { cwd, keyferry, onSource } = twoTokens();
+    onSource('--keygen', '--key-type', 'AES:32', '--label', 'pay', '--id', '01', '--sensitive', '--extractable');
+    writeFileSync(join(cwd, 'migration.yaml'), 'keyferry: 1\nmigration: job\nfrom: frankfurt\nto: dublin\n');
+    const blocked = await keyferry('migrate', '--dry-run');
+    const shown = /^Blocked: .*/m.exec(
+      readFileSync(join(import.meta.dirname, '../../docs/2-move/mechanisms.md'), 'utf8'),
+    )?.[0];
+    expect(blocked.stdout).toContain(shown?.replace('source', 'frankfurt').replace('target', 'dublin'));
+    expect(blocked.code).toBe(3);
+    const cost = 'RSA PKCS#1 v1.5 is open to padding oracles';
+    const moved = await keyferry('migrate', '--yes', '-i', 'allow_weak=rsa-pkcs1');
+    expect([moved.code, moved.stdout]).toEqual([0, expect.stringContaining(cost)]);
+    const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+    writeFileSync(join(cwd, 'auditor.pem'), privateKey.export({ type: 'pkcs8', format: 'pem' }), { mode: 0o600 });
+    expect((await keyferry('evidence', '--key', 'auditor.pem', '--out', 'evidence')).code).toBe(0);
+    const files = readdirSync(join(cwd, 'evidence'), { recursive: true }).map(String);
+    const naming = files.filter(
+      (name) => /\.(html|json)$/.test(name) && readFileSync(join(cwd, 'evidence', name), 'utf8').includes(cost),
+    );
+    expect(
+      naming.filter((name) => name.endsWith('report.html')),
+      files.join(' '),
+    ).toHaveLength(1);
+  });
+});
