@@ -500,7 +500,7 @@ export interface OpenContext {
    * number, with their fingerprints under this salt (hex). Absent: the journals are on another host.
    */
   packedKeys?(serial: string, salt: string): Promise<readonly Locator[]>;
-  /** Only for an NSS database: a text that distinguishes it from others, which show the same serial number. */
+  /** Only for a token with a constant serial number: a text that distinguishes it from others with that number. */
   readonly serialTag?: string | undefined;
   /** Shows a sentence to the operator while the device is opened. */
   notice?(text: string): void;

@@ -1,6 +1,6 @@
 /**
  * Serial numbers that do not identify a device. Equal numbers mean one device, because a key must never count as its
- * own copy. Only src/session/nss-databases.ts proves that there are two, and then gives each number a tag.
+ * own copy. Only src/session/equal-serials.ts proves that there are two, and then gives each number a tag.
  */
 
 /** NSS, tpm2-pkcs11 and Google's kmsp11 show this number for every token. */
@@ -11,18 +11,19 @@ const CONSTANT_SERIALS: ReadonlySet<string> = new Set([ZERO_SERIAL, 'unknown', '
 
 export const isConstantSerial = (serial: string): boolean => CONSTANT_SERIALS.has(serial);
 
-const TAGGED = `${ZERO_SERIAL}#`;
-
-export const taggedSerial = (tag: string): string => TAGGED + tag;
-
-export const hasTag = (serial: string): boolean => serial.startsWith(TAGGED);
+export const taggedSerial = (serial: string, tag: string): string => `${serial}#${tag}`;
 
 /** Returns the number that the token itself shows. */
-export const withoutTag = (serial: string): string => (hasTag(serial) ? ZERO_SERIAL : serial);
+export function withoutTag(serial: string): string {
+  const [shown = ''] = serial.split('#');
+  return isConstantSerial(shown) ? shown : serial;
+}
+
+export const hasTag = (serial: string): boolean => withoutTag(serial) !== serial;
 
 /** wolfPKCS11 begins its numbers with zero bytes. People do not see them, but stored plans and ledgers have them. */
 export const serialText = (serial: string): string => serial.replace(/^\0+/, '');
 
 /** For messages about two devices with the same constant number. */
 export const WAY_TO_TWO_DEVICES =
-  'keyferry tells apart only local NSS databases, in a state directory that has not known them as one device. Otherwise, move the keys with "keyferry run to-hsm", compare them with "keyferry verify", and replace and retire keys with the tools of the vendor';
+  'Make sure that the entries lead to two tokens, that one has a key which the other lacks, and that no object looks the same on both. If this state directory has known the number without a tag, finish its runs and use a new one. See "Equal serial numbers" in docs/1-start/devices-file.md';

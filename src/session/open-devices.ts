@@ -6,6 +6,7 @@ import { existsSync } from 'node:fs';
 import type { BoundDevice, DeviceSettings, KeyDevice, OpenContext } from '../device/adapter.ts';
 import { endFormerHosts } from '../device/hosting/end-device-hosts.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import type { Secret } from '../keys/secret.ts';
 import { resolveSecret } from '../playbook/resolve-secret.ts';
 import { secretSettingOf } from '../playbook/secret-reference.ts';
 import { nearest } from '../schema/nearest.ts';
@@ -13,7 +14,7 @@ import type { ObjectShape } from '../schema/shape.ts';
 import { openHome } from '../storage/home.ts';
 import { requireTrustworthy } from '../storage/trusted-file.ts';
 import type { Caller, SessionOptions } from './caller.ts';
-import { type Described, doubtAbout, serialTagOf } from './nss-databases.ts';
+import { serialTagOf, tellApart } from './equal-serials.ts';
 import { driverOf } from './registry.ts';
 
 /** Finds a device by its name in the devices file. Throws `device-unknown` with the most similar name as a hint. */
@@ -35,7 +36,18 @@ export function namedDevice(
 }
 
 /** Opens one device. Tests pass their own function. */
-export type OpenDevice = (role: string, settings: DeviceSettings) => Promise<BoundDevice>;
+export interface OpenDevice {
+  (role: string, settings: DeviceSettings): Promise<BoundDevice>;
+  /** Absent if each device is only shown, so that no key counts as a copy. */
+  readonly comparer?: {
+    /** The devices that `openDevices` has returned and not closed. */
+    readonly inUse: Set<BoundDevice>;
+    /** Returns the devices that must be opened again to get a tag. Rejects if two tags may stand for one token. */
+    tellApart(opened: readonly BoundDevice[]): Promise<readonly BoundDevice[]>;
+    /** Closes the device, and opens it without asking for its secrets again. */
+    reopen(bound: BoundDevice): Promise<BoundDevice>;
+  };
+}
 
 /** No shipped playbook uses more. A device opens a session only when a call needs it, and may allow fewer. */
 const DEFAULT_SESSIONS = 64;
@@ -66,7 +78,7 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
   // until the token is locked.
   await openHome(options.home);
   const openings = new Map<string, Promise<BoundDevice>>();
-  const described: Described[] = [];
+  const secretsOf = new WeakMap<BoundDevice, Map<string, Secret>>();
   const notice = caller.notice;
   /**
    * Waits for the devices before this one in `order`. Devices open in parallel, but PINs are asked for one at a time: a
@@ -81,7 +93,11 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
       if (isFinal) throw opened.reason;
     }
   };
-  const open: OpenDevice = async (role, settings) => {
+  const open = async (
+    role: string,
+    settings: DeviceSettings,
+    secrets = new Map<string, Secret>(),
+  ): Promise<BoundDevice> => {
     const context: OpenContext = {
       home: options.home,
       retryPin: options.retryPin,
@@ -93,10 +109,12 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
       packedKeys: async (serial, salt) => (await import('./folder-history.ts')).packedKeys(options.home, serial, salt),
       env: caller.env,
       secret: async (setting, variable) => {
+        const known = secrets.get(setting);
+        if (known !== undefined) return known;
         const isAbsent = variable !== undefined && settings.values[setting] === undefined;
         const reference = isAbsent ? { env: variable } : secretSettingOf(settings, setting);
         if ('prompt' in reference) await awaitTurn(settings.name);
-        return await resolveSecret(reference, {
+        const resolved = await resolveSecret(reference, {
           env: caller.env,
           prompt: async (question) => {
             const label = `${question} (${setting} of ${settings.name})`;
@@ -109,6 +127,8 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
         }).catch((error: unknown) => {
           throw withDeviceName(error, settings, setting);
         });
+        secrets.set(setting, resolved);
+        return resolved;
       },
     };
     let device: KeyDevice;
@@ -118,20 +138,26 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
     } else
       device = await (await import('./remote-device.ts')).openRemoteDevice(settings, settings.remote, context, notice);
     const bound = { role, settings, description: await device.describe(), device };
-    // With `any`, each device is only shown, and no key counts as a copy.
-    const doubt = needed === 'all' ? doubtAbout(bound, described) : null;
-    if (doubt !== null) {
-      await device.close();
-      throw doubt;
-    }
-    described.push({ settings, description: bound.description });
+    secretsOf.set(bound, secrets);
     return bound;
   };
-  return (role, settings) => {
+  const openFirst: OpenDevice = (role, settings) => {
     const opening = open(role, settings);
     openings.set(settings.name, opening);
     return opening;
   };
+  if (needed === 'any') return openFirst;
+  const inUse = new Set<BoundDevice>();
+  const comparer: OpenDevice['comparer'] = {
+    inUse,
+    tellApart: (opened) =>
+      tellApart(opened, { home: options.home, planned: request.plannedSerials ?? [], inUse: [...inUse] }),
+    reopen: async (bound) => {
+      await bound.device.close();
+      return await open(bound.role, bound.settings, secretsOf.get(bound));
+    },
+  };
+  return Object.assign(openFirst, { comparer });
 }
 
 /** Opens the device on this computer, with its adapter and driver. */
@@ -186,6 +212,7 @@ export async function openDevices(
   open: OpenDevice,
 ): Promise<OpenedDevices> {
   const byName = new Map<string, Promise<BoundDevice>>();
+  const { comparer } = open;
   let isClosed = false;
   const close = async (): Promise<void> => {
     if (isClosed) return;
@@ -194,7 +221,9 @@ export async function openDevices(
     const tooLate = new Promise<null>((resolve) => setTimeout(() => resolve(null), OPENING_WAIT_MS).unref());
     const closeOne = async (opening: Promise<BoundDevice>): Promise<void> => {
       const opened = await Promise.race([opening, tooLate]);
-      await opened?.device.close();
+      if (opened === null) return;
+      comparer?.inUse.delete(opened);
+      await opened.device.close();
     };
     await Promise.allSettled([...byName.values()].map(closeOne));
   };
@@ -203,11 +232,25 @@ export async function openDevices(
   for (const [role, settings] of bound) {
     if (!byName.has(settings.name)) byName.set(settings.name, open(role, settings));
   }
-  const settled = await Promise.allSettled(byName.values());
-  const failures = settled.flatMap((each) => (each.status === 'rejected' ? [each.reason] : []));
-  if (failures.length > 0) {
+  const allOpened = async (): Promise<BoundDevice[]> => {
+    const settled = await Promise.allSettled(byName.values());
+    const failures = settled.flatMap((each) => (each.status === 'rejected' ? [each.reason] : []));
+    if (failures.length > 0) throw combinedError(failures);
+    return await Promise.all(byName.values());
+  };
+  try {
+    const first = await allOpened();
+    if (comparer !== undefined) {
+      const untagged = await comparer.tellApart(first);
+      for (const each of isClosed ? [] : untagged) byName.set(each.settings.name, comparer.reopen(each));
+      const opened = await allOpened();
+      // The proof must hold for the connections that the command uses.
+      if (untagged.length > 0) await comparer.tellApart(opened);
+      for (const each of opened) comparer.inUse.add(each);
+    }
+  } catch (error) {
     await close();
-    throw combinedError(failures);
+    throw error;
   }
   const devices = new Map<string, BoundDevice>();
   for (const [role, settings] of bound) {

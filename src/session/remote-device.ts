@@ -12,7 +12,8 @@ import { packageVersion } from './package-files.ts';
 import { adapterOf } from './registry.ts';
 
 /** The keyferry on the other host opens the device with these values. */
-export interface RemoteSetup extends Pick<OpenContext, 'retryPin' | 'sessions' | 'wrapMechanisms' | 'needsJobs'> {
+export interface RemoteSetup
+  extends Pick<OpenContext, 'retryPin' | 'sessions' | 'wrapMechanisms' | 'needsJobs' | 'serialTag'> {
   /** Paths are as in the devices file. Secret settings only say that there is a secret. */
   readonly settings: DeviceSettings;
   /** If true, the lines of the trace come back between the notices. */
@@ -33,7 +34,7 @@ export async function openRemoteDevice(
   const start = [...(variables.length === 0 ? [] : ['env', ...variables]), program].join(' ');
   const isSecret = secretSettings(settings);
   const sent = Object.entries(values).map(([key, value]) => [key, isSecret.includes(key) ? { prompt: key } : value]);
-  const { retryPin, sessions, wrapMechanisms, needsJobs } = context;
+  const { retryPin, sessions, wrapMechanisms, needsJobs, serialTag } = context;
   const secrets = new Map<string, Promise<Secret>>();
   let current: SshHost | undefined;
   const hosted = new HostedDevice({
@@ -47,6 +48,7 @@ export async function openRemoteDevice(
         sessions,
         wrapMechanisms,
         needsJobs,
+        serialTag,
         isTraced: isTracing(),
       };
       current = await SshHost.start({

@@ -1,9 +1,10 @@
-/** Entries of the devices file with the same serial number are one device, unless their files prove two. */
+/** Entries of the devices file with the same serial number are one device, unless their files or objects prove two. */
 import { linkSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { lastJson, startCli } from '../support/built-cli.ts';
+import { vendorModule } from '../support/canary-module.ts';
 import { makeNssToken, type NssToken } from '../support/nss.ts';
 import { P11_KIT_CLIENT, serveToken } from '../support/p11-kit.ts';
 import { makeSoftHsmToken } from '../support/softhsm.ts';
@@ -14,16 +15,16 @@ const ZEROS = '0000000000000000';
 const key = (label: string, extractable: boolean): string =>
   `  - { id: ${label}, do: source.generate-key, with: { type: aes, bits: 256, label: ${label}, attributes: { extractable: ${extractable}, encrypt: true, decrypt: true } } }\n`;
 
+const playbook = (steps: string): string =>
+  `keyferry: 1\nplaybook: make\ndevices: { source: pkcs11 }\nprepare:\n${steps}`;
+
 function project() {
   const dir = mkdtempSync(join(tmpdir(), 'keyferry-serials-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const env: Record<string, string> = { PIN };
   const write = (name: string, text: string): void => writeFileSync(join(dir, name), text, { mode: 0o600 });
   write('migration.yaml', 'keyferry: 1\nmigration: leave\nfrom: source\nto: target\n');
-  write(
-    'make.yaml',
-    `keyferry: 1\nplaybook: make\ndevices: { source: pkcs11 }\nprepare:\n${key('pay', true)}${key('fixed', false)}`,
-  );
+  write('make.yaml', playbook(key('pay', true) + key('fixed', false)));
   const run = async (code: number, ...args: readonly string[]) => {
     const result = await startCli(args, { cwd: dir, env }).result;
     expect(result.code, result.stdout + result.stderr).toBe(code);
@@ -36,7 +37,21 @@ function project() {
   };
   const keys = async (device: string, where = 'true'): Promise<readonly object[]> =>
     JSON.parse((await run(0, 'keys', device, '--where', where, '--json')).stdout).keys;
-  return { dir, env, run, list, keys, database: (name: string) => entryOf(makeNssToken(join(dir, name), PIN)) };
+  /** Returns the entry of a new SoftHSM token that shows only zeros as its serial number. */
+  const zeroToken = (token: string) => {
+    env.SOFTHSM2_CONF = makeSoftHsmToken({ dir, label: token, pin: PIN }).conf;
+    return { module: vendorModule(dir, ['zero-serial']), token };
+  };
+  return {
+    dir,
+    env,
+    write,
+    run,
+    list,
+    keys,
+    zeroToken,
+    database: (name: string) => entryOf(makeNssToken(join(dir, name), PIN)),
+  };
 }
 
 const entryOf = ({ module, parameters, token }: NssToken) => ({ module, token, 'library-parameters': parameters });
@@ -54,9 +69,9 @@ test('check and retire refuse one SoftHSM token that is reached directly and thr
   expect(await keys('source', 'key.encrypt')).toHaveLength(2);
 });
 
-test('two NSS databases are two devices for migrate, check and retire', async () => {
-  const { run, list, keys, database } = project();
-  list({ source: database('old'), target: database('new') });
+test.each(['database', 'zeroToken'] as const)('migrate, check and retire tell apart a pair of %s', async (kind) => {
+  const { run, list, keys, [kind]: create } = project();
+  list({ source: create('old'), target: create('new') });
   await run(0, 'run', 'make.yaml', '--yes', '--home', 'setup');
   expect(lastJson(await run(4, 'migrate', '--yes', '--json'))).toMatchObject({
     stages: expect.arrayContaining(
@@ -68,6 +83,37 @@ test('two NSS databases are two devices for migrate, check and retire', async ()
   await run(0, 'retire', '--step', '1', '--yes', '-i', statement);
   expect(await keys('source', 'key.encrypt')).toEqual([]);
   expect(await keys('target', 'key.encrypt')).toHaveLength(2);
+  expect((await run(0, 'devices', 'target', '--json')).stdout).toContain(`${ZEROS}#`);
+});
+
+test('check and retire refuse one token with a constant number, also if its two views differ', async () => {
+  const { dir, run, list, keys, zeroToken } = project();
+  const source = zeroToken('old');
+  const view = { ...source, module: vendorModule(dir, ['zero-serial', 'own-keys']) };
+  list({ source });
+  await run(0, 'run', 'make.yaml', '--yes', '--home', 'setup');
+  for (const target of [{ ...source, model: 'SoftHSM v2' }, view]) {
+    list({ source, target });
+    for (const command of ['check source target', 'retire --step 1 --yes'])
+      expect((await run(2, ...command.split(' '))).stderr).toContain('nothing proves that they are two devices');
+  }
+  expect(await keys('target')).toHaveLength(1);
+  expect(await keys('source', 'key.encrypt')).toHaveLength(2);
+});
+
+test('two tags prove nothing once the environment leads both entries to one token', async () => {
+  const { dir, env, run, list, write, zeroToken } = project();
+  const source = zeroToken('old');
+  const redirected = { module: vendorModule(dir, ['zero-serial', 'own-store']), token: 'old' };
+  env.OWN_STORE = makeSoftHsmToken({ dir: join(dir, 'second'), label: 'old', pin: PIN }).conf;
+  list({ source, target: redirected });
+  write('make.yaml', playbook(key('fixed', false)));
+  await run(0, 'run', 'make.yaml', '--yes', '--home', 'setup');
+  // Only their fingerprints show the check at the end that the key and its successor are two keys.
+  await run(4, 'migrate', '--yes');
+  env.OWN_STORE = env.SOFTHSM2_CONF ?? '';
+  for (const command of ['check source target', 'retire --step 1 --yes', 'plan replace-keys'])
+    expect((await run(2, ...command.split(' '))).stderr).toContain('may be one device');
 });
 
 test('one NSS database is one device under every name, also beside a second database', async () => {

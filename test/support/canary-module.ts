@@ -44,6 +44,12 @@ const BEHAVIOURS = {
   'fixed-extractable': 16,
   /** Yubico's module finds no key by its modulus or point. */
   'no-number-search': 32,
+  /** tpm2-pkcs11 1.9.0, and Google's kmsp11 (kmsp11/token.cc): every token has the serial number 0000000000000000. */
+  'zero-serial': 64,
+  /** AWS CloudHSM, "Crypto user": a user sees only the keys that it owns, and those that are shared with it. */
+  'own-keys': 128,
+  /** tpm2-pkcs11 finds its tokens through TPM2_PKCS11_STORE. Here, the variable OWN_STORE replaces SOFTHSM2_CONF. */
+  'own-store': 256,
 } as const;
 
 /** `pin`: what somebody types at the device. */

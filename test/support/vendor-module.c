@@ -7,7 +7,8 @@
 #include "pkcs11.h"
 
 enum {
-  LUNA_NUMBERS = 1, LUNA_FIPS = 2, LUNA_CLONING = 4, PIN_PAD = 8, FIXED_EXTRACTABLE = 16, NO_NUMBER_SEARCH = 32
+  LUNA_NUMBERS = 1, LUNA_FIPS = 2, LUNA_CLONING = 4, PIN_PAD = 8, FIXED_EXTRACTABLE = 16, NO_NUMBER_SEARCH = 32,
+  ZERO_SERIAL = 64, OWN_KEYS = 128, OWN_STORE = 256
 };
 #define DOES(behaviour) ((BEHAVIOUR & (behaviour)) != 0)
 
@@ -114,6 +115,8 @@ static CK_RV encrypt(CK_SESSION_HANDLE session, void *data, CK_ULONG length, CK_
 
 static CK_RV get_token_info(CK_SLOT_ID slot, CK_TOKEN_INFO_PTR info) {
   CK_RV rv = real->C_GetTokenInfo(slot, info);
+  /* The serial number follows the label, the manufacturer and the model. */
+  if (DOES(ZERO_SERIAL)) memset((char *)info + 32 + 32 + 16, '0', 16);
   if (DOES(PIN_PAD)) info->flags |= CKF_PROTECTED_AUTHENTICATION_PATH;
   return rv;
 }
@@ -136,12 +139,20 @@ static CK_RV find_objects_init(CK_SESSION_HANDLE session, CK_ATTRIBUTE_PTR attri
 
 static CK_RV find_objects(CK_SESSION_HANDLE session, CK_OBJECT_HANDLE_PTR objects, CK_ULONG most, CK_ULONG_PTR count) {
   CK_RV rv = real->C_FindObjects(session, objects, most, count);
+  /* The login does not see the key "fixed", which stands for the key of another user. */
+  for (CK_ULONG i = 0; DOES(OWN_KEYS) && rv == CKR_OK && i < *count; i += 1) {
+    char label[256] = "";
+    CK_ATTRIBUTE attribute = {CKA_LABEL, label, sizeof label - 1};
+    real->C_GetAttributeValue(session, objects[i], &attribute, 1UL);
+    if (strcmp(label, "fixed") == 0) objects[i--] = objects[--*count];
+  }
   if (finds_nothing[session % 256]) *count = 0;
   return rv;
 }
 
 CK_RV C_GetFunctionList(CK_FUNCTION_LIST_PTR_PTR list) {
   CK_RV (*get)(CK_FUNCTION_LIST_PTR_PTR);
+  if (DOES(OWN_STORE)) setenv("SOFTHSM2_CONF", getenv("OWN_STORE"), 1);
   void *library = dlopen(SOFTHSM_MODULE, RTLD_NOW | RTLD_LOCAL);
   if (library == NULL) return CKR_GENERAL_ERROR;
   *(void **)&get = dlsym(library, "C_GetFunctionList");

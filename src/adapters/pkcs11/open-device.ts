@@ -6,7 +6,7 @@
 
 import type { Capabilities, DeviceDescription, OpenContext, Trust } from '../../device/adapter.ts';
 import { allOf } from '../../device/in-parallel.ts';
-import { taggedSerial, ZERO_SERIAL } from '../../device/serial-numbers.ts';
+import { isConstantSerial, taggedSerial } from '../../device/serial-numbers.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import type { KeyType } from '../../keys/key-record.ts';
@@ -134,9 +134,9 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
 
 /** The login uses the number without the tag, because refused PINs are remembered under that number. */
 const withTag = (info: TokenInfo, tag: string | undefined): TokenInfo =>
-  tag === undefined || info.serial !== ZERO_SERIAL
+  tag === undefined || !isConstantSerial(info.serial)
     ? info
-    : { ...info, serial: taggedSerial(tag), shownSerial: info.serial };
+    : { ...info, serial: taggedSerial(info.serial, tag), shownSerial: info.serial };
 
 async function makeToken(
   options: OpenPkcs11Options,

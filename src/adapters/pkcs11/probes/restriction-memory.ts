@@ -3,11 +3,10 @@
  * anything happens. A test with a temporary key cannot show this on every device: some keep an attribute in memory, but
  * not on the token.
  */
-import { appendFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { KeyClass } from '../../../keys/key-record.ts';
 import type { RestrictionName } from '../../../keys/restrictions.ts';
-import { fileError } from '../../../storage/write-file.ts';
+import { appendLine, linesOf } from '../../../storage/line-file.ts';
 import type { TokenInfo } from '../module/cryptoki.ts';
 
 export class RestrictionMemory {
@@ -32,24 +31,10 @@ export class RestrictionMemory {
     const line = this.#line(keyClass, name);
     if (this.#lost.has(line)) return;
     this.#lost.add(line);
-    if (this.#path === null) return;
-    try {
-      appendFileSync(this.#path, `${line}\n`, { mode: 0o600 });
-    } catch (error) {
-      throw fileError(error, `${this.#path} cannot be written`);
-    }
+    if (this.#path !== null) appendLine(this.#path, line);
   }
 
   #line(keyClass: KeyClass, name: RestrictionName): string {
     return `${this.#token} ${keyClass} ${name}`;
-  }
-}
-
-function linesOf(path: string): readonly string[] {
-  try {
-    return readFileSync(path, 'utf8').split('\n');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
-    throw fileError(error, `${path} cannot be read`);
   }
 }

@@ -64,7 +64,7 @@ type Args = LastingArgsOf<typeof input>;
 /** Returns what is known about the old key, or the reason why this token cannot have its successor. */
 export function replaceableKey(token: Token, { locator, record }: KeyRef): KeyRecord | string {
   if (locator.serial === token.serial && isConstantSerial(token.serial))
-    return `may be on ${token.name} itself, because both devices show the serial number ${token.serial}; generate the successor with the vendor's tool`;
+    return `may be on ${token.name} itself, because both devices show the serial number ${token.serial}; see "Equal serial numbers" in docs/1-start/devices-file.md`;
   if (locator.serial === token.serial)
     return `is on ${token.name} itself, where two keys with the same name could not be told apart; choose another device`;
   return record ?? 'was not selected with "keys" in the playbook, so keyferry does not know its usage';
