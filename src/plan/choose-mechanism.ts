@@ -115,8 +115,11 @@ export class Ladder {
     const offer = withCause('weak-mechanism') ?? withCause('unproven-mechanism');
     const gap = this.#missingRoute(key);
     if (offer !== undefined) return [...others, gap ?? 'no better mechanism works for this key', offer.reason];
-    return gap === null
-      ? refusalsInWords(usual)
+    if (gap === null) return refusalsInWords(usual);
+    // Few devices wrap a private key with RSA-OAEP, so that refusal would only blame the wrong device.
+    const hasOtherRoute = key.class === 'secret' && usual.size > 0;
+    return hasOtherRoute
+      ? [gap, ...refusalsInWords(usual)]
       : [...others, `${gap}, and no other mechanism works between the two devices`];
   }
 

@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { kindName } from '../../src/keys/trial.ts';
 import { mechanismSentences } from '../../src/plan-model/model.ts';
+import { changed } from '../support/engine-harness.ts';
 import { type OddDevice, oddDevice, openOdd } from '../support/odd-devices.ts';
 import {
   type Ends,
@@ -18,7 +19,8 @@ import {
 } from '../support/odd-moves.ts';
 import { sized } from '../support/sizes.ts';
 
-const TO_HSM = shippedPlaybook('to-hsm');
+/** A key that was not tried may fail. The run must not pause then, because a paused run keeps its wrapping keys. */
+const TO_HSM = shippedPlaybook('to-hsm', (text) => changed(text, / {2}stop-when: .*\n/, ''));
 const CONSENTS = {
   allow_weak: 'aes-cbc-pad,rsa-pkcs1',
   allow_lost: 'wrap-template,unwrap-template,derive-template',
@@ -26,7 +28,7 @@ const CONSENTS = {
 };
 
 /** The key can travel, but the plan names what the operator must accept first, or a way that it could not try. */
-const NAMES_A_WAY = /verify: weak|it is not known whether [\w-]+ works/;
+const NAMES_A_WAY = /verify: weak|it is not known whether [\w-]+ works|could not test .* whether source pads/;
 
 async function withEnds<T>(
   estate: string,

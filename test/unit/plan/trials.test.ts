@@ -74,7 +74,7 @@ describe('the trials of a plan', () => {
 
   it('refuse a mechanism under which other material arrives', async () => {
     const ends = await endsWith(['aes'], {}, { lacks: ['RSA_AES_KEY_WRAP'] }, (real) => ({
-      C_UnwrapKey: (session, _mechanism, _key, _wrapped, template) =>
+      C_UnwrapKey: async (session, _mechanism, _key, _wrapped, template) =>
         real.C_CreateObject(session, [...template, { type: CKA.VALUE, value: new Uint8Array(32) }]),
     }));
     expect(decisions(await planBetween(ends, TO_HSM)).aes).toContain('target gets other material for aes-256 keys');

@@ -7,7 +7,7 @@ import type { KeyRecord, KeyRef } from '../../../src/keys/key-record.ts';
 import type { Answer } from '../../../src/proof/evidence.ts';
 import { KnownKey } from '../../../src/proof/known-key.ts';
 import type { Side } from '../../../src/proof/material.ts';
-import { type Purpose, prove } from '../../../src/proof/prove.ts';
+import { type Purpose as AnyPurpose, prove } from '../../../src/proof/prove.ts';
 
 const KINDS = ['fresh', 'recorded', 'challenge', 'kcv'] as const;
 type Kind = (typeof KINDS)[number];
@@ -63,6 +63,9 @@ function factsOf(situation: Situation) {
   return { source, copy, key: copy.key, holder: copy.bound, salt: Uint8Array.of(1), old, mayBeWeak, ...records };
 }
 
+/** A trial compares two values that the devices have computed already, so it has a test of its own. */
+type Purpose = Exclude<AnyPurpose, 'trial'>;
+
 const ask = (purpose: Purpose, situation: Situation): Answer => prove(purpose, factsOf(situation));
 
 const ORDERS: Readonly<Record<Purpose, readonly Kind[]>> = {
@@ -96,6 +99,11 @@ describe.each(Object.keys(ORDERS) as Purpose[])('%s', (purpose) => {
         code: 'device-lost',
       });
   });
+});
+
+test('a trial takes only the fingerprint of the copy for an answer', async () => {
+  const answers = [FRESH, { ...FRESH, value: '00' }, null].map((arrived) => prove('trial', { sent: FRESH, arrived }));
+  expect((await Promise.all(answers)).map((proof) => proof?.isSame)).toEqual([true, false, undefined]);
 });
 
 test.each(['run', 'verify'] as const)('%s reads no KCV unless the playbook allows it', async (purpose) => {
