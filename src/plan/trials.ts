@@ -117,7 +117,10 @@ export class Trials {
     if (request.pairBits === 0) return stop('not-tried', target, 'unwraps with a key that the run does not generate');
     this.#used.add(from).add(to);
     const pair = await to.trialPair(request.pairBits);
-    if (pair.result !== 'works') return pair;
+    if (pair.result === 'refused') return pair;
+    // Even without a pair, the target may know that it lacks the mechanism.
+    if (pair.result !== 'works')
+      return refusalIn(await to.receiveTrialKey({ ...request, salt: randomBytes(16), methods: [] })) ?? pair;
     const all = commonFingerprints(source.description.capabilities, [target]);
     const kind = `${kindName(request.kind)} keys`;
     for (let methods = all; ; ) {

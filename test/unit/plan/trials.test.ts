@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { CKA, CKR } from '../../../src/adapters/pkcs11/module/constants.ts';
+import { CKA, CKF_MECHANISM, CKR } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { makePlan } from '../../../src/plan/make-plan.ts';
 import { mechanismSentences, type Plan } from '../../../src/plan-model/model.ts';
@@ -84,6 +84,20 @@ describe('the trials of a plan', () => {
     const plan = await planBetween(await endsWith(['aes'], {}, { policies: ['no session objects'] }), TO_HSM);
     expect(plan.head.summary.move).toBe(1);
     expect(mechanismSentences(plan.head).at(-1)).toMatch(/^Not tried for aes-256: target has no session objects/);
+  });
+
+  it('offer an untried weak mechanism only if the target lists it for unwrapping', async () => {
+    const target: OddDevice = { ...NO_OAEP, policies: ['no session objects'] };
+    const listed = await planBetween(await endsWith(['aes'], {}, target), TO_HSM);
+    expect(decisions(listed).aes).toContain('rsa-pkcs1 may work');
+    const onlyForData: Stub = (real) => ({
+      C_GetMechanismInfo(...args) {
+        const info = real.C_GetMechanismInfo(...args);
+        return { ...info, flags: info.flags & ~CKF_MECHANISM.UNWRAP };
+      },
+    });
+    const unlisted = await planBetween(await endsWith(['aes'], {}, target, onlyForData), TO_HSM);
+    expect(decisions(unlisted).aes).toContain('no other mechanism works');
   });
 
   it('try the target with a test key if the source cannot generate the kind', async () => {

@@ -18,12 +18,13 @@ import {
   type TrialRequest,
   type Tried,
 } from '../../../keys/trial.ts';
+import { FALLBACKS } from '../../../keys/wrap-mechanism.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { pairAttributes, pairAttributesFor, rsaKind } from '../actions/key-pair.ts';
 import { usageIn } from '../actions/unwrap-key.ts';
 import { boolAttribute, KEY_GENERATION, ulongAttribute } from '../module/attribute-codec.ts';
 import { asKeyferryError, mayPass } from '../module/ckr-errors.ts';
-import { CKA, CKM, CKR, ckrName } from '../module/constants.ts';
+import { CKA, CKF_MECHANISM, CKM, CKR, ckrName } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
 import { withRetry } from '../module/retried-reads.ts';
 import { numbersOfCurve } from '../objects/key-algorithms.ts';
@@ -88,7 +89,7 @@ export class RouteTrials {
   send(request: TrialRequest, publicKey: Uint8Array): Promise<Tried<SentKey>> {
     const { kind, mechanism, kekMechanism, salt, methods } = request;
     return this.#part(async () => {
-      let wrapping = await this.#wrappingKey(publicKey);
+      let wrapping = await this.#orFlags('wrap', mechanism, this.#wrappingKey(publicKey));
       let kek: WrappedKey | undefined;
       if (kekMechanism !== undefined) {
         const transit = await this.#throwAwayKey(KEK);
@@ -108,7 +109,7 @@ export class RouteTrials {
     const { kind, mechanism, kekMechanism, salt } = request;
     const token = this.#token;
     return this.#part(async () => {
-      const pair = await this.#wrappingPair(request.pairBits);
+      const pair = await this.#orFlags('unwrap', mechanism, this.#wrappingPair(request.pairBits));
       const sent = given ?? (await this.#testKey(request, pair));
       let unwrapping = pair.handle;
       if (sent.kek !== undefined)
@@ -225,6 +226,26 @@ export class RouteTrials {
       if ((await whyReadOnly(token)) !== null) throw this.#stop('not-tried', `${token.name} is read-only`);
       if ((await attempt(() => create(true))) !== null) throw error;
       throw this.#stop('not-tried', `${token.name} has no session objects for wrapping keys`, error.obstacle);
+    }
+  }
+
+  /**
+   * Without a wrapping key there is no trial, and then the flags of a fallback decide. Many devices list RSA PKCS#1 v1.5
+   * and AES-CBC-PAD only for data.
+   */
+  async #orFlags(verb: Verb, name: string, key: Promise<SessionKey>): Promise<SessionKey> {
+    try {
+      return await key;
+    } catch (error) {
+      if (!(error instanceof Stopped) || error.obstacle.result !== 'not-tried' || !FALLBACKS.has(name)) throw error;
+      const { module, info } = this.#token;
+      const { mechanism, keyWrap = mechanism } = this.#mechanism(verb, name);
+      const flag = verb === 'wrap' ? CKF_MECHANISM.WRAP : CKF_MECHANISM.UNWRAP;
+      for (const { type } of new Set([mechanism, keyWrap])) {
+        const { flags } = await this.#call(`describe ${name}`, () => module.C_GetMechanismInfo(info.slot, type));
+        if ((flags & flag) === 0) throw this.#stop('refused', `${this.#token.name} cannot ${verb} keys with ${name}`);
+      }
+      throw error;
     }
   }
 
