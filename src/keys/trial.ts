@@ -3,6 +3,9 @@ import type { Fingerprint, FingerprintMethod } from './fingerprint.ts';
 import { type KeyAttributes, type KeyRecord, keyKind } from './key-record.ts';
 import type { WrappedKey } from './wrapped-key.ts';
 
+/** The label of all objects of a trial, except for ephemeral AES keys. */
+export const TRIAL_LABEL = 'keyferry-trial';
+
 /** Keys of one kind get the same calls and templates when they move. */
 export interface TrialKind extends Pick<KeyRecord, 'class' | 'type' | 'bits' | 'curve' | 'algorithm'> {
   readonly usage: KeyAttributes;

@@ -65,14 +65,19 @@ export class FaultChooser<Fault extends PlannedFault> {
     return this.#faults.find(this.#planned(call));
   }
 
+  /** Like `first`, for a call that does not count. So `nth` and `every` never choose it. */
+  firstUncounted(call: string): Fault | undefined {
+    const isPlanned = this.#planned(call, false);
+    return this.#faults.find((fault) => (fault.nth ?? fault.every) === undefined && isPlanned(fault));
+  }
+
   /** Counts the call and returns all faults that are planned for it. */
   all(call: string): readonly Fault[] {
     return this.#faults.filter(this.#planned(call));
   }
 
-  #planned(call: string): (fault: Fault) => boolean {
-    const count = this.#count(call);
-    const total = this.#count('*');
+  #planned(call: string, isCounted = true): (fault: Fault) => boolean {
+    const [count, total] = isCounted ? [this.#count(call), this.#count('*')] : [0, 0];
     return (fault) => {
       const name = this.#nameOf(fault);
       if (name !== '*' && name !== call) return false;

@@ -7,7 +7,7 @@ import { type Attribute, CryptokiError, type Mechanism } from '../../src/adapter
 import type { BoundDevice } from '../../src/device/adapter.ts';
 import type { DirectCryptoki } from '../../src/simulators/pkcs11/direct-cryptoki.ts';
 import { GENERIC_PERSONALITY, type Personality } from '../../src/simulators/pkcs11/personality.ts';
-import { openStubbed, temporaryHome } from './pkcs11-devices.ts';
+import { openStubbed, type StubOptions, temporaryHome } from './pkcs11-devices.ts';
 
 const WRAPS = [
   'RSA_PKCS',
@@ -134,7 +134,15 @@ export interface OpenOddDevice {
 export async function openOdd(
   role: 'source' | 'target',
   odd: OddDevice,
-  { estate, stub }: { estate?: string; stub?: (module: DirectCryptoki) => Partial<DirectCryptoki> } = {},
+  {
+    estate,
+    stub,
+    faults,
+  }: {
+    estate?: string;
+    faults?: StubOptions['faults'];
+    stub?: (module: DirectCryptoki) => Partial<DirectCryptoki>;
+  } = {},
 ): Promise<OpenOddDevice> {
   const stateDir = temporaryHome();
   if (estate !== undefined) cpSync(estate, stateDir, { recursive: true });
@@ -143,6 +151,7 @@ export async function openOdd(
   const profile = { ...NEUTRAL_PROFILE, settle: { reads: 1, intervalMs: 0 } };
   const { device, module } = await openStubbed({
     stateDir,
+    faults,
     personality: { ...personality, tokens },
     stub: (real) => ({ ...withPolicies(real, odd), ...stub?.(real) }),
     open: { name: role, adapter: 'pkcs11', profile },

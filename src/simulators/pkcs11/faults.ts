@@ -88,6 +88,8 @@ const pause = (ms: number): Promise<void> =>
 interface FaultyConnection {
   closeSessions(): void;
   logOut(): void;
+  /** True during the trials of a plan. Their calls do not count, so that `nth` finds the same call of the run. */
+  isInTrial(): boolean;
 }
 
 export class FaultInjector {
@@ -162,7 +164,7 @@ export class FaultInjector {
   /** Returns the fault planned for this call. Throws immediately if the fault prevents the call. */
   #before(call: string): Fault | undefined {
     if (this.#isGone || this.#hang !== null) refuse(CKR.DEVICE_REMOVED);
-    const fault = this.#chooser.first(call);
+    const fault = this.#connection.isInTrial() ? this.#chooser.firstUncounted(call) : this.#chooser.first(call);
     if (fault?.kind === 'busy') refuse(CKR.FUNCTION_FAILED);
     if (fault?.kind === 'full') refuse(CKR.DEVICE_MEMORY);
     if (fault?.kind === 'disconnect') {

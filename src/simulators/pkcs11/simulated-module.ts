@@ -18,6 +18,7 @@ import type {
   TokenInfo,
 } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { NESTED_TEMPLATES } from '../../adapters/pkcs11/module/nested-template.ts';
+import { TRIAL_LABEL } from '../../keys/trial.ts';
 import { seededRandom } from '../planned-faults.ts';
 import { FLAG } from './attributes.ts';
 import { CertificateThrottle } from './certificate-throttle.ts';
@@ -74,6 +75,8 @@ class Module implements SimulatedModule {
   readonly #tokens: Tokens;
   readonly #pool: CryptoPool;
   readonly #faults: FaultInjector;
+  /** Kept only if faults are planned. */
+  readonly #trialObjects = new Set<Handle>();
   readonly #mechanisms: ReadonlyMap<number, MechanismRow>;
   readonly #firstSession: number;
   #sessions: SessionTable | null = null;
@@ -88,6 +91,7 @@ class Module implements SimulatedModule {
     this.#faults = new FaultInjector(options.faults, {
       closeSessions: () => this.#sessions?.closeAll(),
       logOut: () => this.#sessions?.logOutAll(),
+      isInTrial: () => this.#trialObjects.size > 0,
     });
     this.#mechanisms = new Map(options.personality.mechanisms.map((row) => [row.type, row]));
   }
@@ -145,6 +149,7 @@ class Module implements SimulatedModule {
     this.#sessions.closeAll();
     this.#sessions = null;
     this.#faults.reset();
+    this.#trialObjects.clear();
   }
 
   C_GetSlotList(_tokenPresent: boolean): SlotId[] {
@@ -206,6 +211,7 @@ class Module implements SimulatedModule {
 
   C_DestroyObject(session: Handle, object: Handle): void {
     this.#quick('C_DestroyObject', (sessions) => {
+      this.#trialObjects.delete(object);
       const slot = sessions.of(session);
       slot.refresh();
       const target = slot.resolve(object, CKR.OBJECT_HANDLE_INVALID);
@@ -374,6 +380,9 @@ class Module implements SimulatedModule {
   #add(slot: Slot, objects: readonly SimulatedObject[]): Handle[] {
     for (const object of objects) if (!slot.isVisible(object)) refuse(CKR.USER_NOT_LOGGED_IN);
     slot.add(objects);
+    for (const object of this.#faults.isIdle ? [] : objects)
+      if (Buffer.from(object.values.get(CKA.LABEL) ?? []).toString() === TRIAL_LABEL)
+        this.#trialObjects.add(slot.handleOf(object));
     return objects.map((object) => slot.handleOf(object));
   }
 

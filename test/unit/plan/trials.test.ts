@@ -151,6 +151,20 @@ describe('the trials of a plan', () => {
     expect(unwraps).toBe(1);
   });
 
+  it('do not use up the numbered faults of a simulator, which a rehearsal plans for its run', async () => {
+    const faults = { faults: [{ call: 'C_UnwrapKey', kind: 'gone', nth: 1 }] } as const;
+    const ends = [
+      await openOdd('source', {}, { estate: await newEstate() }),
+      await openOdd('target', {}, { faults }),
+    ] as const;
+    const plan = await planBetween(ends, TO_HSM);
+    expect(plan.head.summary.move).toBe(5);
+    expect((await runBetween(ends, TO_HSM, plan)).result).toMatchObject({
+      state: 'paused',
+      error: { code: 'device-lost' },
+    });
+  });
+
   it('create no token object at any call, and destroy their session objects', async () => {
     const calls: string[] = [];
     let ends: Ends | undefined;

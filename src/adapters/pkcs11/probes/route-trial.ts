@@ -14,6 +14,7 @@ import {
   kindName,
   type Obstacle,
   type SentKey,
+  TRIAL_LABEL,
   type TrialKind,
   type TrialRequest,
   type Tried,
@@ -43,7 +44,7 @@ import { Answers } from '../token-cache.ts';
 import { attempt, discard, type ResolvedWrap } from './wrap-probe.ts';
 import { whyReadOnly } from './write-protection.ts';
 
-const LABEL = labelHex('keyferry-trial');
+const LABEL = labelHex(TRIAL_LABEL);
 const KEK: TrialKind = { class: 'secret', type: 'aes', bits: 256, usage: TRANSIT_KEK };
 const EXPORTABLE: KeyAttributes = { private: true, sensitive: true, extractable: true };
 
