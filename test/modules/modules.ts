@@ -117,7 +117,7 @@ function fromCondaForge(spec: string): string {
   return prefix;
 }
 
-/** Without `mechanisms`, the token has all. Two such tokens share one configuration, so the second list holds for both. */
+/** Without `mechanisms`, the token has all. Two tokens share one configuration, so the second list holds for both. */
 const softHsm =
   (mechanisms?: readonly string[]): SetUp =>
   (computer, label) => {

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { describeProgram, MODULE_PROGRAMS, PROGRAMS } from '../../scripts/test-programs.mjs';
 
-/** Returns the path of the file that the package brings. If it is missing, the error has the command that installs it. */
+/** Returns the path of the file that the package brings. If it is missing, the error says how to install it. */
 export function installed(debianPackage: string): string {
   const program = [...PROGRAMS, ...MODULE_PROGRAMS].find((each) => each.debianPackage === debianPackage);
   if (program === undefined) throw new Error(`scripts/test-programs.mjs does not list ${debianPackage}.`);

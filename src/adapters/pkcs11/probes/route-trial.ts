@@ -231,8 +231,8 @@ export class RouteTrials {
   }
 
   /**
-   * Without a wrapping key there is no trial, and then the flags of a fallback decide. Many devices list RSA PKCS#1 v1.5
-   * and AES-CBC-PAD only for data.
+   * Without a wrapping key there is no trial, and then the flags of a fallback decide. Many devices list
+   * RSA PKCS#1 v1.5 and AES-CBC-PAD only for data.
    */
   async #orFlags(verb: Verb, name: string, key: Promise<SessionKey>): Promise<SessionKey> {
     try {
