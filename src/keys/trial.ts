@@ -11,9 +11,9 @@ export interface TrialKind extends Pick<KeyRecord, 'class' | 'type' | 'bits' | '
   readonly usage: KeyAttributes;
 }
 
-/** For example `aes-256` or `ec P-384`. */
+/** For example `aes-256`, `ec P-384` or `Ed25519`. */
 export const kindName = (kind: Omit<TrialKind, 'usage'>): string =>
-  kind.type === 'ec' && kind.curve !== undefined ? `ec ${kind.curve}` : keyKind(kind);
+  kind.type === 'ec' && kind.curve !== undefined ? `ec ${kind.curve}` : (kind.curve ?? keyKind(kind));
 
 /** A longer RSA key can take a device minutes to generate. */
 export const isTooLongToTry = ({ type, bits }: Pick<TrialKind, 'type' | 'bits'>): boolean =>

@@ -129,7 +129,7 @@ describe('a Luna 7 in FIPS mode', () => {
     });
     const plan = await keyferry('plan', 'hsm-to-hsm.yaml', '--device', 'source=cloning-neutral');
     expect(plan.code).toBe(3);
-    expect(plan.stdout).toContain('cloning-neutral does not wrap private keys');
+    expect(plan.stdout).toContain('cloning-neutral does not wrap rsa-2048 keys with aes-kwp');
   });
 
   it('gives its keys to another one', async () => {
