@@ -117,9 +117,9 @@ export class Ladder {
     if (offer !== undefined) return [...others, gap ?? 'no better mechanism works for this key', offer.reason];
     if (gap === null) return refusalsInWords(usual);
     // Few devices wrap a private key with RSA-OAEP, so that refusal would only blame the wrong device.
-    const hasOtherRoute = key.class === 'secret' && usual.size > 0;
-    return hasOtherRoute
-      ? [gap, ...refusalsInWords(usual)]
+    const otherRoutes = new Map([...refusals].filter(([name]) => !FALLBACKS.has(name)));
+    return key.class === 'secret' && otherRoutes.size > 0
+      ? [gap, ...refusalsInWords(otherRoutes)]
       : [...others, `${gap}, and no other mechanism works between the two devices`];
   }
 
