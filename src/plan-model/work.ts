@@ -6,7 +6,7 @@ import type { Fact } from '../device/action-spec.ts';
 import { factLines } from './facts.ts';
 import type { PlanHead, PlanStepLine } from './model.ts';
 
-/** What a run does with its items. With `package`, it wraps keys into files. With `other`, it proves nothing. */
+/** A `package` run wraps keys into files. A run is `other` if none of its steps establishes a fact about an item. */
 export type WorkKind = NonNullable<PlanStepLine['work']> | 'move' | 'package' | 'other';
 
 export interface Work {
