@@ -5,13 +5,22 @@
  * state directories apart. Runs in containers and on other computers are found only at the end of a run (see
  * src/workflows/checks/repeated-keys.ts).
  */
+
 import { realpathSync } from 'node:fs';
 import { hostname } from 'node:os';
 import type { BoundDevice } from '../device/adapter.ts';
 import { withoutTag } from '../device/serial-numbers.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { operatorError } from '../errors/or-error.ts';
 import type { DeviceUse, UsedObject } from '../plan-model/model.ts';
-import { type ClaimFolder, claim, earlierClaims, type Refusal, sharedClaims } from '../storage/claims.ts';
+import {
+  type ClaimFolder,
+  claim,
+  earlierClaims,
+  type Refusal,
+  sharedClaims,
+  stateOfClaims,
+} from '../storage/claims.ts';
 import { type Home, openHome } from '../storage/home.ts';
 import { type Lock, lockOwner } from '../storage/lock.ts';
 import { sharedFile } from './shared-file.ts';
@@ -26,6 +35,23 @@ export interface ClaimOptions {
   readonly notice: (text: string) => Promise<void>;
   /** Default: the folder that all accounts of this computer use. */
   readonly shared?: ClaimFolder | null;
+  /** Set if the devices were read before this claim. `add` then also reports the runs since this mark. */
+  readonly since?: ClaimMark | undefined;
+}
+
+/** The state of each folder of claims at one moment, by its path. A folder that cannot be used is absent. */
+export type ClaimMark = ReadonlyMap<string, string>;
+
+/** Call this before devices are read without a claim, if a run may later rely on that reading. */
+export async function markClaims(home: string): Promise<ClaimMark> {
+  const own = { path: await (await openHome(home)).claimsDir(), isShared: false };
+  const mark = new Map<string, string>();
+  for (const folder of [own, sharedClaims() ?? []].flat()) {
+    // The claim itself reports the problem.
+    const state = await stateOfClaims(folder).catch(operatorError);
+    if (typeof state === 'string') mark.set(folder.path, state);
+  }
+  return mark;
 }
 
 /** Everything that a run has claimed. */
@@ -62,7 +88,7 @@ export async function claimDevices(options: ClaimOptions, uses: readonly DeviceU
     for (const lock of locks.splice(0)) lock.release();
   };
 
-  const lastStates = new Map<ClaimFolder, string>();
+  const lastStates = new Map(options.since);
   const claimAll = async (
     texts: () => AsyncIterable<string> | Iterable<string>,
     findConflict: (claims: (text: string) => boolean) => Promise<Conflict | null>,
@@ -91,15 +117,16 @@ export async function claimDevices(options: ClaimOptions, uses: readonly DeviceU
       if (answer === null) continue;
       if ('conflict' in answer) throw await heldError(home, folder, answer);
       locks.push(answer);
-      if (answer.before !== lastStates.get(folder)) isQuiet = false;
-      lastStates.set(folder, answer.after);
+      if (answer.before !== lastStates.get(folder.path)) isQuiet = false;
+      lastStates.set(folder.path, answer.after);
     }
     return !isQuiet;
   };
 
   const ids = new Map(uses.map(({ device }) => [device, idOf(device)]));
+  let isOutdated = false;
   try {
-    await claimAll(
+    const hasChanged = await claimAll(
       () =>
         uses.flatMap(({ device, isExclusive }) => {
           const id = ids.get(device);
@@ -112,6 +139,7 @@ export async function claimDevices(options: ClaimOptions, uses: readonly DeviceU
         return held === undefined ? null : { device: held.device, label: null };
       },
     );
+    isOutdated = hasChanged && options.since !== undefined;
   } catch (error) {
     release();
     throw error;
@@ -122,7 +150,9 @@ export async function claimDevices(options: ClaimOptions, uses: readonly DeviceU
       const devices = new Set<BoundDevice>();
       for await (const { device } of objects()) devices.add(device);
       const deviceTexts = [...devices].map((device) => `objects on ${ids.get(device) ?? idOf(device)}`);
-      return await claimAll(
+      const wasOutdated = isOutdated;
+      isOutdated = false;
+      const hasChanged = await claimAll(
         async function* () {
           yield* deviceTexts;
           for await (const object of objects()) yield textOf(object);
@@ -134,6 +164,7 @@ export async function claimDevices(options: ClaimOptions, uses: readonly DeviceU
           return null;
         },
       );
+      return hasChanged || wasOutdated;
     },
     release,
   };

@@ -2,7 +2,9 @@
  * Does everything that can be done now for a migration, and says what it waits for. It has no state of its own: it goes
  * by what the devices and the ledger show, so it is always safe to repeat. It never switches off or destroys a key.
  */
+
 import { mkdir } from 'node:fs/promises';
+import { markClaims } from '../journal/device-claims.ts';
 import { locatorName } from '../keys/key-record.ts';
 import { isCleared } from '../ledger/gate/findings.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
@@ -13,13 +15,23 @@ import { isOver } from '../report/run-record.ts';
 import type { Caller } from '../session/caller.ts';
 import { checkOldDevice } from '../session/check-old-device.ts';
 import { ledgerIn } from '../session/read-ledger.ts';
+import type { EarlierPlan } from '../session/ready-run.ts';
 import type { Follow } from '../session/start-run.ts';
 import { fileError } from '../storage/write-file.ts';
 import type { CheckedObject } from '../workflows/checks/check-device.ts';
 import { findKeyStages, otherStages } from './find-stages.ts';
 import { type MigrationResult, type OpenMigration, openMigration, resultOf, resumeOwnRuns } from './progress.ts';
 import { sharingStages } from './sharing.ts';
-import { byReason, canStart, type MigrationOptions, planStage, runStage, type Stage, stageDocument } from './stage.ts';
+import {
+  byReason,
+  canStart,
+  type MigrationOptions,
+  planStage,
+  readStage,
+  runStage,
+  type Stage,
+  stageDocument,
+} from './stage.ts';
 import { isListed, waitsOf } from './waits.ts';
 
 export interface MigrateOptions extends MigrationOptions {
@@ -52,6 +64,7 @@ export async function migrate(
   const runs = [...(await resumeOwnRuns(work, (stage) => !isRetiring(stage)))];
   if (runs.some(({ state }) => !isOver(state))) return resultOf(work, { runs });
 
+  const since = options.dryRun ? null : await markClaims(options.home);
   const {
     stages: forKeys,
     unplanned,
@@ -68,20 +81,21 @@ export async function migrate(
   });
   const plans = new Map<Stage, StageDocument>();
   const hasWork = (plan: StageDocument): boolean => plan.isLater === true || plan.summary.move > 0;
-  const describe = async (stage: Stage): Promise<StageDocument> => {
-    const plan = await planStage(work, stage);
-    for (const { source } of plan.items)
-      if (source.kind === 'key') unplanned.delete(locatorName(source.record.locator));
-    return stageDocument(stage, plan);
-  };
-  for (const stage of stages) {
-    const isLater = [...plans].some(([{ name }, plan]) => NEEDS[stage.name]?.includes(name) && hasWork(plan));
-    plans.set(stage, { ...(await describe(stage)), ...(isLater ? { isLater } : {}) });
-  }
-  dropFinishedData(plans);
   const isAllowed = (stage: Stage, plan: StageDocument): boolean =>
     (stage.name !== 'cut-over' || options.cutOver) &&
     (plan.isLater === true ? stage.name !== 'data' || options.allowPlaintext : canStart(plan, consentFor(stage)));
+  // The first run changes the devices, so only its own plan is still right when its turn comes.
+  const first = new Map<Stage, EarlierPlan>();
+  for (const stage of stages) {
+    const isLater = [...plans].some(([{ name }, plan]) => NEEDS[stage.name]?.includes(name) && hasWork(plan));
+    const read = await readStage(work, stage);
+    for (const { source } of read.plan.items)
+      if (source.kind === 'key') unplanned.delete(locatorName(source.record.locator));
+    const plan = { ...stageDocument(stage, read.plan), ...(isLater ? { isLater } : {}) };
+    plans.set(stage, plan);
+    if (since !== null && first.size === 0 && !isLater && isAllowed(stage, plan)) first.set(stage, { ...read, since });
+  }
+  dropFinishedData(plans);
   const startable = [...plans].filter(([stage, plan]) => isAllowed(stage, plan)).map(([stage]) => stage);
   const shown = (): StageDocument[] => [...plans.values()];
   const planned = (parts: Pick<MigrationDocument, 'stages' | 'withoutStage'>): MigrationResult =>
@@ -100,7 +114,8 @@ export async function migrate(
       const isPairs = stage.name === 'replace-pairs';
       if (isPairs) await makeFolders([migration.requests, migration.certificates]);
       const now = isPairs ? { ...stage, input: { folder: migration.requests } } : stage;
-      const { plan, result } = await runStage(work, now, consentFor(stage));
+      const { plan, result } = await runStage(work, now, consentFor(stage), isPairs ? undefined : first.get(stage));
+      first.clear();
       plans.set(stage, { ...plan, ...(result === null ? {} : { run: result.run }) });
       if (result === null) continue;
       runs.push(result);

@@ -18,7 +18,7 @@ import { bindPlaybook } from '../session/bound-playbook.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
 import { localCopies, readPlaybook } from '../session/named-playbook.ts';
 import { adaptersNamed } from '../session/read-devices.ts';
-import { planFor, withNewPlan } from '../session/ready-run.ts';
+import { type EarlierPlan, planFor, withNewPlan } from '../session/ready-run.ts';
 import { type Follow, start } from '../session/start-run.ts';
 import type { RunResult } from '../workflows/engine.ts';
 
@@ -141,7 +141,10 @@ function optionsFor(work: Work, { name, playbook, input }: Stage) {
 }
 
 /** Changes nothing, and claims no device. */
-export async function planStage(work: Work, stage: Stage): Promise<Plan> {
+export const planStage = async (work: Work, stage: Stage): Promise<Plan> => (await readStage(work, stage)).plan;
+
+/** Like `planStage`. The result has all that a run needs to start from this plan. */
+export async function readStage(work: Work, stage: Stage): Promise<Omit<EarlierPlan, 'since'>> {
   const options = optionsFor(work, stage);
   const bind = {
     options,
@@ -150,7 +153,7 @@ export async function planStage(work: Work, stage: Stage): Promise<Plan> {
     keyList: stage.keyList,
   } as const;
   const bound = await bindPlaybook(work.caller, stage.playbook, bind);
-  return await planFor(work.caller, bound, options).finally(bound.close);
+  return { plan: await planFor(work.caller, bound, options).finally(bound.close), inventory: bound.inventory };
 }
 
 export interface Consent {
@@ -162,23 +165,32 @@ export interface Consent {
   readonly confirm?: ((plan: StageDocument) => Promise<void>) | undefined;
 }
 
-/** Plans again, and starts a run only if the plan has work and all that it needs. `result` is null otherwise. */
+/**
+ * Starts a run only if the plan has work and all that it needs. `result` is null otherwise. Without `earlier`, the stage
+ * is planned now.
+ */
 export function runStage(
   work: Work,
   stage: Stage,
   consent: Consent,
+  earlier?: EarlierPlan,
 ): Promise<{ readonly plan: StageDocument; readonly result: RunResult | null }> {
   const options = optionsFor(work, stage);
-  return withNewPlan(work.caller, { playbook: stage.playbook, keyList: stage.keyList }, options, async (ready) => {
-    const plan = stageDocument(stage, ready.plan);
-    if (!canStart(plan, consent)) return { plan, result: null };
-    const confirm = async (): Promise<void> => await consent.confirm?.(plan);
-    const allowPlaintext = consent.allowPlaintext || plan.summary.move === 0;
-    return {
-      plan,
-      result: await start(ready, { ...options, ...consent, allowPlaintext }, { confirm, follow: work.follow }),
-    };
-  });
+  return withNewPlan(
+    work.caller,
+    { playbook: stage.playbook, keyList: stage.keyList, earlier },
+    options,
+    async (ready) => {
+      const plan = stageDocument(stage, ready.plan);
+      if (!canStart(plan, consent)) return { plan, result: null };
+      const confirm = async (): Promise<void> => await consent.confirm?.(plan);
+      const allowPlaintext = consent.allowPlaintext || plan.summary.move === 0;
+      return {
+        plan,
+        result: await start(ready, { ...options, ...consent, allowPlaintext }, { confirm, follow: work.follow }),
+      };
+    },
+  );
 }
 
 /**

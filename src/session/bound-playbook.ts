@@ -3,7 +3,7 @@
 import type { AdapterSpec, BoundDevice, DeviceSettings } from '../device/adapter.ts';
 import type { MovedFiles } from '../device/built-in/moved-files.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { claimDevices, type DeviceClaims } from '../journal/device-claims.ts';
+import { type ClaimMark, claimDevices, type DeviceClaims } from '../journal/device-claims.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
 import { Ledger } from '../ledger/ledger.ts';
@@ -76,6 +76,8 @@ export interface BindOptions {
    * another run needs one of them for itself.
    */
   readonly run?: string;
+  /** Set if the run relies on a reading from before its claims. See `markClaims`. */
+  readonly since?: ClaimMark | undefined;
   /** True for a rollback. No other run may change the devices of the keys then. Default: the playbook decides. */
   readonly isAlone?: boolean;
   /** Narrows the playbook to these keys. The default of the input `prefix` then does not apply. */
@@ -201,7 +203,7 @@ interface Claimant extends Pick<BoundPlaybook, 'playbook' | 'inputs'> {
 async function claimUntilClose(
   caller: Caller,
   { opened, playbook, inputs }: Claimant,
-  { options, run, isAlone = false }: BindOptions,
+  { options, run, since, isAlone = false }: BindOptions,
 ): Promise<Pick<BoundPlaybook, 'claimItems' | 'close'>> {
   const { devices, close } = opened;
   if (run === undefined) return { claimItems: async () => false, close };
@@ -211,7 +213,7 @@ async function claimUntilClose(
   const notice = caller.notice;
   let claims: DeviceClaims;
   try {
-    claims = await claimDevices({ home: options.home, run, notice, journal: options.journal }, uses);
+    claims = await claimDevices({ home: options.home, run, notice, journal: options.journal, since }, uses);
   } catch (error) {
     await close();
     throw error;

@@ -5,6 +5,7 @@
 
 import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import type { ClaimMark } from '../journal/device-claims.ts';
 import { checkPlanDevices, compareInventory, UNCHANGED } from '../plan/compare-inventory.ts';
 import { makePlan } from '../plan/make-plan.ts';
 import { isPlanFile, readPlanFile } from '../plan/plan-file.ts';
@@ -104,18 +105,38 @@ export async function planFor(
   }
 }
 
+/** A plan that this command has made without a claim. */
+export interface EarlierPlan {
+  readonly plan: Plan;
+  readonly inventory: BoundPlaybook['inventory'];
+  /** From before the devices were read for the plan. */
+  readonly since: ClaimMark;
+}
+
+export interface Planning {
+  readonly playbook: Playbook;
+  readonly keyList: KeyList | undefined;
+  /** It is run as it is, unless another run may have changed the devices since. */
+  readonly earlier?: EarlierPlan | undefined;
+}
+
 /** Like `withReadyRun`, for a playbook and a list that were read already. */
 export async function withNewPlan<Result>(
   caller: Caller,
-  { playbook, keyList }: { readonly playbook: Playbook; readonly keyList: KeyList | undefined },
+  { playbook, keyList, earlier }: Planning,
   options: ReadyOptions,
   use: Use<Result>,
 ): Promise<Result> {
   const run = newRunId();
-  const bind = { options, concurrency: options.concurrency ?? null, run, keyList };
+  const bind = { options, concurrency: options.concurrency ?? null, run, keyList, since: earlier?.since };
   const bound = await bindPlaybook(caller, playbook, bind);
   try {
-    let plan = await planFor(caller, bound, options);
+    if (earlier !== undefined) {
+      checkPlanDevices(earlier.plan.head, bound.devices);
+      bound.inventory.keys = earlier.inventory.keys;
+      earlier.inventory.keys = null;
+    }
+    let plan = earlier?.plan ?? (await planFor(caller, bound, options));
     // From the first claim on, no other run changes these keys, so the second plan is right.
     if (await bound.claimItems(() => plan.items)) {
       releaseItems(plan);

@@ -90,34 +90,43 @@ export async function claim<Conflict>(
   folder: ClaimFolder,
   request: ClaimRequest<Conflict>,
 ): Promise<Claim | Refusal<Conflict>> {
-  const { path, isShared } = folder;
+  const { path } = folder;
+  return await withFolder(folder, request.waitMs ?? PATIENCE_MS, async () => {
+    const modifiedAt = timeOf(path);
+    let live = 0;
+    let isMeetingKilled = false;
+    for (const { lock, pid, others } of claimsIn(folder)) {
+      const isOwn = others.has(request.own);
+      if (!others.isHeld && (isOwn || others.isForgotten)) deleteClaim(lock);
+      if (others.isHeld) live += 1;
+      if (isOwn) continue;
+      // A comparison can take a second. Devices on other hosts count as lost if their heartbeats are not answered.
+      await new Promise(setImmediate);
+      const conflict = await request.findConflict((text) => others.has(text));
+      if (conflict === null) continue;
+      if (others.isHeld) return { conflict, lock, pid, uid: others.uid };
+      isMeetingKilled = true;
+    }
+    const { release } = await writeClaim(folder, request, isMeetingKilled);
+    return { release, before: `${modifiedAt}/${live}`, after: `${timeOf(path)}/${live + 1}` };
+  });
+}
+
+/** Returns what `before` would be for a claim that is made now. Rejects like `claim`. */
+export const stateOfClaims = (folder: ClaimFolder): Promise<string> =>
+  withFolder(folder, PATIENCE_MS, async () => {
+    const modifiedAt = timeOf(folder.path);
+    return `${modifiedAt}/${[...claimsIn(folder)].filter(({ others }) => others.isHeld).length}`;
+  });
+
+async function withFolder<Result>(
+  { path, isShared }: ClaimFolder,
+  waitMs: number,
+  work: () => Promise<Result>,
+): Promise<Result> {
   const purpose = `the list of running processes in ${path}`;
-  const admission = {
-    path: join(path, `${PREFIX}claims.db`),
-    waitMs: request.waitMs ?? PATIENCE_MS,
-    purpose,
-    isShared,
-  };
   try {
-    return await withLock(admission, async () => {
-      const modifiedAt = timeOf(path);
-      let live = 0;
-      let isMeetingKilled = false;
-      for (const { lock, pid, others } of claimsIn(folder)) {
-        const isOwn = others.has(request.own);
-        if (!others.isHeld && (isOwn || others.isForgotten)) deleteClaim(lock);
-        if (others.isHeld) live += 1;
-        if (isOwn) continue;
-        // A comparison can take a second. Devices on other hosts count as lost if their heartbeats are not answered.
-        await new Promise(setImmediate);
-        const conflict = await request.findConflict((text) => others.has(text));
-        if (conflict === null) continue;
-        if (others.isHeld) return { conflict, lock, pid, uid: others.uid };
-        isMeetingKilled = true;
-      }
-      const { release } = await writeClaim(folder, request, isMeetingKilled);
-      return { release, before: `${modifiedAt}/${live}`, after: `${timeOf(path)}/${live + 1}` };
-    });
+    return await withLock({ path: join(path, `${PREFIX}claims.db`), waitMs, purpose, isShared }, work);
   } catch (error) {
     throw fileError(error, `The list of running processes in ${path} cannot be used`);
   }
