@@ -76,7 +76,7 @@ export function acceptSignature(submission: SubmittedSignature, options: AcceptO
  */
 export function requirePinnedKey(
   { approver, key }: Omit<SubmittedSignature, 'signature'>,
-  ground: ApprovalGround,
+  ground: Pick<ApprovalGround, 'approvers'>,
 ): void {
   const pinned = Object.hasOwn(ground.approvers, approver) ? ground.approvers[approver] : undefined;
   const submission = { approver };

@@ -125,6 +125,12 @@ export function readApprovals(journal: Reader, now: number): Approvals {
   const ground = { run: journal.run, digest: plan.digest, approvers: plan.approvers };
   const initial = getInitialSnapshot(approvalMachine);
   const snapshots = new Map<string, typeof initial>();
+  const signed = signedPlanOf(plan, ground);
+  if (signed.length > 0)
+    snapshots.set(
+      `1/${plan.migrationPlan?.approval?.step}`,
+      signed.reduce((before, event) => transition(approvalMachine, before, event)[0], initial),
+    );
   let generation = 1;
   for (const { entry } of journal.entries({ kinds: ['approval', 'phase', 'reset'] })) {
     if (entry.kind !== 'approval' && entry.kind !== 'phase' && entry.kind !== 'reset') continue;
@@ -143,6 +149,20 @@ export function readApprovals(journal: Reader, now: number): Approvals {
     return [recordOf(String(last.value), request, last.context)];
   });
   return { ground, generation, records };
+}
+
+/** A run of a signed plan begins with the approval of that plan. It was complete and open when the run started. */
+function signedPlanOf({ migrationPlan }: PlanHead, ground: ApprovalGround): readonly ApprovalMachineEvent[] {
+  if (migrationPlan?.approval === undefined) return [];
+  const { signatures, ...asked } = migrationPlan.approval;
+  const request = { ...asked, generation: 1, migrationPlan: migrationPlan.digest };
+  const { nonce } = request;
+  const valid = signatures.filter((signature) => isValid({ ...signature, nonce }, request, ground));
+  return [
+    { type: 'requested', request },
+    ...valid.map(({ approver, keySha256 }) => ({ type: 'signed', nonce, approver, keySha256 }) as const),
+    { type: 'granted', nonce },
+  ];
 }
 
 /** The approvals of the run's latest generation. */
@@ -252,15 +272,24 @@ function eventOf(entry: ApprovalEntry): ApprovalMachineEvent {
   }
 }
 
+type Signature = Pick<
+  Extract<ApprovalEntry, { event: 'signed' }>,
+  'approver' | 'publicKey' | 'keySha256' | 'signature'
+>;
+
 function isValid(
-  entry: Extract<ApprovalEntry, { event: 'signed' }>,
+  entry: Signature & { readonly nonce: string },
   request: ApprovalRequest | null,
-  ground: ApprovalGround,
+  { run, digest, approvers }: ApprovalGround,
 ): boolean {
   const { approver, nonce } = entry;
-  if (request === null || nonce !== request.nonce || !Object.hasOwn(ground.approvers, approver)) return false;
-  const key = readApproverKey(Buffer.from(entry.publicKey, 'base64'));
-  if (key === null || key.sha256 !== ground.approvers[approver] || key.sha256 !== entry.keySha256) return false;
-  const text = statementText({ run: ground.run, digest: ground.digest, approver, request });
-  return isSignatureOf(text, Buffer.from(entry.signature, 'base64'), key.key);
+  if (request === null || nonce !== request.nonce || !Object.hasOwn(approvers, approver)) return false;
+  return isSignedBy(entry, statementText({ run, digest, approver, request }), approvers);
+}
+
+/** True if the text was signed with the key that `approvers` has for the approver. */
+export function isSignedBy(stored: Signature, text: string, approvers: ApprovalGround['approvers']): boolean {
+  const key = readApproverKey(Buffer.from(stored.publicKey, 'base64'));
+  if (key === null || key.sha256 !== approvers[stored.approver] || key.sha256 !== stored.keySha256) return false;
+  return isSignatureOf(text, Buffer.from(stored.signature, 'base64'), key.key);
 }

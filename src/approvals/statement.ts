@@ -29,6 +29,8 @@ export interface ApprovalRequest {
    */
   readonly expiresAt: number;
   readonly about?: ApprovalSubject;
+  /** Set if the request is for the plan of a whole migration, which has this digest. It then names no run. */
+  readonly migrationPlan?: string;
 }
 
 /**
@@ -74,14 +76,15 @@ export function newRequest(wish: RequestWish): ApprovalRequest {
     step,
     quorum,
     nonce: randomBytes(NONCE_BYTES).toString('hex'),
-    // The time is rounded up. Otherwise a request with a short validity could expire in the second in which it was
-    // created.
-    expiresAt: Math.ceil((wish.now + wish.validForMs) / 1000) * 1000,
+    expiresAt: expiryAfter(wish.now, wish.validForMs),
   };
 }
 
+/** Rounds up to a second. Otherwise a request with a short validity could expire in the second of its creation. */
+export const expiryAfter = (now: number, validForMs: number): number => Math.ceil((now + validForMs) / 1000) * 1000;
+
 /** Replaces all characters that are not ASCII. Names from devices may contain them, but a statement must not. */
-const ascii = (text: string): string =>
+export const ascii = (text: string): string =>
   text.replace(/[^\x20-\x7e]/gu, (character) => `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`);
 
 /** A label can be very long, and some devices sign only a few kilobytes. */
@@ -121,13 +124,14 @@ export const hasExpired = (request: Pick<ApprovalRequest, 'expiresAt'>, now: num
   now >= request.expiresAt;
 
 export const STATEMENT_FORMAT = 'keyferry-approval-v1';
+export const PLAN_STATEMENT_FORMAT = 'keyferry-plan-approval-v1';
 
 export interface StatementFacts {
   readonly run: string;
   /** Digest of the plan, hex. */
   readonly digest: string;
   readonly approver: string;
-  readonly request: Pick<ApprovalRequest, 'step' | 'nonce' | 'expiresAt' | 'about'>;
+  readonly request: Pick<ApprovalRequest, 'step' | 'nonce' | 'expiresAt' | 'about' | 'migrationPlan'>;
 }
 
 /**
@@ -135,7 +139,8 @@ export interface StatementFacts {
  * different statements never have the same text.
  */
 export function statementText({ run, digest, approver, request }: StatementFacts): string {
-  const fields: readonly (readonly [string, string])[] = [
+  if (request.migrationPlan !== undefined) return planStatementText(request.migrationPlan, approver, request);
+  return textOf(STATEMENT_FORMAT, [
     ['run', run],
     ['step', request.step],
     ['plan', digest],
@@ -143,11 +148,31 @@ export function statementText({ run, digest, approver, request }: StatementFacts
     ['nonce', request.nonce],
     ['expires', expiryText(request.expiresAt)],
     ...Object.entries(request.about ?? {}),
-  ];
+  ]);
+}
+
+/** The statement for the plan of a migration. Its first line differs, so that it never approves a step of a run. */
+export const planStatementText = (
+  digest: string,
+  approver: string,
+  { nonce, expiresAt, about }: Pick<ApprovalRequest, 'nonce' | 'expiresAt' | 'about'>,
+): string =>
+  textOf(PLAN_STATEMENT_FORMAT, [
+    ['plan', digest],
+    ['approver', approver],
+    ['nonce', nonce],
+    ['expires', expiryText(expiresAt)],
+    ['action', about?.action ?? 'none'],
+    ['playbooks', about?.playbook ?? 'none'],
+    ['devices', about?.devices ?? 'none'],
+    ['work', about?.keys ?? 'none'],
+  ]);
+
+function textOf(format: string, fields: readonly (readonly [string, string])[]): string {
   for (const [name, value] of fields) {
     if (!/^[\x20-\x7e]+$/.test(value)) throw new Error(`the ${name} of an approval is not one line of ASCII`);
   }
-  return `${[STATEMENT_FORMAT, ...fields.map(([name, value]) => `${name}: ${value}`)].join('\n')}\n`;
+  return `${[format, ...fields.map(([name, value]) => `${name}: ${value}`)].join('\n')}\n`;
 }
 
 /** The time in UTC, to the second, for example 2026-03-01T12:00:00Z. */
@@ -160,8 +185,7 @@ export const statementSha256 = (text: string): string => createHash('sha256').up
  * Writes the statement to a file for the approver to sign, and returns the SHA-256 of the file in hex. Replaces an
  * existing file only if it holds a statement too. Rejects with `file-unreadable`.
  */
-export async function writeStatement(path: string, facts: StatementFacts): Promise<string> {
-  const text = statementText(facts);
+export async function writeStatement(path: string, text: string): Promise<string> {
   try {
     await mkdir(dirname(path), { recursive: true });
     requireReplaceable(path);
@@ -174,8 +198,9 @@ export async function writeStatement(path: string, facts: StatementFacts): Promi
 }
 
 function requireReplaceable(path: string): void {
-  const beginning = `${STATEMENT_FORMAT}\n`;
-  if (!existsSync(path) || readRegularFile(path, beginning.length).toString('latin1').startsWith(beginning)) return;
+  if (!existsSync(path)) return;
+  const [first = ''] = readRegularFile(path, 64).toString('latin1').split('\n');
+  if ([STATEMENT_FORMAT, PLAN_STATEMENT_FORMAT].includes(first)) return;
   throw new KeyferryError(
     'file-unreadable',
     `${path} is there and is not something to be signed; it was not replaced.`,

@@ -97,16 +97,30 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
         're-encrypts files, and compares both devices. It never switches off or destroys a key, and it is always safe to repeat.\n' +
         'Exit code 4 if people must do something first, and 3 if keys are blocked.',
     )
+    .argument('[PLAN]', 'a file that --out has written; the command then does only what this plan has promised')
     .option(...MIGRATION)
     .option('-y, --yes', 'do not ask', false)
     .option('--dry-run', 'only show the plan', false)
+    .option('-o, --out <FILE>', 'only write the plan of all stages to a file, to be signed and run later')
+    .option('--force', 'replace the file of --out if it exists', false)
+    .option('--html <FILE>', 'only write the plan as a page to read, print and sign')
+    .option('--expect-digest <DIGEST>', 'refuse a plan file with another digest')
     .option(...WAVE)
     .option('--allow-plaintext', 'allow keys or data to pass through this computer in plaintext', false)
     .option('--cut-over', 'put the re-encrypted files in the place of the old ones', false)
     .option(...CONCURRENCY)
-    .addHelpText('after', example('keyferry migrate --dry-run', 'keyferry migrate --wave pilot'))
+    .addHelpText(
+      'after',
+      example(
+        'keyferry migrate --dry-run',
+        'keyferry migrate --wave pilot --out friday.plan',
+        'keyferry migrate friday.plan',
+      ),
+    )
     .action(
-      execute(shell, async (command) => (await import('./commands/migrate.ts')).migrate(shell, optionsOf(command))),
+      execute(shell, async (command, plan: string | undefined) =>
+        (await import('./commands/migrate.ts')).migrate(shell, plan, optionsOf(command)),
+      ),
     );
   program
     .command('retire')
@@ -248,7 +262,7 @@ export function addLookCommands(program: Command, shell: Shell): void {
     .description(
       'Reads the devices and shows what a run would do to every key, and why. Changes nothing on any device.\nExit code 3 if something blocks.',
     )
-    .argument('<PLAYBOOK>', PLAYBOOK_ARGUMENT)
+    .argument('[PLAYBOOK]', `${PLAYBOOK_ARGUMENT}, or the file of a migration (default: migration.yaml)`)
     .option(...KEYS)
     .option(...WAVE)
     .option('-o, --out <FILE>', 'write the plan to a file, to be reviewed and run later')
@@ -268,8 +282,8 @@ export function addLookCommands(program: Command, shell: Shell): void {
       ),
     )
     .action(
-      execute(shell, async (command, playbook: string) =>
-        (await import('./commands/plan.ts')).runPlan(shell, playbook, optionsOf(command)),
+      execute(shell, async (command, playbook: string | undefined) =>
+        (await import('./commands/plan.ts')).plan(shell, playbook, optionsOf(command)),
       ),
     );
   plan

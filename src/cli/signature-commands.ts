@@ -4,7 +4,9 @@
  */
 import type { Command } from 'commander';
 import { execute, RUN, RUN_ARGUMENT } from './main-commands.ts';
-import { example, optionsOf, type Shell } from './shell.ts';
+import { example, optionsOf, type Shell, wholeNumber } from './shell.ts';
+
+const RUN_OR_PLAN = `the plan file of a migration, or ${RUN_ARGUMENT}`;
 
 export function addSignatureCommands(program: Command, shell: Shell): void {
   program
@@ -15,10 +17,14 @@ export function addSignatureCommands(program: Command, shell: Shell): void {
         '  openssl dgst -sha256 -sign alice.key -out alice.sig FILE\n' +
         'An expired request is replaced by a new one, and signatures over the old one no longer count.',
     )
-    .argument('[RUN]', RUN_ARGUMENT)
+    .argument('[RUN]', RUN_OR_PLAN)
     .option('--as <NAME>', 'only for this approver')
+    .option('--days <N>', 'for a plan: how many days a new request holds (default: 7)', wholeNumber)
     .option('-o, --out <DIR>', 'the folder for the files', '.')
-    .addHelpText('after', example(`keyferry approval-request ${RUN} --out to-sign`))
+    .addHelpText(
+      'after',
+      example('keyferry approval-request friday.plan --out to-sign', `keyferry approval-request ${RUN} --out to-sign`),
+    )
     .action(
       execute(shell, async (command, run: string | undefined) =>
         (await import('./commands/approval-request.ts')).approvalRequest(shell, run, optionsOf(command)),
@@ -31,7 +37,7 @@ export function addSignatureCommands(program: Command, shell: Shell): void {
       "Checks a signature of the file from approval-request with the approver's public key in the devices file, which must be the key " +
         'that the plan names, and records the signature. With enough signatures the run continues: with resume, or by itself if it waits.',
     )
-    .argument('[RUN]', RUN_ARGUMENT)
+    .argument('[RUN]', RUN_OR_PLAN)
     .requiredOption('--as <NAME>', 'name of the approver in the devices file')
     .requiredOption('--signature <FILE>', 'the signature, as openssl wrote it or in base64')
     .addHelpText('after', example(`keyferry approve ${RUN} --as alice --signature alice.sig`))

@@ -175,6 +175,10 @@ export const ERROR_CODES = {
       'Make a new plan with this version.',
     ],
     'plan-digest': ['The digest of the plan is not the expected one.', 'Use the plan file that was approved.'],
+    'plan-outdated': [
+      'The list of keys or the file of the migration has changed since the plan was made.',
+      'Undo these changes, or make a new plan: keyferry migrate --out FILE',
+    ],
     'plan-devices': ['The plan was made for other devices.', 'Use the devices of the plan, or make a new plan.'],
   }),
   ...errors(4, 'run', {

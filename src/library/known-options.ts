@@ -8,11 +8,11 @@ const INPUTS = [...CALL, 'inputs', 'concurrency'] as const;
 const PLAYBOOK = [...INPUTS, 'roles'] as const;
 const MIGRATION = [...INPUTS, 'wave', 'dryRun', 'confirm'] as const;
 
-export type Method = 'openSession' | Exclude<keyof Session, 'status' | 'report'>;
+export type Method = 'openSession' | Exclude<keyof Session, 'status' | 'report' | 'approve'>;
 
 const OPTIONS: Readonly<Record<Method, readonly string[]>> = {
   openSession: ['devices', 'home', 'journal', 'env', 'askSecret', 'onNotice'],
-  migrate: [...MIGRATION, 'allowPlaintext', 'cutOver'],
+  migrate: [...MIGRATION, 'allowPlaintext', 'cutOver', 'out', 'plan', 'expectDigest'],
   retire: [...MIGRATION, 'skipBlocked', 'skipWait'],
   plan: [...PLAYBOOK, 'keys', 'wave', 'out'],
   run: [...PLAYBOOK, 'keys', 'wave', 'wait', 'allowPlaintext', 'skipBlocked', 'expectDigest', 'confirm'],
@@ -23,15 +23,18 @@ const OPTIONS: Readonly<Record<Method, readonly string[]>> = {
   verify: CALL,
   check: [...CALL, 'leave', 'inputs'],
   survey: CALL,
+  approvalRequest: ['days'],
+  evidence: ['out', 'key', 'run', 'signal'],
+  runs: ['unfinished'],
 };
 
 const KNOWN: ReadonlySet<string> = new Set(Object.values(OPTIONS).flat());
 
 /** These options prevent or narrow a change. */
-const RESTRAINING: readonly string[] = ['dryRun', 'keys', 'wave', 'leave', 'expectDigest', 'confirm', 'signal'];
+const RESTRAINING: readonly string[] = ['dryRun', 'keys', 'wave', 'leave', 'expectDigest', 'confirm', 'signal', 'plan'];
 
 /** These methods change no device, so no option can hold them back. */
-const READING: readonly Method[] = ['plan', 'verify', 'check', 'survey'];
+const READING: readonly Method[] = ['plan', 'verify', 'check', 'survey', 'approvalRequest', 'evidence', 'runs'];
 
 /** Throws `usage`. An option without a value, and `dryRun: false`, ask for nothing. */
 export function requireKnownOptions(method: Method, options: object): void {

@@ -34,6 +34,7 @@ import { countVerdict, NONE_VERIFIED } from '../workflows/checks/verify-run.ts';
 import type { RunResult } from '../workflows/engine.ts';
 import { type Method, requireKnownOptions } from './known-options.ts';
 import { type LibraryCall, withCaller } from './library-caller.ts';
+import { evidenceOf, handIn, listedRuns, statementsFor } from './records.ts';
 import type {
   ContinueOptions,
   MigrationOptions,
@@ -95,7 +96,14 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
       inMigration(file, given, (caller, options, attendant) =>
         migrate(
           caller,
-          { ...options, allowPlaintext: given.allowPlaintext === true, cutOver: given.cutOver === true },
+          {
+            ...options,
+            allowPlaintext: given.allowPlaintext === true,
+            cutOver: given.cutOver === true,
+            out: given.out,
+            plan: given.plan,
+            expectDigest: given.expectDigest,
+          },
           attendant,
         ),
       ),
@@ -176,6 +184,13 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
       call(given, async ({ caller }, options) =>
         parsed(surveyJson(await surveyDevice(caller, device, { ...options, to }))),
       ),
+    approvalRequest: (subject, { days } = {}) =>
+      call({}, (_call, options) => statementsFor(subject, { ...options, days })),
+    approve: (subject, approver, signature) =>
+      call({}, (_call, options) => handIn(subject, approver, signature, options)),
+    evidence: (given) => call(given ?? {}, ({ caller }) => evidenceOf(caller, home, given)),
+    runs: ({ unfinished } = {}) =>
+      call({}, async () => (await listedRuns(home)).filter(({ isFinished }) => unfinished !== true || !isFinished)),
     status: (name) => call({}, async () => asJson(statusJson(await recordOf(home, await findRun(home, name))))),
     report: (name) =>
       call({}, async () =>
@@ -199,6 +214,9 @@ const OPTIONS_AT = {
   verify: 1,
   check: 2,
   survey: 2,
+  approvalRequest: 1,
+  evidence: 0,
+  runs: 0,
 } as const satisfies Record<Exclude<Method, 'openSession'>, number>;
 
 function withOptionsChecked(session: Session): Session {

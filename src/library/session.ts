@@ -104,10 +104,6 @@ export interface RunOutcome extends RunDocument {
   readonly exitCode: number;
 }
 
-/**
- * Each method does what the command of its name does. It opens the devices that it needs, and closes them before it
- * ends. It rejects with a `KeyferryError` if the work is refused.
- */
 /** For `migrate` and `retire`. */
 export interface MigrationOptions extends Omit<PlaybookOptions, 'roles'> {
   /** Takes only the keys of this wave of the migration's list. */
@@ -121,12 +117,72 @@ export interface MigrationOptions extends Omit<PlaybookOptions, 'roles'> {
   readonly confirm?: (plan: MigrationDocument) => boolean | Promise<boolean>;
 }
 
+/** For `migrate`. */
+export interface MigrateOptions extends MigrationOptions {
+  readonly allowPlaintext?: boolean;
+  readonly cutOver?: boolean;
+  /** Only writes the plan of all stages to this new file. The result has its digest. */
+  readonly out?: string;
+  /** The path of a file that `out` has written. The call then does only what this plan has promised. */
+  readonly plan?: string;
+  /** Refuses a plan file with another digest. */
+  readonly expectDigest?: string;
+}
+
+/** A text that one approver signs, as it is, with SHA-256. */
+export interface ApprovalStatement {
+  readonly approver: string;
+  readonly text: string;
+  /** In ISO 8601. */
+  readonly expires: string;
+}
+
+/** How a request stands after a signature. */
+export interface ApprovalOutcome {
+  /** `handed-over`: the process that owns the run has the valid signature, but has not recorded it yet. */
+  readonly state: 'waiting' | 'approved' | 'handed-over';
+  readonly mayStillSign: readonly string[];
+}
+
+/** A run in the state directory. */
+export interface ListedRun {
+  readonly run: string;
+  /** Null if its journal cannot be read. Such a run counts as unfinished. */
+  readonly state: string | null;
+  readonly isFinished: boolean;
+  /** True if a call or a process works on the run now. */
+  readonly isOwned: boolean;
+  readonly playbook: string | null;
+  /** The name of the migration that has started the run, or null. */
+  readonly migration: string | null;
+}
+
+/** For `evidence`. */
+export interface EvidenceOptions {
+  /** The new folder. */
+  readonly out: string;
+  /** A private key, RSA or EC, in PEM without a passphrase. With a public key, the folder is left unsigned. */
+  readonly key: string;
+  /** Default: the whole migration. */
+  readonly run?: string;
+  readonly signal?: AbortSignal;
+}
+
+/** What `evidence` has written. */
+export interface EvidenceOutcome {
+  readonly folder: string;
+  readonly isSigned: boolean;
+  /** Only for the whole migration: what an auditor should know, such as a check that is missing or outdated. */
+  readonly warnings: readonly string[];
+}
+
+/**
+ * Each method does what the command of its name does. It opens the devices that it needs, and closes them before it
+ * ends. It rejects with a `KeyferryError` if the work is refused.
+ */
 export interface Session {
   /** `file` is the path of a `migration.yaml`. Does all that can be done now, and is always safe to repeat. */
-  migrate(
-    file: string,
-    options?: MigrationOptions & { readonly allowPlaintext?: boolean; readonly cutOver?: boolean },
-  ): Promise<MigrationDocument>;
+  migrate(file: string, options?: MigrateOptions): Promise<MigrationDocument>;
   /** Takes this one step of the retirement, and is safe to repeat. `skipWait` works only for a simulated device. */
   retire(
     file: string,
@@ -151,6 +207,13 @@ export interface Session {
     options?: CallOptions & Pick<PlaybookOptions, 'inputs'> & { readonly leave?: string },
   ): Promise<CheckDocument>;
   survey(device: string, to?: readonly string[], options?: CallOptions): Promise<SurveyDocument>;
+  /** `subject` is the plan file of a migration, or a run. `days` is for a new request to sign a plan. Default: 7. */
+  approvalRequest(subject: string, options?: { readonly days?: number }): Promise<readonly ApprovalStatement[]>;
+  /** Hands in the signature of a text from `approvalRequest`. Rejects with `approval-refused` if it does not count. */
+  approve(subject: string, approver: string, signature: Uint8Array): Promise<ApprovalOutcome>;
+  evidence(options: EvidenceOptions): Promise<EvidenceOutcome>;
+  /** The newest run comes first. */
+  runs(options?: { readonly unfinished?: boolean }): Promise<readonly ListedRun[]>;
   status(run: string): Promise<StatusDocument>;
   report(run: string): Promise<ReportDocument>;
 }

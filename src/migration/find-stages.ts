@@ -1,6 +1,6 @@
 /** Decides which stages a migration has, and which keys, objects and files go to each. */
 import { existsSync, readdirSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { isKind } from '../device/adapter.ts';
 import { type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
@@ -29,12 +29,17 @@ interface FoundStages {
 }
 
 /** The survey and the ledger are local to this function, so that their memory is free for the plans and the check. */
-export async function findKeyStages(work: OpenMigration, leave: LeaveList | null): Promise<FoundStages> {
+export async function findKeyStages(
+  work: OpenMigration,
+  leave: LeaveList | null,
+  witness?: { surveyed(keys: readonly SurveyedKey[], listed: FoundStages['listed'], leave: LeaveList | null): void },
+): Promise<FoundStages> {
   const { migration, options } = work;
   const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] });
   const records = survey.keys.map(({ record }) => record);
   const [{ serial }, ledger] = [survey.source.description, await ledgerIn(options.home, options)];
   const listed = listedIn(work, records, { serial, ledger });
+  witness?.surveyed(survey.keys, listed, leave);
   const destroyed = ledger.destroyedPairs(serial);
   const isNeeded = (object: Locator): boolean =>
     !leave?.find(object) && (object.class === 'data' || !destroyed.has(object.id));
@@ -101,13 +106,11 @@ async function keyStages(
       group.map(({ record }) => record.locator),
       listed,
     );
-    // A plan creates no folder, so it looks at that of the migration until the folder for the requests exists.
-    const folder = existsSync(migration.requests) ? migration.requests : dirname(resolve(migration.file));
     stages.push({
       name,
       playbook: await playbookOf(work, name, usual),
       keyList,
-      ...(name === 'replace-pairs' && { input: { folder } }),
+      ...(name === 'replace-pairs' && { input: { folder: migration.requests } }),
     });
   }
   return stages;

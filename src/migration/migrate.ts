@@ -4,6 +4,8 @@
  */
 
 import { mkdir } from 'node:fs/promises';
+import { quoted } from '../encoding/shell-word.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
 import { markClaims } from '../journal/device-claims.ts';
 import { locatorName } from '../keys/key-record.ts';
 import { isCleared } from '../ledger/gate/findings.ts';
@@ -20,11 +22,20 @@ import type { Follow } from '../session/start-run.ts';
 import { fileError } from '../storage/write-file.ts';
 import type { CheckedObject } from '../workflows/checks/check-device.ts';
 import { findKeyStages, otherStages } from './find-stages.ts';
-import { type MigrationResult, type OpenMigration, openMigration, resultOf, resumeOwnRuns } from './progress.ts';
+import {
+  type MigrationResult,
+  type OpenMigration,
+  openMigration,
+  type Parts,
+  resultOf,
+  resumeOwnRuns,
+} from './progress.ts';
+import type { SavedPlan } from './saved-plan.ts';
 import { sharingStages } from './sharing.ts';
 import {
   byReason,
   canStart,
+  lacksFolder,
   type MigrationOptions,
   planStage,
   readStage,
@@ -38,6 +49,16 @@ export interface MigrateOptions extends MigrationOptions {
   readonly allowPlaintext: boolean;
   /** Consent to put the re-encrypted files in the place of the old ones. */
   readonly cutOver: boolean;
+  /** The path of a plan file. The command then does only what that file has promised. */
+  readonly plan?: string | undefined;
+  /** Every plan file with another digest is refused. */
+  readonly expectDigest?: string | undefined;
+  /** The path to which the plan is written. Nothing runs then. */
+  readonly out?: string | undefined;
+  /** Lets `out` replace a file. */
+  readonly force?: boolean;
+  /** If true, nothing runs, and the result has the whole plan. */
+  readonly wantsPlan?: boolean;
 }
 
 export interface Attendant {
@@ -55,90 +76,117 @@ const NEEDS: Readonly<Partial<Record<StageName, readonly StageName[]>>> = {
 
 export async function migrate(
   caller: Caller,
-  options: MigrateOptions,
+  asked: MigrateOptions,
   { follow, confirm }: Attendant,
 ): Promise<MigrationResult> {
-  const work = await openMigration(caller, options, follow);
+  const isSaving = asked.out !== undefined || asked.wantsPlan === true;
+  const saved = await savedPlanOf(asked, isSaving);
+  const options = { ...asked, dryRun: asked.dryRun || isSaving, ...(saved && { wave: saved.head.wave ?? undefined }) };
+  const work = await openMigration(caller, options, follow, saved);
   const { migration } = work;
   const leave = migration.leave === undefined ? null : readLeaveList(migration.leave);
   const runs = [...(await resumeOwnRuns(work, (stage) => !isRetiring(stage)))];
-  if (runs.some(({ state }) => !isOver(state))) return resultOf(work, { runs });
+  if (runs.some(({ state }) => !isOver(state))) return resultOf(work, { runs, digest: saved?.head.digest });
+  await saved?.requireCurrent(migration, leave);
 
+  const draft = isSaving ? new (await import('./plan-draft.ts')).PlanDraft(work) : undefined;
   const since = options.dryRun ? null : await markClaims(options.home);
-  const {
-    stages: forKeys,
-    unplanned,
-    listed,
-    unlistedVersions,
-    isNeeded,
-    hasLostRows,
-  } = await findKeyStages(work, leave);
-  const stages = [...forKeys, ...(await otherStages(work, isNeeded))];
+  const found = await findKeyStages(work, leave, saved ?? draft);
+  const { unplanned, listed, unlistedVersions, hasLostRows } = found;
+  const stages = (await saved?.stages(work)) ?? [...found.stages, ...(await otherStages(work, found.isNeeded))];
   const consentFor = ({ name }: Stage) => ({
     allowPlaintext: options.allowPlaintext,
     skipBlocked: name !== 'cut-over',
     isRereading: name === 'data' && hasLostRows,
   });
-  const plans = new Map<Stage, StageDocument>();
-  const hasWork = (plan: StageDocument): boolean => plan.isLater === true || plan.summary.move > 0;
   const isAllowed = (stage: Stage, plan: StageDocument): boolean =>
     (stage.name !== 'cut-over' || options.cutOver) &&
     (plan.isLater === true ? stage.name !== 'data' || options.allowPlaintext : canStart(plan, consentFor(stage)));
+  const plans = new Map<Stage, StageDocument>();
   // The first run changes the devices, so only its own plan is still right when its turn comes.
   const first = new Map<Stage, EarlierPlan>();
   for (const stage of stages) {
-    const isLater = [...plans].some(([{ name }, plan]) => NEEDS[stage.name]?.includes(name) && hasWork(plan));
     const read = await readStage(work, stage);
+    draft?.add(stage, read.plan);
     for (const { source } of read.plan.items)
       if (source.kind === 'key') unplanned.delete(locatorName(source.record.locator));
-    const plan = { ...stageDocument(stage, read.plan), ...(isLater ? { isLater } : {}) };
+    const plan = { ...stageDocument(stage, read.plan), ...(comesLater(stage, plans) && { isLater: true }) };
     plans.set(stage, plan);
-    if (since !== null && first.size === 0 && !isLater && isAllowed(stage, plan)) first.set(stage, { ...read, since });
+    saved?.planned(read.plan);
+    const isFirst = first.size === 0 && !plan.isLater && !lacksFolder(stage) && isAllowed(stage, plan);
+    if (since !== null && isFirst) first.set(stage, { ...read, since });
   }
   dropFinishedData(plans);
-  const startable = [...plans].filter(([stage, plan]) => isAllowed(stage, plan)).map(([stage]) => stage);
   const shown = (): StageDocument[] => [...plans.values()];
-  const planned = (parts: Pick<MigrationDocument, 'stages' | 'withoutStage'>): MigrationResult =>
-    resultOf({ ...work, options: { ...options, dryRun: true } }, { runs, ...parts });
-  const wholePlan = planned({
-    stages: shown(),
-    withoutStage: unplanned.size === 0 ? undefined : byReason([...unplanned.values()]),
-  });
-  if (options.dryRun) return wholePlan;
-  if (startable.some((stage) => plans.get(stage)?.isLater !== true)) await confirm?.(wholePlan.document);
-  else startable.length = 0;
+  const ofFile = saved && { digest: saved.head.digest, appeared: byReason(saved.appeared) };
+  const result = (parts: Parts = {}): MigrationResult => resultOf(work, { ...ofFile, runs, stages: shown(), ...parts });
+  const planned = (parts: Parts): MigrationResult =>
+    resultOf({ ...work, options: { ...options, dryRun: true } }, { ...ofFile, runs, stages: shown(), ...parts });
+  const withoutStage = unplanned.size === 0 ? undefined : byReason([...unplanned.values()]);
+  if (draft !== undefined) {
+    const { plan, document } = await draft.finish(plans.keys(), options);
+    return { ...planned({ withoutStage, digest: document.digest, stages: document.stages }), plan };
+  }
 
-  /** Returns false if a run has not ended well. */
-  const runAll = async (chosen: readonly Stage[]): Promise<boolean> => {
+  const allowed = [...plans].filter(([stage, plan]) => isAllowed(stage, plan));
+  const [next] = allowed.find(([, { isLater }]) => isLater !== true) ?? [];
+  // Nobody is asked to confirm a plan that still lacks its signatures.
+  const permission = await next?.pinned?.permission();
+  const unsigned = permission !== undefined && 'what' in permission ? [permission] : [];
+  if (options.dryRun) return planned({ withoutStage, waitingFor: unsigned });
+  if (unsigned.length > 0) return result({ waitingFor: unsigned });
+
+  /** Returns the result of the command if it must end here, and null otherwise. */
+  const runAll = async (chosen: readonly Stage[], shownPlan: Parts): Promise<MigrationResult | null> => {
+    await confirm?.(planned(shownPlan).document);
     for (const stage of chosen) {
-      const isPairs = stage.name === 'replace-pairs';
-      if (isPairs) await makeFolders([migration.requests, migration.certificates]);
-      const now = isPairs ? { ...stage, input: { folder: migration.requests } } : stage;
-      const { plan, result } = await runStage(work, now, consentFor(stage), isPairs ? undefined : first.get(stage));
+      if (stage.input?.folder !== undefined) await makeFolders([stage.input.folder, migration.certificates]);
+      const { plan, result: run, wait } = await runStage(work, stage, consentFor(stage), first.get(stage));
       first.clear();
-      plans.set(stage, { ...plan, ...(result === null ? {} : { run: result.run }) });
-      if (result === null) continue;
-      runs.push(result);
-      if (result.exitCode !== 0) return false;
+      plans.set(stage, { ...plan, ...(run === null ? {} : { run: run.run }) });
+      if (wait !== undefined) return result({ waitingFor: [wait] });
+      if (run === null) continue;
+      runs.push(run);
+      if (run.exitCode !== 0) return result();
     }
-    return true;
+    return null;
   };
-  if (!(await runAll(startable))) return resultOf(work, { runs, stages: shown() });
+  const startable = allowed.map(([stage]) => stage);
+  const stopped = next === undefined ? null : await runAll(startable, { withoutStage });
+  if (stopped !== null) return stopped;
 
   let { check, objects } = await checkOpenObjects(work);
   const listedObjects = objects.filter((object) => isListed(object, listed));
-  for (const stage of await sharingStages(work, listedObjects))
+  for (const stage of await (saved?.sharingStages(work, listedObjects) ?? sharingStages(work, listedObjects)))
     plans.set(stage, stageDocument(stage, await planStage(work, stage)));
   const sharing = new Map([...plans].filter(([stage, plan]) => stage.name === 'share' && isAllowed(stage, plan)));
   if (sharing.size > 0) {
-    await confirm?.(planned({ stages: [...sharing.values()] }).document);
-    if (!(await runAll([...sharing.keys()]))) return resultOf(work, { runs, stages: shown() });
+    const ended = await runAll([...sharing.keys()], { stages: [...sharing.values()] });
+    if (ended !== null) return ended;
     ({ check, objects } = await checkOpenObjects(work));
   }
   const ledger = await ledgerIn(options.home, work.options);
   const situation = { objects, listed, unlistedVersions, stages: shown(), ledger, lostUses: check?.lostUses };
-  const waitingFor = waitsOf(work, { ...situation, ...options });
-  return resultOf(work, { runs, stages: shown(), waitingFor, check });
+  return result({ waitingFor: waitsOf(work, { ...situation, ...options }), check });
+}
+
+async function savedPlanOf(options: MigrateOptions, isSaving: boolean): Promise<SavedPlan | undefined> {
+  if (options.plan === undefined && options.expectDigest !== undefined)
+    throw new KeyferryError('usage', 'Every new plan has another digest, so --expect-digest needs a plan file.', {
+      hint: 'Write one with: keyferry migrate --out FILE',
+    });
+  if (options.plan === undefined) return undefined;
+  if (isSaving)
+    throw new KeyferryError('usage', 'The plan is in a file already; nothing was done.', {
+      hint: `Show it with: keyferry plan show ${quoted(options.plan)}`,
+    });
+  return await (await import('./saved-plan.ts')).SavedPlan.open(options.plan, options);
+}
+
+/** True if the plan of the stage depends on the result of an earlier one that has work. */
+function comesLater({ name, pinned }: Stage, earlier: ReadonlyMap<Stage, StageDocument>): boolean {
+  const needs = pinned?.isWaiting === true && name === 'data' ? ['move', ...(NEEDS.data ?? [])] : (NEEDS[name] ?? []);
+  return [...earlier].some(([stage, plan]) => needs.includes(stage.name) && (plan.isLater || plan.summary.move > 0));
 }
 
 /** Returns only the objects for which the old device is still needed. */

@@ -1,4 +1,5 @@
 /** The parts that `migrate` and `retire` share: the keys of a migration, its own runs, and the result of a command. */
+
 import { type DeviceSettings, isKind } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type Locator, locatorName } from '../keys/key-record.ts';
@@ -6,6 +7,7 @@ import type { Ledger } from '../ledger/ledger.ts';
 import { listedKeys } from '../plan/listed-keys.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
 import type { KeyList, Listing } from '../plan-model/key-list.ts';
+import type { MigrationPlan } from '../plan-model/migration-plan.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import { readMigration, STAGES, type StageName } from '../playbook/migration-file.ts';
 import { ROUTES } from '../playbook/shipped.ts';
@@ -34,7 +36,12 @@ export interface OpenMigration extends Work {
 }
 
 /** Reads and checks all files of the migration, records where it is, and opens no device. */
-export async function openMigration(caller: Caller, asked: MigrationOptions, follow: Follow): Promise<OpenMigration> {
+export async function openMigration(
+  caller: Caller,
+  asked: MigrationOptions,
+  follow: Follow,
+  saved?: Pick<OpenMigration, 'list'>,
+): Promise<OpenMigration> {
   const options = { ...asked, migrationFile: asked.migration, migrationInputs: asked.input };
   const migration = readMigration(options.migration);
   if (Object.keys(options.device).length > 0)
@@ -61,7 +68,7 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
         hint,
       });
   }
-  const list = await keyListOf({ keys: migration.keys, wave: options.wave });
+  const list = saved === undefined ? await keyListOf({ keys: migration.keys, wave: options.wave }) : saved.list;
   if (!options.dryRun) await recordMigration(options.home, migration);
   return { ...work, from, to, mover, list };
 }
@@ -132,17 +139,22 @@ function secretsOf(work: Work, plan: PlanHead): Readonly<Record<string, string>>
 export interface MigrationResult {
   readonly document: MigrationDocument;
   readonly exitCode: number;
+  /** Only if `migrate` was asked for the whole plan. */
+  readonly plan?: MigrationPlan;
 }
 
-type Parts = Partial<
-  Pick<MigrationDocument, 'stages' | 'withoutStage' | 'waitingFor' | 'check' | 'standing' | 'waitingTimeEnds'>
+export type Parts = Partial<
+  Pick<
+    MigrationDocument,
+    'stages' | 'withoutStage' | 'waitingFor' | 'check' | 'standing' | 'waitingTimeEnds' | 'digest' | 'appeared'
+  >
 > & {
   readonly runs?: readonly RunResult[];
 };
 
 /** A run that has not ended well decides the state. Then come blocked keys, and then the work for people. */
 export function resultOf({ migration, options, from, to }: OpenMigration, parts: Parts): MigrationResult {
-  const { stages = [], runs = [], check = null, standing, waitingTimeEnds, withoutStage } = parts;
+  const { stages = [], runs = [], check = null, standing, waitingTimeEnds, withoutStage, digest, appeared } = parts;
   const stopped = runs.findLast(({ exitCode }) => exitCode !== 0);
   const isSigning = stopped?.error?.code === 'approval-waiting';
   const signatures = {
@@ -153,13 +165,13 @@ export function resultOf({ migration, options, from, to }: OpenMigration, parts:
   const isBlocked = stages.some((stage) => stage.isLater !== true && stage.blocks.length + stage.summary.block > 0);
   const [state, exitCode] = ((): readonly [MigrationDocument['state'], number] => {
     if (stopped !== undefined && !isSigning) return [isOver(stopped.state) ? 'failed' : 'paused', stopped.exitCode];
-    if (isBlocked && !isSigning) return ['blocked', 3];
+    if (isBlocked && !waitingFor.some(({ what }) => what === 'signatures')) return ['blocked', 3];
     if (options.dryRun) return ['planned', 0];
     return waitingFor.length > 0 ? ['waiting', 4] : ['done', 0];
   })();
   const simulated = [from, to].filter(({ driver }) => driver === 'simulated').map(({ name }) => name);
   const names = { migration: migration.migration, from: from.name, to: to.name, wave: options.wave ?? null, simulated };
   const error = isSigning ? undefined : stopped?.error?.toRecord();
-  const found = { withoutStage, waitingFor, check, standing, waitingTimeEnds, error };
+  const found = { digest, appeared, withoutStage, waitingFor, check, standing, waitingTimeEnds, error };
   return { document: { ...names, state, stages, runs: runs.map(summaryJson), ...found }, exitCode };
 }

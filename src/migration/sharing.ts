@@ -6,20 +6,21 @@ import type { CheckedObject } from '../workflows/checks/check-device.ts';
 import { chosenKeys } from './progress.ts';
 import { playbookOf, type Stage, type Work } from './stage.ts';
 
-/**
- * Returns one stage for each user. The keys come from a check, so that a key is shared only if it is proven to be the
- * copy or the successor.
- */
-export async function sharingStages(work: Work, objects: readonly CheckedObject[]): Promise<readonly Stage[]> {
-  const keysOfUsers = new Map<string, Locator[]>();
+/** The keys come from a check, so that a key is shared only if it is proven to be the copy or the successor. */
+export function keysOfUsers(objects: readonly CheckedObject[]): ReadonlyMap<string, readonly Locator[]> {
+  const keys = new Map<string, Locator[]>();
   for (const { lost = [], unshared } of objects.map(({ result }) => result)) {
-    if (unshared !== undefined) for (const user of usersIn(lost)) addTo(keysOfUsers, user, unshared);
+    if (unshared !== undefined) for (const user of usersIn(lost)) addTo(keys, user, unshared);
   }
-  const stages: Stage[] = [];
-  for (const [user, keys] of keysOfUsers) {
-    const playbook = await playbookOf(work, 'share');
-    const note = `The old keys are shared with the crypto user ${user}, so this stage shares the new keys with that user.`;
-    stages.push({ name: 'share', playbook, keyList: chosenKeys(keys, null), input: { user }, note });
-  }
-  return stages;
+  return keys;
 }
+
+export async function sharingStage(work: Work, user: string, keys: readonly Locator[]): Promise<Stage> {
+  const playbook = await playbookOf(work, 'share');
+  const note = `The old keys are shared with the crypto user ${user}, so this stage shares the new keys with that user.`;
+  return { name: 'share', playbook, keyList: chosenKeys(keys, null), input: { user }, note };
+}
+
+/** Returns one stage for each user. */
+export const sharingStages = (work: Work, objects: readonly CheckedObject[]): Promise<readonly Stage[]> =>
+  Promise.all([...keysOfUsers(objects)].map(([user, keys]) => sharingStage(work, user, keys)));

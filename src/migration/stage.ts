@@ -1,19 +1,22 @@
 /** One stage of a migration is one ordinary run of a playbook. This file plans it, runs it and describes it. */
 
+import { existsSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { differenceSentences } from '../plan/differences.ts';
+import type { Pin } from '../plan/pinned-items.ts';
 import { deletesSource } from '../plan/routes.ts';
 import { leftBehindIn } from '../plan-model/causes.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
-import type { Plan } from '../plan-model/model.ts';
+import type { Plan, PlanHead } from '../plan-model/model.ts';
 import { nounOf, verbsOf } from '../plan-model/work.ts';
 import { actionsOf } from '../playbook/actions.ts';
 import { inputsOf, isRetiring, type Migration, STAGES, type StageName } from '../playbook/migration-file.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
 import { parsePlaybookDocument } from '../playbook/parse-playbook.ts';
-import type { StageDocument } from '../report/documents.ts';
+import type { StageDocument, Wait } from '../report/documents.ts';
 import { bindPlaybook } from '../session/bound-playbook.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
 import { localCopies, readPlaybook } from '../session/named-playbook.ts';
@@ -40,12 +43,29 @@ export interface Work {
 
 export interface Stage {
   readonly name: StageName;
-  readonly playbook: Playbook;
+  readonly playbook: StagePlaybook;
   readonly keyList?: KeyList | undefined;
   /** The inputs that the stage itself sets. */
-  readonly input?: Readonly<Record<string, string>>;
+  readonly input?: Readonly<Record<string, string>> | undefined;
   /** A sentence that the operator must read before the stage starts. */
-  readonly note?: string;
+  readonly note?: string | undefined;
+  /** Set if the stage comes from a plan file. */
+  readonly pinned?: Pinned;
+  /** Only with a plan file: the step for which the signatures of that plan count. */
+  readonly approvedStep?: string | undefined;
+}
+
+interface Pinned {
+  readonly pin: Pin;
+  /** True if the plan has promised items that need the result of an earlier stage. */
+  readonly isWaiting: boolean;
+  /** Returns what the journal of a new run records about the plan, or says which signatures are missing. */
+  permission(): Promise<NonNullable<PlanHead['migrationPlan']> | Wait>;
+}
+
+interface StagePlaybook extends Playbook {
+  /** The step that waits for signatures only because the migration asks for them. */
+  readonly approvedStep?: string | undefined;
 }
 
 type Fields = Readonly<Record<string, Json>>;
@@ -53,17 +73,12 @@ type Fields = Readonly<Record<string, Json>>;
 /**
  * `usual` is the playbook of the package. An edited copy in this folder takes its place, because it may have approvals.
  */
-export async function playbookOf(work: Work, stage: StageName, usual: string = STAGES[stage]): Promise<Playbook> {
+export async function playbookOf(work: Work, stage: StageName, usual: string = STAGES[stage]): Promise<StagePlaybook> {
   const { migration, options } = work;
   const playbook = await readPlaybook(migration.playbooks?.[stage] ?? localCopies(usual)[0] ?? usual, options);
   const { prepare, each, afterEach } = playbook;
   const onDevices = [...prepare, ...each, ...afterEach].filter(({ target }) => Object.hasOwn(playbook.devices, target));
-  const isLosing = each.some(({ spec }) => spec.role?.kind === 'retire') || deletesKeys(playbook);
-  if (isLosing && !isRetiring(stage))
-    throw new KeyferryError(
-      'usage',
-      `The playbook ${playbook.name} switches off or destroys keys, which migrate never does.`,
-    );
+  if (!isRetiring(stage)) requireKeepsKeys(playbook);
   const quorum = migration.approval?.quorum;
   if (quorum === undefined || onDevices.every(({ spec }) => spec.effect === 'read')) return playbook;
   // Approvals in `each` are requested before the canary, so the first step of the run is early enough.
@@ -80,14 +95,19 @@ export async function playbookOf(work: Work, stage: StageName, usual: string = S
           0,
           each.findIndex(({ approval }) => approval !== null),
         );
-  return await withSteps(work, playbook, block, (step, at) => {
+  const approved = await withSteps(work, playbook, block, (step, at) => {
     const own = (step.approval ?? {}) as Fields;
     return at === index ? { ...step, approval: { ...own, quorum: Math.max(quorum, Number(own.quorum ?? 0)) } } : step;
   });
+  const step = playbook[block][index];
+  return { ...approved, approvedStep: step?.approval === null ? step.id : undefined };
 }
 
-const deletesKeys = ({ each, afterEach, over }: Playbook): boolean =>
-  over?.kind === 'keys' && [...each, ...afterEach].some(deletesSource);
+export function requireKeepsKeys({ name, each, afterEach, over }: Playbook): void {
+  const isDeleting = over?.kind === 'keys' && [...each, ...afterEach].some(deletesSource);
+  if (isDeleting || each.some(({ spec }) => spec.role?.kind === 'retire'))
+    throw new KeyferryError('usage', `The playbook ${name} switches off or destroys keys, which migrate never does.`);
+}
 
 /** Changes the steps in the playbook's document, which the plan pins and a resume reads again. Null removes a step. */
 export async function withSteps(
@@ -120,14 +140,18 @@ export const givenInputs = ({
   ...options.input,
 });
 
-function optionsFor(work: Work, { name, playbook, input }: Stage) {
+function optionsFor(work: Work, { name, playbook, input, pinned }: Stage) {
   const { migration, options } = work;
   const keysRole = playbook.over?.kind === 'keys' ? playbook.over.from : 'source';
   // Only this stage works on the keys of the new device.
   const from = name === 'share' ? null : keysRole;
-  const given = Object.entries({ ...givenInputs(work), ...input }).filter(([each]) =>
-    Object.hasOwn(playbook.inputs, each),
+  const given = Object.entries({ ...givenInputs(work), ...input }).filter(
+    ([each]) =>
+      Object.hasOwn(playbook.inputs, each) &&
+      // A saved plan has its inputs, except for the secrets. One that is typed again must be the same.
+      (pinned === undefined || playbook.inputs[each]?.type === 'secret' || Object.hasOwn(options.input, each)),
   );
+  const head = pinned?.pin.head;
   return {
     ...options,
     device: Object.fromEntries(
@@ -136,21 +160,27 @@ function optionsFor(work: Work, { name, playbook, input }: Stage) {
     input: Object.fromEntries(given),
     migration: `${migration.migration}/${name}`,
     typedInputs: Object.keys(options.input),
+    pin: pinned && head && { ...pinned.pin, head: { ...head, inputs: { ...head.inputs, ...input } } },
     fingerprint: true,
   };
 }
+
+export const lacksFolder = ({ input }: Stage): boolean => input?.folder !== undefined && !existsSync(input.folder);
 
 /** Changes nothing, and claims no device. */
 export const planStage = async (work: Work, stage: Stage): Promise<Plan> => (await readStage(work, stage)).plan;
 
 /** Like `planStage`. The result has all that a run needs to start from this plan. */
 export async function readStage(work: Work, stage: Stage): Promise<Omit<EarlierPlan, 'since'>> {
-  const options = optionsFor(work, stage);
+  // A plan creates no folder, so it looks at that of the migration until the folder for the requests exists.
+  const folder = dirname(resolve(work.migration.file));
+  const options = optionsFor(work, lacksFolder(stage) ? { ...stage, input: { ...stage.input, folder } } : stage);
   const bind = {
     options,
     concurrency: options.concurrency ?? null,
     secrets: 'unused',
     keyList: stage.keyList,
+    plan: options.pin?.head,
   } as const;
   const bound = await bindPlaybook(work.caller, stage.playbook, bind);
   return { plan: await planFor(work.caller, bound, options).finally(bound.close), inventory: bound.inventory };
@@ -174,7 +204,7 @@ export function runStage(
   stage: Stage,
   consent: Consent,
   earlier?: EarlierPlan,
-): Promise<{ readonly plan: StageDocument; readonly result: RunResult | null }> {
+): Promise<{ readonly plan: StageDocument; readonly result: RunResult | null; readonly wait?: Wait }> {
   const options = optionsFor(work, stage);
   return withNewPlan(
     work.caller,
@@ -183,11 +213,17 @@ export function runStage(
     async (ready) => {
       const plan = stageDocument(stage, ready.plan);
       if (!canStart(plan, consent)) return { plan, result: null };
+      const migrationPlan = await stage.pinned?.permission();
+      if (migrationPlan !== undefined && 'what' in migrationPlan) return { plan, result: null, wait: migrationPlan };
       const confirm = async (): Promise<void> => await consent.confirm?.(plan);
       const allowPlaintext = consent.allowPlaintext || plan.summary.move === 0;
       return {
         plan,
-        result: await start(ready, { ...options, ...consent, allowPlaintext }, { confirm, follow: work.follow }),
+        result: await start(
+          ready,
+          { ...options, ...consent, allowPlaintext, migrationPlan },
+          { confirm, follow: work.follow },
+        ),
       };
     },
   );
@@ -220,9 +256,17 @@ export const byReason = (items: readonly Explained[]): StageDocument['blocked'] 
       examples: all.slice(0, EXAMPLES).map(({ label }) => label),
     }));
 
-export function stageDocument({ name, note }: Stage, { head, items }: Plan): StageDocument {
+export function stageDocument(
+  { name, note, pinned, approvedStep }: Pick<Stage, 'name' | 'note' | 'pinned' | 'approvedStep'>,
+  { head, items }: Plan,
+): StageDocument {
+  const gone = (pinned?.pin.missingFrom(items) ?? []).map(({ label, source }) => ({
+    label,
+    action: 'block',
+    reason: `the plan has it, but ${source.kind === 'key' ? 'the device' : 'the list of files'} no longer does`,
+  }));
   const reasonsOf = (action: string): StageDocument['blocked'] =>
-    byReason(items.filter((item) => item.action === action)).slice(0, MAX_REASONS);
+    byReason([...gone, ...items].filter((item) => item.action === action)).slice(0, MAX_REASONS);
   const noun = items[0]?.source.kind === 'file' ? 'file' : nounOf(head);
   const notes = new KeyNotes(noun);
   for (const item of items) if (item.action === 'move') notes.add(item.label, item.notes);
@@ -231,7 +275,7 @@ export function stageDocument({ name, note }: Stage, { head, items }: Plan): Sta
     playbook: head.playbook,
     noun,
     will: verbsOf(head).will,
-    summary: head.summary,
+    summary: { ...head.summary, total: head.summary.total + gone.length, block: head.summary.block + gone.length },
     renamed: items.filter(({ action, source }) => action === 'move' && source.kind === 'key' && source.newName).length,
     mechanisms: head.mechanisms ?? {},
     trials: head.trials ?? [],
@@ -239,7 +283,10 @@ export function stageDocument({ name, note }: Stage, { head, items }: Plan): Sta
     notes: note === undefined ? notes.sentences : [note, ...notes.sentences],
     leftBehind: head.warnings.flatMap((warning) => leftBehindIn(warning) ?? []),
     exposesPlaintext: head.exposesPlaintext,
-    quorum: Math.max(0, ...[...head.prepare, ...head.each].map(({ quorum = 0 }) => quorum)),
+    quorum: Math.max(
+      0,
+      ...[...head.prepare, ...head.each].map(({ id, quorum = 0 }) => (id === approvedStep ? 0 : quorum)),
+    ),
     blocks: head.blocks,
     blocked: reasonsOf('block'),
     skipped: reasonsOf('skip'),

@@ -147,6 +147,21 @@ export interface CountedDifference extends Omit<Difference, 'shared'> {
   readonly count: number;
 }
 
+/** A request to approve the plan of a migration, with its signatures. */
+export interface PlanApproval {
+  /** The step of the run for which the signatures count. */
+  readonly step: string;
+  readonly quorum: number;
+  readonly nonce: string;
+  /** Milliseconds since the epoch. */
+  readonly expiresAt: number;
+  readonly about: Readonly<Record<'action' | 'playbook' | 'devices' | 'keys', string>>;
+  /** The fields are those of a signature in the journal. */
+  readonly signatures: readonly (Readonly<
+    Record<'approver' | 'publicKey' | 'keySha256' | 'signature' | 'statementSha256', string>
+  > & { readonly at: number })[];
+}
+
 /** Everything in a plan except its items. */
 export interface PlanHead {
   readonly format: 1 | typeof PLAN_FORMAT;
@@ -211,6 +226,8 @@ export interface PlanHead {
   readonly typedInputs?: readonly string[];
   /** Only in a journal: true if the run leaves out what is blocked, and so also a kind of key whose canary fails. */
   readonly skipsBlocked?: true;
+  /** Only in a journal: the saved plan of a migration to which the run was held, and the position of its stage. */
+  readonly migrationPlan?: { readonly digest: string; readonly stage: number; readonly approval?: PlanApproval };
   /** Only in a journal: the names of the migrations that the gate has read when the run started. */
   readonly gatedBy?: readonly string[];
   /** Only in a journal: the absolute path of the state directory at the start. Absent in runs of earlier releases. */

@@ -24,7 +24,7 @@ import type { Playbook, Scope } from '../playbook/model.ts';
 import { decideItems } from './decide-items.ts';
 import type { MakePlanOptions } from './make-plan.ts';
 import { routesOf } from './routes.ts';
-import { itemFiles, type OverFiles, type OverKeys, readSourceKeys, type SourceKey } from './sources.ts';
+import { itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './sources.ts';
 import { type PreviewOptions, previewContext } from './step-preview.ts';
 
 /**
@@ -201,7 +201,9 @@ async function compareKeys(
     // A planned key that `where` no longer selects was changed, not deleted.
     const key = unmatched.get(locatorDigest(record.locator))?.shift();
     if (key !== undefined) {
-      const text = difference(record, key);
+      const text = key.isAmbiguous
+        ? 'another object has the same class, type, id and label, and the two cannot be told apart'
+        : keyDifference(record, key.record);
       return text === null ? null : { text, isSameKey: !key.isAmbiguous };
     }
     const namesake = byName.get(locatorName(record.locator));
@@ -220,10 +222,7 @@ const mayBe = (planned: KeyRecord, { locator, kcv }: KeyRecord): boolean =>
   planned.locator.fingerprint !== null && locator.fingerprint === null && !isOtherKcv(planned.kcv, kcv);
 
 /** Returns how the key has changed, or null if it has not. */
-function difference(planned: KeyRecord, { record, isAmbiguous }: SourceKey): string | null {
-  if (isAmbiguous) {
-    return 'another object has the same class, type, id and label, and the two cannot be told apart';
-  }
+export function keyDifference(planned: KeyRecord, record: KeyRecord): string | null {
   const changes: string[] = [];
   const compare = (name: string, was: unknown, is: unknown): void => {
     if (was !== is) {
@@ -264,7 +263,12 @@ function fileChange(source: PlanItem['source'], left: Map<string, SourceFile>, o
   const file = left.get(source.path);
   left.delete(source.path);
   if (file === undefined) return over.isManifest ? 'the manifest no longer lists it' : 'the file no longer exists';
-  if (file.problem !== undefined) return file.problem;
+  return file.problem ?? fileDifference(source, file);
+}
+
+type FileFacts = Pick<SourceFile, 'size' | 'row'>;
+
+export function fileDifference(source: FileFacts, file: FileFacts): string | null {
   if (file.size !== source.size) return `the file had ${source.size} bytes and has ${file.size}`;
   if (file.row?.modified !== source.row?.modified) return `the file was changed at ${file.row?.modified}`;
   const columns = Object.keys({ ...file.row?.values, ...source.row?.values });

@@ -19,6 +19,7 @@ import { differencesOf, factOf, isArrivalFact } from './gated-steps.ts';
 import { emptyPlanBlocks } from './missed-keys.ts';
 import { moreCanaries } from './more-canaries.ts';
 import { openDataWarnings } from './open-data.ts';
+import type { Pin } from './pinned-items.ts';
 import { type PlanFindings, planFindings } from './plan-findings.ts';
 import { type PlanProgress, planItems } from './plan-items.ts';
 import { mayRun, templateReferences } from './preview-arguments.ts';
@@ -43,6 +44,8 @@ export interface MakePlanOptions {
   /** Narrows the playbook to these keys. */
   readonly keyList?: KeyList | undefined;
   readonly migration?: string | undefined;
+  /** Set if the plan may only do what a saved one has promised. */
+  readonly pin?: Pin | undefined;
   /** The reason with which the operator overrides the gate. */
   readonly override?: string | undefined;
   /** Gets all keys of the source device, also those that the playbook does not select. */
@@ -67,7 +70,8 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     }
   }
   const inputs = withoutSecrets(options);
-  const salt = options.salt ?? saltOf(devices) ?? randomBytes(16);
+  const { pin } = options;
+  const salt = (pin && Buffer.from(pin.head.salt, 'hex')) ?? options.salt ?? saltOf(devices) ?? randomBytes(16);
   const { ledger = new Ledger(), override, keyList, migration } = options;
   const gateWarnings = new Set<string>();
   const trials = new Trials(options.trials);
@@ -98,7 +102,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     present,
     leftOutByDefault = 0,
     blocks = [],
-  } = await planItems(context, options.onProgress, keyList).finally(() => trials.end());
+  } = await planItems(context, options.onProgress, keyList, pin).finally(() => trials.end());
   if (present !== undefined) options.onInventory?.(present);
   const having = (gate: PlanItem['gate']): number =>
     items.filter((item) => item.gate === gate && item.action === 'move').length;
@@ -139,6 +143,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     itemsHash: hashItems(items),
     blocks: [
       ...blocks,
+      ...(exposesPlaintext && pin?.mayExpose === false ? ['it now needs plaintext, and the saved plan does not'] : []),
       ...(hasOwn ? findings.canaryBlocks : []),
       ...findings.blocks,
       ...(around?.blocks ?? []),

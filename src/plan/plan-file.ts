@@ -6,6 +6,7 @@
 
 import { closeSync, readSync } from 'node:fs';
 import { canonicalJson } from '../encoding/canonical-json.ts';
+import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { compactRecord } from '../keys/compact-record.ts';
 import { digestDocument, documentDigest, ItemsHash, itemLine, pinnedDocument } from '../plan-model/digest.ts';
@@ -35,17 +36,20 @@ export async function isPlanFile(path: string): Promise<boolean> {
   return /^\s*\{/.test(start) && /"(digest|itemsHash)"\s*:/.test(start);
 }
 
+/** Like `isPlanFile`, for the plan of a migration. */
+export const isMigrationPlan = (path: string): boolean =>
+  /^\s*\{\s*"kind"\s*:\s*"migration"/.test(textFrom(readNamedFile(path, 'The file', PROBE_BYTES)));
+
 /**
  * Writes the whole file with mode 0600, or nothing. Rejects with `disk-full`, or with `file-unreadable` if the file
  * exists and `force` is not set.
  */
-export async function writePlanFile(
-  path: string,
-  plan: Plan,
-  options: { readonly force?: boolean } = {},
-): Promise<void> {
+export const writePlanFile = (path: string, plan: Plan, options: { readonly force?: boolean } = {}): Promise<void> =>
+  writePlanLines(path, planLines(plan), options.force === true);
+
+export async function writePlanLines(path: string, lines: Iterable<string>, replace: boolean): Promise<void> {
   try {
-    await writeWholeFile(path, planText(plan), { replace: options.force === true });
+    await writeWholeFile(path, inBlocks(lines), { replace });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'EEXIST') {
       throw new KeyferryError('file-unreadable', `${path} already exists and was left as it is`, {
@@ -56,15 +60,22 @@ export async function writePlanFile(
   }
 }
 
-function* planText({ head, items }: Plan): Generator<string, void, undefined> {
+export function* planLines({ head, items }: Plan): Iterable<string> {
   // These fields come first, because they help people who open the file.
   const { format, playbook, title, digest, ...rest } = head;
-  let text = `${JSON.stringify({ format, playbook, title, digest, ...rest })}\n`;
+  yield JSON.stringify({ format, playbook, title, digest, ...rest });
   const hash = new ItemsHash();
   for (const item of items) {
     const line = itemLine(item);
     hash.add(line);
-    text += `${line.slice(0, -1)},"link":"${linkOf(hash)}"}\n`;
+    yield `${line.slice(0, -1)},"link":"${linkOf(hash)}"}`;
+  }
+}
+
+function* inBlocks(lines: Iterable<string>): Iterable<string> {
+  let text = '';
+  for (const line of lines) {
+    text += `${line}\n`;
     if (text.length < BLOCK_CHARACTERS) continue;
     yield text;
     text = '';
@@ -77,15 +88,19 @@ function* planText({ head, items }: Plan): Generator<string, void, undefined> {
  * with `plan-format` if the file is not a plan, has a newer format or ends in the middle of a line.
  */
 export async function readPlanFile(path: string): Promise<Plan> {
+  return withLinesOf(path, (lines) => {
+    const plan = readPlan(lines, path);
+    if (lines.next().done !== true) throw altered(path, `there are extra lines after the ${plan.items.length} items`);
+    return plan;
+  });
+}
+
+type Lines = Iterator<Line, void>;
+
+export function withLinesOf<Result>(path: string, read: (lines: Lines) => Result): Result {
   const lines = linesOf(path);
   try {
-    const first = lines.next();
-    if (first.done === true) {
-      throw new KeyferryError('plan-format', `${path} is empty, so it is not a plan`);
-    }
-    const head = parseHead(first.value.text, path);
-    checkHead(head, path);
-    return { head, items: readItems(lines, head, path) };
+    return read(lines);
   } catch (error) {
     throw fileError(error, `cannot read the plan ${path}`);
   } finally {
@@ -93,19 +108,26 @@ export async function readPlanFile(path: string): Promise<Plan> {
   }
 }
 
-function readItems(lines: Iterable<Line>, head: PlanHead, path: string): PlanItem[] {
+/** Takes the lines of one plan, and leaves the rest. */
+export function readPlan(lines: Lines, path: string): Plan {
+  const first = lines.next();
+  if (first.done === true) throw new KeyferryError('plan-format', `${path} is empty, so it is not a plan`);
+  const head = parseHead(first.value.text, path);
+  checkHead(head, path);
+  return { head, items: readItems(lines, head, path) };
+}
+
+function readItems(lines: Lines, head: PlanHead, path: string): PlanItem[] {
   const { total } = head.summary;
   const items: PlanItem[] = [];
   const hash = new ItemsHash();
-  for (const line of lines) {
-    const index = items.length;
-    if (index === total) {
-      throw altered(path, `there are extra lines after the ${total} items`);
-    }
+  for (let index = 0; index < total; index += 1) {
+    const { done, value: line } = lines.next();
+    if (done === true) break;
     const item = parseItem(line, index, path);
     hash.add(`${line.text.slice(0, -SUFFIX_LENGTH)}}`);
     if (SUFFIX.exec(line.text)?.[1] !== linkOf(hash) || item.index !== index) {
-      throw altered(path, `item ${index} differs (line ${index + 2})`);
+      throw altered(path, `item ${index} differs (line ${line.number})`);
     }
     items.push(item);
   }
@@ -140,18 +162,20 @@ function parseItem(line: Line, index: number, path: string): PlanItem {
     }
   }
   if (line.isLast) {
-    throw new KeyferryError('plan-format', `${path} is cut off in the middle of item ${index} (line ${index + 2})`);
+    throw new KeyferryError('plan-format', `${path} is cut off in the middle of item ${index} (line ${line.number})`);
   }
-  throw altered(path, `line ${index + 2} is not an item (expected item ${index})`);
+  throw altered(path, `line ${line.number} is not an item (expected item ${index})`);
 }
 
 const ACTIONS: ReadonlySet<unknown> = new Set<PlanItem['action']>(['move', 'skip', 'block', 'duplicate']);
 
-const altered = (path: string, what: string): KeyferryError =>
+export const altered = (path: string, what: string): KeyferryError =>
   new KeyferryError('plan-altered', `${path} was altered: ${what}`);
 
-interface Line {
+export interface Line {
   readonly text: string;
+  /** Starts at 1, and does not count empty lines. */
+  readonly number: number;
   /** True if the line has no line end. Then the file may be cut off here. */
   readonly isLast: boolean;
 }
@@ -170,12 +194,13 @@ function* linesOf(path: string): Generator<Line, void, undefined> {
   try {
     const block = Buffer.allocUnsafe(BLOCK_BYTES);
     let rest = Buffer.alloc(0);
+    let number = 0;
     for (let length = readSync(fd, block); length > 0; length = readSync(fd, block)) {
       const bytes = Buffer.concat([rest, block.subarray(0, length)]);
       let start = 0;
       for (let end = bytes.indexOf(NEWLINE); end !== -1; end = bytes.indexOf(NEWLINE, start)) {
         const text = lineText(bytes.subarray(start, end));
-        if (text !== '') yield { text, isLast: false };
+        if (text !== '') yield { text, number: ++number, isLast: false };
         start = end + 1;
       }
       rest = bytes.subarray(start);
@@ -184,7 +209,7 @@ function* linesOf(path: string): Generator<Line, void, undefined> {
       }
     }
     const text = lineText(rest);
-    if (text !== '') yield { text, isLast: true };
+    if (text !== '') yield { text, number: number + 1, isLast: true };
   } finally {
     closeSync(fd);
   }
@@ -256,6 +281,10 @@ function parseHead(text: string, path: string): PlanHead {
     throw refuse('its first line is not the head of a plan');
   }
   const head = value as Readonly<Record<string, unknown>>;
+  if (head.kind === 'migration')
+    throw new KeyferryError('plan-format', `${path} is the plan of a whole migration, and not of one playbook`, {
+      hint: `Run it with: keyferry migrate ${quoted(path)}`,
+    });
   const format = head.format;
   if (typeof format === 'number' && format > PLAN_FORMAT) {
     throw new KeyferryError(

@@ -11,6 +11,7 @@ import { DifferenceCounter } from './differences.ts';
 import { leftOutByDefault, leftOutWarnings, unselectedWarnings } from './left-out-keys.ts';
 import { keepsNames, listedKeys } from './listed-keys.ts';
 import { namesOnTarget, withNewKeys } from './new-names.ts';
+import type { Pin } from './pinned-items.ts';
 import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './sources.ts';
 import type { PreviewContext } from './step-preview.ts';
 
@@ -29,6 +30,7 @@ export async function planItems(
   context: PreviewContext,
   onProgress: PlanProgress = () => undefined,
   list?: KeyList,
+  pin?: Pin,
 ): Promise<PlannedItems> {
   const { playbook, planScope } = context;
   const { over } = playbook;
@@ -43,12 +45,14 @@ export async function planItems(
   const items: PlanItem[] = [];
   const differences = new DifferenceCounter();
   for await (const { candidate, draft } of decideItems(candidates, context)) {
-    if (draft.action === 'move') {
+    const item = planItem(candidate, draft, items.at(-1));
+    const objection = draft.action === 'move' ? (pin?.objection(item) ?? null) : null;
+    if (draft.action === 'move' && objection === null) {
       exposesPlaintext ||= exposesKeys(playbook, planScope, draft.scope);
       differences.add(draft.differences);
       for (const step of draft.steps) stepCounts.set(step, (stepCounts.get(step) ?? 0) + 1);
     }
-    const count = items.push(planItem(candidate, draft, items.at(-1)));
+    const count = items.push(objection === null ? item : { ...item, ...objection });
     if (count % PREVIEW_ITEMS === 0 || count === candidates.length) onProgress(count, candidates.length);
     // Simulated devices answer without a turn of the event loop, and Ctrl-C needs one.
     if (count % PREVIEW_ITEMS === 0) await new Promise(setImmediate);

@@ -46,7 +46,7 @@ function columnsIn(titles: readonly string[]): Columns | null {
 }
 
 /** `wave` selects the rows of one wave. Rejects with `file-unreadable`, or `manifest-invalid` with every mistake. */
-export async function readKeyList(file: string, wave?: string): Promise<KeyList & { readonly file: string }> {
+export async function readKeyList(file: string, wave?: string): Promise<Extract<KeyList, { file: string }>> {
   const problems = new Problems();
   const start = { file, line: 1, column: 1 };
   const table = await tableOf(readNamedFile(file, 'The list of keys', MAX_BYTES), file, problems);

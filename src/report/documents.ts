@@ -221,6 +221,10 @@ export interface MigrationDocument {
   readonly stages: readonly StageDocument[];
   /** Only in a plan of `migrate`: the keys that no stage can move or replace, by reason. Absent if there are none. */
   readonly withoutStage?: StageDocument['blocked'] | undefined;
+  /** Only if the command has written or run a plan file: its digest. */
+  readonly digest?: string | undefined;
+  /** Only with a plan file: the keys and files that are new since it was made. They are not touched. */
+  readonly appeared?: StageDocument['blocked'] | undefined;
   /** The runs that the command has started or continued. */
   readonly runs: readonly RunDocument[];
   readonly waitingFor: readonly Wait[];
@@ -273,6 +277,20 @@ export interface StageDocument {
   readonly isLater?: boolean;
   /** The id of its run, if this command has started one. */
   readonly run?: string;
+}
+
+/** A request to sign the plan of a migration. */
+export interface PlanApprovalDocument {
+  readonly digest: string;
+  /** `ended`: a run of the plan was cancelled, retried or rolled back. */
+  readonly state: 'waiting' | 'approved' | 'expired' | 'ended';
+  readonly quorum: number;
+  readonly nonce: string;
+  /** In ISO 8601. */
+  readonly expires: string;
+  /** The names of the approvers who have signed. */
+  readonly approved: readonly string[];
+  readonly mayStillSign: readonly string[];
 }
 
 /** Something that people must do. */

@@ -2,10 +2,12 @@
  * Checks a folder with evidence in the same way as VERIFY.txt describes: first the signature, then all files, then the
  * approvals.
  */
+
 import { createHash, createPublicKey, type KeyObject, verify } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { basename, join, relative } from 'node:path';
+import { PLAN_STATEMENT_FORMAT } from '../approvals/statement.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isSignatureOf } from '../keys/signing-key.ts';
 import { readRegularFile } from '../storage/read-file.ts';
@@ -138,10 +140,12 @@ async function sha256Of(path: string): Promise<string> {
 
 function isApproval(path: string, proof: JournalProof | undefined): boolean {
   if (proof === undefined) return false;
-  const { run, plan } = proof;
+  const { run, plan, migrationPlan } = proof;
   const read = (end: string): Buffer => readRegularFile(path.replace(/txt$/, end));
   const text = read('txt').toString('latin1');
-  if (!text.includes(`\nrun: ${run}\n`) || !text.includes(`\nplan: ${plan}\n`)) return false;
+  const isOfRun = text.includes(`\nrun: ${run}\n`) && text.includes(`\nplan: ${plan}\n`);
+  const isOfPlan = migrationPlan !== undefined && text.startsWith(`${PLAN_STATEMENT_FORMAT}\nplan: ${migrationPlan}\n`);
+  if (!isOfRun && !isOfPlan) return false;
   try {
     return isSignatureOf(text, read('sig'), createPublicKey(read('pem')));
   } catch {

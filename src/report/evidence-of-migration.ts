@@ -140,7 +140,8 @@ last check of each old device, and "${RUNS}" has the record of every run.
 
 ${[...warnings, ...checks, ...overrides].map(listItem).join('\n')}`,
   approvals: `Each .txt file in a folder "approvals" is a statement that an approver signed.
-It must name the same run and plan as the file ${PROOF} of its run.`,
+It must name the same run and plan as the file ${PROOF} of its run.
+A statement without a run must name the migration-plan of that file.`,
   noApprovals: 'Nobody: no playbook needed an approval.',
   journal: `Each ${PROOF} has the hash of the last entry in the journal of its run.`,
 });

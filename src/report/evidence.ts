@@ -25,21 +25,25 @@ export interface JournalProof {
   readonly run: string;
   /** Digest of the plan, hex. */
   readonly plan: string;
+  /** Only for a stage of a saved plan: the digest of that plan, hex. */
+  readonly migrationPlan?: string | undefined;
   readonly entries: number;
   /** Hash of the last entry, hex. */
   readonly hash: string;
 }
 
 export const PROOF = 'journal.txt';
-const proofText = ({ run, plan, entries, hash }: JournalProof): string =>
-  `keyferry-journal-v1\nrun: ${run}\nplan: ${plan}\nentries: ${entries}\nhash: ${hash}\n`;
+const proofText = ({ run, plan, entries, hash, migrationPlan }: JournalProof): string =>
+  `keyferry-journal-v1\nrun: ${run}\nplan: ${plan}\nentries: ${entries}\nhash: ${hash}\n` +
+  (migrationPlan === undefined ? '' : `migration-plan: ${migrationPlan}\n`);
 
 /** Returns null if the text is not a proof. */
 export function parseProof(text: string): JournalProof | null {
-  const form = /^keyferry-journal-v1\nrun: (\S+)\nplan: ([0-9a-f]{64})\nentries: (\d+)\nhash: ([0-9a-f]{64})\n$/;
-  const [, run, plan, entries, hash] = form.exec(text) ?? [];
+  const form =
+    /^keyferry-journal-v1\nrun: (\S+)\nplan: ([0-9a-f]{64})\nentries: (\d+)\nhash: ([0-9a-f]{64})\n(?:migration-plan: ([0-9a-f]{64})\n)?$/;
+  const [, run, plan, entries, hash, migrationPlan] = form.exec(text) ?? [];
   if (run === undefined || plan === undefined || hash === undefined) return null;
-  return { run, plan, entries: Number(entries), hash };
+  return { run, plan, entries: Number(entries), hash, migrationPlan };
 }
 
 /** The folder with one folder for each run, in the evidence of a whole migration. */
@@ -66,12 +70,12 @@ export interface Subject {
   readonly journal: string;
 }
 
-export const subjectOfRun = ({ run, plan }: JournalProof): Subject => ({
+export const subjectOfRun = ({ run, plan, migrationPlan }: JournalProof): Subject => ({
   opening: `This folder shows the result of the keyferry run ${run}.
 report.html is for reading, and record.json has all details.`,
   approvals: `Each .txt file in the folder "approvals" is a statement that an approver signed.
 It must name the run ${run} and the plan
-${plan}.`,
+${plan}${migrationPlan === undefined ? '' : `,\nor only the plan of the whole migration,\n${migrationPlan}`}.`,
   noApprovals: 'Nobody: the playbook needed no approval.',
   journal: `${PROOF} has the hash of the last entry in the journal of the run.`,
 });

@@ -15,6 +15,7 @@ body { margin: 0 auto; max-width: 72rem; padding: 2.5rem 1.5rem 4rem; background
   font: 1rem/1.5 system-ui, sans-serif; }
 h1 { font-size: 1.75rem; line-height: 1.25; margin: .25rem 0 1.5rem; text-wrap: balance; }
 h2 { font-size: 1.125rem; margin: 2.5rem 0 .75rem; }
+h3 { font-size: 1rem; margin: 1.5rem 0 .5rem; break-after: avoid; }
 p { margin: .5rem 0; } p:empty { display: none; }
 .soft, dt, th, figcaption { color: var(--soft); }
 .time { white-space: nowrap; }
@@ -70,6 +71,7 @@ input { font: inherit; color: inherit; background: var(--card); border: 1px soli
 @media screen and (max-width: 60rem) {
   table, .keys { font-size: .75rem; } th, td { padding-right: .75rem; } .keys td { white-space: normal; }
 }
+@media screen { .paper { display: none; } }
 @media print {
   @page { size: A4; margin: 14mm 16mm; }
   :root { font-size: 11.5px; }
@@ -81,6 +83,8 @@ input { font: inherit; color: inherit; background: var(--card); border: 1px soli
   .course { height: 5rem; }
   .signatures { grid-template-columns: repeat(3, 1fr); padding-top: 2.5rem; }
   figure, tr, dd, footer { break-inside: avoid; }
+  footer.long { break-before: page; break-inside: auto; }
+  .paper td { white-space: normal; padding-right: .5rem; } .paper { margin-bottom: 1.5rem; }
   .screen, #live { display: none; }
 }
 `;

@@ -55,6 +55,8 @@ export interface Page<Key> {
   readonly rowOf: (key: Key) => KeyRow;
   /** A section below the list of keys. On paper, it is the end of the document. */
   readonly closing: readonly [heading: string, content: Content];
+  /** If true, the closing section begins on a new sheet, and may fill several. */
+  readonly isClosingLong?: boolean;
   /** If true, the page loads newer versions of itself until it gets one that is not live. */
   readonly isLive?: boolean;
 }
@@ -96,7 +98,7 @@ ${sections.map(sectionOf)}</main>
 <p><input id="search" type="search" placeholder="Search, for example: payments failed" aria-label="Search keys"> <span id="matches" class="soft" role="status"></span></p>
 <div class="wide"><table class="keys"><thead><tr>${headings}</tr></thead><tbody id="rows"></tbody></table></div>
 <noscript><p>This list needs JavaScript.</p></noscript></section>
-<footer data-part="end">${sectionOf(closing)}</footer>
+<footer data-part="end"${page.isClosingLong ? html` class="long"` : ''}>${sectionOf(closing)}</footer>
 <script id="data" type="application/json">{"rows":[`;
   yield `${PAGE_START}${top.text}`;
   const styles: string[] = [];

@@ -8,6 +8,7 @@ import { capitalised } from '../encoding/wording.ts';
 import { keyKind } from '../keys/key-record.ts';
 import { differenceSentences } from '../plan/differences.ts';
 import { isAboutOpenData } from '../plan-model/causes.ts';
+import { newNameInWords } from '../plan-model/key-list.ts';
 import {
   mechanismSentences,
   type Plan,
@@ -53,7 +54,7 @@ function rowOf(item: PlanItem, will: string): KeyRow {
   const record = source.kind === 'key' ? source.record : null;
   const type = source.kind === 'key' ? keyKind(source.record) : `${count(source.size)} bytes`;
   const cells = [
-    labelOf(item),
+    [labelOf(item), (source.kind === 'key' && newNameInWords(source)) || []].flat().join(' '),
     type,
     action === 'move' ? will : ACTIONS[action],
     record?.id ?? '',
@@ -76,7 +77,7 @@ function keysWith({ head, items }: Plan, action: PlanItem['action']): Markup | '
   return keyList(['Label', 'Type', 'Id', 'KCV'], listed, { limit, noun: nounOf(head) });
 }
 
-function stepsOf(head: PlanHead): Markup {
+export function stepsOf(head: PlanHead): Markup {
   const { prepare, canary, each, afterEach = [], finally: last } = head;
   const describe = ({ do: action, summary, object, deletes, pointOfNoReturn, quorum }: PlanStepLine): string => {
     const what = object === undefined ? '' : `: ${object}${deletes === 'temporary' ? ' (temporary)' : ''}`;

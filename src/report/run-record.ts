@@ -230,6 +230,9 @@ export function readRunRecord(journal: Journal, ownership: Ownership): RunRecord
   const head = journal.head();
   const plan = head.plan as PlanHead;
   const approvals = readApprovals(journal, Date.now());
+  const signed = plan.migrationPlan?.approval;
+  for (const each of signed?.signatures.toReversed() ?? [])
+    signatures.unshift({ ...each, generation: 1, step: signed?.step ?? '', nonce: signed?.nonce ?? '' });
   return {
     run: journal.run,
     state: wasKilled ? 'paused' : state,

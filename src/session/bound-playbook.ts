@@ -67,7 +67,7 @@ export interface BindOptions {
    * Set if the command uses a plan file or continues a recorded run. The devices and inputs are then taken from this
    * plan. A role that it lacks gets no device.
    */
-  readonly plan?: PlanHead;
+  readonly plan?: PlanHead | undefined;
   readonly moved?: MovedFiles | undefined;
   /** Default: `needed`. */
   readonly secrets?: SecretsMode;

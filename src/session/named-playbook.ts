@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { canonicalJson } from '../encoding/canonical-json.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { isPlanFile } from '../plan/plan-file.ts';
+import { isMigrationPlan, isPlanFile } from '../plan/plan-file.ts';
 import { unusedFileNotes } from '../plan-model/model.ts';
 import { actionsIn } from '../playbook/actions.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
@@ -40,7 +40,7 @@ export async function readPlaybook(
   const file = namedPlaybook(name);
   if (await isPlanFile(file))
     throw new KeyferryError('usage', `${file} is a plan, not a playbook.`, {
-      hint: `See it again: keyferry run ${quoted(file)} --dry-run`,
+      hint: `See it again: keyferry ${isMigrationPlan(file) ? 'migrate' : 'run'} ${quoted(file)} --dry-run`,
     });
   const playbook = await load(file, source);
   const unused: string[] = [];

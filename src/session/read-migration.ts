@@ -102,6 +102,12 @@ function isMigrationFile(path: string): boolean {
   return typeof text !== 'string' || !/^["']?playbook["']?\s*:/m.test(text);
 }
 
+/** For arguments that name a playbook or a migration. Only a file with the field `migration` counts here. */
+export function saysMigration(path: string): boolean {
+  const text = existsSync(path) ? orError(() => decodeText(readSource(path), path, new Problems())) : undefined;
+  return typeof text === 'string' && /^["']?migration["']?\s*:/m.test(text) && isMigrationFile(path);
+}
+
 export interface FoundMigrations {
   /** The one that the command names comes first. */
   readonly migrations: readonly CurrentMigration[];

@@ -8,6 +8,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { ClaimMark } from '../journal/device-claims.ts';
 import { checkPlanDevices, compareInventory, UNCHANGED } from '../plan/compare-inventory.ts';
 import { makePlan } from '../plan/make-plan.ts';
+import type { Pin } from '../plan/pinned-items.ts';
 import { isPlanFile, readPlanFile } from '../plan/plan-file.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
 import type { Plan } from '../plan-model/model.ts';
@@ -47,6 +48,8 @@ export interface ReadyOptions extends SessionOptions, ListOptions {
   readonly fingerprint: boolean;
   /** The reason with which the operator overrides the gate. */
   readonly override?: string;
+  /** Set if the plan may only do what a saved one has promised. */
+  readonly pin?: Pin | undefined;
 }
 
 type Use<Result> = (ready: ReadyRun) => Promise<Result>;
@@ -76,8 +79,10 @@ export async function withReadyRun<Result>(
 export async function planFor(
   caller: Caller,
   bound: BoundPlaybook,
-  options: Pick<ReadyOptions, 'fingerprint' | 'override' | 'migration'>,
+  options: Pick<ReadyOptions, 'fingerprint' | 'override' | 'migration' | 'pin'>,
 ): Promise<Plan> {
+  const { pin } = options;
+  if (pin !== undefined) requirePlannedDevices(pin.head, bound);
   const nouns = bound.playbook.over?.kind === 'files' ? 'files' : 'keys';
   const display = await caller.showReading(nouns);
   try {
@@ -89,6 +94,7 @@ export async function planFor(
       ledger: bound.ledger,
       keyList: bound.keyList,
       migration: options.migration,
+      pin,
       override: options.override,
       onInventory: (keys) => {
         bound.inventory.keys = keys;
@@ -128,7 +134,14 @@ export async function withNewPlan<Result>(
   use: Use<Result>,
 ): Promise<Result> {
   const run = newRunId();
-  const bind = { options, concurrency: options.concurrency ?? null, run, keyList, since: earlier?.since };
+  const bind = {
+    options,
+    concurrency: options.concurrency ?? null,
+    run,
+    keyList,
+    since: earlier?.since,
+    plan: options.pin?.head,
+  };
   const bound = await bindPlaybook(caller, playbook, bind);
   try {
     if (earlier !== undefined) {
@@ -173,8 +186,7 @@ async function withPlanFile<Result>(
     await (await import('./find-moved-files.ts')).requirePlannedFiles(options.home, plan, playbook);
   const bound = await bindPlaybook(caller, playbook, bind);
   try {
-    checkPlanDevices(plan.head, bound.devices);
-    requirePlannedPlugIns(plan.head, bound);
+    requirePlannedDevices(plan.head, bound);
     await bound.claimItems(() => plan.items);
     const since = await compareInventory(plan, bound.devices, bound.playbook, {
       onInventory: (keys) => {
@@ -194,7 +206,8 @@ async function withPlanFile<Result>(
 /**
  * A run that has begun may go on with a corrected adapter. A plan that people have reviewed starts only with its own.
  */
-function requirePlannedPlugIns({ devices }: PlanHead, bound: BoundPlaybook): void {
+function requirePlannedDevices({ devices }: PlanHead, bound: BoundPlaybook): void {
+  checkPlanDevices({ devices }, bound.devices);
   for (const { role, plugIn } of devices) {
     const release = bound.devices.get(role)?.settings.plugIn?.release;
     if (release === plugIn) continue;
@@ -216,7 +229,7 @@ function requireSameOverride({ override }: PlanHead, options: ReadyOptions): voi
   );
 }
 
-function expectDigest(head: PlanHead, options: ReadyOptions): void {
+export function expectDigest(head: Pick<PlanHead, 'digest'>, options: Pick<ReadyOptions, 'expectDigest'>): void {
   if (options.expectDigest === undefined || options.expectDigest.toLowerCase() === head.digest) return;
   throw new KeyferryError(
     'plan-digest',

@@ -31,6 +31,8 @@ export interface StartOptions extends Pick<SessionOptions, 'devices' | 'home' | 
   readonly wait?: boolean;
   /** For a stage of a migration: the names of the inputs that do not come from its file. */
   readonly typedInputs?: readonly string[];
+  /** For a stage of a saved plan. The caller has checked that its signatures cover this run. */
+  readonly migrationPlan?: PlanHead['migrationPlan'];
   /** Consent to steps that expose keys or data. Default: false. */
   readonly allowPlaintext?: boolean;
   /** Consent to leave out the items that the plan blocks. Default: false. */
@@ -92,14 +94,16 @@ export async function start(
 }
 
 /** Adds what only the start of a run knows. The digest does not cover it, and no plan file can bring it along. */
-function journalHead({ plan: { head }, bound }: ReadyRun, { home, typedInputs, skipBlocked }: StartOptions): PlanHead {
+function journalHead({ plan: { head }, bound }: ReadyRun, options: StartOptions): PlanHead {
+  const { home, typedInputs, skipBlocked, migrationPlan } = options;
   const names = head.devices.flatMap(({ serial }) =>
     bound.ledger.migrationsOf(serial).flatMap(({ name }) => name ?? []),
   );
   return {
     ...head,
     typedInputs,
-    ...(skipBlocked === true && { skipsBlocked: true }),
+    migrationPlan,
+    skipsBlocked: skipBlocked === true ? true : undefined,
     stateDirectory: resolve(home),
     gatedBy: names.length === 0 ? undefined : [...new Set(names)],
   };

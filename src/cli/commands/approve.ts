@@ -1,25 +1,9 @@
-/** The command `approve`: checks a signature, then records it or passes it to the process that owns the run. */
-
-import { setTimeout as wait } from 'node:timers/promises';
-import { approvalRefused, type SubmittedSignature } from '../../approvals/signature.ts';
-import { checkApproval, readApprovals, recordApproval } from '../../approvals/state.ts';
-import { type ApprovalRecord, statementText } from '../../approvals/statement.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { postToInbox } from '../../journal/inbox.ts';
-import { openRunStore } from '../../journal/run-store.ts';
-import {
-  type ApproverKey,
-  approverKey,
-  isSignatureOf,
-  MAX_SIGNATURE_BYTES,
-  signatureBytes,
-} from '../../keys/signing-key.ts';
-import { isOver } from '../../report/run-record.ts';
-import { suggestion } from '../../schema/nearest.ts';
-import { findRun, runsIn } from '../../session/find-run.ts';
-import { readDevicesFile } from '../../session/read-devices.ts';
-import { readRun, recordOf } from '../../session/read-run.ts';
-import { openHome } from '../../storage/home.ts';
+/** The command `approve`: hands in the signature of an approver, for a run or for the plan of a migration. */
+import { MAX_SIGNATURE_BYTES } from '../../keys/signing-key.ts';
+import { signPlan } from '../../migration/plan-signatures.ts';
+import { namedMigrationPlan } from '../../plan/migration-plan-file.ts';
+import { approveRun, submissionOf } from '../../session/approve-run.ts';
+import { findRun } from '../../session/find-run.ts';
 import { readNamedFile } from '../../storage/read-file.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
@@ -30,126 +14,23 @@ export interface ApproveOptions {
   readonly signature: string;
 }
 
-/** The process that owns the run has this long to read its inbox. */
-const ANSWER_MS = 10_000;
-const LOOK_MS = 200;
-/**
- * If a signature does not belong to this run, keyferry searches this many other runs, newest first, to name the right
- * one.
- */
-const OTHER_RUNS = 50;
-
-interface Approval {
-  readonly run: string;
-  readonly home: string;
-  readonly submission: SubmittedSignature;
-  readonly others: ReadonlyMap<string, ApproverKey>;
-}
-
 export async function approve(
   shell: Shell,
-  requestedRun: string | undefined,
+  name: string | undefined,
   options: CommonOptions & ApproveOptions,
 ): Promise<number> {
-  const run = await findRun(options.home, requestedRun);
-  const { plan, state } = await recordOf(options.home, run);
-  if (isOver(state))
-    throw new KeyferryError('run-finished', `Run ${run} is over (${state}), so it waits for no signatures.`);
-  const approval: Approval = { run, home: options.home, ...(await readSubmission(options)) };
+  const { home, devices, as, signature } = options;
+  const read = () =>
+    submissionOf(devices, as, readNamedFile(signature, 'The signature', MAX_SIGNATURE_BYTES), signature);
   const view = new ApprovalView(createScreen(shell.io), options.json);
-  try {
-    const direct = await recordHere(approval);
-    const record = direct ?? (await askOwner(approval));
-    if (record === null) await view.handedOver(options.as, run);
-    else await view.taken(options.as, record, { plan, run, isOwned: direct === null });
+  const saved = await namedMigrationPlan(name);
+  if (name !== undefined && saved !== null) {
+    await view.takenForPlan(as, await signPlan(saved, (await read()).submission, options), name, saved.head);
     return 0;
-  } catch (error) {
-    if (!(error instanceof KeyferryError) || error.code !== 'approval-refused') throw error;
-    throw (await refusalForOtherRun(approval)) ?? error;
   }
-}
-
-async function readSubmission({ devices, as, signature }: CommonOptions & ApproveOptions) {
-  const { approvers } = await readDevicesFile(devices);
-  const keys = new Map(Object.values(approvers).map(({ name, publicKey }) => [name, approverKey(publicKey)]));
-  const key = keys.get(as);
-  if (key === undefined)
-    throw approvalRefused({ approver: as }, 'the devices file has no such approver', suggestion(as, keys.keys()));
-  const bytes = signatureBytes(readNamedFile(signature, 'The signature', MAX_SIGNATURE_BYTES));
-  if (bytes === null) throw approvalRefused({ approver: as }, `${signature} is empty or too long for a signature`);
-  return { submission: { approver: as, key, signature: bytes }, others: keys };
-}
-
-/** Returns null if another process owns the run. */
-async function recordHere({ run, home, submission, others }: Approval): Promise<ApprovalRecord | null> {
-  const store = await openRunStore(home);
-  try {
-    const owned = await store.open(run);
-    try {
-      return await recordApproval(submission, { journal: owned.journal, now: Date.now(), others });
-    } finally {
-      await owned.close();
-    }
-  } catch (error) {
-    if (error instanceof KeyferryError && error.code === 'run-held') return null;
-    throw error;
-  }
-}
-
-/**
- * Returns null if the owner has not recorded the signature in time. The signature stays in the inbox, so this owner or
- * the next one records it.
- */
-async function askOwner({ run, home, submission, others }: Approval): Promise<ApprovalRecord | null> {
-  const { record } = await readRun(home, run, async (journal) =>
-    checkApproval(submission, { journal, now: Date.now(), others }),
-  );
-  const { approver, key, signature } = submission;
-  await postToInbox(await (await openHome(home)).runDir(run), {
-    kind: 'approve',
-    approver,
-    publicKey: Buffer.from(key.spki).toString('base64'),
-    signature: Buffer.from(signature).toString('base64'),
-  });
-  const end = Date.now() + ANSWER_MS;
-  while (Date.now() < end) {
-    await wait(LOOK_MS);
-    const now = await readRun(home, run, async (journal) =>
-      readApprovals(journal, Date.now()).records.find(({ request }) => request.nonce === record.request.nonce),
-    );
-    if (now?.approvers.includes(approver) === true) return now;
-  }
-  return null;
-}
-
-/** If the signature belongs to another run in this state directory, returns an error that names that run. */
-async function refusalForOtherRun({ run, home, submission }: Approval): Promise<KeyferryError | null> {
-  const others = (await runsIn(home)).filter((other) => other !== run).slice(0, OTHER_RUNS);
-  for (const other of others) {
-    const step = await stepSignedIn(other, home, submission);
-    if (step !== null)
-      return approvalRefused(submission, `it approves step ${step} of run ${other}, not of run ${run}`);
-  }
-  return null;
-}
-
-async function stepSignedIn(run: string, home: string, submission: SubmittedSignature): Promise<string | null> {
-  try {
-    return await readRun(home, run, async (journal) => {
-      const { ground, records } = readApprovals(journal, Date.now());
-      const requests = records.flatMap(({ request, earlier }) => [request, ...earlier]);
-      const signed = requests.find((request) =>
-        isSignatureOf(
-          statementText({ ...ground, approver: submission.approver, request }),
-          submission.signature,
-          submission.key.key,
-        ),
-      );
-      return signed?.step ?? null;
-    });
-  } catch (error) {
-    // This search only improves an error message, so a run that cannot be read is skipped.
-    if (error instanceof KeyferryError) return null;
-    throw error;
-  }
+  const run = await findRun(home, name);
+  const { plan, record, isOwned } = await approveRun(home, run, read);
+  if (record === null) await view.handedOver(as, run);
+  else await view.taken(as, record, { plan, run, isOwned });
+  return 0;
 }

@@ -135,7 +135,7 @@ async function showMigration(
       cutOver: false,
     };
     // The demo has no data and no certificate authority, so the migration ends by waiting for them.
-    const exitCode = await migrate(shell, { ...options, ...whole, input: {} });
+    const exitCode = await migrate(shell, undefined, { ...options, ...whole, input: {} });
     if (exitCode !== 0 && exitCode !== WAITING) return exitCode;
     const name = commandName(shell.io);
     await guide.end([

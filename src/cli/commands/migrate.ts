@@ -37,7 +37,14 @@ export async function attended(
 export const withWave = (command: string, wave: string | undefined): string =>
   wave === undefined ? command : `${command} --wave ${quoted(wave)}`;
 
-export async function migrate(shell: Shell, options: Options & MigrateOptions): Promise<number> {
+export async function migrate(
+  shell: Shell,
+  plan: string | undefined,
+  given: Options & MigrateOptions & { readonly html?: string },
+): Promise<number> {
+  const options = { ...given, plan };
+  if (options.out !== undefined || options.html !== undefined)
+    return await (await import('./migration-plan.ts')).planMigration(shell, options);
   const { document, exitCode } = await attended(
     shell,
     options,
@@ -48,10 +55,10 @@ export async function migrate(shell: Shell, options: Options & MigrateOptions): 
   const screen = createScreen(shell.io);
   if (document.state === 'done')
     await screen.next(
-      withWave('retire', options.wave),
+      withWave('retire', document.wave ?? undefined),
       `switch off the old keys, when the applications use ${document.to}`,
     );
   if (document.state === 'paused' || document.state === 'failed')
-    await screen.next(withWave('migrate', options.wave), 'go on');
+    await screen.next(plan === undefined ? withWave('migrate', options.wave) : `migrate ${quoted(plan)}`, 'go on');
   return exitCode;
 }

@@ -1,12 +1,14 @@
 /** The command `plan`: reads the devices and shows what a run would do with every key, and why. It changes nothing. */
 
+import { existsSync } from 'node:fs';
 import { quoted } from '../../encoding/shell-word.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { readPlanFile, writePlanFile } from '../../plan/plan-file.ts';
+import { isMigrationPlan, readPlanFile, writePlanFile } from '../../plan/plan-file.ts';
 import type { Plan, PlanHead } from '../../plan-model/model.ts';
 import type { BoundPlaybook } from '../../session/bound-playbook.ts';
 import { bindPlaybook } from '../../session/bound-playbook.ts';
 import { readPlaybook } from '../../session/named-playbook.ts';
+import { saysMigration, USUAL_MIGRATION } from '../../session/read-migration.ts';
 import { keyListOf, type ListOptions, planFor } from '../../session/ready-run.ts';
 import { adapterOf } from '../../session/registry.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
@@ -19,6 +21,7 @@ import { writeReport } from './report.ts';
 export interface PlanOptions extends ListOptions {
   readonly out?: string;
   readonly force: boolean;
+  readonly override?: string | undefined;
   readonly fingerprint: boolean;
   readonly items: boolean;
   readonly verbose: boolean;
@@ -39,6 +42,15 @@ export function changesOnlySimulators(head: PlanHead): boolean {
   return [...prepare, ...(canary ? [canary] : []), ...each, ...afterEach, ...last].every(
     ({ effect, device }) => effect === 'read' || simulated.has(device),
   );
+}
+
+export async function plan(
+  shell: Shell,
+  name: string | undefined,
+  options: CommonOptions & PlanOptions,
+): Promise<number> {
+  if (name !== undefined && !saysMigration(name)) return await runPlan(shell, name, options);
+  return await (await import('./migration-plan.ts')).planFromFile(shell, name ?? USUAL_MIGRATION, options);
 }
 
 export async function runPlan(shell: Shell, file: string, options: CommonOptions & PlanOptions): Promise<number> {
@@ -113,6 +125,8 @@ export async function showPlan(
 ): Promise<number> {
   if (options.out !== undefined && options.format === undefined)
     throw new KeyferryError('usage', '--out needs --format html, because the plan is already in a file.');
+  if (existsSync(file) && isMigrationPlan(file))
+    return await (await import('./migration-plan.ts')).showSavedPlan(shell, file, options);
   const plan = await readPlanFile(file);
   const screen = createScreen(shell.io);
   if (options.format === 'html') return await onlyPage(screen, plan, options.out);

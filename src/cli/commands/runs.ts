@@ -3,7 +3,7 @@
  * finished runs.
  */
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { isOver, retryable } from '../../report/run-record.ts';
+import { isOver, type RunRecord, retryable } from '../../report/run-record.ts';
 import { runsIn } from '../../session/find-run.ts';
 import { ledgerIn } from '../../session/read-ledger.ts';
 import { recordOf } from '../../session/read-run.ts';
@@ -40,11 +40,19 @@ export async function list(shell: Shell, options: CommonOptions): Promise<number
   return 0;
 }
 
+/** Only the journals show that the signatures of a plan were used, or have ended. */
+const hasOpenSignatures = ({ plan }: RunRecord): boolean => (plan.migrationPlan?.approval?.expiresAt ?? 0) > Date.now();
+
 /** Deletes no run that `overview`, reports or later plans need, because nobody could say then where its keys are. */
 export async function prune(shell: Shell, options: CommonOptions & PruneOptions): Promise<number> {
   const home = await openHome(options.home);
   const over = (await listedRuns(options.home)).filter(
-    ({ record }) => record !== null && isOver(record.state) && !record.isOwned && retryable(record) === 0,
+    ({ record }) =>
+      record !== null &&
+      isOver(record.state) &&
+      !record.isOwned &&
+      retryable(record) === 0 &&
+      !hasOpenSignatures(record),
   );
   const { neededRuns } = await ledgerIn(options.home);
   const needed = over.filter(({ run }) => neededRuns.has(run)).length;

@@ -3,19 +3,25 @@
 import { isUnsigned } from '../../approvals/state.ts';
 import { type ApprovalRecord, expiryText } from '../../approvals/statement.ts';
 import { dateTime } from '../../encoding/quantities.ts';
+import { quoted } from '../../encoding/shell-word.ts';
+import { type MigrationPlanHead, runOfPlan } from '../../plan-model/migration-plan.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
 import { actionOf, approvalJson, mayStillSign, type PlanSteps } from '../../report/approval-json.ts';
+import type { PlanApprovalDocument } from '../../report/documents.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 
 /** A file that an approver has to sign. */
-export interface WrittenStatement {
+export interface StatementFile {
   readonly approver: string;
-  readonly record: ApprovalRecord;
   readonly file: string;
   /** SHA-256 of the file, in hex. */
   readonly sha256: string;
+}
+
+export interface WrittenStatement extends StatementFile {
+  readonly record: ApprovalRecord;
 }
 
 export function approvalLine(record: ApprovalRecord, plan: PlanSteps, styles: Styles): string {
@@ -54,6 +60,41 @@ export class ApprovalView {
     const { styles } = this.#screen;
     for (const record of new Set(statements.map((statement) => statement.record)))
       await this.#screen.result(approvalLine(record, plan, styles));
+    await this.#howToSign(run, statements);
+  }
+
+  /** `path` is the plan file. */
+  async writtenForPlan(request: PlanApprovalDocument, files: readonly StatementFile[], path: string): Promise<void> {
+    if (this.#isJson) return await this.#screen.json({ ...request, requests: files });
+    await this.#screen.result(this.#planLine(request));
+    await this.#howToSign(quoted(path), files);
+  }
+
+  async takenForPlan(
+    approver: string,
+    request: PlanApprovalDocument,
+    path: string,
+    head: MigrationPlanHead,
+  ): Promise<void> {
+    if (this.#isJson) return await this.#screen.json({ approver, ...request });
+    await this.#screen.result(
+      `${this.#screen.styles.green('Recorded:')} ${escapeControls(approver)} approves the plan.`,
+    );
+    await this.#screen.result(this.#planLine(request));
+    if (request.state === 'approved') await this.#screen.next(runOfPlan(path, head));
+  }
+
+  #planLine({ state, digest, expires, approved, quorum, mayStillSign: open }: PlanApprovalDocument): string {
+    const { styles } = this.#screen;
+    const [plan, until] = [`the plan ${digest.slice(0, 16)}`, dateTime(Date.parse(expires))];
+    const signers = escapeControls(approved.join(', ') || 'nobody yet');
+    if (state === 'approved')
+      return `${styles.green('Approved')}: ${plan}, by ${signers}. Its stages must start before ${until}.`;
+    return `${styles.yellow('Waits for approval')} of ${plan} until ${until}: ${approved.length} of ${quorum} (${signers}); may still sign: ${escapeControls(open.join(', '))}`;
+  }
+
+  /** `subject` is the run or the plan file, as a word of a command. */
+  async #howToSign(subject: string, statements: readonly StatementFile[]): Promise<void> {
     for (const { approver, file } of statements)
       await this.#screen.result(`  ${escapeControls(file)}  for ${escapeControls(approver)}`);
     const [first] = statements;
@@ -63,7 +104,7 @@ export class ApprovalView {
     await this.#screen.text(
       `  openssl dgst -sha256 -sign ${name}.key -out ${name}.sig ${escapeControls(first.file)}\n`,
     );
-    await this.#screen.next(`approve ${run} --as ${name} --signature ${name}.sig`);
+    await this.#screen.next(`approve ${subject} --as ${name} --signature ${name}.sig`);
   }
 
   /** `isOwned` is true if a process is waiting for this approval. That process continues without a resume. */

@@ -7,7 +7,8 @@ import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 
-function headLines({ migration, from, to, wave, simulated, standing }: MigrationDocument, styles: Styles): string[] {
+function headLines(document: MigrationDocument, styles: Styles): string[] {
+  const { migration, from, to, wave, simulated, standing, digest } = document;
   const title = `Migration ${migration}: ${from} to ${to}${wave === null ? '' : `, wave ${wave}`}`;
   const words = {
     inUse: 'still encrypt or sign',
@@ -21,7 +22,7 @@ function headLines({ migration, from, to, wave, simulated, standing }: Migration
     return number === 0 ? [] : [`${count(number).padStart(9)}  ${text}`];
   });
   const mark = simulated.length === 0 ? '' : `  ${styles.yellow(`SIMULATED: ${simulated.join(', ')}`)}`;
-  return [styles.bold(escapeControls(title)) + mark, ...rows];
+  return [styles.bold(escapeControls(title)) + mark, ...(digest === undefined ? [] : [`Digest ${digest}`]), ...rows];
 }
 
 function stageLine(stage: StageDocument, isCuttingOver: boolean): string {
@@ -54,6 +55,12 @@ function blockLines({ stages }: MigrationDocument, styles: Styles): string[] {
   });
 }
 
+const appearedLines = ({ appeared = [] }: MigrationDocument, styles: Styles): string[] =>
+  appeared.map((group) => `${styles.yellow('Not touched:')} ${escapeControls(groupText(group, 'item'))}`);
+
+const waitLines = ({ waitingFor }: MigrationDocument, styles: Styles): string[] =>
+  waitingFor.map(({ text }) => `${styles.yellow('Waiting:')} ${escapeControls(text)}`);
+
 const noteLines = (notes: readonly string[], styles: Styles): string[] =>
   [...new Set(notes)].map((note) => `${styles.yellow('Note:')} ${escapeControls(note)}`);
 
@@ -78,6 +85,8 @@ export async function showMigrationPlan(
     ...differences.map((sentence) => styles.dim(`Copies differ for ${escapeControls(sentence)}`)),
     ...noteLines(notes, styles),
     ...blockLines(plan, styles),
+    ...appearedLines(plan, styles),
+    ...(plan.digest === undefined ? [] : waitLines(plan, styles)),
     ...(plan.withoutStage ?? []).map(
       (group) =>
         `${styles.yellow(`Stays on ${escapeControls(plan.from)}:`)} ${escapeControls(groupText(group, 'key'))}`,
@@ -93,7 +102,7 @@ export async function showMigrationResult(
   isPlanShown: boolean,
 ): Promise<void> {
   const { styles } = screen;
-  const { check, waitingFor, state, runs } = result;
+  const { check, state, runs } = result;
   const idle = runs.length === 0 && state === 'done' ? ['There is nothing to do.'] : [];
   const lines = [
     ...(isPlanShown ? [] : headLines(result, styles)),
@@ -101,7 +110,8 @@ export async function showMigrationResult(
     ...(check === null ? [] : [styles.bold(escapeControls(check.sentence)), ...check.problems.map(escapeControls)]),
     ...noteLines(check?.notes ?? [], styles),
     ...blockLines(result, styles),
-    ...waitingFor.map(({ text }) => `${styles.yellow('Waiting:')} ${escapeControls(text)}`),
+    ...(isPlanShown ? [] : appearedLines(result, styles)),
+    ...waitLines(result, styles),
   ];
   if (lines.length > 0) await screen.result(lines.join('\n'));
 }

@@ -20,27 +20,27 @@ afterEach(() => rmSync(dir, { recursive: true }));
 describe('the file that an approver signs', () => {
   test('holds only the statement, and its folder is created if necessary', async () => {
     const path = join(dir, 'to', 'sign', 'a.txt');
-    expect(await writeStatement(path, FACTS)).toBe(statementSha256(statementText(FACTS)));
+    expect(await writeStatement(path, statementText(FACTS))).toBe(statementSha256(statementText(FACTS)));
     expect(readFileSync(path, 'ascii')).toBe(statementText(FACTS));
     expect(readdirSync(join(dir, 'to', 'sign'))).toEqual(['a.txt']);
   });
 
   test('replaces an earlier statement', async () => {
     const path = join(dir, 'a.txt');
-    await writeStatement(path, FACTS);
+    await writeStatement(path, statementText(FACTS));
     const renewed = { ...FACTS, request: { ...FACTS.request, nonce: '02' } };
-    await writeStatement(path, renewed);
+    await writeStatement(path, statementText(renewed));
     expect(readFileSync(path, 'ascii')).toBe(statementText(renewed));
   });
 
   test('does not replace any other file or folder', async () => {
     const path = join(dir, 'a.txt');
     writeFileSync(path, 'keyferry-approval-v1 was here');
-    await expect(writeStatement(path, FACTS)).rejects.toMatchObject({ code: 'file-unreadable' });
+    await expect(writeStatement(path, statementText(FACTS))).rejects.toMatchObject({ code: 'file-unreadable' });
     expect(readFileSync(path, 'utf8')).toBe('keyferry-approval-v1 was here');
     mkdirSync(join(dir, 'folder'));
-    await expect(writeStatement(join(dir, 'folder'), FACTS)).rejects.toMatchObject({ code: 'file-unreadable' });
-    await expect(writeStatement(join(path, 'below'), FACTS)).rejects.toMatchObject({ code: 'file-unreadable' });
+    await expect(writeStatement(join(dir, 'folder'), statementText(FACTS))).rejects.toMatchObject({ code: 'file-unreadable' });
+    await expect(writeStatement(join(path, 'below'), statementText(FACTS))).rejects.toMatchObject({ code: 'file-unreadable' });
     expect(readdirSync(dir).sort()).toEqual(['a.txt', 'folder']);
   });
 });

@@ -1,0 +1,85 @@
+/** Makes or shows the plan of a whole migration, for `migrate --out`, `plan` and `plan show`. It changes no device. */
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { type MigrateOptions, migrate } from '../../migration/migrate.ts';
+import { planDocument } from '../../migration/plan-draft.ts';
+import { readMigrationPlan } from '../../plan/migration-plan-file.ts';
+import { type MigrationPlan, runOfPlan } from '../../plan-model/migration-plan.ts';
+import type { MigrationDocument } from '../../report/documents.ts';
+import { objectLines } from '../../report/migration-plan-lines.ts';
+import { migrationPlanPage } from '../../report/migration-plan-page.ts';
+import { PAGE_START } from '../../report/page.ts';
+import { type CommonOptions, quoted, type Shell } from '../shell.ts';
+import { createScreen, resultLines, type Screen } from '../terminal/screen.ts';
+import { tableLines } from '../terminal/table.ts';
+import { followingStage } from '../views/follow-run.ts';
+import { LABEL, REASON_COLUMN } from '../views/item-table.ts';
+import { showMigrationPlan } from '../views/migration-view.ts';
+import type { PlanOptions } from './plan.ts';
+import { writeReport } from './report.ts';
+
+type ShowOptions = CommonOptions & Partial<Pick<PlanOptions, 'html' | 'format' | 'out' | 'items'>>;
+
+export async function planMigration(shell: Shell, options: ShowOptions & MigrateOptions): Promise<number> {
+  // With a format, `out` names the page.
+  const out = options.format === undefined ? options.out : undefined;
+  const attendant = { follow: followingStage(shell, options) };
+  const { document, exitCode, plan } = await migrate(shell, { ...options, out, wantsPlan: true }, attendant);
+  if (plan === undefined) throw new Error('migrate has made no plan');
+  const screen = createScreen(shell.io);
+  // Only a plan in a file can be run, so no other has a digest that people could rely on.
+  await show(screen, plan, out === undefined ? { ...document, digest: undefined } : document, options);
+  if (options.json || options.format !== undefined) return exitCode;
+  if (out === undefined) {
+    const wave = options.wave === undefined ? '' : ` --wave ${quoted(options.wave)}`;
+    if (options.html !== undefined)
+      await screen.note('The plan itself was not saved. To run what people sign, add --out FILE.');
+    await screen.next(`migrate${wave}`);
+    return exitCode;
+  }
+  await screen.note(`Plan written to ${out}`);
+  if (plan.head.quorum > 0) await screen.next(`approval-request ${quoted(out)}`, 'ask for the signatures');
+  else await screen.next(runOfPlan(out, plan.head));
+  return exitCode;
+}
+
+/** For `plan` with the file of a migration. */
+export function planFromFile(shell: Shell, migration: string, options: CommonOptions & PlanOptions): Promise<number> {
+  const { keys, override, fingerprint } = options;
+  const odd =
+    keys !== undefined ? '--keys' : override !== undefined ? '--override' : fingerprint ? null : '--no-fingerprint';
+  if (odd !== null)
+    throw new KeyferryError('usage', `${odd} is for a single playbook, and ${migration} is a migration.`);
+  return planMigration(shell, { ...options, migration, dryRun: true, allowPlaintext: false, cutOver: false });
+}
+
+export async function showSavedPlan(shell: Shell, file: string, options: ShowOptions): Promise<number> {
+  const plan = await readMigrationPlan(file);
+  const document = planDocument(plan);
+  await show(createScreen(shell.io), plan, document, options);
+  return document.state === 'blocked' ? 3 : 0;
+}
+
+async function show(
+  screen: Screen,
+  plan: MigrationPlan,
+  document: MigrationDocument,
+  options: ShowOptions,
+): Promise<void> {
+  const page = options.format === undefined ? options.html : options.out;
+  if (options.format !== undefined && page === undefined) return await resultLines(screen, migrationPlanPage(plan));
+  if (options.format === undefined) {
+    if (options.json) await screen.json({ ...document, items: options.items ? objectLines(plan) : undefined });
+    else await showMigrationPlan(screen, document, false);
+    if (options.items && !options.json) await showObjects(screen, plan);
+  }
+  if (page === undefined) return;
+  await writeReport(page, migrationPlanPage(plan), PAGE_START);
+  await screen.note(`Page written to ${page}`);
+}
+
+function showObjects(screen: Screen, plan: MigrationPlan): Promise<void> {
+  const { styles, width } = screen;
+  const columns = [LABEL, { title: 'NEW NAME' }, { title: 'TYPE' }, { title: 'WHAT HAPPENS' }, REASON_COLUMN];
+  const rows = objectLines(plan).map(({ label, newName, type, what, why }) => [label, newName, type, what, why]);
+  return resultLines(screen, tableLines(rows, { columns, styles, width }));
+}

@@ -1,0 +1,198 @@
+/** Collects the plans of all stages of a migration, and makes one plan of them that people can sign. */
+
+import { userLoss, usersIn } from '../keys/allowed-losses.ts';
+import { formsOfKey, formsOfName } from '../keys/key-name.ts';
+import { type Locator, locatorName, shownLabel } from '../keys/key-record.ts';
+import type { LeaveList } from '../ledger/leave-list.ts';
+import { addTo } from '../lists-by-key.ts';
+import { waveFinder } from '../plan/listed-keys.ts';
+import { sealedPlan, writeMigrationPlan } from '../plan/migration-plan-file.ts';
+import { isInWave } from '../plan/read-key-list.ts';
+import type { Listing } from '../plan-model/key-list.ts';
+import {
+  type MigrationPlan,
+  mayExpose,
+  type OtherObject,
+  objectType,
+  promisedItems,
+  type SavedStage,
+} from '../plan-model/migration-plan.ts';
+import { type Plan, type PlanItem, summaryOf } from '../plan-model/model.ts';
+import { inputsOf } from '../playbook/migration-file.ts';
+import type { MigrationDocument, StageDocument } from '../report/documents.ts';
+import { deviceOpener, withOpenDevice } from '../session/open-devices.ts';
+import { packageVersion } from '../session/package-files.ts';
+import { readDevices } from '../session/read-devices.ts';
+import type { SurveyedKey } from '../survey/survey.ts';
+import type { OpenMigration } from './progress.ts';
+import { sharingStage } from './sharing.ts';
+import { planStage, type Stage, stageDocument } from './stage.ts';
+
+export class PlanDraft {
+  readonly #work: OpenMigration;
+  readonly #stages = new Map<Stage, SavedStage>();
+  readonly #others = new Map<string, OtherObject>();
+  /** The keys that get a copy or a successor, or have one. Only a migration between two clusters keeps them. */
+  readonly #sharable: Locator[] = [];
+
+  constructor(work: OpenMigration) {
+    this.#work = work;
+  }
+
+  /** Every object counts as one without a stage, until a plan has it. */
+  surveyed(keys: readonly SurveyedKey[], listed: ReadonlyMap<string, Listing> | null, leave: LeaveList | null): void {
+    const { list, from, to } = this.#work;
+    const waveOf = list && waveFinder(list);
+    for (const { record, route, reason } of keys) {
+      const { locator } = record;
+      const name = locatorName(locator);
+      const [listing, decision] = [listed?.get(name), leave?.find(locator)];
+      const known = { name, label: shownLabel(record), type: objectType(record) };
+      const isListed = listing === undefined ? undefined : true;
+      const wave = waveOf?.(locator);
+      const [fate, why]: readonly [OtherObject['fate'], string] =
+        decision !== undefined
+          ? ['stays', `${decision.by} leaves it behind: ${decision.reason}`]
+          : route === 'nothing'
+            ? ['done', reason]
+            : listed !== null && !isListed
+              ? ['stays', wave === undefined ? 'the list of keys does not name it' : 'it belongs to another wave']
+              : ['stays', reason];
+      this.#others.set(name, { ...known, wave: wave || undefined, ...listing, isListed, fate, reason: why });
+      const isOwn = decision === undefined && (listed === null || isListed) && record.class !== 'public';
+      if (isOwn && from.adapter === 'cloudhsm' && to.adapter === 'cloudhsm') this.#sharable.push(locator);
+    }
+  }
+
+  /** Call this for each stage, in their order. */
+  add(stage: Stage, plan: Plan): void {
+    const { playbook, keyList: _keys, pinned: _pinned, ...fields } = stage;
+    const waiting = plan.items.filter(this.#waitsIn(stage)).map(({ index }) => index);
+    this.#stages.set(stage, { ...fields, approvedStep: playbook.approvedStep, waiting, plan });
+    for (const { source } of plan.items)
+      if (source.kind === 'key') this.#others.delete(locatorName(source.record.locator));
+  }
+
+  /** Returns a function that is true for a file that cannot be processed yet, and that an earlier stage prepares. */
+  #waitsIn({ name }: Stage): (item: PlanItem) => boolean {
+    const promisedBy = (isWanted: (stage: string) => boolean): readonly PlanItem[] =>
+      [...this.#stages.values()].flatMap((stage) => (isWanted(stage.name) ? promisedItems(stage) : []));
+    const isOpen = ({ action }: PlanItem): boolean => action === 'block' || action === 'skip';
+    if (name === 'certificates')
+      return promisedBy((each) => each === 'replace-pairs').length > 0 ? isOpen : () => false;
+    if (name === 'cut-over') {
+      const files = new Set(promisedBy((each) => each === 'data').map(({ key }) => key));
+      return (item) => isOpen(item) && files.has(item.key);
+    }
+    const keys = new Set(
+      (name === 'data' ? promisedBy(() => true) : []).flatMap(({ source }) =>
+        source.kind === 'key' ? formsOfKey(source.record.locator) : [],
+      ),
+    );
+    return (item) =>
+      isOpen(item) &&
+      item.source.kind === 'file' &&
+      formsOfName(item.source.row?.values.key ?? '').some((form) => keys.has(form));
+  }
+
+  /** `kept` are the stages that the migration still has. Writes the plan if `out` is set. */
+  async finish(
+    kept: Iterable<Stage>,
+    { out, force }: { readonly out?: string | undefined; readonly force?: boolean },
+  ): Promise<{ readonly plan: MigrationPlan; readonly document: MigrationDocument }> {
+    const plan = await this.#sealed(kept);
+    if (out !== undefined) await writeMigrationPlan(out, plan, force === true);
+    return { plan, document: planDocument(plan) };
+  }
+
+  async #sealed(kept: Iterable<Stage>): Promise<MigrationPlan> {
+    const { migration, options, list } = this.#work;
+    const stages = [...[...kept].flatMap((stage) => this.#stages.get(stage) ?? []), ...(await this.#sharingStages())];
+    const heads = stages.map(({ plan }) => plan.head);
+    const devices = new Map(heads.flatMap((head) => head.devices).map(({ role: _role, ...each }) => [each.name, each]));
+    const working = stages.filter((stage) => promisedItems(stage).length > 0);
+    const { approvers } = await readDevices(options);
+    const isUsed = (name: string): boolean => heads.some(({ inputs }) => Object.hasOwn(inputs, name));
+    const rows = list !== undefined && 'rows' in list ? list : undefined;
+    return sealedPlan(
+      {
+        migration: migration.migration,
+        from: migration.from,
+        to: migration.to,
+        wave: options.wave ?? null,
+        list: rows?.file ?? null,
+        devices: [...devices.values()],
+        approvers: Object.fromEntries(Object.values(approvers).map(({ name, spkiSha256 }) => [name, spkiSha256])),
+        quorum: migration.approval?.quorum ?? 0,
+        consents: [
+          ...(working.some(mayExpose) ? (['allow-plaintext'] as const) : []),
+          ...(working.some(({ name }) => name === 'cut-over') ? (['cut-over'] as const) : []),
+        ],
+        inputs: Object.fromEntries(Object.entries(inputsOf(migration)).filter(([name]) => isUsed(name))),
+        version: packageVersion(),
+        createdAt: new Date().toISOString(),
+      },
+      {
+        stages,
+        rows: rows?.rows.filter((row) => isInWave(row, options.wave)) ?? [],
+        others: [...this.#others.values()],
+      },
+    );
+  }
+
+  /** The new keys may not exist yet, so these stages name the old keys and their users. */
+  async #sharingStages(): Promise<readonly SavedStage[]> {
+    if (this.#sharable.length === 0) return [];
+    const { caller, from, options } = this.#work;
+    const keysOfUsers = new Map<string, string[]>();
+    await withOpenDevice(caller, from, await deviceOpener(caller, { options }), async ({ device }) => {
+      for (const locator of this.#sharable) {
+        const key = { kind: 'key', device: from.name, locator } as const;
+        const { sharing } = await device.read(key, { kcv: false, sharing: true });
+        for (const user of usersIn((sharing?.users ?? []).map(userLoss)))
+          addTo(keysOfUsers, user, locatorName(locator));
+      }
+    });
+    const stages: SavedStage[] = [];
+    for (const [user, oldKeys] of keysOfUsers) {
+      const stage = await sharingStage(this.#work, user, []);
+      const { name, input, note, playbook } = stage;
+      const plan = await planStage(this.#work, stage);
+      stages.push({ name, input, note, approvedStep: playbook.approvedStep, waiting: [], oldKeys, plan });
+    }
+    return stages;
+  }
+}
+
+/** Describes a saved plan as `migrate --dry-run` describes a new one. Needs no device. */
+export function planDocument({ head, stages }: MigrationPlan): MigrationDocument {
+  const documents = stages.map((stage): StageDocument => {
+    const { plan, waiting, oldKeys } = stage;
+    if (oldKeys !== undefined) {
+      const summary = { total: oldKeys.length, move: oldKeys.length, skip: 0, block: 0, duplicate: 0 };
+      return { ...stageDocument(stage, plan), summary, blocks: [], isLater: true };
+    }
+    if (waiting.length === 0) return stageDocument(stage, plan);
+    const promised = new Set(promisedItems(stage));
+    const items = plan.items.map((item) => (promised.has(item) ? { ...item, action: 'move' as const } : item));
+    const expected = { ...plan.head, summary: summaryOf(items), exposesPlaintext: mayExpose(stage) };
+    return stageDocument(stage, { head: expected, items });
+  });
+  const { migration, from, to, wave, digest, devices } = head;
+  const simulated = devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name);
+  const isBlocked = documents.some(({ blocks, summary }) => blocks.length + summary.block > 0);
+  const state = isBlocked ? 'blocked' : 'planned';
+  return {
+    migration,
+    from,
+    to,
+    wave,
+    simulated,
+    state,
+    stages: documents,
+    runs: [],
+    digest,
+    waitingFor: [],
+    check: null,
+  };
+}

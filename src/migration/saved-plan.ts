@@ -1,0 +1,199 @@
+/** Turns the plan file of a migration into stages that may only do what the file has promised. */
+
+import { isDeepStrictEqual } from 'node:util';
+import { quoted } from '../encoding/shell-word.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { locatorName } from '../keys/key-record.ts';
+import type { LeaveList } from '../ledger/leave-list.ts';
+import { readMigrationPlan } from '../plan/migration-plan-file.ts';
+import { APPEARED, pinOf } from '../plan/pinned-items.ts';
+import { isInWave, readKeyList } from '../plan/read-key-list.ts';
+import { type KeyList, type KeyRow, type Listing, listingJson } from '../plan-model/key-list.ts';
+import { type MigrationPlan, promisedItems, type SavedStage } from '../plan-model/migration-plan.ts';
+import type { Plan } from '../plan-model/model.ts';
+import { inputsOf, type Migration } from '../playbook/migration-file.ts';
+import type { Wait } from '../report/documents.ts';
+import { pinnedPlaybook } from '../session/bound-playbook.ts';
+import { expectDigest } from '../session/ready-run.ts';
+import type { SurveyedKey } from '../survey/survey.ts';
+import type { CheckedObject } from '../workflows/checks/check-device.ts';
+import { coverOf, standingOf, whyUnsigned } from './plan-signatures.ts';
+import { keysOfUsers, sharingStage } from './sharing.ts';
+import { type Explained, type MigrationOptions, requireKeepsKeys, type Stage, type Work } from './stage.ts';
+
+/** A list with thousands of changed rows has one cause, which the first rows show. */
+const MAX_CHANGES = 10;
+/** Stands for the step, if no step of the run waits for the signatures of the migration alone. */
+const WHOLE_PLAN = 'migration-plan';
+
+export class SavedPlan {
+  readonly #plan: MigrationPlan;
+  readonly #path: string;
+  /** The keys and rows that the plan does not have. */
+  readonly appeared: Explained[] = [];
+
+  private constructor(plan: MigrationPlan, path: string) {
+    this.#plan = plan;
+    this.#path = path;
+  }
+
+  /** Rejects if the file was altered, or if it does not fit the options. */
+  static async open(
+    path: string,
+    options: MigrationOptions & { readonly expectDigest?: string | undefined },
+  ): Promise<SavedPlan> {
+    const plan = await readMigrationPlan(path);
+    expectDigest(plan.head, options);
+    const { wave } = plan.head;
+    if (options.wave !== undefined && options.wave.toLowerCase() !== wave?.toLowerCase())
+      throw new KeyferryError(
+        'usage',
+        `The plan is for ${wave === null ? 'all waves' : `the wave ${wave}`}; nothing was done.`,
+        {
+          hint: 'Leave out --wave, or make a plan for this wave.',
+        },
+      );
+    return new SavedPlan(plan, path);
+  }
+
+  get head(): MigrationPlan['head'] {
+    return this.#plan.head;
+  }
+
+  /** The listed keys as the plan has found them, or undefined if the migration has no list. */
+  get list(): KeyList | undefined {
+    const { head, stages, others } = this.#plan;
+    if (head.list === null) return undefined;
+    const listed = others.filter(({ isListed }) => isListed).map((each) => [each.name, listingJson(each)] as const);
+    return { found: new Map([...listed, ...stages.flatMap((stage) => [...keysOf(stage)])]) };
+  }
+
+  /** Rejects with `plan-outdated` if people have since changed a decision on which the plan rests. */
+  async requireCurrent(migration: Migration, leave: LeaveList | null): Promise<void> {
+    const { head, stages } = this.#plan;
+    const changes: string[] = [];
+    const compare = (what: string, was: unknown, is: unknown): void => {
+      if (was !== is) changes.push(`${migration.file}: ${what} was ${was ?? 'not set'}, and is ${is ?? 'not set'}`);
+    };
+    for (const name of ['migration', 'from', 'to'] as const) compare(name, head[name], migration[name]);
+    compare('the quorum', head.quorum || undefined, migration.approval?.quorum);
+    const inputs = inputsOf(migration);
+    for (const name of new Set(stages.flatMap(({ plan }) => Object.keys(plan.head.inputs))))
+      compare(`the input ${name}`, head.inputs[name], inputs[name]);
+    if ((head.list === null) !== (migration.keys === undefined))
+      changes.push(`${migration.file}: the list of keys was ${head.list === null ? 'added' : 'removed'}`);
+    else if (migration.keys !== undefined) changes.push(...this.#changedRows((await readKeyList(migration.keys)).rows));
+    for (const { source, label } of leave === null ? [] : stages.flatMap(promisedItems)) {
+      const decision = source.kind === 'key' ? leave?.find(source.record.locator) : undefined;
+      if (decision !== undefined) changes.push(`${decision.by} now leaves ${label} behind: ${decision.reason}`);
+    }
+    if (changes.length === 0) return;
+    const more = changes.length > MAX_CHANGES ? [`and ${changes.length - MAX_CHANGES} more`] : [];
+    const lines = [`The files of the migration no longer say what ${this.#path} says; no run was started.`];
+    throw new KeyferryError('plan-outdated', [...lines, ...changes.slice(0, MAX_CHANGES), ...more].join('\n  '));
+  }
+
+  /** The place of a row does not matter, so that people can sort the list. */
+  #changedRows(rows: readonly KeyRow[]): readonly string[] {
+    const { head, rows: planned } = this.#plan;
+    const idOf = (row: KeyRow): string => JSON.stringify([row.name, row.label, row.id, row.class]);
+    const nameOf = ({ name, label, id }: KeyRow): string => label ?? name ?? `id ${id}`;
+    const today = new Map(rows.map((row) => [idOf(row), row]));
+    const changes = planned.flatMap((was) => {
+      const is = today.get(idOf(was));
+      today.delete(idOf(was));
+      if (is === undefined) return `${head.list} no longer has the row of ${nameOf(was)}`;
+      const [before, now] = [cellsOf(was), cellsOf(is)];
+      const cells = Object.keys({ ...before, ...now }).filter((name) => !isDeepStrictEqual(before[name], now[name]));
+      const told = cells.map((name) => `${name} was ${before[name] ?? 'empty'}, and is ${now[name] ?? 'empty'}`);
+      return told.length === 0 ? [] : `${is.place} (${nameOf(is)}): ${told.join('; ')}`;
+    });
+    for (const row of today.values())
+      if (isInWave(row, head.wave ?? undefined))
+        this.appeared.push({ label: nameOf(row), reason: 'its row is new since the plan was made' });
+    return changes;
+  }
+
+  surveyed(keys: readonly SurveyedKey[]): void {
+    const { stages, others } = this.#plan;
+    const known = new Set([...others.map(({ name }) => name), ...stages.flatMap((stage) => [...keysOf(stage).keys()])]);
+    const named = new Set(this.appeared.map(({ label }) => label));
+    for (const { record } of keys)
+      if (!known.has(locatorName(record.locator)) && !named.has(record.label))
+        this.appeared.push({ label: record.label, reason: APPEARED });
+  }
+
+  /** Gets the new plan of each stage. */
+  planned({ items }: Plan): void {
+    for (const { label, reason, source } of items)
+      if (reason === APPEARED && source.kind === 'file') this.appeared.push({ label, reason });
+  }
+
+  /** All stages but those of sharing. */
+  async stages(work: Work): Promise<readonly Stage[]> {
+    const stages: Stage[] = [];
+    for (const saved of this.#plan.stages) if (saved.oldKeys === undefined) stages.push(await this.#stage(work, saved));
+    return stages;
+  }
+
+  /** Shares only the new keys of those old keys that the plan names for each user. */
+  async sharingStages(work: Work, objects: readonly CheckedObject[]): Promise<readonly Stage[]> {
+    const stages: Stage[] = [];
+    for (const saved of this.#plan.stages) {
+      const [oldKeys, user = ''] = [new Set(saved.oldKeys), saved.input?.user];
+      const own = objects.filter((object) => 'key' in object && oldKeys.has(locatorName(object.key.locator)));
+      const keys = keysOfUsers(own).get(user);
+      if (keys === undefined) continue;
+      stages.push({ ...(await this.#stage(work, saved)), keyList: (await sharingStage(work, user, keys)).keyList });
+    }
+    return stages;
+  }
+
+  async #stage({ options }: Work, saved: SavedStage): Promise<Stage> {
+    const { plan, waiting, oldKeys, approvedStep = WHOLE_PLAN, ...fields } = saved;
+    const { head, stages } = this.#plan;
+    const playbook = await pinnedPlaybook(plan.head, options);
+    requireKeepsKeys(playbook);
+    const pin = oldKeys === undefined ? pinOf(saved) : { ...pinOf(saved), objection: () => null };
+    const place = { digest: head.digest, stage: stages.indexOf(saved) };
+    return {
+      ...fields,
+      approvedStep,
+      playbook,
+      keyList: playbook.over?.kind === 'keys' ? { found: keysOf(saved) } : undefined,
+      pinned: {
+        pin,
+        isWaiting: waiting.length > 0,
+        permission: async () => {
+          if (head.quorum === 0) return place;
+          const standing = await standingOf({ head }, options);
+          const request = coverOf(standing, place.stage);
+          if (request === undefined) return this.#signaturesWait(whyUnsigned(standing, head.quorum));
+          const { quorum, nonce, expiresAt, about, signatures } = request;
+          return { ...place, approval: { step: approvedStep, quorum, nonce, expiresAt, about, signatures } };
+        },
+      },
+    };
+  }
+
+  #signaturesWait(why: string): Wait {
+    return {
+      what: 'signatures',
+      text: `${why} To write the files to sign, run: keyferry approval-request ${quoted(this.#path)}`,
+    };
+  }
+}
+
+const keysOf = ({ plan }: SavedStage): Map<string, Listing> =>
+  new Map(
+    plan.items.flatMap(({ source }) =>
+      source.kind === 'key' ? [[locatorName(source.record.locator), listingJson(source)] as const] : [],
+    ),
+  );
+
+const cellsOf = ({ newName, wave, columns }: KeyRow): Readonly<Record<string, string | undefined>> => ({
+  ...columns,
+  'the new label': newName?.label,
+  'the new id': newName?.id,
+  'the wave': wave,
+});

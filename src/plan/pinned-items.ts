@@ -1,0 +1,63 @@
+/** Holds a new plan to a saved one: it may process only the items that were promised, and only as they were. */
+import { locatorName } from '../keys/key-record.ts';
+import { newNameInWords } from '../plan-model/key-list.ts';
+import { mayExpose, promisedItems, type SavedStage } from '../plan-model/migration-plan.ts';
+import type { PlanHead, PlanItem } from '../plan-model/model.ts';
+import { fileDifference, keyDifference } from './compare-inventory.ts';
+
+export interface Pin {
+  /** The new plan has the same devices, inputs and salt. */
+  readonly head: PlanHead;
+  readonly mayExpose: boolean;
+  /** Gets an item that would be processed. Returns null if it may be. */
+  objection(item: PlanItem): Pick<PlanItem, 'action' | 'reason'> | null;
+  /** Returns the promised items of which a new plan has nothing under the same name. */
+  missingFrom(items: readonly PlanItem[]): readonly PlanItem[];
+}
+
+export const APPEARED = 'it is new since the plan was made';
+
+const nameOf = ({ source }: PlanItem): string =>
+  source.kind === 'key' ? locatorName(source.record.locator) : source.path;
+
+const changed = (how: string): Pick<PlanItem, 'action' | 'reason'> => ({
+  action: 'block',
+  reason: `it has changed since the plan was made: ${how}`,
+});
+
+export function pinOf(stage: SavedStage): Pin {
+  const { head, items } = stage.plan;
+  const promised = new Set(promisedItems(stage));
+  // The key of an item covers the fingerprint, which is the same as long as the salt is.
+  const byKey = new Map(items.map((item) => [item.key, item]));
+  let names: ReadonlySet<string> | undefined;
+  return {
+    head,
+    mayExpose: mayExpose(stage),
+    objection(item) {
+      const saved = byKey.get(item.key);
+      if (saved === undefined) {
+        names ??= new Set(items.map(nameOf));
+        return names.has(nameOf(item))
+          ? changed('another key now has its class, type, id and label')
+          : { action: 'skip', reason: APPEARED };
+      }
+      if (!promised.has(saved)) return changed(`the plan leaves it out (${saved.reason})`);
+      const how = differenceOf(saved.source, item.source);
+      return how === null ? null : changed(how);
+    },
+    missingFrom(present) {
+      const found = new Set(present.map(nameOf));
+      return [...promised].filter((item) => !found.has(nameOf(item)));
+    },
+  };
+}
+
+function differenceOf(was: PlanItem['source'], is: PlanItem['source']): string | null {
+  if (was.kind === 'file' && is.kind === 'file') return fileDifference(was, is);
+  if (was.kind !== 'key' || is.kind !== 'key') return 'it is another kind of item';
+  if (was.mechanism !== undefined && was.mechanism !== is.mechanism)
+    return `it was to be wrapped with ${was.mechanism}, and now needs ${is.mechanism}`;
+  if (newNameInWords(was) !== newNameInWords(is)) return `it now ${newNameInWords(is) ?? 'keeps its name'}`;
+  return keyDifference(was.record, is.record);
+}

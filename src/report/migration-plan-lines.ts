@@ -1,0 +1,126 @@
+/** Gives each object of the old device exactly one line, which says what all stages of a saved plan do with it. */
+import { formsOfKey, formsOfName } from '../keys/key-name.ts';
+import { locatorName } from '../keys/key-record.ts';
+import { addTo } from '../lists-by-key.ts';
+import type { Listing } from '../plan-model/key-list.ts';
+import { type MigrationPlan, objectType, promisedItems, type SavedStage } from '../plan-model/migration-plan.ts';
+import type { PlanItem } from '../plan-model/model.ts';
+import { verbsOf } from '../plan-model/work.ts';
+import { labelOf, withoutOwnName } from './page.ts';
+
+/** If stages differ about an object, the earliest of these counts. */
+export const FATES = {
+  blocked: 'blocked',
+  work: 'will be copied or replaced',
+  done: 'done before',
+  stays: 'stay behind',
+} as const;
+export type Fate = keyof typeof FATES;
+
+export interface ObjectLine extends Record<'label' | 'newName' | 'type' | 'wave' | 'owner' | 'what' | 'why', string> {
+  fate: Fate;
+  /** The files that are encrypted under the key. */
+  files: readonly string[];
+}
+
+interface Words {
+  /** Follows the number of items. */
+  readonly all: string;
+  /** For the line of one object. */
+  readonly one: string;
+  readonly noun?: string;
+}
+
+export function wordsOf({ name, input, plan }: SavedStage, { from, to }: MigrationPlan['head']): Words {
+  const successor = `cannot leave ${from}, and will be replaced on ${to} by a new key with other material.`;
+  const known: Readonly<Partial<Record<string, Words>>> = {
+    move: { all: `will be copied to ${to}, and each copy will be compared with its source.`, one: `copied to ${to}` },
+    replace: {
+      all: `${successor} What the old key has encrypted or signed still needs the old key.`,
+      one: 'gets a successor',
+    },
+    'replace-pairs': {
+      all: `${successor} Each new key gets a certificate signing request (CSR) for your authority.`,
+      one: 'gets a successor and a CSR',
+    },
+    objects: {
+      all: `will be copied to ${to}. These are certificates, public keys or data objects.`,
+      one: `copied to ${to}`,
+    },
+    certificates: { all: `will be stored on ${to} with the new keys.`, one: 'stored', noun: 'certificate file' },
+    data: { all: 'will be encrypted again under the new keys, beside the old files.', one: 're-encrypted' },
+    'cut-over': { all: 'will then be replaced by the newly encrypted ones.', one: 'replaced' },
+    share: { all: `will be shared on ${to} with the user ${input?.user}.`, one: `shared with ${input?.user}` },
+  };
+  const { will, not } = verbsOf(plan.head);
+  return known[name] ?? { all: `will ${will} (${plan.head.title}).`, one: not };
+}
+
+const WHAT = { blocked: 'blocked', done: 'nothing more', stays: 'stays behind' } as const;
+const FATE_OF = { move: 'work', duplicate: 'done', skip: 'stays', block: 'blocked' } as const;
+const ORDER = Object.keys(FATES);
+const collator = new Intl.Collator('en', { numeric: true });
+
+const listed = ({ newName, wave = '', columns = {} }: Listing) => ({
+  newName: [newName?.label ?? [], newName?.id === undefined ? [] : `id ${newName.id}`].flat().join(', '),
+  wave,
+  owner: Object.entries(columns).find(([title]) => /owner/i.test(title))?.[1] ?? '',
+});
+
+export function objectLines({ head, stages, others }: MigrationPlan): readonly ObjectLine[] {
+  const lines = new Map<string, ObjectLine>();
+  for (const { name, label, type, fate, reason, ...listing } of others)
+    lines.set(name, { label, type, fate, what: WHAT[fate], why: reason, files: [], ...listed(listing) });
+  const files = filesByKey(stages);
+  for (const stage of stages) {
+    const { one } = wordsOf(stage, head);
+    // A stage that cannot start does nothing with any of its items.
+    const [whole] = stage.plan.head.blocks;
+    const seen = new Map<string, number>();
+    for (const item of stage.plan.items) {
+      const { source, action } = item;
+      if (source.kind !== 'key') continue;
+      const { record } = source;
+      const fate = action === 'move' && whole !== undefined ? 'blocked' : FATE_OF[action];
+      const why = fate === 'blocked' && action === 'move' ? (whole ?? '') : whyOf(item, stage, head.from);
+      const what = fate === 'work' ? one : WHAT[fate];
+      // Several objects can have the same name, and each needs its line.
+      const own = locatorName(record.locator);
+      const copies = seen.get(own) ?? 0;
+      seen.set(own, copies + 1);
+      const name = copies === 0 ? own : `${own} ${copies}`;
+      const earlier = lines.get(name);
+      if (earlier?.fate === 'work' && fate === 'work') earlier.what += `, ${what}`;
+      else if (earlier === undefined || ORDER.indexOf(fate) < ORDER.indexOf(earlier.fate))
+        lines.set(name, {
+          label: labelOf(item),
+          type: objectType(record),
+          fate,
+          what,
+          why,
+          files: formsOfKey(record.locator).flatMap((form) => files.get(form) ?? []),
+          ...listed(source),
+        });
+    }
+    for (const line of (stage.oldKeys ?? []).flatMap((name) => lines.get(name) ?? [])) line.what += `, ${one}`;
+  }
+  return [...lines.values()].sort((one, other) => collator.compare(one.label, other.label));
+}
+
+function whyOf(item: PlanItem, { name }: SavedStage, from: string): string {
+  const usual = item.action === 'move' && name.startsWith('replace') ? [`it cannot leave ${from}`] : [];
+  return withoutOwnName([...usual, item.reason ?? [], ...item.notes].flat().join('; '), item);
+}
+
+function filesByKey(stages: readonly SavedStage[]): ReadonlyMap<string, readonly string[]> {
+  const files = new Map<string, string[]>();
+  for (const stage of stages.filter(({ name }) => name === 'data')) {
+    const promised = new Set(promisedItems(stage));
+    for (const item of stage.plan.items) {
+      const key = item.source.kind === 'file' ? item.source.row?.values.key : undefined;
+      const state = promised.has(item) ? '' : item.action === 'duplicate' ? ' (done before)' : ' (blocked)';
+      for (const form of formsOfName(key ?? '')) addTo(files, form, `${item.label}${state}`);
+    }
+  }
+  return files;
+}
