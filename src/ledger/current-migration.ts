@@ -29,6 +29,8 @@ export interface CurrentMigration {
 
 /** Everything in a migration that lets keys go. The inputs of the command line are included. */
 export interface Choices extends Consent {
+  /** The name of the device that must have an exportable copy of each key that moves. */
+  readonly escrow: string | undefined;
   /** The path of the list of objects that stay behind. */
   readonly leave: string | undefined;
   /**

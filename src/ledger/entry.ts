@@ -33,6 +33,8 @@ export interface Witness {
   readonly differs: readonly string[];
   /** True if the playbook accepted keys that cannot be compared, with `verify: weak`. */
   readonly isWeak: boolean;
+  /** True for the stage `escrow` of a migration. No application uses its copies. */
+  readonly isEscrow?: boolean;
 }
 
 export interface Dated {
@@ -177,9 +179,11 @@ export class KeyEntry {
     return isOff(this.encryption) || isOff(this.decryption);
   }
 
-  /** The newest copy that holds, or else the newest successor. */
+  /** The newest copy that holds, or else the newest successor. A key has not arrived if only the escrow has it. */
   get arrival(): Arrival | undefined {
-    const holding = this.arrivals.filter(({ state }) => state === 'holds').sort((a, b) => b.at - a.at);
+    const holding = this.arrivals
+      .filter(({ state, by }) => state === 'holds' && !by.isEscrow)
+      .sort((a, b) => b.at - a.at);
     return holding.find(({ kind }) => kind !== 'successor') ?? holding[0];
   }
 

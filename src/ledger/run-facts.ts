@@ -13,7 +13,7 @@ import { markText } from '../keys/run-mark.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
 import { factLines, namedDifferences } from '../plan-model/facts.ts';
-import { migrationOf, type PlanDevice, type PlanHead, type PlanStepLine } from '../plan-model/model.ts';
+import { isEscrow, migrationOf, type PlanDevice, type PlanHead, type PlanStepLine } from '../plan-model/model.ts';
 import { workOf } from '../plan-model/work.ts';
 import type { Consent } from './current-migration.ts';
 import {
@@ -64,6 +64,7 @@ export const witnessOf = (run: string, plan: PlanHead): Witness => ({
   prefix: typeof plan.inputs.prefix === 'string' ? plan.inputs.prefix : undefined,
   differs: namedDifferences(plan),
   isWeak: (pinnedDocument(plan) as { readonly verify?: unknown } | null)?.verify === 'weak',
+  isEscrow: isEscrow(plan),
 });
 
 /** Returns what the operator says about all data that no list names. Earlier releases accepted placeholders. */

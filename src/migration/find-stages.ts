@@ -4,6 +4,7 @@ import { dirname, join, resolve } from 'node:path';
 import { isKind } from '../device/adapter.ts';
 import { type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
+import type { Ledger } from '../ledger/ledger.ts';
 import { groupBy } from '../lists-by-key.ts';
 import type { Listing } from '../plan-model/key-list.ts';
 import { STAGES } from '../playbook/migration-file.ts';
@@ -11,6 +12,7 @@ import { ROUTES } from '../playbook/shipped.ts';
 import { ledgerIn } from '../session/read-ledger.ts';
 import type { SurveyedKey } from '../survey/survey.ts';
 import { surveyDevice } from '../survey/survey-device.ts';
+import { escrowStage, requireEscrowDevice } from './escrow.ts';
 import { chosenKeys, listedIn, type OpenMigration } from './progress.ts';
 import { type Explained, planStage, playbookOf, type Stage } from './stage.ts';
 
@@ -31,6 +33,7 @@ interface FoundStages {
 /** The survey and the ledger are local to this function, so that their memory is free for the plans and the check. */
 export async function findKeyStages(work: OpenMigration, leave: LeaveList | null): Promise<FoundStages> {
   const { migration, options } = work;
+  await requireEscrowDevice(work);
   const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] });
   const records = survey.keys.map(({ record }) => record);
   const [{ serial }, ledger] = [survey.source.description, await ledgerIn(options.home, options)];
@@ -53,7 +56,14 @@ export async function findKeyStages(work: OpenMigration, leave: LeaveList | null
       .filter(needsStage)
       .map(({ record, reason }) => [locatorName(record.locator), { label: record.label, reason }]),
   );
-  return { stages: await keyStages(work, chosen, listed), unplanned, listed, unlistedVersions, isNeeded, hasLostRows };
+  return {
+    stages: await keyStages(work, chosen, listed, ledger),
+    unplanned,
+    listed,
+    unlistedVersions,
+    isNeeded,
+    hasLostRows,
+  };
 }
 
 const isReplaced = ({ route }: SurveyedKey): boolean => route === 're-encrypt' || route === 're-issue';
@@ -66,11 +76,12 @@ const needsStage = (key: SurveyedKey): boolean =>
 
 const REPLACING = ['replace', 'replace-pairs'] as const;
 
-/** Hands each group of the survey to its playbook. The moves come first, in the order of their names. */
+/** Hands each group of the survey to its playbook. The escrow comes first, and then the moves by name. */
 async function keyStages(
   work: OpenMigration,
   keys: readonly SurveyedKey[],
   listed: ReadonlyMap<string, Listing> | null,
+  ledger: Ledger,
 ): Promise<readonly Stage[]> {
   const { migration, mover, from, to } = work;
   const playbookFor = (key: SurveyedKey): string | undefined => {
@@ -93,6 +104,13 @@ async function keyStages(
   };
   const groups = groupBy(keys, playbookFor);
   const stages: Stage[] = [];
+  if (migration.escrow !== undefined) {
+    // A key that has moved already gets its escrow copy now.
+    const isMoving = (key: SurveyedKey): boolean => key.route === 'nothing' || playbookFor(key) !== undefined;
+    const moving = keys.filter((key) => key.record.exportable && isMoving(key) && ledger.isCounted(key.record.locator));
+    const locators = moving.map(({ record }) => record.locator);
+    if (locators.length > 0) stages.push(await escrowStage(work, migration.escrow, chosenKeys(locators, listed)));
+  }
   for (const usual of [...ROUTES.map(({ name }) => name).sort(), ...REPLACING.map((stage) => STAGES[stage])]) {
     const group = groups.get(usual);
     if (group === undefined) continue;

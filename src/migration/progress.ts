@@ -46,9 +46,8 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
   const work = { caller: { ...caller, typedSecrets: new Map(), trials: new Map() }, migration, options, follow };
   const given = Object.keys(givenInputs(work));
   const known = new Set<string>();
-  for (const stage of given.length === 0 && migration.playbooks === undefined
-    ? []
-    : (Object.keys(STAGES) as StageName[]))
+  const stages = (Object.keys(STAGES) as StageName[]).filter((name) => name !== 'escrow' || migration.escrow);
+  for (const stage of given.length === 0 && migration.playbooks === undefined ? [] : stages)
     for (const name of Object.keys((await playbookOf(work, stage, stage === 'move' ? mover : undefined)).inputs))
       known.add(name);
   for (const name of given) {

@@ -42,6 +42,8 @@ export interface Stage {
   readonly name: StageName;
   readonly playbook: Playbook;
   readonly keyList?: KeyList | undefined;
+  /** The name of the device to which the stage writes. Default: the new device of the migration. */
+  readonly device?: string;
   /** The inputs that the stage itself sets. */
   readonly input?: Readonly<Record<string, string>>;
   /** A sentence that the operator must read before the stage starts. */
@@ -120,7 +122,7 @@ export const givenInputs = ({
   ...options.input,
 });
 
-function optionsFor(work: Work, { name, playbook, input }: Stage) {
+function optionsFor(work: Work, { name, playbook, input, device = work.migration.to }: Stage) {
   const { migration, options } = work;
   const keysRole = playbook.over?.kind === 'keys' ? playbook.over.from : 'source';
   // Only this stage works on the keys of the new device.
@@ -131,7 +133,7 @@ function optionsFor(work: Work, { name, playbook, input }: Stage) {
   return {
     ...options,
     device: Object.fromEntries(
-      Object.keys(playbook.devices).map((role) => [role, role === from ? migration.from : migration.to]),
+      Object.keys(playbook.devices).map((role) => [role, role === from ? migration.from : device]),
     ),
     input: Object.fromEntries(given),
     migration: `${migration.migration}/${name}`,
@@ -208,7 +210,7 @@ export const byReason = (items: readonly Explained[]): StageDocument['blocked'] 
       examples: all.slice(0, EXAMPLES).map(({ label }) => label),
     }));
 
-export function stageDocument({ name, note }: Stage, { head, items }: Plan): StageDocument {
+export function stageDocument({ name, note, device }: Stage, { head, items }: Plan): StageDocument {
   const reasonsOf = (action: string): StageDocument['blocked'] =>
     byReason(items.filter((item) => item.action === action)).slice(0, MAX_REASONS);
   const noun = items[0]?.source.kind === 'file' ? 'file' : nounOf(head);
@@ -217,6 +219,7 @@ export function stageDocument({ name, note }: Stage, { head, items }: Plan): Sta
   return {
     stage: name,
     playbook: head.playbook,
+    ...(device === undefined ? {} : { device }),
     noun,
     will: verbsOf(head).will,
     summary: head.summary,

@@ -8,7 +8,7 @@ import { labelText, locatorName } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { isDataDone } from '../ledger/listed-files.ts';
 import { groupBy } from '../lists-by-key.ts';
-import type { LostUses } from '../report/check-report.ts';
+import { type LostUses, waysToKeepMaterial } from '../report/check-report.ts';
 import type { StageDocument, Wait } from '../report/documents.ts';
 import type { CheckedObject } from '../workflows/checks/check-device.ts';
 import type { OpenMigration } from './progress.ts';
@@ -67,8 +67,10 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
       text: `The re-encrypted files lie beside the old ones. When the applications change to ${to.name}, run: ${again} --cut-over`,
     });
 
-  const kindOf = (object: CheckedObject): Wait['what'] | null => {
+  const kindOf = (object: CheckedObject): Wait['what'] | 'service' | null => {
     const { finding } = object.result;
+    if (finding === 'no-escrow') return 'escrow';
+    if (finding === 'service-need' && migration.escrow === undefined) return 'service';
     if (finding === 'uncertified') return 'certificates';
     if (finding === 'lost-use' && object.result.lost !== undefined) return 'uses';
     if (lacksOnlyStatement(object, ledger)) return 'data';
@@ -86,6 +88,16 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
       waits.push({
         what,
         text: `${from.name} is still needed for ${counted(group.length, 'key')} (${examplesOf(group)}). ${situation.lostUses?.text}`,
+      });
+    if (what === 'escrow')
+      waits.push({
+        what,
+        text: `${migration.escrow} has no exportable copy of ${counted(group.length, 'key')} (${examplesOf(group)}), so ${from.name} is still needed. Correct what keeps the copies from arriving there, and run: ${again}`,
+      });
+    if (what === 'service')
+      waits.push({
+        what: 'decision',
+        text: `${from.name} is still needed for ${counted(group.length, 'key')} (${examplesOf(group)}), because ${to.name} may need their material again. ${waysToKeepMaterial(migration.file)}`,
       });
     if (what === 'certificates')
       waits.push({
@@ -107,12 +119,9 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
         isKind(from, 'pkcs11') && isKind(to, 'pkcs11')
           ? ''
           : ` From ${from.adapter} to ${to.adapter}, no stage replaces keys or copies other objects.`;
-      const cause = group.every(({ result }) => result.finding === 'service-need')
-        ? ` They have arrived, but ${to.name} may need their material again. Keep them on another HSM, or in a backup that another HSM has tried.`
-        : lacking;
       waits.push({
         what,
-        text: `${from.name} is still needed for ${which}.${cause} To leave objects behind, name a list under leave in ${migration.file}. For the reasons, run: keyferry check`,
+        text: `${from.name} is still needed for ${which}.${lacking} To leave objects behind, name a list under leave in ${migration.file}. For the reasons, run: keyferry check`,
       });
     }
   }

@@ -257,5 +257,8 @@ export function mechanismSentences({ mechanisms = {}, trials = [] }: PlanHead): 
   return [...(parts.length === 0 ? [] : [`Wrapping: ${parts.join(', ')}.`]), ...trialSentences(trials)];
 }
 
+/** True for the stage `escrow` of a migration. No application uses its copies. */
+export const isEscrow = ({ migration }: Pick<PlanHead, 'migration'>): boolean => migration?.split('/')[1] === 'escrow';
+
 /** Returns the name of the migration whose command has made the plan. */
 export const migrationOf = ({ migration }: Pick<PlanHead, 'migration'>): string | undefined => migration?.split('/')[0];

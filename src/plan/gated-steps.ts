@@ -56,6 +56,10 @@ export const isGated = (step: Step, playbook: Steps): boolean =>
 
 export const hasGatedStep = (playbook: Playbook): boolean => stepsOf(playbook).some((step) => isGated(step, playbook));
 
+/** Returns the roles of the devices on which the playbook switches off or destroys keys. */
+export const losingRoles = (playbook: Playbook): readonly string[] =>
+  stepsOf(playbook).flatMap((step) => (lossOf(step, playbook) === null ? [] : step.target));
+
 const stepsOf = (all: Playbook): readonly Step[] => [...all.prepare, ...all.each, ...all.afterEach, ...all.finally];
 
 /** True if the plan or the run of this playbook depends on what earlier runs have done. */

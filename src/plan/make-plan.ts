@@ -48,6 +48,7 @@ export interface MakePlanOptions {
   /** Gets all keys of the source device, also those that the playbook does not select. */
   readonly onInventory?: (keys: readonly KeyRecord[]) => void;
   readonly openFolders?: OpenFolders;
+  readonly escrows?: readonly BoundDevice[];
   /** Looks at devices that the playbook does not name. Default: nothing. */
   readonly lookAround?: () => Promise<PlanFindings>;
   /** The results of the trials that earlier plans of the same command have made. */
@@ -81,6 +82,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     override,
     migration,
     openFolders: options.openFolders,
+    escrows: options.escrows,
     warnings: gateWarnings,
     namesDifferences: true,
     now: (options.now?.() ?? new Date()).getTime(),

@@ -51,6 +51,7 @@ export interface PreviewOptions extends Omit<PreviewContext, 'answers' | 'target
   /** The gate is asked only if the ledger of the earlier runs is given. */
   readonly ledger?: Ledger | undefined;
   readonly openFolders?: OpenFolders | undefined;
+  readonly escrows?: readonly BoundDevice[] | undefined;
   /** Milliseconds since the epoch. */
   readonly now?: number;
 }
@@ -66,7 +67,9 @@ export function previewContext(options: PreviewOptions): PreviewContext {
   );
   return {
     ...options,
-    gate: options.ledger && new Gate({ ...gating, openFolders: options.openFolders, now: () => now }),
+    gate:
+      options.ledger &&
+      new Gate({ ...gating, openFolders: options.openFolders, escrows: options.escrows, now: () => now }),
     targets: withBuiltIns(playbook.files, {
       devices,
       isWriting: writer < lastReader,

@@ -14,6 +14,7 @@ import { parseYaml } from './yaml.ts';
  * The stages in their order, each with the playbook that comes with keyferry. The survey chooses the one for `move`.
  */
 export const STAGES = {
+  escrow: 'to-hsm',
   move: 'to-hsm',
   replace: 'replace-keys',
   'replace-pairs': 'replace-signing-keys',
@@ -41,6 +42,10 @@ export const MIGRATION = object({
   }),
   from: required({ kind: 'string', description: 'the old device in the devices file' }),
   to: required({ kind: 'string', description: 'the new device' }),
+  escrow: optional({
+    kind: 'string',
+    description: 'a second HSM that first gets an exportable copy of each key that moves',
+  }),
   keys: optional(path('a list of the keys, with new names and waves. Default: all keys and other objects')),
   data: optional(path('a manifest of the files that are encrypted under non-exportable keys')),
   leave: optional(path('a list of the objects that stay behind, with who has decided that and why')),
@@ -91,6 +96,8 @@ export function readMigration(file: string): Migration {
     root && (checkShape(root, MIGRATION, { problems, path: inFolder }) as ArgsOf<typeof MIGRATION> | undefined);
   if (root !== undefined && values?.from !== undefined && values.from === values.to)
     problems.add(root.place, 'from and to name the same device');
+  if (root !== undefined && values?.escrow !== undefined && [values.from, values.to].includes(values.escrow))
+    problems.add(root.place, 'escrow must name another device than from and to');
   if (values !== undefined && problems.count === 0)
     return { requests: inFolder('requests'), certificates: inFolder('certificates'), ...values, file };
   const diagnostics = problems.list();

@@ -6,6 +6,7 @@
 import { createHash } from 'node:crypto';
 import { count } from '../encoding/quantities.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
+import { isEscrow } from '../plan-model/model.ts';
 import { reportHeading, reportLine } from './csv.ts';
 import { deviceTable, KEY_COLUMNS, keyRow, simulatedNote } from './html.ts';
 import { itemJson, jsonListLines, summaryJson } from './json.ts';
@@ -43,6 +44,8 @@ export class AllRuns {
   async add(record: RunRecord): Promise<void> {
     this.records.push(record);
     if (this.#isMapping) {
+      // Applications must not be pointed to the escrow device.
+      if (isEscrow(record.plan)) return;
       for await (const mapping of mappingsOf(record).keys) {
         const { old_device, old_id, label, class: keyClass, type, new_device } = mapping;
         const identity = JSON.stringify([old_device, old_id, label, keyClass, type, new_device]);

@@ -76,6 +76,10 @@ export function lostUsesOf(
   return { allowLost, text: `Copies lack ${[...lost].join(', ')}.${sharing} If no application needs that, ${line}` };
 }
 
+/** For keys whose material a key service may need again. `migration` is the path of its file. */
+export const waysToKeepMaterial = (migration = 'migration.yaml'): string =>
+  `Name a second HSM under escrow in ${migration}, and keyferry migrate gives it an exportable copy. For a PKCS#11 device, a backup that another HSM has tried is enough too (hsm-backup).`;
+
 /** `unreadableRuns` may know files or services that need a key, so nothing clears a device while there are any. */
 export function checkReport(
   head: RecordHead,

@@ -243,6 +243,8 @@ export interface MigrationDocument {
 export interface StageDocument {
   readonly stage: string;
   readonly playbook: string;
+  /** The device to which the stage writes, if that is not the new device of the migration. */
+  readonly device?: string;
   /** `key`, `object` or `file`. */
   readonly noun: string;
   /** The verb for the items, such as `move` or `be replaced`. */
@@ -285,6 +287,7 @@ export interface Wait {
     | 'cut-over'
     | 'decision'
     | 'uses'
+    | 'escrow'
     | 'migration'
     | 'step';
   readonly text: string;

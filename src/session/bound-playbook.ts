@@ -8,7 +8,7 @@ import type { KeyRecord } from '../keys/key-record.ts';
 import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import { deviceUses, usedObjects } from '../plan/device-use.ts';
-import { hasGatedStep, needsLedger } from '../plan/gated-steps.ts';
+import { hasGatedStep, losingRoles, needsLedger } from '../plan/gated-steps.ts';
 import type { PlanFindings } from '../plan/plan-findings.ts';
 import { lockedDevices, usableMechanisms } from '../plan/routes.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
@@ -27,6 +27,7 @@ import { filesNamedIn, loadFileJob } from './file-job.ts';
 import { folderOpener, pairFindings } from './folder-checks.ts';
 import { hasRetiredKeys } from './key-history.ts';
 import { deviceOpener, type OpenedDevices, openDevices } from './open-devices.ts';
+import { withEscrows } from './open-escrows.ts';
 import { adapterNames, adaptersNamed, type DevicesSource, readDevices } from './read-devices.ts';
 import { ledgerIn } from './read-ledger.ts';
 import { adapterOf, namesJob } from './registry.ts';
@@ -45,6 +46,8 @@ export interface BoundPlaybook {
   /** All keys of the source device, as the newest plan has read them. `start` records and releases them. */
   readonly inventory: { keys: readonly KeyRecord[] | null };
   readonly openFolders: OpenFolders;
+  /** The escrow devices of the keys that the playbook switches off or destroys. */
+  readonly escrows: readonly BoundDevice[];
   /** Looks for the key pair of a folder into which the playbook packs keys. The playbook does not name its device. */
   lookAround(): Promise<PlanFindings>;
   /**
@@ -165,14 +168,17 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
     plannedSerials: plan?.devices.map(({ serial }) => serial),
   });
   const declared = await openDevices(caller, bound, open);
-  const opened = await withResultDevices(caller, declared, {
+  const proving = await withResultDevices(caller, declared, {
     playbook,
     inputs: bind.moved?.valuesToday(inputs) ?? inputs,
     known: file.devices,
     open,
     isRollback: bind.isAlone === true,
   });
-  const { devices } = opened;
+  // A rollback switches uses on again, which needs no escrow copy.
+  const losing = bind.isAlone === true ? [] : losingRoles(playbook).flatMap((role) => proving.devices.get(role) ?? []);
+  const opened = await withEscrows(caller, proving, { old: losing, ledger, known: file.devices, open });
+  const { devices, escrows } = opened;
   const claims = await claimUntilClose(caller, { opened, playbook, inputs }, bind);
   const approvers = Object.fromEntries(
     Object.entries(file.approvers).map(([name, approver]) => [name, approver.spkiSha256]),
@@ -186,6 +192,7 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
     devices,
     approvers,
     keyList,
+    escrows,
     ledger,
     inventory: { keys: null },
     ...folders,

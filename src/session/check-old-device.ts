@@ -19,6 +19,7 @@ import { type CheckedDevice, type CheckedObject, checkDevice } from '../workflow
 import type { Caller, SessionOptions } from './caller.ts';
 import { folderOpener } from './folder-checks.ts';
 import { deviceOpener, namedDevice, openDevices } from './open-devices.ts';
+import { withEscrows } from './open-escrows.ts';
 import { readDevices } from './read-devices.ts';
 import { ledgerIn } from './read-ledger.ts';
 import { withDevicesBySerial } from './result-devices.ts';
@@ -49,7 +50,15 @@ export async function checkOldDevice(
     const [old, ...others] = [names.old, ...new Set(names.others)].flatMap((name) => opened.devices.get(name) ?? []);
     if (old === undefined) throw new Error(`device "${names.old}" was opened and is not there`);
     requireOtherDevices(old, others);
-    opened = await withDevicesBySerial(caller, opened, { serials: sparesOf(old, ledger), known: file.devices, open });
+    const { escrows, ...withEscrow } = await withEscrows(caller, opened, {
+      old: [old],
+      ledger,
+      known: file.devices,
+      open,
+    });
+    opened = withEscrow;
+    const serials = sparesOf(old, ledger, escrows);
+    opened = await withDevicesBySerial(caller, opened, { serials, known: file.devices, open });
     const spares = [...opened.devices.values()].filter(({ role }) => !settings.has(role));
     const display = await caller.showReading('keys');
     const openFolders = folderOpener({ caller, known: file.devices, open });
@@ -58,6 +67,7 @@ export async function checkOldDevice(
       old,
       others,
       spares,
+      escrows,
       ledger,
       leave,
       home: options.home,
@@ -134,12 +144,13 @@ function requireOtherDevices(old: BoundDevice, others: readonly BoundDevice[]): 
 }
 
 /** Returns the serial numbers of the HSMs that have a second copy of material which a key service may need again. */
-function sparesOf({ description }: BoundDevice, ledger: Ledger): ReadonlySet<string> {
+function sparesOf({ description }: BoundDevice, ledger: Ledger, escrows: readonly BoundDevice[]): ReadonlySet<string> {
   const serials = new Set<string>();
   for (const key of ledger.hasServices ? ledger.keys() : []) {
     if (key.locator.serial !== description.serial || key.service === undefined) continue;
     for (const { kind, state, locator } of key.arrivals)
       if (kind === 'copy' && state === 'holds') serials.add(locator.serial);
   }
+  for (const escrow of escrows) serials.delete(escrow.description.serial);
   return serials;
 }

@@ -133,6 +133,7 @@ export async function takeRun<Result>(
         moved,
         ledger: bound.ledger,
         openFolders: bound.openFolders,
+        escrows: bound.escrows,
         devicesFile: relative(options.home, options.devices),
         concurrency,
         playbook: bound.playbook,

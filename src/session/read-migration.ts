@@ -179,7 +179,7 @@ function unreadable({ path, record, recordPath = '' }: Place, error: KeyferryErr
 }
 
 async function choicesOf(
-  { keys, leave }: Migration,
+  { keys, leave, escrow }: Migration,
   inputs: Readonly<Record<string, string>>,
   watch: (path: string) => string,
 ): Promise<Choices> {
@@ -190,6 +190,7 @@ async function choicesOf(
   return {
     ...consentIn(inputs),
     leave,
+    escrow,
     whyUnlisted(key, planned) {
       if (keys === undefined || waveOf === undefined) return null;
       if (waveOf instanceof KeyferryError) return `the list of keys cannot be read (${reasonIn(waveOf)})`;

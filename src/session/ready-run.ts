@@ -93,6 +93,7 @@ export async function planFor(
         bound.inventory.keys = keys;
       },
       openFolders: bound.openFolders,
+      escrows: bound.escrows,
       lookAround: bound.lookAround,
       trials: caller.trials,
       fingerprint: options.fingerprint,

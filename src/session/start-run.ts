@@ -77,6 +77,7 @@ export async function start(
       inputs: bound.inputs,
       ledger: bound.ledger,
       openFolders: bound.openFolders,
+      escrows: bound.escrows,
       devicesFile: relative(options.home, options.devices),
       concurrency: options.concurrency ?? null,
       wait: options.wait ?? false,

@@ -1,7 +1,7 @@
 /** Shows the result of `keyferry check`. */
 
 import { count } from '../../encoding/quantities.ts';
-import { type CheckReport, type CheckRow, checkJson } from '../../report/check-report.ts';
+import { type CheckReport, type CheckRow, checkJson, waysToKeepMaterial } from '../../report/check-report.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { tableLines } from '../terminal/table.ts';
@@ -30,6 +30,9 @@ interface Listed extends Pick<ViewOptions, 'items'> {
   readonly rows: readonly CheckRow[];
   readonly unusedRows: readonly string[];
 }
+
+/** Moving or replacing does not help objects with these findings. */
+const WITH_OWN_ADVICE: readonly string[] = ['hidden', 'unknown-needs', 'service-need', 'no-escrow'];
 
 /** Number of objects that are shown without `--items`. */
 const SHOWN = 20;
@@ -73,7 +76,8 @@ async function showText(screen: Screen, report: CheckReport, listed: Listed): Pr
     );
   }
   if (report.lostUses !== undefined) await screen.result(escapeControls(report.lostUses.text));
-  if (groups.some(({ name, mayGo }) => !mayGo && name !== 'hidden' && name !== 'unknown-needs'))
+  if (groups.some(({ name }) => name === 'service-need')) await screen.result(waysToKeepMaterial());
+  if (groups.some(({ name, mayGo }) => !mayGo && !WITH_OWN_ADVICE.includes(name)))
     await screen.result(
       'Move or replace these objects, or list them in a file for --leave, with who has decided that and why.',
     );

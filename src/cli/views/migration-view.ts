@@ -35,7 +35,7 @@ function stageLine(stage: StageDocument, isCuttingOver: boolean): string {
     ...(quorum > 0 ? [`waits for ${quantity(quorum, 'signature')}`] : []),
   ];
   const amount = quantity(isLater ? summary.total : summary.move, noun);
-  return `  ${isLater ? 'then ' : ''}${amount} will ${will} (${details.join(', ')})`;
+  return `  ${isLater ? 'then ' : ''}${amount} will ${will}${stage.device === undefined ? '' : ` to ${stage.device}`} (${details.join(', ')})`;
 }
 
 const groupText = (group: StageDocument['blocked'][number], noun: string): string =>

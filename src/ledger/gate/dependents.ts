@@ -20,7 +20,7 @@ export async function whyServiceNeeds(old: OldKey, ledger: Ledger): Promise<stri
 
 export const serviceNeed = (name: string, run: string): string =>
   `${name} got its material in ${run}, and may need it again: after a loss or an expiry, the key on ${name} works only when the same material is ` +
-  'imported again; first make an exportable copy on another HSM, for example with to-hsm, or a backup that another HSM has tried';
+  'imported again; first make an exportable copy on another HSM, with escrow in the migration or with to-hsm, or a backup that another HSM has tried';
 
 /** The backup must be on this computer, and the pair that opens it must be on another device than the key. */
 async function hasTriedBackup(old: OldKey, ledger: Ledger): Promise<boolean> {

@@ -30,6 +30,7 @@ const TABLE = {
   'unread-data': { words: 'the same key is on NEW, but cannot read listed files there' },
   unconfirmed: { words: 'packed, without a recent receipt' },
   'service-need': { words: 'a key service may need the material again' },
+  'no-escrow': { words: 'on NEW, but without an exportable copy on the escrow device' },
   'opens-backup': { words: 'opens a backup' },
   'unknown-needs': { words: 'may be needed: the migration cannot be read' },
   'only-here': { words: 'only on OLD', refutes: true },

@@ -4,7 +4,7 @@
  *
  * | about to go | needs |
  * |---|---|
- * | a use of a key | its copy, receipt or successor, if the playbook claims one |
+ * | a use of a key | its copy, receipt or successor, if the playbook claims one, and its escrow copy |
  * | a key | the same, and no listed file, key service or backup that needs it |
  * | a successor that is generated again | no file under the lost one, and an old key whose uses are on |
  * | a copy, in a rollback or after a failure | its source, usable and with the same material |
@@ -61,6 +61,8 @@ export interface GateOptions extends Scene {
   /** False if no key may be used. The gate then answers from the ledger, and the run asks again. */
   readonly mayUseKeys?: boolean;
   readonly openFolders?: OpenFolders | undefined;
+  /** The devices that migrations name under `escrow`. Their copies keep the material, and serve no application. */
+  readonly escrows?: readonly BoundDevice[] | undefined;
   /** Returns milliseconds since the epoch. */
   readonly now: () => number;
 }
@@ -111,6 +113,7 @@ export class Gate {
   readonly ledger: Ledger;
   readonly #options: GateOptions;
   readonly #indexes = new Map<string, DeviceIndex>();
+  readonly #escrows: readonly DeviceIndex[];
   #listedData: Promise<ListedData> | undefined;
 
   constructor(options: GateOptions) {
@@ -121,6 +124,7 @@ export class Gate {
       this.ledger.noteName({ name: bound.settings.name, serial });
       if (!this.#indexes.has(serial)) this.#indexes.set(serial, new DeviceIndex(bound));
     }
+    this.#escrows = (options.escrows ?? []).map((bound) => new DeviceIndex(bound));
   }
 
   async judgeKey(question: KeyQuestion): Promise<Verdict> {
@@ -298,8 +302,10 @@ export class Gate {
     if (on === undefined || (finding !== 'replaced' && (finding !== 'same' || loss !== 'device'))) return way;
     const certificates = await own.certificatesOf(old.record.locator);
     if (finding === 'same') {
+      // A key service stores no certificates, so the escrow device may keep them.
+      const holders = way.isService === true ? [on, ...this.#escrowsOf(old)] : [on];
       for (const certificate of certificates)
-        if (!(await on.hasCertificate(certificate)))
+        if (!(await Promise.all(holders.map((holder) => holder.hasCertificate(certificate)))).includes(true))
           return {
             ...way,
             finding: 'lost-certificate',
@@ -330,13 +336,42 @@ export class Gate {
     const isImported = question.fresh?.kind === 'service-copy' && way.on !== undefined;
     const imported = isImported ? serviceNeed(way.on.bound.settings.name, 'this run') : null;
     const service = imported ?? (await whyServiceNeeds(old, this.ledger));
-    if (service !== null && !(isSeeing ? await canFeedService(search, way) : isKept))
+    // A plan that may use no key leaves the question about the escrow to its run.
+    const escrow = old.record.exportable || service !== null ? this.#escrowOf(old.record) : undefined;
+    const isEscrowDue = escrow !== undefined && isSeeing && isMoved && question.isClaimed;
+    const isInEscrow = (isEscrowDue || service !== null) && (await this.#isInEscrow(search, escrow));
+    if (isEscrowDue && !isInEscrow) return as('no-escrow', this.#whyNoEscrow(escrow));
+    if (service !== null && !isInEscrow && !(isSeeing ? await hasExportableCopy(search, way) : isKept))
       return as('service-need', service);
     if (!isSeeing || !(isGoing || question.isDataChecked)) return null;
     const files = await (await this.#data()).needOf(old, isMoved, () => copiesOf(search, way));
     const { mayGo } = FINDINGS[way.finding];
     if (files !== null) return { finding: mayGo ? (isMoved ? 'unread-data' : 'open-data') : way.finding, ...files };
     return way.finding === 'replaced' && question.isClaimed ? as('open-data', this.#whyUnlisted(old, question)) : null;
+  }
+
+  /** Returns the name of the device that must have an exportable copy of the key. */
+  #escrowOf({ locator }: KeyRecord): string | undefined {
+    const all = this.ledger.choicesOf(locator.serial);
+    return all.find((choices) => choices.escrow !== undefined && choices.whyUnlisted(locator) === null)?.escrow;
+  }
+
+  #escrowsOf({ record }: OldKey): readonly DeviceIndex[] {
+    return this.#escrows.filter(({ bound }) => bound.description.serial !== record.locator.serial);
+  }
+
+  /** Without a name, any escrow device counts. */
+  async #isInEscrow(search: WaySearch, name: string | undefined): Promise<boolean> {
+    const { old } = search;
+    const others = this.#escrowsOf(old).filter(({ bound }) => name === undefined || bound.settings.name === name);
+    if (this.#options.mayUseKeys === false) return recordedWay(old, others).finding === 'same';
+    return await hasExportableCopy({ old, others, ignoresUsers: true });
+  }
+
+  #whyNoEscrow(name: string): string {
+    return this.#escrows.some(({ bound }) => bound.settings.name === name)
+      ? `the escrow device ${name} has no exportable copy of it; run keyferry migrate`
+      : `the escrow device ${name} is not open, so nothing shows that it has an exportable copy`;
   }
 
   #whyUnknown({ locator }: KeyRecord): string | null {
@@ -377,7 +412,7 @@ const hasCopy = ({ finding, record }: Way): boolean =>
   record !== undefined || ['same', 'confirmed', 'accepted', 'lost-restriction'].includes(finding);
 
 /** Only a copy that can be exported now could be imported into a key service again. */
-async function canFeedService(search: WaySearch, way: Way): Promise<boolean> {
+async function hasExportableCopy(search: WaySearch, way?: Way): Promise<boolean> {
   for await (const { record } of copiesOf(search, way)) if (record.exportable) return true;
   return false;
 }

@@ -84,8 +84,8 @@ async function* waysTo(search: WaySearch): AsyncIterable<Way> {
 }
 
 /** Yields every key with the material of the old one, whatever it lacks. `first` is a way that is known already. */
-export async function* copiesOf(search: WaySearch, first: Way): AsyncIterable<Copy> {
-  if (first.on !== undefined && first.record !== undefined) yield { holder: first.on.bound, record: first.record };
+export async function* copiesOf(search: WaySearch, first?: Way): AsyncIterable<Copy> {
+  if (first?.on !== undefined && first.record !== undefined) yield { holder: first.on.bound, record: first.record };
   for await (const { on, record } of waysTo(search))
     if (on !== undefined && record !== undefined) yield { holder: on.bound, record };
 }

@@ -35,6 +35,7 @@ export interface CheckOptions {
   readonly others: readonly BoundDevice[];
   /** Devices that may have a second copy of a key whose material a key service needs. They count for nothing else. */
   readonly spares: readonly BoundDevice[];
+  readonly escrows?: readonly BoundDevice[];
   readonly ledger: Ledger;
   readonly openFolders?: OpenFolders;
   /** Without a list, the decisions of the last check still count. */
@@ -136,11 +137,12 @@ class Check {
   readonly #gateWithSpares: Gate;
 
   constructor(options: CheckOptions, salt: string, clock: CallClock, decisions: Decisions) {
-    const { old, others, spares, ledger, openFolders } = options;
+    const { old, others, spares, escrows, ledger, openFolders } = options;
     const gateOver = (devices: readonly BoundDevice[]): Gate =>
       new Gate({
         ledger,
         openFolders,
+        escrows,
         salt,
         devices: new Map(devices.map((bound) => [bound.role, bound])),
         now: () => clock.now(),

@@ -84,6 +84,7 @@ export interface RunOptions {
   /** The facts from earlier runs. The gate needs them to refuse the loss of a key that is still in use. */
   readonly ledger: Ledger;
   readonly openFolders?: OpenFolders;
+  readonly escrows?: readonly BoundDevice[];
   /** Only for a rollback. It keeps these keys. */
   readonly laterCopies?: LaterCopies;
   /**

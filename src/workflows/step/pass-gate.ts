@@ -110,7 +110,7 @@ const typedInputs = ({ inputs, typedInputs: names = [] }: PlanHead): PlanHead['i
 
 /** Other refusals show that something has happened to a device, so the item fails. */
 const isAboutLists = ({ finding, lost }: Verdict): boolean =>
-  lost !== undefined || ['open-data', 'unread-data', 'unknown-needs'].includes(finding);
+  lost !== undefined || ['open-data', 'unread-data', 'unknown-needs', 'no-escrow'].includes(finding);
 
 function whyNoLongerChosen({ plan, gate }: GatedRun, { planned }: SequenceContext, loss: string): string | null {
   if (planned?.source.kind !== 'key') return null;

@@ -1,0 +1,84 @@
+/** A move to AWS KMS ends when a second device has an exportable copy of each key. */
+import { readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import type { CheckDocument } from '../../src/report/documents.ts';
+import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms-route-files.ts';
+import { MigrationFixture, simulated, waits, work } from '../support/migration-fixture.ts';
+
+const KMS = `, ${JSON.stringify({ 'wrapping-keys': 2, quotas: NO_QUOTAS, ...SETTLED_AT_ONCE }).slice(1, -1)}`;
+const ESCROW = 'escrow: spare\ninputs: { wrapping_bits: 2048, elsewhere: nothing }';
+
+async function oneKey(from: string, to: string, spare: string): Promise<MigrationFixture> {
+  const target = simulated('target', to, to === 'kms' ? KMS : '');
+  const fixture = new MigrationFixture(simulated('source', from) + target + simulated('spare', spare));
+  await fixture.fill('key-', 1, { type: 'ec-p256' });
+  return fixture;
+}
+
+const findings = async (fixture: MigrationFixture, code: number): Promise<CheckDocument['counts']> =>
+  (await fixture.json<CheckDocument>(code, 'check')).counts;
+
+const emptySpare = ({ dir }: MigrationFixture): void => rmSync(join(dir, 'simulated/spare'), { recursive: true });
+
+test('a YubiHSM can go to KMS once a spare YubiHSM has the keys, and the screen offers that', async () => {
+  const fixture = await oneKey('yubihsm', 'kms', 'yubihsm');
+  const [wait, ...others] = (await fixture.migrate(4)).waitingFor;
+  expect([wait?.text, others]).toEqual([expect.stringMatching(/under escrow in migration.yaml.*backup/), []]);
+  fixture.describe(ESCROW);
+  expect(await findings(fixture, 5)).toEqual({ 'no-escrow': 1 });
+  expect(work(await fixture.migrate(0))).toEqual({ escrow: 1 });
+  expect(await findings(fixture, 0)).toEqual({ same: 1 });
+  await fixture.keyferry('report', '--all', '--format', 'mapping', '--out', 'mapping.csv');
+  const mapping = readFileSync(join(fixture.dir, 'mapping.csv'), 'utf8');
+  expect([mapping.includes(',target,'), mapping.includes('spare')]).toEqual([true, false]);
+});
+
+test('the runs of retire read the escrow device, and keep a key whose copy has left it', async () => {
+  const fixture = await oneKey('pkcs11', 'kms', 'pkcs11');
+  fixture.describe(ESCROW);
+  const migrated = await fixture.migrate(0);
+  expect(migrated.stages.map(({ stage, device }) => [stage, device])).toEqual([
+    ['escrow', 'spare'],
+    ['move', undefined],
+  ]);
+  await fixture.retire(0, 1);
+  await fixture.retire(0, 2);
+  await fixture.retire(4, 3, '--skip-wait');
+  await fixture.sign();
+  const lost = MigrationFixture.copyOf(fixture.dir);
+  emptySpare(lost);
+  await lost.keyferry('retire', '--yes', '--step', '3', '--skip-wait');
+  expect(await lost.labels('source')).toEqual(['key-0001']);
+  await fixture.retire(0, 3, '--skip-wait');
+  expect(await fixture.labels('source')).toEqual([]);
+});
+
+test('only the escrow copy is exportable, and neither copy is enough without the other', async () => {
+  const fixture = await oneKey('pkcs11', 'pkcs11', 'pkcs11');
+  fixture.describe(ESCROW);
+  await fixture.migrate(0);
+  expect(await fixture.labels('spare', 'key.extractable')).toEqual(['key-0001']);
+  expect(await fixture.labels('target', '!key.extractable')).toEqual(['key-0001']);
+  rmSync(join(fixture.dir, 'simulated/target'), { recursive: true });
+  expect(await findings(fixture, 5)).toEqual({ 'only-here': 1 });
+  expect(await fixture.json(0, 'overview')).toMatchObject({ counts: { moved: 0 } });
+
+  // A copy that nobody can export takes the name on the escrow device.
+  emptySpare(fixture);
+  await fixture.json(0, 'run', 'to-hsm', '--yes', '--device', 'target=spare', '-i', 'wrapping_bits=2048');
+  const { stdout } = await fixture.keyferry('migrate', '--yes', '--json');
+  expect(waits(JSON.parse(stdout))).toEqual(['escrow']);
+  expect(await findings(fixture, 5)).toEqual({ 'no-escrow': 1 });
+});
+
+test.each([
+  ['target', '', 'escrow must name another device'],
+  ['spare', simulated('spare', 'vault'), 'it is no HSM'],
+  ['spare', simulated('target', 'pkcs11').replace('target', 'spare'), 'the same serial number as target'],
+])('escrow: %s is refused if it is no second HSM (%#)', async (name, entry, message) => {
+  const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'pkcs11') + entry);
+  fixture.describe(`escrow: ${name}`);
+  const { code, stderr } = await fixture.keyferry('migrate', '--yes');
+  expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
+});
