@@ -119,6 +119,7 @@ export class PlanDraft {
         migration: migration.migration,
         from: migration.from,
         to: migration.to,
+        escrow: migration.escrow,
         wave: options.wave ?? null,
         list: rows?.file ?? null,
         devices: [...devices.values()],

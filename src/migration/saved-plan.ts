@@ -75,7 +75,7 @@ export class SavedPlan {
     const compare = (what: string, was: unknown, is: unknown): void => {
       if (was !== is) changes.push(`${migration.file}: ${what} was ${was ?? 'not set'}, and is ${is ?? 'not set'}`);
     };
-    for (const name of ['migration', 'from', 'to'] as const) compare(name, head[name], migration[name]);
+    for (const name of ['migration', 'from', 'to', 'escrow'] as const) compare(name, head[name], migration[name]);
     compare('the quorum', head.quorum || undefined, migration.approval?.quorum);
     const inputs = inputsOf(migration);
     for (const name of new Set(stages.flatMap(({ plan }) => Object.keys(plan.head.inputs))))

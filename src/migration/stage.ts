@@ -45,6 +45,8 @@ export interface Stage {
   readonly name: StageName;
   readonly playbook: StagePlaybook;
   readonly keyList?: KeyList | undefined;
+  /** The name of the device to which the stage writes. Default: the new device of the migration. */
+  readonly device?: string;
   /** The inputs that the stage itself sets. */
   readonly input?: Readonly<Record<string, string>> | undefined;
   /** A sentence that the operator must read before the stage starts. */
@@ -140,7 +142,7 @@ export const givenInputs = ({
   ...options.input,
 });
 
-function optionsFor(work: Work, { name, playbook, input, pinned }: Stage) {
+function optionsFor(work: Work, { name, playbook, input, pinned, device = work.migration.to }: Stage) {
   const { migration, options } = work;
   const keysRole = playbook.over?.kind === 'keys' ? playbook.over.from : 'source';
   // Only this stage works on the keys of the new device.
@@ -155,7 +157,7 @@ function optionsFor(work: Work, { name, playbook, input, pinned }: Stage) {
   return {
     ...options,
     device: Object.fromEntries(
-      Object.keys(playbook.devices).map((role) => [role, role === from ? migration.from : migration.to]),
+      Object.keys(playbook.devices).map((role) => [role, role === from ? migration.from : device]),
     ),
     input: Object.fromEntries(given),
     migration: `${migration.migration}/${name}`,
@@ -257,7 +259,7 @@ export const byReason = (items: readonly Explained[]): StageDocument['blocked'] 
     }));
 
 export function stageDocument(
-  { name, note, pinned, approvedStep }: Pick<Stage, 'name' | 'note' | 'pinned' | 'approvedStep'>,
+  { name, note, device, pinned, approvedStep }: Omit<Stage, 'playbook'>,
   { head, items }: Plan,
 ): StageDocument {
   const gone = (pinned?.pin.missingFrom(items) ?? []).map(({ label, source }) => ({
@@ -273,6 +275,7 @@ export function stageDocument(
   return {
     stage: name,
     playbook: head.playbook,
+    ...(device === undefined ? {} : { device }),
     noun,
     will: verbsOf(head).will,
     summary: { ...head.summary, total: head.summary.total + gone.length, block: head.summary.block + gone.length },

@@ -19,6 +19,7 @@ export interface MigrationPlanHead {
   readonly digest: string;
   readonly from: string;
   readonly to: string;
+  readonly escrow?: string | undefined;
   readonly wave: string | null;
   /** The name of the list of keys, or null if the migration has none. */
   readonly list: string | null;
@@ -38,6 +39,8 @@ export interface MigrationPlanHead {
 
 export interface SavedStage {
   readonly name: StageName;
+  /** The name of the device to which the stage writes. Default: the new device. */
+  readonly device?: string;
   /** The inputs that the stage itself sets. */
   readonly input?: Readonly<Record<string, string>> | undefined;
   readonly note?: string | undefined;

@@ -31,9 +31,13 @@ interface Words {
   readonly noun?: string;
 }
 
-export function wordsOf({ name, input, plan }: SavedStage, { from, to }: MigrationPlan['head']): Words {
+export function wordsOf({ name, input, plan, device }: SavedStage, { from, to }: MigrationPlan['head']): Words {
   const successor = `cannot leave ${from}, and will be replaced on ${to} by a new key with other material.`;
   const known: Readonly<Partial<Record<string, Words>>> = {
+    escrow: {
+      all: `will be copied to ${device} for safekeeping. These copies stay exportable.`,
+      one: `copied to ${device}`,
+    },
     move: { all: `will be copied to ${to}, and each copy will be compared with its source.`, one: `copied to ${to}` },
     replace: {
       all: `${successor} What the old key has encrypted or signed still needs the old key.`,

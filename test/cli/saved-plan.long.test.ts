@@ -1,0 +1,257 @@
+/** Tests the plan file of a migration: one digest, signatures before the day, and runs that keep to what was signed. */
+
+import { randomBytes, sign } from 'node:crypto';
+import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { openSession } from '../../src/index.ts';
+import type { MigrationDocument } from '../../src/report/documents.ts';
+import { deleteFromHsm } from '../sequences/device-keys.ts';
+import { startCli } from '../support/built-cli.ts';
+import { MigrationFixture, preparedOnce, waits, work } from '../support/migration-fixture.ts';
+import { atDay, filesUnder } from '../support/playbook-fixture.ts';
+
+const INPUTS = 'inputs: { wrapping_bits: 2048, elsewhere: "no other data, says Anna Berg" }';
+const QUORUM = 'approval: { quorum: 2 }';
+const LIST = 'label,new-label,wave,owner\npay-0001,ledger,pilot,Anna Berg\npay-0002,,pilot,\npay-0003,,later,\n';
+
+const read = (fixture: MigrationFixture, name: string): string => readFileSync(join(fixture.dir, name), 'utf8');
+const save = (fixture: MigrationFixture, name: string, ...args: string[]) =>
+  fixture.json<MigrationDocument>(0, 'migrate', '--out', name, ...args);
+const refusal = async (fixture: MigrationFixture, code: number, ...args: string[]) =>
+  (await fixture.json<{ error: { code: string; message: string } }>(code, ...args)).error;
+
+/** Two keys of the wave `pilot` are in friday.plan, which needs two signatures. */
+const aPilot = preparedOnce(async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('pay-', 3);
+  fixture.write('keys.csv', LIST);
+  fixture.describe(`keys: keys.csv\n${INPUTS}\n${QUORUM}`);
+  await save(fixture, 'friday.plan', '--wave', 'pilot');
+  return fixture;
+});
+
+async function aSignedPilot(): Promise<MigrationFixture> {
+  const fixture = await aPilot();
+  await fixture.sign('friday.plan');
+  return fixture;
+}
+
+async function withEveryStage(): Promise<MigrationFixture> {
+  const fixture = new MigrationFixture();
+  await fixture.fill('pay-', 2);
+  await fixture.fill('data-', 1, { isExportable: false });
+  await fixture.fill('web-', 1, { type: 'ec-p256', isExportable: false });
+  const files = filesUnder(fixture);
+  for (const key of ['data-0001', 'pay-0001']) files.add(`${key}.bin`, 'aes-cbc', randomBytes(100), { key });
+  fixture.describe(`data: ${files.writeManifest()}\n${INPUTS}\n${QUORUM}`);
+  return fixture;
+}
+
+describe('a plan that two people have signed', () => {
+  test('runs through all its stages without further signatures, also after a kill in each', async () => {
+    const fixture = await withEveryStage();
+    const { digest = '' } = await save(fixture, 'friday.plan');
+    expect([await fixture.labels('target'), readdirSync(fixture.dir)]).toEqual([
+      [],
+      expect.not.arrayContaining(['requests']),
+    ]);
+    const run = ['migrate', 'friday.plan', '--yes', '--expect-digest', digest, '--allow-plaintext', '--cut-over'];
+    expect(await fixture.json(4, ...run)).toMatchObject({ runs: [], waitingFor: [{ what: 'signatures' }] });
+    await fixture.sign('friday.plan');
+    for (const action of ['unwrap-key', 'generate-key', 'generate-key-pair', 'reencrypt', 'commit']) {
+      const signals = [{ signal: 'SIGKILL', kind: 'intent', action, nth: 1, isStored: true }] as const;
+      const { signal, stdout, stderr } = await startCli(run, { cwd: fixture.dir, signals }).result;
+      expect([action, signal], stdout + stderr).toEqual([action, 'SIGKILL']);
+    }
+    expect(waits(await fixture.json(4, ...run))).toEqual(['certificates']);
+    expect(await fixture.labels('target')).toEqual(['data-0001', 'pay-0001', 'pay-0002', 'web-0001']);
+    expect(await fixture.json(4, ...run)).toMatchObject({ runs: [], digest });
+
+    await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+    const checked = await fixture.json(0, 'evidence', 'verify', 'evidence', '--key', 'anna.pem');
+    expect([checked.runs, checked.approvals]).toEqual([Array(5).fill(expect.any(String)), 10]);
+
+    fixture.certify();
+    expect(await fixture.json(4, ...run)).toMatchObject({ runs: [] });
+    await save(fixture, 'later.plan');
+    await fixture.sign('later.plan');
+    expect(work(await fixture.migrate(0, 'later.plan'))).toEqual({ certificates: 1 });
+  });
+
+  test('touches no key that has appeared since, and names it', async () => {
+    const fixture = await aSignedPilot();
+    await fixture.fill('new-', 2);
+    fixture.write('keys.csv', `${LIST}new-0001,,pilot,\n`);
+    const { appeared } = await fixture.migrate(0, 'friday.plan');
+    expect(appeared?.flatMap(({ examples }) => examples)).toEqual(['new-0001', 'new-0002']);
+    expect(await fixture.labels('target')).toEqual(['ledger', 'pay-0002']);
+  });
+
+  test('blocks a key that another has replaced, and names one that is gone', async () => {
+    const fixture = await aSignedPilot();
+    const source = join(fixture.dir, 'simulated/source');
+
+    for (const label of ['pay-0001', 'pay-0002']) deleteFromHsm(source, label);
+    await fixture.fill('pay-', 1);
+    const { stages, runs } = await fixture.migrate(3, 'friday.plan');
+    expect([runs, stages[0]?.blocked.map(({ examples, reason }) => `${examples}: ${reason}`).sort()]).toEqual([
+      [],
+      [
+        'pay-0001: it has changed since the plan was made: another key now has its class, type, id and label',
+        'pay-0002: the plan has it, but the device no longer does',
+      ],
+    ]);
+  });
+
+  test('refuses a changed decision and says which, but not a list that was saved again', async () => {
+    const fixture = await aSignedPilot();
+    const description = read(fixture, 'migration.yaml');
+    fixture.write('leave.csv', 'label,by,reason\npay-0002,Bert Kamp,no longer used\n');
+    for (const [file, text, change] of [
+      ['keys.csv', LIST.replace('ledger', 'books'), 'keys.csv:2 (pay-0001): the new label was ledger, and is books'],
+      ['keys.csv', LIST.replaceAll('pilot', 'later'), 'keys.csv:3 (pay-0002): the wave was pilot, and is later'],
+      ['keys.csv', LIST.replace('pay-0002,,pilot,\n', ''), 'keys.csv no longer has the row of pay-0002'],
+      ['migration.yaml', description.replace('quorum: 2', 'quorum: 1'), 'the quorum was 2, and is 1'],
+      ['migration.yaml', description.replace('2048', '3072'), 'the input wrapping_bits was 2048, and is 3072'],
+      ['migration.yaml', `${description}leave: leave.csv\n`, 'Bert Kamp now leaves pay-0002 behind'],
+    ] as const) {
+      const before = read(fixture, file);
+      fixture.write(file, text);
+      const error = await refusal(fixture, 3, 'migrate', 'friday.plan', '--yes');
+      expect(error).toMatchObject({ code: 'plan-outdated', message: expect.stringContaining(change) });
+      fixture.write(file, before);
+    }
+    const rows = [
+      ['Owner', 'wave', 'label', 'new label'],
+      ['', 'next year', 'a typo'],
+      ['', 'pilot', 'pay-0002'],
+    ];
+    fixture.write('keys.csv', fixture.workbook([...rows, ['Anna Berg', 'pilot', 'pay-0001', 'ledger']]));
+    expect(work(await fixture.migrate(0, 'friday.plan'))).toEqual({ move: 2 });
+  });
+});
+
+describe('the signatures of a plan', () => {
+  test('are of no use for another plan, for a run, or twice', async () => {
+    const fixture = await aSignedPilot();
+    const [folder = ''] = readdirSync(fixture.dir).filter((name) => name.startsWith('signing-'));
+    const [signature = ''] = readdirSync(join(fixture.dir, folder)).filter((name) => name.endsWith('anna.txt.sig'));
+    const hand = (to: string) =>
+      refusal(fixture, 2, 'approve', to, '--as', 'anna', '--signature', `${folder}/${signature}`);
+    expect((await hand('friday.plan')).message).toContain('anna has already signed');
+    await save(fixture, 'other.plan', '--wave', 'pilot');
+    await fixture.json(0, 'approval-request', 'other.plan');
+    expect((await hand('other.plan')).message).toContain('it matches no request');
+    expect(waits(await fixture.migrate(4, 'other.plan'))).toEqual(['signatures']);
+    expect(waits(await fixture.migrate(4, '--wave', 'pilot'))).toEqual(['signatures']);
+    expect((await hand('latest')).message).toContain('it matches no request');
+    expect(await fixture.labels('target')).toEqual([]);
+  });
+
+  test('end with a rollback, and cover no second run of a stage', async () => {
+    const fixture = await aSignedPilot();
+    const { runs } = await fixture.migrate(0, 'friday.plan');
+    deleteFromHsm(join(fixture.dir, 'simulated/target'), 'ledger');
+    const second = await fixture.migrate(4, 'friday.plan');
+    expect([second.runs, second.waitingFor[0]?.text]).toEqual([[], expect.stringContaining('has had its run')]);
+    await fixture.keyferry('rollback', runs[0]?.run ?? '', '--yes');
+    await fixture.json(0, 'runs', 'prune', '--keep', '0', '--yes');
+    expect((await fixture.migrate(4, 'friday.plan')).waitingFor[0]?.text).toContain('rolled back');
+    await fixture.sign('friday.plan');
+    expect(work(await fixture.migrate(0, 'friday.plan'))).toEqual({ move: 2 });
+  });
+
+  test('expire after seven days, and count only with the keys of today', async () => {
+    const fixture = await aSignedPilot();
+    const late = await atDay(8, () => fixture.keyferry('migrate', 'friday.plan', '--yes'));
+    expect([late.code, late.stdout]).toEqual([4, expect.stringContaining('expired')]);
+    fixture.write('devices.yaml', read(fixture, 'devices.yaml').replace(/ {2}bert: .*\n/, ''));
+    expect((await fixture.migrate(4, 'friday.plan')).waitingFor[0]?.text).toContain('anna has signed');
+  });
+
+  test('do not count for an approval that the playbook asks for itself', async () => {
+    const fixture = await aPilot();
+    const shipped = readFileSync(new URL('../../playbooks/to-hsm.yaml', import.meta.url), 'utf8');
+    fixture.write('to-hsm.yaml', shipped.replace(/^prepare:\n(?: *#.*\n)* {2}- /m, '$&approval: { quorum: 1 }\n    '));
+    await save(fixture, 'own.plan');
+    await fixture.sign('own.plan');
+    expect((await fixture.migrate(4, 'own.plan')).runs).toMatchObject([{ state: 'waiting' }]);
+    await fixture.sign();
+    await fixture.migrate(0, 'own.plan');
+    expect(await fixture.labels('target')).toHaveLength(3);
+  });
+});
+
+describe('the plan file', () => {
+  test('is refused if any line was changed or is missing, and survives a mail program', async () => {
+    const fixture = await aPilot();
+    const text = read(fixture, 'friday.plan');
+    const lines = text.trimEnd().split('\n');
+    const damaged = [
+      ...lines.slice(1).map((_line, at) => lines.toSpliced(at + 1, 1).join('\n')),
+      text.replace('"quorum":2', '"quorum":0'),
+      text.replaceAll('ledger', 'books!'),
+      text.replace('another wave', 'the last wave'),
+      text.slice(0, -20),
+    ];
+    for (const each of damaged) {
+      fixture.write('damaged.plan', each);
+      expect((await refusal(fixture, 3, 'plan', 'show', 'damaged.plan')).code).toMatch(/^plan-(altered|format)$/);
+    }
+    fixture.write('mailed.plan', `\ufeff${text.replaceAll('\n', '\r\n\r\n')}`);
+    expect(await fixture.json(0, 'plan', 'show', 'mailed.plan')).toMatchObject({ wave: 'pilot' });
+    expect((await refusal(fixture, 3, 'migrate', 'friday.plan', '--expect-digest', '00')).code).toBe('plan-digest');
+    expect((await refusal(fixture, 3, 'run', 'friday.plan', '--yes')).message).toContain('plan of a whole migration');
+  });
+
+  test('has a page with one row for each object, which says first what cannot be undone', async () => {
+    const fixture = await withEveryStage();
+    fixture.write('keys.csv', 'label,new-label,owner\npay-0001,<b>ledger,Anna Berg\ndata-0001,,\nweb-0001,,\n');
+    fixture.write('migration.yaml', `${read(fixture, 'migration.yaml')}keys: keys.csv\n`);
+    await fixture.json(0, 'plan', '--out', 'friday.plan');
+    rmSync(join(fixture.dir, 'simulated'), { recursive: true });
+    await fixture.json(0, 'plan', 'show', 'friday.plan', '--html', 'friday.html');
+    const page = read(fixture, 'friday.html');
+    expect(page).toMatch(
+      /What will happen.*What cannot be undone.*never be exported.*What needs consent.*--allow-plaintext.*What stays behind/s,
+    );
+    expect(page).not.toContain('<b>ledger');
+    const { rows } = JSON.parse(/type="application\/json">(.*?)<\/script>/s.exec(page)?.[1] ?? '');
+    expect(rows.map((row: string[]) => row.filter(Boolean).join(' | '))).toEqual([
+      'data-0001 | aes-256 | gets a successor | it cannot leave source | data-0001.bin',
+      'pay-0001 | <b>ledger | aes-256 | Anna Berg | copied to target | pay-0001.bin',
+      'pay-0002 | aes-256 | stays behind | the list of keys does not name it',
+      expect.stringMatching(/^web-0001 .* public/),
+      expect.stringMatching(/^web-0001 .* private \| gets a successor and a CSR/),
+    ]);
+  });
+});
+
+test('a program saves a plan, hands in its signatures, runs it and writes the evidence', async () => {
+  const fixture = await aPilot();
+  const at = (name: string): string => join(fixture.dir, name);
+  const session = await openSession({ devices: at('devices.yaml'), home: at('.keyferry') });
+  const [file, plan] = [at('migration.yaml'), at('program.plan')];
+  const signAll = async (subject: string) => {
+    const states: string[] = [];
+    for (const { approver, text } of await session.approvalRequest(subject)) {
+      const signature = sign('sha256', Buffer.from(text), read(fixture, `${approver}.key`));
+      states.push((await session.approve(subject, approver, signature)).state);
+    }
+    return states;
+  };
+  const { digest } = await session.migrate(file, { wave: 'pilot', out: plan });
+  await expect(session.approve(plan, 'anna', randomBytes(70))).rejects.toMatchObject({ code: 'approval-refused' });
+  expect(await signAll(plan)).toEqual(['waiting', 'approved']);
+  expect(await session.migrate(file, { plan, expectDigest: digest })).toMatchObject({ state: 'done' });
+
+  await session.migrate(file, { wave: 'later' });
+  const [waiting, ...others] = await session.runs({ unfinished: true });
+  expect([waiting, others]).toEqual([expect.objectContaining({ state: 'waiting', migration: 'leave' }), []]);
+  expect(await signAll(waiting?.run ?? '')).toEqual(['waiting', 'approved']);
+  await session.migrate(file, { wave: 'later' });
+  const written = await session.evidence({ out: at('evidence'), key: read(fixture, 'anna.key') });
+  expect(written).toMatchObject({ isSigned: true });
+  expect(await fixture.json(0, 'evidence', 'verify', 'evidence', '--key', 'anna.pem')).toMatchObject({ approvals: 4 });
+});
