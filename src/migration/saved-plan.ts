@@ -192,7 +192,7 @@ const keysOf = ({ plan }: SavedStage): Map<string, Listing> =>
   );
 
 const cellsOf = ({ newName, wave, columns }: KeyRow): Readonly<Record<string, string | undefined>> => ({
-  ...columns,
+  ...Object.fromEntries(Object.entries(columns ?? {}).map(([title, cell]) => [title.toLowerCase(), cell])),
   'the new label': newName?.label,
   'the new id': newName?.id,
   'the wave': wave,

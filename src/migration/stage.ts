@@ -164,6 +164,8 @@ function optionsFor(work: Work, { name, playbook, input, pinned, device = work.m
     typedInputs: Object.keys(options.input),
     pin: pinned && head && { ...pinned.pin, head: { ...head, inputs: { ...head.inputs, ...input } } },
     fingerprint: true,
+    // That option is about the plan of the whole migration.
+    expectDigest: undefined,
   };
 }
 

@@ -5,7 +5,6 @@
 import { count, quantity } from '../encoding/quantities.ts';
 import { capitalised, namesAndMore } from '../encoding/wording.ts';
 import { isHistory } from '../keys/differences.ts';
-import { KeyNotes } from '../keys/key-notes.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { differenceSentences } from '../plan/differences.ts';
 import { type MigrationPlan, mayExpose, promisedItems, type SavedStage } from '../plan-model/migration-plan.ts';
@@ -46,8 +45,6 @@ function whatHappens({ head }: MigrationPlan, working: readonly SavedStage[]): M
 function whatIsFinal(working: readonly SavedStage[]): readonly string[] {
   const sentences = working.flatMap((stage) => {
     const { head } = stage.plan;
-    const notes = new KeyNotes(nounOf(head));
-    for (const { label, action, notes: own } of stage.plan.items) if (action === 'move') notes.add(label, own);
     const differences = head.differences?.filter((each) => !isHistory(each) && each.attribute !== 'unique-id') ?? [];
     const [locked] = differences.filter(({ attribute, object }) => attribute === 'extractable' && object === 'key');
     const steps = [...head.prepare, ...head.each, ...(head.afterEach ?? []), ...head.finally];
@@ -56,7 +53,6 @@ function whatIsFinal(working: readonly SavedStage[]): readonly string[] {
         ? []
         : [`The copies of ${quantity(locked.count, 'key')} can never be exported again. ${locked.reason}.`]),
       ...differenceSentences(differences.filter((each) => each !== locked)).map((text) => `Copies differ for ${text}`),
-      ...notes.sentences,
       ...steps
         .filter(({ pointOfNoReturn, deletes }) => pointOfNoReturn && deletes !== 'temporary')
         .map(({ summary, device }) => `This step on ${device} is final: ${summary}.`),

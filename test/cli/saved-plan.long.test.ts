@@ -1,14 +1,14 @@
 /** Tests the plan file of a migration: one digest, signatures before the day, and runs that keep to what was signed. */
 
-import { randomBytes, sign } from 'node:crypto';
+import { generateKeyPairSync, randomBytes, sign } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { openSession } from '../../src/index.ts';
 import type { MigrationDocument } from '../../src/report/documents.ts';
-import { deleteFromHsm } from '../sequences/device-keys.ts';
+import { deleteFromHsm, readHsm } from '../sequences/device-keys.ts';
 import { startCli } from '../support/built-cli.ts';
-import { MigrationFixture, preparedOnce, waits, work } from '../support/migration-fixture.ts';
+import { MigrationFixture, preparedOnce, simulated, waits, work } from '../support/migration-fixture.ts';
 import { atDay, filesUnder } from '../support/playbook-fixture.ts';
 
 const INPUTS = 'inputs: { wrapping_bits: 2048, elsewhere: "no other data, says Anna Berg" }';
@@ -91,9 +91,13 @@ describe('a plan that two people have signed', () => {
   test('blocks a key that another has replaced, and names one that is gone', async () => {
     const fixture = await aSignedPilot();
     const source = join(fixture.dir, 'simulated/source');
+    const { keys } = await fixture.json<{ keys: { label: string; id: string }[] }>(0, 'keys', 'source');
+    const id = keys.find(({ label }) => label === 'pay-0001')?.id;
 
     for (const label of ['pay-0001', 'pay-0002']) deleteFromHsm(source, label);
-    await fixture.fill('pay-', 1);
+    const step = `{ do: source.generate-key, with: { label: pay-0001, id: "${id}", type: aes, bits: 256, extractable: true } }`;
+    fixture.write('other.yaml', `{ keyferry: 1, playbook: other, devices: { source: pkcs11 }, prepare: [${step}] }`);
+    await fixture.json(0, 'run', 'other.yaml', '--yes', '--home', 'elsewhere');
     const { stages, runs } = await fixture.migrate(3, 'friday.plan');
     expect([runs, stages[0]?.blocked.map(({ examples, reason }) => `${examples}: ${reason}`).sort()]).toEqual([
       [],
@@ -156,7 +160,6 @@ describe('the signatures of a plan', () => {
     const second = await fixture.migrate(4, 'friday.plan');
     expect([second.runs, second.waitingFor[0]?.text]).toEqual([[], expect.stringContaining('has had its run')]);
     await fixture.keyferry('rollback', runs[0]?.run ?? '', '--yes');
-    await fixture.json(0, 'runs', 'prune', '--keep', '0', '--yes');
     expect((await fixture.migrate(4, 'friday.plan')).waitingFor[0]?.text).toContain('rolled back');
     await fixture.sign('friday.plan');
     expect(work(await fixture.migrate(0, 'friday.plan'))).toEqual({ move: 2 });
@@ -166,7 +169,8 @@ describe('the signatures of a plan', () => {
     const fixture = await aSignedPilot();
     const late = await atDay(8, () => fixture.keyferry('migrate', 'friday.plan', '--yes'));
     expect([late.code, late.stdout]).toEqual([4, expect.stringContaining('expired')]);
-    fixture.write('devices.yaml', read(fixture, 'devices.yaml').replace(/ {2}bert: .*\n/, ''));
+    const { publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+    fixture.write('bert.pem', publicKey.export({ format: 'pem', type: 'spki' }));
     expect((await fixture.migrate(4, 'friday.plan')).waitingFor[0]?.text).toContain('anna has signed');
   });
 
@@ -219,13 +223,43 @@ describe('the plan file', () => {
     expect(page).not.toContain('<b>ledger');
     const { rows } = JSON.parse(/type="application\/json">(.*?)<\/script>/s.exec(page)?.[1] ?? '');
     expect(rows.map((row: string[]) => row.filter(Boolean).join(' | '))).toEqual([
-      'data-0001 | aes-256 | gets a successor | it cannot leave source | data-0001.bin',
+      expect.stringMatching(/^data-0001 .* gets a successor \| it cannot leave source.* \| data-0001.bin$/),
       'pay-0001 | <b>ledger | aes-256 | Anna Berg | copied to target | pay-0001.bin',
       'pay-0002 | aes-256 | stays behind | the list of keys does not name it',
       expect.stringMatching(/^web-0001 .* public/),
       expect.stringMatching(/^web-0001 .* private \| gets a successor and a CSR/),
     ]);
   });
+});
+
+test('a plan between two clusters also covers the sharing of keys that do not exist yet', async () => {
+  const cluster = (name: string) => simulated(name, 'cloudhsm', ', nodes: 2, crypto-users: [owner, app], user: owner');
+  const application = cluster('target').replace('target:', 'application:').replace('r: owner', 'r: app');
+  const fixture = new MigrationFixture(cluster('source') + cluster('target') + application);
+  const share = (prefix: string) =>
+    fixture.json(
+      0,
+      'run',
+      'share-keys',
+      '--yes',
+      '-i',
+      'user=app',
+      '-i',
+      `prefix=${prefix}`,
+      '--device',
+      'cluster=source',
+      '--home',
+      'setup',
+    );
+  await fixture.fill('pay-', 2);
+  await share('pay-0001');
+  fixture.describe(`${INPUTS}\n${QUORUM}`);
+  await save(fixture, 'friday.plan');
+  await fixture.sign('friday.plan');
+  await share('pay-0002');
+  const result = await fixture.migrate(4, 'friday.plan');
+  expect([work(result), waits(result)]).toEqual([{ move: 2, share: 1 }, ['uses']]);
+  expect(await fixture.labels('application')).toEqual(['pay-0001']);
 });
 
 test('a program saves a plan, hands in its signatures, runs it and writes the evidence', async () => {
