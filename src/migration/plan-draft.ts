@@ -43,6 +43,7 @@ export class PlanDraft {
   surveyed(keys: readonly SurveyedKey[], listed: ReadonlyMap<string, Listing> | null, leave: LeaveList | null): void {
     const { list, from, to } = this.#work;
     const waveOf = list && waveFinder(list);
+    const pairs = new Set(keys.flatMap(({ record }) => (record.class === 'private' ? record.id : [])));
     for (const { record, route, reason } of keys) {
       const { locator } = record;
       const name = locatorName(locator);
@@ -50,14 +51,13 @@ export class PlanDraft {
       const known = { name, label: shownLabel(record), type: objectType(record) };
       const isListed = listing === undefined ? undefined : true;
       const wave = waveOf?.(locator);
-      const [fate, why]: readonly [OtherObject['fate'], string] =
-        decision !== undefined
-          ? ['stays', `${decision.by} leaves it behind: ${decision.reason}`]
-          : route === 'nothing'
-            ? ['done', reason]
-            : listed !== null && !isListed
-              ? ['stays', wave === undefined ? 'the list of keys does not name it' : 'it belongs to another wave']
-              : ['stays', reason];
+      const [fate, why] = ((): readonly [OtherObject['fate'], string] => {
+        if (record.class === 'public' && pairs.has(record.id)) return ['half', reason];
+        if (decision !== undefined) return ['stays', `${decision.by} leaves it behind: ${decision.reason}`];
+        if (route === 'nothing' && record.class !== 'public') return ['done', reason];
+        if (listed === null || isListed) return ['stays', reason];
+        return ['stays', wave === undefined ? 'the list of keys does not name it' : 'it belongs to another wave'];
+      })();
       this.#others.set(name, { ...known, wave: wave || undefined, ...listing, isListed, fate, reason: why });
       const isOwn = decision === undefined && (listed === null || isListed) && record.class !== 'public';
       if (isOwn && from.adapter === 'cloudhsm' && to.adapter === 'cloudhsm') this.#sharable.push(locator);

@@ -61,8 +61,11 @@ export interface OtherObject extends Listing {
   readonly type: string;
   /** True if the list of keys names it for this wave. */
   readonly isListed?: true | undefined;
-  /** `done`: it needs nothing more. `stays`: it remains only on the old device. */
-  readonly fate: 'done' | 'stays';
+  /**
+   * `done`: it needs nothing more. `stays`: it remains only on the old device. `half`: it is the public key of a pair,
+   * which counts as one object.
+   */
+  readonly fate: 'done' | 'stays' | 'half';
   readonly reason: string;
 }
 

@@ -12,7 +12,7 @@ import { labelOf, withoutOwnName } from './page.ts';
 export const FATES = {
   blocked: 'blocked',
   work: 'will be copied or replaced',
-  done: 'done before',
+  done: 'need nothing more',
   stays: 'stay behind',
 } as const;
 export type Fate = keyof typeof FATES;
@@ -32,7 +32,7 @@ interface Words {
 }
 
 export function wordsOf({ name, input, plan, device }: SavedStage, { from, to }: MigrationPlan['head']): Words {
-  const successor = `cannot leave ${from}, and will be replaced on ${to} by a new key with other material.`;
+  const successor = `cannot leave ${from}. Each gets a successor on ${to}, which is a new and different key.`;
   const known: Readonly<Partial<Record<string, Words>>> = {
     escrow: {
       all: `will be copied to ${device} for safekeeping. These copies stay exportable.`,
@@ -40,7 +40,7 @@ export function wordsOf({ name, input, plan, device }: SavedStage, { from, to }:
     },
     move: { all: `will be copied to ${to}, and each copy will be compared with its source.`, one: `copied to ${to}` },
     replace: {
-      all: `${successor} What the old key has encrypted or signed still needs the old key.`,
+      all: `${successor} Only the old key can read or check what it has protected.`,
       one: 'gets a successor',
     },
     'replace-pairs': {
@@ -74,7 +74,8 @@ const listed = ({ newName, wave = '', columns = {} }: Listing) => ({
 export function objectLines({ head, stages, others }: MigrationPlan): readonly ObjectLine[] {
   const lines = new Map<string, ObjectLine>();
   for (const { name, label, type, fate, reason, ...listing } of others)
-    lines.set(name, { label, type, fate, what: WHAT[fate], why: reason, files: [], ...listed(listing) });
+    if (fate !== 'half')
+      lines.set(name, { label, type, fate, what: WHAT[fate], why: reason, files: [], ...listed(listing) });
   const files = filesByKey(stages);
   for (const stage of stages) {
     const { one } = wordsOf(stage, head);
@@ -113,7 +114,7 @@ export function objectLines({ head, stages, others }: MigrationPlan): readonly O
 
 function whyOf(item: PlanItem, { name }: SavedStage, from: string): string {
   const usual = item.action === 'move' && name.startsWith('replace') ? [`it cannot leave ${from}`] : [];
-  return withoutOwnName([...usual, item.reason ?? [], ...item.notes].flat().join('; '), item);
+  return withoutOwnName([...usual, item.reason ?? item.notes].flat().join('; '), item);
 }
 
 function filesByKey(stages: readonly SavedStage[]): ReadonlyMap<string, readonly string[]> {

@@ -38,7 +38,8 @@ function whatHappens({ head }: MigrationPlan, working: readonly SavedStage[]): M
     const names = renamed === 0 ? '' : ` A new name is given to ${count(renamed)} of them.`;
     return html`<li>${quantity(sizeOf(stage), noun)} ${all}${names}</li>`;
   });
-  return html`${sentences.length === 0 ? html`<p>Nothing.</p>` : html`<ol>${sentences}</ol>`}
+  return html`<p>This plan brings cryptographic keys from the old device ${head.from} to the new device ${head.to}.</p>
+${sentences.length === 0 ? html`<p>It has nothing to do.</p>` : html`<ol>${sentences}</ol>`}
 <p>No key on ${head.from} is switched off or destroyed. That is a later decision, which this plan does not cover.</p>`;
 }
 
@@ -51,7 +52,9 @@ function whatIsFinal(working: readonly SavedStage[]): readonly string[] {
     return [
       ...(locked === undefined
         ? []
-        : [`The copies of ${quantity(locked.count, 'key')} can never be exported again. ${locked.reason}.`]),
+        : [
+            `The copies of ${quantity(locked.count, 'key')} can never be exported again. Applications can use them, but nobody can take them to a further device.`,
+          ]),
       ...differenceSentences(differences.filter((each) => each !== locked)).map((text) => `Copies differ for ${text}`),
       ...steps
         .filter(({ pointOfNoReturn, deletes }) => pointOfNoReturn && deletes !== 'temporary')

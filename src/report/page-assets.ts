@@ -84,7 +84,7 @@ input { font: inherit; color: inherit; background: var(--card); border: 1px soli
   .signatures { grid-template-columns: repeat(3, 1fr); padding-top: 2.5rem; }
   figure, tr, dd, footer { break-inside: avoid; }
   footer.long { break-before: page; break-inside: auto; }
-  .paper td { white-space: normal; padding-right: .5rem; } .paper { margin-bottom: 1.5rem; }
+  .paper td, .paper th { padding-right: .625rem; } .paper { margin-bottom: 1.5rem; }
   .screen, #live { display: none; }
 }
 `;

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { openSession } from '../../src/index.ts';
 import type { MigrationDocument } from '../../src/report/documents.ts';
-import { deleteFromHsm, readHsm } from '../sequences/device-keys.ts';
+import { deleteFromHsm } from '../sequences/device-keys.ts';
 import { startCli } from '../support/built-cli.ts';
 import { MigrationFixture, preparedOnce, simulated, waits, work } from '../support/migration-fixture.ts';
 import { atDay, filesUnder } from '../support/playbook-fixture.ts';
@@ -59,7 +59,7 @@ describe('a plan that two people have signed', () => {
     const run = ['migrate', 'friday.plan', '--yes', '--expect-digest', digest, '--allow-plaintext', '--cut-over'];
     expect(await fixture.json(4, ...run)).toMatchObject({ runs: [], waitingFor: [{ what: 'signatures' }] });
     await fixture.sign('friday.plan');
-    for (const action of ['unwrap-key', 'generate-key', 'generate-key-pair', 'reencrypt', 'commit']) {
+    for (const action of ['unwrap-key', 'generate-successor', 'generate-successor-pair', 'reencrypt', 'commit']) {
       const signals = [{ signal: 'SIGKILL', kind: 'intent', action, nth: 1, isStored: true }] as const;
       const { signal, stdout, stderr } = await startCli(run, { cwd: fixture.dir, signals }).result;
       expect([action, signal], stdout + stderr).toEqual([action, 'SIGKILL']);
@@ -226,7 +226,6 @@ describe('the plan file', () => {
       expect.stringMatching(/^data-0001 .* gets a successor \| it cannot leave source.* \| data-0001.bin$/),
       'pay-0001 | <b>ledger | aes-256 | Anna Berg | copied to target | pay-0001.bin',
       'pay-0002 | aes-256 | stays behind | the list of keys does not name it',
-      expect.stringMatching(/^web-0001 .* public/),
       expect.stringMatching(/^web-0001 .* private \| gets a successor and a CSR/),
     ]);
   });
