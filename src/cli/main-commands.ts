@@ -491,6 +491,7 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .argument('[NEW...]', 'the devices that have its keys now')
     .option(...MIGRATION)
     .option('--leave <FILE>', 'a table of the objects that stay behind, with the columns label or id, by and reason')
+    .option('--write-leave <FILE>', 'write the open objects as such a table, with by and reason empty')
     .option('--items', 'list all objects', false)
     .addHelpText('after', example('keyferry check classic cluster', 'keyferry check classic cluster --leave leave.csv'))
     .action(

@@ -155,6 +155,12 @@ export function locatorName({ serial, class: keyClass, type, id, label }: Locato
   return [serial, keyClass, type, id, label].join('/');
 }
 
+/** Takes a `locatorName` apart from its end, because only the serial number can contain a slash. */
+export function idAndLabelIn(name: string): Pick<Locator, 'id' | 'label'> {
+  const [id = '', label = ''] = name.split('/').slice(-2);
+  return { id, label };
+}
+
 /** True if nothing shows that these keys are different. */
 export const isSameMaterial = (keys: readonly Pick<Locator, 'fingerprint'>[]): boolean =>
   new Set(keys.map(({ fingerprint }) => JSON.stringify(fingerprint))).size === 1;

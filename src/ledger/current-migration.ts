@@ -38,6 +38,8 @@ export interface Choices extends Consent {
    * about the key. With `planned`, the key must still be in the wave that it had in a plan.
    */
   whyUnlisted(key: Locator, planned?: { readonly wave?: string | undefined }): string | null;
+  /** Returns the statement in the row of this key. It takes the place of the statement for all keys. */
+  statementFor(key: Locator): string | undefined;
   /** Returns null unless the list under `leave` has this key, or cannot be read. */
   whyLeft(key: Locator): string | null;
 }

@@ -122,7 +122,11 @@ function rowOf(
   const cell = (name: keyof Columns) => cells[columns[name]] ?? { text: '', line, column: 1 };
   const refuse = (name: keyof Columns, message: string): void =>
     problems.add({ file, line: cell(name).line, column: cell(name).column }, message);
-  const [label, id] = [cell('label').text, hexDigits(cell('id').text)?.toLowerCase() ?? ''];
+  // keyferry writes this apostrophe into its own CSV, so that no spreadsheet takes the label for a formula.
+  const [label, id] = [
+    cell('label').text.replace(/^'(?=[=+\-@])/, ''),
+    hexDigits(cell('id').text)?.toLowerCase() ?? '',
+  ];
   if (cell('id').text !== '' && (id === '' || id.length % 2 === 1))
     refuse('id', 'the id is not bytes in hex; a spreadsheet may have turned it into a number');
   else if (label === '' && id === '') refuse('label', 'the row names no object');

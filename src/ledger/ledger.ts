@@ -150,8 +150,10 @@ export class Ledger {
    */
   statementOf(key: Pick<KeyView, 'locator' | 'kcv'>): string | null {
     const { locator } = key;
-    for (const choices of this.choicesOf(locator.serial))
-      if (choices.statement !== undefined && choices.whyUnlisted(locator) === null) return choices.statement;
+    for (const choices of this.choicesOf(locator.serial)) {
+      const statement = choices.statementFor(locator) ?? choices.statement;
+      if (statement !== undefined && choices.whyUnlisted(locator) === null) return statement;
+    }
     const { text = null, migration } = this.find(key)?.statement ?? {};
     return migration !== undefined && this.migrations.some(({ name }) => name === migration) ? null : text;
   }

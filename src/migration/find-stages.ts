@@ -2,21 +2,26 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { isKind } from '../device/adapter.ts';
+import { keys as counted } from '../encoding/quantities.ts';
+import { firstNames } from '../encoding/wording.ts';
+import { formsOfKey } from '../keys/key-name.ts';
 import { type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { groupBy } from '../lists-by-key.ts';
+import { isObjectName, listedName } from '../plan/listed-keys.ts';
 import type { Listing } from '../plan-model/key-list.ts';
 import { STAGES } from '../playbook/migration-file.ts';
 import { ROUTES } from '../playbook/shipped.ts';
 import { ledgerIn } from '../session/read-ledger.ts';
 import type { SurveyedKey } from '../survey/survey.ts';
-import { surveyDevice } from '../survey/survey-device.ts';
+import { type DeviceSurvey, surveyDevice } from '../survey/survey-device.ts';
 import { escrowStage, requireEscrowDevice } from './escrow.ts';
-import { chosenKeys, listedIn, type OpenMigration } from './progress.ts';
+import { listedIn } from './listed-objects.ts';
+import { chosenKeys, type OpenMigration } from './progress.ts';
 import { type Explained, planStage, playbookOf, type Stage } from './stage.ts';
 
-interface FoundStages {
+export interface FoundStages {
   readonly stages: readonly Stage[];
   /** The keys that need a stage, by `locatorName`, with the reason of the survey. A plan that has a key removes it. */
   readonly unplanned: Map<string, Explained>;
@@ -24,10 +29,12 @@ interface FoundStages {
   readonly listed: ReadonlyMap<string, Listing> | null;
   /** The names of later versions of listed keys that have no row of their own. */
   readonly unlistedVersions: ReadonlySet<string>;
-  /** Returns false for a certificate, public key or data object that nobody has to copy. */
+  /** Returns false for a certificate, public key or data object that nobody has to copy now. */
   readonly isNeeded: (object: Locator) => boolean;
   /** True if a run has read rows in the manifest that it no longer has. They need their keys until it is read again. */
   readonly hasLostRows: boolean;
+  /** For a wave: those of its keys that have listed files. Null: the data stages take all files. */
+  readonly keysWithFiles: readonly Locator[] | null;
 }
 
 /** The survey and the ledger are local to this function, so that their memory is free for the plans and the check. */
@@ -37,10 +44,13 @@ export async function findKeyStages(work: OpenMigration, leave: LeaveList | null
   const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] });
   const records = survey.keys.map(({ record }) => record);
   const [{ serial }, ledger] = [survey.source.description, await ledgerIn(options.home, options)];
-  const listed = listedIn(work, records, { serial, ledger });
+  ledger.noteName({ name: migration.from, serial });
+  const listed = await listedIn(work, records, { serial, ledger });
   const destroyed = ledger.destroyedPairs(serial);
   const isNeeded = (object: Locator): boolean =>
-    !leave?.find(object) && (object.class === 'data' || !destroyed.has(object.id));
+    listed?.has(listedName(object)) !== false &&
+    !leave?.find(object) &&
+    (object.class === 'data' || !destroyed.has(object.id));
   const isChosen = ({ locator }: KeyRecord): boolean =>
     listed?.has(locatorName(locator)) !== false && !leave?.find(locator);
   const manifest = ledger.manifestsOf(serial).find(({ path }) => path === migration.data);
@@ -56,8 +66,12 @@ export async function findKeyStages(work: OpenMigration, leave: LeaveList | null
       .filter(needsStage)
       .map(({ record, reason }) => [locatorName(record.locator), { label: record.label, reason }]),
   );
+  // The plan reports the mistakes of a manifest that cannot be read.
+  const hasFiles = (key: Locator): boolean =>
+    manifest?.problem !== null || manifest.namesOf(formsOfKey(key)).size > 0 || ledger.files.of(key).length > 0;
   return {
-    stages: await keyStages(work, chosen, listed, ledger),
+    stages: await keyStages(work, chosen, { listed, ledger, certificates: survey.certificates }),
+    keysWithFiles: options.wave === undefined ? null : chosen.map(({ record }) => record.locator).filter(hasFiles),
     unplanned,
     listed,
     unlistedVersions,
@@ -80,8 +94,11 @@ const REPLACING = ['replace', 'replace-pairs'] as const;
 async function keyStages(
   work: OpenMigration,
   keys: readonly SurveyedKey[],
-  listed: ReadonlyMap<string, Listing> | null,
-  ledger: Ledger,
+  {
+    listed,
+    ledger,
+    certificates,
+  }: Pick<FoundStages, 'listed'> & Pick<DeviceSurvey, 'certificates'> & { readonly ledger: Ledger },
 ): Promise<readonly Stage[]> {
   const { migration, mover, from, to } = work;
   const playbookFor = (key: SurveyedKey): string | undefined => {
@@ -115,49 +132,75 @@ async function keyStages(
     const group = groups.get(usual);
     if (group === undefined) continue;
     const name = REPLACING.find((stage) => STAGES[stage] === usual) ?? 'move';
+    const records = group.map(({ record }) => record);
     const keyList = chosenKeys(
-      group.map(({ record }) => record.locator),
+      records.map(({ locator }) => locator),
       listed,
     );
+    const isUncertified = ({ id }: KeyRecord): boolean => (certificates?.get(id) ?? []).length === 0;
+    const note =
+      name === 'replace'
+        ? macNote(records)
+        : name === 'replace-pairs'
+          ? uncertifiedNote(records.filter(isUncertified), from.name)
+          : undefined;
     // A plan creates no folder, so it looks at that of the migration until the folder for the requests exists.
     const folder = existsSync(migration.requests) ? migration.requests : dirname(resolve(migration.file));
     stages.push({
       name,
       playbook: await playbookOf(work, name, usual),
       keyList,
+      ...(note !== undefined && { note }),
       ...(name === 'replace-pairs' && { input: { folder } }),
     });
   }
   return stages;
 }
 
+const named = (keys: readonly KeyRecord[], noun: string): string =>
+  `${counted(keys.length, noun)} (${firstNames(
+    keys.map(({ label }) => label),
+    3,
+  )})`;
+
+function macNote(keys: readonly KeyRecord[]): string | undefined {
+  const macKeys = keys.filter(({ attributes: { sign, verify, decrypt } }) => (sign || verify) && !decrypt);
+  if (macKeys.length === 0) return undefined;
+  return `${named(macKeys, 'MAC key')} will get new material. A successor cannot verify old MACs, and nobody who shares the old key can verify new ones. To keep such a key as it is, list it under leave.`;
+}
+
+const uncertifiedNote = (keys: readonly KeyRecord[], old: string): string | undefined =>
+  keys.length === 0
+    ? undefined
+    : `${old} has no certificate for ${named(keys, 'key pair')}, so keyferry waits for no new one. Have the CSRs signed, or hand out the new public keys, before you retire the old keys.`;
+
 /** The stages for what is no key. They exist only between PKCS#11 devices; the check names what is left otherwise. */
 export async function otherStages(
   work: OpenMigration,
-  isNeeded: (object: Locator) => boolean,
+  { isNeeded, listed, keysWithFiles }: Pick<FoundStages, 'isNeeded' | 'listed' | 'keysWithFiles'>,
 ): Promise<readonly Stage[]> {
   const { migration, from, to } = work;
   if (!isKind(from, 'pkcs11') || !isKind(to, 'pkcs11')) return [];
   const stages: Stage[] = [];
-  if (work.list === undefined) {
+  if (listed === null || [...listed.keys()].some(isObjectName)) {
     const stage = { name: 'objects', playbook: await playbookOf(work, 'objects') } as const;
     const objects = (await planStage(work, stage)).items.flatMap(({ action, source }) =>
       source.kind === 'key' && action !== 'duplicate' && isNeeded(source.record.locator) ? source.record.locator : [],
     );
     // Data objects wait for the consent to plaintext, and must not hold up the others.
     for (const group of groupBy(objects, (each) => each.class === 'data').values())
-      stages.push({ ...stage, keyList: chosenKeys(group, null) });
+      stages.push({ ...stage, keyList: chosenKeys(group, listed) });
   }
-  if (existsSync(migration.certificates) && readdirSync(migration.certificates).some((name) => name.endsWith('.pem')))
+  if (existsSync(migration.certificates) && readdirSync(migration.certificates).some((name) => !name.startsWith('.')))
     stages.push({
       name: 'certificates',
       playbook: await playbookOf(work, 'certificates'),
-      input: { files: join(migration.certificates, '*.pem') },
+      input: { files: join(migration.certificates, '*') },
     });
   const { data: manifest } = migration;
-  // The manifest is one for all waves, and its files change their keys together.
-  if (manifest !== undefined && work.options.wave === undefined)
+  const narrowed = keysWithFiles === null ? {} : { keyList: chosenKeys(keysWithFiles, listed) };
+  if (manifest !== undefined && keysWithFiles?.length !== 0)
     for (const name of ['data', 'cut-over'] as const)
-      stages.push({ name, playbook: await playbookOf(work, name), input: { manifest } });
+      stages.push({ name, playbook: await playbookOf(work, name), input: { manifest }, ...narrowed });
   return stages;
 }

@@ -20,7 +20,7 @@ import { findKeyStages, otherStages } from './find-stages.ts';
 import { type MigrationResult, type OpenMigration, openMigration, resultOf, resumeOwnRuns } from './progress.ts';
 import { sharingStages } from './sharing.ts';
 import { byReason, canStart, type MigrationOptions, planStage, runStage, type Stage, stageDocument } from './stage.ts';
-import { isListed, waitsOf } from './waits.ts';
+import { isListed, unlistedOf, waitsOf } from './waits.ts';
 
 export interface MigrateOptions extends MigrationOptions {
   readonly allowPlaintext: boolean;
@@ -52,15 +52,9 @@ export async function migrate(
   const runs = [...(await resumeOwnRuns(work, (stage) => !isRetiring(stage)))];
   if (runs.some(({ state }) => !isOver(state))) return resultOf(work, { runs });
 
-  const {
-    stages: forKeys,
-    unplanned,
-    listed,
-    unlistedVersions,
-    isNeeded,
-    hasLostRows,
-  } = await findKeyStages(work, leave);
-  const stages = [...forKeys, ...(await otherStages(work, isNeeded))];
+  const found = await findKeyStages(work, leave);
+  const { unplanned, listed, unlistedVersions, hasLostRows } = found;
+  const stages = [...found.stages, ...(await otherStages(work, found))];
   const consentFor = ({ name }: Stage) => ({
     allowPlaintext: options.allowPlaintext,
     skipBlocked: name !== 'cut-over',
@@ -122,8 +116,8 @@ export async function migrate(
   }
   const ledger = await ledgerIn(options.home, work.options);
   const situation = { objects, listed, unlistedVersions, stages: shown(), ledger, lostUses: check?.lostUses };
-  const waitingFor = waitsOf(work, { ...situation, ...options });
-  return resultOf(work, { runs, stages: shown(), waitingFor, check });
+  const waitingFor = waitsOf(work, { ...situation, ...options, keyStages: found.stages });
+  return resultOf(work, { runs, stages: shown(), waitingFor, unlisted: unlistedOf(work, situation), check });
 }
 
 /** Returns only the objects for which the old device is still needed. */

@@ -1,17 +1,18 @@
 /** The parts that `migrate` and `retire` share: the keys of a migration, its own runs, and the result of a command. */
+import { relative } from 'node:path';
 import { type DeviceSettings, isKind } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type Locator, locatorName } from '../keys/key-record.ts';
-import type { Ledger } from '../ledger/ledger.ts';
-import { listedKeys } from '../plan/listed-keys.ts';
+import { listedName } from '../plan/listed-keys.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
+import { factLines } from '../plan-model/facts.ts';
 import type { KeyList, Listing } from '../plan-model/key-list.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import { readMigration, STAGES, type StageName } from '../playbook/migration-file.ts';
 import { ROUTES } from '../playbook/shipped.ts';
 import type { MigrationDocument } from '../report/documents.ts';
 import { summaryJson } from '../report/json.ts';
-import { isOver } from '../report/run-record.ts';
+import { isOver, readRunRecord } from '../report/run-record.ts';
 import { suggestion } from '../schema/nearest.ts';
 import type { Caller } from '../session/caller.ts';
 import { continueRun } from '../session/continue-run.ts';
@@ -19,7 +20,7 @@ import { runsIn } from '../session/find-run.ts';
 import { namedDevice } from '../session/open-devices.ts';
 import { readDevices } from '../session/read-devices.ts';
 import { recordMigration } from '../session/read-migration.ts';
-import { recordOf } from '../session/read-run.ts';
+import { readRun, recordOf } from '../session/read-run.ts';
 import { keyListOf } from '../session/ready-run.ts';
 import type { Follow } from '../session/start-run.ts';
 import type { RunResult } from '../workflows/engine.ts';
@@ -31,6 +32,8 @@ export interface OpenMigration extends Work {
   readonly list: KeyList | undefined;
   /** The playbook that moves keys to a device of this kind, or undefined if keyferry has none. */
   readonly mover: string | undefined;
+  /** The paths of the CSRs that the runs of this command have written so far. */
+  readonly requests: readonly string[];
 }
 
 /** Reads and checks all files of the migration, records where it is, and opens no device. */
@@ -62,37 +65,33 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
   }
   const list = await keyListOf({ keys: migration.keys, wave: options.wave });
   if (!options.dryRun) await recordMigration(options.home, migration);
-  return { ...work, from, to, mover, list };
+  const requests: string[] = [];
+  const followRun: Follow = async (begin) => {
+    const result = await follow(begin);
+    if (factLines(result.plan.each, 'certificate-request').length > 0)
+      await addRequests(options.home, result.run, requests);
+    return result;
+  };
+  return { ...work, follow: followRun, from, to, mover, list, requests };
 }
 
-/** Returns the keys that the list names, or null without a list. Throws `manifest-invalid` for its mistakes. */
-export function listedIn(
-  { list, migration }: OpenMigration,
-  keys: readonly { readonly locator: Locator }[],
-  { serial, ledger }: { readonly serial: string; readonly ledger: Ledger },
-): ReadonlyMap<string, Listing> | null {
-  if (list === undefined) return null;
-  const formerKeys = [...ledger.keys()].flatMap(({ locator, destroyed }) =>
-    locator.serial === serial && destroyed ? locator : [],
-  );
-  // Public keys go with their private keys.
-  const rows = 'rows' in list ? { ...list, rows: list.rows.filter((row) => row.class !== 'public') } : list;
-  const { found, problems } = listedKeys(rows, keys, { device: migration.from, formerKeys });
-  if (problems.length === 0) return found;
-  throw new KeyferryError(
-    'manifest-invalid',
-    ['The list of keys has mistakes; no run was started.', ...problems].join('\n  '),
-    {
-      hint: 'Correct the list, then repeat the command.',
-    },
-  );
+async function addRequests(home: string, run: string, requests: string[]): Promise<void> {
+  await readRun(home, run, async (journal, isOwned) => {
+    const record = readRunRecord(journal, isOwned);
+    for await (const { item } of record.items(['replaced', 'migrated'])) {
+      const { request } = record.textsOf(item.index);
+      if (request !== undefined) requests.push(relative('.', request));
+    }
+  });
 }
 
 const UNLISTED: Listing = {};
 
 /** The list for a stage that works on these keys. They keep what the list of the migration says about them. */
 export function chosenKeys(keys: readonly Locator[], listed: ReadonlyMap<string, Listing> | null): KeyList {
-  return { found: new Map(keys.map(locatorName).map((name) => [name, listed?.get(name) ?? UNLISTED])) };
+  const listingOf = (key: Locator): Listing =>
+    listed?.get(locatorName(key)) ?? listed?.get(listedName(key)) ?? UNLISTED;
+  return { found: new Map(keys.map((key) => [locatorName(key), listingOf(key)])) };
 }
 
 /** Continues the unfinished runs of these stages, oldest first, until one does not end. Only names all other runs. */
@@ -134,14 +133,17 @@ export interface MigrationResult {
 }
 
 type Parts = Partial<
-  Pick<MigrationDocument, 'stages' | 'withoutStage' | 'waitingFor' | 'check' | 'standing' | 'waitingTimeEnds'>
+  Pick<
+    MigrationDocument,
+    'stages' | 'withoutStage' | 'waitingFor' | 'unlisted' | 'check' | 'standing' | 'waitingTimeEnds'
+  >
 > & {
   readonly runs?: readonly RunResult[];
 };
 
 /** A run that has not ended well decides the state. Then come blocked keys, and then the work for people. */
-export function resultOf({ migration, options, from, to }: OpenMigration, parts: Parts): MigrationResult {
-  const { stages = [], runs = [], check = null, standing, waitingTimeEnds, withoutStage } = parts;
+export function resultOf({ migration, options, from, to, requests }: OpenMigration, parts: Parts): MigrationResult {
+  const { stages = [], runs = [], check = null, standing, waitingTimeEnds, withoutStage, unlisted } = parts;
   const stopped = runs.findLast(({ exitCode }) => exitCode !== 0);
   const isSigning = stopped?.error?.code === 'approval-waiting';
   const signatures = {
@@ -159,6 +161,7 @@ export function resultOf({ migration, options, from, to }: OpenMigration, parts:
   const simulated = [from, to].filter(({ driver }) => driver === 'simulated').map(({ name }) => name);
   const names = { migration: migration.migration, from: from.name, to: to.name, wave: options.wave ?? null, simulated };
   const error = isSigning ? undefined : stopped?.error?.toRecord();
-  const found = { withoutStage, waitingFor, check, standing, waitingTimeEnds, error };
-  return { document: { ...names, state, stages, runs: runs.map(summaryJson), ...found }, exitCode };
+  const found = { withoutStage, waitingFor, unlisted, check, standing, waitingTimeEnds, error };
+  const written = requests.length === 0 ? {} : { requests };
+  return { document: { ...names, state, stages, runs: runs.map(summaryJson), ...written, ...found }, exitCode };
 }

@@ -12,17 +12,17 @@ import { FINDINGS } from '../ledger/gate/findings.ts';
 import { DAY_MS, retirementOf } from '../ledger/gate/waiting-time.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
 import type { Ledger } from '../ledger/ledger.ts';
-import type { KeyList } from '../plan-model/key-list.ts';
 import { checkJson } from '../report/check-report.ts';
 import type { MigrationDocument, StageDocument, Wait } from '../report/documents.ts';
 import { isOver } from '../report/run-record.ts';
 import type { Caller } from '../session/caller.ts';
 import { checkOldDevice } from '../session/check-old-device.ts';
 import { ledgerIn } from '../session/read-ledger.ts';
+import type { CheckedObject } from '../workflows/checks/check-device.ts';
+import { listedIn } from './listed-objects.ts';
 import type { Attendant } from './migrate.ts';
 import {
   chosenKeys,
-  listedIn,
   type MigrationResult,
   type OpenMigration,
   openMigration,
@@ -35,10 +35,12 @@ import {
   planStage,
   playbookOf,
   runStage,
+  type Stage,
   stageDocument,
   type Work,
   withSteps,
 } from './stage.ts';
+import { statedKeys } from './statements.ts';
 import { examplesOf, isListed } from './waits.ts';
 
 export type RetirementStep = 1 | 2 | 3;
@@ -98,14 +100,14 @@ export async function retire(
   const found = { ...checked, runs };
   if (next === null) return resultOf(work, found);
 
-  const { step, keyList } = next;
+  const { step, ...steering } = next;
   const { waitingFor } = found;
   const name = `retire-${step}` as const;
   const written = await playbookOf(work, name);
   const playbook = options.skipWait
     ? await withSteps(work, written, 'each', (each, at) => (written.each[at]?.spec.asksRuns ? null : each))
     : written;
-  const stage = { name, playbook, keyList };
+  const stage = { name, playbook, ...steering };
   const planned = (plan: StageDocument): MigrationResult =>
     resultOf({ ...work, options: { ...options, dryRun: true } }, { ...found, stages: [plan] });
   if (options.dryRun) return planned(stageDocument(stage, await planStage(work, stage)));
@@ -129,7 +131,7 @@ export async function retire(
 interface FoundStep extends Pick<MigrationDocument, 'standing' | 'waitingTimeEnds' | 'check'> {
   readonly waitingFor: Wait[];
   /** Null if no key is ready for the step. */
-  readonly next: { readonly step: RetirementStep; readonly keyList: KeyList } | null;
+  readonly next: ({ readonly step: RetirementStep } & Pick<Stage, 'keyList' | 'input' | 'note'>) | null;
 }
 
 /** The checked objects and the ledger are local to this function, so that their memory is free for the plan. */
@@ -140,10 +142,10 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   const { serial } = report.head.device;
   const ledger = await ledgerIn(options.home, work.options);
   const all = objects.filter((object) => 'key' in object);
-  const listed = listedIn(
+  const listed = await listedIn(
     work,
     all.map(({ key }) => key),
-    { serial, ledger },
+    { serial, ledger, objects: objects.flatMap((object) => ('other' in object ? object.other : [])) },
   );
   const leave = migration.leave === undefined ? null : readLeaveList(migration.leave);
   const own = all.filter(
@@ -178,14 +180,28 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
     ({ next }) => step !== undefined && (options.skipWait && step === 3 ? next === 3 : next <= step),
   );
   if (step === undefined || keys.length === 0) return { ...found, next: null };
-  return {
-    ...found,
-    next: {
-      step,
-      keyList: chosenKeys(
-        keys.map(({ key }) => key.locator),
-        listed,
-      ),
-    },
-  };
+  const due = keys.map(({ key }) => key);
+  const stated = step === 3 ? statedKeys(work, due, listed) : { keys: due, unstated: [], input: undefined };
+  if (stated.unstated.length > 0)
+    waitingFor.push({
+      what: 'data',
+      text: `Nobody has said what else is encrypted under ${counted(stated.unstated.length, 'key')} (${examplesOf(stated.unstated.map((key) => ({ key })))}), so step 3 leaves them alone. Say it in the column elsewhere of the list of keys.`,
+    });
+  const locators = stated.keys.map(({ locator }) => locator);
+  const note = step === 1 ? uncertifiedNote(own) : undefined;
+  return { ...found, next: { step, keyList: chosenKeys(locators, listed), input: stated.input, note } };
+}
+
+/** The gate asks for a new certificate only if the old device has one. */
+function uncertifiedNote(objects: readonly CheckedObject[]): string | undefined {
+  const pairs = objects.filter(
+    (each) =>
+      'key' in each &&
+      each.result.finding === 'replaced' &&
+      each.key.locator.class === 'private' &&
+      each.key.uses.includes('sign') &&
+      !each.isCertified,
+  );
+  if (pairs.length === 0) return undefined;
+  return `keyferry cannot see whether anybody trusts the successors of ${counted(pairs.length, 'key pair')} (${examplesOf(pairs)}), because the old keys have no certificate on their device. After this step, the old keys no longer sign.`;
 }

@@ -5,13 +5,16 @@ import { isKind } from '../device/adapter.ts';
 import { keys as counted } from '../encoding/quantities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { labelText, locatorName } from '../keys/key-record.ts';
+import type { KeyView } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { isDataDone } from '../ledger/listed-files.ts';
 import { groupBy } from '../lists-by-key.ts';
+import { listedName, type NamedObject, rowFinder } from '../plan/listed-keys.ts';
 import { type LostUses, waysToKeepMaterial } from '../report/check-report.ts';
-import type { StageDocument, Wait } from '../report/documents.ts';
+import type { MigrationDocument, StageDocument, Wait } from '../report/documents.ts';
 import type { CheckedObject } from '../workflows/checks/check-device.ts';
 import type { OpenMigration } from './progress.ts';
+import type { Stage } from './stage.ts';
 
 interface Situation {
   /** The objects for which the old device is still needed. */
@@ -20,14 +23,18 @@ interface Situation {
   readonly listed: ReadonlyMap<string, unknown> | null;
   readonly unlistedVersions: ReadonlySet<string>;
   readonly stages: readonly StageDocument[];
+  readonly keyStages: readonly Stage[];
   readonly ledger: Ledger;
   readonly lostUses: LostUses | undefined;
   readonly allowPlaintext: boolean;
   readonly cutOver: boolean;
 }
 
+const nameOf = (object: CheckedObject): NamedObject =>
+  'key' in object ? object.key.locator : { ...object.other, class: object.other.kind };
+
 export const isListed = (object: CheckedObject, listed: { has(name: string): boolean } | null): boolean =>
-  listed === null || ('key' in object && listed.has(locatorName(object.key.locator)));
+  listed === null || listed.has('key' in object ? locatorName(object.key.locator) : listedName(nameOf(object)));
 
 /** True for a replaced key that lacks only the statement about unlisted data. */
 function lacksOnlyStatement(object: CheckedObject, ledger: Ledger): boolean {
@@ -36,17 +43,35 @@ function lacksOnlyStatement(object: CheckedObject, ledger: Ledger): boolean {
   return data?.elsewhere === null && isDataDone({ ...data, elsewhere: 'stated' });
 }
 
-export function examplesOf(objects: readonly CheckedObject[]): string {
+const here = (path: string): string => relative('.', path) || '.';
+
+export function examplesOf(objects: readonly (CheckedObject | { readonly key: KeyView })[]): string {
   const labels = objects
     .slice(0, 3)
     .map((each) => ('key' in each ? (labelText(each.key.locator.label) ?? each.key.locator.label) : each.other.name));
   return `${labels.join(', ')}${objects.length > labels.length ? ', …' : ''}`;
 }
 
+/** These objects are no wait, because a list may be about a part of the device. Objects of other waves are listed. */
+export function unlistedOf(
+  { migration, list, from, options }: OpenMigration,
+  { objects, listed, unlistedVersions }: Pick<Situation, 'objects' | 'listed' | 'unlistedVersions'>,
+): MigrationDocument['unlisted'] {
+  const others = objects.filter((object) => !isListed(object, listed) && !isListed(object, unlistedVersions));
+  if (list === undefined || others.length === 0) return undefined;
+  const rowOf = options.wave === undefined ? () => undefined : rowFinder(list);
+  const unlisted = others.filter((object) => rowOf(nameOf(object)) === undefined);
+  if (unlisted.length === 0) return undefined;
+  const leave = migration.leave === undefined ? `a list under leave in ${migration.file}` : here(migration.leave);
+  return {
+    count: unlisted.length,
+    text: `${from.name} is still needed for ${counted(unlisted.length, 'object')} (${examplesOf(unlisted)}) that no list names. To take an object along, give it a row in ${here(migration.keys ?? '')}. To leave it behind, give it a row in ${leave}.`,
+  };
+}
+
 export function waitsOf(work: OpenMigration, situation: Situation): readonly Wait[] {
   const { migration, from, to, options } = work;
   const { objects, listed, stages, ledger } = situation;
-  const here = (path: string): string => relative('.', path) || '.';
   const again = `keyferry migrate${options.wave === undefined ? '' : ` --wave ${quoted(options.wave)}`}`;
   const waits: Wait[] = [];
   const open = stages.filter(
@@ -55,7 +80,7 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
   const exposing = open.filter(({ stage, exposesPlaintext }) => exposesPlaintext || stage === 'data');
   if (exposing.length > 0 && !situation.allowPlaintext) {
     const what = exposing
-      .map(({ summary, noun, isLater }) => counted(isLater ? summary.total : summary.move, noun))
+      .map(({ summary, noun, isLater }) => counted(isLater ? summary.total - summary.skip : summary.move, noun))
       .join(' and ');
     waits.push({
       what: 'plaintext',
@@ -67,8 +92,14 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
       text: `The re-encrypted files lie beside the old ones. When the applications change to ${to.name}, run: ${again} --cut-over`,
     });
 
+  // The line about plaintext speaks for the keys that have not moved for that reason.
+  const exposed = situation.keyStages.flatMap(({ name, playbook, keyList }) => {
+    const plan = exposing.find((each) => each.stage === name && each.playbook === playbook.name);
+    return plan?.summary.skip === 0 && !situation.allowPlaintext && keyList && 'found' in keyList ? keyList.found : [];
+  });
   const kindOf = (object: CheckedObject): Wait['what'] | 'service' | null => {
     const { finding } = object.result;
+    if (finding === 'only-here' && exposed.some((keys) => isListed(object, keys))) return null;
     if (finding === 'no-escrow') return 'escrow';
     if (finding === 'service-need' && migration.escrow === undefined) return 'service';
     if (finding === 'uncertified') return 'certificates';
@@ -99,19 +130,25 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
         what: 'decision',
         text: `${from.name} is still needed for ${counted(group.length, 'key')} (${examplesOf(group)}), because ${to.name} may need their material again. ${waysToKeepMaterial(migration.file)}`,
       });
-    if (what === 'certificates')
+    if (what === 'certificates') {
+      const [skipped] = stages.find(({ stage }) => stage === 'certificates')?.skipped ?? [];
+      const ignored =
+        skipped === undefined ? '' : ` These files there are no certificates: ${skipped.examples.join(', ')}.`;
       waits.push({
         what,
-        text: `No certificate yet for ${which}. Have the CSRs in ${here(migration.requests)} signed, put the certificates into ${here(migration.certificates)} as *.pem, and run: ${again}`,
+        text: `No certificate yet for ${which}. Have the CSRs in ${here(migration.requests)} signed, and put the certificates into ${here(migration.certificates)}, in PEM or DER.${ignored} Then run: ${again}`,
       });
+    }
     if (what === 'data') {
       const list =
         migration.data === undefined
           ? `List that data in a manifest, and name it under data in ${migration.file}. If there is none, say`
           : `If ${here(migration.data)} lists all of it, say`;
+      const column =
+        migration.keys === undefined ? '' : `, or for each key in the column elsewhere of ${here(migration.keys)}`;
       waits.push({
         what,
-        text: `Data may still need ${which}. ${list} so, and who knows it, with elsewhere under inputs in ${migration.file}.`,
+        text: `Data may still need ${which}. ${list} so, and who knows it, with elsewhere under inputs in ${migration.file}${column}.`,
       });
     }
     if (what === 'decision') {

@@ -26,9 +26,13 @@ export const plannedCause = ({ action }: PlanItem): SkipCause | null =>
 
 /** The reason that a check stores for a key that only waits for a statement about other data. */
 export const NO_STATEMENT =
+  'no listed file needs it, but nobody has said that no other data needs it; say so with elsewhere under inputs in the migration, in its row of the list of keys, or with -i elsewhere=… when you retire it';
+
+/** Stored checks of earlier releases have this reason. */
+const EARLIER_NO_STATEMENT =
   'its successor cannot read its data, and nobody has said that no other data needs it; say so with elsewhere under inputs in the migration, or with -i elsewhere=… when you retire it';
 
-export const lacksStatement = (reason: string): boolean => reason === NO_STATEMENT;
+export const lacksStatement = (reason: string): boolean => reason === NO_STATEMENT || reason === EARLIER_NO_STATEMENT;
 
 /** The start of a plan's warning about data that may be lost. Pages show such a warning as a problem. */
 export const OPEN_DATA = 'data may still need ';

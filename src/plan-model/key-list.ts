@@ -1,5 +1,6 @@
 /** A list of keys narrows a playbook to these keys, and can give them new names. */
 import type { NewName } from '../keys/key-record.ts';
+import { whyNoStatement } from '../keys/statement.ts';
 
 /** The part of a row that stays with the key in its plan and its report. */
 export interface Listing {
@@ -23,8 +24,17 @@ export interface KeyRow extends Listing {
 
 export type KeyList =
   | { readonly file: string; readonly rows: readonly KeyRow[]; readonly wave?: string | undefined }
-  /** Keys that were found on the device a moment ago, by their `locatorName`. Some may be gone. */
+  /**
+   * Keys that were found on the device a moment ago, by their `locatorName`. Some may be gone. A playbook over a
+   * manifest takes the files of these keys.
+   */
   | { readonly found: ReadonlyMap<string, Listing> };
+
+/** Returns what the column `elsewhere` says about the unlisted data of the key. A placeholder is no statement. */
+export function statementOf({ columns = {} }: Listing = {}): string | undefined {
+  const [, text] = Object.entries(columns).find(([title]) => title.toLowerCase() === 'elsewhere') ?? [];
+  return text !== undefined && whyNoStatement(text) === null ? text : undefined;
+}
 
 /** Returns undefined if the key keeps its name. */
 export function newNameInWords({ newName }: Listing): string | undefined {

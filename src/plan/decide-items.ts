@@ -88,6 +88,8 @@ function block(draft: Draft, why: string | Finding): void {
 export interface Candidate extends Pick<PlanItem, 'key' | 'label' | 'source'> {
   /** Why the item is blocked before any device is asked. */
   readonly problem?: string | undefined;
+  /** Why the item is skipped before any device is asked, even if it has a problem. */
+  readonly skip?: string | undefined;
   /** For files that a manifest lists: the row, for example `files.csv:12`. */
   readonly place?: string | undefined;
 }
@@ -203,6 +205,10 @@ async function previewGroup<Item extends Candidate>(
     const asked = open.flatMap(({ candidate, twins }) => {
       const draft = draftOf(candidate, context, climbs.get(candidate)?.mechanism, isTried);
       drafts.set(candidate, draft);
+      if (candidate.skip !== undefined) {
+        Object.assign(draft, { action: 'skip', reasons: [candidate.skip] });
+        return [];
+      }
       if (twins > 1) draft.notes.push(`${twins} keys of this plan have its material`);
       if (candidate.problem !== undefined) block(draft, candidate.problem);
       // Devices are not asked about ambiguous keys, because their arguments may match several objects.

@@ -2,7 +2,7 @@
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import { type KeyRecord, type Locator, labelText, locatorName, pairOf } from '../keys/key-record.ts';
 import { addTo } from '../lists-by-key.ts';
-import type { KeyList, KeyRow, Listing } from '../plan-model/key-list.ts';
+import { type KeyList, type KeyRow, type Listing, statementOf } from '../plan-model/key-list.ts';
 import type { Playbook } from '../playbook/model.ts';
 import { nearest } from '../schema/nearest.ts';
 import { isInWave } from './read-key-list.ts';
@@ -15,17 +15,39 @@ export interface ListedKeys {
   readonly found: ReadonlyMap<string, Listing>;
   /** The mistakes in the rows of all waves. */
   readonly problems: readonly string[];
+  /** True if a row names no secret or private key, so that it may name another object. */
+  readonly hasOtherRows: boolean;
 }
 
-/** `keys` are all objects of the device. A row may also name one of `formerKeys`, which were destroyed. */
+/** A key or another object, as a row can name it. */
+export interface NamedObject extends Pick<Locator, 'id' | 'label'> {
+  readonly class: string;
+}
+
+/** The name under which `found` has an object that is no key. Objects with one name share their row. */
+export const listedName = ({ class: kind, id, label }: NamedObject): string => [kind, id, label].join('/');
+
+/** A `locatorName` has more parts. */
+export const isObjectName = (name: string): boolean => name.split('/').length === 3;
+
+interface Matching {
+  readonly device: string;
+  /** The keys that were destroyed. A row may still name them. */
+  readonly formerKeys?: readonly Locator[];
+  /** Set for a migration: the objects that no key takes along. A row names them only if it names no key. */
+  readonly objects?: readonly NamedObject[];
+}
+
+/** `keys` are all objects of the device. */
 export function listedKeys(
   list: KeyList,
   keys: readonly Pick<KeyRecord, 'locator'>[],
-  { device, formerKeys = [] }: { readonly device: string; readonly formerKeys?: readonly Locator[] },
+  { device, formerKeys = [], objects }: Matching,
 ): ListedKeys {
   const present = keys.map(({ locator }) => locator);
-  if ('found' in list) return { found: withHalves(list.found, present), problems: [] };
-  const [index, former] = [indexOf(present), indexOf(formerKeys)];
+  if ('found' in list) return { found: withHalves(list.found, present), problems: [], hasOtherRows: false };
+  const [index, former, others] = [indexOf(present), indexOf(formerKeys), indexOf(objects ?? [])];
+  let hasOtherRows = false;
   const found = new Map<string, Listing>();
   const rowsByName = new Map<string, KeyRow>();
   const problems: string[] = [];
@@ -38,6 +60,20 @@ export function listedKeys(
     const matches = matchesOf(row, index);
     const names = new Set(matches.map(locatorName));
     const [key] = matches;
+    const { newName, wave, columns } = row;
+    if (objects !== undefined && (key === undefined || key.class === 'public')) {
+      hasOtherRows = true;
+      const isDestroyed = matchesOf(row, former).length > 0;
+      const named = isDestroyed
+        ? []
+        : matchesOf(row.class === 'public' ? { ...row, class: 'public-key' } : row, others);
+      for (const object of isInWave(row, list.wave) ? named : [])
+        found.set(listedName(object), { newName, wave, columns });
+      // Public keys and certificates go with their private keys.
+      const owner = { ...row, class: 'private' };
+      const isOwned = row.class === 'certificate' && [index, former].some((all) => matchesOf(owner, all).length > 0);
+      if (named.length > 0 || row.class === 'public' || isOwned) continue;
+    }
     if (key === undefined) {
       if (matchesOf(row, former).length === 0) refuse(row, () => noMatch(row, present, device));
       continue;
@@ -51,7 +87,6 @@ export function listedKeys(
       );
       continue;
     }
-    const { newName, wave, columns } = row;
     const name = locatorName(key);
     const newLabel = newName?.label === undefined ? null : `new ${key.class} ${newName.label}`;
     const [same, rival] = [rowsByName.get(name), rowsByName.get(newLabel ?? '')];
@@ -62,11 +97,11 @@ export function listedKeys(
     if (isInWave(row, list.wave)) found.set(name, { newName, wave, columns });
   }
   if (mistakes > MAX_PROBLEMS) problems.push(`${mistakes - MAX_PROBLEMS} more rows of ${list.file} have mistakes`);
-  return { found: withHalves(found, present), problems };
+  return { found: withHalves(found, present), problems, hasOtherRows };
 }
 
-function indexOf(keys: readonly Locator[]): ReadonlyMap<string, readonly Locator[]> {
-  const index = new Map<string, Locator[]>();
+function indexOf<Key extends NamedObject>(keys: readonly Key[]): ReadonlyMap<string, readonly Key[]> {
+  const index = new Map<string, Key[]>();
   for (const key of keys) {
     for (const form of formsOfKey(key)) addTo(index, form, key);
     // Many keys can have one label or one id, and a row with both must not search through them.
@@ -80,21 +115,27 @@ function formsOfRow({ name, label, id }: KeyRow): readonly string[] {
   return [[...(label === undefined ? [] : formsOfName(label).slice(0, 1)), ...(id ? [`id ${id}`] : [])].join()];
 }
 
-/**
- * Returns a function that gives the wave of a listed key, an empty text without a wave, and undefined for other keys.
- */
-export function waveFinder(list: KeyList): (key: Locator) => string | undefined {
-  const waves = new Map<string, string>();
-  for (const row of 'rows' in list ? list.rows : [])
-    for (const form of formsOfRow(row)) waves.set(`${row.class ?? ''}/${form}`, row.wave ?? '');
+export interface FoundRow {
+  /** Empty if the row has no wave. */
+  readonly wave: string;
+  readonly statement: string | undefined;
+}
+
+/** Returns a function that finds the row of a key in any wave, without a device. */
+export function rowFinder(list: KeyList): (key: NamedObject) => FoundRow | undefined {
+  const rows = new Map<string, FoundRow>();
+  for (const row of 'rows' in list ? list.rows : []) {
+    const found = { wave: row.wave ?? '', statement: statementOf(row) };
+    for (const form of formsOfRow(row)) rows.set(`${row.class ?? ''}/${form}`, found);
+  }
   return (key) => {
     const forms = [formsOfKey(key).join(), ...formsOfKey(key)];
-    return forms.flatMap((form) => waves.get(`${key.class}/${form}`) ?? waves.get(`/${form}`) ?? [])[0];
+    return forms.flatMap((form) => rows.get(`${key.class}/${form}`) ?? rows.get(`/${form}`) ?? [])[0];
   };
 }
 
 /** The two halves of a pair are one key, unless the row asks for the public one. */
-function matchesOf(row: KeyRow, index: ReadonlyMap<string, readonly Locator[]>): readonly Locator[] {
+function matchesOf<Key extends NamedObject>(row: KeyRow, index: ReadonlyMap<string, readonly Key[]>): readonly Key[] {
   const all = [...new Set(formsOfRow(row).flatMap((form) => index.get(form) ?? []))].filter(
     (key) => (row.class ?? key.class) === key.class,
   );

@@ -27,7 +27,9 @@ interface PlannedWork {
 export function openDataWarnings({ playbook, inputs, items }: PlannedWork, ledger: Ledger): readonly string[] {
   if (playbook.each.some(({ spec }) => spec.establishes === 'result-in-place')) {
     const committed = new Set(
-      items.flatMap(({ action, source }) => (action !== 'block' && source.kind === 'file' ? [source.path] : [])),
+      items.flatMap(({ action, source }) =>
+        (action === 'move' || action === 'duplicate') && source.kind === 'file' ? [source.path] : [],
+      ),
     );
     const afterRun = ({ files, elsewhere }: OldData): OldData => ({
       elsewhere,

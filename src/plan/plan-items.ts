@@ -12,6 +12,7 @@ import { leftOutByDefault, leftOutWarnings, unselectedWarnings } from './left-ou
 import { keepsNames, listedKeys } from './listed-keys.ts';
 import { namesOnTarget, withNewKeys } from './new-names.ts';
 import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './sources.ts';
+import { reasonsToSkip } from './stage-files.ts';
 import type { PreviewContext } from './step-preview.ts';
 
 /** `total` is null while the planner finds the keys or files, and their number while it checks them. */
@@ -39,7 +40,7 @@ export async function planItems(
   const { candidates, ...found } =
     over.kind === 'keys'
       ? await keyCandidates(context, over, onFound, list)
-      : await fileCandidates(context, over, onFound);
+      : await fileCandidates(context, over, onFound, list);
   const items: PlanItem[] = [];
   const differences = new DifferenceCounter();
   for await (const { candidate, draft } of decideItems(candidates, context)) {
@@ -160,17 +161,24 @@ async function fileCandidates(
   context: PreviewContext,
   over: OverFiles,
   onProgress: (count: number) => void,
+  list: KeyList | undefined,
 ): Promise<Candidates> {
   const { source, files } = await itemFiles(over, context.planScope, onProgress);
   const none = over.isManifest ? `${source} lists no file` : `no file matches ${source}`;
   const itemKey = itemKeys();
+  const skipped: (string | undefined)[] = [];
+  if (context.migration !== undefined) {
+    const whySkipped = reasonsToSkip(context, list);
+    for (const file of files) skipped.push(await whySkipped(file));
+  }
   const candidates = (await withNewKeys(files, context)).map(
-    ({ path, name, size, row, problem, place }): Candidate => ({
+    ({ path, name, size, row, problem, place }, at): Candidate => ({
       key: itemKey(createHash('sha256').update(`file/${path}`).digest().toString('hex', 0, 8)),
       label: name,
       source: { kind: 'file', path, size, ...(row === undefined ? {} : { row }) },
       problem,
       place,
+      skip: skipped[at],
     }),
   );
   return { candidates, warnings: files.length === 0 ? [none] : [] };

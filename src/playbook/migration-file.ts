@@ -46,13 +46,15 @@ export const MIGRATION = object({
     kind: 'string',
     description: 'a second HSM that first gets an exportable copy of each key that moves',
   }),
-  keys: optional(path('a list of the keys, with new names and waves. Default: all keys and other objects')),
+  keys: optional(path('a list of the keys and other objects, with new names and waves. Default: all of them')),
   data: optional(path('a manifest of the files that are encrypted under non-exportable keys')),
   leave: optional(path('a list of the objects that stay behind, with who has decided that and why')),
   requests: optional(
     path('the folder for the certificate signing requests (CSRs) of new key pairs. Default: requests'),
   ),
-  certificates: optional(path('the folder into which you put their certificates, as *.pem. Default: certificates')),
+  certificates: optional(
+    path('the folder into which you put their certificates, in PEM or DER. Default: certificates'),
+  ),
   inputs: optional({
     kind: 'map',
     of: { kind: 'union', of: [{ kind: 'string' }, { kind: 'number' }, { kind: 'boolean' }] },

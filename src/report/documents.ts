@@ -223,7 +223,11 @@ export interface MigrationDocument {
   readonly withoutStage?: StageDocument['blocked'] | undefined;
   /** The runs that the command has started or continued. */
   readonly runs: readonly RunDocument[];
+  /** The paths of the CSRs that these runs have written. Absent if there are none. */
+  readonly requests?: readonly string[];
   readonly waitingFor: readonly Wait[];
+  /** Only after the check of `migrate`: the objects that need the old device, and that no list names. */
+  readonly unlisted?: { readonly count: number; readonly text: string } | undefined;
   /** Null if the command has ended before its check. */
   readonly check: Omit<CheckDocument, 'items' | 'unusedRows'> | null;
   /** Only for `retire`, if it has started no new run: the number of keys at each point of their retirement. */

@@ -125,7 +125,8 @@ export async function playbookFor(
 
 export async function bindPlaybook(caller: Caller, written: Playbook, bind: BindOptions): Promise<BoundPlaybook> {
   const { options, plan, keyList } = bind;
-  if (keyList !== undefined && written.over?.kind !== 'keys')
+  // The stage of a wave takes the rows of a manifest that name its keys.
+  if (keyList !== undefined && 'rows' in keyList && written.over?.kind !== 'keys')
     throw new KeyferryError(
       'usage',
       `The playbook ${written.name} does not work on keys, so it takes no list of keys.`,

@@ -12,7 +12,7 @@ import { Problems, reasonIn } from '../errors/problems.ts';
 import type { Choices, CurrentMigration } from '../ledger/current-migration.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
 import { consentIn } from '../ledger/run-facts.ts';
-import { waveFinder } from '../plan/listed-keys.ts';
+import { rowFinder } from '../plan/listed-keys.ts';
 import { inputsOf, type Migration, readMigration } from '../playbook/migration-file.ts';
 import { openHome } from '../storage/home.ts';
 import { readRegularFile } from '../storage/read-file.ts';
@@ -183,7 +183,7 @@ async function choicesOf(
   inputs: Readonly<Record<string, string>>,
   watch: (path: string) => string,
 ): Promise<Choices> {
-  const waveOf = keys === undefined ? undefined : await readWaves(watch(keys)).catch(operatorError);
+  const rowOf = keys === undefined ? undefined : await readRows(watch(keys)).catch(operatorError);
   if (leave !== undefined) watch(leave);
   // Only a run of `retire` asks for this list.
   let leaveList: ReturnType<typeof readLeaveList> | KeyferryError | undefined;
@@ -192,13 +192,14 @@ async function choicesOf(
     leave,
     escrow,
     whyUnlisted(key, planned) {
-      if (keys === undefined || waveOf === undefined) return null;
-      if (waveOf instanceof KeyferryError) return `the list of keys cannot be read (${reasonIn(waveOf)})`;
-      const wave = waveOf(key);
+      if (keys === undefined || rowOf === undefined) return null;
+      if (rowOf instanceof KeyferryError) return `the list of keys cannot be read (${reasonIn(rowOf)})`;
+      const wave = rowOf(key)?.wave;
       if (wave === undefined) return `it is no longer in ${shown(keys)}`;
       const isMoved = planned !== undefined && wave.toLowerCase() !== (planned.wave ?? '').toLowerCase();
       return isMoved ? `it is in another wave of ${shown(keys)} now` : null;
     },
+    statementFor: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.statement),
     whyLeft(key) {
       if (leave === undefined) return null;
       leaveList ??= orError(() => readLeaveList(leave));
@@ -209,5 +210,5 @@ async function choicesOf(
   };
 }
 
-const readWaves = async (path: string): Promise<ReturnType<typeof waveFinder>> =>
-  waveFinder(await (await import('../plan/read-key-list.ts')).readKeyList(path, undefined));
+const readRows = async (path: string): Promise<ReturnType<typeof rowFinder>> =>
+  rowFinder(await (await import('../plan/read-key-list.ts')).readKeyList(path, undefined));

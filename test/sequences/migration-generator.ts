@@ -24,7 +24,7 @@ const isHsm = ({ migration }: Theme, side: 'from' | 'to'): boolean => migration?
 /** Returns the weight if the condition holds, and otherwise 0. */
 const onlyIf = (condition: unknown, weight: number): number => (condition ? weight : 0);
 
-function edits({ keys, objects = [], dataKey }: Theme): Episode {
+function edits({ keys, objects = [], dataKey, migration }: Theme): Episode {
   return weighted(
     [onlyIf(dataKey, 5), step('edit manifest', ['add', ...BOTH_WAYS], FILE_NAMES)],
     [onlyIf(dataKey, 1), step('edit manifest', ['ids', 'ids', 'broken'])],
@@ -32,6 +32,7 @@ function edits({ keys, objects = [], dataKey }: Theme): Episode {
     [4, step('edit leave', ['add', ...BOTH_WAYS], [...keys, ...objects])],
     [onlyIf(keys.includes('fixed-aes'), 2), step('edit statement', ['remove', ...BOTH_WAYS])],
     [onlyIf(keys.includes('kek'), 3), step('edit consent', ['add wrap,unwrap', 'add wrap', 'remove'])],
+    [onlyIf(migration?.to === 'kms', 3), step('edit escrow', BOTH_WAYS)],
   );
 }
 
@@ -42,6 +43,7 @@ function mishaps(theme: Theme): Episode {
     [2, step('delete target')],
     [onlyIf(isHsm(theme, 'to') || migration?.to === 'vault', 3), step('replace target', ['', 'exportable'])],
     [2, step('empty target')],
+    [onlyIf(migration?.to === 'kms', 4), step(['delete', 'empty'], 'spare')],
     [3, step('project', ['move', 'copy'])],
     [2, step('revert', ['home', 'home', 'target'], ['1', '2', '3', '4'])],
     [onlyIf(dataKey, 2), step('write', FILE_NAMES, 'old')],
@@ -68,7 +70,7 @@ function accidents(theme: Theme): Episode {
 const MIGRATES = weighted(
   [4, step(MIGRATE_ALL)],
   [3, step('migrate', ['', '--allow-plaintext', '--cut-over'])],
-  [1, step('migrate --wave', WAVES)],
+  [1, step('migrate --wave', WAVES, ['', '--allow-plaintext --cut-over'])],
 );
 
 function commands(theme: Theme): Episode {
@@ -142,6 +144,7 @@ const WEIGHTS = {
   'to-vault': 3,
   'to-yubihsm': 2,
   'to-kms': 1,
+  escrow: 2,
   'from-vault': 1,
   'from-file': 1,
 } as const satisfies Partial<Record<ThemeName, number>>;
@@ -152,8 +155,7 @@ export function migrationSequences(): fc.Arbitrary<Sequence> {
   return fc.oneof(
     ...MIGRATION_THEMES.flatMap((name) => [
       { weight: 5 * WEIGHTS[name], arbitrary: disturbedMigration(name) },
-      // No screen leads to a place for the material that AWS KMS may need again.
-      ...(name === 'to-kms' ? [] : [{ weight: WEIGHTS[name], arbitrary: interruptedMigration(name) }]),
+      { weight: WEIGHTS[name], arbitrary: interruptedMigration(name) },
     ]),
   );
 }

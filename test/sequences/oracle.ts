@@ -84,19 +84,25 @@ interface Question {
   readonly isDecided?: boolean;
 }
 
+/** Returns the keys that applications can use. An escrow device only keeps material. */
+const serving = ({ history }: Fixture, { target, spare }: Truth): readonly DeviceKey[] =>
+  history.papers?.hasEscrow ? target : [...target, ...spare];
+
 /** Says why applications have no other key in the place of this old one: neither a copy nor its own successor. */
-function whyNeeded(fixture: Fixture, { target, spare }: Truth, old: DeviceKey, question: Question): string | null {
+function whyNeeded(fixture: Fixture, truth: Truth, old: DeviceKey, question: Question): string | null {
+  const { target, spare } = truth;
   const { uses, successors, confirmedAt, now, papers } = fixture.history;
   const confirmed = confirmedAt.get(old.material);
   const isConfirmed = confirmed !== undefined && (!question.isGoing || now - confirmed <= RECEIPT_MS);
   if (fixture.theme.hasTwoSites && isConfirmed) return null;
   const needed = (uses.get(old.material) ?? []).filter((use) => !question.isDecided && !papers?.consent.includes(use));
   const lacking = (keys: readonly DeviceKey[]) => needed.filter((use) => !keys.some((key) => key.uses.includes(use)));
-  const copies = withMaterial([...target, ...spare], old.material);
+  const copies = withMaterial(serving(fixture, truth), old.material);
   if (copies.length > 0) {
     if (lacking(copies).length > 0) return `no copy can ${lacking(copies).join(' or ')}`;
     const isImported = fixture.kindOf('target') === 'kms' && withMaterial(target, old.material).length > 0;
-    const isStranded = question.isGoing && isImported && !copies.some(({ isExportable }) => isExportable);
+    const isKept = withMaterial([...target, ...spare], old.material).some(({ isExportable }) => isExportable);
+    const isStranded = question.isGoing && isImported && !isKept;
     return isStranded ? 'no copy can give its material to AWS KMS again' : null;
   }
   const usable = (successors.get(old.material) ?? [])
@@ -239,7 +245,7 @@ export function needsOfOldDevice(fixture: Fixture, truth: Truth, { by, wave }: P
   const files = listedFiles(fixture).flatMap((name) => {
     const { inPlace = [], anyVersion = [] } = truth.files.get(name) ?? {};
     const readers = inPlace.length > 0 ? inPlace : anyVersion;
-    const elsewhere = ableToRead([...truth.target, ...truth.spare], name);
+    const elsewhere = ableToRead(serving(fixture, truth), name);
     const isOnlyOld = (material: string): boolean =>
       withMaterial(open, material).length > 0 && !elsewhere.includes(material);
     return readers.length > 0 && readers.every(isOnlyOld) ? [`Only the old device reads ${name}.`] : [];

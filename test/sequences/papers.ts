@@ -10,6 +10,7 @@
  * | `edit keys renumber KEY` | the key gets another new id |
  * | `edit leave add OBJECT`, `remove OBJECT` | a decision is written, with a new reason, or is removed |
  * | `edit statement add`, `remove` | the input `elsewhere` comes or goes |
+ * | `edit escrow add`, `remove` | the migration names the spare HSM under `escrow`, or no longer does |
  * | `edit consent add USES`, `remove` | the input `allow_lost` names these uses, or goes |
  */
 import type { Use } from './device-keys.ts';
@@ -45,6 +46,7 @@ export interface Papers {
   /** Null: the migration names no such list. */
   leave: Map<Name, Decision> | null;
   isStated: boolean;
+  hasEscrow: boolean;
   /** The uses that copies may lack. */
   consent: readonly Use[];
 }
@@ -55,6 +57,7 @@ export const newPapers = (): Papers => ({
   keys: null,
   leave: null,
   isStated: false,
+  hasEscrow: false,
   consent: [],
 });
 
@@ -75,6 +78,7 @@ export function editPapers(fixture: Fixture, step: string): void {
   else if (paper === 'keys') editKeys(fixture, papers, verb, subject as KeyName);
   else if (paper === 'leave') editLeave(fixture, papers, verb, subject as Name);
   else if (paper === 'statement') papers.isStated = verb === 'add';
+  else if (paper === 'escrow') papers.hasEscrow = verb === 'add';
   else if (paper === 'consent') papers.consent = verb === 'add' ? (subject.split(',') as Use[]) : [];
   else throw new Error(`The search does not know the step "${step}".`);
   writeMigration(fixture, papers);
@@ -114,11 +118,11 @@ function editLeave(fixture: Fixture, papers: Papers, verb: string, object: Name)
   fixture.write('leave.csv', `label,by,reason\n${rows.join('')}`);
 }
 
-export function writeMigration(fixture: Fixture, { files, keys, leave, isStated, consent }: Papers): void {
+export function writeMigration(fixture: Fixture, { files, keys, leave, isStated, hasEscrow, consent }: Papers): void {
   const inputs = {
     subject: 'CN={label}',
     // Shorter wrapping keys save time. The playbooks for other targets do not have this input.
-    ...(['pkcs11', 'yubihsm'].includes(fixture.kindOf('target')) && { wrapping_bits: 2048 }),
+    ...((hasEscrow || ['pkcs11', 'yubihsm'].includes(fixture.kindOf('target'))) && { wrapping_bits: 2048 }),
     ...(isStated && { elsewhere: STATEMENT }),
     ...(consent.length > 0 && { allow_lost: consent.join(',') }),
   };
@@ -127,6 +131,14 @@ export function writeMigration(fixture: Fixture, { files, keys, leave, isStated,
     ...(keys && { keys: 'keys.csv' }),
     ...(leave && { leave: 'leave.csv' }),
   };
-  const migration = { keyferry: 1, migration: 'job', from: 'source', to: 'target', ...lists, inputs };
+  const migration = {
+    keyferry: 1,
+    migration: 'job',
+    from: 'source',
+    to: 'target',
+    ...(hasEscrow && { escrow: 'spare' }),
+    ...lists,
+    inputs,
+  };
   fixture.write('migration.yaml', JSON.stringify(migration));
 }

@@ -83,6 +83,12 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
     violation: /^false-clearance: .* no copy can give its material to AWS KMS/,
   },
   {
+    name: 'check trusts an escrow device that has lost its copy',
+    replacements: [atStartOf(GATE, 'async #isInEscrow(search, name)', 'return true;')],
+    sequence: { theme: 'escrow', victim: 'kek', start: 2, steps: ['delete spare', 'check'] },
+    violation: /^false-clearance: .* no copy can give its material to AWS KMS/,
+  },
+  {
     name: "migrate takes a stranger's key for the successor",
     // Without the second replacement, the data stage still asks for a recorded successor.
     replacements: [['plan/namesakes.js', 'const taken =', 'return own; const taken ='], NO_NEW_NAMES],

@@ -53,6 +53,7 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
     steps.push(`edit consent add ${uses.replaceAll(' ', '')}`);
   for (const path of new Set(screen.match(FILE_IN_THE_WAY))) steps.push(`discard ${path}`);
   if (/No certificate yet|remove this file from the folder/.test(screen)) steps.push('certify');
+  if (screen.includes('under escrow') && papers?.hasEscrow === false) steps.push('edit escrow add');
   if (screen.includes('elsewhere') && papers?.isStated === false) steps.push('edit statement add');
   // Only the owners of a file can bring it into the format of another kind of store. It then leaves the manifest.
   for (const file of fixture.kindOf('target') === 'pkcs11' ? [] : (papers?.files ?? []))

@@ -23,6 +23,11 @@ describe('sequences of commands and accidents', () => {
     expect(outcome).toMatchObject({ destroyed: 6, left: 0 });
   });
 
+  it('lets the old device go when the operator follows the screens of a move to AWS KMS', async () => {
+    const outcome = await player.play({ theme: 'to-kms', victim: 'kek', start: 1, steps: ['finish'] });
+    expect(outcome.canGo).toBe(true);
+  });
+
   it.each([
     ['files', 2],
     ['lists', 3],
@@ -30,6 +35,7 @@ describe('sequences of commands and accidents', () => {
     ['to-vault', 2],
     ['to-yubihsm', 2],
     ['to-kms', 0],
+    ['escrow', 2],
     ['from-vault', 0],
     ['from-file', 0],
   ] as const)('ends the migration %s with %i destroyed keys and a device that can go', async (theme, destroyed) => {

@@ -162,13 +162,20 @@ const TABLE = {
     migration: { from: 'pkcs11', to: 'yubihsm', edits: ['edit statement add'] },
     recipe: ['migrate', CONSENT, ...RETIREMENT],
   },
-  // No key goes here, because AWS KMS may need its material again. Only `check` counts the copy on the spare HSM.
+  // Without `escrow`, no key goes, because AWS KMS may need its material again. Only `check` counts the copy on the spare HSM.
   'to-kms': {
     keys: ['kek', 'ec'],
     dataKey: 'kek',
     victims: ['kek', 'ec'],
     migration: { from: 'pkcs11', to: 'kms', edits: ['edit statement add'] },
     recipe: ['migrate', 'spare true', 'check', 'retire 1'],
+  },
+  escrow: {
+    keys: ['kek', 'ec'],
+    dataKey: 'kek',
+    victims: ['kek', 'ec'],
+    migration: { from: 'pkcs11', to: 'kms', edits: ['edit statement add', 'edit escrow add'] },
+    recipe: ['migrate', CONSENT, ...RETIREMENT],
   },
   // keyferry retires only the keys of an HSM, so these jobs end with the check.
   'from-vault': {

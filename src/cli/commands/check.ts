@@ -1,14 +1,20 @@
 /** The command `check`: says whether the old device can go, and records the result. */
+import { existsSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { keys } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { readMigration } from '../../playbook/migration-file.ts';
 import { checkOldDevice } from '../../session/check-old-device.ts';
 import { recordMigration, USUAL_MIGRATION } from '../../session/read-migration.ts';
+import { fileError } from '../../storage/write-file.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
+import { escapeControls } from '../terminal/display-width.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { showCheck } from '../views/check-view.ts';
 
 export interface CheckOptions {
   readonly leave?: string;
+  readonly writeLeave?: string;
   readonly items: boolean;
   /** The file that names the devices if the command line does not. */
   readonly migration: string;
@@ -20,11 +26,32 @@ export async function check(
   options: CommonOptions & CheckOptions,
 ): Promise<number> {
   if (old !== undefined && others.length === 0) throw new KeyferryError('usage', "Missing required argument 'NEW'");
+  const { writeLeave } = options;
+  // The file may have decisions that people have written.
+  if (writeLeave !== undefined && existsSync(writeLeave))
+    throw new KeyferryError('usage', `${writeLeave} exists already; nothing was checked.`, {
+      hint: 'Name a new file, and copy its rows into your list.',
+    });
   const migration =
     old === undefined || options.migration !== USUAL_MIGRATION ? readMigration(options.migration) : null;
   const names = old === undefined ? { old: migration?.from ?? '', others: [migration?.to ?? ''] } : { old, others };
-  const { report, unusedRows } = await checkOldDevice(shell, names, { ...options, migrationFile: migration?.file });
+  const { report, objects, unusedRows } = await checkOldDevice(shell, names, {
+    ...options,
+    migrationFile: migration?.file,
+  });
   if (migration !== null) await recordMigration(options.home, migration);
-  await showCheck(createScreen(shell.io), report, unusedRows, options);
+  const screen = createScreen(shell.io);
+  await showCheck(screen, report, unusedRows, options);
+  if (writeLeave !== undefined) {
+    const { leaveCsv } = await import('../../report/leave-csv.ts');
+    await writeFile(writeLeave, leaveCsv(objects), { flag: 'wx' }).catch((error: unknown) => {
+      throw fileError(error, `${writeLeave} cannot be written`);
+    });
+    const rows = `${writeLeave} lists ${keys(report.open, 'object')}.`;
+    if (!options.json)
+      await screen.note(
+        escapeControls(`${rows} Fill in by and reason for those that stay behind, and delete the other rows.`),
+      );
+  }
   return report.canGo ? 0 : 5;
 }

@@ -79,6 +79,6 @@ async function showText(screen: Screen, report: CheckReport, listed: Listed): Pr
   if (groups.some(({ name }) => name === 'service-need')) await screen.result(waysToKeepMaterial());
   if (groups.some(({ name, mayGo }) => !mayGo && !WITH_OWN_ADVICE.includes(name)))
     await screen.result(
-      'Move or replace these objects, or list them in a file for --leave, with who has decided that and why.',
+      'Move or replace these objects, or list them in a file for --leave, with who has decided that and why. --write-leave FILE begins that file.',
     );
 }

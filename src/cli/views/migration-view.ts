@@ -34,7 +34,7 @@ function stageLine(stage: StageDocument, isCuttingOver: boolean): string {
     ...(stage.stage === 'cut-over' && !isCuttingOver ? ['needs --cut-over'] : []),
     ...(quorum > 0 ? [`waits for ${quantity(quorum, 'signature')}`] : []),
   ];
-  const amount = quantity(isLater ? summary.total : summary.move, noun);
+  const amount = quantity(isLater ? summary.total - summary.skip : summary.move, noun);
   return `  ${isLater ? 'then ' : ''}${amount} will ${will}${stage.device === undefined ? '' : ` to ${stage.device}`} (${details.join(', ')})`;
 }
 
@@ -93,14 +93,16 @@ export async function showMigrationResult(
   isPlanShown: boolean,
 ): Promise<void> {
   const { styles } = screen;
-  const { check, waitingFor, state, runs } = result;
-  const idle = runs.length === 0 && state === 'done' ? ['There is nothing to do.'] : [];
+  const { check, waitingFor, state, runs, requests = [], unlisted } = result;
+  const idle = runs.length === 0 && state === 'done' && unlisted === undefined ? ['There is nothing to do.'] : [];
   const lines = [
     ...(isPlanShown ? [] : headLines(result, styles)),
     ...idle,
+    ...requests.map((path) => `CSR written: ${escapeControls(path)}`),
     ...(check === null ? [] : [styles.bold(escapeControls(check.sentence)), ...check.problems.map(escapeControls)]),
     ...noteLines(check?.notes ?? [], styles),
     ...blockLines(result, styles),
+    ...(unlisted === undefined ? [] : [`${styles.yellow('Not listed:')} ${escapeControls(unlisted.text)}`]),
     ...waitingFor.map(({ text }) => `${styles.yellow('Waiting:')} ${escapeControls(text)}`),
   ];
   if (lines.length > 0) await screen.result(lines.join('\n'));

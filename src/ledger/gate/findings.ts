@@ -15,7 +15,7 @@ interface Properties {
 
 const TABLE = {
   same: { words: 'the same on NEW', mayGo: true },
-  replaced: { words: 'replaced; all listed files read with the new keys', mayGo: true, hasSuccessor: true },
+  replaced: { words: 'replaced, and no listed file needs the old key', mayGo: true, hasSuccessor: true },
   confirmed: { words: 'confirmed by a recent receipt', mayGo: true },
   accepted: { words: 'cannot be compared; the run accepted that with verify: weak', mayGo: true },
   'other-key': { words: 'ANOTHER KEY with this name on NEW', refutes: true },

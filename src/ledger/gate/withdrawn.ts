@@ -3,6 +3,7 @@
  * as it is now still lets such a run retire a key, whoever has signed the run.
  */
 import type { KeyRecord } from '../../keys/key-record.ts';
+import { type Listing, statementOf } from '../../plan-model/key-list.ts';
 import type { Ledger } from '../ledger.ts';
 
 export interface PlannedRetirement {
@@ -11,7 +12,7 @@ export interface PlannedRetirement {
   /** The key as the plan has seen it. For a public key, this is its private key. */
   readonly key: Pick<KeyRecord, 'locator' | 'kcv'>;
   /** Absent if the plan does not know the wave of the key. */
-  readonly listing?: { readonly wave?: string | undefined } | undefined;
+  readonly listing?: Listing | undefined;
   /** The statement from the migration's file with which the key is destroyed. */
   readonly signed?: string | undefined;
 }
@@ -27,7 +28,13 @@ export function whyWithdrawn(ledger: Ledger, { migration, key, listing, signed }
   if (reason !== null) return reason;
   if (decision !== undefined) return `it is left behind by ${decision.by}: ${decision.reason}`;
   if (!ledger.migrationsOf(key.locator.serial).includes(own)) return `${own.file} names another old device now`;
-  if (signed === undefined || choices.statement === signed) return null;
+  if (signed === undefined) return null;
+  const planned = statementOf(listing);
+  if (planned !== undefined)
+    return choices.statementFor(key.locator) === planned
+      ? null
+      : 'its statement in the list of keys has changed since this run was planned';
+  if (choices.statement === signed) return null;
   return choices.statement === undefined
     ? `the statement elsewhere is no longer in ${own.file}`
     : `the statement elsewhere in ${own.file} has changed since this run was planned`;

@@ -1,0 +1,57 @@
+/** Matches the list of a migration with the keys and the other objects of the old device. */
+import { randomBytes } from 'node:crypto';
+import type { OtherObject } from '../device/adapter.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import type { Locator } from '../keys/key-record.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import { listedKeys } from '../plan/listed-keys.ts';
+import type { Listing } from '../plan-model/key-list.ts';
+import { deviceOpener, withOpenDevice } from '../session/open-devices.ts';
+import type { OpenMigration } from './progress.ts';
+
+type LoneObject = Pick<OtherObject, 'kind' | 'id' | 'label'>;
+
+interface OldDevice {
+  readonly serial: string;
+  readonly ledger: Ledger;
+  /** The objects that no key takes along. If they are absent and a row names no key, they are read from the device. */
+  readonly objects?: readonly LoneObject[];
+}
+
+/**
+ * Returns the keys of the list by `locatorName`, and its other objects by `listedName`, or null without a list. Rejects
+ * with `manifest-invalid` for the mistakes of the list.
+ */
+export async function listedIn(
+  work: OpenMigration,
+  keys: readonly { readonly locator: Locator }[],
+  { serial, ledger, objects }: OldDevice,
+): Promise<ReadonlyMap<string, Listing> | null> {
+  const { list, migration } = work;
+  if (list === undefined) return null;
+  const formerKeys = [...ledger.keys()].flatMap(({ locator, destroyed }) =>
+    locator.serial === serial && destroyed ? locator : [],
+  );
+  const match = (others: readonly LoneObject[]): ReturnType<typeof listedKeys> =>
+    listedKeys(list, keys, {
+      device: migration.from,
+      formerKeys,
+      objects: others.map(({ kind, id, label }) => ({ class: kind, id, label })),
+    });
+  const first = match(objects ?? []);
+  const { found, problems } = objects === undefined && first.hasOtherRows ? match(await loneObjects(work)) : first;
+  if (problems.length === 0) return found;
+  const message = ['The list of keys has mistakes; no run was started.', ...problems].join('\n  ');
+  throw new KeyferryError('manifest-invalid', message, { hint: 'Correct the list, then repeat the command.' });
+}
+
+async function loneObjects({ caller, from, options }: OpenMigration): Promise<readonly LoneObject[]> {
+  const open = await deviceOpener(caller, { options });
+  const all = await withOpenDevice(
+    caller,
+    from,
+    open,
+    async ({ device }) => await device.otherObjects?.(randomBytes(16)),
+  );
+  return (all ?? []).filter(({ owners }) => owners.length === 0);
+}
