@@ -1,6 +1,6 @@
 /** Decides which stages a migration has, and which keys, objects and files go to each. */
 import { existsSync, readdirSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { isKind } from '../device/adapter.ts';
 import { keys as counted } from '../encoding/quantities.ts';
 import { firstNames } from '../encoding/wording.ts';
@@ -38,7 +38,11 @@ export interface FoundStages {
 }
 
 /** The survey and the ledger are local to this function, so that their memory is free for the plans and the check. */
-export async function findKeyStages(work: OpenMigration, leave: LeaveList | null): Promise<FoundStages> {
+export async function findKeyStages(
+  work: OpenMigration,
+  leave: LeaveList | null,
+  witness?: { surveyed(keys: readonly SurveyedKey[], listed: FoundStages['listed'], leave: LeaveList | null): void },
+): Promise<FoundStages> {
   const { migration, options } = work;
   await requireEscrowDevice(work);
   const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] });
@@ -46,6 +50,7 @@ export async function findKeyStages(work: OpenMigration, leave: LeaveList | null
   const [{ serial }, ledger] = [survey.source.description, await ledgerIn(options.home, options)];
   ledger.noteName({ name: migration.from, serial });
   const listed = await listedIn(work, records, { serial, ledger });
+  witness?.surveyed(survey.keys, listed, leave);
   const destroyed = ledger.destroyedPairs(serial);
   const isNeeded = (object: Locator): boolean =>
     listed?.has(listedName(object)) !== false &&
@@ -144,14 +149,12 @@ async function keyStages(
         : name === 'replace-pairs'
           ? uncertifiedNote(records.filter(isUncertified), from.name)
           : undefined;
-    // A plan creates no folder, so it looks at that of the migration until the folder for the requests exists.
-    const folder = existsSync(migration.requests) ? migration.requests : dirname(resolve(migration.file));
     stages.push({
       name,
       playbook: await playbookOf(work, name, usual),
       keyList,
       ...(note !== undefined && { note }),
-      ...(name === 'replace-pairs' && { input: { folder } }),
+      ...(name === 'replace-pairs' && { input: { folder: migration.requests } }),
     });
   }
   return stages;

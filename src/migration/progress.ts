@@ -7,6 +7,7 @@ import { listedName } from '../plan/listed-keys.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
 import { factLines } from '../plan-model/facts.ts';
 import type { KeyList, Listing } from '../plan-model/key-list.ts';
+import type { MigrationPlan } from '../plan-model/migration-plan.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import { readMigration, STAGES, type StageName } from '../playbook/migration-file.ts';
 import { ROUTES } from '../playbook/shipped.ts';
@@ -37,7 +38,12 @@ export interface OpenMigration extends Work {
 }
 
 /** Reads and checks all files of the migration, records where it is, and opens no device. */
-export async function openMigration(caller: Caller, asked: MigrationOptions, follow: Follow): Promise<OpenMigration> {
+export async function openMigration(
+  caller: Caller,
+  asked: MigrationOptions,
+  follow: Follow,
+  saved?: Pick<OpenMigration, 'list'>,
+): Promise<OpenMigration> {
   const options = { ...asked, migrationFile: asked.migration, migrationInputs: asked.input };
   const migration = readMigration(options.migration);
   if (Object.keys(options.device).length > 0)
@@ -63,7 +69,7 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
         hint,
       });
   }
-  const list = await keyListOf({ keys: migration.keys, wave: options.wave });
+  const list = saved === undefined ? await keyListOf({ keys: migration.keys, wave: options.wave }) : saved.list;
   if (!options.dryRun) await recordMigration(options.home, migration);
   const requests: string[] = [];
   const followRun: Follow = async (begin) => {
@@ -130,12 +136,14 @@ function secretsOf(work: Work, plan: PlanHead): Readonly<Record<string, string>>
 export interface MigrationResult {
   readonly document: MigrationDocument;
   readonly exitCode: number;
+  /** Only if `migrate` was asked for the whole plan. */
+  readonly plan?: MigrationPlan;
 }
 
-type Parts = Partial<
+export type Parts = Partial<
   Pick<
     MigrationDocument,
-    'stages' | 'withoutStage' | 'waitingFor' | 'unlisted' | 'check' | 'standing' | 'waitingTimeEnds'
+    'stages' | 'withoutStage' | 'waitingFor' | 'unlisted' | 'check' | 'standing' | 'waitingTimeEnds' | 'digest' | 'appeared'
   >
 > & {
   readonly runs?: readonly RunResult[];
@@ -143,7 +151,7 @@ type Parts = Partial<
 
 /** A run that has not ended well decides the state. Then come blocked keys, and then the work for people. */
 export function resultOf({ migration, options, from, to, requests }: OpenMigration, parts: Parts): MigrationResult {
-  const { stages = [], runs = [], check = null, standing, waitingTimeEnds, withoutStage, unlisted } = parts;
+  const { stages = [], runs = [], check = null, standing, waitingTimeEnds, withoutStage, unlisted, digest, appeared } = parts;
   const stopped = runs.findLast(({ exitCode }) => exitCode !== 0);
   const isSigning = stopped?.error?.code === 'approval-waiting';
   const signatures = {
@@ -154,14 +162,14 @@ export function resultOf({ migration, options, from, to, requests }: OpenMigrati
   const isBlocked = stages.some((stage) => stage.isLater !== true && stage.blocks.length + stage.summary.block > 0);
   const [state, exitCode] = ((): readonly [MigrationDocument['state'], number] => {
     if (stopped !== undefined && !isSigning) return [isOver(stopped.state) ? 'failed' : 'paused', stopped.exitCode];
-    if (isBlocked && !isSigning) return ['blocked', 3];
+    if (isBlocked && !waitingFor.some(({ what }) => what === 'signatures')) return ['blocked', 3];
     if (options.dryRun) return ['planned', 0];
     return waitingFor.length > 0 ? ['waiting', 4] : ['done', 0];
   })();
   const simulated = [from, to].filter(({ driver }) => driver === 'simulated').map(({ name }) => name);
   const names = { migration: migration.migration, from: from.name, to: to.name, wave: options.wave ?? null, simulated };
   const error = isSigning ? undefined : stopped?.error?.toRecord();
-  const found = { withoutStage, waitingFor, unlisted, check, standing, waitingTimeEnds, error };
+  const found = { digest, appeared, withoutStage, waitingFor, unlisted, check, standing, waitingTimeEnds, error };
   const written = requests.length === 0 ? {} : { requests };
   return { document: { ...names, state, stages, runs: runs.map(summaryJson), ...written, ...found }, exitCode };
 }

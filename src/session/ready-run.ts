@@ -5,8 +5,10 @@
 
 import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import type { ClaimMark } from '../journal/device-claims.ts';
 import { checkPlanDevices, compareInventory, UNCHANGED } from '../plan/compare-inventory.ts';
 import { makePlan } from '../plan/make-plan.ts';
+import type { Pin } from '../plan/pinned-items.ts';
 import { isPlanFile, readPlanFile } from '../plan/plan-file.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
 import type { Plan } from '../plan-model/model.ts';
@@ -46,6 +48,8 @@ export interface ReadyOptions extends SessionOptions, ListOptions {
   readonly fingerprint: boolean;
   /** The reason with which the operator overrides the gate. */
   readonly override?: string;
+  /** Set if the plan may only do what a saved one has promised. */
+  readonly pin?: Pin | undefined;
 }
 
 type Use<Result> = (ready: ReadyRun) => Promise<Result>;
@@ -75,8 +79,10 @@ export async function withReadyRun<Result>(
 export async function planFor(
   caller: Caller,
   bound: BoundPlaybook,
-  options: Pick<ReadyOptions, 'fingerprint' | 'override' | 'migration'>,
+  options: Pick<ReadyOptions, 'fingerprint' | 'override' | 'migration' | 'pin'>,
 ): Promise<Plan> {
+  const { pin } = options;
+  if (pin !== undefined) requirePlannedDevices(pin.head, bound);
   const nouns = bound.playbook.over?.kind === 'files' ? 'files' : 'keys';
   const display = await caller.showReading(nouns);
   try {
@@ -88,6 +94,7 @@ export async function planFor(
       ledger: bound.ledger,
       keyList: bound.keyList,
       migration: options.migration,
+      pin,
       override: options.override,
       onInventory: (keys) => {
         bound.inventory.keys = keys;
@@ -105,18 +112,45 @@ export async function planFor(
   }
 }
 
+/** A plan that this command has made without a claim. */
+export interface EarlierPlan {
+  readonly plan: Plan;
+  readonly inventory: BoundPlaybook['inventory'];
+  /** From before the devices were read for the plan. */
+  readonly since: ClaimMark;
+}
+
+export interface Planning {
+  readonly playbook: Playbook;
+  readonly keyList: KeyList | undefined;
+  /** It is run as it is, unless another run may have changed the devices since. */
+  readonly earlier?: EarlierPlan | undefined;
+}
+
 /** Like `withReadyRun`, for a playbook and a list that were read already. */
 export async function withNewPlan<Result>(
   caller: Caller,
-  { playbook, keyList }: { readonly playbook: Playbook; readonly keyList: KeyList | undefined },
+  { playbook, keyList, earlier }: Planning,
   options: ReadyOptions,
   use: Use<Result>,
 ): Promise<Result> {
   const run = newRunId();
-  const bind = { options, concurrency: options.concurrency ?? null, run, keyList };
+  const bind = {
+    options,
+    concurrency: options.concurrency ?? null,
+    run,
+    keyList,
+    since: earlier?.since,
+    plan: options.pin?.head,
+  };
   const bound = await bindPlaybook(caller, playbook, bind);
   try {
-    let plan = await planFor(caller, bound, options);
+    if (earlier !== undefined) {
+      checkPlanDevices(earlier.plan.head, bound.devices);
+      bound.inventory.keys = earlier.inventory.keys;
+      earlier.inventory.keys = null;
+    }
+    let plan = earlier?.plan ?? (await planFor(caller, bound, options));
     // From the first claim on, no other run changes these keys, so the second plan is right.
     if (await bound.claimItems(() => plan.items)) {
       releaseItems(plan);
@@ -153,8 +187,7 @@ async function withPlanFile<Result>(
     await (await import('./find-moved-files.ts')).requirePlannedFiles(options.home, plan, playbook);
   const bound = await bindPlaybook(caller, playbook, bind);
   try {
-    checkPlanDevices(plan.head, bound.devices);
-    requirePlannedPlugIns(plan.head, bound);
+    requirePlannedDevices(plan.head, bound);
     await bound.claimItems(() => plan.items);
     const since = await compareInventory(plan, bound.devices, bound.playbook, {
       onInventory: (keys) => {
@@ -174,7 +207,8 @@ async function withPlanFile<Result>(
 /**
  * A run that has begun may go on with a corrected adapter. A plan that people have reviewed starts only with its own.
  */
-function requirePlannedPlugIns({ devices }: PlanHead, bound: BoundPlaybook): void {
+function requirePlannedDevices({ devices }: PlanHead, bound: BoundPlaybook): void {
+  checkPlanDevices({ devices }, bound.devices);
   for (const { role, plugIn } of devices) {
     const release = bound.devices.get(role)?.settings.plugIn?.release;
     if (release === plugIn) continue;
@@ -196,7 +230,7 @@ function requireSameOverride({ override }: PlanHead, options: ReadyOptions): voi
   );
 }
 
-function expectDigest(head: PlanHead, options: ReadyOptions): void {
+export function expectDigest(head: Pick<PlanHead, 'digest'>, options: Pick<ReadyOptions, 'expectDigest'>): void {
   if (options.expectDigest === undefined || options.expectDigest.toLowerCase() === head.digest) return;
   throw new KeyferryError(
     'plan-digest',
