@@ -3,6 +3,7 @@
  * people have written down since. session/read-migration.ts finds and reads the files.
  */
 import type { Locator } from '../keys/key-record.ts';
+import type { NamedObject } from '../plan-model/key-list.ts';
 import type { ManifestRows } from './manifest-rows.ts';
 
 /** The inputs with which people let keys go. */
@@ -37,7 +38,7 @@ export interface Choices extends Consent {
    * Returns null if the list of keys has this key, or if there is no list. Otherwise returns the end of a sentence
    * about the key. With `planned`, the key must still be in the wave that it had in a plan.
    */
-  whyUnlisted(key: Locator, planned?: { readonly wave?: string | undefined }): string | null;
+  whyUnlisted(key: NamedObject, planned?: { readonly wave?: string | undefined }): string | null;
   /** Returns the statement in the row of this key. It takes the place of the statement for all keys. */
   statementFor(key: Locator): string | undefined;
   /** Returns null unless the list under `leave` has this key, or cannot be read. */

@@ -9,7 +9,7 @@ import { type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts
 import type { LeaveList } from '../ledger/leave-list.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { groupBy } from '../lists-by-key.ts';
-import { isObjectName, listedName } from '../plan/listed-keys.ts';
+import { listedName, objectIn } from '../plan/listed-keys.ts';
 import type { Listing } from '../plan-model/key-list.ts';
 import { STAGES } from '../playbook/migration-file.ts';
 import { ROUTES } from '../playbook/shipped.ts';
@@ -185,7 +185,7 @@ export async function otherStages(
   const { migration, from, to } = work;
   if (!isKind(from, 'pkcs11') || !isKind(to, 'pkcs11')) return [];
   const stages: Stage[] = [];
-  if (listed === null || [...listed.keys()].some(isObjectName)) {
+  if (listed === null || [...listed.keys()].some((name) => objectIn(name) !== null)) {
     const stage = { name: 'objects', playbook: await playbookOf(work, 'objects') } as const;
     const objects = (await planStage(work, stage)).items.flatMap(({ action, source }) =>
       source.kind === 'key' && action !== 'duplicate' && isNeeded(source.record.locator) ? source.record.locator : [],

@@ -2,10 +2,10 @@
 
 import { userLoss, usersIn } from '../keys/allowed-losses.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
-import { type Locator, locatorName, shownLabel } from '../keys/key-record.ts';
+import { type Locator, labelText, locatorName, shownLabel } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
 import { addTo } from '../lists-by-key.ts';
-import { rowFinder } from '../plan/listed-keys.ts';
+import { listedName, objectIn, rowFinder } from '../plan/listed-keys.ts';
 import { sealedPlan, writeMigrationPlan } from '../plan/migration-plan-file.ts';
 import { isInWave } from '../plan/read-key-list.ts';
 import type { Listing } from '../plan-model/key-list.ts';
@@ -62,6 +62,14 @@ export class PlanDraft {
       const isOwn = decision === undefined && (listed === null || isListed) && record.class !== 'public';
       if (isOwn && from.adapter === 'cloudhsm' && to.adapter === 'cloudhsm') this.#sharable.push(locator);
     }
+    for (const [name, listing] of listed ?? []) {
+      const object = objectIn(name);
+      if (object === null) continue;
+      const decision = leave?.find(object);
+      const reason = decision ? `${decision.by} leaves it behind: ${decision.reason}` : 'no stage copies it';
+      const label = labelText(object.label) ?? object.label;
+      this.#others.set(name, { name, label, type: object.class, ...listing, isListed: true, fate: 'stays', reason });
+    }
   }
 
   /** Call this for each stage, in their order. */
@@ -69,8 +77,11 @@ export class PlanDraft {
     const { playbook, keyList: _keys, pinned: _pinned, ...fields } = stage;
     const waiting = plan.items.filter(this.#waitsIn(stage)).map(({ index }) => index);
     this.#stages.set(stage, { ...fields, approvedStep: playbook.approvedStep, waiting, plan });
-    for (const { source } of plan.items)
-      if (source.kind === 'key') this.#others.delete(locatorName(source.record.locator));
+    for (const { source } of plan.items) {
+      if (source.kind !== 'key') continue;
+      this.#others.delete(locatorName(source.record.locator));
+      if (stage.name === 'objects') this.#others.delete(listedName(source.record.locator));
+    }
   }
 
   /** Returns a function that is true for a file that cannot be processed yet, and that an earlier stage prepares. */
@@ -79,7 +90,9 @@ export class PlanDraft {
       [...this.#stages.values()].flatMap((stage) => (isWanted(stage.name) ? promisedItems(stage) : []));
     const isOpen = ({ action }: PlanItem): boolean => action === 'block' || action === 'skip';
     if (name === 'certificates')
-      return promisedBy((each) => each === 'replace-pairs').length > 0 ? isOpen : () => false;
+      return promisedBy((each) => each === 'replace-pairs').length > 0
+        ? ({ action }) => action === 'block'
+        : () => false;
     if (name === 'cut-over') {
       const files = new Set(promisedBy((each) => each === 'data').map(({ key }) => key));
       return (item) => isOpen(item) && files.has(item.key);
@@ -119,6 +132,7 @@ export class PlanDraft {
         migration: migration.migration,
         from: migration.from,
         to: migration.to,
+        escrow: migration.escrow,
         wave: options.wave ?? null,
         list: rows?.file ?? null,
         devices: [...devices.values()],

@@ -5,6 +5,7 @@ import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { locatorName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
+import { listedName } from '../plan/listed-keys.ts';
 import { readMigrationPlan } from '../plan/migration-plan-file.ts';
 import { APPEARED, pinOf } from '../plan/pinned-items.ts';
 import { isInWave, readKeyList } from '../plan/read-key-list.ts';
@@ -65,7 +66,12 @@ export class SavedPlan {
     const { head, stages, others } = this.#plan;
     if (head.list === null) return undefined;
     const listed = others.filter(({ isListed }) => isListed).map((each) => [each.name, listingJson(each)] as const);
-    return { found: new Map([...listed, ...stages.flatMap((stage) => [...keysOf(stage)])]) };
+    const objects = stages.flatMap(({ name, plan }) =>
+      (name === 'objects' ? plan.items : []).flatMap(({ source }) =>
+        source.kind === 'key' ? [[listedName(source.record.locator), listingJson(source)] as const] : [],
+      ),
+    );
+    return { found: new Map([...listed, ...objects, ...stages.flatMap((stage) => [...keysOf(stage)])]) };
   }
 
   /** Rejects with `plan-outdated` if people have since changed a decision on which the plan rests. */
@@ -75,7 +81,7 @@ export class SavedPlan {
     const compare = (what: string, was: unknown, is: unknown): void => {
       if (was !== is) changes.push(`${migration.file}: ${what} was ${was ?? 'not set'}, and is ${is ?? 'not set'}`);
     };
-    for (const name of ['migration', 'from', 'to'] as const) compare(name, head[name], migration[name]);
+    for (const name of ['migration', 'from', 'to', 'escrow'] as const) compare(name, head[name], migration[name]);
     compare('the quorum', head.quorum || undefined, migration.approval?.quorum);
     const inputs = inputsOf(migration);
     for (const name of new Set(stages.flatMap(({ plan }) => Object.keys(plan.head.inputs))))
@@ -160,7 +166,8 @@ export class SavedPlan {
       ...fields,
       approvedStep,
       playbook,
-      keyList: playbook.over?.kind === 'keys' ? { found: keysOf(saved) } : undefined,
+      // A wave takes only the files of its keys.
+      keyList: playbook.over?.kind === 'keys' ? { found: keysOf(saved) } : head.wave === null ? undefined : this.list,
       pinned: {
         pin,
         isWaiting: waiting.length > 0,
@@ -192,7 +199,7 @@ const keysOf = ({ plan }: SavedStage): Map<string, Listing> =>
   );
 
 const cellsOf = ({ newName, wave, columns }: KeyRow): Readonly<Record<string, string | undefined>> => ({
-  ...columns,
+  ...Object.fromEntries(Object.entries(columns ?? {}).map(([title, cell]) => [title.toLowerCase(), cell])),
   'the new label': newName?.label,
   'the new id': newName?.id,
   'the wave': wave,

@@ -164,6 +164,8 @@ function optionsFor(work: Work, { name, playbook, input, pinned, device = work.m
     typedInputs: Object.keys(options.input),
     pin: pinned && head && { ...pinned.pin, head: { ...head, inputs: { ...head.inputs, ...input } } },
     fingerprint: true,
+    // That option is about the plan of the whole migration.
+    expectDigest: undefined,
   };
 }
 
@@ -259,7 +261,7 @@ export const byReason = (items: readonly Explained[]): StageDocument['blocked'] 
     }));
 
 export function stageDocument(
-  { name, note, device, pinned, approvedStep }: Pick<Stage, 'name' | 'note' | 'device' | 'pinned' | 'approvedStep'>,
+  { name, note, device, pinned, approvedStep }: Omit<Stage, 'playbook'>,
   { head, items }: Plan,
 ): StageDocument {
   const gone = (pinned?.pin.missingFrom(items) ?? []).map(({ label, source }) => ({

@@ -9,7 +9,8 @@ import type { KeyView } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { isDataDone } from '../ledger/listed-files.ts';
 import { groupBy } from '../lists-by-key.ts';
-import { listedName, type NamedObject, rowFinder } from '../plan/listed-keys.ts';
+import { listedName } from '../plan/listed-keys.ts';
+import type { NamedObject } from '../plan-model/key-list.ts';
 import { type LostUses, waysToKeepMaterial } from '../report/check-report.ts';
 import type { MigrationDocument, StageDocument, Wait } from '../report/documents.ts';
 import type { CheckedObject } from '../workflows/checks/check-device.ts';
@@ -55,12 +56,14 @@ export function examplesOf(objects: readonly (CheckedObject | { readonly key: Ke
 /** These objects are no wait, because a list may be about a part of the device. Objects of other waves are listed. */
 export function unlistedOf(
   { migration, list, from, options }: OpenMigration,
-  { objects, listed, unlistedVersions }: Pick<Situation, 'objects' | 'listed' | 'unlistedVersions'>,
+  { objects, listed, unlistedVersions, ledger }: Pick<Situation, 'objects' | 'listed' | 'unlistedVersions' | 'ledger'>,
 ): MigrationDocument['unlisted'] {
   const others = objects.filter((object) => !isListed(object, listed) && !isListed(object, unlistedVersions));
   if (list === undefined || others.length === 0) return undefined;
-  const rowOf = options.wave === undefined ? () => undefined : rowFinder(list);
-  const unlisted = others.filter((object) => rowOf(nameOf(object)) === undefined);
+  // A wave and a plan file have only some rows of the list.
+  const isWhole = options.wave === undefined && 'rows' in list;
+  const choices = isWhole ? undefined : ledger.migrations.find(({ name }) => name === migration.migration)?.choices;
+  const unlisted = others.filter((object) => choices?.whyUnlisted(nameOf(object)) !== null);
   if (unlisted.length === 0) return undefined;
   const leave = migration.leave === undefined ? `a list under leave in ${migration.file}` : here(migration.leave);
   return {

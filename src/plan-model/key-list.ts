@@ -1,5 +1,5 @@
 /** A list of keys narrows a playbook to these keys, and can give them new names. */
-import type { NewName } from '../keys/key-record.ts';
+import type { Locator, NewName } from '../keys/key-record.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 
 /** The part of a row that stays with the key in its plan and its report. */
@@ -8,6 +8,11 @@ export interface Listing {
   readonly wave?: string | undefined;
   /** The cells of the columns that keyferry does not know, such as the owner, by their titles. */
   readonly columns?: Readonly<Record<string, string>> | undefined;
+}
+
+/** A key or another object, as a row can name it. */
+export interface NamedObject extends Pick<Locator, 'id' | 'label'> {
+  readonly class: string;
 }
 
 /** A key must match every field that its row has. */

@@ -2,7 +2,7 @@
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import { type KeyRecord, type Locator, labelText, locatorName, pairOf } from '../keys/key-record.ts';
 import { addTo } from '../lists-by-key.ts';
-import { type KeyList, type KeyRow, type Listing, statementOf } from '../plan-model/key-list.ts';
+import { type KeyList, type KeyRow, type Listing, type NamedObject, statementOf } from '../plan-model/key-list.ts';
 import type { Playbook } from '../playbook/model.ts';
 import { nearest } from '../schema/nearest.ts';
 import { isInWave } from './read-key-list.ts';
@@ -19,16 +19,14 @@ export interface ListedKeys {
   readonly hasOtherRows: boolean;
 }
 
-/** A key or another object, as a row can name it. */
-export interface NamedObject extends Pick<Locator, 'id' | 'label'> {
-  readonly class: string;
-}
-
 /** The name under which `found` has an object that is no key. Objects with one name share their row. */
 export const listedName = ({ class: kind, id, label }: NamedObject): string => [kind, id, label].join('/');
 
-/** A `locatorName` has more parts. */
-export const isObjectName = (name: string): boolean => name.split('/').length === 3;
+/** Takes a `listedName` apart. Returns null for a `locatorName`, which has more parts. */
+export function objectIn(name: string): NamedObject | null {
+  const [kind = '', id = '', label = '', ...more] = name.split('/');
+  return more.length === 0 ? { class: kind, id, label } : null;
+}
 
 interface Matching {
   readonly device: string;

@@ -29,8 +29,10 @@ test('an object that no list names is named, and moves with its wave once it has
   fixture.write('keys.csv', 'label,wave\nkey-0001,pilot\nkey-0002,rest\nconfig,rest\n');
   const pilot = await fixture.migrate(0, '--wave', 'pilot', ...ALL);
   expect([work(pilot), pilot.unlisted]).toEqual([{}, undefined]);
-  expect(waits(await fixture.migrate(4, '--wave', 'rest'))).toEqual(['plaintext']);
-  expect(await fixture.migrate(0, '--wave', 'rest', ...ALL)).toMatchObject({ check: { canGo: true } });
+  await fixture.json(0, 'migrate', '--wave', 'rest', '--out', 'rest.plan');
+  const rest = await fixture.migrate(4, 'rest.plan');
+  expect([waits(rest), rest.unlisted]).toEqual([['plaintext'], undefined]);
+  expect(await fixture.migrate(0, 'rest.plan', ...ALL)).toMatchObject({ check: { canGo: true } });
   expect(work(await fixture.retire(0, 1))).toEqual({ 'retire-1': 2 });
 });
 
@@ -56,8 +58,10 @@ test('a wave has the files of its keys, and each owner speaks only for their own
       `label,new-label,wave,Elsewhere\nkey-0001,one,pilot,${first}\nkey-0002,two,rest,${second}\n`,
     );
   list('no backups says Anna', 'tbd');
-  const pilot = await fixture.migrate(0, '--wave', 'pilot', ...ALL);
-  expect(work(pilot)).toEqual({ replace: 1, data: 1, 'cut-over': 1 });
+  await fixture.json(0, 'migrate', '--wave', 'pilot', '--out', 'pilot.plan');
+  const pilot = await fixture.migrate(0, 'pilot.plan', ...ALL);
+  expect([work(pilot), pilot.unlisted]).toEqual([{ replace: 1, data: 1, 'cut-over': 1 }, undefined]);
+  expect(work(await fixture.migrate(0, '--wave', 'pilot', ...ALL))).toEqual({});
   expect(readdirSync(join(fixture.dir, 'data')).filter((name) => /original|reencrypted$/.test(name))).toHaveLength(1);
 
   const destroy = (code: number) => fixture.retire(code, 3, '--wave', 'pilot', '--skip-wait');
