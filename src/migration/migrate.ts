@@ -43,7 +43,7 @@ import {
   type Stage,
   stageDocument,
 } from './stage.ts';
-import { isListed, waitsOf } from './waits.ts';
+import { isListed, unlistedOf, waitsOf } from './waits.ts';
 
 export interface MigrateOptions extends MigrationOptions {
   readonly allowPlaintext: boolean;
@@ -93,7 +93,7 @@ export async function migrate(
   const since = options.dryRun ? null : await markClaims(options.home);
   const found = await findKeyStages(work, leave, saved ?? draft);
   const { unplanned, listed, unlistedVersions, hasLostRows } = found;
-  const stages = (await saved?.stages(work)) ?? [...found.stages, ...(await otherStages(work, found.isNeeded))];
+  const stages = (await saved?.stages(work)) ?? [...found.stages, ...(await otherStages(work, found))];
   const consentFor = ({ name }: Stage) => ({
     allowPlaintext: options.allowPlaintext,
     skipBlocked: name !== 'cut-over',
@@ -167,7 +167,8 @@ export async function migrate(
   }
   const ledger = await ledgerIn(options.home, work.options);
   const situation = { objects, listed, unlistedVersions, stages: shown(), ledger, lostUses: check?.lostUses };
-  return result({ waitingFor: waitsOf(work, { ...situation, ...options }), check });
+  const waitingFor = waitsOf(work, { ...situation, ...options, keyStages: stages });
+  return result({ waitingFor, unlisted: unlistedOf(work, situation), check });
 }
 
 async function savedPlanOf(options: MigrateOptions, isSaving: boolean): Promise<SavedPlan | undefined> {

@@ -2,10 +2,10 @@
 
 import { userLoss, usersIn } from '../keys/allowed-losses.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
-import { type Locator, locatorName, shownLabel } from '../keys/key-record.ts';
+import { type Locator, labelText, locatorName, shownLabel } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
 import { addTo } from '../lists-by-key.ts';
-import { waveFinder } from '../plan/listed-keys.ts';
+import { listedName, objectIn, rowFinder } from '../plan/listed-keys.ts';
 import { sealedPlan, writeMigrationPlan } from '../plan/migration-plan-file.ts';
 import { isInWave } from '../plan/read-key-list.ts';
 import type { Listing } from '../plan-model/key-list.ts';
@@ -42,7 +42,7 @@ export class PlanDraft {
   /** Every object counts as one without a stage, until a plan has it. */
   surveyed(keys: readonly SurveyedKey[], listed: ReadonlyMap<string, Listing> | null, leave: LeaveList | null): void {
     const { list, from, to } = this.#work;
-    const waveOf = list && waveFinder(list);
+    const rowOf = list && rowFinder(list);
     const pairs = new Set(keys.flatMap(({ record }) => (record.class === 'private' ? record.id : [])));
     for (const { record, route, reason } of keys) {
       const { locator } = record;
@@ -50,7 +50,7 @@ export class PlanDraft {
       const [listing, decision] = [listed?.get(name), leave?.find(locator)];
       const known = { name, label: shownLabel(record), type: objectType(record) };
       const isListed = listing === undefined ? undefined : true;
-      const wave = waveOf?.(locator);
+      const wave = rowOf?.(locator)?.wave;
       const [fate, why] = ((): readonly [OtherObject['fate'], string] => {
         if (record.class === 'public' && pairs.has(record.id)) return ['half', reason];
         if (decision !== undefined) return ['stays', `${decision.by} leaves it behind: ${decision.reason}`];
@@ -62,6 +62,14 @@ export class PlanDraft {
       const isOwn = decision === undefined && (listed === null || isListed) && record.class !== 'public';
       if (isOwn && from.adapter === 'cloudhsm' && to.adapter === 'cloudhsm') this.#sharable.push(locator);
     }
+    for (const [name, listing] of listed ?? []) {
+      const object = objectIn(name);
+      if (object === null) continue;
+      const decision = leave?.find(object);
+      const reason = decision ? `${decision.by} leaves it behind: ${decision.reason}` : 'no stage copies it';
+      const label = labelText(object.label) ?? object.label;
+      this.#others.set(name, { name, label, type: object.class, ...listing, isListed: true, fate: 'stays', reason });
+    }
   }
 
   /** Call this for each stage, in their order. */
@@ -69,8 +77,11 @@ export class PlanDraft {
     const { playbook, keyList: _keys, pinned: _pinned, ...fields } = stage;
     const waiting = plan.items.filter(this.#waitsIn(stage)).map(({ index }) => index);
     this.#stages.set(stage, { ...fields, approvedStep: playbook.approvedStep, waiting, plan });
-    for (const { source } of plan.items)
-      if (source.kind === 'key') this.#others.delete(locatorName(source.record.locator));
+    for (const { source } of plan.items) {
+      if (source.kind !== 'key') continue;
+      this.#others.delete(locatorName(source.record.locator));
+      if (stage.name === 'objects') this.#others.delete(listedName(source.record.locator));
+    }
   }
 
   /** Returns a function that is true for a file that cannot be processed yet, and that an earlier stage prepares. */
@@ -79,7 +90,9 @@ export class PlanDraft {
       [...this.#stages.values()].flatMap((stage) => (isWanted(stage.name) ? promisedItems(stage) : []));
     const isOpen = ({ action }: PlanItem): boolean => action === 'block' || action === 'skip';
     if (name === 'certificates')
-      return promisedBy((each) => each === 'replace-pairs').length > 0 ? isOpen : () => false;
+      return promisedBy((each) => each === 'replace-pairs').length > 0
+        ? ({ action }) => action === 'block'
+        : () => false;
     if (name === 'cut-over') {
       const files = new Set(promisedBy((each) => each === 'data').map(({ key }) => key));
       return (item) => isOpen(item) && files.has(item.key);

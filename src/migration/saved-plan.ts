@@ -5,6 +5,7 @@ import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { locatorName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
+import { listedName } from '../plan/listed-keys.ts';
 import { readMigrationPlan } from '../plan/migration-plan-file.ts';
 import { APPEARED, pinOf } from '../plan/pinned-items.ts';
 import { isInWave, readKeyList } from '../plan/read-key-list.ts';
@@ -65,7 +66,12 @@ export class SavedPlan {
     const { head, stages, others } = this.#plan;
     if (head.list === null) return undefined;
     const listed = others.filter(({ isListed }) => isListed).map((each) => [each.name, listingJson(each)] as const);
-    return { found: new Map([...listed, ...stages.flatMap((stage) => [...keysOf(stage)])]) };
+    const objects = stages.flatMap(({ name, plan }) =>
+      (name === 'objects' ? plan.items : []).flatMap(({ source }) =>
+        source.kind === 'key' ? [[listedName(source.record.locator), listingJson(source)] as const] : [],
+      ),
+    );
+    return { found: new Map([...listed, ...objects, ...stages.flatMap((stage) => [...keysOf(stage)])]) };
   }
 
   /** Rejects with `plan-outdated` if people have since changed a decision on which the plan rests. */
@@ -160,7 +166,8 @@ export class SavedPlan {
       ...fields,
       approvedStep,
       playbook,
-      keyList: playbook.over?.kind === 'keys' ? { found: keysOf(saved) } : undefined,
+      // A wave takes only the files of its keys.
+      keyList: playbook.over?.kind === 'keys' ? { found: keysOf(saved) } : head.wave === null ? undefined : this.list,
       pinned: {
         pin,
         isWaiting: waiting.length > 0,

@@ -35,7 +35,7 @@ function stageLine(stage: StageDocument, isCuttingOver: boolean): string {
     ...(stage.stage === 'cut-over' && !isCuttingOver ? ['needs --cut-over'] : []),
     ...(quorum > 0 ? [`waits for ${quantity(quorum, 'signature')}`] : []),
   ];
-  const amount = quantity(isLater ? summary.total : summary.move, noun);
+  const amount = quantity(isLater ? summary.total - summary.skip : summary.move, noun);
   return `  ${isLater ? 'then ' : ''}${amount} will ${will}${stage.device === undefined ? '' : ` to ${stage.device}`} (${details.join(', ')})`;
 }
 
@@ -102,14 +102,16 @@ export async function showMigrationResult(
   isPlanShown: boolean,
 ): Promise<void> {
   const { styles } = screen;
-  const { check, state, runs } = result;
-  const idle = runs.length === 0 && state === 'done' ? ['There is nothing to do.'] : [];
+  const { check, state, runs, requests = [], unlisted } = result;
+  const idle = runs.length === 0 && state === 'done' && unlisted === undefined ? ['There is nothing to do.'] : [];
   const lines = [
     ...(isPlanShown ? [] : headLines(result, styles)),
     ...idle,
+    ...requests.map((path) => `CSR written: ${escapeControls(path)}`),
     ...(check === null ? [] : [styles.bold(escapeControls(check.sentence)), ...check.problems.map(escapeControls)]),
     ...noteLines(check?.notes ?? [], styles),
     ...blockLines(result, styles),
+    ...(unlisted === undefined ? [] : [`${styles.yellow('Not listed:')} ${escapeControls(unlisted.text)}`]),
     ...(isPlanShown ? [] : appearedLines(result, styles)),
     ...waitLines(result, styles),
   ];
