@@ -44,6 +44,7 @@ export const FAULT_SEED = optional({
 /** Chooses the faults for each call. A call has the name of a function, command or operation of the device. */
 export class FaultChooser<Fault extends PlannedFault> {
   readonly random: () => number;
+  readonly #uncountedRandom: () => number;
   readonly #faults: readonly Fault[];
   readonly #nameOf: (fault: Fault) => string;
   readonly #counts = new Map<string, number>();
@@ -53,6 +54,7 @@ export class FaultChooser<Fault extends PlannedFault> {
     this.#faults = plan?.faults ?? [];
     this.#nameOf = nameOf;
     this.random = seededRandom(plan?.seed ?? 1);
+    this.#uncountedRandom = seededRandom(~(plan?.seed ?? 1));
   }
 
   /** True if no fault is planned. */
@@ -65,7 +67,10 @@ export class FaultChooser<Fault extends PlannedFault> {
     return this.#faults.find(this.#planned(call));
   }
 
-  /** Like `first`, for a call that does not count. So `nth` and `every` never choose it. */
+  /**
+   * Like `first`, for a call that does not count. So `nth` and `every` never choose it, and it does not change which of
+   * the other calls `probability` chooses.
+   */
   firstUncounted(call: string): Fault | undefined {
     const isPlanned = this.#planned(call, false);
     return this.#faults.find((fault) => (fault.nth ?? fault.every) === undefined && isPlanned(fault));
@@ -78,13 +83,14 @@ export class FaultChooser<Fault extends PlannedFault> {
 
   #planned(call: string, isCounted = true): (fault: Fault) => boolean {
     const [count, total] = isCounted ? [this.#count(call), this.#count('*')] : [0, 0];
+    const random = isCounted ? this.random : this.#uncountedRandom;
     return (fault) => {
       const name = this.#nameOf(fault);
       if (name !== '*' && name !== call) return false;
       const nth = name === '*' ? total : count;
       if (fault.nth !== undefined && fault.nth !== nth) return false;
       if (fault.every !== undefined && nth % fault.every !== 0) return false;
-      return fault.probability === undefined || this.random() < fault.probability;
+      return fault.probability === undefined || random() < fault.probability;
     };
   }
 

@@ -3,6 +3,7 @@
  * also covers C_EncryptInit and C_EncryptUpdate.
  */
 import { CKR } from '../../adapters/pkcs11/module/constants.ts';
+import type { Attribute } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { required } from '../../schema/shape.ts';
 import { type FaultPlan as AnyFaultPlan, FaultChooser, faultsSetting, type PlannedFault } from '../planned-faults.ts';
 import { refuse } from './direct-cryptoki.ts';
@@ -88,8 +89,11 @@ const pause = (ms: number): Promise<void> =>
 interface FaultyConnection {
   closeSessions(): void;
   logOut(): void;
-  /** True during the trials of a plan. Their calls do not count, so that `nth` finds the same call of the run. */
-  isInTrial(): boolean;
+  /**
+   * True during the trials of a plan. Their calls do not count, so that `nth` and a seed find the same calls of the
+   * run. `template` is that of a call that may create the first object of a trial.
+   */
+  isInTrial(template?: readonly Attribute[]): boolean;
 }
 
 export class FaultInjector {
@@ -119,9 +123,9 @@ export class FaultInjector {
     this.#hang = null;
   }
 
-  run<T>(call: string, act: () => T): T {
+  run<T>(call: string, act: () => T, template?: readonly Attribute[]): T {
     if (this.isIdle) return act();
-    const fault = this.#before(call);
+    const fault = this.#before(call, template);
     if (fault === undefined) return act();
     if (fault.kind === 'hang') this.#beginHang(fault.ms ?? HANG_MS);
     const ms = fault.ms ?? DEFAULT_MS;
@@ -132,8 +136,8 @@ export class FaultInjector {
     return result;
   }
 
-  async runSlow<T>(call: string, act: () => Promise<T>): Promise<T> {
-    const fault = this.#before(call);
+  async runSlow<T>(call: string, act: () => Promise<T>, template?: readonly Attribute[]): Promise<T> {
+    const fault = this.#before(call, template);
     if (fault === undefined) return await act();
     const ms = fault.ms ?? (fault.kind === 'hang' ? HANG_MS : DEFAULT_MS);
     if (fault.kind === 'hang') {
@@ -162,9 +166,9 @@ export class FaultInjector {
   }
 
   /** Returns the fault planned for this call. Throws immediately if the fault prevents the call. */
-  #before(call: string): Fault | undefined {
+  #before(call: string, template?: readonly Attribute[]): Fault | undefined {
     if (this.#isGone || this.#hang !== null) refuse(CKR.DEVICE_REMOVED);
-    const fault = this.#connection.isInTrial() ? this.#chooser.firstUncounted(call) : this.#chooser.first(call);
+    const fault = this.#connection.isInTrial(template) ? this.#chooser.firstUncounted(call) : this.#chooser.first(call);
     if (fault?.kind === 'busy') refuse(CKR.FUNCTION_FAILED);
     if (fault?.kind === 'full') refuse(CKR.DEVICE_MEMORY);
     if (fault?.kind === 'disconnect') {

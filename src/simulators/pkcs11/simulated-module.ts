@@ -67,6 +67,7 @@ export function createSimulatedModule(options: SimulatedModuleOptions): Simulate
 }
 
 const asksForPin = ({ key }: CryptoInput): boolean => has(key, FLAG.ALWAYS_AUTHENTICATE);
+const isTrialLabel = (label: Uint8Array | undefined): boolean => Buffer.from(label ?? []).toString() === TRIAL_LABEL;
 
 class Module implements SimulatedModule {
   readonly #personality: Personality;
@@ -89,9 +90,13 @@ class Module implements SimulatedModule {
     this.#firstSession = options.firstSession ?? 1 + Math.floor(this.#random() * 0x1000_0000);
     this.#pool = new CryptoPool(options.cryptoWorkers ?? 1);
     this.#faults = new FaultInjector(options.faults, {
-      closeSessions: () => this.#sessions?.closeAll(),
+      closeSessions: () => {
+        this.#sessions?.closeAll();
+        this.#trialObjects.clear();
+      },
       logOut: () => this.#sessions?.logOutAll(),
-      isInTrial: () => this.#trialObjects.size > 0,
+      isInTrial: (template) =>
+        this.#trialObjects.size > 0 || isTrialLabel(template?.find(({ type }) => type === CKA.LABEL)?.value),
     });
     this.#mechanisms = new Map(options.personality.mechanisms.map((row) => [row.type, row]));
   }
@@ -107,19 +112,20 @@ class Module implements SimulatedModule {
     this.#tokens.close();
   }
 
-  #quick<T>(call: string, act: (sessions: SessionTable) => T): T {
+  #quick<T>(call: string, act: (sessions: SessionTable) => T, template?: readonly Attribute[]): T {
     try {
-      return this.#faults.run(call, () => act(this.#live()));
+      return this.#faults.run(call, () => act(this.#live()), template);
     } catch (error) {
       throw asCryptokiError(call, error);
     }
   }
 
-  #slow<T>(call: string, act: (sessions: SessionTable) => T | Promise<T>): Promise<T> {
+  #slow<T>(call: string, act: (sessions: SessionTable) => T | Promise<T>, template?: readonly Attribute[]): Promise<T> {
     const fail = (error: unknown): never => {
       throw asCryptokiError(call, error);
     };
-    if (!this.#faults.isIdle) return this.#faults.runSlow(call, async () => await act(this.#live())).catch(fail);
+    if (!this.#faults.isIdle)
+      return this.#faults.runSlow(call, async () => await act(this.#live()), template).catch(fail);
     // This is not an async function, because most calls are answered immediately and each extra promise costs a
     // microsecond.
     try {
@@ -200,13 +206,14 @@ class Module implements SimulatedModule {
   }
 
   C_CreateObject(session: Handle, template: readonly Attribute[]): Handle {
-    return this.#quick('C_CreateObject', (sessions) => {
+    const create = (sessions: SessionTable): Handle => {
       const slot = sessions.of(session);
       this.#throttle.admit(classIn(template), 'write');
       return (
         this.#add(slot, [createFromTemplate(this.#creation(session, slot), template)])[0] ?? refuse(CKR.GENERAL_ERROR)
       );
-    });
+    };
+    return this.#quick('C_CreateObject', create, template);
   }
 
   C_DestroyObject(session: Handle, object: Handle): void {
@@ -316,7 +323,7 @@ class Module implements SimulatedModule {
     publicTemplate: readonly Attribute[],
     privateTemplate: readonly Attribute[],
   ): Promise<{ readonly publicKey: Handle; readonly privateKey: Handle }> {
-    return this.#slow('C_GenerateKeyPair', async (sessions) => {
+    const generate = async (sessions: SessionTable): Promise<{ publicKey: Handle; privateKey: Handle }> => {
       const slot = sessions.of(session);
       const row = this.#mechanism(mechanism.type, CKF_MECHANISM.GENERATE_KEY_PAIR);
       const context = this.#creation(session, slot);
@@ -327,7 +334,8 @@ class Module implements SimulatedModule {
       const [publicKey, privateKey] = this.#add(this.#live().of(session), [pair.publicKey, pair.privateKey]);
       if (publicKey === undefined || privateKey === undefined) return refuse(CKR.GENERAL_ERROR);
       return { publicKey, privateKey };
-    });
+    };
+    return this.#slow('C_GenerateKeyPair', generate, privateTemplate);
   }
 
   C_WrapKey(session: Handle, mechanism: Mechanism, wrappingKey: Handle, key: Handle): Promise<Uint8Array> {
@@ -381,8 +389,7 @@ class Module implements SimulatedModule {
     for (const object of objects) if (!slot.isVisible(object)) refuse(CKR.USER_NOT_LOGGED_IN);
     slot.add(objects);
     for (const object of this.#faults.isIdle ? [] : objects)
-      if (Buffer.from(object.values.get(CKA.LABEL) ?? []).toString() === TRIAL_LABEL)
-        this.#trialObjects.add(slot.handleOf(object));
+      if (isTrialLabel(object.values.get(CKA.LABEL))) this.#trialObjects.add(slot.handleOf(object));
     return objects.map((object) => slot.handleOf(object));
   }
 

@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { CKA, CKF_MECHANISM, CKR } from '../../../src/adapters/pkcs11/module/constants.ts';
+import { CKA, CKF_MECHANISM, CKM, CKR } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { makePlan } from '../../../src/plan/make-plan.ts';
 import { mechanismSentences, type Plan } from '../../../src/plan-model/model.ts';
 import type { DirectCryptoki } from '../../../src/simulators/pkcs11/direct-cryptoki.ts';
+import { slowRefusalOf } from '../../support/cryptoki-templates.ts';
 import { changed, inputsOf, journalOf } from '../../support/engine-harness.ts';
 import { type OddDevice, openOdd } from '../../support/odd-devices.ts';
 import {
@@ -151,18 +152,37 @@ describe('the trials of a plan', () => {
     expect(unwraps).toBe(1);
   });
 
-  it('do not use up the numbered faults of a simulator, which a rehearsal plans for its run', async () => {
-    const faults = { faults: [{ call: 'C_UnwrapKey', kind: 'gone', nth: 1 }] } as const;
-    const ends = [
-      await openOdd('source', {}, { estate: await newEstate() }),
-      await openOdd('target', {}, { faults }),
-    ] as const;
-    const plan = await planBetween(ends, TO_HSM);
-    expect(plan.head.summary.move).toBe(5);
-    expect((await runBetween(ends, TO_HSM, plan)).result).toMatchObject({
-      state: 'paused',
-      error: { code: 'device-lost' },
-    });
+  it.each(['C_GenerateKeyPair', 'C_UnwrapKey'])(
+    'leave the first fault of %s in a simulator to the run',
+    async (call) => {
+      const faults = { faults: [{ call, kind: 'gone', nth: 1 }] } as const;
+      const ends = [
+        await openOdd('source', {}, { estate: await newEstate(['aes', 'hmac']) }),
+        await openOdd('target', {}, { faults }),
+      ] as const;
+      const plan = await planBetween(ends, TO_HSM);
+      expect(plan.head.summary.move).toBe(2);
+      expect((await runBetween(ends, TO_HSM, plan)).result).toMatchObject({
+        state: 'paused',
+        error: { code: 'device-lost' },
+      });
+    },
+  );
+
+  it('do not change which later calls a seeded fault of a simulator chooses', async () => {
+    const faults = { seed: 2, faults: [{ call: 'C_UnwrapKey', kind: 'busy', probability: 0.3 }] } as const;
+    const source = await openOdd('source', {}, { estate: await newEstate(['aes']) });
+    const [tried, fresh] = [await openOdd('target', {}, { faults }), await openOdd('target', {}, { faults })];
+    expect((await planBetween([source, tried], TO_HSM)).head.trials).toMatchObject([{ result: 'works' }]);
+    const busyCalls = async ({ module }: Ends[number]): Promise<boolean[]> => {
+      const session = module.C_OpenSession(0n);
+      const unwrap = () => module.C_UnwrapKey(session, { type: CKM.AES_KEY_WRAP }, 0n, new Uint8Array(24), []);
+      const codes = await Promise.all(Array.from({ length: 12 }, () => slowRefusalOf(unwrap())));
+      return codes.map((code) => code === CKR.FUNCTION_FAILED);
+    };
+    const expected = await busyCalls(fresh);
+    expect(expected).toContain(true);
+    expect(await busyCalls(tried)).toEqual(expected);
   });
 
   it('create no token object at any call, and destroy their session objects', async () => {
