@@ -3,9 +3,11 @@
  * device host. It says which mechanisms to try, and in which order. When a device is opened, wrap-probe.ts tests what
  * they really do.
  */
+
 import type { DataCipherName } from '../../formats/encrypted-data/data-cipher.ts';
 import type { WrapMechanismName } from '../../keys/wrap-mechanism.ts';
 import { CKM } from './module/constants.ts';
+import type { Mechanism } from './module/cryptoki.ts';
 
 export interface WrapRule {
   /**
@@ -104,3 +106,7 @@ export interface CapabilityOverrides {
   /** If false, keyferry creates no temporary session keys to test the mechanisms when it opens the device. */
   readonly probe?: boolean;
 }
+
+/** `type` is one of the numbers of the rule. */
+export const mechanismOfRule = ({ oaep }: WrapRule, type: number): Mechanism =>
+  oaep === undefined ? { type } : { type, parameter: { kind: 'oaep', ...oaep } };

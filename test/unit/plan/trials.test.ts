@@ -217,6 +217,41 @@ describe('the trials of a plan', () => {
   });
 });
 
+describe('a device that cannot be probed and refuses its first way', () => {
+  const NO_KWP: OddDevice = { refuses: ['AES_KEY_WRAP_KWP'] };
+  const BLIND: OddDevice = { ...NO_KWP, lacks: ['AES_KEY_GEN', 'RSA_AES_KEY_WRAP'] };
+
+  it.each<[string, OddDevice, OddDevice, string]>([
+    ['target', {}, BLIND, 'rsa-aes-kwp-sha256'],
+    ['source', { ...NO_KWP, ...NO_OAEP, policies: ['no key that wraps and decrypts'] }, {}, 'rsa-pkcs1-aes-kwp'],
+  ])('takes the next way as a %s, also in a process that has made no trial', async (_, source, target, mechanism) => {
+    const planned = await endsWith(['ec'], source, target);
+    const plan = await planBetween(planned, TO_HSM, { allow_weak: 'rsa-pkcs1' });
+    expect(decisions(plan)).toEqual({ ec: mechanism });
+    const ends = [
+      await openOdd('source', source, { estate: planned[0].stateDir }),
+      await openOdd('target', target),
+    ] as const;
+    expect((await runBetween(ends, TO_HSM, plan)).result.state).toBe('done');
+    expect(tokenObjects(ends[1])).toEqual(tokenObjects(ends[0]));
+  });
+
+  it('gets no second call after a failure that may have created the key', async () => {
+    const tails = new Set<number>();
+    const ends = await endsWith(['ec'], {}, BLIND, (real) => ({
+      C_UnwrapKey(...args) {
+        const { type } = args[1];
+        if (type === CKM.AES_KEY_WRAP_KWP || type === CKM.AES_KEY_WRAP_PAD) tails.add(type);
+        if (type === CKM.AES_KEY_WRAP_KWP) throw new CryptokiError('C_UnwrapKey', CKR.GENERAL_ERROR);
+        return real.C_UnwrapKey(...args);
+      },
+    }));
+    const playbook = shippedPlaybook('to-hsm', (text) => changed(text, /: auto/g, ': rsa-aes-kwp-sha256'));
+    expect((await planBetween(ends, playbook)).head.trials).toMatchObject([{ code: 'CKR_GENERAL_ERROR' }]);
+    expect([...tails]).toEqual([CKM.AES_KEY_WRAP_KWP]);
+  });
+});
+
 describe('a weak mechanism', () => {
   it.each([
     ['rsa', NO_KEY_WRAP, 'aes-cbc-pad', 'rsa-aes-cbc-pad-sha256', 'but target cannot unwrap with it'],

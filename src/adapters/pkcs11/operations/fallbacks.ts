@@ -1,8 +1,15 @@
-/** Builds the fallbacks of src/keys/wrap-mechanism.ts from the mechanisms of a token. A trial shows which ones work. */
+/**
+ * Builds the fallbacks of src/keys/wrap-mechanism.ts from the mechanisms of a token, and the further ways to do a
+ * mechanism that the token could not show when it was opened. A trial shows which ones work.
+ */
+import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
-import { FALLBACKS } from '../../../keys/wrap-mechanism.ts';
+import { FALLBACKS, mechanismNamed, type WrapMechanismName } from '../../../keys/wrap-mechanism.ts';
+import { isTemplateRefusal, isUnable, isUndecryptable } from '../module/ckr-errors.ts';
 import { CKM } from '../module/constants.ts';
+import type { Mechanism } from '../module/cryptoki.ts';
 import type { ResolvedWrap } from '../probes/wrap-probe.ts';
+import { mechanismOfRule } from '../profile.ts';
 import type { Abilities, Token } from '../token.ts';
 
 export type Verb = 'wrap' | 'unwrap';
@@ -49,3 +56,61 @@ export const mechanismOn = (
 ): ResolvedWrap | undefined =>
   token.abilities[verb].get(name) ??
   (key?.plannedMechanism === name ? token.abilities.fallbacks[verb].get(name) : undefined);
+
+type Way = Pick<ResolvedWrap, 'mechanism' | 'keyWrap'>;
+type NamedWay = Way & Pick<ResolvedWrap, 'name'>;
+
+/**
+ * Makes the call in the next way if the device refuses it, and throws the first refusal if no way works. Nothing is
+ * remembered, so a run in any process takes the same way as the trial of its plan.
+ */
+export async function inSomeWay<Wrap extends NamedWay, Result>(
+  token: Token,
+  verb: Verb,
+  wrap: Wrap,
+  call: (way: Wrap) => Promise<Result>,
+): Promise<Result> {
+  try {
+    return await call(wrap);
+  } catch (refusal) {
+    if (!isRefusalOfWay(refusal)) throw refusal;
+    for (const way of waysOf(token, verb, wrap)) {
+      if (way.mechanism.type === wrap.mechanism.type && way.keyWrap?.type === wrap.keyWrap?.type) continue;
+      try {
+        return await call({ ...wrap, ...way });
+      } catch (error) {
+        if (!isRefusalOfWay(error)) throw error;
+      }
+    }
+    throw refusal;
+  }
+}
+
+/** After these errors, the device has certainly created no key. */
+function isRefusalOfWay(error: unknown): boolean {
+  const failure = error instanceof KeyferryError ? error.cause : error;
+  return isUnable(failure) || isTemplateRefusal(failure) || isUndecryptable(failure);
+}
+
+/**
+ * Returns all listed ways to do an unproven mechanism with RFC 5649. A number may mean another format, but that fails
+ * the integrity check of RFC 5649 on the target. A file has no such check, so a source has further ways only for
+ * fallbacks.
+ */
+function waysOf(token: Token, verb: Verb, { name, mechanism }: NamedWay): readonly Way[] {
+  const known = token.abilities[verb];
+  if (!token.isProbing || known.get(name)?.isProven === true) return [];
+  const listed = (part: string): readonly Mechanism[] => {
+    const [resolved, rule] = [known.get(part), token.profile.wrap[part as WrapMechanismName]];
+    if (resolved?.isProven === true) return [resolved.mechanism];
+    if (rule === undefined) return [];
+    const numbers = rule.numbers.filter((type) => token.mechanisms.has(type) && !rule.onlyIfProven?.includes(type));
+    return numbers.map((type) => mechanismOfRule(rule, type));
+  };
+  const inTwoCalls = (head: Mechanism): Way[] => listed('aes-kwp').map((keyWrap) => ({ mechanism: head, keyWrap }));
+  if (FALLBACKS.get(name)?.tail === 'aes-kwp') return inTwoCalls(mechanism);
+  const { kind, hash } = mechanismNamed(name) ?? {};
+  if (verb === 'wrap' || (kind !== 'aes-kwp' && kind !== 'rsa-aes-kwp')) return [];
+  const inOneCall = listed(name).map((each): Way => ({ mechanism: each, keyWrap: undefined }));
+  return kind === 'aes-kwp' ? inOneCall : [...inOneCall, ...listed(`rsa-oaep-${hash}`).flatMap(inTwoCalls)];
+}

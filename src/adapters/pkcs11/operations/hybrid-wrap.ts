@@ -18,6 +18,7 @@ import { type Attribute, CryptokiError, type Handle, type Mechanism } from '../m
 import { differences, differencesAfterSetting, makeWith, type Template } from '../objects/template.ts';
 import type { ResolvedWrap } from '../probes/wrap-probe.ts';
 import type { Token } from '../token.ts';
+import { inSomeWay } from './fallbacks.ts';
 
 const ONE_USE_BYTES = 32;
 
@@ -52,10 +53,12 @@ export interface WrapHandles {
 
 /** Throws CryptokiError, or a KeyferryError if the device gives the ephemeral key other attributes than requested. */
 export async function wrapBy(token: Token, wrap: ResolvedWrap, handles: WrapHandles): Promise<Uint8Array> {
-  return await token.pool.use(async (session) =>
-    wrap.keyWrap === undefined
-      ? await token.module.C_WrapKey(session, wrap.mechanism, handles.wrapping, handles.payload)
-      : await wrapInTwoCalls(token, session, { oaep: wrap.mechanism, keyWrap: wrap.keyWrap, ...handles }),
+  return await inSomeWay(token, 'wrap', wrap, ({ mechanism, keyWrap }) =>
+    token.pool.use(async (session) =>
+      keyWrap === undefined
+        ? await token.module.C_WrapKey(session, mechanism, handles.wrapping, handles.payload)
+        : await wrapInTwoCalls(token, session, { oaep: mechanism, keyWrap, ...handles }),
+    ),
   );
 }
 

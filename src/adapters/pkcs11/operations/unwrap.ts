@@ -12,6 +12,7 @@ import type { Attribute, Handle } from '../module/cryptoki.ts';
 import { nssPublicValue } from '../objects/public-half.ts';
 import { makeWith, needsDisputed, type Template } from '../objects/template.ts';
 import type { Token } from '../token.ts';
+import { inSomeWay } from './fallbacks.ts';
 import { type UnwrapMechanism, unwrapBy } from './hybrid-wrap.ts';
 
 const formName = ({ name }: Pick<UnwrapMechanism, 'name'>, keyClass: string): string => `${name}/${keyClass}`;
@@ -42,11 +43,8 @@ export async function unwrap(
     isLikely: payload?.class === 'secret' && wrap.valueLenOnUnwrap,
     read: () => disputedAttribute(token, payload, template, hint),
   };
-  return await makeWith(
-    token,
-    [template],
-    ([attributes = []]) => unwrapBy(token, wrap, unwrapping, bytes, attributes),
-    disputed,
+  return await inSomeWay(token, 'unwrap', wrap, (way) =>
+    makeWith(token, [template], ([attributes = []]) => unwrapBy(token, way, unwrapping, bytes, attributes), disputed),
   );
 }
 

@@ -23,7 +23,7 @@ import { boolAttribute, boolAttributes, sessionKeyTemplate, ulongAttribute } fro
 import { CKA, CKF_MECHANISM, CKK, CKM, CKO } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle, type Mechanism } from '../module/cryptoki.ts';
 import { withRetry } from '../module/retried-reads.ts';
-import type { WrapRule } from '../profile.ts';
+import { mechanismOfRule, type WrapRule } from '../profile.ts';
 import type { Abilities, Token } from '../token.ts';
 import { type KeyWrapFormat, keyWrapFormat } from './key-wrap-format.ts';
 
@@ -256,8 +256,7 @@ class WrapProbe {
   async #resolve(descriptor: WrapMechanism, rule: WrapRule): Promise<ResolvedWrap | null> {
     for (const number of rule.numbers) {
       if (!this.#token.mechanisms.has(number)) continue;
-      const mechanism: Mechanism =
-        rule.oaep === undefined ? { type: number } : { type: number, parameter: { kind: 'oaep', ...rule.oaep } };
+      const mechanism = mechanismOfRule(rule, number);
       const verdict = this.#token.isProbing ? await this.#judge(descriptor, mechanism) : 'unknown';
       const isVendorsOwn = rule.onlyIfProven?.includes(number) === true;
       const needsProof = AMBIGUOUS.has(number) || isVendorsOwn || descriptor.kind === 'rsa-aes-kwp';
