@@ -57,3 +57,7 @@ function ecSize(curve: NamedCurve, fieldBytes: number): number {
 
 /** The tag [1] of ECPrivateKey. */
 const PUBLIC_KEY = 0xa1;
+
+/** PKCS#8 has no fixed length, so the text says "about". */
+export const sizeInWords = (key: Pick<KeyRecord, 'class'>, bytes: number): string =>
+  key.class === 'private' ? `about ${bytes} bytes (PKCS#8)` : `${bytes} bytes`;

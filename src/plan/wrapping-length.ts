@@ -5,7 +5,7 @@
  */
 import { blockMechanism, type Finding } from '../device/adapter.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
-import { payloadSize } from '../keys/payload-size.ts';
+import { payloadSize, sizeInWords } from '../keys/payload-size.ts';
 import { mechanismNamed, oaepCapacity } from '../keys/wrap-mechanism.ts';
 import type { Playbook, Scope, Step, Template } from '../playbook/model.ts';
 import {
@@ -32,8 +32,10 @@ export function lengthProblem(
   const bytes = payloadSize(record)?.usual;
   if (kind !== 'rsa-oaep' || bits === null || bytes === undefined || bytes <= oaepCapacity(bits, hash)) return null;
   return blockMechanism(
-    `its ${bytes} bytes do not fit: ${name} takes at most ${oaepCapacity(bits, hash)} under the RSA key of ${bits} bits that the run creates`,
-    'make that key longer, or wrap this key with aes-kwp under an AES key',
+    `its ${sizeInWords(record, bytes)} do not fit: ${name} takes at most ${oaepCapacity(bits, hash)} under the RSA key of ${bits} bits that the run creates`,
+    record.class === 'private'
+      ? `rsa-aes-kwp-${hash} takes any length`
+      : 'make that key longer, or wrap this key with aes-kwp under an AES key',
   );
 }
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { CKA, CKF_MECHANISM, CKM, CKR } from '../../../src/adapters/pkcs11/module/constants.ts';
+import { CKA, CKF_MECHANISM, CKM, CKO, CKR } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { makePlan } from '../../../src/plan/make-plan.ts';
 import { mechanismSentences, type Plan } from '../../../src/plan-model/model.ts';
@@ -50,6 +50,20 @@ describe('the trials of a plan', () => {
     expect(JSON.stringify([plan.head.document, plan.items])).not.toContain('CKR_');
     expect((await runBetween(ends, TO_HSM, plan)).result.state).toBe('done');
     expect(tokenObjects(ends[1])).toEqual(tokenObjects(ends[0]).filter((object) => object.startsWith('aes/')));
+  });
+
+  it('name the wrapping key of the run when they say that a refused key does not fit RSA-OAEP either', async () => {
+    const ends = await endsWith(['rsa'], {}, {}, (real) => ({
+      C_UnwrapKey(...args) {
+        if (args[4].some(({ type, value }) => type === CKA.CLASS && value[0] === CKO.PRIVATE_KEY))
+          throw new CryptokiError('C_UnwrapKey', CKR.TEMPLATE_INCONSISTENT);
+        return real.C_UnwrapKey(...args);
+      },
+    }));
+    const reason = decisions(await planBetween(ends, TO_HSM, { wrapping_bits: 2048 })).rsa;
+    expect(reason).toContain('target does not unwrap rsa-2048 keys with rsa-aes-kwp-sha256');
+    expect(reason).toContain('rsa-oaep-sha256 takes at most 190 under the RSA key of 2048 bits that the run creates');
+    expect(reason).not.toContain('takes any length');
   });
 
   it('try only the mechanism that a playbook names', async () => {

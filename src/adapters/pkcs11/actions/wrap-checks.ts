@@ -4,7 +4,7 @@
  */
 import type { ErrorCode } from '../../../errors/codes.ts';
 import type { NamedCurve } from '../../../keys/key-record.ts';
-import { payloadSize } from '../../../keys/payload-size.ts';
+import { payloadSize, sizeInWords } from '../../../keys/payload-size.ts';
 import { oaepCapacity } from '../../../keys/wrap-mechanism.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
 import { UNTRUSTED, whyStaying } from '../objects/key-record.ts';
@@ -36,17 +36,19 @@ export function whyMissing(token: Token, name: string): string {
 
 /**
  * Returns null if the key may be wrapped. `wrapping` is null if the same playbook has not created the wrapping key yet.
+ * `isTried`: the plan knows the length of that key, and checks itself what fits (src/plan/wrapping-length.ts).
  */
 export async function wrapRefusal(
   token: Token,
   wrap: ResolvedWrap,
   payload: KeyFacts,
   wrapping: KeyFacts | null,
+  isTried: boolean,
 ): Promise<Refusal | null> {
   return (
     (await exportRefusal(token, payload, wrapping)) ??
     (wrapping === null ? null : wrappingKeyRefusal(wrap, wrapping)) ??
-    sizeRefusal(wrap, payload, wrapping)
+    (isTried && wrapping === null && wrap.kind === 'rsa-oaep' ? null : sizeRefusal(wrap, payload, wrapping))
   );
 }
 
@@ -123,9 +125,10 @@ function sizeRefusal(wrap: ResolvedWrap, payload: KeyFacts, wrapping: KeyFacts |
     const capacity = oaepCapacity(wrapping?.bits || LONGEST_MODULUS_BITS, wrap.hash ?? 'sha1');
     if (bytes <= capacity) return null;
     const advice = payload.class === 'private' ? `rsa-aes-kwp-${wrap.hash} takes any length` : undefined;
+    const assumed = wrapping?.bits ? '' : `, even under an RSA key of ${LONGEST_MODULUS_BITS} bits`;
     return {
       code: 'device-refused',
-      reason: `its ${about(payload, bytes)} do not fit: ${wrap.name} takes at most ${capacity}`,
+      reason: `its ${sizeInWords(payload, bytes)} do not fit: ${wrap.name} takes at most ${capacity}${assumed}`,
       advice,
       isOfMechanism: true,
     };
@@ -133,16 +136,12 @@ function sizeRefusal(wrap: ResolvedWrap, payload: KeyFacts, wrapping: KeyFacts |
   if (wrap.kind === 'aes-kw' && bytes % 8 !== 0) {
     return {
       code: 'device-refused',
-      reason: `its ${about(payload, bytes)} are not a multiple of 8, as ${wrap.name} requires`,
+      reason: `its ${sizeInWords(payload, bytes)} are not a multiple of 8, as ${wrap.name} requires`,
       isOfMechanism: true,
     };
   }
   return null;
 }
-
-/** PKCS#8 has no fixed length, so the text says "about". */
-const about = (payload: KeyFacts, bytes: number): string =>
-  payload.class === 'private' ? `about ${bytes} bytes (PKCS#8)` : `${bytes} bytes`;
 
 const isUnderRsa = ({ kind }: ResolvedWrap): boolean =>
   kind === 'rsa-oaep' || kind === 'rsa-aes-kwp' || kind === 'fallback';

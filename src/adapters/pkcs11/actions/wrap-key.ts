@@ -46,8 +46,9 @@ async function refusalOf(
   wrap: ResolvedWrap,
   payload: KeyFacts,
   wrapping: KeyFacts | null,
+  isTried = false,
 ): Promise<Refusal | null> {
-  const refusal = await wrapRefusal(token, wrap, payload, wrapping);
+  const refusal = await wrapRefusal(token, wrap, payload, wrapping, isTried);
   if (refusal !== null) return refusal;
   const reason = await paddingRefusal(token, wrap, payload);
   return reason === null ? null : { code: 'mechanism-invalid', reason, isOfMechanism: true };
@@ -66,7 +67,7 @@ export async function previewWrap(
     const payload = await payloadFacts(token, key);
     const wrapping = wrappingKey === undefined ? null : await wrappingFacts(token, wrappingKey);
     const refusal =
-      (await refusalOf(token, wrap, payload, wrapping)) ??
+      (await refusalOf(token, wrap, payload, wrapping, key.isTried)) ??
       (key.isTried === true ? null : await privateKeyRefusal(token, wrap, payload));
     if (refusal !== null)
       return [refusal.isOfMechanism ? blockMechanism(refusal.reason, refusal.advice) : block(refusal.reason)];
