@@ -3,9 +3,8 @@
  * process is called by their names.
  */
 
-import type { Fingerprint } from '../keys/fingerprint.ts';
 import type { KeyRef } from '../keys/key-record.ts';
-import type { SentKey, TrialRequest, Tried } from '../keys/trial.ts';
+import type { ArrivedKey, SentKey, TrialRequest, Tried } from '../keys/trial.ts';
 import type { CreationRecord, CryptRequest, CryptResult, FillRequest, OtherObject } from './adapter.ts';
 import type { Surroundings } from './twin.ts';
 
@@ -84,8 +83,8 @@ export interface TriesRoutes {
   trialPair(bits: number): Promise<Tried<Uint8Array>>;
   /** Generates a throw-away key, and wraps it for the device that has the pair. */
   sendTrialKey(request: TrialRequest, publicKey: Uint8Array): Promise<Tried<SentKey>>;
-  /** Returns the fingerprint of the copy of a secret. Without `sent`, the device gets a test key from keyferry. */
-  receiveTrialKey(request: TrialRequest, sent?: SentKey): Promise<Tried<Fingerprint | null>>;
+  /** Unwraps the key, and uses the copy. Without `sent`, the device gets a test key from keyferry. */
+  receiveTrialKey(request: TrialRequest, sent?: SentKey): Promise<Tried<ArrivedKey>>;
   /** Destroys all objects of the trials. */
   endTrials(): Promise<void>;
 }

@@ -42,6 +42,13 @@ export interface SentKey {
   readonly spki?: Uint8Array | undefined;
 }
 
+export interface ArrivedKey {
+  /** Only for a secret key, and only by the method of its source. */
+  readonly fingerprint: Fingerprint | null;
+  /** True if the copy of a private key has shown that it belongs to the public key. */
+  readonly isPair: boolean;
+}
+
 /** Says why a device has not done its part of a trial. `reason` is a sentence without codes or times. */
 export interface Obstacle {
   readonly result: 'refused' | 'not-tried';
@@ -61,6 +68,10 @@ export type Tried<Value> = { readonly result: 'works'; readonly value: Value } |
 
 /** The result for one kind of key and one mechanism, as a plan stores it. */
 export type Trial = { readonly kind: string; readonly mechanism: string } & (
-  | { readonly result: 'works' }
+  | {
+      readonly result: 'works';
+      /** True if the key has only arrived, because the devices have no way to compare it. */
+      readonly isUncompared?: true;
+    }
   | Omit<Obstacle, 'lacksKey'>
 );

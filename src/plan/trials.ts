@@ -18,6 +18,7 @@ import { wrappingPair } from './wrapping-length.ts';
 export type TrialMemory = Map<string, Promise<Trial>>;
 
 type Request = Omit<TrialRequest, 'salt' | 'methods'>;
+type Outcome = Obstacle | Omit<Extract<Trial, { result: 'works' }>, 'kind' | 'mechanism'>;
 
 export interface Trying {
   readonly playbook: Playbook;
@@ -82,8 +83,9 @@ export class Trials {
     const names = { kind: kindName(request.kind), mechanism: request.mechanism };
     const trial =
       this.#memory.get(name) ??
-      this.#send(ends, request).then((obstacle): Trial => {
-        const { lacksKey: _, ...result } = obstacle ?? { result: 'works' as const, lacksKey: undefined };
+      this.#send(ends, request).then((outcome): Trial => {
+        if (outcome.result === 'works') return { ...names, ...outcome };
+        const { lacksKey: _, ...result } = outcome;
         return { ...names, ...result };
       });
     this.#memory.set(name, trial);
@@ -104,8 +106,7 @@ export class Trials {
     );
   }
 
-  /** Returns null if the key has arrived. */
-  async #send([source, target]: readonly [BoundDevice, BoundDevice], request: Request): Promise<Obstacle | null> {
+  async #send([source, target]: readonly [BoundDevice, BoundDevice], request: Request): Promise<Outcome> {
     const stop = (result: Obstacle['result'], { settings: { name } }: BoundDevice, why: string): Obstacle => ({
       result,
       device: name,
@@ -136,11 +137,11 @@ export class Trials {
         };
       const arrived = await to.receiveTrialKey(whole, sent.value);
       if (arrived.result !== 'works') return arrived;
-      if (fingerprint === null) return null;
-      const proof = await prove('trial', { sent: fingerprint, arrived: arrived.value });
+      if (fingerprint === null) return { result: 'works', ...(!arrived.value.isPair && { isUncompared: true }) };
+      const proof = await prove('trial', { sent: fingerprint, arrived: arrived.value.fingerprint });
       if (proof?.isSame === false)
         return stop('refused', target, `gets other material for ${kind} with ${request.mechanism}`);
-      if (proof !== null) return null;
+      if (proof !== null) return { result: 'works' };
       methods = methods.slice(methods.indexOf(fingerprint.method) + 1);
     }
   }

@@ -36,7 +36,7 @@ import {
   type Locator,
 } from '../../keys/key-record.ts';
 import { objectInWords } from '../../keys/other-object.ts';
-import type { SentKey, TrialRequest, Tried } from '../../keys/trial.ts';
+import type { ArrivedKey, SentKey, TrialRequest, Tried } from '../../keys/trial.ts';
 import { MOVE_ACTIONS } from './actions/actions.ts';
 import { loadJobs } from './load-jobs.ts';
 import { asKeyferryError } from './module/ckr-errors.ts';
@@ -293,7 +293,7 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice, Encr
     return await this.#inTrial((trials) => trials.send(request, publicKey));
   }
 
-  async receiveTrialKey(request: TrialRequest, sent?: SentKey): Promise<Tried<Fingerprint | null>> {
+  async receiveTrialKey(request: TrialRequest, sent?: SentKey): Promise<Tried<ArrivedKey>> {
     return await this.#inTrial((trials) => trials.receive(request, sent));
   }
 

@@ -29,9 +29,10 @@ export const movableKinds = (results: readonly KindResult[]): number =>
 export const summaryOf = (results: readonly KindResult[]): string =>
   `${movableKinds(results)} of ${results.length} kinds of key have arrived`;
 
-function mechanismInWords({ mechanism }: Trial): string {
+function mechanismInWords({ mechanism, result, isUncompared }: Trial): string {
   const weak = weakPartsOf(mechanism);
-  return weak.length === 0 ? mechanism : `${mechanism} (needs allow_weak=${weak.join(',')})`;
+  const name = weak.length === 0 ? mechanism : `${mechanism} (needs allow_weak=${weak.join(',')})`;
+  return result === 'works' && isUncompared ? `${name}, but the copy was not compared` : name;
 }
 
 export function kindText({ styles }: Screen, result: KindResult, position: number, total: number): string {

@@ -139,6 +139,19 @@ describe('the trials of a plan', () => {
     expect(decisions(plan).hmac).toMatch(/^target cannot use generic-secret-256 keys.*verify: weak/);
   });
 
+  it.each<[Label, string, OddDevice, OddDevice]>([
+    ['hmac', 'generic-secret-256', { lacks: ['SHA256_HMAC'] }, {}],
+    ['ec', 'ec P-256', {}, { lacks: ['ECDSA', 'ECDSA_SHA256'] }],
+  ])('say that the %s key has only arrived if nothing can compare it', async (label, kind, source, target) => {
+    const playbook = shippedPlaybook('to-hsm', (text) => changed(text, '\npolicy:', '\nverify: weak\npolicy:'));
+    const { head } = await planBetween(await endsWith(['aes', label], source, target), playbook);
+    expect(head.trials?.filter(({ isUncompared }) => isUncompared)).toMatchObject([{ kind, result: 'works' }]);
+    expect(mechanismSentences(head).slice(1)).toEqual([
+      'Tried with throw-away keys: aes-256.',
+      `Not compared for ${kind}: a throw-away key has arrived, but the devices have no way to compare it.`,
+    ]);
+  });
+
   it('are not needed to say that the target has no EC keys', async () => {
     const plan = await planBetween(await endsWith(['ec'], {}, { lacks: ['EC_KEY_PAIR_GEN', 'ECDSA_SHA256'] }), TO_HSM);
     expect([decisions(plan).ec, plan.head.trials]).toEqual(['target has no mechanism for EC keys', undefined]);

@@ -10,6 +10,7 @@ import type { Fingerprint } from '../../../keys/fingerprint.ts';
 import { type KeyAttributes, type KeyClass, labelHex } from '../../../keys/key-record.ts';
 import { testKey, wrapUnderAes, wrapUnderRsa } from '../../../keys/test-key.ts';
 import {
+  type ArrivedKey,
   isTooLongToTry,
   kindName,
   type Obstacle,
@@ -105,8 +106,8 @@ export class RouteTrials {
     });
   }
 
-  /** Returns the fingerprint of the copy of a secret. Without `given`, this process sends a test key. */
-  receive(request: TrialRequest, given?: SentKey): Promise<Tried<Fingerprint | null>> {
+  /** Unwraps the key, and uses the copy. Without `given`, this process sends a test key. */
+  receive(request: TrialRequest, given?: SentKey): Promise<Tried<ArrivedKey>> {
     const { kind, mechanism, kekMechanism, salt } = request;
     const token = this.#token;
     return this.#part(async () => {
@@ -128,12 +129,14 @@ export class RouteTrials {
       );
       const isPadded = kind.class === 'secret' && kind.bits % 64 !== 0 && copy.bits !== 0 && copy.bits !== kind.bits;
       const use = `use ${kindName(kind)} keys that have arrived with ${mechanism}`;
-      if (isPadded || (await this.#call(use, () => isPair(token, copy, sent.spki))) === false)
+      const isOfPair = await this.#call(use, () => isPair(token, copy, sent.spki));
+      if (isPadded || isOfPair === false)
         throw this.#stop(
           'refused',
           `${kindName(kind)} keys arrive on ${token.name} with other material under ${mechanism}`,
         );
-      return sent.fingerprint && (await this.#fingerprint(copy, salt, [sent.fingerprint.method]));
+      const fingerprint = sent.fingerprint && (await this.#fingerprint(copy, salt, [sent.fingerprint.method]));
+      return { fingerprint, isPair: isOfPair === true };
     });
   }
 
