@@ -13,13 +13,14 @@ const NAMES = ['frankfurt', 'dublin'];
 /** There is no RSA-OAEP, no triple DES and no EC. */
 const MECHANISMS = ['RSA_PKCS_KEY_PAIR_GEN', 'RSA_PKCS', 'AES_KEY_GEN', 'AES_ECB', 'AES_KEY_WRAP', 'SHA256'];
 
-function twoTokens() {
+/** `listed`: the mechanisms of both tokens, or null for all that SoftHSM has. */
+function twoTokens(listed: readonly string[] | null = MECHANISMS) {
   const cwd = mkdtempSync(join(tmpdir(), 'keyferry-trials-'));
   const env = { SOFTHSM2_CONF: join(cwd, 'softhsm2.conf'), PIN };
   const tool = (program: string, ...args: string[]): string =>
     execFileSync(program, args, { env: { ...process.env, ...env }, encoding: 'utf8', stdio: 'pipe' });
   mkdirSync(join(cwd, 'tokens'));
-  const mechanisms = MECHANISMS.map((name) => `CKM_${name}`).join(',');
+  const mechanisms = listed?.map((name) => `CKM_${name}`).join(',') ?? 'ALL';
   writeFileSync(env.SOFTHSM2_CONF, `directories.tokendir = ${cwd}/tokens\nslots.mechanisms = ${mechanisms}\n`);
   for (const name of NAMES)
     tool('softhsm2-util', '--init-token', '--free', '--label', `${name}-token`, '--pin', PIN, '--so-pin', PIN);
@@ -31,6 +32,7 @@ function twoTokens() {
   writeFileSync(join(cwd, 'devices.yaml'), `devices:\n${entries.join('')}${kms}`, { mode: 0o600 });
   return {
     cwd,
+    env,
     keyferry: (...args: string[]) => startCli(args, { cwd, env }).result,
     onSource: (...args: string[]) =>
       tool('pkcs11-tool', '--module', SOFTHSM_MODULE, '--token-label', 'frankfurt-token', '--pin', PIN, ...args),
@@ -65,7 +67,75 @@ describe('devices --test with two devices', () => {
   });
 });
 
+const PLAN = ['plan', 'to-hsm', '--device', 'source=frankfurt', '--device', 'target=dublin'];
+
+describe('the trials of a plan', () => {
+  it('leave nothing on the tokens if the command and a device host are killed', async () => {
+    const { cwd, env, onSource, tokenFiles } = twoTokens();
+    onSource('--keygen', '--key-type', 'AES:32', '--label', 'pay', '--id', '01', '--sensitive', '--extractable');
+    const before = tokenFiles();
+    for (const call of ['C_GenerateKeyPair', 'C_WrapKey', 'C_UnwrapKey']) {
+      const NODE_OPTIONS = `--import ${new URL(`../support/kill-in-trial.mjs?after=${call}`, import.meta.url)}`;
+      const { signal } = await startCli(PLAN, { cwd, env: { ...env, NODE_OPTIONS } }).result;
+      expect([signal, tokenFiles()], call).toEqual(['SIGKILL', before]);
+    }
+  });
+
+  it('cost at most a tenth more calls than a plan that only probes each device', async () => {
+    const { cwd, keyferry, onSource } = twoTokens(null);
+    onSource(
+      '--keygen',
+      '--key-type',
+      'AES:32',
+      '--label',
+      'aes',
+      '--id',
+      '01',
+      '--private',
+      '--sensitive',
+      '--extractable',
+    );
+    onSource('--keypairgen', '--key-type', 'rsa:2048', '--label', 'rsa', '--id', '02', '--extractable');
+    onSource('--keypairgen', '--key-type', 'EC:prime256v1', '--label', 'ec', '--id', '03', '--extractable');
+    // The number of sessions depends on timing, so the usual number of their calls takes the place of a count.
+    const SESSION_CALLS = 20;
+    for (const [label, withoutTrials] of Object.entries({ aes: 224, rsa: 265, ec: 264 })) {
+      const { code, stdout } = await keyferry(...PLAN, '-i', `prefix=${label}`, '--trace', label);
+      expect([code, stdout]).toEqual([0, expect.stringContaining(`Tried with throw-away keys: ${label}`)]);
+      const calls =
+        readFileSync(join(cwd, label), 'utf8').match(/"call":"(?!C_OpenSession|C_CloseSession)\w+".*"result":/g) ?? [];
+      expect(calls.length, label).toBeGreaterThan(100);
+      expect(calls.length + SESSION_CALLS, label).toBeLessThanOrEqual(1.1 * withoutTrials);
+    }
+  });
+});
+
 describe('a migration under a weak mechanism', () => {
+  it('moves one wave of a list under its new names, and needs the consent again for the next', async () => {
+    const { cwd, keyferry, onSource } = twoTokens();
+    for (const [label, id] of [
+      ['pay', '01'],
+      ['card', '02'],
+      ['other', '03'],
+    ] as const)
+      onSource('--keygen', '--key-type', 'AES:32', '--label', label, '--id', id, '--sensitive', '--extractable');
+    writeFileSync(
+      join(cwd, 'keys.csv'),
+      'label,new-label,new-id,wave\npay,pay-2027,0a,pilot\ncard,card-2027,0b,rest\n',
+    );
+    writeFileSync(
+      join(cwd, 'migration.yaml'),
+      'keyferry: 1\nmigration: job\nfrom: frankfurt\nto: dublin\nkeys: keys.csv\n',
+    );
+    const pilot = await keyferry('migrate', '--wave', 'pilot', '--yes', '-i', 'allow_weak=rsa-pkcs1');
+    expect(pilot.stdout).toContain('moves under rsa-pkcs1');
+    const rest = await keyferry('migrate', '--wave', 'rest', '--yes');
+    expect([pilot.code, rest.code]).toEqual([0, 3]);
+    expect(rest.stdout).toMatch(/Blocked: 1 key \(card\).*allow_weak=rsa-pkcs1/);
+    const { keys } = JSON.parse((await keyferry('keys', 'dublin', '--json')).stdout);
+    expect(keys).toMatchObject([{ label: 'pay-2027', id: '0a' }]);
+  });
+
   it('waits for consent, and names the cost in the plan, the report and the evidence', async () => {
     const { cwd, keyferry, onSource } = twoTokens();
     onSource('--keygen', '--key-type', 'AES:32', '--label', 'pay', '--id', '01', '--sensitive', '--extractable');

@@ -57,7 +57,7 @@ export function shippedPlaybook(name: string, edit = (text: string) => text): Pl
 
 export type Ends = readonly [source: OpenOddDevice, target: OpenOddDevice];
 
-const devicesOf = (ends: Ends) => openedDevices(new Map(ends.map(({ bound }) => [bound.role, bound])));
+export const devicesOf = (ends: Ends) => openedDevices(new Map(ends.map(({ bound }) => [bound.role, bound])));
 
 export async function planBetween(ends: Ends, playbook: Playbook, inputs: Record<string, Json> = {}): Promise<Plan> {
   return await planOf(devicesOf(ends), playbook, { ...(await inputsOf(playbook)), ...inputs });

@@ -1,13 +1,14 @@
 import { describe, expect, it } from 'vitest';
 import { CKA, CKF_MECHANISM, CKM, CKO, CKR } from '../../../src/adapters/pkcs11/module/constants.ts';
-import { CryptokiError } from '../../../src/adapters/pkcs11/module/cryptoki.ts';
+import { type Attribute, CryptokiError } from '../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { makePlan } from '../../../src/plan/make-plan.ts';
 import { mechanismSentences, type Plan } from '../../../src/plan-model/model.ts';
 import type { DirectCryptoki } from '../../../src/simulators/pkcs11/direct-cryptoki.ts';
 import { slowRefusalOf } from '../../support/cryptoki-templates.ts';
-import { changed, inputsOf, journalOf } from '../../support/engine-harness.ts';
+import { changed, inputsOf, journalOf, resume } from '../../support/engine-harness.ts';
 import { type OddDevice, openOdd } from '../../support/odd-devices.ts';
 import {
+  devicesOf,
   type Ends,
   type Label,
   newEstate,
@@ -362,6 +363,25 @@ describe('a canary that fails', () => {
       ({ entry }) => 'item' in entry && entry.item === index,
     );
     expect(entries).toMatchObject([{ entry: { kind: 'item', state: 'failed', error: { code: 'canary-failed' } } }]);
+  });
+
+  it('still stops only its kind after a resume, and is not sent again', async () => {
+    const policies = ['no unwrapped RSA key on the token'] as const;
+    const isKey = (template: readonly Attribute[], label: string): boolean =>
+      template.some(({ type, value }) => type === CKA.LABEL && Buffer.from(value).toString() === label);
+    const [source, lost] = await endsWith(['aes', 'rsa', 'ec'], {}, { policies }, (real) => ({
+      C_CreateObject(session, template) {
+        if (isKey(template, 'ec')) throw new CryptokiError('C_CreateObject', CKR.DEVICE_REMOVED);
+        return real.C_CreateObject(session, template);
+      },
+    }));
+    const { fixture, result } = await runBetween([source, lost], TO_HSM, await planBetween([source, lost], TO_HSM));
+    expect(result).toMatchObject({ state: 'paused', error: { code: 'device-lost' } });
+    // This target would take RSA keys, so only the journal can keep them back.
+    const ends = [source, await openOdd('target', {}, { estate: lost.stateDir })] as const;
+    const resumed = await resume(fixture, result.run, { opened: devicesOf(ends) });
+    expect(resumed).toMatchObject({ state: 'done', counts: { migrated: 2, failed: 1 }, exitCode: 1, leftovers: [] });
+    expect(labelsOn(ends)).toEqual(['aes', 'ec']);
   });
 
   it.each([
