@@ -75,8 +75,7 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     slot: info.slot,
     isLoginRequired,
     isProbing: options.capabilities?.probe ?? true,
-    // NSS 3.87 never returns from some calls if several threads delete objects at the same time.
-    hasSerialDeletions: info.manufacturer.startsWith('Mozilla'),
+    serialCalls: serialCallsOf(info),
     logIn: async (session) => {
       if (!isLoginRequired) return;
       const pin = await options.pin();
@@ -130,6 +129,15 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     await connection.close();
     throw asKeyferryError(error, { device: name, operation: `open the token "${info.label}"`, effect: 'reading' });
   }
+}
+
+/** Returns the calls that must not overlap, although the module has accepted CKF_OS_LOCKING_OK. */
+function serialCallsOf({ manufacturer }: TokenInfo): readonly (keyof Cryptoki)[] {
+  // NSS 3.87 never returns from some calls if several threads delete objects at the same time.
+  if (manufacturer.startsWith('Mozilla')) return ['C_DestroyObject'];
+  // openCryptoki 3.8.1 can crash if one thread searches while another deletes a session object. Closing a session
+  // deletes its objects too.
+  return manufacturer.startsWith('IBM') ? ['findObjects', 'C_DestroyObject', 'C_CloseSession'] : [];
 }
 
 /** The login uses the number without the tag, because refused PINs are remembered under that number. */

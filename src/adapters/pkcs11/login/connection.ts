@@ -31,8 +31,8 @@ export interface ConnectionOptions {
   readonly isLoginRequired: boolean;
   /** True if temporary session keys may be created. */
   readonly isProbing: boolean;
-  /** True if the module gets one deletion after the other. */
-  readonly hasSerialDeletions?: boolean;
+  /** The module gets only one of these calls at a time, in whichever session. */
+  readonly serialCalls?: readonly string[];
 }
 
 /** Functions of the module that use no session. */
@@ -130,7 +130,7 @@ export class Connection {
   #isReady: Promise<void> = Promise.resolve();
   /** The module's handles of all objects that this login has begun to delete. */
   readonly #deleted = new Set<Handle>();
-  readonly #deletions = oneAtATime();
+  readonly #serialCalls = oneAtATime();
   #canSearchPrivate = true;
   #callsUnderWay = 0;
   #whenQuiet: () => void = () => undefined;
@@ -191,9 +191,9 @@ export class Connection {
   }
 
   async #call(name: string, ...args: readonly unknown[]): Promise<unknown> {
-    const { module, hasSerialDeletions } = this.#options;
+    const { module, serialCalls } = this.#options;
     const call = (): Promise<unknown> => (Reflect.get(module, name) as ModuleCall).apply(module, args.map(ownHandle));
-    const inTurn = name === 'C_DestroyObject' && hasSerialDeletions === true ? () => this.#deletions(call) : call;
+    const inTurn = serialCalls?.includes(name) === true ? () => this.#serialCalls(call) : call;
     const usesAnchor = args[0] === this.#anchor && name !== 'C_OpenSession' && !WITHOUT_SESSION.has(name);
     return await (usesAnchor ? this.#anchorCalls(inTurn) : inTurn());
   }

@@ -9,7 +9,8 @@ import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.t
 import type { Capabilities } from '../../../../src/device/adapter.ts';
 import type { DirectCryptoki } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';
 import { mechanismsWithout } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
-import { openStubbed, type StubOptions } from '../../../support/pkcs11-devices.ts';
+import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
+import { listKeys, openStubbed, type StubOptions } from '../../../support/pkcs11-devices.ts';
 
 /** How many PKCS#11 functions one call of the port uses. Calls that are not listed use one. */
 const FUNCTIONS: Readonly<Record<string, number>> = { C_GetSlotList: 2, encrypt: 2, decrypt: 2, digestKey: 3 };
@@ -91,5 +92,31 @@ describe('opening a device for a playbook', () => {
     const capabilities = { unwrap: ['rsa-oaep-sha256', 'rsa-oaep-sha512'] };
     const some = await forPlaybook({ open: { capabilities } });
     expect(some.capabilities.unwrap).toEqual(capabilities.unwrap);
+  });
+});
+
+describe('searches and deletions', () => {
+  it.each([
+    ['IBM Corp.', 'take turns', false],
+    ['Another Corp.', 'overlap', true],
+  ])('on a token from %s %s', async (manufacturer, _, isOverlapping) => {
+    let [running, mostAtOnce] = [0, 0];
+    const slowly =
+      (real: DirectCryptoki, name: 'findObjects' | 'C_DestroyObject') =>
+      async (...args: unknown[]) => {
+        running += 1;
+        mostAtOnce = Math.max(mostAtOnce, running);
+        await new Promise(setImmediate);
+        running -= 1;
+        return Reflect.apply(real[name], real, args);
+      };
+    const { device } = await openStubbed({
+      personality: { tokens: GENERIC_PERSONALITY.tokens.map((token) => ({ ...token, manufacturer })) },
+      stub: (real) =>
+        Object.fromEntries((['findObjects', 'C_DestroyObject'] as const).map((name) => [name, slowly(real, name)])),
+    });
+    // On an empty token, each search is followed by a session key that proves the login, and by its deletion.
+    expect(await Promise.all([listKeys(device), listKeys(device)])).toEqual([[], []]);
+    expect(mostAtOnce > 1).toBe(isOverlapping);
   });
 });
