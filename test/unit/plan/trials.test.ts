@@ -1,12 +1,14 @@
 import { describe, expect, it } from 'vitest';
-import { CKA, CKF_MECHANISM, CKR } from '../../../src/adapters/pkcs11/module/constants.ts';
-import { CryptokiError } from '../../../src/adapters/pkcs11/module/cryptoki.ts';
+import { CKA, CKF_MECHANISM, CKM, CKO, CKR } from '../../../src/adapters/pkcs11/module/constants.ts';
+import { type Attribute, CryptokiError } from '../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { makePlan } from '../../../src/plan/make-plan.ts';
 import { mechanismSentences, type Plan } from '../../../src/plan-model/model.ts';
 import type { DirectCryptoki } from '../../../src/simulators/pkcs11/direct-cryptoki.ts';
-import { changed, inputsOf, journalOf } from '../../support/engine-harness.ts';
+import { slowRefusalOf } from '../../support/cryptoki-templates.ts';
+import { changed, inputsOf, journalOf, resume } from '../../support/engine-harness.ts';
 import { type OddDevice, openOdd } from '../../support/odd-devices.ts';
 import {
+  devicesOf,
   type Ends,
   type Label,
   newEstate,
@@ -49,6 +51,20 @@ describe('the trials of a plan', () => {
     expect(JSON.stringify([plan.head.document, plan.items])).not.toContain('CKR_');
     expect((await runBetween(ends, TO_HSM, plan)).result.state).toBe('done');
     expect(tokenObjects(ends[1])).toEqual(tokenObjects(ends[0]).filter((object) => object.startsWith('aes/')));
+  });
+
+  it('name the wrapping key of the run when they say that a refused key does not fit RSA-OAEP either', async () => {
+    const ends = await endsWith(['rsa'], {}, {}, (real) => ({
+      C_UnwrapKey(...args) {
+        if (args[4].some(({ type, value }) => type === CKA.CLASS && value[0] === CKO.PRIVATE_KEY))
+          throw new CryptokiError('C_UnwrapKey', CKR.TEMPLATE_INCONSISTENT);
+        return real.C_UnwrapKey(...args);
+      },
+    }));
+    const reason = decisions(await planBetween(ends, TO_HSM, { wrapping_bits: 2048 })).rsa;
+    expect(reason).toContain('target does not unwrap rsa-2048 keys with rsa-aes-kwp-sha256');
+    expect(reason).toContain('rsa-oaep-sha256 takes at most 190 under the RSA key of 2048 bits that the run creates');
+    expect(reason).not.toContain('takes any length');
   });
 
   it('try only the mechanism that a playbook names', async () => {
@@ -124,6 +140,19 @@ describe('the trials of a plan', () => {
     expect(decisions(plan).hmac).toMatch(/^target cannot use generic-secret-256 keys.*verify: weak/);
   });
 
+  it.each<[Label, string, OddDevice, OddDevice]>([
+    ['hmac', 'generic-secret-256', { lacks: ['SHA256_HMAC'] }, {}],
+    ['ec', 'ec P-256', {}, { lacks: ['ECDSA', 'ECDSA_SHA256'] }],
+  ])('say that the %s key has only arrived if nothing can compare it', async (label, kind, source, target) => {
+    const playbook = shippedPlaybook('to-hsm', (text) => changed(text, '\npolicy:', '\nverify: weak\npolicy:'));
+    const { head } = await planBetween(await endsWith(['aes', label], source, target), playbook);
+    expect(head.trials?.filter(({ isUncompared }) => isUncompared)).toMatchObject([{ kind, result: 'works' }]);
+    expect(mechanismSentences(head).slice(1)).toEqual([
+      'Tried with throw-away keys: aes-256.',
+      `Not compared for ${kind}: a throw-away key has arrived, but the devices have no way to compare it.`,
+    ]);
+  });
+
   it('are not needed to say that the target has no EC keys', async () => {
     const plan = await planBetween(await endsWith(['ec'], {}, { lacks: ['EC_KEY_PAIR_GEN', 'ECDSA_SHA256'] }), TO_HSM);
     expect([decisions(plan).ec, plan.head.trials]).toEqual(['target has no mechanism for EC keys', undefined]);
@@ -151,18 +180,37 @@ describe('the trials of a plan', () => {
     expect(unwraps).toBe(1);
   });
 
-  it('do not use up the numbered faults of a simulator, which a rehearsal plans for its run', async () => {
-    const faults = { faults: [{ call: 'C_UnwrapKey', kind: 'gone', nth: 1 }] } as const;
-    const ends = [
-      await openOdd('source', {}, { estate: await newEstate() }),
-      await openOdd('target', {}, { faults }),
-    ] as const;
-    const plan = await planBetween(ends, TO_HSM);
-    expect(plan.head.summary.move).toBe(5);
-    expect((await runBetween(ends, TO_HSM, plan)).result).toMatchObject({
-      state: 'paused',
-      error: { code: 'device-lost' },
-    });
+  it.each(['C_GenerateKeyPair', 'C_UnwrapKey'])(
+    'leave the first fault of %s in a simulator to the run',
+    async (call) => {
+      const faults = { faults: [{ call, kind: 'gone', nth: 1 }] } as const;
+      const ends = [
+        await openOdd('source', {}, { estate: await newEstate(['aes', 'hmac']) }),
+        await openOdd('target', {}, { faults }),
+      ] as const;
+      const plan = await planBetween(ends, TO_HSM);
+      expect(plan.head.summary.move).toBe(2);
+      expect((await runBetween(ends, TO_HSM, plan)).result).toMatchObject({
+        state: 'paused',
+        error: { code: 'device-lost' },
+      });
+    },
+  );
+
+  it('do not change which later calls a seeded fault of a simulator chooses', async () => {
+    const faults = { seed: 2, faults: [{ call: 'C_UnwrapKey', kind: 'busy', probability: 0.3 }] } as const;
+    const source = await openOdd('source', {}, { estate: await newEstate(['aes']) });
+    const [tried, fresh] = [await openOdd('target', {}, { faults }), await openOdd('target', {}, { faults })];
+    expect((await planBetween([source, tried], TO_HSM)).head.trials).toMatchObject([{ result: 'works' }]);
+    const busyCalls = async ({ module }: Ends[number]): Promise<boolean[]> => {
+      const session = module.C_OpenSession(0n);
+      const unwrap = () => module.C_UnwrapKey(session, { type: CKM.AES_KEY_WRAP }, 0n, new Uint8Array(24), []);
+      const codes = await Promise.all(Array.from({ length: 12 }, () => slowRefusalOf(unwrap())));
+      return codes.map((code) => code === CKR.FUNCTION_FAILED);
+    };
+    const expected = await busyCalls(fresh);
+    expect(expected).toContain(true);
+    expect(await busyCalls(tried)).toEqual(expected);
   });
 
   it('create no token object at any call, and destroy their session objects', async () => {
@@ -194,6 +242,41 @@ describe('the trials of a plan', () => {
     await planBetween(opened, TO_HSM);
     expect(calls).toEqual(expect.arrayContaining(['C_GenerateKeyPair', 'C_UnwrapKey']));
     expect((await objects()).map(({ length }) => length)).toEqual(handles.map(({ length }) => length));
+  });
+});
+
+describe('a device that cannot be probed and refuses its first way', () => {
+  const NO_KWP: OddDevice = { refuses: ['AES_KEY_WRAP_KWP'] };
+  const BLIND: OddDevice = { ...NO_KWP, lacks: ['AES_KEY_GEN', 'RSA_AES_KEY_WRAP'] };
+
+  it.each<[string, OddDevice, OddDevice, string]>([
+    ['target', {}, BLIND, 'rsa-aes-kwp-sha256'],
+    ['source', { ...NO_KWP, ...NO_OAEP, policies: ['no key that wraps and decrypts'] }, {}, 'rsa-pkcs1-aes-kwp'],
+  ])('takes the next way as a %s, also in a process that has made no trial', async (_, source, target, mechanism) => {
+    const planned = await endsWith(['ec'], source, target);
+    const plan = await planBetween(planned, TO_HSM, { allow_weak: 'rsa-pkcs1' });
+    expect(decisions(plan)).toEqual({ ec: mechanism });
+    const ends = [
+      await openOdd('source', source, { estate: planned[0].stateDir }),
+      await openOdd('target', target),
+    ] as const;
+    expect((await runBetween(ends, TO_HSM, plan)).result.state).toBe('done');
+    expect(tokenObjects(ends[1])).toEqual(tokenObjects(ends[0]));
+  });
+
+  it('gets no second call after a failure that may have created the key', async () => {
+    const tails = new Set<number>();
+    const ends = await endsWith(['ec'], {}, BLIND, (real) => ({
+      C_UnwrapKey(...args) {
+        const { type } = args[1];
+        if (type === CKM.AES_KEY_WRAP_KWP || type === CKM.AES_KEY_WRAP_PAD) tails.add(type);
+        if (type === CKM.AES_KEY_WRAP_KWP) throw new CryptokiError('C_UnwrapKey', CKR.GENERAL_ERROR);
+        return real.C_UnwrapKey(...args);
+      },
+    }));
+    const playbook = shippedPlaybook('to-hsm', (text) => changed(text, /: auto/g, ': rsa-aes-kwp-sha256'));
+    expect((await planBetween(ends, playbook)).head.trials).toMatchObject([{ code: 'CKR_GENERAL_ERROR' }]);
+    expect([...tails]).toEqual([CKM.AES_KEY_WRAP_KWP]);
   });
 });
 
@@ -280,6 +363,25 @@ describe('a canary that fails', () => {
       ({ entry }) => 'item' in entry && entry.item === index,
     );
     expect(entries).toMatchObject([{ entry: { kind: 'item', state: 'failed', error: { code: 'canary-failed' } } }]);
+  });
+
+  it('still stops only its kind after a resume, and is not sent again', async () => {
+    const policies = ['no unwrapped RSA key on the token'] as const;
+    const isKey = (template: readonly Attribute[], label: string): boolean =>
+      template.some(({ type, value }) => type === CKA.LABEL && Buffer.from(value).toString() === label);
+    const [source, lost] = await endsWith(['aes', 'rsa', 'ec'], {}, { policies }, (real) => ({
+      C_CreateObject(session, template) {
+        if (isKey(template, 'ec')) throw new CryptokiError('C_CreateObject', CKR.DEVICE_REMOVED);
+        return real.C_CreateObject(session, template);
+      },
+    }));
+    const { fixture, result } = await runBetween([source, lost], TO_HSM, await planBetween([source, lost], TO_HSM));
+    expect(result).toMatchObject({ state: 'paused', error: { code: 'device-lost' } });
+    // This target would take RSA keys, so only the journal can keep them back.
+    const ends = [source, await openOdd('target', {}, { estate: lost.stateDir })] as const;
+    const resumed = await resume(fixture, result.run, { opened: devicesOf(ends) });
+    expect(resumed).toMatchObject({ state: 'done', counts: { migrated: 2, failed: 1 }, exitCode: 1, leftovers: [] });
+    expect(labelsOn(ends)).toEqual(['aes', 'ec']);
   });
 
   it.each([
