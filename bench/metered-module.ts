@@ -5,7 +5,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { SOFTHSM_MODULE } from '../test/support/softhsm.ts';
 
-const SOURCE = fileURLToPath(new URL('../../bench/metered-module.c', import.meta.url));
+/** The benchmark runs from dist-bench/bench, and a test runs this file where it is. */
+export const inPackage = (path: string): string =>
+  fileURLToPath(new URL(`${import.meta.url.endsWith('.ts') ? '..' : '../..'}/${path}`, import.meta.url));
+
+const SOURCE = inPackage('bench/metered-module.c');
 const NAME_BYTES = 24;
 const ROW_BYTES = NAME_BYTES + 8;
 

@@ -15,7 +15,7 @@ export const USAGE = `npm run bench -- [--json] [--quick] [--keys N] [--only CAS
   --quick      small counts, for CI: says that everything works, not how fast it is
   --keys N     keys of rsa-oaep-simulators (default 20000) and of the cases for memory (100000)
   --only CASE  only this case (repeatable): rsa-oaep-simulators, softhsm, by-hand, network, other-host,
-               device-calls, device-calls-pair, reencryption, machines, dead-machine, start-up.
+               device-calls, device-calls-pair, command-calls, reencryption, machines, dead-machine, start-up.
                These run only on request: memory, command-memory, migration-memory, handover-memory, backup-memory
 `;
 

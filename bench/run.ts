@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { runBareOaepLoop } from './bare-oaep-loop.ts';
 import { runByHandLoop } from './by-hand-loop.ts';
 import { type CaseOptions, type CaseResult, round } from './case.ts';
+import { commandCallsCases } from './command-call-cases.ts';
 import { commandMemoryCase, type MemoryCaseName } from './command-memory-case.ts';
 import { deviceCallsCase } from './device-call-cases.ts';
 import { deadMachineCase, machinesCase } from './machines-cases.ts';
@@ -76,6 +77,7 @@ const CASES: Readonly<Record<string, Case>> = {
     deviceCallsCase({ name: 'device-calls', kind: 'aes', goal: 10 }, { ...base, keys: isQuick ? 60 : 200 }),
   'device-calls-pair': (base, { isQuick }) =>
     deviceCallsCase({ name: 'device-calls-pair', kind: 'ec-pair', goal: 14 }, { ...base, keys: isQuick ? 60 : 200 }),
+  'command-calls': (base, { isQuick }) => commandCallsCases({ ...base, dir: base.inMemory, keys: isQuick ? 10 : 50 }),
   reencryption: (base, { isQuick }) =>
     reencryptionCase({ ...base, dir: base.inMemory, megabytes: isQuick ? 8 : 256, rounds: isQuick ? 1 : 3 }),
   machines: (base, { isQuick }) => machinesCase({ ...base, keys: isQuick ? 200 : 600, rounds: 1 }),

@@ -16,6 +16,7 @@ export type Abilities = TestsLimits &
   EncryptsData &
   CarriesKeys &
   TriesRoutes &
+  StaysOpen &
   ServesLaboratory;
 
 /** Tests that few plans need, so the device does not run them when it is opened. */
@@ -91,6 +92,22 @@ export interface TriesRoutes {
 }
 
 export const triesRoutes = (device: Partial<TriesRoutes>): device is TriesRoutes => device.trialPair !== undefined;
+
+/** Lets all parts of a command use one login. See src/session/device-pool.ts. */
+export interface StaysOpen {
+  /**
+   * Forgets all that was read about objects, and the state and session objects of a run, as if the device had just been
+   * opened. Called while no other call is running. Absent: the device is closed and opened again instead.
+   */
+  dropCaches(): Promise<void>;
+  /**
+   * After `true`, the device may answer from what it has read about a key since then. No key is changed meanwhile.
+   * `false` and `dropCaches` end this. Absent: each part of the command reads the keys again.
+   */
+  shareReading?(isShared: boolean): Promise<void>;
+  /** Does for an open device what `needsJobs` does when it is opened. */
+  loadJobs?(): Promise<void>;
+}
 
 /** No migration needs these methods. */
 interface ServesLaboratory {

@@ -62,7 +62,7 @@ export interface Device {
 
 /** A device that holds keys, as drivers open it. It has the methods of only those abilities that it needs. */
 export interface KeyDevice extends Device, Partial<Abilities> {
-  /** Lists every key in batches. Each call reads the device again and refreshes what locators resolve to. */
+  /** Lists every key in batches. Each call searches the device again and refreshes what locators resolve to. */
   inventory(query: InventoryQuery): AsyncIterable<readonly KeyRecord[]>;
   /** Reads the key's attributes from the device. Rejects with `key-not-found` or `key-ambiguous`. */
   read(key: KeyRef, options?: { readonly kcv?: boolean; readonly sharing?: boolean }): Promise<KeyRecord>;
@@ -482,6 +482,8 @@ export interface RemoteHost {
 export interface OpenContext {
   /** Resolves a secret setting such as `pin`, or `variable` if it is absent. Called at most once for each setting. */
   secret(setting: string, variable?: string): Promise<Secret>;
+  /** The secret settings for which somebody is asked. Nobody should type a secret that will not be tried. */
+  readonly typedSettings?: readonly string[] | undefined;
   /** The environment of the caller. Absent: the device is opened on another host, or by a test. */
   readonly env?: Readonly<Record<string, string | undefined>>;
   /** Absolute path of the state directory, which remembers refused PINs. */

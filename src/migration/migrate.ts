@@ -14,6 +14,7 @@ import type { MigrationDocument, StageDocument } from '../report/documents.ts';
 import { isOver } from '../report/run-record.ts';
 import type { Caller } from '../session/caller.ts';
 import { checkOldDevice } from '../session/check-old-device.ts';
+import { withDevicePool } from '../session/device-pool.ts';
 import { ledgerIn } from '../session/read-ledger.ts';
 import type { EarlierPlan } from '../session/ready-run.ts';
 import type { Follow } from '../session/start-run.ts';
@@ -53,7 +54,10 @@ const NEEDS: Readonly<Partial<Record<StageName, readonly StageName[]>>> = {
   'cut-over': ['data'],
 };
 
-export async function migrate(
+export const migrate = (caller: Caller, options: MigrateOptions, attendant: Attendant): Promise<MigrationResult> =>
+  withDevicePool(caller, options, (pooled) => migrateInPool(pooled, options, attendant));
+
+async function migrateInPool(
   caller: Caller,
   options: MigrateOptions,
   { follow, confirm }: Attendant,

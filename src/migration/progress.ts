@@ -42,8 +42,7 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
   const file = await readDevices(options);
   const [from, to] = [namedDevice(file, migration.from), namedDevice(file, migration.to)];
   const mover = ROUTES.find((route) => route.isGeneral && isKind(from, route.from) && isKind(to, route.to))?.name;
-  // Every stage opens the devices again, and nobody wants to type a PIN for each.
-  const work = { caller: { ...caller, typedSecrets: new Map(), trials: new Map() }, migration, options, follow };
+  const work = { caller: { ...caller, trials: new Map() }, migration, options, follow };
   const given = Object.keys(givenInputs(work));
   const known = new Set<string>();
   for (const stage of given.length === 0 && migration.playbooks === undefined

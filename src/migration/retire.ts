@@ -6,6 +6,7 @@
 import { isKind } from '../device/adapter.ts';
 import { keys as counted } from '../encoding/quantities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { markClaims } from '../journal/device-claims.ts';
 import { ENCRYPTING } from '../keys/key-record.ts';
 import type { KeyView } from '../ledger/entry.ts';
 import { FINDINGS } from '../ledger/gate/findings.ts';
@@ -18,6 +19,7 @@ import type { MigrationDocument, StageDocument, Wait } from '../report/documents
 import { isOver } from '../report/run-record.ts';
 import type { Caller } from '../session/caller.ts';
 import { checkOldDevice } from '../session/check-old-device.ts';
+import { withDevicePool } from '../session/device-pool.ts';
 import { ledgerIn } from '../session/read-ledger.ts';
 import type { Attendant } from './migrate.ts';
 import {
@@ -34,6 +36,7 @@ import {
   type MigrationOptions,
   planStage,
   playbookOf,
+  readStage,
   runStage,
   stageDocument,
   type Work,
@@ -70,7 +73,10 @@ async function endOfWaitingTime(work: Work, keys: readonly KeyView[], ledger: Le
   return Number.isNaN(end.getTime()) ? undefined : end.toISOString();
 }
 
-export async function retire(
+export const retire = (caller: Caller, options: RetireOptions, attendant: Attendant): Promise<MigrationResult> =>
+  withDevicePool(caller, options, (pooled) => retireInPool(pooled, options, attendant));
+
+async function retireInPool(
   caller: Caller,
   options: RetireOptions,
   { follow, confirm }: Attendant,
@@ -94,6 +100,8 @@ export async function retire(
   const runs = [...(await resumeOwnRuns(work, (stage) => stage === `retire-${options.step}`))];
   if (runs.some(({ exitCode, state }) => exitCode !== 0 || !isOver(state))) return resultOf(work, { runs });
 
+  // The plan shares the reading of the check.
+  const since = options.dryRun ? undefined : await markClaims(options.home);
   const { next, ...checked } = await findStep(work, options);
   const found = { ...checked, runs };
   if (next === null) return resultOf(work, found);
@@ -110,11 +118,8 @@ export async function retire(
     resultOf({ ...work, options: { ...options, dryRun: true } }, { ...found, stages: [plan] });
   if (options.dryRun) return planned(stageDocument(stage, await planStage(work, stage)));
   const ask = async (plan: StageDocument): Promise<void> => await confirm?.(planned(plan).document);
-  const { plan, result } = await runStage(work, stage, {
-    allowPlaintext: false,
-    skipBlocked: options.skipBlocked,
-    confirm: ask,
-  });
+  const consent = { allowPlaintext: false, skipBlocked: options.skipBlocked, confirm: ask };
+  const { plan, result } = await runStage(work, stage, consent, since && { ...(await readStage(work, stage)), since });
   if (result !== null) runs.push(result);
   const [usual] = plan.skipped;
   if (usual !== undefined) {

@@ -1,6 +1,6 @@
 /** Prepares a playbook for plan, run, resume and verify: resolves its inputs and opens its devices. */
 
-import type { AdapterSpec, BoundDevice, DeviceSettings } from '../device/adapter.ts';
+import type { AdapterSpec, BoundDevice, DeviceSettings, KeyDevice } from '../device/adapter.ts';
 import type { MovedFiles } from '../device/built-in/moved-files.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type ClaimMark, claimDevices, type DeviceClaims } from '../journal/device-claims.ts';
@@ -218,20 +218,38 @@ async function claimUntilClose(
     await close();
     throw error;
   }
+  const { pool } = caller;
+  const inPool = async (tell: (device: KeyDevice) => Promise<void> | undefined): Promise<void> => {
+    if (pool !== undefined) await Promise.all([...devices.values()].map(({ device }) => tell(device)));
+  };
+  const release = (): Promise<void> => {
+    pool?.outdateReadings();
+    return close().finally(() => claims.release());
+  };
+  try {
+    // Without a mark, nothing shows what other runs have done between an earlier reading and this claim.
+    if (since === undefined) await inPool((device) => device.dropCaches?.());
+  } catch (error) {
+    await release();
+    throw error;
+  }
   return {
     claimItems: async (items, hasReadKeys = true) => {
+      // The run and its gate read the devices themselves.
+      await inPool((device) => device.shareReading?.(false));
       if (isAlone) return false;
       const hasChanged = await claims.add(async function* () {
         yield* usedObjects(playbook, devices, inputs, null);
         for await (const item of items())
           if (item.action === 'move') yield* usedObjects(playbook, devices, inputs, item);
       });
+      if (hasChanged) await inPool((device) => device.dropCaches?.());
       // Devices remember the keys that they have read. The search for a mark reads those that are new.
       if (hasChanged && hasReadKeys)
         for (const { device } of uses) await device.device.marked(run).catch(ignoreMissingPermission);
       return hasChanged;
     },
-    close: () => close().finally(() => claims.release()),
+    close: release,
   };
 }
 

@@ -6,14 +6,15 @@
 import type { Secret } from '../keys/secret.ts';
 import type { PlanProgress } from '../plan/plan-items.ts';
 import type { TrialMemory } from '../plan/trials.ts';
+import type { DevicePool } from './device-pool.ts';
 
 export interface Caller {
   /** The variables that devices files and inputs can name. */
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Asks for a PIN or another secret. Rejects with `secret-unavailable` if nobody can answer. */
   askSecret(label: string): Promise<Secret>;
-  /** Set by a command that opens devices several times. It keeps typed secrets, so that each is asked for once. */
-  readonly typedSecrets?: Map<string, Secret>;
+  /** Set by a command with several parts that need devices, so that each device is opened once. */
+  readonly pool?: DevicePool;
   /** Set by a command that makes several plans, so that each route is tried once. */
   readonly trials?: TrialMemory;
   /** Gets the references, such as `env:VAR`, of the secret inputs by their names. No plan or run stores them. */

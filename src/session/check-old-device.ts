@@ -17,6 +17,7 @@ import { type CheckReport, checkReport, checkRow, lostUsesOf } from '../report/c
 import { suggestion } from '../schema/nearest.ts';
 import { type CheckedDevice, type CheckedObject, checkDevice } from '../workflows/checks/check-device.ts';
 import type { Caller, SessionOptions } from './caller.ts';
+import { withDevicePool } from './device-pool.ts';
 import { folderOpener } from './folder-checks.ts';
 import { deviceOpener, namedDevice, openDevices } from './open-devices.ts';
 import { readDevices } from './read-devices.ts';
@@ -30,12 +31,20 @@ export interface CheckResult {
   readonly unusedRows: readonly string[];
 }
 
+interface Names {
+  readonly old: string;
+  readonly others: readonly string[];
+}
+
+type CheckOptions = SessionOptions & { readonly leave?: string | undefined };
+
 /** `leave` is the path of a list of objects that may stay behind. Default: that of the device's migration. */
-export async function checkOldDevice(
-  caller: Caller,
-  names: { readonly old: string; readonly others: readonly string[] },
-  options: SessionOptions & { readonly leave?: string | undefined },
-): Promise<CheckResult> {
+export function checkOldDevice(caller: Caller, names: Names, options: CheckOptions): Promise<CheckResult> {
+  // In a pool, each key is read once, however many questions the gate has about it.
+  return withDevicePool(caller, {}, (pooled) => check(pooled, names, options));
+}
+
+async function check(caller: Caller, names: Names, options: CheckOptions): Promise<CheckResult> {
   const file = await readDevices(options);
   const settings = new Map([names.old, ...names.others].map((name) => [name, namedDevice(file, name)]));
   requireConsents(options.input);

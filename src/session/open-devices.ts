@@ -1,5 +1,6 @@
 /**
  * Opens all devices of a command at the same time, and closes them when the command ends, fails or is interrupted.
+ * If the caller has a pool, the devices come from it and go back to it.
  */
 
 import { existsSync } from 'node:fs';
@@ -8,12 +9,13 @@ import { endFormerHosts } from '../device/hosting/end-device-hosts.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Secret } from '../keys/secret.ts';
 import { resolveSecret } from '../playbook/resolve-secret.ts';
-import { secretSettingOf } from '../playbook/secret-reference.ts';
+import { secretSettingOf, secretSettings } from '../playbook/secret-reference.ts';
 import { nearest } from '../schema/nearest.ts';
 import type { ObjectShape } from '../schema/shape.ts';
 import { openHome } from '../storage/home.ts';
 import { requireTrustworthy } from '../storage/trusted-file.ts';
 import type { Caller, SessionOptions } from './caller.ts';
+import { DEFAULT_SESSIONS, type Needs } from './device-pool.ts';
 import { serialTagOf, tellApart } from './equal-serials.ts';
 import { driverOf } from './registry.ts';
 
@@ -49,9 +51,6 @@ export interface OpenDevice {
   };
 }
 
-/** No shipped playbook uses more. A device opens a session only when a call needs it, and may allow fewer. */
-const DEFAULT_SESSIONS = 64;
-
 export interface OpenOptions {
   readonly options: SessionOptions;
   /** Sessions that may work at the same time on each device. */
@@ -79,7 +78,7 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
   await openHome(options.home);
   const openings = new Map<string, Promise<BoundDevice>>();
   const secretsOf = new WeakMap<BoundDevice, Map<string, Secret>>();
-  const notice = caller.notice;
+  const { notice, pool } = caller;
   /**
    * Waits for the devices before this one in `order`. Devices open in parallel, but PINs are asked for one at a time: a
    * PIN typed for the wrong device costs a login attempt.
@@ -93,19 +92,13 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
       if (isFinal) throw opened.reason;
     }
   };
-  const open = async (
-    role: string,
-    settings: DeviceSettings,
-    secrets = new Map<string, Secret>(),
-  ): Promise<BoundDevice> => {
+  const connect = async (settings: DeviceSettings, needs: Needs, secrets: Map<string, Secret>): Promise<KeyDevice> => {
     const context: OpenContext = {
       home: options.home,
       retryPin: options.retryPin,
-      sessions,
-      wrapMechanisms,
-      needsJobs,
+      ...needs,
       notice,
-      serialTag: await serialTagOf(settings, options, request.plannedSerials),
+      typedSettings: secretSettings(settings).filter((setting) => 'prompt' in secretSettingOf(settings, setting)),
       packedKeys: async (serial, salt) => (await import('./folder-history.ts')).packedKeys(options.home, serial, salt),
       env: caller.env,
       secret: async (setting, variable) => {
@@ -118,11 +111,9 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
           env: caller.env,
           prompt: async (question) => {
             const label = `${question} (${setting} of ${settings.name})`;
+            const ask = (): Promise<Secret> => caller.askSecret(label);
             // Two devices files can have different devices with one name.
-            const place = `${options.devices}\n${label}`;
-            const secret = caller.typedSecrets?.get(place) ?? (await caller.askSecret(label));
-            caller.typedSecrets?.set(place, secret);
-            return secret;
+            return await (pool?.typedSecret(`${options.devices}\n${label}`, ask) ?? ask());
           },
         }).catch((error: unknown) => {
           throw withDeviceName(error, settings, setting);
@@ -131,13 +122,21 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
         return resolved;
       },
     };
-    let device: KeyDevice;
-    if (settings.remote === undefined) {
-      await endFormerHosts(options.home, settings.name, (text) => void notice(text));
-      device = await openHere(settings, context);
-    } else
-      device = await (await import('./remote-device.ts')).openRemoteDevice(settings, settings.remote, context, notice);
-    const bound = { role, settings, description: await device.describe(), device };
+    if (settings.remote !== undefined)
+      return await (await import('./remote-device.ts')).openRemoteDevice(settings, settings.remote, context, notice);
+    await endFormerHosts(options.home, settings.name, (text) => void notice(text));
+    return await openHere(settings, context);
+  };
+  const open = async (
+    role: string,
+    settings: DeviceSettings,
+    secrets = new Map<string, Secret>(),
+  ): Promise<BoundDevice> => {
+    const serialTag = await serialTagOf(settings, options, request.plannedSerials);
+    const needs = { sessions, wrapMechanisms, needsJobs, serialTag };
+    const lent = await pool?.lend(settings, needs, (all) => connect(settings, all, secrets));
+    const device = lent?.device ?? (await connect(settings, needs, secrets));
+    const bound = { role, settings, description: lent?.description ?? (await device.describe()), device };
     secretsOf.set(bound, secrets);
     return bound;
   };
@@ -248,6 +247,8 @@ export async function openDevices(
       if (untagged.length > 0) await comparer.tellApart(opened);
       for (const each of opened) comparer.inUse.add(each);
     }
+    if (caller.pool !== undefined)
+      await Promise.all((await allOpened()).map(({ device }) => device.shareReading?.(true)));
   } catch (error) {
     await close();
     throw error;

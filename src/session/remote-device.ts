@@ -13,7 +13,7 @@ import { adapterOf } from './registry.ts';
 
 /** The keyferry on the other host opens the device with these values. */
 export interface RemoteSetup
-  extends Pick<OpenContext, 'retryPin' | 'sessions' | 'wrapMechanisms' | 'needsJobs' | 'serialTag'> {
+  extends Pick<OpenContext, 'retryPin' | 'sessions' | 'wrapMechanisms' | 'needsJobs' | 'serialTag' | 'typedSettings'> {
   /** Paths are as in the devices file. Secret settings only say that there is a secret. */
   readonly settings: DeviceSettings;
   /** If true, the lines of the trace come back between the notices. */
@@ -34,7 +34,7 @@ export async function openRemoteDevice(
   const start = [...(variables.length === 0 ? [] : ['env', ...variables]), program].join(' ');
   const isSecret = secretSettings(settings);
   const sent = Object.entries(values).map(([key, value]) => [key, isSecret.includes(key) ? { prompt: key } : value]);
-  const { retryPin, sessions, wrapMechanisms, needsJobs, serialTag } = context;
+  const { retryPin, sessions, wrapMechanisms, needsJobs, serialTag, typedSettings } = context;
   const secrets = new Map<string, Promise<Secret>>();
   let current: SshHost | undefined;
   const hosted = new HostedDevice({
@@ -49,6 +49,7 @@ export async function openRemoteDevice(
         wrapMechanisms,
         needsJobs,
         serialTag,
+        typedSettings,
         isTraced: isTracing(),
       };
       current = await SshHost.start({

@@ -441,6 +441,20 @@ describe('the connection', () => {
     await expect(openVault('https', values, 'wrong-secret-id')).rejects.toMatchObject({ code: 'credentials-refused' });
   });
 
+  test('needs one login for a whole migrate, so a secret id that works once is enough', async () => {
+    await server.call('POST', 'sys/auth/once', { type: 'approle' });
+    await server.call('POST', 'auth/once/role/ferry', { token_policies: ['target-transit'], secret_id_num_uses: 1 });
+    const { role_id: roleId } = await server.call('GET', 'auth/once/role/ferry/role-id');
+    const target = `${VAULT}, role-id: ${roleId}, approle-mount: once, secret-id: { env: SECRET_ID }`;
+    const fixture = new Fixture({ source: SIMULATED, target });
+    fixture.env.SECRET_ID = (await server.call('POST', 'auth/once/role/ferry/secret-id')).secret_id;
+    fixture.write('migration.yaml', 'keyferry: 1\nmigration: once\nfrom: source\nto: target\n');
+    await fixture.sample('once-', 1);
+    const { json } = await fixture.keyferry('migrate', '--yes', '--json');
+    expect(json).toMatchObject({ runs: [{ summary: { migrated: 1 } }], check: expect.any(Object) });
+    expect((await fixture.keyferry('check')).stderr).toContain('Vault refused the AppRole login');
+  });
+
   test('keeps VAULT_TOKEN out of the trace and away from other programs', async () => {
     const fixture = new Fixture({ target: VAULT, source: `${VAULT}, mount: old, token: { command: [sh, token.sh] }` });
     fixture.write('token.sh', `env > seen\necho ${env.OLD_TOKEN}\n`);

@@ -86,7 +86,7 @@ export class KmsConnection {
   readonly region: string;
   readonly settle: Settle;
   readonly parallel: number;
-  readonly catalog: KeyCatalog;
+  catalog: KeyCatalog;
   /** Materials that are not those of a source key, because KMS has refused them: source, key id and material id. */
   readonly otherMaterials = new Set<string>();
   readonly #transport: KmsTransport;
@@ -112,6 +112,12 @@ export class KmsConnection {
     this.#options = options;
     this.#comparison = options.comparison ?? 'documented';
     this.catalog = new KeyCatalog(this);
+  }
+
+  dropCaches(): void {
+    this.catalog = new KeyCatalog(this);
+    this.otherMaterials.clear();
+    this.#others.clear();
   }
 
   /**

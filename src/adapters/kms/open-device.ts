@@ -244,6 +244,10 @@ export class KmsDevice extends ActingDevice<KmsConnection> implements KeyDevice,
     return keys;
   }
 
+  async dropCaches(): Promise<void> {
+    this.#kms.dropCaches();
+  }
+
   async close(): Promise<void> {
     await this.#kms.close();
   }

@@ -3,7 +3,7 @@
  * actions are in the folders actions and jobs.
  */
 
-import type { EncryptsData, FindsRemains, StoredCertificate, TriesRoutes } from '../../device/abilities.ts';
+import type { EncryptsData, FindsRemains, StaysOpen, StoredCertificate, TriesRoutes } from '../../device/abilities.ts';
 import type {
   ActionCall,
   ActionResult,
@@ -42,7 +42,7 @@ import { loadJobs } from './load-jobs.ts';
 import { asKeyferryError } from './module/ckr-errors.ts';
 import type { Handle } from './module/cryptoki.ts';
 import { allCertificates, repeatedCertificates } from './objects/certificates.ts';
-import { countKeys, type KeyCounts, repeatedKeys } from './objects/duplicates.ts';
+import { repeatedKeys } from './objects/duplicates.ts';
 import type { KeyFacts } from './objects/key-facts.ts';
 import { recordOf } from './objects/key-record.ts';
 import { inWords, locate } from './objects/locate.ts';
@@ -72,7 +72,10 @@ export interface Pkcs11DeviceOptions {
   readonly close: () => Promise<void>;
 }
 
-export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice, EncryptsData, FindsRemains, TriesRoutes {
+export class Pkcs11Device
+  extends ActingDevice<Token>
+  implements KeyDevice, EncryptsData, FindsRemains, StaysOpen, TriesRoutes
+{
   readonly #token: Token;
   readonly #options: Pkcs11DeviceOptions;
   readonly fill?: (request: FillRequest) => Promise<number>;
@@ -237,10 +240,8 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice, Encr
     return await this.#withKey('read', key, record, isShown);
   }
 
-  /** A device with exactly `expected` keys has no repeated ones. `keyCounts` returns this number in another process. */
-  async repeatedKeys(salt: Uint8Array, expected: KeyCounts | null = null): Promise<readonly (readonly Locator[])[]> {
-    const token = this.#token;
-    return await token.guard('reading', 'look for repeated keys', () => repeatedKeys(token, salt, expected));
+  async repeatedKeys(salt: Uint8Array): Promise<readonly (readonly Locator[])[]> {
+    return await this.#token.guard('reading', 'look for repeated keys', () => repeatedKeys(this.#token, salt));
   }
 
   async onlyDecryptsTripleDes(): Promise<boolean> {
@@ -264,8 +265,11 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice, Encr
     return { certificates: [...all].flatMap(([id, certificates]) => certificates.map((each) => ({ ...each, id }))) };
   }
 
-  async keyCounts(): Promise<KeyCounts | null> {
-    return await this.#token.guard('reading', 'count the keys', () => countKeys(this.#token));
+  /** True if every search, and one more now, has shown exactly the objects that this process knew of. */
+  async isAsExpected(): Promise<boolean> {
+    const token = this.#token;
+    if (token.index.isLoaded) await token.guard('reading', 'list the keys', () => token.catchUp());
+    return !token.index.hasDiffered;
   }
 
   async hasUnnamed(): Promise<boolean> {
@@ -303,6 +307,20 @@ export class Pkcs11Device extends ActingDevice<Token> implements KeyDevice, Encr
 
   #inTrial<Result>(work: (trials: RouteTrials) => Promise<Result>): Promise<Result> {
     return this.#token.guard('reading', 'try the route with a throw-away key', () => work(trialsOf(this.#token)));
+  }
+
+  async dropCaches(): Promise<void> {
+    await this.#token.guard('reading', 'close its sessions', () => this.#token.dropCaches());
+  }
+
+  async shareReading(isShared: boolean): Promise<void> {
+    // Each part of a command has a salt of its own.
+    if (isShared) this.#token.salt = null;
+    this.#token.cache.shareReading(isShared);
+  }
+
+  async loadJobs(): Promise<void> {
+    await loadJobs();
   }
 
   async close(): Promise<void> {

@@ -169,6 +169,7 @@ export async function openNative(
     callTimeoutMs: parseDuration(readText(values, 'call-timeout') ?? '') ?? DEFAULT_TIMEOUT_MS,
     home: context.home,
     retryPin: context.retryPin,
+    isPinAsked: context.typedSettings?.includes('pin'),
     wrapMechanisms: context.wrapMechanisms,
     needsJobs: context.needsJobs,
     serialTag: context.serialTag,

@@ -79,6 +79,7 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     hasSerialDeletions: info.manufacturer.startsWith('Mozilla'),
     logIn: async (session) => {
       if (!isLoginRequired) return;
+      await options.login.requireAttempt?.(module, info);
       const pin = await options.pin();
       isPinTyped = pin.reveal() === '';
       await options.login.login(module, session, info, pin);

@@ -114,7 +114,7 @@ export class Token {
     this.abilities = options.abilities;
   }
 
-  /** Identifies the current login. It is the scope of caches that contain handles. */
+  /** Changes with each login and with `dropCaches`. It is the scope of caches that have handles or objects. */
   get login(): object {
     return this.#login;
   }
@@ -146,6 +146,8 @@ export class Token {
     );
     // If the object was deleted in the meantime, another one shows it.
     if (id !== undefined) this.#hasUniqueIds = id !== null;
+    // The facts that were read so far lack the id.
+    if (this.#hasUniqueIds === true) this.cache.restartReading();
   }
 
   /** Calls C_GetAttributeValue, with the caller's own session if it has one. */
@@ -185,7 +187,10 @@ export class Token {
   }
 
   async #readFacts(request: FactsRequest): ReturnType<typeof readFacts> {
-    const { version } = this.cache;
+    const { version, shared } = this.cache;
+    const known = request.more === undefined ? shared?.facts(request.handle) : undefined;
+    const lacksCheckValue = request.withCheckValue && known?.class === 'secret' && known.checkValue === undefined;
+    if (known?.class === request.keyClass && !lacksCheckValue) return { facts: known, readings: [] };
     const more = this.#hasUniqueIds === true ? [...(request.more ?? []), CKA.UNIQUE_ID] : request.more;
     const result = await this.pool.use((session) => readFacts(this.module, session, { ...request, more }));
     this.cache.addFacts(result.facts, version);
@@ -242,9 +247,12 @@ export class Token {
       const newHandles = handles.filter((handle) => !indexed.delete(handle));
       await inParallel(newHandles, this.parallel, async (handle) => {
         const object = await this.nameIfThere(handle, keyClass);
-        if (object !== undefined) this.index.add(object, handle);
+        if (object === undefined) return;
+        this.index.hasDiffered = true;
+        this.index.add(object, handle);
       });
     }
+    if (indexed.size > 0) this.index.hasDiffered = true;
     for (const [handle, name] of indexed) this.index.remove(parseName(name), handle);
   }
 
@@ -260,7 +268,7 @@ export class Token {
     try {
       for (const [keyClass, handles] of await this.findAll()) {
         await inParallel(handles, this.parallel, async (handle) => {
-          const name = await this.nameIfThere(handle, keyClass);
+          const name = await this.#nameForIndex(handle, keyClass);
           if (name !== undefined) put(build, name, handle);
         });
         if (keyClass === 'public') this.index.publishPublicKeys(build);
@@ -270,6 +278,13 @@ export class Token {
       this.index.abandon(build);
       throw error;
     }
+  }
+
+  /** A shared reading takes all facts with the same call, because its next question needs them. */
+  async #nameForIndex(handle: Handle, keyClass: KeyClass): Promise<ObjectName | undefined> {
+    if (this.cache.shared === undefined) return await this.nameIfThere(handle, keyClass);
+    const facts = await this.factsIfThere(handle, keyClass, true);
+    return facts?.failure === undefined ? facts : await this.nameIfThere(handle, keyClass);
   }
 
   /** For lists of many objects. Returns undefined if the object was deleted in the meantime. */
@@ -322,6 +337,17 @@ export class Token {
     this.#login = {};
     this.cache.dropHandles();
     this.index.expire();
+  }
+
+  /** Only the login stays, and the results of the tests of what the token can do. */
+  async dropCaches(): Promise<void> {
+    this.cache.shareReading(false);
+    this.dropHandles();
+    this.index.clear();
+    this.salt = null;
+    this.mark = null;
+    // Session objects end with their sessions (pkcs11-base §5.6). The login has a session of its own.
+    await Promise.all(this.pool.takeIdle().map((session) => this.module.C_CloseSession(session)));
   }
 
   ref(object: ObjectName, fingerprint: Fingerprint | null = null): KeyRef {

@@ -66,6 +66,10 @@ export class Transit implements KeyStore<TransitKey> {
     };
   }
 
+  async dropCaches(): Promise<void> {
+    // Every call asks the server.
+  }
+
   async #mountId(): Promise<string> {
     const { api } = this;
     const { mount } = this.#options;

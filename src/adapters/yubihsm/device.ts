@@ -191,6 +191,12 @@ export class YubiHsmDevice extends ActingDevice<YubiHsm> implements KeyDevice {
     return keys;
   }
 
+  /** Objects are not cached. */
+  async dropCaches(): Promise<void> {
+    this.#hsm.salt = null;
+    this.#hsm.lastLogEntry = null;
+  }
+
   close(): Promise<void> {
     return this.#options.close();
   }

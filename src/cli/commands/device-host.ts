@@ -20,7 +20,7 @@ import type { Shell } from '../shell.ts';
 export async function deviceHost({ io }: Shell): Promise<number> {
   const streams = { input: io.stdin, output: io.stdout.stream, version: packageVersion() };
   await serveConnection<RemoteSetup & Abandoned>(async (setup, secret, notice) => {
-    const { settings, abandoned, retryPin, sessions, wrapMechanisms, needsJobs, serialTag } = setup;
+    const { settings, abandoned, retryPin, sessions, wrapMechanisms, needsJobs, serialTag, typedSettings } = setup;
     if (setup.isTraced) startTrace(notice);
     await endAbandoned(settings.name, abandoned, notice);
     // All connections of an account use one folder, because it remembers refused PINs and the processes of modules.
@@ -29,7 +29,7 @@ export async function deviceHost({ io }: Shell): Promise<number> {
     const values = withPaths(settings.values, shape) as typeof settings.values;
     return await openHere(
       { ...settings, values },
-      { home, retryPin, sessions, wrapMechanisms, needsJobs, serialTag, notice, secret },
+      { home, retryPin, sessions, wrapMechanisms, needsJobs, serialTag, typedSettings, notice, secret },
     );
   }, streams);
   return 0;

@@ -6,6 +6,7 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { arrivalsByRun, newestComparable } from '../../session/arrived-items.ts';
 import { aroundRun, type VerifyOptions, withComparison } from '../../session/compare-run.ts';
+import { withDevicePool } from '../../session/device-pool.ts';
 import { findRun } from '../../session/find-run.ts';
 import { knownRuns } from '../../session/read-ledger.ts';
 import type { VerifiedItem } from '../../workflows/checks/verify-run.ts';
@@ -20,7 +21,7 @@ export async function verify(shell: Shell, requestedRun: string | undefined, opt
   if (options.all && requestedRun !== undefined)
     throw new KeyferryError('usage', '--all covers every run, so it cannot be combined with the name of a run.');
   const named = await findRun(home, requestedRun);
-  if (options.all) return await verifyAll({ ...shell, typedSecrets: new Map() }, options);
+  if (options.all) return await withDevicePool(shell, {}, (pooled) => verifyAll(pooled, options));
   const run = requestedRun === undefined ? ((await newestComparable(home)) ?? named) : named;
   const screen = createScreen(shell.io);
   if (run !== named && !json) await screen.note(`Verifying run ${run}, because no newer run has anything to compare.`);

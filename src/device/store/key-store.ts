@@ -100,6 +100,12 @@ export interface KeyStore<Key extends StoredKey = StoredKey> {
   /** True if this key has produced the sample. Null if the key cannot check that. */
   answer?(key: Key, sample: EcbSample): Promise<boolean | null>;
   delete(key: Key): Promise<void>;
+  /**
+   * Forgets all that the store has read about keys and objects. With this method, the store stays open for a whole
+   * command, and logs in once. If it keeps nothing, the method is empty. Absent: the store is closed and opened again
+   * for each plan, run and check.
+   */
+  dropCaches?(): Promise<void>;
   close?(): Promise<void>;
 }
 

@@ -22,8 +22,9 @@ import { ActingDevice } from '../kit/acting-device.ts';
 import type { ActionTable, Arguments } from '../kit/action.ts';
 import { listedObject } from '../kit/listed-object.ts';
 import { groupRepeated } from '../kit/repeated-keys.ts';
+import { forgetHoldings } from './arrivals.ts';
 import type { KeySource } from './key-source.ts';
-import type { KeyOf, KeyStore } from './key-store.ts';
+import type { KeyOf, KeyStore, StoreFacts } from './key-store.ts';
 import { keyInWords, type OpenStore } from './open-store.ts';
 
 /** The number of keys in one batch of the inventory. */
@@ -35,6 +36,8 @@ export class StoreDevice<Store extends KeyStore> extends ActingDevice<OpenStore<
   readonly #keepsIds: boolean;
   readonly #source: KeySource<Store> | undefined;
   readonly otherObjects?: KeyDevice['otherObjects'];
+  readonly dropCaches?: KeyDevice['dropCaches'];
+  #capabilities: StoreFacts['capabilities'];
 
   constructor(
     open: OpenStore<Store>,
@@ -47,6 +50,8 @@ export class StoreDevice<Store extends KeyStore> extends ActingDevice<OpenStore<
     this.#open = open;
     this.#settings = settings;
     this.#source = source;
+    this.#capabilities = open.facts.capabilities;
+    if (open.store.dropCaches !== undefined) this.dropCaches = () => this.#dropCaches();
     const list = open.store.otherObjects?.bind(open.store);
     if (list !== undefined)
       this.otherObjects = async (salt) =>
@@ -57,7 +62,7 @@ export class StoreDevice<Store extends KeyStore> extends ActingDevice<OpenStore<
 
   async describe(): Promise<DeviceDescription> {
     const { name, adapter, driver } = this.#settings;
-    const { serial, trust, manufacturer, model, label = '', firmware = '', scope, capabilities } = this.#open.facts;
+    const { serial, trust, manufacturer, model, label = '', firmware = '', scope } = this.#open.facts;
     const none = { wrap: [], unwrap: [], generate: [], uniqueIds: false, capacity: null, rates: {} };
     return {
       ...{ name, adapter, driver, trust, serial, label, manufacturer, model, firmware },
@@ -67,16 +72,31 @@ export class StoreDevice<Store extends KeyStore> extends ActingDevice<OpenStore<
         sessions: 1,
         settle: { reads: 1, intervalMs: 0 },
         ...(this.#keepsIds ? {} : { hasUniqueLabels: true }),
-        ...capabilities,
+        ...this.#capabilities,
       },
     };
   }
 
-  async ping(): Promise<void> {
+  async #dropCaches(): Promise<void> {
     const open = this.#open;
-    const { serial } = await open.store.describe();
+    await open.store.dropCaches?.();
+    forgetHoldings(open);
+    open.salt = null;
+    // A run may have used up room.
+    this.#capabilities = (await this.#factsNow()).capabilities;
+  }
+
+  async ping(): Promise<void> {
+    await this.#factsNow();
+  }
+
+  async #factsNow(): Promise<StoreFacts> {
+    const open = this.#open;
+    const facts = await open.store.describe();
+    const { serial } = facts;
     if (serial !== open.facts.serial)
       throw open.fail('device-lost', `the device ${serial} answers where ${open.facts.serial} was when it was opened.`);
+    return facts;
   }
 
   async *inventory({ classes = KEY_CLASSES, fingerprint }: InventoryQuery): AsyncIterable<readonly KeyRecord[]> {

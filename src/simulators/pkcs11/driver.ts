@@ -154,7 +154,12 @@ export async function openSimulated(
         capabilities: { ...driver.capabilities, ...readCapabilities(values, driver.profile), ...certificates },
         wrapMechanisms: context.wrapMechanisms,
         needsJobs: context.needsJobs,
-        login: createLoginGuard({ home: context.home, device: name, retryPin: context.retryPin }),
+        login: createLoginGuard({
+          home: context.home,
+          device: name,
+          retryPin: context.retryPin,
+          isPinAsked: context.typedSettings?.includes('pin'),
+        }),
         home: context.home,
         onClose: () => sourced.close(),
       }),

@@ -58,6 +58,10 @@ export function administeredDevice(options: AdministeredDeviceOptions): KeyDevic
       const sharing = rights === null ? { owners: [], users: [] } : await rights.sharingOf(key);
       return sharing === undefined ? record : { ...record, sharing };
     },
+    async dropCaches() {
+      rights?.dropListing();
+      await device.dropCaches?.();
+    },
     async notes() {
       const unread = `keyferry has not read with whom the keys on ${name} are shared, because that needs cloudhsm-cli and the PIN of a crypto user. Share the new keys with the same users.`;
       const isRead = rights === null || admin?.has('crypto-user') === true;

@@ -45,6 +45,10 @@ export class KeyRights {
     this.#admin = admin;
   }
 
+  dropListing(): void {
+    this.#listing = null;
+  }
+
   async findings(action: string, args: Arguments): Promise<readonly Finding[]> {
     const findings: Finding[] = [];
     for (const need of NEEDS[action] ?? []) {

@@ -17,7 +17,7 @@ import { hasParent, serveParent } from './serve-parent.ts';
 const calls = new RunningCalls(hasParent);
 
 const open: OpenDevice<HostSetup> = async (setup, secret) => {
-  const { name, modulePath, libraryParameters, home, retryPin } = setup;
+  const { name, modulePath, libraryParameters, home, retryPin, isPinAsked } = setup;
   if (setup.isTraced === true) startTrace(TRACE_DESCRIPTOR);
   trace({ device: name, module: modulePath });
   const nativeModule = await loadNativeModule({
@@ -33,7 +33,7 @@ const open: OpenDevice<HostSetup> = async (setup, secret) => {
     module,
     pin: () => secret('pin'),
     trust: 'probe',
-    login: createLoginGuard({ home, device: name, retryPin }),
+    login: createLoginGuard({ home, device: name, retryPin, isPinAsked }),
     onClose: () => module.C_Finalize(),
   });
 };

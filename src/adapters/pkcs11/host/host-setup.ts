@@ -10,6 +10,8 @@ export interface HostSetup
   readonly libraryParameters?: string;
   readonly home: string;
   readonly retryPin: boolean;
+  /** True if somebody is asked for the PIN. */
+  readonly isPinAsked?: boolean | undefined;
   /** If true, the host writes a trace to TRACE_DESCRIPTOR. */
   readonly isTraced?: boolean;
 }

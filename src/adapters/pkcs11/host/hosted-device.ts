@@ -56,13 +56,21 @@ export async function openHostedDevice(options: HostedDeviceOptions): Promise<Ke
   const device = (await hosted.open()) as Pick<Pkcs11Device, keyof Pkcs11Device>;
   // SoftHSM 2.6.1 is unreliable in a process that writes to the token itself. If one thread reads the file of an object
   // while another one writes it, the process keeps what it has read, and then misses the object, lists it twice, or
-  // shows it without its name. So each of these searches runs in a process that has written nothing.
+  // shows it without its name. So a search that shows something unexpected is repeated in a process that has written
+  // nothing. That needs another login.
+  const isUnreliable = async (): Promise<boolean> =>
+    hosted.hasWritten && (await device.describe()).manufacturer.startsWith('SoftHSM');
+  /** Returns true if the next call runs in a new process. */
+  const endDoubtfulWriter = async (isDoubtful = false): Promise<boolean> => {
+    if (!(await isUnreliable()) || (!isDoubtful && (await device.isAsExpected().catch(() => false)))) return false;
+    await hosted.endWriter();
+    return true;
+  };
   return {
     ...device,
     reconcile: async (request, source) => {
       const answer = await device.reconcile(request, source);
-      if (answer.state !== 'absent' || !hosted.hasWritten) return answer;
-      if (!(await device.describe()).manufacturer.startsWith('SoftHSM')) return answer;
+      if (answer.state !== 'absent' || !(await isUnreliable())) return answer;
       // Other calls are running in the first process, so it is ended only if it does not see the object, which the next
       // steps need.
       const other = await new HostedDevice({ name: options.name, readActions, start: () => start(false) }).open();
@@ -74,14 +82,12 @@ export async function openHostedDevice(options: HostedDeviceOptions): Promise<Ke
         await other.close();
       }
     },
-    repeatedKeys: async (salt) => {
-      // The old process says how many keys it knows, so that the new one reads the names of all keys only if there are
-      // others.
-      const expected = hosted.isLive ? await device.keyCounts().catch(() => null) : null;
-      await hosted.endWriter();
-      return await device.repeatedKeys(salt, expected);
+    repeatedKeys: (salt) => endDoubtfulWriter().then(() => device.repeatedKeys(salt)),
+    repeatedCertificates: async () => {
+      const repeated = await device.repeatedCertificates();
+      return (await endDoubtfulWriter(repeated.length > 0)) ? await device.repeatedCertificates() : repeated;
     },
-    repeatedCertificates: () => hosted.endWriter().then(() => device.repeatedCertificates()),
+    dropCaches: () => endDoubtfulWriter().then(() => device.dropCaches()),
     hasUnnamed: () => hosted.endWriter().then(() => device.hasUnnamed()),
   };
 }

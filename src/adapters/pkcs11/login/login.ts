@@ -24,6 +24,8 @@ export interface LoginGuard {
    * one operation.
    */
   login(module: Cryptoki, session: Handle, token: TokenInfo, pin: Secret, userType?: number): Promise<void>;
+  /** Rejects if the token's flags already rule out a login. Absent: only `login` looks at them. */
+  requireAttempt?(module: Cryptoki, token: TokenInfo): Promise<void>;
 }
 
 export interface LoginGuardOptions {
@@ -36,6 +38,8 @@ export interface LoginGuardOptions {
    * is still refused.
    */
   readonly retryPin: boolean;
+  /** True if somebody is asked for the PIN. */
+  readonly isPinAsked?: boolean | undefined;
 }
 
 /** A login over a network takes seconds. If a login hangs, the timeout of the device host ends it. */
@@ -75,7 +79,19 @@ const PIN_FORMS =
 export function createLoginGuard(options: LoginGuardOptions): LoginGuard {
   const refusedPins = new RefusedPins(options.home);
   let { retryPin } = options;
+  const inTurn = ({ serial }: TokenInfo, work: () => Promise<void>): Promise<void> => {
+    const purpose = `the login of device ${options.device}`;
+    return withLock({ path: lockPath(options.home, serial), waitMs: LOCK_WAIT_MS, purpose }, work);
+  };
   return {
+    async requireAttempt(module, token) {
+      // A PIN from a file costs nobody's time, and `login` can say whether it is the one that was refused.
+      if (options.isPinAsked !== true) return;
+      await inTurn(token, async () => {
+        const { flags } = await duringOtherLogins(() => module.C_GetTokenInfo(token.slot));
+        checkFlags({ token, options: { ...options, retryPin } }, flags);
+      });
+    },
     async login(module, session, token, pin, userType = CKU.USER) {
       const memory = pin.reveal() === '' ? NO_MEMORY : refusedPins;
       // A signing key that asks for a PIN at each use (CKU_CONTEXT_SPECIFIC) may have another PIN than the token. So
@@ -85,10 +101,7 @@ export function createLoginGuard(options: LoginGuardOptions): LoginGuard {
       // --retry-pin is only for the first login. A login after a lost connection does not repeat a PIN that was
       // refused.
       retryPin = false;
-      const purpose = `the login of device ${options.device}`;
-      await withLock({ path: lockPath(options.home, token.serial), waitMs: LOCK_WAIT_MS, purpose }, () =>
-        guardedLogin(attempt),
-      );
+      await inTurn(token, () => guardedLogin(attempt));
     },
   };
 }
@@ -192,7 +205,9 @@ async function reconcileFailure(attempt: Attempt, error: CryptokiError): Promise
   );
 }
 
-function checkFlags(attempt: Attempt, flags: number): void {
+type Subject = Pick<Attempt, 'token' | 'options'>;
+
+function checkFlags(attempt: Subject, flags: number): void {
   if ((flags & CKF.USER_PIN_LOCKED) !== 0) throw lockedError(attempt);
   if ((flags & CKF.USER_PIN_FINAL_TRY) !== 0)
     throw loginError(attempt, 'login-risky', 'has one attempt left before its PIN is locked, so keyferry tried no PIN');
@@ -216,13 +231,13 @@ function rememberedError(attempt: Attempt, remembered: RememberedPin): KeyferryE
   return loginError(attempt, 'login-remembered', `${what}; it was not tried again`, details);
 }
 
-const lockedError = (attempt: Attempt, native?: { readonly name: string; readonly value: number }): KeyferryError =>
+const lockedError = (attempt: Subject, native?: { readonly name: string; readonly value: number }): KeyferryError =>
   loginError(attempt, 'pin-locked', 'is locked', {
     native,
     hint: 'Ask the security officer to unlock the token. If the PIN stays the same, pass --retry-pin once afterwards.',
   });
 
-function loginError(attempt: Attempt, code: ErrorCode, what: string, details: ErrorDetails = {}): KeyferryError {
+function loginError(attempt: Subject, code: ErrorCode, what: string, details: ErrorDetails = {}): KeyferryError {
   const { token, options } = attempt;
   const subject = `Device ${options.device}: token "${token.label}" (serial ${token.serial})`;
   return new KeyferryError(code, `${subject} ${what}`, { device: options.device, operation: 'C_Login', ...details });

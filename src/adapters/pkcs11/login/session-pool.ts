@@ -54,6 +54,12 @@ export class SessionPool {
     }
   }
 
+  /** Removes the sessions that no call is using. The caller closes them. */
+  takeIdle(): readonly Handle[] {
+    this.#opened -= this.#idle.length;
+    return this.#idle.splice(0);
+  }
+
   #idleSession(): Handle | undefined {
     for (;;) {
       const session = this.#idle.pop();

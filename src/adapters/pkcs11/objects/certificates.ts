@@ -36,7 +36,7 @@ const X_509_OBJECTS: readonly Attribute[] = [
 
 /** How long a list of the certificates is used before the token is searched again. */
 const MAX_AGE_MS = 30_000;
-const LISTS = new WeakMap<Token, CertificateList>();
+const LISTS = new WeakMap<Token['login'], CertificateList>();
 
 /**
  * `id` is hex. Objects whose value is not a certificate are left out. Certificates that another program created less
@@ -136,8 +136,8 @@ export function inTurn<T>(token: Token, work: () => Promise<T>): Promise<T> {
 }
 
 function listOn(token: Token): CertificateList {
-  const list = LISTS.get(token) ?? new CertificateList(token);
-  LISTS.set(token, list);
+  const list = LISTS.get(token.login) ?? new CertificateList(token);
+  LISTS.set(token.login, list);
   return list;
 }
 
@@ -189,6 +189,7 @@ class CertificateList {
     const handles = await findObjectsOf(this.#token, 'certificate', [X_509_TYPE]);
     const existing = new Set(handles);
     for (const handle of earlierHandles) if (!existing.has(handle)) this.#certificates.delete(handle);
+    if (this.#certificates.size < earlierHandles.length) this.#token.index.hasDiffered = true;
     const newHandles = handles.filter((handle) => !this.#certificates.has(handle));
     await inParallel(newHandles, this.#token.parallel, async (handle) => void (await this.#read(handle)));
     this.#byId = new Map();

@@ -46,19 +46,11 @@ export function duplicatesOn(token: Token, salt: Uint8Array | null): DuplicateSe
   return search;
 }
 
-/** Public keys are not counted, because they are not compared. */
-export type KeyCounts = Readonly<Record<'secret' | 'private', number>>;
-
 /**
  * Finds keys that exist more than once. Public keys are left out, because they belong to pairs whose private keys are
  * compared.
  */
-export async function repeatedKeys(
-  token: Token,
-  salt: Uint8Array,
-  expected: KeyCounts | null,
-): Promise<readonly (readonly Locator[])[]> {
-  if (expected !== null && (await hasOnly(token, expected))) return [];
+export async function repeatedKeys(token: Token, salt: Uint8Array): Promise<readonly (readonly Locator[])[]> {
   await token.catchUp();
   const keys = [...token.index.entries()]
     .map(([name, handle]) => ({ locator: token.ref(parseName(name)).locator, handle }))
@@ -69,29 +61,6 @@ export async function repeatedKeys(
       ? null
       : await token.tryUse(() => fingerprintKey(token, facts, salt, FINGERPRINT_METHODS));
   });
-}
-
-/**
- * Returns null if the names do not prove that each key exists once: two keys have the same class, type and label, or
- * the module shows a key without its type (see hosted-device.ts).
- */
-export async function countKeys(token: Token): Promise<KeyCounts | null> {
-  await token.catchUp();
-  const counts = { secret: 0, private: 0 };
-  const names = new Set<string>();
-  for (const [name] of token.index.entries()) {
-    const { class: keyClass, type, label } = parseName(name);
-    if (keyClass !== 'secret' && keyClass !== 'private') continue;
-    if (type === 'other') return null;
-    counts[keyClass] += 1;
-    names.add(`${keyClass}/${type}/${label}`);
-  }
-  return names.size === counts.secret + counts.private ? counts : null;
-}
-
-async function hasOnly(token: Token, expected: KeyCounts): Promise<boolean> {
-  const found = await token.findAll(['secret', 'private']);
-  return found.get('secret')?.length === expected.secret && found.get('private')?.length === expected.private;
 }
 
 class DuplicateSearch {

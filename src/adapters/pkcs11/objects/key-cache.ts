@@ -1,10 +1,45 @@
 /** Keeps what was read about single keys, by their handles, and forgets it when a key changes. */
 import type { Fingerprint } from '../../../keys/fingerprint.ts';
+import type { KeyAttributes } from '../../../keys/key-record.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import { type KeyFacts, RecentFacts } from './key-facts.ts';
 
+/** Takes about 150 MB in the process of the module. Further keys are read each time. */
+const MAX_SHARED_KEYS = 131_072;
+
+/** The one reading that a survey, plans and a check share. It does not expire, so no run may use it. */
+class SharedReading {
+  /** `results` has the result of each use of the key, in hex. It has no salt, so it serves every plan. */
+  readonly #keys = new Map<Handle, { readonly facts: KeyFacts; readonly results: Record<string, string> }>();
+  /** Thousands of keys have the same attributes. */
+  readonly #attributes = new Map<string, KeyAttributes>();
+
+  /** Session keys are left out, because the next one may get the same handle. */
+  add(facts: KeyFacts): void {
+    if (facts.attributes.token !== true || this.#keys.size >= MAX_SHARED_KEYS) return;
+    const text = JSON.stringify(facts.attributes);
+    const attributes = this.#attributes.get(text) ?? facts.attributes;
+    this.#attributes.set(text, attributes);
+    this.#keys.set(facts.handle, { facts: { ...facts, attributes }, results: {} });
+  }
+
+  facts(handle: Handle): KeyFacts | undefined {
+    return this.#keys.get(handle)?.facts;
+  }
+
+  /** The caller adds its own results. Undefined if the key is not part of the reading. */
+  results({ handle, attributes }: KeyFacts): Record<string, string> | undefined {
+    return attributes.token === true ? this.#keys.get(handle)?.results : undefined;
+  }
+
+  forget(handle: Handle): void {
+    this.#keys.delete(handle);
+  }
+}
+
 export class KeyCache {
-  readonly #recent = new RecentFacts();
+  #recent = new RecentFacts();
+  #shared: SharedReading | undefined;
   readonly #wrappingKeys = new Map<Handle, KeyFacts>();
   readonly #fingerprints = new Map<Handle, { salt: Uint8Array; method: string; fingerprint: Fingerprint | null }>();
   #version = 0;
@@ -14,8 +49,24 @@ export class KeyCache {
     return this.#version;
   }
 
+  /** Undefined while keys are read each time. */
+  get shared(): SharedReading | undefined {
+    return this.#shared;
+  }
+
+  shareReading(isShared: boolean): void {
+    this.#shared = isShared ? (this.#shared ?? new SharedReading()) : undefined;
+  }
+
+  /** A shared reading goes on, but without the keys that it has now. */
+  restartReading(): void {
+    this.#shared &&= new SharedReading();
+  }
+
   addFacts(facts: KeyFacts, versionAtRequest: number): void {
-    if (versionAtRequest === this.#version && facts.unread === undefined) this.#recent.add(facts);
+    if (versionAtRequest !== this.#version || facts.unread !== undefined) return;
+    this.#recent.add(facts);
+    if (facts.failure === undefined) this.#shared?.add(facts);
   }
 
   recentFacts(handle: Handle): KeyFacts | undefined {
@@ -61,11 +112,14 @@ export class KeyCache {
     this.#fingerprints.delete(handle);
     this.#wrappingKeys.delete(handle);
     this.#recent.forget(handle);
+    this.#shared?.forget(handle);
   }
 
   dropHandles(): void {
     this.#version += 1;
     this.#fingerprints.clear();
     this.#wrappingKeys.clear();
+    this.#recent = new RecentFacts();
+    this.restartReading();
   }
 }

@@ -15,6 +15,7 @@ import { CKA } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import { fingerprintKey } from '../operations/fingerprints.ts';
 import type { Token } from '../token.ts';
+import type { KeyFacts } from './key-facts.ts';
 import { labelUses, nameOf, type ObjectName } from './object-index.ts';
 
 /** Names an object in messages, for example `secret key "payments-1" (id 0a)`. */
@@ -45,6 +46,17 @@ export async function locate(token: Token, key: KeyRef, purpose: 'use' | 'change
   if (only === undefined) throw await missing(token, locator);
   if (handles.length === 1) return only;
   return (await withUniqueId(token, locator, handles)) ?? (await chooseByFingerprint(token, key, handles, purpose));
+}
+
+/** Like `locate` for a change, but returns the facts of the key. Usually one call shows them and the name. */
+export async function factsToChange(token: Token, key: KeyRef): Promise<KeyFacts> {
+  const { locator } = key;
+  await token.ensureIndexed();
+  const [only, ...others] = locator.serial === token.serial ? token.index.handles(nameOf(locator)) : [];
+  const facts = only === undefined || others.length > 0 ? undefined : await token.factsIfThere(only, locator.class);
+  const isWhole = facts !== undefined && facts.failure === undefined && facts.unread === undefined;
+  if (isWhole && nameOf(facts) === nameOf(locator)) return facts;
+  return await token.facts(await locate(token, key, 'change'), locator.class);
 }
 
 /** Returns the object with the unique id of the locator, if the device has such ids. */
@@ -171,26 +183,28 @@ export async function findByName(token: Token, object: ObjectName): Promise<Hand
   });
   // Objects that other calls have created or deleted during the search are already right in the index.
   if (token.index.isLoaded) {
+    const { version } = token.index;
     for (const handle of indexed) if (!handles.includes(handle)) token.index.remove(object, handle);
     for (const handle of handles) if (!indexed.includes(handle)) token.index.add(object, handle);
+    if (token.index.version !== version) token.index.hasDiffered = true;
   }
   return handles;
 }
 
 /** The index may lack changes by other programs for this long. */
 const INDEX_AGE_MS = 10_000;
-const updates = new WeakMap<Token, { readonly at: number; readonly end: Promise<void> }>();
+const updates = new WeakMap<Token['login'], { readonly at: number; readonly end: Promise<void> }>();
 
 /**
  * Like `findByName`, but searches the device only from time to time, for all names at once. Each object is read again
  * through its handle.
  */
 export async function findInIndex(token: Token, object: ObjectName): Promise<Handle[]> {
-  let update = updates.get(token);
+  let update = updates.get(token.login);
   if (update === undefined || performance.now() - update.at > INDEX_AGE_MS) {
     update = { at: performance.now(), end: token.catchUp() };
-    updates.set(token, update);
-    update.end.catch(() => updates.delete(token));
+    updates.set(token.login, update);
+    update.end.catch(() => updates.delete(token.login));
   }
   await update.end;
   const handles = token.index.handles(nameOf(object));

@@ -83,7 +83,7 @@ export async function trustFindings(
   certificates: readonly Pick<Certificate, 'der'>[],
 ): Promise<readonly Finding[]> {
   if (certificates.length === 0) return [];
-  const all = await FLAGS.get(token, 'flags', async () => {
+  const all = await FLAGS.get(token.login, 'flags', async () => {
     const flagged = (await readTrust(token)).filter(({ flags }) => flags !== NO_FLAGS);
     return new Map(flagged.map((trust) => [nameOfTrust(trust), trust.flags]));
   });

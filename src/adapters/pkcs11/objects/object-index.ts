@@ -26,6 +26,8 @@ export function parseName(name: string): ObjectName {
 const NONE: readonly Handle[] = [];
 
 export class ObjectIndex {
+  /** True once a search of the token has shown other objects than the index had. */
+  hasDiffered = false;
   #names = new Map<string, Handle | Handle[]>();
   #builds = new Set<IndexBuild>();
   /** Id → public keys. null until all public keys of the token were read. */
@@ -123,6 +125,7 @@ export class ObjectIndex {
     if (!this.#builds.delete(build)) return;
     for (const [name, handle] of build.added) if (insert(build.names, name, handle)) build.count += 1;
     for (const [name, handle] of build.removed) if (withdraw(build.names, name, handle)) build.count -= 1;
+    if (this.#isLoaded && build.count !== this.#count) this.hasDiffered = true;
     this.#names = build.names;
     this.#additions = null;
     this.#noteChange();
@@ -138,6 +141,16 @@ export class ObjectIndex {
     this.#builds.clear();
     this.#isLoaded = false;
     this.#noteChange();
+  }
+
+  /** Unlike `expire`, this also forgets the names. */
+  clear(): void {
+    this.expire();
+    this.#names = new Map();
+    this.#publicKeys = null;
+    this.#additions = null;
+    this.#count = 0;
+    this.hasDiffered = false;
   }
 
   /**

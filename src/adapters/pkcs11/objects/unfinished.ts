@@ -63,7 +63,7 @@ const SEARCHES = new Answers<boolean>((isFound) => isFound);
  * so the result is remembered only if it is true.
  */
 export function hasUnnamed(token: Token): Promise<boolean> {
-  return SEARCHES.get(token, 'unnamed', () => searchUnnamed(token));
+  return SEARCHES.get(token.login, 'unnamed', () => searchUnnamed(token));
 }
 
 async function searchUnnamed(token: Token): Promise<boolean> {

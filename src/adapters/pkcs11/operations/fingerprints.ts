@@ -16,7 +16,15 @@ import {
 } from '../../../keys/fingerprint.ts';
 import type { AttributeName, KeyType } from '../../../keys/key-record.ts';
 
-import { boolAttribute, boolAttributes, CKA_OF, KEY_GENERATION, ulongAttribute } from '../module/attribute-codec.ts';
+import {
+  boolAttribute,
+  boolAttributes,
+  bytesOf,
+  CKA_OF,
+  hexOf,
+  KEY_GENERATION,
+  ulongAttribute,
+} from '../module/attribute-codec.ts';
 import { isGone, isTemplateRefusal, isUnable } from '../module/ckr-errors.ts';
 import { CKA, CKM, CKR } from '../module/constants.ts';
 import { CryptokiError } from '../module/cryptoki.ts';
@@ -94,8 +102,11 @@ export async function fingerprintKey(
     }
     const number = mechanismFor(token, facts, method);
     if (number === undefined) continue;
-    const bytes = await runUnlessRefused(token, facts, method, number);
+    const results = token.cache.shared?.results(facts);
+    const known = results?.[method];
+    const bytes = known === undefined ? await runUnlessRefused(token, facts, method, number) : bytesOf(known);
     if (bytes === null) continue;
+    if (results !== undefined) results[method] = hexOf(bytes);
     provenUses(token).add(`${facts.type}/${method}`);
     return fingerprintOf(method, salt, bytes);
   }
@@ -236,13 +247,20 @@ export async function checkAndFingerprint(
 ): Promise<{ readonly kcv: string; readonly fingerprint: Fingerprint } | null> {
   const type = mechanismFor(token, facts, 'encrypt-ecb');
   if (method !== 'encrypt-ecb' || type === undefined) return null;
+  const results = token.cache.shared?.results(facts);
+  const { kcv: knownKcv, [method]: known } = results ?? {};
+  if (knownKcv !== undefined && known !== undefined)
+    return { kcv: knownKcv, fingerprint: fingerprintOf(method, salt, bytesOf(known)) };
   const zero = zeroBlock(facts);
   const data = Buffer.concat([zero, PROBE_BLOCKS]);
   try {
     const bytes = await token.pool.use((session) => token.module.encrypt(session, { type }, facts.handle, data));
     provenUses(token).add(`${facts.type}/${method}`);
     const fingerprint = fingerprintOf(method, salt, bytes.subarray(zero.length));
-    return { kcv: takeCheckValue(bytes), fingerprint };
+    if (results !== undefined) results[method] = hexOf(bytes.subarray(zero.length));
+    const kcv = takeCheckValue(bytes);
+    if (results !== undefined) results.kcv = kcv;
+    return { kcv, fingerprint };
   } catch (error) {
     if (error instanceof CryptokiError) return null;
     throw error;
@@ -265,6 +283,8 @@ function takeCheckValue(encrypted: Uint8Array): string {
 export async function checkValue(token: Token, facts: KeyFacts): Promise<string | null> {
   const type = mechanismFor(token, facts, 'encrypt-ecb');
   if (type === undefined) return await token.shownCheckValue(facts);
+  const known = token.cache.shared?.results(facts)?.kcv;
+  if (known !== undefined) return known;
   const zero = zeroBlock(facts);
   try {
     return takeCheckValue(

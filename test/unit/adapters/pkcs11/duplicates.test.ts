@@ -1,9 +1,8 @@
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { Pkcs11Device } from '../../../../src/adapters/pkcs11/device.ts';
-import { CKA } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import {
   makeKey,
@@ -131,35 +130,16 @@ describe('an id that another key already has', () => {
   });
 });
 
-describe('the number of keys', () => {
-  it('shows without reading a name that no key appears twice', async () => {
+describe('a process that has written', () => {
+  it('knows whether its searches have shown other keys than it expected', async () => {
     const stateDir = mkdtempSync(join(tmpdir(), 'keyferry-counts-'));
     const writer = await stubbed({ stateDir });
-    await makeKey(writer, { label: 'first' });
-    const counts = await writer.keyCounts?.();
-    expect(counts).toEqual({ secret: 1, private: 0 });
-    const reads = vi.fn();
-    const reader = await stubbed({
-      stateDir,
-      stub: (real) => ({
-        C_GetAttributeValue: (session, object, types) => {
-          if (types.includes(CKA.LABEL)) reads();
-          return real.C_GetAttributeValue(session, object, types);
-        },
-      }),
-    });
-    reads.mockClear();
-    expect(await reader.repeatedKeys(SALT, counts)).toEqual([]);
-    expect(reads).not.toHaveBeenCalled();
-    await makeKey(writer, { label: 'second' });
-    await reader.repeatedKeys(SALT, counts);
-    expect(reads).toHaveBeenCalled();
-  });
-
-  it('is not returned if two keys have the same label', async () => {
-    const device = await stubbed();
-    await makeKey(device, { label: 'namesake', id: '01' });
-    await makeKey(device, { label: 'namesake', id: '02' });
-    expect(await device.keyCounts?.()).toBeNull();
+    await writer.repeatedKeys(SALT);
+    await makeKey(writer, { label: 'own' });
+    expect(await writer.isAsExpected?.()).toBe(true);
+    await makeKey(await stubbed({ stateDir }), { label: 'foreign' });
+    // This search brings the index up to date, and must not hide the difference.
+    await writer.marked('00');
+    expect(await writer.isAsExpected?.()).toBe(false);
   });
 });

@@ -11,7 +11,6 @@ import { key, permanent } from '../../../../device/kit/arguments.ts';
 import {
   DECRYPTING,
   ENCRYPTING,
-  type KeyAttributes,
   type KeyRef,
   USAGE_ATTRIBUTES,
   type Usage,
@@ -20,7 +19,7 @@ import {
 import { type ArgsOf, object, required } from '../../../../schema/shape.ts';
 import { boolAttribute, CKA_OF } from '../../module/attribute-codec.ts';
 import type { Handle } from '../../module/cryptoki.ts';
-import { findByName, findInIndex, inWords, locate, lookRepeatedly } from '../../objects/locate.ts';
+import { factsToChange, findByName, findInIndex, inWords, locate, lookRepeatedly } from '../../objects/locate.ts';
 import { pkcs11Action, type Token } from '../../token.ts';
 
 /** `encrypt, wrap and sign` */
@@ -32,14 +31,15 @@ const stopped = object({
   uses: required({ kind: 'list', of: { kind: 'enum', values: USAGE_ATTRIBUTES } }),
 });
 
-async function attributesOf(token: Token, { locator }: KeyRef, handle: Handle): Promise<KeyAttributes> {
-  return (await token.facts(handle, locator.class)).attributes;
-}
-
 /** Reads the key again afterwards, and returns the uses that do not have the new value. */
-async function setUses(token: Token, ref: KeyRef, uses: readonly Usage[], value: boolean): Promise<readonly Usage[]> {
+async function setUses(
+  token: Token,
+  ref: KeyRef,
+  handle: Handle,
+  uses: readonly Usage[],
+  value: boolean,
+): Promise<readonly Usage[]> {
   const what = inWords(ref.locator);
-  const handle = await token.guard('reading', `find the ${what}`, () => locate(token, ref, 'change'));
   if (uses.length === 0) return [];
   await token.guard('changing', `switch ${inList(uses)} of the ${what} ${value ? 'on' : 'off'}`, () =>
     token.pool.use((session) =>
@@ -52,7 +52,7 @@ async function setUses(token: Token, ref: KeyRef, uses: readonly Usage[], value:
   );
   token.cache.forget(handle);
   return await token.guard('checking', `read the ${what} back`, async () => {
-    const attributes = await attributesOf(token, ref, handle);
+    const { attributes } = await token.facts(handle, ref.locator.class);
     return uses.filter((name) => attributes[name] !== value);
   });
 }
@@ -142,14 +142,12 @@ function stopUsing({ name, summary, establishes, uses, before }: Stop) {
           `the ${what} was not selected with "keys" in the playbook, so its earlier usage is not known.`,
         );
       }
-      const attributes = await token.guard('reading', `read the ${what}`, async () =>
-        attributesOf(token, ref, await locate(token, ref, 'change')),
-      );
+      const { handle, attributes } = await token.guard('reading', `read the ${what}`, () => factsToChange(token, ref));
       const planned = plannedUses(ref);
       const added = usesIn(attributes, [...before, ...uses]).filter((use) => !planned.includes(use));
       if (added.length > 0)
         throw token.fail('key-stale', `${inList(added)} of the ${what} was switched on since the plan was made.`);
-      return result(token, ref, await setUses(token, ref, planned, false));
+      return result(token, ref, await setUses(token, ref, handle, planned, false));
     },
     async reconcile(token, { args: { key: ref }, wasAnswered }) {
       const planned = plannedUses(ref);
@@ -197,7 +195,8 @@ export const restoreUsage = pkcs11Action({
   },
   async perform(token, { args }: { args: RestoreArguments }) {
     const { key: ref, uses } = args.usage;
-    const off = await setUses(token, ref, uses, true);
+    const handle = await token.guard('reading', `find the ${inWords(ref.locator)}`, () => locate(token, ref, 'change'));
+    const off = await setUses(token, ref, handle, uses, true);
     if (off.length === 0) return done({});
     throw token.fail('attribute-mismatch', `${inList(off)} of the ${inWords(ref.locator)} is still off.`);
   },

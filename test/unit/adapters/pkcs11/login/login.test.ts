@@ -82,6 +82,15 @@ describe('a login', () => {
     expect(await login(RIGHT)).toBe('in');
   });
 
+  test('that the flags rule out is refused before somebody is asked for the PIN', async () => {
+    const look = (options: { retryPin: boolean; isPinAsked: boolean }) =>
+      createLoginGuard({ home, device: 'cluster', ...options }).requireAttempt?.(token.module(), token.info());
+    token.flags = CKF.USER_PIN_COUNT_LOW;
+    await expect(look({ retryPin: false, isPinAsked: true })).rejects.toMatchObject({ code: 'login-risky' });
+    await expect(look({ retryPin: true, isPinAsked: true })).resolves.toBeUndefined();
+    await expect(look({ retryPin: false, isPinAsked: false })).resolves.toBeUndefined();
+  });
+
   test('is recorded as a try before the device sees the PIN', async () => {
     let during: string[] = [];
     const module = {
