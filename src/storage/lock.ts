@@ -57,7 +57,10 @@ export async function withLock<T>(request: LockRequest, work: () => Promise<T>):
   const { path, waitMs, purpose, isShared } = request;
   const lock = await retryLock(path, waitMs, isShared);
   if (lock === null)
-    throw new KeyferryError('device-busy', `Another process has held ${purpose} for more than ${waitMs / 1000} s`);
+    throw new KeyferryError(
+      'device-busy',
+      `keyferry has waited more than ${waitMs / 1000} s for ${purpose}, because this computer is very busy or another keyferry process is stuck`,
+    );
   try {
     return await work();
   } finally {

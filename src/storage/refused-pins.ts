@@ -33,7 +33,8 @@ interface PinFile {
   readonly pins: Readonly<Record<string, RememberedPin>>;
 }
 
-const LOCK_WAIT_MS = 10_000;
+/** The devices of one command log in at the same time, and each waits until the disk has the changes of the others. */
+const LOCK_WAIT_MS = 50_000;
 
 export class RefusedPins {
   readonly #path: string;

@@ -45,7 +45,8 @@ describe('withLock', () => {
     await withLock(request(0), async () => {
       await expect(withLock(request(60), async () => 'no')).rejects.toMatchObject({
         code: 'device-busy',
-        message: 'Another process has held a test for more than 0.06 s',
+        message:
+          'keyferry has waited more than 0.06 s for a test, because this computer is very busy or another keyferry process is stuck',
       });
       expect(isLocked(path)).toBe(true);
     });
