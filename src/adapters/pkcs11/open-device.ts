@@ -78,6 +78,7 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     serialCalls: serialCallsOf(info),
     logIn: async (session) => {
       if (!isLoginRequired) return;
+      await options.login.requireAttempt?.(module, info);
       const pin = await options.pin();
       isPinTyped = pin.reveal() === '';
       await options.login.login(module, session, info, pin);
