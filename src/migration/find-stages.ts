@@ -41,7 +41,7 @@ export interface FoundStages {
 export async function findKeyStages(
   work: OpenMigration,
   leave: LeaveList | null,
-  witness?: { surveyed(keys: readonly SurveyedKey[], listed: FoundStages['listed'], leave: LeaveList | null): void },
+  witness?: { surveyed(keys: readonly SurveyedKey[], listed: FoundStages['listed']): void | Promise<void> },
 ): Promise<FoundStages> {
   const { migration, options } = work;
   await requireEscrowDevice(work);
@@ -50,7 +50,7 @@ export async function findKeyStages(
   const [{ serial }, ledger] = [survey.source.description, await ledgerIn(options.home, options)];
   ledger.noteName({ name: migration.from, serial });
   const listed = await listedIn(work, records, { serial, ledger });
-  witness?.surveyed(survey.keys, listed, leave);
+  await witness?.surveyed(survey.keys, listed);
   const destroyed = ledger.destroyedPairs(serial);
   const isNeeded = (object: Locator): boolean =>
     listed?.has(listedName(object)) !== false &&

@@ -40,12 +40,13 @@ export async function listedIn(
     });
   const first = match(objects ?? []);
   const { found, problems } = objects === undefined && first.hasOtherRows ? match(await loneObjects(work)) : first;
-  if (problems.length === 0) return found;
+  // The stages of a plan file have their own keys, and name those that are gone.
+  if (problems.length === 0 || work.options.plan !== undefined) return found;
   const message = ['The list of keys has mistakes; no run was started.', ...problems].join('\n  ');
   throw new KeyferryError('manifest-invalid', message, { hint: 'Correct the list, then repeat the command.' });
 }
 
-async function loneObjects({ caller, from, options }: OpenMigration): Promise<readonly LoneObject[]> {
+export async function loneObjects({ caller, from, options }: OpenMigration): Promise<readonly OtherObject[]> {
   const open = await deviceOpener(caller, { options });
   const all = await withOpenDevice(
     caller,

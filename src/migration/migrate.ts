@@ -50,8 +50,6 @@ export interface MigrateOptions extends MigrationOptions {
   readonly allowPlaintext: boolean;
   /** Consent to put the re-encrypted files in the place of the old ones. */
   readonly cutOver: boolean;
-  /** The path of a plan file. The command then does only what that file has promised. */
-  readonly plan?: string | undefined;
   /** Every plan file with another digest is refused. */
   readonly expectDigest?: string | undefined;
   /** The path to which the plan is written. Nothing runs then. */
@@ -86,14 +84,14 @@ async function migrateInPool(
   const isSaving = asked.out !== undefined || asked.wantsPlan === true;
   const saved = await savedPlanOf(asked, isSaving);
   const options = { ...asked, dryRun: asked.dryRun || isSaving, ...(saved && { wave: saved.head.wave ?? undefined }) };
-  const work = await openMigration(caller, options, follow, saved);
-  const { migration } = work;
+  const opened = await openMigration(caller, options, follow);
+  const { migration } = opened;
   const leave = migration.leave === undefined ? null : readLeaveList(migration.leave);
-  const runs = [...(await resumeOwnRuns(work, (stage) => !isRetiring(stage)))];
-  if (runs.some(({ state }) => !isOver(state))) return resultOf(work, { runs, digest: saved?.head.digest });
-  await saved?.requireCurrent(migration, leave);
+  const runs = [...(await resumeOwnRuns(opened, (stage) => !isRetiring(stage)))];
+  if (runs.some(({ state }) => !isOver(state))) return resultOf(opened, { runs, digest: saved?.head.digest });
+  const work = saved === undefined ? opened : { ...opened, list: await saved.currentList(migration, leave) };
 
-  const draft = isSaving ? new (await import('./plan-draft.ts')).PlanDraft(work) : undefined;
+  const draft = isSaving ? new (await import('./plan-draft.ts')).PlanDraft(work, leave) : undefined;
   const since = options.dryRun ? null : await markClaims(options.home);
   const found = await findKeyStages(work, leave, saved ?? draft);
   const { unplanned, listed, unlistedVersions, hasLostRows } = found;

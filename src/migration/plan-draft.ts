@@ -1,11 +1,13 @@
 /** Collects the plans of all stages of a migration, and makes one plan of them that people can sign. */
 
+import { isKind } from '../device/adapter.ts';
 import { userLoss, usersIn } from '../keys/allowed-losses.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
-import { type Locator, labelText, locatorName, shownLabel } from '../keys/key-record.ts';
+import { type Locator, locatorName, shownLabel } from '../keys/key-record.ts';
+import type { Decision } from '../ledger/entry.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
 import { addTo } from '../lists-by-key.ts';
-import { listedName, objectIn, rowFinder } from '../plan/listed-keys.ts';
+import { listedName, rowFinder } from '../plan/listed-keys.ts';
 import { sealedPlan, writeMigrationPlan } from '../plan/migration-plan-file.ts';
 import { isInWave } from '../plan/read-key-list.ts';
 import type { Listing } from '../plan-model/key-list.ts';
@@ -24,9 +26,15 @@ import { deviceOpener, withOpenDevice } from '../session/open-devices.ts';
 import { packageVersion } from '../session/package-files.ts';
 import { readDevices } from '../session/read-devices.ts';
 import type { SurveyedKey } from '../survey/survey.ts';
+import { loneObjects } from './listed-objects.ts';
 import type { OpenMigration } from './progress.ts';
 import { sharingStage } from './sharing.ts';
 import { planStage, type Stage, stageDocument } from './stage.ts';
+
+const leftBy = ({ by, reason }: Decision): string => `${by} leaves it behind: ${reason}`;
+
+const whyUnlisted = (wave: string | undefined): string =>
+  wave === undefined ? 'the list of keys does not name it' : 'it belongs to another wave';
 
 export class PlanDraft {
   readonly #work: OpenMigration;
@@ -34,54 +42,53 @@ export class PlanDraft {
   readonly #others = new Map<string, OtherObject>();
   /** The keys that get a copy or a successor, or have one. Only a migration between two clusters keeps them. */
   readonly #sharable: Locator[] = [];
+  readonly #leave: LeaveList | null;
+  #objects: Awaited<ReturnType<typeof loneObjects>> = [];
+  #listed: ReadonlyMap<string, Listing> | null = null;
 
-  constructor(work: OpenMigration) {
+  constructor(work: OpenMigration, leave: LeaveList | null) {
     this.#work = work;
+    this.#leave = leave;
   }
 
   /** Every object counts as one without a stage, until a plan has it. */
-  surveyed(keys: readonly SurveyedKey[], listed: ReadonlyMap<string, Listing> | null, leave: LeaveList | null): void {
+  async surveyed(keys: readonly SurveyedKey[], listed: ReadonlyMap<string, Listing> | null): Promise<void> {
     const { list, from, to } = this.#work;
+    this.#listed = listed;
+    this.#objects = await loneObjects(this.#work);
+    const objects = new Set(this.#objects.map(({ kind, id, label }) => listedName({ class: kind, id, label })));
     const rowOf = list && rowFinder(list);
     const pairs = new Set(keys.flatMap(({ record }) => (record.class === 'private' ? record.id : [])));
     for (const { record, route, reason } of keys) {
       const { locator } = record;
       const name = locatorName(locator);
-      const [listing, decision] = [listed?.get(name), leave?.find(locator)];
+      const [listing, decision] = [listed?.get(name), this.#leave?.find(locator)];
       const known = { name, label: shownLabel(record), type: objectType(record) };
-      const isListed = listing === undefined ? undefined : true;
+      const isListed = listing !== undefined;
       const wave = rowOf?.(locator)?.wave;
       const [fate, why] = ((): readonly [OtherObject['fate'], string] => {
-        if (record.class === 'public' && pairs.has(record.id)) return ['half', reason];
-        if (decision !== undefined) return ['stays', `${decision.by} leaves it behind: ${decision.reason}`];
+        const asObject = listedName({ ...locator, class: 'public-key' });
+        if (record.class === 'public' && (pairs.has(record.id) || objects.has(asObject))) return ['half', reason];
+        if (decision !== undefined) return ['stays', leftBy(decision)];
         if (route === 'nothing' && record.class !== 'public') return ['done', reason];
         if (listed === null || isListed) return ['stays', reason];
-        return ['stays', wave === undefined ? 'the list of keys does not name it' : 'it belongs to another wave'];
+        return ['stays', whyUnlisted(wave)];
       })();
-      this.#others.set(name, { ...known, wave: wave || undefined, ...listing, isListed, fate, reason: why });
+      this.#others.set(name, { ...known, wave: wave || undefined, ...listing, fate, reason: why });
       const isOwn = decision === undefined && (listed === null || isListed) && record.class !== 'public';
       if (isOwn && from.adapter === 'cloudhsm' && to.adapter === 'cloudhsm') this.#sharable.push(locator);
-    }
-    for (const [name, listing] of listed ?? []) {
-      const object = objectIn(name);
-      if (object === null) continue;
-      const decision = leave?.find(object);
-      const reason = decision ? `${decision.by} leaves it behind: ${decision.reason}` : 'no stage copies it';
-      const label = labelText(object.label) ?? object.label;
-      this.#others.set(name, { name, label, type: object.class, ...listing, isListed: true, fate: 'stays', reason });
     }
   }
 
   /** Call this for each stage, in their order. */
   add(stage: Stage, plan: Plan): void {
-    const { playbook, keyList: _keys, pinned: _pinned, ...fields } = stage;
+    const { playbook, keyList, pinned: _pinned, ...fields } = stage;
+    const isOfFiles = playbook.over?.kind === 'files' && keyList !== undefined && 'found' in keyList;
+    const keysOfFiles = isOfFiles ? [...keyList.found.keys()] : undefined;
     const waiting = plan.items.filter(this.#waitsIn(stage)).map(({ index }) => index);
-    this.#stages.set(stage, { ...fields, approvedStep: playbook.approvedStep, waiting, plan });
-    for (const { source } of plan.items) {
-      if (source.kind !== 'key') continue;
-      this.#others.delete(locatorName(source.record.locator));
-      if (stage.name === 'objects') this.#others.delete(listedName(source.record.locator));
-    }
+    this.#stages.set(stage, { ...fields, approvedStep: playbook.approvedStep, waiting, keysOfFiles, plan });
+    for (const { source } of plan.items)
+      if (source.kind === 'key') this.#others.delete(locatorName(source.record.locator));
   }
 
   /** Returns a function that is true for a file that cannot be processed yet, and that an earlier stage prepares. */
@@ -149,9 +156,43 @@ export class PlanDraft {
       {
         stages,
         rows: rows?.rows.filter((row) => isInWave(row, options.wave)) ?? [],
-        others: [...this.#others.values()],
+        others: [...this.#others.values(), ...this.#otherObjects(stages)],
       },
     );
+  }
+
+  /** The objects that are no keys, that no key takes along, and that no stage has. */
+  #otherObjects(stages: readonly SavedStage[]): readonly OtherObject[] {
+    const { list, from, to } = this.#work;
+    const rowOf = list && rowFinder(list);
+    const planned = new Set(
+      stages.flatMap(({ name, plan }) =>
+        name === 'objects'
+          ? plan.items.flatMap(({ source }) => (source.kind === 'key' ? listedName(source.record.locator) : []))
+          : [],
+      ),
+    );
+    return this.#objects.flatMap((object) => {
+      const { kind, id, label } = object;
+      const name = listedName({ class: kind, id, label });
+      if (planned.has(name)) return [];
+      const [decision, wave] = [this.#leave?.find(object), rowOf?.({ class: kind, id, label })?.wave];
+      const isCopied = isKind(from, 'pkcs11') && isKind(to, 'pkcs11') && kind !== 'other' && kind !== 'hidden';
+      const [fate, reason] = ((): readonly [OtherObject['fate'], string] => {
+        if (decision !== undefined) return ['stays', leftBy(decision)];
+        if (this.#listed?.has(name) === false) return ['stays', whyUnlisted(wave)];
+        return isCopied ? ['done', `${to.name} has it, or its key is destroyed`] : ['stays', 'no stage can copy it'];
+      })();
+      return {
+        name,
+        label: object.name,
+        type: kind,
+        wave: wave || undefined,
+        ...this.#listed?.get(name),
+        fate,
+        reason,
+      };
+    });
   }
 
   /** The new keys may not exist yet, so these stages name the old keys and their users. */

@@ -38,12 +38,7 @@ export interface OpenMigration extends Work {
 }
 
 /** Reads and checks all files of the migration, records where it is, and opens no device. */
-export async function openMigration(
-  caller: Caller,
-  asked: MigrationOptions,
-  follow: Follow,
-  saved?: Pick<OpenMigration, 'list'>,
-): Promise<OpenMigration> {
+export async function openMigration(caller: Caller, asked: MigrationOptions, follow: Follow): Promise<OpenMigration> {
   const options = { ...asked, migrationFile: asked.migration, migrationInputs: asked.input };
   const migration = readMigration(options.migration);
   if (Object.keys(options.device).length > 0)
@@ -68,7 +63,8 @@ export async function openMigration(
         hint,
       });
   }
-  const list = saved === undefined ? await keyListOf({ keys: migration.keys, wave: options.wave }) : saved.list;
+  // With a plan file, the list is read later, because no change in it may keep an unfinished run from its end.
+  const list = options.plan === undefined ? await keyListOf({ keys: migration.keys, wave: options.wave }) : undefined;
   if (!options.dryRun) await recordMigration(options.home, migration);
   const requests: string[] = [];
   const followRun: Follow = async (begin) => {
@@ -142,7 +138,15 @@ export interface MigrationResult {
 export type Parts = Partial<
   Pick<
     MigrationDocument,
-    'stages' | 'withoutStage' | 'waitingFor' | 'unlisted' | 'check' | 'standing' | 'waitingTimeEnds' | 'digest' | 'appeared'
+    | 'stages'
+    | 'withoutStage'
+    | 'waitingFor'
+    | 'unlisted'
+    | 'check'
+    | 'standing'
+    | 'waitingTimeEnds'
+    | 'digest'
+    | 'appeared'
   >
 > & {
   readonly runs?: readonly RunResult[];
@@ -150,7 +154,17 @@ export type Parts = Partial<
 
 /** A run that has not ended well decides the state. Then come blocked keys, and then the work for people. */
 export function resultOf({ migration, options, from, to, requests }: OpenMigration, parts: Parts): MigrationResult {
-  const { stages = [], runs = [], check = null, standing, waitingTimeEnds, withoutStage, unlisted, digest, appeared } = parts;
+  const {
+    stages = [],
+    runs = [],
+    check = null,
+    standing,
+    waitingTimeEnds,
+    withoutStage,
+    unlisted,
+    digest,
+    appeared,
+  } = parts;
   const stopped = runs.findLast(({ exitCode }) => exitCode !== 0);
   const isSigning = stopped?.error?.code === 'approval-waiting';
   const signatures = {

@@ -5,7 +5,6 @@ import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { locatorName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
-import { listedName } from '../plan/listed-keys.ts';
 import { readMigrationPlan } from '../plan/migration-plan-file.ts';
 import { APPEARED, pinOf } from '../plan/pinned-items.ts';
 import { isInWave, readKeyList } from '../plan/read-key-list.ts';
@@ -61,21 +60,12 @@ export class SavedPlan {
     return this.#plan.head;
   }
 
-  /** The listed keys as the plan has found them, or undefined if the migration has no list. */
-  get list(): KeyList | undefined {
-    const { head, stages, others } = this.#plan;
-    if (head.list === null) return undefined;
-    const listed = others.filter(({ isListed }) => isListed).map((each) => [each.name, listingJson(each)] as const);
-    const objects = stages.flatMap(({ name, plan }) =>
-      (name === 'objects' ? plan.items : []).flatMap(({ source }) =>
-        source.kind === 'key' ? [[listedName(source.record.locator), listingJson(source)] as const] : [],
-      ),
-    );
-    return { found: new Map([...listed, ...objects, ...stages.flatMap((stage) => [...keysOf(stage)])]) };
-  }
-
-  /** Rejects with `plan-outdated` if people have since changed a decision on which the plan rests. */
-  async requireCurrent(migration: Migration, leave: LeaveList | null): Promise<void> {
+  /**
+   * Returns today's list of keys. Rejects with `plan-outdated` if people have since changed a decision on which the
+   * plan rests.
+   */
+  async currentList(migration: Migration, leave: LeaveList | null): Promise<KeyList | undefined> {
+    const list = migration.keys === undefined ? undefined : await readKeyList(migration.keys);
     const { head, stages } = this.#plan;
     const changes: string[] = [];
     const compare = (what: string, was: unknown, is: unknown): void => {
@@ -88,12 +78,12 @@ export class SavedPlan {
       compare(`the input ${name}`, head.inputs[name], inputs[name]);
     if ((head.list === null) !== (migration.keys === undefined))
       changes.push(`${migration.file}: the list of keys was ${head.list === null ? 'added' : 'removed'}`);
-    else if (migration.keys !== undefined) changes.push(...this.#changedRows((await readKeyList(migration.keys)).rows));
+    else if (list !== undefined) for (const change of this.#changedRows(list.rows)) changes.push(change);
     for (const { source, label } of leave === null ? [] : stages.flatMap(promisedItems)) {
       const decision = source.kind === 'key' ? leave?.find(source.record.locator) : undefined;
       if (decision !== undefined) changes.push(`${decision.by} now leaves ${label} behind: ${decision.reason}`);
     }
-    if (changes.length === 0) return;
+    if (changes.length === 0) return list && { ...list, wave: head.wave ?? undefined };
     const more = changes.length > MAX_CHANGES ? [`and ${changes.length - MAX_CHANGES} more`] : [];
     const lines = [`The files of the migration no longer say what ${this.#path} says; no run was started.`];
     throw new KeyferryError('plan-outdated', [...lines, ...changes.slice(0, MAX_CHANGES), ...more].join('\n  '));
@@ -131,8 +121,9 @@ export class SavedPlan {
 
   /** Gets the new plan of each stage. */
   planned({ items }: Plan): void {
+    const named = new Set(this.appeared.map(({ label }) => label));
     for (const { label, reason, source } of items)
-      if (reason === APPEARED && source.kind === 'file') this.appeared.push({ label, reason });
+      if (reason === APPEARED && source.kind === 'file' && !named.has(label)) this.appeared.push({ label, reason });
   }
 
   /** All stages but those of sharing. */
@@ -156,7 +147,7 @@ export class SavedPlan {
   }
 
   async #stage({ options }: Work, saved: SavedStage): Promise<Stage> {
-    const { plan, waiting, oldKeys, approvedStep = WHOLE_PLAN, ...fields } = saved;
+    const { plan, waiting, oldKeys, keysOfFiles, approvedStep = WHOLE_PLAN, ...fields } = saved;
     const { head, stages } = this.#plan;
     const playbook = await pinnedPlaybook(plan.head, options);
     requireKeepsKeys(playbook);
@@ -167,7 +158,10 @@ export class SavedPlan {
       approvedStep,
       playbook,
       // A wave takes only the files of its keys.
-      keyList: playbook.over?.kind === 'keys' ? { found: keysOf(saved) } : head.wave === null ? undefined : this.list,
+      keyList:
+        playbook.over?.kind === 'keys'
+          ? { found: keysOf(saved) }
+          : keysOfFiles && { found: new Map(keysOfFiles.map((name) => [name, {}])) },
       pinned: {
         pin,
         isWaiting: waiting.length > 0,

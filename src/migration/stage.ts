@@ -29,6 +29,8 @@ export interface MigrationOptions extends SessionOptions {
   /** The path of the migration's file. */
   readonly migration: string;
   readonly wave?: string | undefined;
+  /** The path of a plan file. The command then does only what that file has promised. */
+  readonly plan?: string | undefined;
   readonly dryRun: boolean;
   readonly concurrency?: number | undefined;
 }

@@ -50,20 +50,20 @@ export interface SavedStage {
   readonly waiting: readonly number[];
   /** Only for sharing, whose keys may not exist yet: the old keys, by `locatorName`. Their new keys are shared. */
   readonly oldKeys?: readonly string[] | undefined;
+  /** Only for the files of a wave: their keys, by `locatorName`. */
+  readonly keysOfFiles?: readonly string[] | undefined;
   readonly plan: Plan;
 }
 
 /** An object of the old device that no stage has in its plan. */
 export interface OtherObject extends Listing {
-  /** The `locatorName`. */
+  /** The `locatorName` of a key, or the `listedName` of another object. */
   readonly name: string;
   readonly label: string;
   readonly type: string;
-  /** True if the list of keys names it for this wave. */
-  readonly isListed?: true | undefined;
   /**
-   * `done`: it needs nothing more. `stays`: it remains only on the old device. `half`: it is the public key of a pair,
-   * which counts as one object.
+   * `done`: it needs nothing more. `stays`: it remains only on the old device. `half`: it is a public key that
+   * counts with its pair, or as an object that is no key.
    */
   readonly fate: 'done' | 'stays' | 'half';
   readonly reason: string;

@@ -9,7 +9,7 @@ export interface Pin {
   /** The new plan has the same devices, inputs and salt. */
   readonly head: PlanHead;
   readonly mayExpose: boolean;
-  /** Gets an item that would be processed. Returns null if it may be. */
+  /** Returns null if the new plan may have the item as it is. */
   objection(item: PlanItem): Pick<PlanItem, 'action' | 'reason'> | null;
   /** Returns the promised items of which a new plan has nothing under the same name. */
   missingFrom(items: readonly PlanItem[]): readonly PlanItem[];
@@ -35,6 +35,7 @@ export function pinOf(stage: SavedStage): Pin {
     head,
     mayExpose: mayExpose(stage),
     objection(item) {
+      if (item.action === 'duplicate' || item.action === 'skip') return null;
       const saved = byKey.get(item.key);
       if (saved === undefined) {
         names ??= new Set(items.map(nameOf));
@@ -42,6 +43,7 @@ export function pinOf(stage: SavedStage): Pin {
           ? changed('another key now has its class, type, id and label')
           : { action: 'skip', reason: APPEARED };
       }
+      if (item.action === 'block') return null;
       if (!promised.has(saved)) return changed(`the plan leaves it out (${saved.reason})`);
       const how = differenceOf(saved.source, item.source);
       return how === null ? null : changed(how);

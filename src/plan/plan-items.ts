@@ -47,7 +47,7 @@ export async function planItems(
   const differences = new DifferenceCounter();
   for await (const { candidate, draft } of decideItems(candidates, context)) {
     const item = planItem(candidate, draft, items.at(-1));
-    const objection = draft.action === 'move' ? (pin?.objection(item) ?? null) : null;
+    const objection = pin?.objection(item) ?? null;
     if (draft.action === 'move' && objection === null) {
       exposesPlaintext ||= exposesKeys(playbook, planScope, draft.scope);
       differences.add(draft.differences);

@@ -83,9 +83,24 @@ describe('a plan that two people have signed', () => {
     const fixture = await aSignedPilot();
     await fixture.fill('new-', 2);
     fixture.write('keys.csv', `${LIST}new-0001,,pilot,\n`);
-    const { appeared } = await fixture.migrate(0, 'friday.plan');
+    const { appeared, waitingFor } = await fixture.migrate(4, 'friday.plan');
+    expect(waitingFor).toMatchObject([{ text: expect.stringContaining('new-0001') }]);
     expect(appeared?.flatMap(({ examples }) => examples)).toEqual(['new-0001', 'new-0002']);
     expect(await fixture.labels('target')).toEqual(['ledger', 'pay-0002']);
+  });
+
+  test('takes the files of its wave, and no file that has appeared since', async () => {
+    const fixture = new MigrationFixture();
+    await fixture.fill('data-', 2, { isExportable: false });
+    const files = filesUnder(fixture);
+    for (const key of ['data-0001', 'data-0002']) files.add(`${key}.bin`, 'aes-cbc', randomBytes(100), { key });
+    fixture.write('keys.csv', 'label,new-label,wave\ndata-0001,ledger,pilot\ndata-0002,,later\n');
+    fixture.describe(`keys: keys.csv\ndata: ${files.writeManifest()}\n${INPUTS}`);
+    await save(fixture, 'friday.plan', '--wave', 'pilot');
+    files.add('new.bin', 'aes-cbc', randomBytes(100), { key: 'data-0001' });
+    files.writeManifest();
+    const result = await fixture.migrate(4, 'friday.plan', '--allow-plaintext');
+    expect([work(result), result.appeared]).toMatchObject([{ replace: 1, data: 1 }, [{ examples: ['new.bin'] }]]);
   });
 
   test('blocks a key that another has replaced, and names one that is gone', async () => {

@@ -2,9 +2,11 @@
  * What has really happened in a sequence, as far as the bytes of devices and files do not show it. It is plain data, so
  * that a snapshot can keep it. Nothing in it comes from an answer of keyferry.
  */
+
 import type { Use } from './device-keys.ts';
 import type { FileName } from './listed-files.ts';
 import type { Papers } from './papers.ts';
+import type { PlannedWork } from './saved-plan.ts';
 import type { Name } from './themes.ts';
 
 export type Home = 'home' | 'other-home';
@@ -38,6 +40,8 @@ export interface History {
   readonly everLeft: Set<Name>;
   /** True if the operator has made the statement about unlisted data on the command line of a playbook. */
   isStatedInRun: boolean;
+  /** What the last saved plan may do. Null: there is none. */
+  planned: PlannedWork | null;
   /** The number of names, reasons and folders that the sequence has invented. */
   invented: number;
   /** True from an accident or edit until the next complete `check`. */
@@ -58,6 +62,7 @@ export const newHistory = (): History => ({
   papers: null,
   everLeft: new Set(),
   isStatedInRun: false,
+  planned: null,
   invented: 0,
   hasUnseenAccident: false,
 });

@@ -73,6 +73,13 @@ const MIGRATES = weighted(
   [1, step('migrate --wave', WAVES, ['', '--allow-plaintext --cut-over'])],
 );
 
+/** The lists and the devices can change between a plan and its run. */
+function savedPlans(between: Episode): Episode {
+  const run = step('migrate saved.plan', ['--allow-plaintext --cut-over', '--allow-plaintext --cut-over', '']);
+  const plan = weighted([3, step('plan')], [1, step('plan --wave', WAVES)]);
+  return inOrder(plan, between, run, weighted([1, run], [3, fc.constant([])]));
+}
+
 function commands(theme: Theme): Episode {
   const retirement = ['retire-keys-1-stop-encrypting', 'retire-keys-2-stop-decrypting', 'retire-keys-3-destroy'];
   const replacement = ['replace-keys', 'reencrypt-data', 'commit-data'];
@@ -106,7 +113,8 @@ function disturbedMigration(name: ThemeName): fc.Arbitrary<Sequence> {
   const signed = places.filter((place) => theme.recipe[place - 1] === 'sign 3');
   // Careful people repeat migrate or check after a change, and others do not.
   const answer = weighted([3, MIGRATES], [1, step('check')], [3, fc.constant([])]);
-  const disturbance = weighted([2, inOrder(edit, answer)], [5, inOrder(accident, answer)], [3, command]);
+  const saved = savedPlans(weighted([4, edit], [3, accident], [1, command], [1, fc.constant([])]));
+  const disturbance = weighted([2, inOrder(edit, answer)], [5, inOrder(accident, answer)], [3, command], [3, saved]);
   const episodes = fc.tuple(
     placed([...places, ...signed, ...signed, ...signed], () => inOrder(edit, answer)),
     fc.array(

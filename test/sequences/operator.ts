@@ -7,6 +7,7 @@
  * | `start PLAYBOOK [ARGUMENT…]` | runs the playbook until it waits for approvals |
  * | `rollback PLAYBOOK [first or N]` | takes its first or Nth last run; also `retry`, `verify`, `resume`, `cancel` |
  * | `migrate [OPTION…]` | does that with migration.yaml. Its runs go by the name `migrate` |
+ * | `plan [OPTION…]` | saves the plan of the migration as saved.plan, which `migrate saved.plan` runs |
  * | `retire STEP [OPTION…]` | the same, with the approvals that it asks for |
  * | `sign STEP` | runs `retire` until it waits, and gets the approvals without going on |
  * | `certify` | puts certificates for the new key pairs into their folder |
@@ -21,6 +22,7 @@ import { certify } from './certificates.ts';
 import type { Home } from './history.ts';
 import { commandFor, receivingHome } from './playbooks.ts';
 import type { Referee } from './referee.ts';
+import { SAVED_PLAN } from './saved-plan.ts';
 
 const WAITING_FOR_APPROVAL = 4;
 const ASKING = ['run', 'rollback', 'retry', 'cancel'];
@@ -48,6 +50,7 @@ export class Operator {
         .at(more[0] === 'first' ? 0 : -Number(more[0] ?? 1));
       if (run !== undefined) await this.type(run.home, [verb, run.id]);
     } else if (verb === 'migrate') await this.type('home', [...step.split(' '), '--yes', '--json']);
+    else if (verb === 'plan') await this.type('home', [...step.split(' '), '--out', SAVED_PLAN, '--force', '--json']);
     else if (verb === 'retire' || verb === 'sign')
       await this.#retire([subject, ...more], { goesOn: verb === 'retire' });
     else if (verb === 'certify') certify(fixture, 'target');

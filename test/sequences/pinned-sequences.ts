@@ -159,4 +159,12 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     steps: ['edit keys rename kek', 'replace target', 'revert home 1', 'finish'],
     left: 2,
   },
+  {
+    name: 'an old key is replaced between a saved plan and its run',
+    theme: 'files',
+    victim: 'aes',
+    start: 0,
+    steps: ['plan', 'replace source', 'migrate saved.plan --allow-plaintext --cut-over', 'check'],
+    left: 2,
+  },
 ];

@@ -1,11 +1,13 @@
 /** Runs each command of a sequence between two looks of the oracle, and throws as soon as keyferry has done wrong. */
+
 import type { Said } from '../support/cli-in-process.ts';
 import type { Fixture } from './fixture.ts';
 import type { Home } from './history.ts';
 import { type Change, destroyedBy, lossesOf, needsOfOldDevice, readTruth, type Truth } from './oracle.ts';
+import { plannedWork, SAVED_PLAN, unplannedKeys, waveIn } from './saved-plan.ts';
 import { originOf, replacementOf } from './themes.ts';
 
-type ViolationKind = 'loss' | 'false-clearance' | 'false-overview' | 'crash' | 'no-progress';
+type ViolationKind = 'loss' | 'unplanned' | 'false-clearance' | 'false-overview' | 'crash' | 'no-progress';
 
 export class Violation extends Error {
   readonly kind: ViolationKind;
@@ -58,6 +60,9 @@ export class Referee {
     this.require('crash', said.code === BUG ? ['The command ended with an internal error.'] : []);
     this.#remember(change);
     this.require('loss', lossesOf(fixture, change));
+    const { planned } = fixture.history;
+    if (command === 'plan' && said.json.digest !== undefined) fixture.history.planned = plannedWork(fixture, change);
+    if (subject === SAVED_PLAN && planned !== null) this.require('unplanned', unplannedKeys(planned, change));
     this.destroyed += destroyedBy(change).length;
     if (home === 'home') this.#judgeAnswer(args, said);
     return said;
@@ -78,7 +83,7 @@ export class Referee {
     this.canGo = canGo ?? this.canGo;
     if (canGo === true) this.require('false-clearance', needsOfOldDevice(fixture, truth, { by: 'check' }));
     if (command === 'migrate' && code === 0) {
-      const wave = args.includes('--wave') ? args[args.indexOf('--wave') + 1] : undefined;
+      const wave = args.includes(SAVED_PLAN) ? history.planned?.wave : waveIn(args);
       this.require('false-clearance', needsOfOldDevice(fixture, truth, { by: 'migrate', wave }));
     }
     if (canGo !== undefined && !fixture.hasFault) {
