@@ -60,6 +60,12 @@ const COMMANDS = {
     'evidence verify evidence --key signer.pem',
     'rollback LATEST --yes',
   ],
+  'saved-plan-memory': [
+    'migrate --out friday.plan',
+    'plan show friday.plan --html friday.html',
+    'migrate friday.plan --yes',
+    'migrate friday.plan',
+  ],
   'handover-memory': [
     `run handover-1-open --yes ${TO} -i folder=parcel --home berlin`,
     `run handover-2-pack --yes ${FROM} -i fingerprint=FINGERPRINT --home london`,

@@ -16,7 +16,8 @@ export const USAGE = `npm run bench -- [--json] [--quick] [--keys N] [--only CAS
   --keys N     keys of rsa-oaep-simulators (default 20000) and of the cases for memory (100000)
   --only CASE  only this case (repeatable): rsa-oaep-simulators, softhsm, by-hand, network, other-host,
                device-calls, device-calls-pair, command-calls, reencryption, machines, dead-machine, start-up.
-               These run only on request: memory, command-memory, migration-memory, handover-memory, backup-memory
+               These run only on request: memory, command-memory, migration-memory, saved-plan-memory,
+               handover-memory, backup-memory
 `;
 
 /** Throws TypeError for what it does not know. */

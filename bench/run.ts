@@ -85,6 +85,7 @@ const CASES: Readonly<Record<string, Case>> = {
   memory: (base, { isQuick, keys }) => memoryCase({ ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) }),
   'command-memory': commandMemory('command-memory'),
   'migration-memory': commandMemory('migration-memory'),
+  'saved-plan-memory': commandMemory('saved-plan-memory'),
   'handover-memory': commandMemory('handover-memory'),
   'backup-memory': commandMemory('backup-memory'),
   'start-up': (base, { isQuick }) => startUpCase({ ...base, rounds: isQuick ? 5 : 21 }),

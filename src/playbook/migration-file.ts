@@ -69,7 +69,7 @@ export const MIGRATION = object({
         description: 'how many approvers must sign: the M of an M-of-N quorum',
       }),
     }),
-    description: 'each run that changes a device waits for signatures',
+    description: 'each run that changes a device waits for signatures, unless it belongs to a signed plan',
   }),
   playbooks: optional({
     ...object(

@@ -143,4 +143,10 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
     sequence: { theme: 'files', victim: 'aes', start: 3, steps: ['finish'] },
     violation: /^no-progress/,
   },
+  {
+    name: 'a stage is not held to its saved plan',
+    replacements: [['plan/plan-items.js', 'pin?.objection(item) ?? null', 'null']],
+    sequence: { theme: 'files', victim: 'aes', start: 0, steps: ['plan', 'replace source', 'migrate saved.plan'] },
+    violation: /^unplanned/,
+  },
 ];
