@@ -7,12 +7,13 @@
 #   keyferry plan playbooks/kms-reimport.yaml -d playbooks/devices.kms.yaml
 #   keyferry run  playbooks/kms-reimport.yaml -d playbooks/devices.kms.yaml
 #
-# For keys from a Luna partition, use the adapter luna-classic, and rsa-oaep-sha1 instead of rsa-oaep-sha256.
+# For another HSM, such as the escrow device of a migration, add --device cluster=NAME. For a Luna partition, also write
+# rsa-oaep-sha1 instead of rsa-oaep-sha256.
 keyferry: 1
 playbook: kms-reimport
-title: Renew expiring material of KMS keys from a CloudHSM cluster
+title: Renew expiring material of KMS keys from an HSM
 devices:
-  cluster: cloudhsm
+  cluster: key-source
   account: kms
 
 inputs:
@@ -62,7 +63,7 @@ each:
       wrapping-key-spec: "${{ inputs.wrapping_key }}"
   - id: wrapper
     do: cluster.import-public-key
-    with: { public-key: "${{ steps.parameters.public_key }}", label: kms-import, purpose: wrapping }
+    with: { public-key: "${{ steps.parameters.public_key }}", label: kms-import, purpose: wrapping, like: "${{ key }}" }
   - id: wrapped
     do: cluster.wrap-key
     with:

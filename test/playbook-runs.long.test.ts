@@ -487,9 +487,7 @@ const SCENARIOS: Readonly<Record<string, (fixture: PlaybookFixture) => Promise<v
     const reimport = ['kms-reimport.yaml', '-i', 'generation=2027', '-i', 'lost=never'];
     fixture.write(
       'kms-reimport.yaml',
-      readFileSync(join(fixture.dir, 'kms-reimport.yaml'), 'utf8')
-        .replace('cluster: cloudhsm', 'cluster: luna-classic')
-        .replaceAll('rsa-oaep-sha256', 'rsa-oaep-sha1'),
+      readFileSync(join(fixture.dir, 'kms-reimport.yaml'), 'utf8').replaceAll('rsa-oaep-sha256', 'rsa-oaep-sha1'),
     );
     await fixture.run(...(reimport as [string, ...string[]]));
     expect(states(await accountKeys(fixture))).toEqual(['Enabled']);

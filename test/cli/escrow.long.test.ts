@@ -3,6 +3,7 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { CheckDocument } from '../../src/report/documents.ts';
+import { STORES } from '../sequences/stores.ts';
 import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms-route-files.ts';
 import { MigrationFixture, simulated, waits, work } from '../support/migration-fixture.ts';
 
@@ -21,13 +22,18 @@ const findings = async (fixture: MigrationFixture, code: number): Promise<CheckD
 
 const emptySpare = ({ dir }: MigrationFixture): void => rmSync(join(dir, 'simulated/spare'), { recursive: true });
 
-test('a YubiHSM can go to KMS once a spare YubiHSM has the keys, and the screen offers that', async () => {
+test('a YubiHSM can go to KMS once a spare YubiHSM has the keys, which gives lost material back', async () => {
   const fixture = await oneKey('yubihsm', 'kms', 'yubihsm');
   const [wait, ...others] = (await fixture.migrate(4)).waitingFor;
   expect([wait?.text, others]).toEqual([expect.stringMatching(/under escrow in migration.yaml.*backup/), []]);
   fixture.describe(ESCROW);
   expect(await findings(fixture, 5)).toEqual({ 'no-escrow': 1 });
   expect(work(await fixture.migrate(0))).toEqual({ escrow: 1 });
+  expect(await findings(fixture, 0)).toEqual({ same: 1 });
+  STORES.kms.delete?.(join(fixture.dir, 'simulated/target'), 'key-0001');
+  await findings(fixture, 5);
+  const roles = ['--device', 'cluster=spare', '--device', 'account=target'];
+  await fixture.json(0, 'run', 'kms-reimport', '--yes', ...roles, '-i', 'prefix=', '-i', 'lost=never');
   expect(await findings(fixture, 0)).toEqual({ same: 1 });
   await fixture.keyferry('report', '--all', '--format', 'mapping', '--out', 'mapping.csv');
   const mapping = readFileSync(join(fixture.dir, 'mapping.csv'), 'utf8');

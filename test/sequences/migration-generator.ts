@@ -40,7 +40,8 @@ function edits({ keys, objects = [], dataKey, migration }: Theme): Episode {
 function mishaps(theme: Theme): Episode {
   const { objects = [], dataKey, migration } = theme;
   return weighted(
-    [2, step('delete target')],
+    // A KMS key that has lost its material needs the playbook kms-reimport, which is no part of a migration.
+    [onlyIf(migration?.to !== 'kms', 2), step('delete target')],
     [onlyIf(isHsm(theme, 'to') || migration?.to === 'vault', 3), step('replace target', ['', 'exportable'])],
     [2, step('empty target')],
     [onlyIf(migration?.to === 'kms', 4), step(['delete', 'empty'], 'spare')],
@@ -61,6 +62,7 @@ function accidents(theme: Theme): Episode {
     [onlyIf(dataKey && isHsm(theme, 'to'), 2), step('write', FILE_NAMES, 'new')],
     [onlyIf(dataKey, 1), inOrder(step('project copy'), step('write', FILE_NAMES, 'old'))],
     [onlyIf(migration?.from === 'vault', 4), step('change', keys)],
+    [onlyIf(migration?.to === 'kms', 2), step('delete target')],
     [onlyIf(migration?.to === 'kms', 6), inOrder(step('empty spare'), step('spare', ['false', 'true']))],
     [2, readFault(hsms)],
     [1, step(['wait', 'save'])],
