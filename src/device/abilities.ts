@@ -3,9 +3,8 @@
  * process is called by their names.
  */
 
-import type { Fingerprint } from '../keys/fingerprint.ts';
 import type { KeyRef } from '../keys/key-record.ts';
-import type { SentKey, TrialRequest, Tried } from '../keys/trial.ts';
+import type { ArrivedKey, SentKey, TrialRequest, Tried } from '../keys/trial.ts';
 import type { CreationRecord, CryptRequest, CryptResult, FillRequest, OtherObject } from './adapter.ts';
 import type { Surroundings } from './twin.ts';
 
@@ -16,6 +15,7 @@ export type Abilities = TestsLimits &
   EncryptsData &
   CarriesKeys &
   TriesRoutes &
+  StaysOpen &
   ServesLaboratory;
 
 /** Tests that few plans need, so the device does not run them when it is opened. */
@@ -84,13 +84,29 @@ export interface TriesRoutes {
   trialPair(bits: number): Promise<Tried<Uint8Array>>;
   /** Generates a throw-away key, and wraps it for the device that has the pair. */
   sendTrialKey(request: TrialRequest, publicKey: Uint8Array): Promise<Tried<SentKey>>;
-  /** Returns the fingerprint of the copy of a secret. Without `sent`, the device gets a test key from keyferry. */
-  receiveTrialKey(request: TrialRequest, sent?: SentKey): Promise<Tried<Fingerprint | null>>;
+  /** Unwraps the key, and uses the copy. Without `sent`, the device gets a test key from keyferry. */
+  receiveTrialKey(request: TrialRequest, sent?: SentKey): Promise<Tried<ArrivedKey>>;
   /** Destroys all objects of the trials. */
   endTrials(): Promise<void>;
 }
 
 export const triesRoutes = (device: Partial<TriesRoutes>): device is TriesRoutes => device.trialPair !== undefined;
+
+/** Lets all parts of a command use one login. See src/session/device-pool.ts. */
+export interface StaysOpen {
+  /**
+   * Forgets all that was read about objects, and the state and session objects of a run, as if the device had just been
+   * opened. Called while no other call is running. Absent: the device is closed and opened again instead.
+   */
+  dropCaches(): Promise<void>;
+  /**
+   * After `true`, the device may answer from what it has read about a key since then. No key is changed meanwhile.
+   * `false` and `dropCaches` end this. Absent: each part of the command reads the keys again.
+   */
+  shareReading?(isShared: boolean): Promise<void>;
+  /** Does for an open device what `needsJobs` does when it is opened. */
+  loadJobs?(): Promise<void>;
+}
 
 /** No migration needs these methods. */
 interface ServesLaboratory {

@@ -38,12 +38,7 @@ export interface OpenMigration extends Work {
 }
 
 /** Reads and checks all files of the migration, records where it is, and opens no device. */
-export async function openMigration(
-  caller: Caller,
-  asked: MigrationOptions,
-  follow: Follow,
-  saved?: Pick<OpenMigration, 'list'>,
-): Promise<OpenMigration> {
+export async function openMigration(caller: Caller, asked: MigrationOptions, follow: Follow): Promise<OpenMigration> {
   const options = { ...asked, migrationFile: asked.migration, migrationInputs: asked.input };
   const migration = readMigration(options.migration);
   if (Object.keys(options.device).length > 0)
@@ -51,8 +46,7 @@ export async function openMigration(
   const file = await readDevices(options);
   const [from, to] = [namedDevice(file, migration.from), namedDevice(file, migration.to)];
   const mover = ROUTES.find((route) => route.isGeneral && isKind(from, route.from) && isKind(to, route.to))?.name;
-  // Every stage opens the devices again, and nobody wants to type a PIN for each.
-  const work = { caller: { ...caller, typedSecrets: new Map(), trials: new Map() }, migration, options, follow };
+  const work = { caller: { ...caller, trials: new Map() }, migration, options, follow };
   const given = Object.keys(givenInputs(work));
   const known = new Set<string>();
   const stages = (Object.keys(STAGES) as StageName[]).filter((name) => name !== 'escrow' || migration.escrow);
@@ -69,7 +63,8 @@ export async function openMigration(
         hint,
       });
   }
-  const list = saved === undefined ? await keyListOf({ keys: migration.keys, wave: options.wave }) : saved.list;
+  // With a plan file, the list is read later, because no change in it may keep an unfinished run from its end.
+  const list = options.plan === undefined ? await keyListOf({ keys: migration.keys, wave: options.wave }) : undefined;
   if (!options.dryRun) await recordMigration(options.home, migration);
   const requests: string[] = [];
   const followRun: Follow = async (begin) => {
@@ -143,7 +138,15 @@ export interface MigrationResult {
 export type Parts = Partial<
   Pick<
     MigrationDocument,
-    'stages' | 'withoutStage' | 'waitingFor' | 'unlisted' | 'check' | 'standing' | 'waitingTimeEnds' | 'digest' | 'appeared'
+    | 'stages'
+    | 'withoutStage'
+    | 'waitingFor'
+    | 'unlisted'
+    | 'check'
+    | 'standing'
+    | 'waitingTimeEnds'
+    | 'digest'
+    | 'appeared'
   >
 > & {
   readonly runs?: readonly RunResult[];
@@ -151,7 +154,17 @@ export type Parts = Partial<
 
 /** A run that has not ended well decides the state. Then come blocked keys, and then the work for people. */
 export function resultOf({ migration, options, from, to, requests }: OpenMigration, parts: Parts): MigrationResult {
-  const { stages = [], runs = [], check = null, standing, waitingTimeEnds, withoutStage, unlisted, digest, appeared } = parts;
+  const {
+    stages = [],
+    runs = [],
+    check = null,
+    standing,
+    waitingTimeEnds,
+    withoutStage,
+    unlisted,
+    digest,
+    appeared,
+  } = parts;
   const stopped = runs.findLast(({ exitCode }) => exitCode !== 0);
   const isSigning = stopped?.error?.code === 'approval-waiting';
   const signatures = {

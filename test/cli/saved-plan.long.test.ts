@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { openSession } from '../../src/index.ts';
 import type { MigrationDocument } from '../../src/report/documents.ts';
-import { deleteFromHsm, readHsm } from '../sequences/device-keys.ts';
+import { deleteFromHsm } from '../sequences/device-keys.ts';
 import { startCli } from '../support/built-cli.ts';
 import { MigrationFixture, preparedOnce, simulated, waits, work } from '../support/migration-fixture.ts';
 import { atDay, filesUnder } from '../support/playbook-fixture.ts';
@@ -59,7 +59,7 @@ describe('a plan that two people have signed', () => {
     const run = ['migrate', 'friday.plan', '--yes', '--expect-digest', digest, '--allow-plaintext', '--cut-over'];
     expect(await fixture.json(4, ...run)).toMatchObject({ runs: [], waitingFor: [{ what: 'signatures' }] });
     await fixture.sign('friday.plan');
-    for (const action of ['unwrap-key', 'generate-key', 'generate-key-pair', 'reencrypt', 'commit']) {
+    for (const action of ['unwrap-key', 'generate-successor', 'generate-successor-pair', 'reencrypt', 'commit']) {
       const signals = [{ signal: 'SIGKILL', kind: 'intent', action, nth: 1, isStored: true }] as const;
       const { signal, stdout, stderr } = await startCli(run, { cwd: fixture.dir, signals }).result;
       expect([action, signal], stdout + stderr).toEqual([action, 'SIGKILL']);
@@ -83,9 +83,24 @@ describe('a plan that two people have signed', () => {
     const fixture = await aSignedPilot();
     await fixture.fill('new-', 2);
     fixture.write('keys.csv', `${LIST}new-0001,,pilot,\n`);
-    const { appeared } = await fixture.migrate(0, 'friday.plan');
+    const { appeared, waitingFor } = await fixture.migrate(4, 'friday.plan');
+    expect(waitingFor).toMatchObject([{ text: expect.stringContaining('new-0001') }]);
     expect(appeared?.flatMap(({ examples }) => examples)).toEqual(['new-0001', 'new-0002']);
     expect(await fixture.labels('target')).toEqual(['ledger', 'pay-0002']);
+  });
+
+  test('takes the files of its wave, and no file that has appeared since', async () => {
+    const fixture = new MigrationFixture();
+    await fixture.fill('data-', 2, { isExportable: false });
+    const files = filesUnder(fixture);
+    for (const key of ['data-0001', 'data-0002']) files.add(`${key}.bin`, 'aes-cbc', randomBytes(100), { key });
+    fixture.write('keys.csv', 'label,new-label,wave\ndata-0001,ledger,pilot\ndata-0002,,later\n');
+    fixture.describe(`keys: keys.csv\ndata: ${files.writeManifest()}\n${INPUTS}`);
+    await save(fixture, 'friday.plan', '--wave', 'pilot');
+    files.add('new.bin', 'aes-cbc', randomBytes(100), { key: 'data-0001' });
+    files.writeManifest();
+    const result = await fixture.migrate(4, 'friday.plan', '--allow-plaintext');
+    expect([work(result), result.appeared]).toMatchObject([{ replace: 1, data: 1 }, [{ examples: ['new.bin'] }]]);
   });
 
   test('blocks a key that another has replaced, and names one that is gone', async () => {
@@ -226,7 +241,6 @@ describe('the plan file', () => {
       expect.stringMatching(/^data-0001 .* gets a successor \| it cannot leave source.* \| data-0001.bin$/),
       'pay-0001 | <b>ledger | aes-256 | Anna Berg | copied to target | pay-0001.bin',
       'pay-0002 | aes-256 | stays behind | the list of keys does not name it',
-      expect.stringMatching(/^web-0001 .* public/),
       expect.stringMatching(/^web-0001 .* private \| gets a successor and a CSR/),
     ]);
   });
