@@ -5,13 +5,17 @@ import { isKind } from '../device/adapter.ts';
 import { keys as counted } from '../encoding/quantities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { labelText, locatorName } from '../keys/key-record.ts';
+import type { KeyView } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { isDataDone } from '../ledger/listed-files.ts';
 import { groupBy } from '../lists-by-key.ts';
-import type { LostUses } from '../report/check-report.ts';
-import type { StageDocument, Wait } from '../report/documents.ts';
+import { listedName } from '../plan/listed-keys.ts';
+import type { NamedObject } from '../plan-model/key-list.ts';
+import { type LostUses, waysToKeepMaterial } from '../report/check-report.ts';
+import type { MigrationDocument, StageDocument, Wait } from '../report/documents.ts';
 import type { CheckedObject } from '../workflows/checks/check-device.ts';
 import type { OpenMigration } from './progress.ts';
+import type { Stage } from './stage.ts';
 
 interface Situation {
   /** The objects for which the old device is still needed. */
@@ -20,14 +24,18 @@ interface Situation {
   readonly listed: ReadonlyMap<string, unknown> | null;
   readonly unlistedVersions: ReadonlySet<string>;
   readonly stages: readonly StageDocument[];
+  readonly keyStages: readonly Stage[];
   readonly ledger: Ledger;
   readonly lostUses: LostUses | undefined;
   readonly allowPlaintext: boolean;
   readonly cutOver: boolean;
 }
 
+const nameOf = (object: CheckedObject): NamedObject =>
+  'key' in object ? object.key.locator : { ...object.other, class: object.other.kind };
+
 export const isListed = (object: CheckedObject, listed: { has(name: string): boolean } | null): boolean =>
-  listed === null || ('key' in object && listed.has(locatorName(object.key.locator)));
+  listed === null || listed.has('key' in object ? locatorName(object.key.locator) : listedName(nameOf(object)));
 
 /** True for a replaced key that lacks only the statement about unlisted data. */
 function lacksOnlyStatement(object: CheckedObject, ledger: Ledger): boolean {
@@ -36,17 +44,37 @@ function lacksOnlyStatement(object: CheckedObject, ledger: Ledger): boolean {
   return data?.elsewhere === null && isDataDone({ ...data, elsewhere: 'stated' });
 }
 
-export function examplesOf(objects: readonly CheckedObject[]): string {
+const here = (path: string): string => relative('.', path) || '.';
+
+export function examplesOf(objects: readonly (CheckedObject | { readonly key: KeyView })[]): string {
   const labels = objects
     .slice(0, 3)
     .map((each) => ('key' in each ? (labelText(each.key.locator.label) ?? each.key.locator.label) : each.other.name));
   return `${labels.join(', ')}${objects.length > labels.length ? ', …' : ''}`;
 }
 
+/** These objects are no wait, because a list may be about a part of the device. Objects of other waves are listed. */
+export function unlistedOf(
+  { migration, list, from, options }: OpenMigration,
+  { objects, listed, unlistedVersions, ledger }: Pick<Situation, 'objects' | 'listed' | 'unlistedVersions' | 'ledger'>,
+): MigrationDocument['unlisted'] {
+  const others = objects.filter((object) => !isListed(object, listed) && !isListed(object, unlistedVersions));
+  if (list === undefined || others.length === 0) return undefined;
+  // A wave and a plan file have only some rows of the list.
+  const isWhole = options.wave === undefined && 'rows' in list;
+  const choices = isWhole ? undefined : ledger.migrations.find(({ name }) => name === migration.migration)?.choices;
+  const unlisted = others.filter((object) => choices?.whyUnlisted(nameOf(object)) !== null);
+  if (unlisted.length === 0) return undefined;
+  const leave = migration.leave === undefined ? `a list under leave in ${migration.file}` : here(migration.leave);
+  return {
+    count: unlisted.length,
+    text: `${from.name} is still needed for ${counted(unlisted.length, 'object')} (${examplesOf(unlisted)}) that no list names. To take an object along, give it a row in ${here(migration.keys ?? '')}. To leave it behind, give it a row in ${leave}.`,
+  };
+}
+
 export function waitsOf(work: OpenMigration, situation: Situation): readonly Wait[] {
   const { migration, from, to, options } = work;
   const { objects, listed, stages, ledger } = situation;
-  const here = (path: string): string => relative('.', path) || '.';
   const again = `keyferry migrate${options.wave === undefined ? '' : ` --wave ${quoted(options.wave)}`}`;
   const waits: Wait[] = [];
   const open = stages.filter(
@@ -55,7 +83,7 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
   const exposing = open.filter(({ stage, exposesPlaintext }) => exposesPlaintext || stage === 'data');
   if (exposing.length > 0 && !situation.allowPlaintext) {
     const what = exposing
-      .map(({ summary, noun, isLater }) => counted(isLater ? summary.total : summary.move, noun))
+      .map(({ summary, noun, isLater }) => counted(isLater ? summary.total - summary.skip : summary.move, noun))
       .join(' and ');
     waits.push({
       what: 'plaintext',
@@ -67,8 +95,16 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
       text: `The re-encrypted files lie beside the old ones. When the applications change to ${to.name}, run: ${again} --cut-over`,
     });
 
-  const kindOf = (object: CheckedObject): Wait['what'] | null => {
+  // The line about plaintext speaks for the keys that have not moved for that reason.
+  const exposed = situation.keyStages.flatMap(({ name, playbook, keyList }) => {
+    const plan = exposing.find((each) => each.stage === name && each.playbook === playbook.name);
+    return plan?.summary.skip === 0 && !situation.allowPlaintext && keyList && 'found' in keyList ? keyList.found : [];
+  });
+  const kindOf = (object: CheckedObject): Wait['what'] | 'service' | null => {
     const { finding } = object.result;
+    if (finding === 'only-here' && exposed.some((keys) => isListed(object, keys))) return null;
+    if (finding === 'no-escrow') return 'escrow';
+    if (finding === 'service-need' && migration.escrow === undefined) return 'service';
     if (finding === 'uncertified') return 'certificates';
     if (finding === 'lost-use' && object.result.lost !== undefined) return 'uses';
     if (lacksOnlyStatement(object, ledger)) return 'data';
@@ -87,19 +123,35 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
         what,
         text: `${from.name} is still needed for ${counted(group.length, 'key')} (${examplesOf(group)}). ${situation.lostUses?.text}`,
       });
-    if (what === 'certificates')
+    if (what === 'escrow')
       waits.push({
         what,
-        text: `No certificate yet for ${which}. Have the CSRs in ${here(migration.requests)} signed, put the certificates into ${here(migration.certificates)} as *.pem, and run: ${again}`,
+        text: `${migration.escrow} has no exportable copy of ${counted(group.length, 'key')} (${examplesOf(group)}), so ${from.name} is still needed. Correct what keeps the copies from arriving there, and run: ${again}`,
       });
+    if (what === 'service')
+      waits.push({
+        what: 'decision',
+        text: `${from.name} is still needed for ${counted(group.length, 'key')} (${examplesOf(group)}), because ${to.name} may need their material again. ${waysToKeepMaterial(migration.file)}`,
+      });
+    if (what === 'certificates') {
+      const [skipped] = stages.find(({ stage }) => stage === 'certificates')?.skipped ?? [];
+      const ignored =
+        skipped === undefined ? '' : ` These files there are no certificates: ${skipped.examples.join(', ')}.`;
+      waits.push({
+        what,
+        text: `No certificate yet for ${which}. Have the CSRs in ${here(migration.requests)} signed, and put the certificates into ${here(migration.certificates)}, in PEM or DER.${ignored} Then run: ${again}`,
+      });
+    }
     if (what === 'data') {
       const list =
         migration.data === undefined
           ? `List that data in a manifest, and name it under data in ${migration.file}. If there is none, say`
           : `If ${here(migration.data)} lists all of it, say`;
+      const column =
+        migration.keys === undefined ? '' : `, or for each key in the column elsewhere of ${here(migration.keys)}`;
       waits.push({
         what,
-        text: `Data may still need ${which}. ${list} so, and who knows it, with elsewhere under inputs in ${migration.file}.`,
+        text: `Data may still need ${which}. ${list} so, and who knows it, with elsewhere under inputs in ${migration.file}${column}.`,
       });
     }
     if (what === 'decision') {
@@ -107,12 +159,9 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
         isKind(from, 'pkcs11') && isKind(to, 'pkcs11')
           ? ''
           : ` From ${from.adapter} to ${to.adapter}, no stage replaces keys or copies other objects.`;
-      const cause = group.every(({ result }) => result.finding === 'service-need')
-        ? ` They have arrived, but ${to.name} may need their material again. Keep them on another HSM, or in a backup that another HSM has tried.`
-        : lacking;
       waits.push({
         what,
-        text: `${from.name} is still needed for ${which}.${cause} To leave objects behind, name a list under leave in ${migration.file}. For the reasons, run: keyferry check`,
+        text: `${from.name} is still needed for ${which}.${lacking} To leave objects behind, name a list under leave in ${migration.file}. For the reasons, run: keyferry check`,
       });
     }
   }

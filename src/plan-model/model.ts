@@ -147,6 +147,21 @@ export interface CountedDifference extends Omit<Difference, 'shared'> {
   readonly count: number;
 }
 
+/** A request to approve the plan of a migration, with its signatures. */
+export interface PlanApproval {
+  /** The step of the run for which the signatures count. */
+  readonly step: string;
+  readonly quorum: number;
+  readonly nonce: string;
+  /** Milliseconds since the epoch. */
+  readonly expiresAt: number;
+  readonly about: Readonly<Record<'action' | 'playbook' | 'devices' | 'keys', string>>;
+  /** The fields are those of a signature in the journal. */
+  readonly signatures: readonly (Readonly<
+    Record<'approver' | 'publicKey' | 'keySha256' | 'signature' | 'statementSha256', string>
+  > & { readonly at: number })[];
+}
+
 /** Everything in a plan except its items. */
 export interface PlanHead {
   readonly format: 1 | typeof PLAN_FORMAT;
@@ -211,6 +226,8 @@ export interface PlanHead {
   readonly typedInputs?: readonly string[];
   /** Only in a journal: true if the run leaves out what is blocked, and so also a kind of key whose canary fails. */
   readonly skipsBlocked?: true;
+  /** Only in a journal: the saved plan of a migration to which the run was held, and the position of its stage. */
+  readonly migrationPlan?: { readonly digest: string; readonly stage: number; readonly approval?: PlanApproval };
   /** Only in a journal: the names of the migrations that the gate has read when the run started. */
   readonly gatedBy?: readonly string[];
   /** Only in a journal: the absolute path of the state directory at the start. Absent in runs of earlier releases. */
@@ -256,6 +273,9 @@ export function mechanismSentences({ mechanisms = {}, trials = [] }: PlanHead): 
   );
   return [...(parts.length === 0 ? [] : [`Wrapping: ${parts.join(', ')}.`]), ...trialSentences(trials)];
 }
+
+/** True for the stage `escrow` of a migration. No application uses its copies. */
+export const isEscrow = ({ migration }: Pick<PlanHead, 'migration'>): boolean => migration?.split('/')[1] === 'escrow';
 
 /** Returns the name of the migration whose command has made the plan. */
 export const migrationOf = ({ migration }: Pick<PlanHead, 'migration'>): string | undefined => migration?.split('/')[0];

@@ -11,7 +11,9 @@ import { DifferenceCounter } from './differences.ts';
 import { leftOutByDefault, leftOutWarnings, unselectedWarnings } from './left-out-keys.ts';
 import { keepsNames, listedKeys } from './listed-keys.ts';
 import { namesOnTarget, withNewKeys } from './new-names.ts';
+import type { Pin } from './pinned-items.ts';
 import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './sources.ts';
+import { reasonsToSkip } from './stage-files.ts';
 import type { PreviewContext } from './step-preview.ts';
 
 /** `total` is null while the planner finds the keys or files, and their number while it checks them. */
@@ -29,6 +31,7 @@ export async function planItems(
   context: PreviewContext,
   onProgress: PlanProgress = () => undefined,
   list?: KeyList,
+  pin?: Pin,
 ): Promise<PlannedItems> {
   const { playbook, planScope } = context;
   const { over } = playbook;
@@ -39,16 +42,18 @@ export async function planItems(
   const { candidates, ...found } =
     over.kind === 'keys'
       ? await keyCandidates(context, over, onFound, list)
-      : await fileCandidates(context, over, onFound);
+      : await fileCandidates(context, over, onFound, list);
   const items: PlanItem[] = [];
   const differences = new DifferenceCounter();
   for await (const { candidate, draft } of decideItems(candidates, context)) {
-    if (draft.action === 'move') {
+    const item = planItem(candidate, draft, items.at(-1));
+    const objection = draft.action === 'move' ? (pin?.objection(item) ?? null) : null;
+    if (draft.action === 'move' && objection === null) {
       exposesPlaintext ||= exposesKeys(playbook, planScope, draft.scope);
       differences.add(draft.differences);
       for (const step of draft.steps) stepCounts.set(step, (stepCounts.get(step) ?? 0) + 1);
     }
-    const count = items.push(planItem(candidate, draft, items.at(-1)));
+    const count = items.push(objection === null ? item : { ...item, ...objection });
     if (count % PREVIEW_ITEMS === 0 || count === candidates.length) onProgress(count, candidates.length);
     // Simulated devices answer without a turn of the event loop, and Ctrl-C needs one.
     if (count % PREVIEW_ITEMS === 0) await new Promise(setImmediate);
@@ -160,17 +165,24 @@ async function fileCandidates(
   context: PreviewContext,
   over: OverFiles,
   onProgress: (count: number) => void,
+  list: KeyList | undefined,
 ): Promise<Candidates> {
   const { source, files } = await itemFiles(over, context.planScope, onProgress);
   const none = over.isManifest ? `${source} lists no file` : `no file matches ${source}`;
   const itemKey = itemKeys();
+  const skipped: (string | undefined)[] = [];
+  if (context.migration !== undefined) {
+    const whySkipped = reasonsToSkip(context, list);
+    for (const file of files) skipped.push(await whySkipped(file));
+  }
   const candidates = (await withNewKeys(files, context)).map(
-    ({ path, name, size, row, problem, place }): Candidate => ({
+    ({ path, name, size, row, problem, place }, at): Candidate => ({
       key: itemKey(createHash('sha256').update(`file/${path}`).digest().toString('hex', 0, 8)),
       label: name,
       source: { kind: 'file', path, size, ...(row === undefined ? {} : { row }) },
       problem,
       place,
+      skip: skipped[at],
     }),
   );
   return { candidates, warnings: files.length === 0 ? [none] : [] };

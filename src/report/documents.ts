@@ -221,9 +221,17 @@ export interface MigrationDocument {
   readonly stages: readonly StageDocument[];
   /** Only in a plan of `migrate`: the keys that no stage can move or replace, by reason. Absent if there are none. */
   readonly withoutStage?: StageDocument['blocked'] | undefined;
+  /** Only if the command has written or run a plan file: its digest. */
+  readonly digest?: string | undefined;
+  /** Only with a plan file: the keys and files that are new since it was made. They are not touched. */
+  readonly appeared?: StageDocument['blocked'] | undefined;
   /** The runs that the command has started or continued. */
   readonly runs: readonly RunDocument[];
+  /** The paths of the CSRs that these runs have written. Absent if there are none. */
+  readonly requests?: readonly string[];
   readonly waitingFor: readonly Wait[];
+  /** Only after the check of `migrate`: the objects that need the old device, and that no list names. */
+  readonly unlisted?: { readonly count: number; readonly text: string } | undefined;
   /** Null if the command has ended before its check. */
   readonly check: Omit<CheckDocument, 'items' | 'unusedRows'> | null;
   /** Only for `retire`, if it has started no new run: the number of keys at each point of their retirement. */
@@ -243,6 +251,8 @@ export interface MigrationDocument {
 export interface StageDocument {
   readonly stage: string;
   readonly playbook: string;
+  /** The device to which the stage writes, if that is not the new device of the migration. */
+  readonly device?: string;
   /** `key`, `object` or `file`. */
   readonly noun: string;
   /** The verb for the items, such as `move` or `be replaced`. */
@@ -275,6 +285,20 @@ export interface StageDocument {
   readonly run?: string;
 }
 
+/** A request to sign the plan of a migration. */
+export interface PlanApprovalDocument {
+  readonly digest: string;
+  /** `ended`: a run of the plan was cancelled, retried or rolled back. */
+  readonly state: 'waiting' | 'approved' | 'expired' | 'ended';
+  readonly quorum: number;
+  readonly nonce: string;
+  /** In ISO 8601. */
+  readonly expires: string;
+  /** The names of the approvers who have signed. */
+  readonly approved: readonly string[];
+  readonly mayStillSign: readonly string[];
+}
+
 /** Something that people must do. */
 export interface Wait {
   readonly what:
@@ -285,6 +309,7 @@ export interface Wait {
     | 'cut-over'
     | 'decision'
     | 'uses'
+    | 'escrow'
     | 'migration'
     | 'step';
   readonly text: string;

@@ -92,17 +92,17 @@ export class MigrationFixture {
     return keys.map(({ label }) => label).sort();
   }
 
-  /** Both approvers sign for the run that waits. */
-  async sign(): Promise<void> {
+  /** Both approvers sign for this plan file, or else for the run that waits. */
+  async sign(...plan: readonly string[]): Promise<void> {
     const folder = `signing-${randomBytes(4).toString('hex')}`;
     mkdirSync(join(this.dir, folder));
     type Requests = { run: string; requests: { approver: string; file: string }[] };
-    const { run, requests } = await this.json<Requests>(0, 'approval-request', '--out', folder);
+    const { run, requests } = await this.json<Requests>(0, 'approval-request', ...plan, '--out', folder);
     for (const { approver, file } of requests) {
       execFileSync('openssl', ['dgst', '-sha256', '-sign', `${approver}.key`, '-out', `${file}.sig`, file], {
         cwd: this.dir,
       });
-      await this.json(0, 'approve', run, '--as', approver, '--signature', `${file}.sig`);
+      await this.json(0, 'approve', plan[0] ?? run, '--as', approver, '--signature', `${file}.sig`);
     }
   }
 

@@ -15,7 +15,7 @@ interface Properties {
 
 const TABLE = {
   same: { words: 'the same on NEW', mayGo: true },
-  replaced: { words: 'replaced; all listed files read with the new keys', mayGo: true, hasSuccessor: true },
+  replaced: { words: 'replaced, and no listed file needs the old key', mayGo: true, hasSuccessor: true },
   confirmed: { words: 'confirmed by a recent receipt', mayGo: true },
   accepted: { words: 'cannot be compared; the run accepted that with verify: weak', mayGo: true },
   'other-key': { words: 'ANOTHER KEY with this name on NEW', refutes: true },
@@ -30,6 +30,7 @@ const TABLE = {
   'unread-data': { words: 'the same key is on NEW, but cannot read listed files there' },
   unconfirmed: { words: 'packed, without a recent receipt' },
   'service-need': { words: 'a key service may need the material again' },
+  'no-escrow': { words: 'on NEW, but without an exportable copy on the escrow device' },
   'opens-backup': { words: 'opens a backup' },
   'unknown-needs': { words: 'may be needed: the migration cannot be read' },
   'only-here': { words: 'only on OLD', refutes: true },
