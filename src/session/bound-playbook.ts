@@ -1,6 +1,6 @@
 /** Prepares a playbook for plan, run, resume and verify: resolves its inputs and opens its devices. */
 
-import type { AdapterSpec, BoundDevice, DeviceSettings, KeyDevice } from '../device/adapter.ts';
+import type { AdapterSpec, BoundDevice, DeviceSettings } from '../device/adapter.ts';
 import type { MovedFiles } from '../device/built-in/moved-files.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type ClaimMark, claimDevices, type DeviceClaims } from '../journal/device-claims.ts';
@@ -227,31 +227,27 @@ async function claimUntilClose(
     throw error;
   }
   const { pool } = caller;
-  const inPool = async (tell: (device: KeyDevice) => Promise<void> | undefined): Promise<void> => {
-    if (pool !== undefined) await Promise.all([...devices.values()].map(({ device }) => tell(device)));
-  };
   const release = (): Promise<void> => {
-    pool?.outdateReadings();
+    pool?.endRun();
     return close().finally(() => claims.release());
   };
   try {
     // Without a mark, nothing shows what other runs have done between an earlier reading and this claim.
-    if (since === undefined) await inPool((device) => device.dropCaches?.());
+    if (since === undefined) await pool?.dropCaches();
   } catch (error) {
     await release();
     throw error;
   }
   return {
     claimItems: async (items, hasReadKeys = true) => {
-      // The run and its gate read the devices themselves.
-      await inPool((device) => device.shareReading?.(false));
+      await pool?.beginRun();
       if (isAlone) return false;
       const hasChanged = await claims.add(async function* () {
         yield* usedObjects(playbook, devices, inputs, null);
         for await (const item of items())
           if (item.action === 'move') yield* usedObjects(playbook, devices, inputs, item);
       });
-      if (hasChanged) await inPool((device) => device.dropCaches?.());
+      if (hasChanged) await pool?.dropCaches();
       // Devices remember the keys that they have read. The search for a mark reads those that are new.
       if (hasChanged && hasReadKeys)
         for (const { device } of uses) await device.device.marked(run).catch(ignoreMissingPermission);

@@ -33,6 +33,9 @@ export class DevicePool {
   /** By `placeOf`. */
   readonly #entries = new Map<string, Entry>();
   readonly #typedSecrets = new Map<string, Secret>();
+  /** The devices that the current part uses, also those that only its gate reads. */
+  readonly #inUse = new Set<KeyDevice>();
+  #isRunning = false;
   #isClosed = false;
 
   constructor(sessions: number) {
@@ -59,7 +62,7 @@ export class DevicePool {
     if (isKept) this.#entries.set(place, entry);
     try {
       if (this.#isClosed) throw new Interruption();
-      if (entry.isOutdated) await device.dropCaches?.();
+      if (entry.isOutdated || this.#isRunning) await device.dropCaches?.();
       if (needs.needsJobs === true) await device.loadJobs?.();
       // An earlier part may have used up room on the device.
       const { capabilities, ...rest } = await device.describe();
@@ -76,6 +79,7 @@ export class DevicePool {
 
   #lent(place: string, device: KeyDevice): KeyDevice {
     let callsUnderWay = 0;
+    this.#inUse.add(device);
     return {
       ...methodsOf(device),
       perform: async (call) => {
@@ -87,14 +91,32 @@ export class DevicePool {
         }
       },
       close: async () => {
+        this.#inUse.delete(device);
         // A call that hangs must not change the device after its run has released the claims.
         if (callsUnderWay > 0) await this.#remove(place);
       },
     };
   }
 
-  /** Call this when a run ends. Two names can stand for one device, so it concerns all devices. */
-  outdateReadings(): void {
+  /** Lets the devices in use answer from their one reading, unless a run has begun. */
+  async shareReadings(): Promise<void> {
+    await Promise.all([...this.#inUse].map((device) => device.shareReading?.(!this.#isRunning)));
+  }
+
+  /** Makes the devices in use read everything again. */
+  async dropCaches(): Promise<void> {
+    await Promise.all([...this.#inUse].map((device) => device.dropCaches?.()));
+  }
+
+  /** From now on, every answer comes from the device, because the gate relies on it. */
+  async beginRun(): Promise<void> {
+    this.#isRunning = true;
+    await this.shareReadings();
+  }
+
+  /** Two names can stand for one device, so all readings are outdated. */
+  endRun(): void {
+    this.#isRunning = false;
     for (const entry of this.#entries.values()) entry.isOutdated = true;
   }
 
@@ -106,7 +128,9 @@ export class DevicePool {
   async #remove(place: string): Promise<void> {
     const entry = this.#entries.get(place);
     this.#entries.delete(place);
-    await entry?.device.close();
+    if (entry === undefined) return;
+    this.#inUse.delete(entry.device);
+    await entry.device.close();
   }
 }
 

@@ -247,8 +247,7 @@ export async function openDevices(
       if (untagged.length > 0) await comparer.tellApart(opened);
       for (const each of opened) comparer.inUse.add(each);
     }
-    if (caller.pool !== undefined)
-      await Promise.all((await allOpened()).map(({ device }) => device.shareReading?.(true)));
+    await caller.pool?.shareReadings();
   } catch (error) {
     await close();
     throw error;

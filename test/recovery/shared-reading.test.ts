@@ -71,7 +71,5 @@ test('the gate sees a copy that was replaced after the check and the plan of ret
     retire(caller, options, { follow, confirm: () => changeCopy(caller, fixture, 'replaces') }),
   );
   expect(document.state).not.toBe('done');
-  expect(await fixture.labels('source', 'key.label.startsWith("pay-") && key.encrypt')).toContain(
-    'pay-0001',
-  );
+  expect(await fixture.labels('source', 'key.label.startsWith("pay-") && key.encrypt')).toContain('pay-0001');
 });

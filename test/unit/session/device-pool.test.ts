@@ -26,12 +26,27 @@ test('a device is opened once for all parts, and drops its caches only after a r
   const { pool, calls, lend, use } = aPool();
   expect((await lend({ wrapMechanisms: ['aes-kw'] })).description.capabilities.sessions).toBe(8);
   await use({ needsJobs: true });
-  pool.outdateReadings();
+  pool.endRun();
   await use();
   await use();
   await pool.close();
   await expect(lend()).rejects.toBeInstanceOf(Interruption);
   expect(calls).toEqual([OPEN, 'jobs', 'drop', 'close']);
+});
+
+test('no device shares its reading during a run, also if it is lent later', async () => {
+  const shared: boolean[] = [];
+  const { pool, calls, lend } = aPool({ shareReading: async (isShared) => void shared.push(isShared) });
+  const { device } = await lend();
+  await pool.shareReadings();
+  await pool.beginRun();
+  await device.close();
+  await lend();
+  await pool.shareReadings();
+  expect([shared, calls]).toEqual([
+    [true, false, false],
+    [OPEN, 'drop'],
+  ]);
 });
 
 test('a device that cannot drop its caches is opened for each part', async () => {
@@ -61,7 +76,7 @@ test('a device with a call that hangs is closed when its part ends', async () =>
 test('a device that fails to drop its caches is not lent', async () => {
   const { pool, calls, use } = aPool({ dropCaches: () => Promise.reject(new KeyferryError('device-lost', 'lost')) });
   await use();
-  pool.outdateReadings();
+  pool.endRun();
   await expect(use()).rejects.toMatchObject({ code: 'device-lost' });
   await use();
   expect(calls).toEqual([OPEN, 'close', OPEN]);
