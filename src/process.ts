@@ -32,19 +32,18 @@ const env = { ...process.env };
 ownEnvironment();
 const stdout = createOutput(process.stdout, { env, afterError: 'stop' });
 const stderr = createOutput(process.stderr, { env, afterError: 'continue' });
+const interrupts = createInterrupts(() => process.exit(INTERRUPTED));
 const io: Io = {
   // This is a getter because opening stdin takes time and most commands never read it.
   get stdin() {
     return process.stdin;
   },
-  stdout,
+  // After a signal has closed the devices, a result would show them as failed.
+  stdout: { ...stdout, write: async (text) => (interrupts.isEnding() ? undefined : await stdout.write(text)) },
   stderr,
   env,
 };
-const shell = createShell(
-  io,
-  createInterrupts(() => process.exit(INTERRUPTED)),
-);
+const shell = createShell(io, interrupts);
 
 function exitCodeOf(error: unknown): number {
   if (error === null) return shell.exitCode;
@@ -94,8 +93,11 @@ async function lostOutput(): Promise<readonly [stream: string, cause: Error] | n
  */
 async function end(reason: unknown): Promise<never> {
   // The output may wait for ever for a reader that has stopped reading. A signal must end the process also then.
-  shell.interrupts.interrupted.catch(() => setTimeout(() => process.exit(INTERRUPTED), LAST_OUTPUT_MS));
-  const error = loadFailure(reason) ?? reason;
+  interrupts.interrupted.catch(() => setTimeout(() => process.exit(INTERRUPTED), LAST_OUTPUT_MS));
+  // The work may fail on a device that the signal has closed, while other devices are still closing.
+  const error = interrupts.isEnding()
+    ? await interrupts.interrupted.catch((interruption: unknown) => interruption)
+    : (loadFailure(reason) ?? reason);
   const exitCode = exitCodeOf(error);
   const lost = await lostOutput();
   const finalError = lost === null || exitCode === BUG ? error : outputError(...lost, error);
@@ -105,16 +107,19 @@ async function end(reason: unknown): Promise<never> {
   if (finalError instanceof Interruption && stderr.isTerminal) await stderr.write('\nInterrupted.\n');
   // The output is checked again, because the error message itself may have been lost.
   const isLost = (await lostOutput()) !== null;
-  process.exit(isLost && exitCode !== INTERRUPTED && exitCode !== BUG ? OUTPUT_LOST : exitCode);
+  if (exitCode === BUG) process.exit(BUG);
+  // A run that was almost finished ends as usual, but the script around this command must stop too.
+  const isInterrupted = exitCode === INTERRUPTED || interrupts.isEnding() || interrupts.hasSignalledRun();
+  process.exit(isInterrupted ? INTERRUPTED : isLost ? OUTPUT_LOST : exitCode);
 }
 
-process.on('SIGINT', () => shell.interrupts.signal());
-process.on('SIGTERM', () => shell.interrupts.signal());
+process.on('SIGINT', () => interrupts.signal());
+process.on('SIGTERM', () => interrupts.signal());
 // A closed terminal pauses a run, although it may send several signals. Without a terminal, the run continues. It was
 // probably started with `nohup`, whose protection from this signal Node.js removes.
 let hasTerminal = stdout.isTerminal || stderr.isTerminal;
 process.on('SIGHUP', () => {
-  if (hasTerminal) shell.interrupts.signal();
+  if (hasTerminal) interrupts.signal();
   hasTerminal = false;
 });
 process.on('uncaughtException', (error) => void end(error));
@@ -130,7 +135,7 @@ try {
   // A worker thread that is still starting does not keep Node.js alive. Without this timer, the process could end
   // before the command does.
   const keepAlive = setInterval(() => undefined, 60_000);
-  await Promise.race([runCommandLine(args, shell), shell.interrupts.interrupted]);
+  await Promise.race([runCommandLine(args, shell), interrupts.interrupted]);
   clearInterval(keepAlive);
   await end(null);
 } catch (error) {

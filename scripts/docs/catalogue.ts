@@ -12,7 +12,7 @@ const INTRODUCTION = `# The playbook catalogue
 
 <!-- Generated from playbooks/ by: npm run generate -->
 
-These playbooks come with keyferry, and \`keyferry plan NAME\` uses one by its name. \`keyferry playbooks\` lists them, and \`keyferry help NAME\` also shows the
+These playbooks come with keyferry, and \`keyferry plan NAME\` uses one by its name. \`keyferry playbooks --all\` lists them, and \`keyferry help NAME\` also shows the
 steps. Set an input with \`-i NAME=VALUE\`, and choose a device with \`--device ROLE=NAME\`. The files \`devices.*.yaml\` beside them are sample devices files.`;
 
 export async function generateCatalogue(): Promise<GeneratedFile> {

@@ -8,7 +8,7 @@ export const EXIT_CODES: ReadonlyMap<number, string> = new Map([
   [1, 'finished or paused with keys that failed or need attention'],
   [2, 'wrong command line, or errors in a playbook or devices file'],
   [3, 'the plan blocks, and nothing was done'],
-  [4, 'waiting for approval'],
+  [4, 'waiting for people'],
   [5, 'verification failed'],
   [6, 'another process works on the run'],
   [7, 'a device cannot be used, and the error code says why'],
@@ -17,7 +17,7 @@ export const EXIT_CODES: ReadonlyMap<number, string> = new Map([
     'a problem on this computer: damaged or newer journal, full disk, unsafe state directory, or output that could not be written',
   ],
   [70, 'a bug in keyferry, which prints its stack'],
-  [130, 'interrupted; the run can be resumed'],
+  [130, 'interrupted; an unfinished run can be resumed'],
 ]);
 
 /** If several exit codes apply, the first one in this list is used. */

@@ -11,7 +11,7 @@ import { dirname } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { ApprovalSubject } from '../journal/entry.ts';
 import type { PlanHead } from '../plan-model/model.ts';
-import { nounOf, verbsOf } from '../plan-model/work.ts';
+import { nounOf, workOf } from '../plan-model/work.ts';
 import type { Step } from '../playbook/model.ts';
 import { readRegularFile } from '../storage/read-file.ts';
 import { writeWholeFile } from '../storage/write-file.ts';
@@ -114,7 +114,7 @@ export function subjectOf(
     action: ascii(`${target}.${action}`),
     playbook: ascii(`${plan.playbook} (${plan.title})`),
     devices: ascii(devices.join(', ')) || 'none',
-    keys: `${isOfFiles ? 'none; files: ' : ''}${plan.summary.move} of ${plan.summary.total} will ${verbsOf(plan).will}`,
+    keys: `${isOfFiles ? 'none; files: ' : ''}${plan.summary.move} of ${plan.summary.total} will ${workOf(plan).verbs.will}`,
     ...(labels.length === 0 ? {} : { labels: ascii(labelsText(labels, plan)) }),
     ...(statement === undefined ? {} : { statement: ascii(statement.join('').trim()) }),
   };

@@ -76,7 +76,7 @@ const WHOLE_JOB = ['init', 'migrate', 'check', 'retire', 'evidence'];
 const EVERYDAY = ['demo', 'plan', 'run', 'status'];
 
 const EXIT_CODES =
-  'Exit codes: 0 done, 1 keys failed or missing, 2 usage or playbook, 3 plan blocked, 4 approval needed, 5 verification failed, ' +
+  'Exit codes: 0 done, 1 keys failed or missing, 2 usage or playbook, 3 plan blocked, 4 waiting for people, 5 verification failed, ' +
   '6 run in use, 7 device, 8 local state or output, 130 interrupted.';
 
 /** The folder with the documentation in the installed package. */

@@ -34,6 +34,7 @@ const KEYS = [
 ] as const;
 const MIGRATION = ['-m, --migration <FILE>', 'the file of the migration', 'migration.yaml'] as const;
 const WAVE = ['--wave <NAME>', 'only the keys of the list that have this name in the column wave'] as const;
+const ALL_NOTES = ['--verbose', 'show all notes of the plan and the canaries, also on a terminal', false] as const;
 const VERBOSE = ['--verbose', 'show all steps and inputs of the plan, also on a terminal', false] as const;
 const planFormat = (): Option =>
   new Option('--format <FORMAT>', 'html: write only the page, to --out FILE or to stdout').choices(['html']);
@@ -108,6 +109,7 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
     .option(...WAVE)
     .option('--allow-plaintext', 'allow keys or data to pass through this computer in plaintext', false)
     .option('--cut-over', 'put the re-encrypted files in the place of the old ones', false)
+    .option(...ALL_NOTES)
     .option(...CONCURRENCY)
     .addHelpText(
       'after',
@@ -137,6 +139,7 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
     .option(...WAVE)
     .option('--skip-blocked', 'leave out the keys that the plan blocks', false)
     .option('--skip-wait', 'only for a simulated device: destroy without the waiting time', false)
+    .option(...ALL_NOTES)
     .addHelpText('after', example('keyferry retire', 'keyferry retire --step 1 --yes'))
     .action(
       execute(shell, async (command) => (await import('./commands/retire.ts')).retire(shell, optionsOf(command))),
@@ -220,6 +223,7 @@ export function addLookCommands(program: Command, shell: Shell): void {
     .description(
       'Lists the playbooks that come with keyferry, by job. keyferry help NAME shows the devices, inputs and steps of one. Needs no device.',
     )
+    .option('--all', 'list all playbooks, also on a terminal', false)
     .addHelpText('after', example('keyferry playbooks', 'keyferry help to-hsm', 'keyferry help unwrap-key'))
     .action(
       execute(shell, async (command) => (await import('./commands/playbooks.ts')).playbooks(shell, optionsOf(command))),

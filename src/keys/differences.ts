@@ -28,6 +28,10 @@ export const traitDifference = (
 const HISTORY = 'The new device records that it has not generated the key itself';
 export const isHistory = ({ reason }: Difference): boolean => reason === HISTORY;
 
+/** True for a difference that every import has, whatever the key and the playbook are. */
+export const isOfEveryImport = (difference: Difference): boolean =>
+  isHistory(difference) || difference.attribute === 'unique-id';
+
 const OFFICER = 'Only the security officer of the new device can mark the copy as trusted';
 
 /** Returns why no PKCS#11 device can give the trait to a copy, or null if one can. */

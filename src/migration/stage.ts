@@ -6,12 +6,13 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { differenceSentences } from '../plan/differences.ts';
+import { finalSentences, notableDifferences, notableNotes } from '../plan/highlights.ts';
 import type { Pin } from '../plan/pinned-items.ts';
 import { deletesSource } from '../plan/routes.ts';
 import { leftBehindIn } from '../plan-model/causes.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
 import type { Plan, PlanHead } from '../plan-model/model.ts';
-import { nounOf, verbsOf } from '../plan-model/work.ts';
+import { nounOf, workOf } from '../plan-model/work.ts';
 import { actionsOf } from '../playbook/actions.ts';
 import { inputsOf, isRetiring, type Migration, STAGES, type StageName } from '../playbook/migration-file.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
@@ -281,13 +282,18 @@ export function stageDocument(
     playbook: head.playbook,
     ...(device === undefined ? {} : { device }),
     noun,
-    will: verbsOf(head).will,
+    will: workOf(head).verbs.will,
     summary: { ...head.summary, total: head.summary.total + gone.length, block: head.summary.block + gone.length },
     renamed: items.filter(({ action, source }) => action === 'move' && source.kind === 'key' && source.newName).length,
     mechanisms: head.mechanisms ?? {},
     trials: head.trials ?? [],
     differences: differenceSentences(head.differences),
     notes: note === undefined ? notes.sentences : [note, ...notes.sentences],
+    cannotBeUndone: finalSentences(head),
+    notable: { differences: notableDifferences(head), notes: [note ?? [], notableNotes({ head, items }, noun)].flat() },
+    publicKeys: items.filter(
+      ({ action, source }) => action === 'move' && source.kind === 'key' && source.record.class === 'public',
+    ).length,
     leftBehind: head.warnings.flatMap((warning) => leftBehindIn(warning) ?? []),
     exposesPlaintext: head.exposesPlaintext,
     quorum: Math.max(

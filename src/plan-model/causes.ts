@@ -51,3 +51,20 @@ export const leftBehindIn = (warning: string): string | undefined =>
 export const HELD = 'held by this run until it ends; resume or cancel it';
 
 export const isHeld = ({ reason }: { readonly reason: string }): boolean => reason === HELD;
+
+const ROUTINE_NOTES = [
+  /^has \d+ certificates?(, and \d+ certificates? of its issuers)?$/,
+  /^gets a successor: [^;]*, with new material$/,
+  /^its CSR has the same subject, names and uses as /,
+  /^gets alias\/\S*$/,
+  /^[a-z, ]+ will be switched off$/,
+];
+
+/** True for a note about an item that only repeats what its plan is for. */
+export const isRoutineNote = (note: string): boolean => ROUTINE_NOTES.some((pattern) => pattern.test(note));
+
+/** True for the warning of a plan that leaves out nothing but public keys which travel with their private keys. */
+export const isAboutHalves = (warning: string): boolean =>
+  /^the playbook leaves out [^;]*; (it is the public key of a selected pair|all of them (are public keys|is the public key) of selected pairs)$/.test(
+    warning,
+  );

@@ -76,13 +76,38 @@ function kindByFacts(each: Steps['each']): WorkKind {
 }
 
 export const nounOf = (head: Steps): Work['noun'] => workOf(head).noun;
-export const verbsOf = (head: Steps): Work['verbs'] => workOf(head).verbs;
 
-/** The word for a finished item that people see instead of `migrated` and `moved`, or null if those are true. */
+/** A key is not retired yet while it still decrypts. */
+export const RETIREMENT_STEPS = {
+  'decryption-off': verbs('Switch off', 'switched off', 'Switching off keys'),
+  'encryption-off': {
+    ask: 'Stop encrypting and signing with',
+    will: 'stop encrypting and signing',
+    not: 'limited to decrypting',
+    now: 'Switching off encryption',
+  },
+} as const;
+
+/** Returns the step of the retirement, or undefined unless the plan switches off uses of keys. */
+export function retirementStep(head: Steps): keyof typeof RETIREMENT_STEPS | undefined {
+  if (workOf(head).kind !== 'retire') return undefined;
+  return factLines(head.each, 'decryption-off').length > 0 ? 'decryption-off' : 'encryption-off';
+}
+
+/** The verbs for screens and pages. Signed statements and JSON have those of `workOf`, which never change. */
+export function verbsOf(head: Steps): Work['verbs'] {
+  const step = retirementStep(head);
+  return step === undefined ? workOf(head).verbs : RETIREMENT_STEPS[step];
+}
+
+/** The word for a finished item in lists that scripts read, instead of `migrated` and `moved`. Null if those are true. */
 export function outcomeWord(head: Steps): string | null {
   const { kind, verbs: words } = workOf(head);
   return kind === 'move' || kind === 'replace' ? null : words.not;
 }
+
+/** Like `outcomeWord`, for sentences. */
+export const shownOutcome = (head: Steps): string | null => outcomeWord(head) && verbsOf(head).not;
 
 const DELETION = ['deleted', 'it was no longer there', 'delete everything that the run created'] as const;
 

@@ -73,6 +73,19 @@ export async function resolveInputs(request: InputRequest): Promise<ResolvedInpu
       );
     else inputs[name] = value;
   }
+  if (
+    problems.length === 1 &&
+    playbook.inputs.elsewhere?.type === 'string' &&
+    inputs.elsewhere === undefined &&
+    !given.elsewhere?.trim()
+  )
+    throw new KeyferryError(
+      'input-invalid',
+      'Nobody has said what else is encrypted under these keys, such as backups and archives, and why nobody needs it any more. keyferry cannot see such data, so it needs this statement as the input elsewhere; nothing was done.',
+      {
+        hint: 'Say it in your own words with -i elsewhere=TEXT. For a migration, write it as elsewhere under inputs in migration.yaml, or in the column elsewhere of the list of keys.',
+      },
+    );
   if (problems.length > 0) {
     throw new KeyferryError(
       'input-invalid',

@@ -265,6 +265,12 @@ export interface StageDocument {
   readonly differences: readonly string[];
   /** The notes of the plan about the keys that move, such as a part of a key that stays behind. */
   readonly notes: readonly string[];
+  /** Sentences about what cannot be undone, such as copies that become non-exportable. */
+  readonly cannotBeUndone: readonly string[];
+  /** The `differences` and `notes` that a terminal shows without `--verbose`. */
+  readonly notable: { readonly differences: readonly string[]; readonly notes: readonly string[] };
+  /** The number of public keys in `summary.move`. */
+  readonly publicKeys: number;
   /** Sentences about the objects that no key takes along. */
   readonly leftBehind: readonly string[];
   readonly exposesPlaintext: boolean;

@@ -11,7 +11,16 @@ import { addRun } from '../ledger/run-facts.ts';
 import { isMissed, missedCount } from '../plan/missed-keys.ts';
 import { readReason } from '../plan-model/causes.ts';
 import type { PlanHead } from '../plan-model/model.ts';
-import { FOR_PEOPLE, isForPeople, nothingToDo, nounOf, outcomeWord, TRIAL, workOf } from '../plan-model/work.ts';
+import {
+  FOR_PEOPLE,
+  isForPeople,
+  nothingToDo,
+  nounOf,
+  outcomeWord,
+  shownOutcome,
+  TRIAL,
+  workOf,
+} from '../plan-model/work.ts';
 import { type Course, courseChart, type Share } from './charts.ts';
 import { csvReport } from './csv.ts';
 import { keyList, PRINTED_KEYS } from './key-list.ts';
@@ -137,7 +146,7 @@ function sentence(record: RunRecord): string {
   const { counts, skippedBy, state, isOwned, plan } = record;
   const idle = state === 'done' && missedCount(plan, skippedBy) === 0 ? nothingLeft(record) : null;
   if (idle !== null) return idle;
-  const word = outcomeWord(plan);
+  const word = shownOutcome(plan);
   const { noun, undoes } = workOf(plan);
   const bad = counts.failed + counts.needsAttention + missedCount(plan, skippedBy);
   const { replaced = 0 } = counts;
@@ -243,7 +252,7 @@ function courseOf(record: RunRecord, found: KeyFacts): Markup {
   const pauses = sessions.length > 1 ? `, ${sessions.length - 1} ${sessions.length === 2 ? 'pause' : 'pauses'}` : '';
   const end = sessions.at(-1)?.endedAt ?? null;
   const failures = found.failures.length === 0 ? '' : html`, <span class="bad">failures in red</span>`;
-  return html`<figure><p class="scale">${keys(found.arrivals.length, nounOf(record.plan))} ${outcomeWord(record.plan) ?? 'arrived'}${failures}</p>${courseChart(record, found)}<figcaption><span>${time(startedAt)}</span>
+  return html`<figure><p class="scale">${keys(found.arrivals.length, nounOf(record.plan))} ${shownOutcome(record.plan) ?? 'arrived'}${failures}</p>${courseChart(record, found)}<figcaption><span>${time(startedAt)}</span>
 <span>${Math.round(record.seconds * 10) / 10} s of work${pauses}</span><span>${end === null ? 'no end recorded' : time(end)}</span></figcaption></figure>`;
 }
 
@@ -326,7 +335,7 @@ export const sharesOf = ({
   skippedBy,
   plan,
 }: Pick<RunRecord, 'counts' | 'skippedBy' | 'plan'>): readonly Share[] => [
-  { name: outcomeWord(plan) ?? 'moved', style: 'moved', count: counts.migrated },
+  { name: shownOutcome(plan) ?? 'moved', style: 'moved', count: counts.migrated },
   { name: 'replaced', style: 'replaced', count: counts.replaced ?? 0 },
   { name: 'rolled back', style: 'rolled-back', count: counts.rolledBack ?? 0 },
   { name: 'already there', style: 'already-there', count: skippedBy.alreadyThere },

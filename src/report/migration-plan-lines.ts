@@ -65,7 +65,7 @@ const FATE_OF = { move: 'work', duplicate: 'done', skip: 'stays', block: 'blocke
 const ORDER = Object.keys(FATES);
 const collator = new Intl.Collator('en', { numeric: true });
 
-const listed = ({ newName, wave = '', columns = {} }: Listing) => ({
+export const listed = ({ newName, wave = '', columns = {} }: Listing) => ({
   newName: [newName?.label ?? [], newName?.id === undefined ? [] : `id ${newName.id}`].flat().join(', '),
   wave,
   owner: Object.entries(columns).find(([title]) => /owner/i.test(title))?.[1] ?? '',

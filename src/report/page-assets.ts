@@ -6,10 +6,10 @@
 export const PAGE_STYLE = `
 :root { color-scheme: light dark;
   --text: #1c2330; --soft: #5b6678; --back: #fff; --card: #f5f7fa; --line: #dfe4ec; --good: #1a7f4b;
-  --there: #5b8dc9; --kept: #98a3b3; --out: #c3cad5; --open: #d99a1c; --bad: #c4314b; }
+  --there: #5b8dc9; --kept: #98a3b3; --out: #c3cad5; --open: #d99a1c; --hard: #c2570c; --bad: #c4314b; }
 @media screen and (prefers-color-scheme: dark) { :root {
   --text: #e4e8ef; --soft: #9aa5b6; --back: #12161d; --card: #1b212b; --line: #323b49; --good: #3fbf7f;
-  --there: #6f9fd8; --kept: #77839a; --out: #525d70; --open: #e0ac3f; --bad: #f0647c; } }
+  --there: #6f9fd8; --kept: #77839a; --out: #525d70; --open: #e0ac3f; --hard: #f08a3c; --bad: #f0647c; } }
 * { box-sizing: border-box; }
 body { margin: 0 auto; max-width: 72rem; padding: 2.5rem 1.5rem 4rem; background: var(--back); color: var(--text);
   font: 1rem/1.5 system-ui, sans-serif; }
@@ -31,7 +31,7 @@ figure { margin: 0; position: relative; }
 .course rect { fill: var(--out); opacity: .5; }
 figcaption { display: flex; justify-content: space-between; gap: 1rem; font-size: .875rem; margin-top: .25rem; }
 .moved, .replaced, .retired, .destroyed { fill: var(--good); } .already-there { fill: var(--there); } .cannot-leave { fill: var(--kept); }
-.left-out, .rolled-back { fill: var(--out); } .to-do { fill: var(--open); } .failed, .needs-attention { fill: var(--bad); }
+.left-out, .rolled-back { fill: var(--out); } .to-do { fill: var(--open); } .much-to-do { fill: var(--hard); } .failed, .needs-attention { fill: var(--bad); }
 .legend { display: flex; flex-wrap: wrap; gap: .25rem 1.5rem; padding: 0; margin: .75rem 0; list-style: none; }
 .legend svg { display: inline; width: .75rem; height: .75rem; margin-right: .375rem; }
 .banner { margin: 0 0 1.25rem; padding: .5rem 1rem; border: .125rem solid var(--open); border-radius: .375rem; font-weight: 600; }

@@ -7,8 +7,8 @@ import { count, keys } from '../encoding/quantities.ts';
 import { capitalised } from '../encoding/wording.ts';
 import { keyKind } from '../keys/key-record.ts';
 import { differenceSentences } from '../plan/differences.ts';
+import { defaultPrefixSentences, finalSentences } from '../plan/highlights.ts';
 import { isAboutOpenData } from '../plan-model/causes.ts';
-import { newNameInWords } from '../plan-model/key-list.ts';
 import {
   mechanismSentences,
   type Plan,
@@ -22,6 +22,7 @@ import { EXPOSED, FOR_PEOPLE, isForPeople, nothingToDo, nounOf, sourceFate, verb
 import { simulatedNote } from './html.ts';
 import { keyList, PRINTED_KEYS } from './key-list.ts';
 import { html, type Markup } from './markup.ts';
+import { listed } from './migration-plan-lines.ts';
 import { attention, facts, type KeyRow, labelOf, pageLines, signatureLines, table, withoutOwnName } from './page.ts';
 
 /**
@@ -48,33 +49,47 @@ const asSentence = (text: string): string => `${capitalised(text)}.`;
 const whyOf = (item: PlanItem): string =>
   withoutOwnName([item.reason, ...item.notes].filter((text) => text !== null).join('; '), item);
 
-/** `will` says what happens to the items whose action is `move`. */
-function rowOf(item: PlanItem, will: string): KeyRow {
-  const { source, action } = item;
-  const record = source.kind === 'key' ? source.record : null;
+const LISTING_COLUMNS = { newName: 'New name', wave: 'Wave', owner: 'Owner' } as const;
+type ListingField = keyof typeof LISTING_COLUMNS;
+
+const listingOf = ({ source }: PlanItem): Record<ListingField, string> => listed(source.kind === 'key' ? source : {});
+
+/** A column that the list of keys does not fill is left out. */
+const usedFields = (items: readonly PlanItem[]): readonly ListingField[] =>
+  (Object.keys(LISTING_COLUMNS) as ListingField[]).filter((field) =>
+    items.some((item) => listingOf(item)[field] !== ''),
+  );
+
+const nameColumns = (fields: readonly ListingField[]): string[] => [
+  'Label',
+  ...fields.map((field) => LISTING_COLUMNS[field]),
+  'Type',
+];
+
+function nameCells(item: PlanItem, fields: readonly ListingField[]): string[] {
+  const { source } = item;
   const type = source.kind === 'key' ? keyKind(source.record) : `${count(source.size)} bytes`;
-  const cells = [
-    [labelOf(item), (source.kind === 'key' && newNameInWords(source)) || []].flat().join(' '),
-    type,
-    action === 'move' ? will : ACTIONS[action],
-    record?.id ?? '',
-    record?.kcv ?? '',
-    whyOf(item),
-  ];
-  return { style: STYLES[action], cells };
+  return [labelOf(item), ...fields.map((field) => listingOf(item)[field]), type];
+}
+
+const idCells = ({ source }: PlanItem): string[] =>
+  source.kind === 'key' ? [source.record.id, source.record.kcv ?? ''] : ['', ''];
+
+/** `will` says what happens to the items whose action is `move`. */
+function rowOf(item: PlanItem, will: string, fields: readonly ListingField[]): KeyRow {
+  const what = item.action === 'move' ? will : ACTIONS[item.action];
+  return { style: STYLES[item.action], cells: [...nameCells(item, fields), what, ...idCells(item), whyOf(item)] };
 }
 
 /** Lists the keys that have this action. */
 function keysWith({ head, items }: Plan, action: PlanItem['action']): Markup | '' {
-  const listed = items
-    .filter((item) => item.action === action)
-    .map((item) => {
-      const [label = '', type = '', , id = '', kcv = '', why = ''] = rowOf(item, '').cells;
-      return { group: why, cells: [label, type, id, kcv] };
-    });
-  const limit =
-    action === 'duplicate' || (action === 'move' && verbsOf(head).will === 'move') ? PRINTED_COPIES : PRINTED_KEYS;
-  return keyList(['Label', 'Type', 'Id', 'KCV'], listed, { limit, noun: nounOf(head) });
+  const own = items.filter((item) => item.action === action);
+  const fields = usedFields(own);
+  const rows = own.map((item) => ({ group: whyOf(item), cells: [...nameCells(item, fields), ...idCells(item)] }));
+  // People sign for every new name.
+  const isPlainMove = action === 'move' && verbsOf(head).will === 'move' && !fields.includes('newName');
+  const limit = action === 'duplicate' || isPlainMove ? PRINTED_COPIES : PRINTED_KEYS;
+  return keyList([...nameColumns(fields), 'Id', 'KCV'], rows, { limit, noun: nounOf(head) });
 }
 
 export function stepsOf(head: PlanHead): Markup {
@@ -112,9 +127,11 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
     ...simulatedNote(simulated),
   ];
   const { skip } = summary;
+  const fields = usedFields(items);
   const things = { key: 'Keys', file: 'Files', object: 'Objects' }[nounOf(head)];
   const problems = [
-    ...(isDeleted ? ofSource : []),
+    ...finalSentences(head).map((sentence) => `Cannot be undone: ${sentence}`),
+    ...defaultPrefixSentences(head),
     ...head.warnings.filter(isAboutOpenData).map(asSentence),
     ...(skip === 0
       ? []
@@ -177,9 +194,9 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
         ]),
       ],
     ],
-    columns: ['Label', 'Type', 'Plan', 'Id', 'KCV', 'Why'],
+    columns: [...nameColumns(fields), 'Plan', 'Id', 'KCV', 'Why'],
     keys: items,
-    rowOf: (item) => rowOf(item, will),
+    rowOf: (item) => rowOf(item, will, fields),
     closing: [
       'Signatures',
       html`<p>The digest of this plan covers the playbook, the inputs, the devices and every key: <code>${head.digest}</code></p>

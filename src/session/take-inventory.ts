@@ -1,5 +1,5 @@
 /** Records all objects of the source device when a run starts, so that the ledger knows those that no run selects. */
-import { type BoundDevice, isWholeList } from '../device/adapter.ts';
+import { type BoundDevice, isWholeList, type OtherObject } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { viewOf } from '../ledger/entry.ts';
 import { type RecordLine, writeRecord } from '../ledger/records.ts';
@@ -35,7 +35,7 @@ export async function takeInventory(
 }
 
 /** Returns null if the device does not list them, or fails. The overview says so, and the run need not fail for it. */
-async function otherObjectsOf({ device }: BoundDevice) {
+export async function otherObjectsOf({ device }: BoundDevice): Promise<readonly OtherObject[] | null> {
   try {
     return await withRetry(systemClock(), async () => (await device.otherObjects?.(null)) ?? null);
   } catch (error) {

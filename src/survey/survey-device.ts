@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
-import type { AdapterSpec } from '../device/adapter.ts';
+import type { AdapterSpec, OtherObject } from '../device/adapter.ts';
 import { type BoundDevice, type DeviceSettings, type Finding, isKind, notYet } from '../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
@@ -25,6 +25,8 @@ import { packagedPlaybook, packageVersion } from '../session/package-files.ts';
 import { readDevices } from '../session/read-devices.ts';
 import { ledgerIn } from '../session/read-ledger.ts';
 import { adapterOf } from '../session/registry.ts';
+import { otherObjectsOf } from '../session/take-inventory.ts';
+import { standsAlone } from '../workflows/checks/check-device.ts';
 import { PlannedRoutes } from './planned-routes.ts';
 import {
   type Destination,
@@ -39,13 +41,15 @@ export interface DeviceSurvey {
   readonly targets: readonly BoundDevice[];
   readonly keys: readonly SurveyedKey[];
   readonly certificates: SurveyRequest['certificates'];
+  /** Only with `withObjects`: the objects that no key takes along. Null if the device does not list them. */
+  readonly objects?: readonly OtherObject[] | null;
 }
 
 /** `to` has the names of the destinations. All devices are closed again when this resolves. */
 export async function surveyDevice(
   caller: Caller,
   name: string,
-  options: SessionOptions & { readonly to: readonly string[] },
+  options: SessionOptions & { readonly to: readonly string[]; readonly withObjects?: boolean },
 ): Promise<DeviceSurvey> {
   const file = await readDevices(options);
   if (options.to.includes(name)) {
@@ -82,7 +86,11 @@ export async function surveyDevice(
     }
     const tested = targets.length === 0 ? await withWrapRefusals(source, keys) : keys;
     const surveyed = surveyKeys({ keys: tested, destinations, certificates, ledger, now: new Date() });
-    return { source, targets, keys: surveyed, certificates };
+    const found = { source, targets, keys: surveyed, certificates };
+    if (options.withObjects !== true) return found;
+    const all = await otherObjectsOf(source);
+    const destroyed = ledger.destroyedPairs(source.description.serial);
+    return { ...found, objects: all?.filter((object) => standsAlone(object, ledger, destroyed)) ?? null };
   } finally {
     display.stop();
     await close();

@@ -6,20 +6,21 @@
 import type { DeviceDescription } from '../device/adapter.ts';
 import { keys as inWords } from '../encoding/quantities.ts';
 import { keyKind, shownLabel } from '../keys/key-record.ts';
+import { countsAsKey, uncountedText } from '../keys/key-total.ts';
 import { keyList, type ListedKey } from '../report/key-list.ts';
 import { html } from '../report/markup.ts';
 import { attention, facts, type KeyRow, pageLines, signatureLines } from '../report/page.ts';
 import { SURVEY_ROUTES, type SurveyedKey, type SurveyRoute } from './survey.ts';
 
-/** The style sheet has only colours for the results of a run. Each route gets the colour of the most similar result. */
+/** The style sheet has only colours for the results of a run. No route that causes work for people is grey. */
 const STYLES: Readonly<Record<SurveyRoute, string>> = {
   decide: 'failed',
   're-issue': 'to-do',
-  're-encrypt': 'left-out',
-  clone: 'cannot-leave',
+  're-encrypt': 'much-to-do',
+  clone: 'already-there',
   'move-pair': 'moved',
   move: 'moved',
-  nothing: 'already-there',
+  nothing: 'left-out',
 };
 
 const COLUMNS = ['Label', 'Type', 'Route', 'Id', 'Why'];
@@ -39,6 +40,8 @@ export interface SurveyedDevice {
   /** Names of the devices that the keys may go to. */
   readonly targets: readonly string[];
   readonly keys: readonly SurveyedKey[];
+  /** Full sentences about what the routes do not show. */
+  readonly remarks?: readonly string[];
   readonly at: Date;
   /** The command that prints the full list as CSV, and the SHA-256 of its output. */
   readonly list: { readonly command: string; readonly sha256: string };
@@ -47,18 +50,36 @@ export interface SurveyedDevice {
 const STAYING: readonly SurveyRoute[] = ['decide', 're-issue', 're-encrypt', 'clone'];
 const MOVING: readonly SurveyRoute[] = ['move-pair', 'move'];
 
-export async function* surveyPage({ device, targets, keys, at, list }: SurveyedDevice): AsyncIterable<string> {
+/** Says what people must do, which the legend does not. */
+const TASKS: Readonly<Partial<Record<SurveyRoute, string>>> = {
+  decide: 'Decide with the owners what becomes of KEYS. The list below says why no route is obvious.',
+  're-issue':
+    'The successors of KEYS need new certificates, or everybody who checks signatures needs the new public keys.',
+  're-encrypt': 'Find all data that is encrypted under KEYS. Until it is re-encrypted, it needs the old device.',
+  clone: 'Copy KEYS with the tool of the vendor, because keyferry cannot move them.',
+};
+
+const collator = new Intl.Collator('en', { numeric: true });
+
+export async function* surveyPage(surveyed: SurveyedDevice): AsyncIterable<string> {
+  const { device, targets, remarks = [], at, list } = surveyed;
+  const keys = surveyed.keys
+    .filter(({ record }) => countsAsKey(record))
+    .sort((one, other) => collator.compare(shownLabel(one.record), shownLabel(other.record)));
   const having = (routes: readonly SurveyRoute[]): readonly SurveyedKey[] =>
     routes.flatMap((route) => keys.filter((key) => key.route === route));
   const staying = having(STAYING);
   const moving = having(MOVING).length;
+  const tasks = STAYING.flatMap((route) => {
+    const many = having([route]).length;
+    return many === 0 ? [] : (TASKS[route]?.replace('KEYS', inWords(many)) ?? []);
+  });
   const problems = [
-    ...STAYING.flatMap((route) => {
-      const many = having([route]).length;
-      return many === 0 ? [] : [`${inWords(many)}: ${SURVEY_ROUTES[route]}.`];
-    }),
-    ...(moving === 0 ? [] : [`${inWords(moving)} can move, and ${moving === 1 ? 'has' : 'have'} not moved yet.`]),
+    ...tasks,
+    ...(tasks.length > 0 || moving === 0 ? [] : [`${inWords(moving)} ${moving === 1 ? 'has' : 'have'} not moved yet.`]),
+    ...remarks,
   ];
+  const uncounted = uncountedText(surveyed.keys.map(({ record }) => record));
   const names = Object.keys(SURVEY_ROUTES) as SurveyRoute[];
   const concerns = [...new Set(keys.flatMap((key) => key.concerns))].map((concern) => {
     const many = keys.filter((key) => key.concerns.includes(concern)).length;
@@ -69,7 +90,7 @@ export async function* surveyPage({ device, targets, keys, at, list }: SurveyedD
     title: `Survey of ${device.name}`,
     subtitle: `Survey · ${device.name} · ${at.toISOString().slice(0, 19).replace('T', ' ')} UTC`,
     sentence:
-      problems.length === 0
+      staying.length + moving === 0
         ? `Nothing is left to do for the ${inWords(keys.length)} on ${device.name}.`
         : staying.length === 0
           ? `All keys on ${device.name} can move${where}, or need no work.`
@@ -80,7 +101,10 @@ export async function* surveyPage({ device, targets, keys, at, list }: SurveyedD
       count: keys.filter((key) => key.route === route).length,
     })),
     sections: [
-      ['What needs attention', attention(problems, concerns)],
+      [
+        'What needs attention',
+        attention(problems, [...concerns, ...(uncounted === '' ? [] : [`This page does not count ${uncounted}.`])]),
+      ],
       ['Keys that need work', keyList(['Label', 'Type', 'Id'], staying.map(listed)) || html`<p>None.</p>`],
       [
         'The device',

@@ -23,6 +23,11 @@ test('every shipped playbook has a job and a title, and those for any source com
   const { stdout } = await keyferry(['playbooks'], 80);
   expect(stdout).toMatch(/^Move\n {2}to-hsm +Move keys/);
   expect(widest(stdout)).toBeLessThanOrEqual(80);
+  const names = (text: string): string[] => text.match(/(?<=^ {2})[a-z][a-z\d…-]+(?= {2})/gm) ?? [];
+  expect(names(stdout)).toHaveLength(13);
+  expect(names(stdout)).toEqual(expect.arrayContaining(['hsm-backup', 'handover-…', 'retire-keys-…']));
+  for (const whole of [await keyferry(['playbooks', '--all'], 80), await keyferry(['playbooks'])])
+    expect(names(whole.stdout)).toEqual(listed.map(({ name }) => name));
 });
 
 test.each([

@@ -102,12 +102,15 @@ export const FIXTURES: Readonly<Record<string, PageFixture>> = {
       expect(reader.seen).toContain('4 replaced');
     },
   },
-  'docs/1-start/migrate.md': { startsEmpty: true, check: shows('20 migrated', 'source can go', '20 retired') },
+  'docs/1-start/migrate.md': {
+    startsEmpty: true,
+    check: shows('20 migrated', 'source can go', '20 keys now only decrypt'),
+  },
   'docs/1-start/hsm-to-hsm.md': {
     startsEmpty: true,
     check: async (reader) => {
       expect(filesIn(reader, '.original')).toHaveLength(6);
-      shows('10 migrated', '27 migrated', '3 replaced', '40 retired')(reader, '');
+      shows('10 migrated', '27 migrated', '3 replaced', '40 keys now only decrypt')(reader, '');
       await reader.do('keyferry check');
     },
   },

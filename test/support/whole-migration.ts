@@ -134,7 +134,7 @@ export class WholeMigration {
     const devices = ['--device', 'source=classic', '--device', 'target=cluster'];
     const page = textOf(await this.keyferry('plan', 'retire-keys-1-stop-encrypting', ...devices, '--format', 'html'));
     expect(page.includes(`Data may still need ${openData} of these keys`)).toBe(openData > 0);
-    expect(page.includes(`${cannotLeave} keys will not be retired`)).toBe(cannotLeave > 0);
+    expect(page.includes(`${cannotLeave} keys will not be limited to decrypting`)).toBe(cannotLeave > 0);
     expect(page).not.toMatch(/What needs attention Nothing/);
   }
 

@@ -5,10 +5,10 @@ import type { MigrationDocument } from '../../report/documents.ts';
 import { type CommonOptions, quoted, type Shell } from '../shell.ts';
 import { confirm } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';
-import { followingStage } from '../views/follow-run.ts';
-import { showMigrationPlan, showMigrationResult } from '../views/migration-view.ts';
+import { followingStage, requireNoSignal } from '../views/follow-run.ts';
+import { type MigrationViewOptions, showMigrationPlan, showMigrationResult } from '../views/migration-view.ts';
 
-export type Options = CommonOptions & { readonly yes: boolean; readonly cutOver?: boolean };
+export type Options = CommonOptions & MigrationViewOptions & { readonly yes: boolean };
 
 export async function attended(
   shell: Shell,
@@ -19,17 +19,20 @@ export async function attended(
   const screen = createScreen(shell.io);
   let isPlanShown = false;
   const result = await work({
-    follow: followingStage(shell, options),
+    async follow(begin) {
+      const run = await followingStage(shell, options)(begin);
+      if (run.exitCode === 0) requireNoSignal(shell);
+      return run;
+    },
     async confirm(plan) {
-      if (!options.json) await showMigrationPlan(screen, plan, options.cutOver === true);
+      if (!options.json) await showMigrationPlan(screen, plan, options);
       isPlanShown = true;
       if (!options.yes) await confirm(shell.io, question(plan));
     },
   });
   const { document } = result;
   if (options.json) await screen.json(document);
-  else if ('dryRun' in options && options.dryRun === true)
-    await showMigrationPlan(screen, document, options.cutOver === true);
+  else if ('dryRun' in options && options.dryRun === true) await showMigrationPlan(screen, document, options);
   else await showMigrationResult(screen, document, isPlanShown);
   return result;
 }

@@ -69,7 +69,7 @@ async function show(
   if (options.format !== undefined && page === undefined) return await resultLines(screen, migrationPlanPage(plan));
   if (options.format === undefined) {
     if (options.json) await screen.json({ ...document, items: options.items ? objectLines(plan) : undefined });
-    else await showMigrationPlan(screen, document, false);
+    else await showMigrationPlan(screen, document, { ...options, cutOver: false });
     if (options.items && !options.json) await showObjects(screen, plan);
   }
   if (page === undefined) return;

@@ -1,11 +1,11 @@
 /** The command `retire` takes one step of the retirement, with the screens of `migrate`. */
-import { quantity } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type RetirementStep, type RetireOptions, retire as retireKeys } from '../../migration/retire.ts';
 import type { MigrationDocument } from '../../report/documents.ts';
 import type { Shell } from '../shell.ts';
 import { canAsk } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';
+import { retiredAmount } from '../views/migration-view.ts';
 import { attended, type Options, withWave } from './migrate.ts';
 
 const QUESTIONS: Readonly<Record<string, string>> = {
@@ -28,7 +28,7 @@ export async function retire(
   const question = ({ stages: [stage], from }: MigrationDocument): string =>
     (QUESTIONS[stage?.stage ?? ''] ?? '').replace(
       'KEYS',
-      () => `${quantity((stage?.summary.move || stage?.summary.duplicate) ?? 0, 'key')} on ${from}`,
+      () => `${stage === undefined ? 'keys' : retiredAmount(stage)} on ${from}`,
     );
   const { document, exitCode } = await attended(shell, options, question, (attendant) =>
     retireKeys(shell, options, attendant),

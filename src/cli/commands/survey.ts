@@ -4,7 +4,7 @@
  */
 
 import { surveyCommands } from '../../survey/survey-commands.ts';
-import { surveyDevice } from '../../survey/survey-device.ts';
+import { surveyWithRemarks } from '../../survey/survey-remarks.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { type SurveyFormat, showSurvey, surveyFile } from '../views/survey-view.ts';
@@ -18,7 +18,7 @@ export interface SurveyOptions {
 }
 
 export async function survey(shell: Shell, name: string, options: CommonOptions & SurveyOptions): Promise<number> {
-  const result = { ...(await surveyDevice(shell, name, options)), commands: [] };
+  const result = { ...(await surveyWithRemarks(shell, name, options)), commands: [] };
   const screen = createScreen(shell.io, options.carried);
   if (options.out !== undefined) {
     const { lines, start } = await surveyFile(options.format ?? (options.json ? 'json' : 'csv'), result, screen);

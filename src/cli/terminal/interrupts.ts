@@ -24,6 +24,13 @@ export interface Interrupts {
    */
   hold(run: Interruptible, say: (text: string) => void): () => void;
   /**
+   * Keeps a signal back until the returned function is called, because a run that is beginning must not lose its
+   * devices. A second signal ends the process. Throws Interruption if a signal is ending the command already.
+   */
+  defer(): () => void;
+  /** True once a signal has begun to close the devices. All later failures and results are only effects of that. */
+  isEnding(): boolean;
+  /**
    * True if a run has received a signal. A run that had nothing left to do ends as usual, so a command with several
    * runs must look here before it goes on.
    */
@@ -42,6 +49,7 @@ export function createInterrupts(endNow: () => void): Interrupts {
   let current: { readonly run: Interruptible; readonly say: (text: string) => void; signals: number } | null = null;
   let isEnding = false;
   let hasSignalledRun = false;
+  let deferred: { hasSignal: boolean } | null = null;
   let reject: (reason: Interruption) => void = () => undefined;
   const interrupted = new Promise<never>((_resolve, rejectPromise) => {
     reject = rejectPromise;
@@ -54,26 +62,45 @@ export function createInterrupts(endNow: () => void): Interrupts {
     reject(new Interruption());
   };
 
-  return {
-    interrupted,
-    hasSignalledRun: () => hasSignalledRun,
-    signal() {
-      if (current === null) {
-        if (isEnding) return endNow();
+  const signal = (): void => {
+    if (deferred !== null) {
+      if (deferred.hasSignal) endNow();
+      deferred.hasSignal = true;
+      return;
+    }
+    if (current === null) {
+      if (isEnding) endNow();
+      else {
         isEnding = true;
         void end();
-        return;
       }
-      hasSignalledRun = true;
-      current.signals += 1;
-      if (current.signals === 1) {
-        const { run, afterwards = `Resume with: keyferry resume ${run}` } = current.run;
-        current.say(`Interrupted: waiting for the running device calls. Press Ctrl-C again to stop now. ${afterwards}`);
-        current.run.interrupt();
-      } else if (current.signals === 2) {
-        current.say('Stopping now. On resume, keyferry asks the devices about the interrupted calls.');
-        current.run.abort();
-      } else endNow();
+      return;
+    }
+    hasSignalledRun = true;
+    current.signals += 1;
+    if (current.signals === 1) {
+      const { run, afterwards = `Resume with: keyferry resume ${run}` } = current.run;
+      current.say(`Interrupted: waiting for the running device calls. Press Ctrl-C again to stop now. ${afterwards}`);
+      current.run.interrupt();
+    } else if (current.signals === 2) {
+      current.say('Stopping now. On resume, keyferry asks the devices about the interrupted calls.');
+      current.run.abort();
+    } else endNow();
+  };
+
+  return {
+    interrupted,
+    signal,
+    isEnding: () => isEnding,
+    hasSignalledRun: () => hasSignalledRun,
+    defer() {
+      if (isEnding) throw new Interruption();
+      const mine = { hasSignal: false };
+      deferred = mine;
+      return () => {
+        deferred = null;
+        if (mine.hasSignal) signal();
+      };
     },
     hold(run, say) {
       const mine = { run, say, signals: 0 };

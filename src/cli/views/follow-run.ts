@@ -7,7 +7,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type ContinueOptions, continueRun } from '../../session/continue-run.ts';
 import { shortName } from '../../session/find-run.ts';
 import type { Follow } from '../../session/start-run.ts';
-import type { RunResult } from '../../workflows/engine.ts';
+import type { RunObserver, RunResult } from '../../workflows/engine.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { progressDisplay } from '../terminal/progress-display.ts';
 import { createScreen } from '../terminal/screen.ts';
@@ -15,19 +15,39 @@ import { type RunView, runView } from './run-view.ts';
 
 type Place = Pick<CommonOptions, 'home' | 'json' | 'carried'>;
 
-const followingUntil =
-  (shell: Shell, options: Place, finish: (view: RunView, result: RunResult) => Promise<void>): Follow =>
-  async (begin) => {
-    if (shell.interrupts.hasSignalledRun())
-      throw new KeyferryError('interrupted', 'The command was interrupted, so it has not started its next run.', {
+/** A command without the option `--verbose` shows every notice. */
+interface Verbosity {
+  readonly verbose?: boolean;
+}
+
+/** A run that gets a signal at its very end finishes as usual, but its command must not go on. */
+export function requireNoSignal({ interrupts }: Shell): void {
+  if (interrupts.hasSignalledRun())
+    throw new KeyferryError(
+      'interrupted',
+      'The command was interrupted, so it has not started its next run or check.',
+      {
         hint: 'Repeat the command to go on.',
-      });
+      },
+    );
+}
+
+const followingUntil =
+  (shell: Shell, options: Place & Verbosity, finish: (view: RunView, result: RunResult) => Promise<void>): Follow =>
+  async (begin) => {
+    requireNoSignal(shell);
     const display = await progressDisplay(shell.io, options.json);
     const view = runView(createScreen(shell.io, options.carried), display, options.json);
+    const isBrief = options.verbose === false && shell.io.stderr.columns() !== null;
+    const notice: RunObserver['notice'] = (text, kind) => {
+      if (!isBrief || kind !== 'routine') view.observer.notice(text);
+    };
     try {
-      const handle = await begin(view.observer);
-      const release = shell.interrupts.hold(handle, (text) => view.say(text));
-      const result = await handle.result.finally(release);
+      const deliverSignal = shell.interrupts.defer();
+      const { ended } = await begin({ ...view.observer, notice })
+        .then((handle) => ({ ended: handle.result.finally(shell.interrupts.hold(handle, (text) => view.say(text))) }))
+        .finally(deliverSignal);
+      const result = await ended;
       await finish(view, result);
       return result;
     } finally {

@@ -2,13 +2,14 @@
 
 import { quantity } from '../../encoding/quantities.ts';
 import { type KeyRecord, keyKind } from '../../keys/key-record.ts';
+import { countsAsKey, uncountedText } from '../../keys/key-total.ts';
 import { keyJson } from '../../report/key-json.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';
 import { LABEL, labelOfKey, paintedCell, REASON_COLUMN } from './item-table.ts';
 
-export const showKeys = (screen: Screen, keys: Iterable<KeyRecord>, isJson: boolean): Promise<void> =>
+export const showKeys = (screen: Screen, keys: readonly KeyRecord[], isJson: boolean): Promise<void> =>
   isJson ? resultLines(screen, jsonLines(keys)) : showTable(screen, keys);
 
 function* jsonLines(keys: Iterable<KeyRecord>): Iterable<string> {
@@ -22,7 +23,7 @@ function* jsonLines(keys: Iterable<KeyRecord>): Iterable<string> {
   yield `${start}${previous}]}`;
 }
 
-async function showTable(screen: Screen, keys: Iterable<KeyRecord>): Promise<void> {
+async function showTable(screen: Screen, keys: readonly KeyRecord[]): Promise<void> {
   const { styles, width } = screen;
   const columns = [
     LABEL,
@@ -33,15 +34,13 @@ async function showTable(screen: Screen, keys: Iterable<KeyRecord>): Promise<voi
     { title: 'EXPORTABLE' },
     REASON_COLUMN,
   ];
-  let total = 0;
   function* rows(): Iterable<readonly Cell[]> {
-    for (const record of keys) {
-      total += 1;
-      yield row(record, styles);
-    }
+    for (const record of keys) yield row(record, styles);
   }
   await resultLines(screen, tableLines(rows(), { columns, styles, width }));
-  await screen.result(total === 0 ? 'No keys.' : styles.dim(quantity(total, 'key')));
+  const uncounted = uncountedText(keys);
+  const total = `${quantity(keys.filter(countsAsKey).length, 'key')}${uncounted && `, not counting ${uncounted}`}`;
+  await screen.result(keys.length === 0 ? 'No keys.' : styles.dim(total));
 }
 
 const restrictionText = ({ restrictions = {} }: KeyRecord): string =>

@@ -2,12 +2,22 @@
 
 import { count, quantity } from '../../encoding/quantities.ts';
 import { obstacleSentences } from '../../plan-model/trial-sentences.ts';
+import { RETIREMENT_STEPS } from '../../plan-model/work.ts';
 import type { MigrationDocument, StageDocument } from '../../report/documents.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 
-function headLines(document: MigrationDocument, styles: Styles): string[] {
+export interface MigrationViewOptions {
+  /** The path of the migration's file. */
+  readonly migration?: string;
+  readonly cutOver?: boolean;
+  /** If false, a terminal gets only what the answer depends on. Files and pipes always get the whole plan. */
+  readonly verbose?: boolean;
+}
+
+/** `first` stands directly below the title. */
+function headLines(document: MigrationDocument, styles: Styles, first: readonly string[] = []): string[] {
   const { migration, from, to, wave, simulated, standing, digest } = document;
   const title = `Migration ${migration}: ${from} to ${to}${wave === null ? '' : `, wave ${wave}`}`;
   const words = {
@@ -21,12 +31,49 @@ function headLines(document: MigrationDocument, styles: Styles): string[] {
     const number = standing?.[name as keyof typeof words] ?? 0;
     return number === 0 ? [] : [`${count(number).padStart(9)}  ${text}`];
   });
+  if (rows.length > 0) rows.unshift(escapeControls(`The keys of the migration on ${from}:`));
   const mark = simulated.length === 0 ? '' : `  ${styles.yellow(`SIMULATED: ${simulated.join(', ')}`)}`;
-  return [styles.bold(escapeControls(title)) + mark, ...(digest === undefined ? [] : [`Digest ${digest}`]), ...rows];
+  return [
+    styles.bold(escapeControls(title)) + mark,
+    ...(digest === undefined ? [] : [`Digest ${digest}`]),
+    ...first,
+    ...rows,
+  ];
 }
 
+/** Public keys encrypt too, so step 1 changes some of them. No total counts them as keys. */
+export function retiredAmount({ summary: { move, duplicate }, publicKeys }: StageDocument): string {
+  if (publicKeys === 0) return quantity(move || duplicate, 'key');
+  const publics = quantity(publicKeys, 'public key');
+  return move === publicKeys ? publics : `${quantity(move - publicKeys, 'key')} and ${publics}`;
+}
+
+const RETIREMENT_VERBS: Readonly<Record<string, string>> = {
+  'retire-1': RETIREMENT_STEPS['encryption-off'].will,
+  'retire-2': RETIREMENT_STEPS['decryption-off'].will,
+};
+
+/** Explains why a step of the retirement skips some of its keys. */
+function unchangedLines({ stage, summary: { duplicate } }: StageDocument): string[] {
+  if (duplicate === 0) return [];
+  const [has, needs] = duplicate === 1 ? ['has', 'needs'] : ['have', 'need'];
+  if (stage === 'retire-1')
+    return [`  ${quantity(duplicate, 'object')} ${needs} no change, such as a public key that only verifies.`];
+  if (stage !== 'retire-2') return [];
+  return [
+    `  ${quantity(duplicate, 'key')} ${has} no use left to switch off, such as a key that only signed. The run counts such a key as skipped, and starts its waiting time too.`,
+  ];
+}
+
+/** A migration must have the same inputs in every command, so they belong into its file. */
+const withInputsIn = (file: string, sentence: string): string =>
+  sentence.replace(/use((?: -i \w+=[\w,-]+)+)\.$/, (_all, options: string) => {
+    const inputs = options.split(' -i ').slice(1);
+    return `write this under inputs in ${file}: ${inputs.map((input) => input.replace('=', ': ')).join(' and ')}`;
+  });
+
 function stageLine(stage: StageDocument, isCuttingOver: boolean): string {
-  const { summary, noun, will, playbook, renamed, quorum, isLater } = stage;
+  const { summary, noun, playbook, renamed, quorum, isLater } = stage;
   const details = [
     playbook,
     ...(isLater ? [] : Object.keys(stage.mechanisms)),
@@ -35,7 +82,11 @@ function stageLine(stage: StageDocument, isCuttingOver: boolean): string {
     ...(stage.stage === 'cut-over' && !isCuttingOver ? ['needs --cut-over'] : []),
     ...(quorum > 0 ? [`waits for ${quantity(quorum, 'signature')}`] : []),
   ];
-  const amount = quantity(isLater ? summary.total - summary.skip : summary.move, noun);
+  const retiring = RETIREMENT_VERBS[stage.stage];
+  const will = retiring ?? stage.will;
+  const amount = retiring
+    ? retiredAmount(stage)
+    : quantity(isLater ? summary.total - summary.skip : summary.move, noun);
   return `  ${isLater ? 'then ' : ''}${amount} will ${will}${stage.device === undefined ? '' : ` to ${stage.device}`} (${details.join(', ')})`;
 }
 
@@ -67,22 +118,35 @@ const noteLines = (notes: readonly string[], styles: Styles): string[] =>
 export async function showMigrationPlan(
   screen: Screen,
   plan: MigrationDocument,
-  isCuttingOver: boolean,
+  { migration: file = 'migration.yaml', cutOver = false, verbose = false }: MigrationViewOptions,
 ): Promise<void> {
   const { styles } = screen;
+  const isShort = screen.width !== null && !verbose;
   const working = plan.stages.filter(({ isLater, summary }) => isLater || summary.move > 0);
-  const differences = [...new Set(working.flatMap((stage) => stage.differences))];
+  const final = [...new Set(working.flatMap((stage) => stage.cannotBeUndone))].map(
+    (sentence) => `${styles.red('Cannot be undone:')} ${escapeControls(withInputsIn(file, sentence))}`,
+  );
+  const differences = new Set(
+    working.flatMap((stage) =>
+      isShort ? stage.notable.differences.map((sentence) => withInputsIn(file, sentence)) : stage.differences,
+    ),
+  );
   const copiesObjects = plan.stages.some(({ stage }) => stage === 'objects');
   const notes = working.flatMap((stage) =>
-    stage.isLater ? [] : [...stage.notes, ...(copiesObjects ? [] : stage.leftBehind)],
+    stage.isLater ? [] : [...(isShort ? stage.notable : stage).notes, ...(copiesObjects ? [] : stage.leftBehind)],
   );
   notes.push(...plan.stages.flatMap(({ isLater, trials }) => (isLater ? [] : obstacleSentences(trials))));
+  const work = [
+    ...working.map((stage) => escapeControls(stageLine(stage, cutOver))),
+    // Step 2 has work even if it changes no key.
+    ...plan.stages.flatMap((stage) =>
+      working.includes(stage) || stage.stage === 'retire-2' ? unchangedLines(stage) : [],
+    ),
+  ];
   const lines = [
-    ...headLines(plan, styles),
-    ...(working.length === 0
-      ? ['  There is nothing to do now.']
-      : working.map((stage) => escapeControls(stageLine(stage, isCuttingOver)))),
-    ...differences.map((sentence) => styles.dim(`Copies differ for ${escapeControls(sentence)}`)),
+    ...headLines(plan, styles, final),
+    ...(work.length === 0 ? ['  There is nothing to do now.'] : work),
+    ...[...differences].map((sentence) => styles.dim(`Copies differ for ${escapeControls(sentence)}`)),
     ...noteLines(notes, styles),
     ...blockLines(plan, styles),
     ...appearedLines(plan, styles),

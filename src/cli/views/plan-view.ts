@@ -9,8 +9,15 @@ import { capitalised } from '../../encoding/wording.ts';
 import { keyKind } from '../../keys/key-record.ts';
 import { addTo } from '../../lists-by-key.ts';
 import { differenceSentences } from '../../plan/differences.ts';
+import {
+  declaredInputs,
+  defaultPrefixSentences,
+  finalSentences,
+  notableDifferences,
+  notableNotes,
+} from '../../plan/highlights.ts';
 import { asksForAll } from '../../plan/missed-keys.ts';
-import { pinnedDocument } from '../../plan-model/digest.ts';
+import { isAboutHalves } from '../../plan-model/causes.ts';
 import { newNameInWords } from '../../plan-model/key-list.ts';
 import {
   mechanismSentences,
@@ -22,6 +29,7 @@ import {
   playbookFileText,
   unusedFileNotes,
 } from '../../plan-model/model.ts';
+import { obstacleSentences } from '../../plan-model/trial-sentences.ts';
 import { exposureOf, nothingToDo, nounOf, sourceFate, verbsOf } from '../../plan-model/work.ts';
 import { canaryName } from '../../playbook/canary-kinds.ts';
 import { planJson } from '../../report/plan-json.ts';
@@ -68,6 +76,7 @@ async function showWholePlan(screen: Screen, { head, items }: Plan, allItems: bo
     `${styles.bold(`Plan: ${escapeControls(head.title)}`)} ${styles.dim(`(${escapeControls(head.playbook)})`)}`,
     `Digest ${head.digest}`,
     ...(head.playbookFile === undefined ? [] : [`Playbook ${escapeControls(playbookFileText(head.playbookFile))}`]),
+    ...firstLines(head, styles),
     '',
     ...deviceLines(head.devices, styles),
     ...(head.devices.length === 0 ? [] : ['']),
@@ -82,7 +91,7 @@ async function showWholePlan(screen: Screen, { head, items }: Plan, allItems: bo
       ...(at === length - 1 ? [''] : []),
     ]),
     ...noteLines(head, styles),
-    ...differenceLines(head, styles),
+    ...differenceLines(differenceSentences(head.differences), styles),
   ]);
   await showItems(screen, styles.red(`Blocked ${nouns}:`), of('block'), allItems);
   const verbs = verbsOf(head);
@@ -93,6 +102,12 @@ async function showWholePlan(screen: Screen, { head, items }: Plan, allItems: bo
   else await showLines(screen, reasonLines(others, `Not ${verbs.not}:`, styles));
   await showLines(screen, closingLines(head, nouns, styles));
 }
+
+/** The decision that cannot be undone stands first, and then a choice of keys that nobody may have meant. */
+const firstLines = (head: PlanHead, styles: Styles): string[] => [
+  ...finalSentences(head).map((sentence) => `${styles.red('Cannot be undone:')} ${escapeControls(sentence)}`),
+  ...defaultPrefixSentences(head).map((sentence) => styles.yellow(escapeControls(sentence))),
+];
 
 async function showLines(screen: Screen, lines: readonly string[]): Promise<void> {
   if (lines.length > 0) await screen.result(lines.join('\n'));
@@ -123,7 +138,8 @@ async function showItems(screen: Screen, title: string, items: readonly PlanItem
 /**
  * The plan for one screen: the devices, the counts, the mechanisms, and everything that is lost, deleted or blocked.
  */
-function shortPlan({ head, items }: Plan, styles: Styles): string[] {
+function shortPlan(plan: Plan, styles: Styles): string[] {
+  const { head, items } = plan;
   const noun = items[0]?.source.kind === 'file' ? 'file' : nounOf(head);
   const steps = [...head.prepare, ...head.each, ...(head.afterEach ?? []), ...head.finally];
   // Without items, the steps are all that the plan does.
@@ -155,23 +171,22 @@ function shortPlan({ head, items }: Plan, styles: Styles): string[] {
   return [
     `${styles.bold(`Plan: ${escapeControls(head.title)}`)} ${styles.dim(`(${escapeControls(head.playbook)})`)}`,
     `Digest ${head.digest}`,
+    ...firstLines(head, styles),
     ...deviceLines(head.devices, styles),
     ...(inputs.length === 0
       ? []
       : [`Inputs: ${escapeControls(inputs.map(([name, value]) => `${name}=${JSON.stringify(value)}`).join(', '))}`]),
     ...stepLines('Steps to know about:', weighty, styles),
-    ...mechanismSentences(head).map(escapeControls),
-    ...noteLines(head, styles),
-    ...differenceLines(head, styles),
-    ...counted(`Will ${will}:`, 'move', ({ source, notes }) => [
-      '',
-      ...(source.kind === 'key' && source.newName ? ['new name'] : []),
-      ...notes,
-    ]),
+    ...[...mechanismSentences({ ...head, trials: [] }), ...obstacleSentences(head.trials ?? [])].map(escapeControls),
+    ...noteLines({ ...head, warnings: head.warnings.filter((warning) => !isAboutHalves(warning)) }, styles),
+    ...differenceLines(notableDifferences(head), styles),
+    ...counted(`Will ${will}:`, 'move', () => ['']),
+    ...counted('  With a new name:', 'move', ({ source }) => (source.kind === 'key' && source.newName ? [''] : [])),
+    ...notableNotes(plan, noun).map((sentence) => `  ${escapeControls(sentence)}`),
     ...counted(`Not ${not}:`, 'duplicate', general),
     ...counted(asksForAll(head) ? styles.red('Will be missing:') : `Not ${not}:`, 'skip', general),
     ...counted(styles.red('Blocked:'), 'block', ({ reason }) => [reason ?? '']),
-    styles.dim('--verbose shows all steps and inputs, and --items all keys.'),
+    styles.dim('--verbose shows all steps, inputs and notes, and --items all keys.'),
     ...closingLines(head, `${noun}s`, styles),
   ].filter((line) => line !== '');
 }
@@ -219,11 +234,6 @@ function deviceLines(devices: readonly PlanDevice[], styles: Styles): string[] {
     return `  ${styles.bold(escapeControls(name))}  ${deviceKind(device)}, token "${escapeControls(device.label)}", serial ${escapeControls(serialText(device.serial))}  ${trust}`;
   });
 }
-
-type Declarations = Readonly<Record<string, { readonly description?: unknown; readonly default?: unknown } | null>>;
-
-const declaredInputs = (head: PlanHead): Declarations =>
-  (pinnedDocument(head) as { readonly inputs?: Declarations } | null)?.inputs ?? {};
 
 /** Shows each input with the description from the playbook, which says what the value means. */
 function inputLines(head: PlanHead, styles: Styles): string[] {
@@ -273,8 +283,8 @@ function noteLines(head: PlanHead, styles: Styles): string[] {
   return lines.length === 0 ? [] : [...lines, ''];
 }
 
-function differenceLines(head: PlanHead, styles: Styles): string[] {
-  const lines = differenceSentences(head.differences).map((sentence) => `  ${escapeControls(sentence)}`);
+function differenceLines(sentences: readonly string[], styles: Styles): string[] {
+  const lines = sentences.map((sentence) => `  ${escapeControls(sentence)}`);
   return lines.length === 0 ? [] : [styles.bold('Attributes that differ on the copies:'), ...lines, ''];
 }
 

@@ -3,7 +3,7 @@
 import { count, duration, quantity } from '../../encoding/quantities.ts';
 import { missedCount } from '../../plan/missed-keys.ts';
 import { isHeld, readReason } from '../../plan-model/causes.ts';
-import { nothingToDo, nounOf, outcomeWord, TRIAL, verbsOf, workOf } from '../../plan-model/work.ts';
+import { nothingToDo, nounOf, retirementStep, shownOutcome, TRIAL, verbsOf, workOf } from '../../plan-model/work.ts';
 import { summaryJson } from '../../report/json.ts';
 import { isOver, nothingLeft, retryable } from '../../report/run-record.ts';
 import type { RunObserver, RunResult } from '../../workflows/engine.ts';
@@ -136,13 +136,20 @@ export function leftoverLines(leftovers: RunResult['leftovers'], styles: Styles)
   ];
 }
 
+function finishedText(finished: number, plan: RunResult['plan']): string {
+  if (retirementStep(plan) === 'encryption-off')
+    return `${quantity(finished, 'key')} now only ${finished === 1 ? 'decrypts or verifies' : 'decrypt or verify'}`;
+  // Keys are replaced too, so the word alone would not say what it counts.
+  if (workOf(plan).kind === 'commit') return quantity(finished, 'replaced file');
+  return `${count(finished)} ${shownOutcome(plan) ?? 'migrated'}`;
+}
+
 export function countsText({ counts, plan }: Pick<RunResult, 'counts' | 'plan'>, styles: Styles): string {
   if (counts.total === 0) return nothingToDo(plan);
   const { rolledBack = 0, replaced = 0 } = counts;
   const parts = rolledBack > 0 ? [`${count(rolledBack)} rolled back`] : [];
-  if (replaced > 0) parts.push(`${count(replaced)} replaced`);
-  if (parts.length === 0 || counts.migrated > 0)
-    parts.push(`${count(counts.migrated)} ${outcomeWord(plan) ?? 'migrated'}`);
+  if (replaced > 0) parts.push(quantity(replaced, 'replaced key'));
+  if (parts.length === 0 || counts.migrated > 0) parts.push(finishedText(counts.migrated, plan));
   if (counts.skipped > 0) parts.push(`${count(counts.skipped)} skipped`);
   if (counts.failed > 0) parts.push(styles.red(`${count(counts.failed)} failed`));
   if (counts.needsAttention > 0) parts.push(styles.red(`${count(counts.needsAttention)} need attention`));

@@ -4,18 +4,19 @@ import { createHash } from 'node:crypto';
 import { count, quantity } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
 import { keyKind, shownLabel } from '../../keys/key-record.ts';
+import { countsAsKey, uncountedText } from '../../keys/key-total.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { type CsvColumns, csvHeading, csvLine } from '../../report/csv.ts';
 import { SURVEY_ROUTES, type SurveyedKey, type SurveyRoute } from '../../survey/survey.ts';
 import type { SurveyCommand } from '../../survey/survey-commands.ts';
 import { CYCLONEDX_START, surveyCyclonedx } from '../../survey/survey-cyclonedx.ts';
-import type { DeviceSurvey } from '../../survey/survey-device.ts';
 import { surveyJson } from '../../survey/survey-json.ts';
-import { escapeControls } from '../terminal/display-width.ts';
+import type { RemarkedSurvey } from '../../survey/survey-remarks.ts';
+import { escapeControls, laidOut } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';
 
-export interface SurveyResult extends DeviceSurvey {
+export interface SurveyResult extends RemarkedSurvey {
   /** Shown only in the summary. */
   readonly commands: readonly SurveyCommand[];
 }
@@ -80,7 +81,12 @@ const collator = new Intl.Collator('en', { numeric: true });
 const SHOWN_REASONS = 3;
 const SHOWN_LABELS = 3;
 
-async function* summaryLines({ source, targets, keys }: SurveyResult, screen: Screen): AsyncIterable<string> {
+async function* summaryLines(result: SurveyResult, screen: Screen): AsyncIterable<string> {
+  const { source, targets } = result;
+  const keys = result.keys.filter(({ record }) => countsAsKey(record));
+  const remarks = result.remarks.map((remark) =>
+    laidOut(`${screen.styles.yellow('!')} ${escapeControls(remark)}`, screen.width),
+  );
   const { styles, width } = screen;
   const { settings, description } = source;
   const where =
@@ -90,7 +96,9 @@ async function* summaryLines({ source, targets, keys }: SurveyResult, screen: Sc
       `${quantity(keys.length, 'key')} on ${settings.name} (${description.model || settings.adapter})${where}`,
     ),
   );
-  if (keys.length === 0) return;
+  const uncounted = uncountedText(result.keys.map(({ record }) => record));
+  if (uncounted !== '') yield styles.dim(`This does not count ${uncounted}.`);
+  if (keys.length === 0) return yield* remarks;
   yield '';
   const rows: (readonly Cell[])[] = [];
   for (const route of ROUTES) {
@@ -112,7 +120,8 @@ async function* summaryLines({ source, targets, keys }: SurveyResult, screen: Sc
   yield* tableLines(rows, { columns, styles, width });
   const concerns = new Map<string, number>();
   for (const each of keys.flatMap((key) => key.concerns)) concerns.set(each, (concerns.get(each) ?? 0) + 1);
-  if (concerns.size > 0) yield '';
+  if (concerns.size + remarks.length > 0) yield '';
+  yield* remarks;
   for (const [concern, many] of concerns)
     yield `${styles.yellow('!')} ${escapeControls(`${quantity(many, 'key')}: ${concern}`)}`;
   yield '';
@@ -147,6 +156,7 @@ async function* htmlLines(result: SurveyResult): AsyncIterable<string> {
     device: source.description,
     targets: targets.map((each) => each.settings.name),
     keys,
+    remarks: result.remarks,
     at: new Date(),
     list: { command: `${commandOf(result)} --format csv`, sha256: list.digest('hex') },
   });

@@ -31,5 +31,5 @@ export interface RunBasis {
   /** True if several machines can work on the run. */
   readonly isShared: boolean;
   readonly clock: CallClock;
-  readonly observer: { notice(text: string): void };
+  readonly observer: { notice(text: string, kind?: 'routine'): void };
 }

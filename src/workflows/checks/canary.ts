@@ -84,7 +84,7 @@ export async function sendCanary(run: CanaryRun, prepared: Prepared): Promise<vo
       const name = isLast && failed.size === 0 ? CHECK : PART_CHECK;
       if (isLastChance && failed.size > 0 && 'untested' in result) throw refusal([...failed.values()].join('; '), null);
       await run.journal.append({ kind: 'check', name, result: 'passed', detail: { ...detail, ...result } });
-      run.observer.notice(`canary: ${inWords(run, canary, result)}`);
+      run.observer.notice(`canary: ${inWords(run, canary, result)}`, 'untested' in result ? undefined : 'routine');
       continue;
     }
     const why = result.failure?.message ?? result.reason ?? 'it was skipped';

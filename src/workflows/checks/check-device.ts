@@ -73,8 +73,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   const certificates = new Map<string, string[]>();
   for (const { owners, digest } of all) for (const owner of owners) addTo(certificates, owner, digest ?? '');
   const destroyed = ledger.destroyedPairs(serial);
-  const isRemnant = (object: OtherObject): boolean => isPublicObject(object) && destroyed.has(object.id);
-  const lone = all.filter((object) => object.owners.length === 0 && !ledger.isTemporary(object) && !isRemnant(object));
+  const lone = all.filter((object) => standsAlone(object, ledger, destroyed));
   const objects: CheckedObject[] = [];
   const judge = async (record: KeyRecord): Promise<CheckedObject> => {
     const own = (record.class === 'private' && certificates.get(record.id)) || [];
@@ -107,6 +106,10 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   const devices = { device: named(old), others: others.map(named), simulated };
   return { head: { kind: 'check', at, ...devices, salt, isComplete, total: objects.length, notes }, objects };
 }
+
+/** True for an object that counts beside the keys. `destroyed` has the ids of the pairs that runs have destroyed. */
+export const standsAlone = (object: OtherObject, ledger: Ledger, destroyed: ReadonlySet<string>): boolean =>
+  object.owners.length === 0 && !ledger.isTemporary(object) && !(isPublicObject(object) && destroyed.has(object.id));
 
 /** Node.js computes the tags of decisions in four threads. */
 const OBJECTS_AT_ONCE = 4;

@@ -35,8 +35,11 @@ export interface Progress {
 
 export interface RunObserver {
   progress(progress: Progress): void;
-  /** Shows one line of text: a phase began, a check passed, an item needs attention. */
-  notice(text: string): void;
+  /**
+   * Shows one line of text: a phase began, a check passed, an item needs attention. A `routine` notice says only what
+   * every good run says.
+   */
+  notice(text: string, kind?: 'routine'): void;
 }
 
 export interface RunResult {

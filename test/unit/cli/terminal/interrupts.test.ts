@@ -69,3 +69,20 @@ describe('a signal', () => {
     await expect(interrupts.interrupted).rejects.toBeInstanceOf(Interruption);
   });
 });
+
+test('a signal that arrives while a run begins reaches that run, and closes no device', () => {
+  const interrupts = createInterrupts(() => undefined);
+  const calls: string[] = [];
+  interrupts.onInterrupt(async () => void calls.push('close'));
+  const deliver = interrupts.defer();
+  interrupts.signal();
+  interrupts.hold({ run: 'r', interrupt: () => calls.push('interrupt'), abort: () => calls.push('abort') }, () => {});
+  deliver();
+  expect([calls, interrupts.isEnding()]).toEqual([['interrupt'], false]);
+});
+
+test('no run begins after a signal has closed the devices', () => {
+  const interrupts = createInterrupts(() => undefined);
+  interrupts.signal();
+  expect(() => interrupts.defer()).toThrow('interrupted');
+});

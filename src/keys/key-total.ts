@@ -1,0 +1,17 @@
+/** Counts the keys of a device in the same way for every screen. A key pair counts once. */
+import { quantity } from '../encoding/quantities.ts';
+import type { KeyRecord } from './key-record.ts';
+
+type Countable = Pick<KeyRecord, 'class' | 'isLogin'>;
+
+export const countsAsKey = (record: Countable): boolean => record.class !== 'public' && record.isLogin !== true;
+
+/** Returns for example `4 public keys and 1 login key`, or an empty text if all records count. */
+export function uncountedText(records: readonly Countable[]): string {
+  const uncounted = records.filter((record) => !countsAsKey(record));
+  const publics = uncounted.filter((record) => record.class === 'public').length;
+  const logins = uncounted.length - publics;
+  return [publics > 0 && quantity(publics, 'public key'), logins > 0 && quantity(logins, 'login key')]
+    .filter(Boolean)
+    .join(' and ');
+}

@@ -1,0 +1,70 @@
+/** Picks out what people must read before they agree to a plan. It is derived from the plan, so no digest covers it. */
+
+import { quantity } from '../encoding/quantities.ts';
+import { isOfEveryImport } from '../keys/differences.ts';
+import { KeyNotes } from '../keys/key-notes.ts';
+import { USAGE_ATTRIBUTES } from '../keys/key-record.ts';
+import { groupBy } from '../lists-by-key.ts';
+import { isRoutineNote } from '../plan-model/causes.ts';
+import { pinnedDocument } from '../plan-model/digest.ts';
+import type { CountedDifference, Plan, PlanHead } from '../plan-model/model.ts';
+import { sourceFate } from '../plan-model/work.ts';
+import { differenceSentences } from './differences.ts';
+
+const isLocking = ({ object, attribute, from }: CountedDifference): boolean =>
+  object === 'key' && attribute === 'extractable' && from === 'true';
+
+const isLostUse = ({ object, attribute, from }: CountedDifference): boolean =>
+  object === 'key' && from === 'true' && USAGE_ATTRIBUTES.some((use) => use === attribute);
+
+const copiesOf = (keys: number): string => `The ${keys === 1 ? 'copy' : 'copies'} of ${quantity(keys, 'key')}`;
+
+/** Returns a sentence for each effect of the plan that cannot be undone, with the input that avoids it. */
+export function finalSentences(head: PlanHead): readonly string[] {
+  const { differences = [], inputs, summary } = head;
+  if (summary.move === 0) return [];
+  const { isDeleted, text } = sourceFate(head);
+  const locked = differences.filter(isLocking).reduce((sum, { count }) => sum + count, 0);
+  const way =
+    inputs.extractable === false ? ` To keep ${locked === 1 ? 'it' : 'them'} exportable, use -i extractable=true.` : '';
+  const losses = groupBy(differences.filter(isLostUse), ({ count, reason }) => `${count}/${reason}`);
+  return [
+    ...(isDeleted && text !== null ? [text] : []),
+    ...(locked === 0 ? [] : [`${copiesOf(locked)} can never be exported again.${way}`]),
+    ...[...losses.values()].flatMap((group) => {
+      const uses = group.map(({ attribute }) => attribute).join(' or ');
+      return group.slice(0, 1).map(({ count, reason }) => `${copiesOf(count)} will not be able to ${uses}. ${reason}.`);
+    }),
+  ];
+}
+
+/** Leaves out the differences that `finalSentences` has, and those that every import has. */
+export const notableDifferences = ({ differences = [] }: PlanHead): readonly string[] =>
+  differenceSentences(differences.filter((each) => !isLocking(each) && !isLostUse(each) && !isOfEveryImport(each)));
+
+/** Sums up the notes about the items that move, except those that only repeat what the plan is for. */
+export function notableNotes({ items }: Plan, noun: string): readonly string[] {
+  const summary = new KeyNotes(noun);
+  for (const { action, label, notes } of items)
+    if (action === 'move')
+      summary.add(
+        label,
+        notes.filter((note) => !isRoutineNote(note)),
+      );
+  return summary.sentences;
+}
+
+type Declarations = Readonly<Record<string, { readonly description?: unknown; readonly default?: unknown } | null>>;
+
+export const declaredInputs = (head: PlanHead): Declarations =>
+  (pinnedDocument(head) as { readonly inputs?: Declarations } | null)?.inputs ?? {};
+
+/** Many playbooks choose the keys of the demo unless they get a prefix. Returns a sentence if this plan does. */
+export function defaultPrefixSentences(head: PlanHead): readonly string[] {
+  const { inputs, leftOutByDefault } = head;
+  if (!inputs.prefix || inputs.prefix !== declaredInputs(head).prefix?.default) return [];
+  const leftOut = leftOutByDefault === undefined ? '' : `, and leaves out ${quantity(leftOutByDefault, 'key')}`;
+  return [
+    `The default of prefix, ${JSON.stringify(inputs.prefix)}, is in force${leftOut}. To choose other keys, use -i prefix=TEXT with the beginning of their labels.`,
+  ];
+}

@@ -1,0 +1,91 @@
+/** The screens and pages say first what cannot be undone, and their counts agree. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { storeInHsm } from '../sequences/device-keys.ts';
+import { runCli } from '../support/cli-in-process.ts';
+import { MigrationFixture } from '../support/migration-fixture.ts';
+
+const QUICK = 'inputs: { wrapping_bits: 2048 }';
+
+async function withKeysAndPairs(): Promise<MigrationFixture> {
+  const fixture = new MigrationFixture();
+  await fixture.fill('payments-', 3);
+  await fixture.json(0, 'simulator', 'fill', 'source', '--count', '2', '--type', 'ec-p256', '--prefix', 'web-');
+  fixture.describe(QUICK);
+  return fixture;
+}
+
+/** Returns all that a wide terminal shows. */
+async function onTerminal({ dir }: MigrationFixture, ...args: readonly string[]): Promise<string> {
+  const { stdout, stderr } = await runCli(args, { cwd: dir, columns: 400 });
+  return stdout + stderr;
+}
+
+const ROUTINE = [/always-sensitive/, /has 1 certificate/];
+
+test('a plan begins with what cannot be undone, and a terminal shows the routine only with --verbose', async () => {
+  const fixture = await withKeysAndPairs();
+  const locked = 'Cannot be undone: The copies of 5 keys can never be exported again. To keep them exportable,';
+  const plan = await onTerminal(fixture, 'plan', 'to-hsm', '-i', 'wrapping_bits=2048');
+  expect(plan.split('\n')[2]).toBe(`${locked} use -i extractable=true.`);
+  expect(plan.match(/Will move/g)).toHaveLength(1);
+  for (const pattern of [...ROUTINE, /throw-away/, /of 7 keys/]) expect(plan).not.toMatch(pattern);
+  const verbose = await onTerminal(fixture, 'migrate', '--dry-run', '--verbose');
+  const piped = (await fixture.keyferry('migrate', '--dry-run')).stdout;
+  for (const pattern of ROUTINE) expect([verbose, piped]).toEqual(Array(2).fill(expect.stringMatching(pattern)));
+
+  fixture.describe('inputs: { wrapping_bits: 2048, extractable: true }');
+  expect(await onTerminal(fixture, 'migrate', '--dry-run')).not.toContain('Cannot be undone');
+  fixture.describe(QUICK);
+  const migrated = await onTerminal(fixture, 'migrate', '--yes');
+  expect(migrated.split('\n')[1]).toBe(`${locked} write this under inputs in migration.yaml: extractable: true`);
+  for (const pattern of [...ROUTINE, /canary:/]) expect(migrated).not.toMatch(pattern);
+
+  const first = await onTerminal(fixture, 'retire', '--step', '1', '--yes', '--verbose');
+  expect(first).toMatch(/5 keys will stop encrypting and signing.*5 keys now only decrypt or verify.*canary:/s);
+  expect(first).not.toContain('retired');
+  const second = await onTerminal(fixture, 'retire', '--step', '2', '--yes');
+  expect(second).toMatch(/5 {2}only decrypt.*3 keys will be switched off.*2 keys have no use left.*3 switched off/s);
+  const third = ['retire', '--step', '3', '--skip-wait', '--dry-run'];
+  expect(await onTerminal(fixture, ...third)).toMatch(/Nobody has said what else is encrypted.*under inputs/s);
+  expect(await onTerminal(fixture, ...third, '-i', 'elsewhere=no backups, says Anna')).toMatch(
+    /^Migration.*\nCannot be undone: THIS DESTROYS/,
+  );
+});
+
+test('a device has one total, and its survey names what the routes do not show', async () => {
+  const fixture = await withKeysAndPairs();
+  await storeInHsm(join(fixture.dir, 'simulated/source'), 'config', Buffer.from('active=payments-0001'));
+  await fixture.json(0, 'simulator', 'fill', 'source', '--count', '1', '--prefix', 'web-');
+  fixture.describe('keys: keys.csv');
+  fixture.write('keys.csv', 'label\npayments-0001\npayments-0002\npayments-0003\n');
+  expect(await onTerminal(fixture, 'keys', 'source')).toMatch(/\n6 keys, not counting 2 public keys\n$/);
+  expect(await onTerminal(fixture, 'check')).toContain('of 7 objects');
+  const summary = await onTerminal(fixture, 'survey', 'source');
+  const page = await onTerminal(fixture, 'survey', 'source', '--format', 'html');
+  expect(summary).toMatch(/^6 keys on source/);
+  for (const text of [summary, page]) {
+    expect(text).toContain('keys.csv leaves out 3 keys: web-0001, web-0001, web-0002.');
+    expect(text).toContain('Several keys have the same label: web-0001 (2 keys).');
+    expect(text).toMatch(/source also has 1 object that no key takes along: .*config.* these are 7 objects/);
+  }
+  const labels = [...page.matchAll(/^,?\["([\w-]+)"/gm)].map(([, label]) => label);
+  expect(labels).toEqual(['payments-0001', 'payments-0002', 'payments-0003', 'web-0001', 'web-0001', 'web-0002']);
+});
+
+test('a plan says when the default prefix is in force, and its page has columns for the list', async () => {
+  const fixture = await withKeysAndPairs();
+  const shown = async (...args: readonly string[]): Promise<readonly [screen: string, page: string]> => [
+    await onTerminal(fixture, 'plan', ...args, '--html', 'plan.html'),
+    readFileSync(join(fixture.dir, 'plan.html'), 'utf8'),
+  ];
+  for (const text of await shown('retire-keys-1-stop-encrypting'))
+    expect(text).toMatch(/The default of prefix, \S+payments-\S+, is in force, and leaves out 2 keys\./);
+  fixture.write('keys.csv', 'label,new-label,wave,Owner\npayments-0001,ledger-2027,pilot,Anna Berg\n');
+  for (const text of await shown('retire-keys-1-stop-encrypting', '-i', 'prefix=web-'))
+    expect(text).not.toContain('is in force');
+  const [, page] = await shown('to-hsm', '--keys', 'keys.csv', '-i', 'wrapping_bits=2048');
+  expect(page).toContain('<th>Label</th><th>New name</th><th>Wave</th><th>Owner</th>');
+  expect(page).toContain('<td>payments-0001</td><td>ledger-2027</td><td>pilot</td><td>Anna Berg</td>');
+});
