@@ -202,8 +202,8 @@ export interface Consent {
 }
 
 /**
- * Starts a run only if the plan has work and all that it needs. `result` is null otherwise. Without `earlier`, the stage
- * is planned now.
+ * Starts a run only if the plan has work and all that it needs. `result` is null otherwise. Without `earlier`, the
+ * stage is planned now.
  */
 export function runStage(
   work: Work,

@@ -39,8 +39,12 @@ describe('the file that an approver signs', () => {
     await expect(writeStatement(path, statementText(FACTS))).rejects.toMatchObject({ code: 'file-unreadable' });
     expect(readFileSync(path, 'utf8')).toBe('keyferry-approval-v1 was here');
     mkdirSync(join(dir, 'folder'));
-    await expect(writeStatement(join(dir, 'folder'), statementText(FACTS))).rejects.toMatchObject({ code: 'file-unreadable' });
-    await expect(writeStatement(join(path, 'below'), statementText(FACTS))).rejects.toMatchObject({ code: 'file-unreadable' });
+    await expect(writeStatement(join(dir, 'folder'), statementText(FACTS))).rejects.toMatchObject({
+      code: 'file-unreadable',
+    });
+    await expect(writeStatement(join(path, 'below'), statementText(FACTS))).rejects.toMatchObject({
+      code: 'file-unreadable',
+    });
     expect(readdirSync(dir).sort()).toEqual(['a.txt', 'folder']);
   });
 });

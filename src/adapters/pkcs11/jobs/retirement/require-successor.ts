@@ -17,6 +17,7 @@ import { type LastingArgsOf, object } from '../../../../schema/shape.ts';
 import { bytesOf } from '../../module/attribute-codec.ts';
 import { CKA } from '../../module/constants.ts';
 import type { Handle } from '../../module/cryptoki.ts';
+import { certificatesWithId } from '../../objects/certificates.ts';
 import { duplicatesOn } from '../../objects/duplicates.ts';
 import type { KeyFacts } from '../../objects/key-facts.ts';
 import { findByName, inWords } from '../../objects/locate.ts';
@@ -31,7 +32,7 @@ const input = object({
     'The certificates of the old key. If it has any, its successor must have one too',
   ),
 });
-type OldKey = LastingArgsOf<typeof input>;
+type OldKey = LastingArgsOf<typeof input> & { readonly salt: Uint8Array | null };
 
 /** The type may differ: the successor of a triple-DES key can be an AES key. */
 const placeOf = ({ class: keyClass, id, label }: Omit<ObjectName, 'type'>): string => `${keyClass}/${id}/${label}`;
@@ -70,15 +71,24 @@ async function successorAmong(
     if (facts === undefined || placeOf(facts) !== placeOf(place)) continue;
     if (!USAGE_ATTRIBUTES.some((name) => facts.attributes[name] === true)) continue;
     if (!needsCertificate || (await isCertified(token, facts))) return facts;
+    if (await isWholeCopy(token, facts, old)) return facts;
     problem = `its successor on ${token.name} has no certificate yet`;
   }
   return problem;
 }
 
+/** An old key can have a certificate that is for another key. Its copy needs no better one. */
+async function isWholeCopy(token: Token, facts: KeyFacts, { like, certificates, salt }: OldKey): Promise<boolean> {
+  const copy = await duplicatesOn(token, salt).copyOf(like.locator);
+  if (copy === null || placeOf(copy) !== placeOf(facts)) return false;
+  const own = await certificatesWithId(token, facts.id);
+  return (certificates?.certificates ?? []).every((old) => own.some(({ der }) => Buffer.compare(der, old.der) === 0));
+}
+
 /** Takes the candidates from the index, because a search takes as long as the device has keys. */
-async function knownSuccessor(token: Token, old: OldKey, salt: Uint8Array | null): Promise<Successor> {
+async function knownSuccessor(token: Token, old: OldKey): Promise<Successor> {
   const named = await successorAmong(token, isNamed(old.like) ? namesakesInIndex(token, old.like) : [], old);
-  const copy = typeof named === 'string' ? await duplicatesOn(token, salt).copyOf(old.like.locator) : null;
+  const copy = typeof named === 'string' ? await duplicatesOn(token, old.salt).copyOf(old.like.locator) : null;
   if (copy === null) return named;
   const copied = await successorAmong(token, token.index.handles(nameOf(copy)), old, copy);
   return typeof copied === 'string' ? named : copied;
@@ -93,7 +103,7 @@ async function newSuccessor(token: Token, old: OldKey): Promise<Successor> {
     ...(id === '' ? [] : [{ type: CKA.ID, value: bytesOf(id) }]),
   ];
   const named = await successorAmong(token, isNamed(old.like) ? await token.find(keyClass, template) : [], old);
-  const copy = typeof named === 'string' ? await duplicatesOn(token, token.salt).copyOf(locator) : null;
+  const copy = typeof named === 'string' ? await duplicatesOn(token, old.salt).copyOf(locator) : null;
   return copy === null ? named : await successorAmong(token, await findByName(token, copy), old, copy);
 }
 
@@ -106,8 +116,8 @@ export const requireSuccessor = pkcs11Action({
         if (like === undefined) return [];
         const problem = isOnItself(token, like);
         if (problem !== null) return [block(problem)];
-        const old = { like, ...(certificates === undefined ? {} : { certificates }) };
-        const found = await knownSuccessor(token, old, salt);
+        const old = { like, salt, ...(certificates === undefined ? {} : { certificates }) };
+        const found = await knownSuccessor(token, old);
         if (typeof found === 'string') return [{ level: 'skip', reason: found }];
         return isNShield(token.info) ? [note(kmdataWarning(token.name))] : [];
       });
@@ -119,8 +129,9 @@ export const requireSuccessor = pkcs11Action({
     if (problem !== null) throw token.fail('argument-invalid', `the ${what} ${problem}.`);
     await token.ensureIndexed();
     const found = await token.guard('reading', `look for a successor of the ${what}`, async () => {
-      const known = await knownSuccessor(token, args, token.salt);
-      return typeof known === 'string' ? await newSuccessor(token, args) : known;
+      const old = { ...args, salt: token.salt };
+      const known = await knownSuccessor(token, old);
+      return typeof known === 'string' ? await newSuccessor(token, old) : known;
     });
     if (typeof found === 'string') throw token.fail('key-not-found', `the ${what} is not retired: ${found}.`);
     return done({ key: token.ref(found) });
