@@ -133,12 +133,12 @@ describe.each([
   it('shows the summary to people, and every key as CSV or a page', async () => {
     const { code, stdout } = await keyferry(['survey', 'source', ...common]);
     expect(code).toBe(0);
-    expect(stdout).toMatch(/^15 keys on source/);
+    expect(stdout).toMatch(/^12 keys on source.*\nThis does not count 3 public keys/);
     expect(stdout).toMatch(/2 +replace, and certify the new key/);
     const csv = await keyferry(['survey', 'source', '--format', 'csv', ...common]);
     expect(csv.stdout.trimEnd().split('\r\n')).toHaveLength(16);
     const page = await keyferry(['survey', 'source', '--format', 'html', ...common]);
-    expect(page.stdout).toContain('<h1>8 of 15 keys on source cannot simply move.</h1>');
+    expect(page.stdout).toContain('<h1>8 of 12 keys on source cannot simply move.</h1>');
   });
 
   it('lists for keys with a successor only their data and a missing certificate', async () => {

@@ -103,7 +103,7 @@ export class RunContext implements RunBasis {
         begin: (path) => this.fileBytes.begin(planned(path)),
         add: (path, bytes) => this.fileBytes.add(planned(path), bytes),
       },
-      notice: (text, kind) => this.observer.notice(text, kind),
+      notice: (text) => this.observer.notice(text),
       requireRunning: () => {
         if (this.stop.isInterrupted) throw new Suspension('stopped', null);
       },
