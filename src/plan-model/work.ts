@@ -100,7 +100,7 @@ export function verbsOf(head: Steps): Work['verbs'] {
   return step === undefined ? workOf(head).verbs : RETIREMENT_STEPS[step];
 }
 
-/** The word for a finished item in lists that scripts read, instead of `migrated` and `moved`. Null if those are true. */
+/** The word for a finished item in lists that scripts read. Null if `migrated` and `moved` are true. */
 export function outcomeWord(head: Steps): string | null {
   const { kind, verbs: words } = workOf(head);
   return kind === 'move' || kind === 'replace' ? null : words.not;

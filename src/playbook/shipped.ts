@@ -64,6 +64,27 @@ export const SHIPPED = {
 
 export type ShippedName = keyof typeof SHIPPED;
 
+/** A terminal lists only these playbooks, and the series. */
+export const USUAL: readonly string[] = [
+  'to-hsm',
+  'to-kms',
+  'to-vault',
+  'hsm-to-cloud-package',
+  'replace-keys',
+  'replace-signing-keys',
+  'reencrypt-data',
+  'rewrap-data-keys',
+  'commit-data',
+  'hsm-backup',
+  'hsm-restore',
+] satisfies readonly ShippedName[];
+
+/** The first playbook of a series stands for all of them. */
+export const SERIES: Readonly<Record<string, { readonly name: string; readonly title: string }>> = {
+  'retire-keys-1-stop-encrypting': { name: 'retire-keys-…', title: 'Switch off and destroy old keys, in three steps' },
+  'handover-1-open': { name: 'handover-…', title: 'Hand keys over to an air-gapped HSM, step by step' },
+} satisfies Partial<Record<ShippedName, unknown>>;
+
 export const ROUTES: readonly (Route & { readonly name: string })[] = Object.entries(SHIPPED).flatMap(([name, row]) =>
   'route' in row ? [{ name, ...row.route }] : [],
 );

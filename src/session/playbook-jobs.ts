@@ -1,6 +1,6 @@
 /** Sorts the playbooks of the package by the job that they do. */
 import { fileURLToPath } from 'node:url';
-import { SHIPPED, type ShippedName } from '../playbook/shipped.ts';
+import { SERIES, SHIPPED, USUAL } from '../playbook/shipped.ts';
 import { fieldOf, textOf } from '../playbook/source-tree.ts';
 import { packagedPlaybook, packagedPlaybooks } from './package-files.ts';
 import { treeOf } from './read-devices.ts';
@@ -21,26 +21,6 @@ export function playbooksByJob(): readonly ListedPlaybook[] {
     title: textOf(fieldOf(treeOf(fileURLToPath(packagedPlaybook(`${playbook.name}.yaml`))), 'title')) ?? '',
   }));
 }
-
-const USUAL: readonly string[] = [
-  'to-hsm',
-  'to-kms',
-  'to-vault',
-  'hsm-to-cloud-package',
-  'replace-keys',
-  'replace-signing-keys',
-  'reencrypt-data',
-  'rewrap-data-keys',
-  'commit-data',
-  'hsm-backup',
-  'hsm-restore',
-] satisfies readonly ShippedName[];
-
-/** The first playbook of a series stands for all of them. */
-const SERIES: Readonly<Record<string, Omit<ListedPlaybook, 'job'>>> = {
-  'retire-keys-1-stop-encrypting': { name: 'retire-keys-…', title: 'Switch off and destroy old keys, in three steps' },
-  'handover-1-open': { name: 'handover-…', title: 'Hand keys over to an air-gapped HSM, step by step' },
-} satisfies Partial<Record<ShippedName, unknown>>;
 
 /** Returns the rows that most people need. */
 export const usualPlaybooks = (all: readonly ListedPlaybook[]): readonly ListedPlaybook[] =>

@@ -74,10 +74,11 @@ export async function* surveyPage(surveyed: SurveyedDevice): AsyncIterable<strin
     const many = having([route]).length;
     return many === 0 ? [] : (TASKS[route]?.replace('KEYS', inWords(many)) ?? []);
   });
+  const isFinished = staying.length + moving === 0;
   const problems = [
     ...tasks,
     ...(tasks.length > 0 || moving === 0 ? [] : [`${inWords(moving)} ${moving === 1 ? 'has' : 'have'} not moved yet.`]),
-    ...remarks,
+    ...(isFinished ? [] : remarks),
   ];
   const uncounted = uncountedText(surveyed.keys.map(({ record }) => record));
   const names = Object.keys(SURVEY_ROUTES) as SurveyRoute[];
@@ -89,12 +90,11 @@ export async function* surveyPage(surveyed: SurveyedDevice): AsyncIterable<strin
   yield* pageLines({
     title: `Survey of ${device.name}`,
     subtitle: `Survey · ${device.name} · ${at.toISOString().slice(0, 19).replace('T', ' ')} UTC`,
-    sentence:
-      staying.length + moving === 0
-        ? `Nothing is left to do for the ${inWords(keys.length)} on ${device.name}.`
-        : staying.length === 0
-          ? `All keys on ${device.name} can move${where}, or need no work.`
-          : `${staying.length} of ${inWords(keys.length)} on ${device.name} cannot simply move${where}.`,
+    sentence: isFinished
+      ? `Nothing is left to do for the ${inWords(keys.length)} on ${device.name}.`
+      : staying.length === 0
+        ? `All keys on ${device.name} can move${where}, or need no work.`
+        : `${staying.length} of ${inWords(keys.length)} on ${device.name} cannot simply move${where}.`,
     shares: names.map((route) => ({
       name: SURVEY_ROUTES[route],
       style: STYLES[route],
@@ -103,7 +103,11 @@ export async function* surveyPage(surveyed: SurveyedDevice): AsyncIterable<strin
     sections: [
       [
         'What needs attention',
-        attention(problems, [...concerns, ...(uncounted === '' ? [] : [`This page does not count ${uncounted}.`])]),
+        attention(problems, [
+          ...(isFinished ? remarks : []),
+          ...concerns,
+          ...(uncounted === '' ? [] : [`This page does not count ${uncounted}.`]),
+        ]),
       ],
       ['Keys that need work', keyList(['Label', 'Type', 'Id'], staying.map(listed)) || html`<p>None.</p>`],
       [

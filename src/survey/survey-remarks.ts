@@ -1,4 +1,4 @@
-/** Surveys a device for people, who must also hear of double labels, of other objects, and of keys that a list lacks. */
+/** Surveys a device for people, and also names double labels, other objects, and keys that a list lacks. */
 import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
 import { quantity } from '../encoding/quantities.ts';
