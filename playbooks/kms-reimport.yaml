@@ -40,7 +40,7 @@ inputs:
 keys:
   from: cluster
   where: >-
-    key.label.startsWith((inputs.generation == "" ? "" : inputs.generation + "-") + inputs.prefix)
+    key.label.startsWith((inputs.generation == "" ? "" : inputs.generation + "-") + inputs.prefix) && !key.is_login
     && (key.class == "private" || key.class == "secret" && key.type != "des3" && (key.type != "aes" || key.bits == inputs.aes_bits))
 
 each:
