@@ -30,14 +30,15 @@ test('a YubiHSM can go to KMS once a spare YubiHSM has the keys, which gives los
   expect(await findings(fixture, 5)).toEqual({ 'no-escrow': 1 });
   expect(work(await fixture.migrate(0))).toEqual({ escrow: 1 });
   expect(await findings(fixture, 0)).toEqual({ same: 1 });
+  await fixture.keyferry('report', '--all', '--format', 'mapping', '--out', 'mapping.csv');
+  const mapping = readFileSync(join(fixture.dir, 'mapping.csv'), 'utf8');
+  expect([mapping.includes(',target,'), mapping.includes('spare')]).toEqual([true, false]);
+
   STORES.kms.delete?.(join(fixture.dir, 'simulated/target'), 'key-0001');
   await findings(fixture, 5);
   const roles = ['--device', 'cluster=spare', '--device', 'account=target'];
   await fixture.json(0, 'run', 'kms-reimport', '--yes', ...roles, '-i', 'prefix=', '-i', 'lost=never');
   expect(await findings(fixture, 0)).toEqual({ same: 1 });
-  await fixture.keyferry('report', '--all', '--format', 'mapping', '--out', 'mapping.csv');
-  const mapping = readFileSync(join(fixture.dir, 'mapping.csv'), 'utf8');
-  expect([mapping.includes(',target,'), mapping.includes('spare')]).toEqual([true, false]);
 });
 
 test('the runs of retire read the escrow device, and keep a key whose copy has left it', async () => {

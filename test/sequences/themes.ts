@@ -162,7 +162,7 @@ const TABLE = {
     migration: { from: 'pkcs11', to: 'yubihsm', edits: ['edit statement add'] },
     recipe: ['migrate', CONSENT, ...RETIREMENT],
   },
-  // Without `escrow`, no key goes, because AWS KMS may need its material again. Only `check` counts the copy on the spare HSM.
+  // No key goes without `escrow`, because AWS KMS may need its material again. Only `check` counts the spare HSM.
   'to-kms': {
     keys: ['kek', 'ec'],
     dataKey: 'kek',
