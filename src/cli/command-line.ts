@@ -2,6 +2,7 @@
  * The command line: the commands, the format of help, and how a command runs. Errors from commander become `usage`
  * errors and keep their suggestion of a similar name.
  */
+import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Argument, Command, CommanderError, Help, type Option } from 'commander';
 import { quoted } from '../encoding/shell-word.ts';
@@ -17,7 +18,7 @@ import {
   addRecordCommands,
   addStartCommands,
 } from './main-commands.ts';
-import { addCommonOptions, type CommonOptions, carriedBy, type Shell } from './shell.ts';
+import { addCommonOptions, type CommonOptions, carriedBy, isTyped, type Shell } from './shell.ts';
 import { addSignatureCommands } from './signature-commands.ts';
 import { folded } from './terminal/display-width.ts';
 
@@ -128,6 +129,26 @@ function argumentTerm(argument: Argument): string {
   return argument.required ? `<${name}>` : `[${name}]`;
 }
 
+/** These commands begin a folder of their own, or need none. */
+const WITHOUT_PROJECT = ['init', 'demo', 'worker', 'device-host', 'completion', 'playbooks'];
+
+/** Points the defaults of the paths at the folder of the migration. If people type one of these paths, the others stay. */
+async function enterProject(shell: Shell, program: Command, command: Command): Promise<void> {
+  const { findProject } = await import('../session/find-project.ts');
+  const defaults = command.optsWithGlobals<CommonOptions & { readonly migration?: string }>();
+  const paths = ['devices', 'home', 'migration'] as const;
+  const folder = findProject(defaults, { isOnlyHere: paths.some((name) => isTyped(command, name)) });
+  if (folder === undefined) return;
+  program.setOptionValueWithSource('folder', folder, 'implied');
+  if (folder === '.') return;
+  for (const name of paths) {
+    const path = defaults[name];
+    if (path !== undefined)
+      (name === 'migration' ? command : program).setOptionValueWithSource(name, join(folder, path), 'implied');
+  }
+  await shell.mention(`Using the migration in ${resolve(folder)}.`);
+}
+
 export function createProgram(shell: Shell): Command {
   const { stdout, stderr } = shell.io;
   const program: Command = new Command('keyferry')
@@ -160,9 +181,10 @@ export function createProgram(shell: Shell): Command {
     )
     .version(packageVersion(), '-V, --version', 'show the version');
   addCommonOptions(program);
-  program.hook('preAction', (_program, command) => {
+  program.hook('preAction', async (_program, command) => {
     shell.io.carried = carriedBy(command);
     shell.io.isJson = command.optsWithGlobals<CommonOptions>().json;
+    if (!WITHOUT_PROJECT.includes(command.name())) await enterProject(shell, program, command);
   });
   addStartCommands(program, shell);
   addMigrationCommands(program, shell);

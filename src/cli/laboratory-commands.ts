@@ -7,7 +7,7 @@ import type { FillRequest } from '../device/adapter.ts';
 import { EDITIONS, type EditionName } from '../simulators/consoles/editions.ts';
 import { CONSOLE_TOOLS } from '../simulators/consoles/tools.ts';
 import { SERVED_SIMULATORS } from '../simulators/served.ts';
-import { execute } from './main-commands.ts';
+import { execute, MIGRATION } from './main-commands.ts';
 import { example, optionsOf, type Shell, share, wholeNumber } from './shell.ts';
 
 const FILL_TYPES = [
@@ -38,12 +38,14 @@ export function addLaboratoryCommands(program: Command, shell: Shell): void {
     .summary('practise a migration on simulated copies of your devices')
     .description(
       'Reads the devices in the devices file and writes a folder in which simulated devices have the same names and the same keys, with random bytes. ' +
+        'The folder gets the migration, its lists, and sample files in place of its data. ' +
         'Every command works there as it will on the day. Changes nothing on the real devices, and no key leaves them.\n' +
         'With --trials, keyferry practises by itself: it runs the playbook on copies of the folder, kills the run at random moments, resumes it, and ' +
         'says whether every key is where it should be. Exit code 5 if one is not.',
     )
-    .argument('<FOLDER>', 'a new folder, or with --trials also that of an earlier rehearsal')
+    .argument('[FOLDER]', 'a new folder (default: rehearsal), or with --trials also that of an earlier rehearsal')
     .argument('[PLAYBOOK]', 'with --trials: what to run')
+    .option(...MIGRATION)
     .option(
       '--no-fingerprint',
       'do not use any key; the rehearsal then does not know which keys are already on the target',
@@ -64,13 +66,13 @@ export function addLaboratoryCommands(program: Command, shell: Shell): void {
     .addHelpText(
       'after',
       example(
-        'keyferry rehearse rehearsal',
+        'keyferry rehearse',
         'keyferry rehearse bad-day --faults --seed 7',
         'keyferry rehearse rehearsal hsm-to-hsm --trials 20 -i prefix=payments-',
       ),
     )
     .action(
-      execute(shell, async (command, dir: string, playbook: string | undefined) =>
+      execute(shell, async (command, dir: string | undefined, playbook: string | undefined) =>
         (await import('./commands/rehearse.ts')).rehearse(shell, { dir, playbook }, optionsOf(command)),
       ),
     );

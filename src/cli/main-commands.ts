@@ -32,7 +32,7 @@ const KEYS = [
   '--keys <FILE>',
   'only the keys in this list (CSV, xlsx, or one name in each line), with their new names',
 ] as const;
-const MIGRATION = ['-m, --migration <FILE>', 'the file of the migration', 'migration.yaml'] as const;
+export const MIGRATION = ['-m, --migration <FILE>', 'the file of the migration', 'migration.yaml'] as const;
 const WAVE = ['--wave <NAME>', 'only the keys of the list that have this name in the column wave'] as const;
 const VERBOSE = ['--verbose', 'show all steps and inputs of the plan, also on a terminal', false] as const;
 const planFormat = (): Option =>
@@ -193,7 +193,8 @@ export function addLookCommands(program: Command, shell: Shell): void {
       "Chooses the best route for every key of a device and says why: the key moves, the vendor's tool copies it, or a new key must replace it.\n" +
         'Also names weak keys and certificates that expire soon. Changes nothing on any device.',
     )
-    .argument('<DEVICE>', 'name in the devices file')
+    .argument('[DEVICE]', 'name in the devices file; by default, the migration names the devices')
+    .option(...MIGRATION)
     .option('--to <DEVICE>', 'a device that the keys may go to (repeatable)', listed, [])
     .addOption(
       new Option(
@@ -207,10 +208,14 @@ export function addLookCommands(program: Command, shell: Shell): void {
     )
     .addHelpText(
       'after',
-      example('keyferry survey classic', 'keyferry survey classic --to cluster --format html --out survey.html'),
+      example(
+        'keyferry survey',
+        'keyferry survey classic',
+        'keyferry survey classic --to cluster --format html --out survey.html',
+      ),
     )
     .action(
-      execute(shell, async (command, device: string) =>
+      execute(shell, async (command, device: string | undefined) =>
         (await import('./commands/survey.ts')).survey(shell, device, optionsOf(command)),
       ),
     );

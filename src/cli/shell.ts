@@ -111,7 +111,8 @@ export function optionsOf<Own = object>(
   };
 }
 
-const isTyped = (command: Command, name: string): boolean => command.getOptionValueSourceWithGlobals(name) === 'cli';
+export const isTyped = (command: Command, name: string): boolean =>
+  command.getOptionValueSourceWithGlobals(name) === 'cli';
 
 /** Returns the value of `CommonOptions.carried`. */
 export function carriedBy(command: Command): string {

@@ -6,7 +6,7 @@ import type { Command } from 'commander';
 import { execute, RUN, RUN_ARGUMENT } from './main-commands.ts';
 import { example, optionsOf, type Shell, wholeNumber } from './shell.ts';
 
-const RUN_OR_PLAN = `the plan file of a migration, or ${RUN_ARGUMENT}`;
+const RUN_OR_PLAN = `the plan file of a migration, or ${RUN_ARGUMENT}; if no run is unfinished, the only plan file of the migration that needs signatures`;
 
 export function addSignatureCommands(program: Command, shell: Shell): void {
   program
@@ -51,7 +51,8 @@ export function addSignatureCommands(program: Command, shell: Shell): void {
     .summary('write a signed folder about a run or the whole migration for an auditor')
     .description(
       'Writes a folder that proves the result of a finished run to an auditor, and signs the list of its files. VERIFY.txt in the folder says ' +
-        'how to check it with openssl. For a private key in an HSM, give the public key with --key: the command then says what the HSM has to sign.',
+        'how to check it with openssl. For a private key in an HSM, give the public key with --key: the command then says what the HSM has to sign.\n' +
+        'In the folder of a migration, --key is operator.pem by default. Without RUN and --out, the command writes the whole migration to the folder evidence.',
     )
     .argument('[RUN]', RUN_ARGUMENT)
     .option('--all', 'cover the whole migration: every run, the overview and the last check of each old device', false)

@@ -12,6 +12,8 @@ import type { DeviceDescription } from './adapter.ts';
 export interface Surroundings {
   /** Each certificate has its own id. */
   readonly certificates?: readonly Certificate[];
+  /** The names of data objects, in hex. A data object has its application as its id. Twins get random content. */
+  readonly dataObjects?: readonly { readonly id: string; readonly label: string }[];
   readonly cluster?: ClusterSurroundings;
   readonly kmsKeys?: readonly KmsKeySurroundings[];
   /** Sentences about what could not be read, and what follows from that. */

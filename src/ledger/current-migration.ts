@@ -30,6 +30,14 @@ export interface CurrentMigration {
 
 /** Everything in a migration that lets keys go. The inputs of the command line are included. */
 export interface Choices extends Consent {
+  /** The name of the new device. */
+  readonly to: string;
+  /** The input `after_days`, if the migration has it. */
+  readonly waitingDays: number | undefined;
+  /** The waves of the list of keys, in the order in which they are due. */
+  readonly waves: readonly string[];
+  /** Returns the empty text for an object without a wave, and undefined if the list of keys does not have it. */
+  waveOf(object: NamedObject): string | undefined;
   /** The name of the device that must have an exportable copy of each key that moves. */
   readonly escrow: string | undefined;
   /** The path of the list of objects that stay behind. */
@@ -42,5 +50,5 @@ export interface Choices extends Consent {
   /** Returns the statement in the row of this key. It takes the place of the statement for all keys. */
   statementFor(key: Locator): string | undefined;
   /** Returns null unless the list under `leave` has this key, or cannot be read. */
-  whyLeft(key: Locator): string | null;
+  whyLeft(key: NamedObject): string | null;
 }

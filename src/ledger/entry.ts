@@ -130,6 +130,8 @@ export class KeyEntry {
   isLogin = false;
   /** The uses that the key had before its retirement began. */
   uses: readonly Usage[] = NONE;
+  /** The uses that the key had when somebody last saw it. */
+  lastUses: readonly Usage[] = NONE;
   /** All uses that somebody has ever seen. A state directory may lack the run that has switched one off. */
   everUses: readonly Usage[] = NONE;
   /** When somebody last saw the key on its device. */
@@ -209,6 +211,7 @@ export class KeyEntry {
     this.kcv = view.kcv ?? this.kcv;
     this.exportable = view.exportable;
     this.isLogin = view.isLogin === true;
+    this.lastUses = sharedUses(view.uses);
     this.uses = sharedUses(view.uses, isRetiring || this.isSwitchedOff ? this.uses : NONE);
     if (this.destroyed !== undefined && this.destroyed.at < at) this.destroyed = undefined;
   }

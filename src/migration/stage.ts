@@ -19,7 +19,7 @@ import { parsePlaybookDocument } from '../playbook/parse-playbook.ts';
 import type { StageDocument, Wait } from '../report/documents.ts';
 import { bindPlaybook } from '../session/bound-playbook.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
-import { localCopies, readPlaybook } from '../session/named-playbook.ts';
+import { editedCopies, readPlaybook } from '../session/named-playbook.ts';
 import { adaptersNamed } from '../session/read-devices.ts';
 import { type EarlierPlan, planFor, withNewPlan } from '../session/ready-run.ts';
 import { type Follow, start } from '../session/start-run.ts';
@@ -75,11 +75,14 @@ interface StagePlaybook extends Playbook {
 type Fields = Readonly<Record<string, Json>>;
 
 /**
- * `usual` is the playbook of the package. An edited copy in this folder takes its place, because it may have approvals.
+ * `usual` is the playbook of the package. An edited copy in the folder takes its place, because it may have approvals.
  */
 export async function playbookOf(work: Work, stage: StageName, usual: string = STAGES[stage]): Promise<StagePlaybook> {
   const { migration, options } = work;
-  const playbook = await readPlaybook(migration.playbooks?.[stage] ?? localCopies(usual)[0] ?? usual, options);
+  const playbook = await readPlaybook(
+    migration.playbooks?.[stage] ?? (await editedCopies(usual, options))[0] ?? usual,
+    options,
+  );
   const { prepare, each, afterEach } = playbook;
   const onDevices = [...prepare, ...each, ...afterEach].filter(({ target }) => Object.hasOwn(playbook.devices, target));
   if (!isRetiring(stage)) requireKeepsKeys(playbook);

@@ -13,6 +13,7 @@ import { listedName } from '../plan/listed-keys.ts';
 import type { NamedObject } from '../plan-model/key-list.ts';
 import { type LostUses, waysToKeepMaterial } from '../report/check-report.ts';
 import type { MigrationDocument, StageDocument, Wait } from '../report/documents.ts';
+import { asArgument, withWave } from '../session/next-command.ts';
 import type { CheckedObject } from '../workflows/checks/check-device.ts';
 import type { OpenMigration } from './progress.ts';
 import type { Stage } from './stage.ts';
@@ -29,6 +30,8 @@ interface Situation {
   readonly lostUses: LostUses | undefined;
   readonly allowPlaintext: boolean;
   readonly cutOver: boolean;
+  /** The path of the plan file that the command runs. */
+  readonly plan?: string | undefined;
 }
 
 const nameOf = (object: CheckedObject): NamedObject =>
@@ -68,14 +71,18 @@ export function unlistedOf(
   const leave = migration.leave === undefined ? `a list under leave in ${migration.file}` : here(migration.leave);
   return {
     count: unlisted.length,
-    text: `${from.name} is still needed for ${counted(unlisted.length, 'object')} (${examplesOf(unlisted)}) that no list names. To take an object along, give it a row in ${here(migration.keys ?? '')}. To leave it behind, give it a row in ${leave}.`,
+    text: `${from.name} is still needed for ${counted(unlisted.length, 'object')} (${examplesOf(unlisted)}) that no list names. To take an object along, give it a row in ${here(migration.keys ?? '')}. To leave it behind, give it a row in ${leave}.${'rows' in list ? '' : ' A new row needs a new plan.'}`,
   };
 }
 
 export function waitsOf(work: OpenMigration, situation: Situation): readonly Wait[] {
   const { migration, from, to, options } = work;
   const { objects, listed, stages, ledger } = situation;
-  const again = `keyferry migrate${options.wave === undefined ? '' : ` --wave ${quoted(options.wave)}`}`;
+  const { plan: file } = situation;
+  const anew = `keyferry ${withWave('migrate', options.wave)}`;
+  const again = file === undefined ? anew : `keyferry migrate ${quoted(asArgument(file))}`;
+  const newPlan = `${file} cannot have that work, so make a new plan: ${anew} --out FILE`;
+  const afterwards = file === undefined ? `Then run: ${anew}` : newPlan;
   const waits: Wait[] = [];
   const open = stages.filter(
     ({ run, isLater, summary }) => run === undefined && (isLater === true || summary.move > 0),
@@ -121,7 +128,7 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
     if (what === 'uses')
       waits.push({
         what,
-        text: `${from.name} is still needed for ${counted(group.length, 'key')} (${examplesOf(group)}). ${situation.lostUses?.text}`,
+        text: `${from.name} is still needed for ${counted(group.length, 'key')} (${examplesOf(group)}). ${situation.lostUses?.text}${file !== undefined && group.some(({ result }) => result.unshared !== undefined) ? `. To share the keys instead, make a new plan: ${anew} --out FILE` : ''}`,
       });
     if (what === 'escrow')
       waits.push({
@@ -139,7 +146,7 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
         skipped === undefined ? '' : ` These files there are no certificates: ${skipped.examples.join(', ')}.`;
       waits.push({
         what,
-        text: `No certificate yet for ${which}. Have the CSRs in ${here(migration.requests)} signed, and put the certificates into ${here(migration.certificates)}, in PEM or DER.${ignored} Then run: ${again}`,
+        text: `No certificate yet for ${which}. Have the CSRs in ${here(migration.requests)} signed, and put the certificates into ${here(migration.certificates)}, in PEM or DER.${ignored} ${afterwards}`,
       });
     }
     if (what === 'data') {
@@ -169,7 +176,7 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
   if (versions.length > 0)
     waits.push({
       what: 'decision',
-      text: `Listed keys have ${counted(versions.length, 'later version')} that only ${from.name} has (${examplesOf(versions)}). Give each version a row of its own in the list of keys, or in the list under leave. Then run: ${again}`,
+      text: `Listed keys have ${counted(versions.length, 'later version')} that only ${from.name} has (${examplesOf(versions)}). Give each version a row of its own in the list of keys, or in the list under leave. ${afterwards}`,
     });
   return waits;
 }

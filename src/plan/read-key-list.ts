@@ -64,6 +64,13 @@ export async function readKeyList(file: string, wave?: string): Promise<Extract<
 export const isInWave = (row: KeyRow, wave: string | undefined): boolean =>
   wave === undefined || row.wave?.toLowerCase() === wave.toLowerCase();
 
+/** Waves whose names differ only in a number are due in the order of these numbers, and others in that of the list. */
+export function wavesOf(rows: readonly KeyRow[]): readonly string[] {
+  const waves = [...new Map(rows.flatMap(({ wave }) => (wave ? [[wave.toLowerCase(), wave] as const] : []))).values()];
+  const isNumbered = new Set(waves.map((wave) => wave.toLowerCase().replaceAll(/\d+/g, '0'))).size === 1;
+  return isNumbered ? waves.sort((a, b) => a.localeCompare(b, 'en', { numeric: true })) : waves;
+}
+
 /** `columns` is null for a list without a heading. */
 async function tableOf(bytes: Uint8Array, file: string, problems: Problems): Promise<Table<Columns | null> | null> {
   const start = { file, line: 1, column: 1 };

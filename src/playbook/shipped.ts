@@ -8,6 +8,8 @@ interface Route {
   readonly isGeneral?: true;
   /** Set if the playbook only writes the keys to files: the playbook that reads these files. */
   readonly restoredBy?: string;
+  /** The class of keys that only this playbook moves between such devices, and that it exposes in plaintext. */
+  readonly exposes?: 'secret';
 }
 
 type Job = 'move' | 'replace' | 'check or retire' | 'back up' | 'hand over' | 'administer';
@@ -29,7 +31,7 @@ export const SHIPPED = {
   'vault-to-vault': { job: 'move' },
   'yubihsm-to-cloud-package': { job: 'move' },
   'yubihsm-to-kms': { job: 'move', route: { from: 'yubihsm', to: 'kms' } },
-  'yubihsm-to-kms-symmetric': { job: 'move', route: { from: 'yubihsm', to: 'kms' } },
+  'yubihsm-to-kms-symmetric': { job: 'move', route: { from: 'yubihsm', to: 'kms', exposes: 'secret' } },
   'commit-data': { job: 'replace' },
   'reencrypt-data': { job: 'replace' },
   'replace-keys': { job: 'replace' },
@@ -67,3 +69,28 @@ export type ShippedName = keyof typeof SHIPPED;
 export const ROUTES: readonly (Route & { readonly name: string })[] = Object.entries(SHIPPED).flatMap(([name, row]) =>
   'route' in row ? [{ name, ...row.route }] : [],
 );
+
+/**
+ * The `stepsDigest` of each playbook that `init` has written, in every release up to this one. Such a copy has no wish
+ * of the operator in it, so it must not hold back the playbook of today. Never remove a digest.
+ */
+export const STARTER_COPIES: Readonly<Record<string, readonly string[]>> = {
+  'classic-to-cloudhsm': [
+    '371de3671374524589739c0684b79595',
+    '66b4795635d958ae1b20892caa40215e',
+    'c9a4601d55b70ac21f99fc6081233be0',
+  ],
+  'classic-to-kms': ['059b1120d1cc993623a7846509369452', 'd0ac4c3f127309f929a2045ec1ac367f'],
+  'cloudhsm-to-kms': [
+    'd8165927226f8720f61d9bb8e1f23eb4',
+    '7b6d358b93d0edd10a05b988a086df10',
+    '67bb1e3859e28be36e1a478538e12be8',
+  ],
+  'hsm-to-hsm': [
+    '201f5d79ae3f1c49194e44e1fe71dc93',
+    'ba8b49d30c123e7416d5029f042f1097',
+    '9817535f315f0b7e435512d14a2deddd',
+  ],
+  'to-hsm': ['21d53c37f60d2c963292f6f1792b3feb', '56a8ea78df24b84c3a2f5cddffba24fe'],
+  'yubihsm-to-kms': ['3634c402de7f7c7f19453258a3314644', 'd78b408d5414de72a906be510148093b'],
+};

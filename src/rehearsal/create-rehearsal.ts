@@ -9,20 +9,26 @@ import type { TwinBuilder, TwinOriginal } from '../device/twin.ts';
 import { Interruption } from '../errors/interruption.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { DevicesFile } from '../playbook/devices-file.ts';
+import { readMigration } from '../playbook/migration-file.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
 import { folderPlaybooks } from '../session/named-playbook.ts';
+import { namedDevice } from '../session/open-devices.ts';
 import { readDevices } from '../session/read-devices.ts';
+import { USUAL_MIGRATION } from '../session/read-migration.ts';
 import { adapterOf } from '../session/registry.ts';
 import { DEVICES_FILE } from '../session/starter.ts';
 import { buildFolder, fileError, writeWholeFile } from '../storage/write-file.ts';
+import { type MigrationCopy, readMigrationCopy } from './migration-copy.ts';
 import { type Original, readOriginals } from './originals.ts';
-import { REHEARSAL_LIMITS, type Rehearsal, type RehearsedDevice } from './rehearsal.ts';
+import { REHEARSAL_LIMITS, type Rehearsal, type RehearsedDevice, yamlOf } from './rehearsal.ts';
 import { compareTwins, fillTwins, type Twins } from './twins.ts';
 
 export interface RehearseOptions {
   readonly fingerprint: boolean;
   readonly faults: boolean;
   readonly seed: number;
+  /** The path of the migration's file, which need not exist unless the operator has named it. */
+  readonly migration: string;
 }
 
 /** Rejects with `usage` if the folder exists and is not empty. Nothing of it is left if this fails. */
@@ -41,11 +47,17 @@ export async function createRehearsal(
     throw new KeyferryError('usage', `No device in ${options.devices} can be simulated; nothing was written.`, {
       hint: 'Name a devices file with other devices: -d FILE',
     });
-  const playbooks = [...(await folderPlaybooks())].filter(([name]) => name !== DEVICES_FILE);
+  const playbooks = [...(await folderPlaybooks(options.folder))].filter(([name]) => name !== DEVICES_FILE);
+  const taken = [DEVICES_FILE, README, ...playbooks.map(([name]) => name)];
+  const copy = await migrationOf(caller, options, { file, taken });
   const notice = caller.notice;
   const sayInterrupted = (): Promise<void> => notice(`Interrupted: ${dir} was not written.`);
   const releaseReading = caller.onInterrupt(sayInterrupted);
-  const originals = await readOriginals(caller, options, { file, names: [...builders.keys()] }).finally(releaseReading);
+  const originals = await readOriginals(caller, options, {
+    file,
+    names: [...builders.keys()],
+    withData: copy?.from,
+  }).finally(releaseReading);
   let devices: readonly RehearsedDevice[] = [];
   const stop = new AbortController();
   const building = buildFolder(path, async (draft) => {
@@ -54,13 +66,14 @@ export async function createRehearsal(
     const faults = options.faults ? { seed: options.seed, keys: movable } : null;
     await writeDevicesFile(inDraft.devices, { file, originals, builders, faults });
     const filling = { originals, builders, signal: stop.signal };
-    const notes = await fillTwins(caller, inDraft, filling);
+    const { notes, keys } = await fillTwins(caller, inDraft, filling);
     devices = await compareTwins(caller, inDraft, { ...filling, notes });
     stop.signal.throwIfAborted();
     // It has only what opening the simulated devices has left.
     await rm(inDraft.home, { recursive: true });
     for (const [name, bytes] of playbooks) await writeWholeFile(join(draft, name), bytes);
-    await writeWholeFile(join(draft, 'README.md'), readme(devices, without));
+    await copy?.write(draft, keys.get(copy.from) ?? []);
+    await writeWholeFile(join(draft, README), readme(devices, without));
   });
   const release = caller.onInterrupt(async () => {
     stop.abort(new Interruption());
@@ -75,7 +88,29 @@ export async function createRehearsal(
   } finally {
     release();
   }
-  return { dir, devices, without, playbooks: playbooks.map(([name]) => name) };
+  const migration = copy && { files: copy.files, samples: copy.samples, withoutInputs: copy.withoutInputs };
+  return { dir, devices, without, playbooks: playbooks.map(([name]) => name), migration };
+}
+
+const README = 'README.md';
+
+/** Playbooks can be rehearsed without a migration, so a mistake in one that nobody has named is no error. */
+async function migrationOf(
+  caller: Caller,
+  { migration: path, folder }: SessionOptions & RehearseOptions,
+  { file, taken }: { readonly file: DevicesFile; readonly taken: readonly string[] },
+): Promise<MigrationCopy | undefined> {
+  const isNamed = path !== join(folder ?? '.', USUAL_MIGRATION);
+  if (!isNamed && folder === undefined) return undefined;
+  try {
+    const migration = readMigration(path);
+    for (const name of [migration.from, migration.to]) namedDevice(file, name);
+    return await readMigrationCopy(migration, taken);
+  } catch (error) {
+    if (isNamed || !(error instanceof KeyferryError)) throw error;
+    await caller.notice(`The rehearsal does not get ${path}. ${error.message}`);
+    return undefined;
+  }
 }
 
 const notEmpty = (dir: string): KeyferryError =>
@@ -143,15 +178,3 @@ async function writeDevicesFile(
   const lines = [`# ${REHEARSAL_LIMITS}`, ...section('devices', devices), ...section('approvers', approvers), ''];
   await writeWholeFile(path, lines.join('\n'));
 }
-
-/**
- * A line of JSON is valid YAML. keyferry refuses files with invisible characters, so labels that have some need
- * escapes.
- */
-const yamlOf = (value: unknown): string =>
-  JSON.stringify(value).replace(/[\p{Cf}\p{Zl}\p{Zp}]/gu, (character) =>
-    character
-      .split('')
-      .map((unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
-      .join(''),
-  );

@@ -27,11 +27,15 @@ export interface Original
 /** Keys that are read one after the other to measure a call. */
 const MEASURED = 5;
 
-/** The fingerprints of the real keys stay in memory. */
+/** The fingerprints of the real keys stay in memory. `withData` names the device whose data objects a list may name. */
 export async function readOriginals(
   caller: Caller,
   options: SessionOptions & { readonly fingerprint: boolean },
-  { file, names }: { readonly file: DevicesFile; readonly names: readonly string[] },
+  {
+    file,
+    names,
+    withData,
+  }: { readonly file: DevicesFile; readonly names: readonly string[]; readonly withData?: string | undefined },
 ): Promise<readonly Original[]> {
   const open = await deviceOpener(caller, { options, sessions: SESSIONS, order: Object.keys(file.devices) });
   const wanted = names.flatMap((name) => {
@@ -48,7 +52,7 @@ export async function readOriginals(
     for (const bound of all) {
       const { settings, description } = bound;
       const keys = keysOf.get(settings.name) ?? [];
-      const surroundings = await surroundingsOf(bound);
+      const surroundings = await surroundingsOf(bound, settings.name === withData);
       read.push({ settings, description, keys, surroundings, callMs: await measureCall(bound, keys) });
     }
     const hasCertificates = read.some(({ surroundings }) => (surroundings.certificates ?? []).length > 0);
@@ -82,9 +86,11 @@ const REFUSALS: readonly ErrorCode[] = ['capability-missing', 'permission-missin
 const isRefusal = (error: unknown): error is KeyferryError =>
   error instanceof KeyferryError && REFUSALS.includes(error.code);
 
-async function surroundingsOf({ device }: BoundDevice): Promise<Surroundings> {
+async function surroundingsOf({ device }: BoundDevice, withData: boolean): Promise<Surroundings> {
   try {
-    return (await device.surroundings?.()) ?? {};
+    const others = (withData ? await device.otherObjects?.(randomBytes(16)) : null) ?? [];
+    const dataObjects = others.flatMap(({ kind, id, label }) => (kind === 'data' ? { id, label } : []));
+    return { dataObjects, ...(await device.surroundings?.()) };
   } catch (error) {
     if (!isRefusal(error)) throw error;
     return { unread: [`Only the keys could be read. ${error.message}`] };

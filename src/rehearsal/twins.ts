@@ -32,15 +32,19 @@ interface FilledTwin {
   readonly keys: TwinKey[];
 }
 
-/**
- * Returns sentences about each device that people need in the rehearsal. Several entries can stand for one device with
- * different users. Such a device gets each key once.
- */
+/** Both maps have the names of the devices as their keys. */
+interface FilledTwins {
+  /** Sentences about each device that people need in the rehearsal. */
+  readonly notes: ReadonlyMap<string, readonly string[]>;
+  readonly keys: ReadonlyMap<string, readonly TwinKey[]>;
+}
+
+/** Several entries can stand for one device with different users. Such a device gets each key once. */
 export async function fillTwins(
   caller: Caller,
   options: SessionOptions,
   { originals, builders, signal }: Filling,
-): Promise<ReadonlyMap<string, readonly string[]>> {
+): Promise<FilledTwins> {
   const randomKeys = new RandomKeys();
   const opened = await openTwins(caller, options);
   await opened.close();
@@ -68,7 +72,12 @@ export async function fillTwins(
     }
     twins.push(filled);
   }
-  return await furnishTwins(twins, () => copiesIn(caller, options, twins));
+  const keysIn = (state: string): readonly TwinKey[] =>
+    twins.flatMap(({ device, keys }) => (device.state === state ? keys : []));
+  return {
+    notes: await furnishTwins(twins, () => copiesIn(caller, options, twins)),
+    keys: new Map(twins.map(({ original, device }) => [original.settings.name, keysIn(device.state)])),
+  };
 }
 
 async function furnishTwins(

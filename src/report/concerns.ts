@@ -45,6 +45,9 @@ const about = ({ route, keys: all }: Group, rest: string, command: string | null
   turn,
 });
 
+/** True for the old device of the migration that decides the next command. */
+type IsOwn = (serial: string) => boolean;
+
 export function concernsOf(runs: KnownRuns, places: Places): readonly Concern[] {
   const { ledger } = runs;
   const byPlace = groupBy(places.keys, ({ place }) => place);
@@ -53,10 +56,21 @@ export function concernsOf(runs: KnownRuns, places: Places): readonly Concern[] 
   const hasFailed = ({ entry }: PlacedKey): boolean => outcomeOf(entry)?.state === 'failed';
   const isProcessed = ({ entry }: PlacedKey): boolean => entry.outcomes.length > 0;
   const isLeaving = ({ entry }: PlacedKey): boolean => ledger.devices.get(entry.locator.serial)?.isLeaving === true;
+  const own = runs.next && ledger.migrations.find(({ file }) => file === runs.next?.file);
+  const isOwn = (serial: string): boolean => own !== undefined && ledger.migrationsOf(serial).includes(own);
+  // The next command of the migration does this work, with its lists and waves.
+  const advised = (groups: readonly Group[], concern: (group: Group) => Concern | readonly Concern[]): Concern[] =>
+    groups.flatMap((group) =>
+      [concern(group)]
+        .flat()
+        .map((each) =>
+          isOwn(group.route.source.serial) && !each.command?.startsWith('rollback') ? { ...each, command: null } : each,
+        ),
+    );
   return [
     ...runs.unreadable.map((text) => ({ text, keys: [], command: null, turn: 'never' as const })),
     ...unknownNeeds(places, ledger),
-    ...runs.records.filter(({ isOver }) => !isOver).map(unfinishedRun),
+    ...runs.records.filter(({ isOver }) => !isOver).map((record) => unfinishedRun(record, own?.name)),
     ...failures(runs, (byPlace.get('needsAttention') ?? []).filter(hasFailed).map(failedKey), 'key'),
     ...failures(
       runs,
@@ -64,15 +78,17 @@ export function concernsOf(runs: KnownRuns, places: Places): readonly Concern[] 
       'file',
     ),
     ...at('needsAttention', (key) => !hasFailed(key)).map((group) => lostKeys(group, ledger)),
-    ...at('toDo', isProcessed).map((group) =>
+    ...advised(at('toDo', isProcessed), (group) =>
       about(group, `${form(group.keys, 'is', 'are')} still to do.`, surveyOf(group.route), 'now'),
     ),
-    ...at('cannotLeave').map(stayingKeys),
-    ...at('leftOut').map((group) =>
+    ...advised(at('cannotLeave'), stayingKeys),
+    ...advised(at('leftOut'), (group) =>
       about(group, `${form(group.keys, 'was', 'were')} left out or blocked.`, surveyOf(group.route), 'last'),
     ),
-    ...at('uncertified').map(missingCertificates),
-    ...at('openData').flatMap((group) => openData(group, runs)),
+    ...advised(at('uncertified'), missingCertificates),
+    ...advised(at('openData'), (group) =>
+      openData(group, runs, isOwn(group.route.source.serial) ? own?.file : undefined),
+    ),
     ...at('retired', ({ arrival }) => arrival === null).map((group) =>
       about(
         group,
@@ -81,8 +97,8 @@ export function concernsOf(runs: KnownRuns, places: Places): readonly Concern[] 
         'never',
       ),
     ),
-    ...unprocessedKeys(places, ledger),
-    ...at('backedUp', isLeaving).map((group) =>
+    ...unprocessedKeys(places, ledger, isOwn),
+    ...advised(at('backedUp', isLeaving), (group) =>
       about(
         group,
         `${form(group.keys, 'is', 'are')} in a backup, but on no other device.`,
@@ -90,7 +106,7 @@ export function concernsOf(runs: KnownRuns, places: Places): readonly Concern[] 
         'last',
       ),
     ),
-    ...otherObjects(places, ledger),
+    ...otherObjects(places, ledger, isOwn),
     ...at('packed').map(packedKeys),
     ...serviceNeeds(places, ledger),
     ...ledger.folders.openHandovers.map((handover) => ({
@@ -108,9 +124,11 @@ export const openHandoverText = ({ name, since }: Opener): string =>
 /** The arguments of `keyferry` that delete the key pair of the handover. */
 export const closingOf = ({ name }: Opener): string => `run handover-4-close${inputOf('name', name)}`;
 
-function unfinishedRun(record: RunRecord): Concern {
+/** `migration` names the migration whose next command continues its own runs. */
+function unfinishedRun(record: RunRecord, migration: string | null | undefined): Concern {
   const { run, state, isOwned } = record;
-  const command = isOwned ? `status ${run} --watch` : `resume ${run}`;
+  const isStage = !record.isRollback && record.plan.migration?.startsWith(`${migration}/`) === true;
+  const command = isOwned ? `status ${run} --watch` : isStage ? null : `resume ${run}`;
   return {
     text: isOwned ? `Run ${run} is still at work.` : `Run ${run} is not finished (${state}).`,
     keys: [],
@@ -190,7 +208,7 @@ function packedKeys(group: Group): Concern {
 }
 
 /** Keys that no run has selected, for example because their labels begin with another text. */
-function unprocessedKeys({ keys: placed, unnamed }: Places, ledger: Ledger): readonly Concern[] {
+function unprocessedKeys({ keys: placed, unnamed }: Places, ledger: Ledger, isOwn: IsOwn): readonly Concern[] {
   const named = groupBy(
     placed.filter(({ place, entry }) => place === 'toDo' && entry.outcomes.length === 0),
     ({ entry }) => entry.locator.serial,
@@ -207,7 +225,7 @@ function unprocessedKeys({ keys: placed, unnamed }: Places, ledger: Ledger): rea
           {
             text: isFirst ? first : text,
             keys: labelsOf(all),
-            command: surveyOf(routeOf(by, device.serial)),
+            command: isOwn(device.serial) ? null : surveyOf(routeOf(by, device.serial)),
             turn: 'last',
           },
         ];
@@ -217,7 +235,7 @@ function unprocessedKeys({ keys: placed, unnamed }: Places, ledger: Ledger): rea
 /** These adapters list objects that the playbook copy-objects cannot read. */
 const WITHOUT_COPY_OBJECTS = ['keystore', 'yubihsm'];
 
-function otherObjects({ objects }: Places, ledger: Ledger): readonly Concern[] {
+function otherObjects({ objects }: Places, ledger: Ledger, isOwn: IsOwn): readonly Concern[] {
   return ledger.oldDevices.flatMap(({ device, by, listed }): Concern[] => {
     const unplaced = objects
       .filter(({ place, entry }) => place === 'toDo' && entry.serial === device.serial)
@@ -241,10 +259,13 @@ function otherObjects({ objects }: Places, ledger: Ledger): readonly Concern[] {
     const all = unplaced.filter(({ kind }) => kind !== 'hidden');
     const kinds = [...groupBy(all, ({ kind }) => kind)].map(([kind, { length }]) => keys(length, OBJECT_NOUNS[kind]));
     const canCopy = all.some(({ kind }) => kind !== 'other') && !WITHOUT_COPY_OBJECTS.includes(device.adapter);
-    const how = canCopy ? 'with the playbook copy-objects' : 'with another tool';
+    const [tool, leave] = isOwn(device.serial)
+      ? ['with migrate', 'in the list under leave']
+      : ['with the playbook copy-objects', 'with --leave'];
+    const how = canCopy ? tool : 'with another tool';
     const text =
       `No key takes along ${kinds.join(' and ')} on ${device.name}. Copy ${form(all, 'it', 'them')} ${how}, ` +
-      'or say with --leave who has decided against that.';
+      `or say ${leave} who has decided against that.`;
     return all.length === 0
       ? hidden
       : [...hidden, { text, keys: all.map(({ name }) => name).sort(), command, turn: 'never' }];
@@ -282,7 +303,11 @@ function unknownNeeds({ keys: placed }: Places, ledger: Ledger): readonly Concer
 type Stage = 'off' | 'old' | 'ready' | 'unlisted' | 'unconfirmed';
 
 /** Says which step is next for data that was encrypted with replaced keys. */
-function openData({ route, keys: all }: Group, { ledger, manifest = 'files.csv' }: KnownRuns): readonly Concern[] {
+function openData(
+  { route, keys: all }: Group,
+  { ledger, manifest = 'files.csv' }: KnownRuns,
+  migration: string | undefined,
+): readonly Concern[] {
   const filesOf = ({ entry }: PlacedKey): readonly ListedFile[] => ledger.openDataOf(entry)?.files ?? [];
   const stages = groupBy(all, (key): Stage => {
     const places = filesOf(key).map(({ place }) => place);
@@ -296,7 +321,7 @@ function openData({ route, keys: all }: Group, { ledger, manifest = 'files.csv' 
     if (placed.length === 0) return [];
     const files = (place: FilePlace) => placed.flatMap(filesOf).filter((file) => file.place === place);
     const hasFiles = (entry: KeyEntry): boolean => ledger.filesOf(entry).length > 0;
-    const [rest, command] = adviceFor(stage, { route, placed, files, hasFiles, manifest });
+    const [rest, command] = adviceFor(stage, { route, placed, files, hasFiles, manifest, migration });
     const text = `${form(placed, 'was', 'were')} replaced${rest} Keep ${route.source.name} until then.`;
     return [about({ route, keys: placed }, text, command, stage === 'unconfirmed' ? 'compared' : 'now')];
   });
@@ -308,11 +333,13 @@ interface StageKeys {
   files(place: FilePlace): readonly ListedFile[];
   hasFiles(key: KeyEntry): boolean;
   readonly manifest: string;
+  /** The path of the migration's file, if the keys belong to one. */
+  readonly migration: string | undefined;
 }
 
 function adviceFor(
   stage: Stage,
-  { route, placed, files, hasFiles, manifest }: StageKeys,
+  { route, placed, files, hasFiles, manifest, migration }: StageKeys,
 ): readonly [text: string, command: string] {
   const listOf = (place: FilePlace): string => inputOf('manifest', files(place)[0]?.manifest ?? manifest);
   const reencrypt = `run reencrypt-data${devicesOf(route)}${listOf('old')} --allow-plaintext`;
@@ -332,11 +359,13 @@ function adviceFor(
         `run commit-data${listOf('ready')}`,
       ];
     }
-    case 'unlisted':
-      return [
-        `, and data that was encrypted before needs the old ones. List this data in ${manifest} and re-encrypt it, or say that there is none when you retire the keys (-i elsewhere=…).`,
-        reencrypt,
-      ];
+    case 'unlisted': {
+      const ways =
+        migration === undefined
+          ? `in ${manifest} and re-encrypt it, or say that there is none when you retire the keys (-i elsewhere=…)`
+          : `in a manifest under data in ${migration}, or say with elsewhere under inputs that there is none`;
+      return [`, and data that was encrypted before needs the old ones. List this data ${ways}.`, reencrypt];
+    }
     case 'unconfirmed': {
       const inPlace = files('in-place');
       const listed = form(

@@ -13,7 +13,7 @@ import { inBlocks, type JournalProof, OVERVIEW, PROOF, RUNS, runFiles, type Subj
 import { type KnownRuns, overviewOf } from './overview.ts';
 import { overviewJson } from './overview-parts.ts';
 import { time } from './page.ts';
-import { type RunRecord, verificationsOf } from './run-record.ts';
+import { lastWorkOf, type RunRecord } from './run-record.ts';
 
 /** Sentences for the screen, for VERIFY.txt and for the JSON record. */
 export interface MigrationState {
@@ -50,13 +50,8 @@ export function stateOf({ ledger, records }: KnownRuns): MigrationState {
   return { checks, warnings, overrides: overrideSentences(records) };
 }
 
-/** A retry or a rollback continues an old run. `verify` counts only if it has found a fault. */
 const runsAfter = ({ at }: CheckSummary, records: readonly RunRecord[]): readonly string[] =>
-  records.flatMap((record) => {
-    const times = [...record.sessions, ...record.helpers].map(({ startedAt, endedAt }) => endedAt ?? startedAt);
-    const faults = verificationsOf(record).flatMap((verified) => (verified.hasPassed ? [] : verified.at));
-    return [record.startedAt, ...times, ...faults].some((each) => each > at) ? record.run : [];
-  });
+  records.flatMap((record) => (lastWorkOf(record) > at ? record.run : []));
 
 /** The items of `record` can be read until `close` is called. */
 export interface OpenRun {

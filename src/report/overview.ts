@@ -4,7 +4,7 @@
  */
 import { count, keys } from '../encoding/quantities.ts';
 import { isOff } from '../ledger/entry.ts';
-import { DAY_MS, dayOf, retirementOf } from '../ledger/gate/waiting-time.ts';
+import { DAY_MS, dayOf, retirementOf, WAITING_DAYS } from '../ledger/gate/waiting-time.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { type Place, type Places, placesIn } from '../ledger/places.ts';
 import { concernsOf } from './concerns.ts';
@@ -51,6 +51,18 @@ export interface Concern {
   readonly run?: string;
 }
 
+/** The next command of a migration that has a file. session/next-command.ts decides it. */
+export interface NextCommand {
+  /** The arguments of `keyferry`. Null if the evidence is signed, and nothing is left. */
+  readonly command: string | null;
+  /** Sentences that say when the command is due, or what it needs. */
+  readonly before?: readonly string[];
+  /** Short forms of the waits of `migrate`, for the screens of other commands. */
+  readonly acts?: readonly string[];
+  /** The path of the migration's file. */
+  readonly file: string;
+}
+
 export interface Overview {
   /** The number of objects on the old devices, with those that runs have destroyed. */
   readonly total: number;
@@ -62,6 +74,8 @@ export interface Overview {
   readonly concerns: readonly Concern[];
   /** The arguments of `keyferry` for the next step, or null if nothing is left that keyferry can do now. */
   readonly next: string | null;
+  /** Set if `next` comes from the file of a migration. */
+  readonly migration?: NextCommand | undefined;
   readonly places: Places;
   /** The number of runs that this overview knows. */
   readonly runs: number;
@@ -78,15 +92,20 @@ export interface KnownRuns {
   readonly unreadable: readonly string[];
   /** A list of files that lies in the operator's folder, and that no run has read yet. */
   readonly manifest?: string | undefined;
+  /** Maps the unfinished runs of migrations to their wave, if all their keys have the same one. */
+  readonly wavesOfRuns?: ReadonlyMap<string, string>;
+  /** Absent: the overview suggests single playbooks. */
+  readonly next?: NextCommand | undefined;
 }
 
-export function overviewOf(runs: KnownRuns): Overview {
-  const places = placesIn(runs.ledger);
+export function overviewOf(runs: KnownRuns, places: Places = placesIn(runs.ledger)): Overview {
   const counts = Object.fromEntries(Object.keys(PLACES).map((name) => [name, 0])) as Record<Place, number>;
   for (const placed of [places.keys, places.objects]) for (const { place } of placed) counts[place] += 1;
   for (const unnamed of places.unnamed) counts.toDo += unnamed.count;
   const total = Object.values(counts).reduce((sum, many) => sum + many, 0);
   const concerns = concernsOf(runs, places);
+  const days =
+    runs.ledger.migrations.find(({ file }) => file === runs.next?.file)?.choices?.waitingDays ?? WAITING_DAYS;
   const simulated = [
     ...runs.records.flatMap(({ devices }) =>
       devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name),
@@ -98,11 +117,12 @@ export function overviewOf(runs: KnownRuns): Overview {
     counts,
     stages: stagesOf(places, runs.ledger),
     sentence:
-      [...keySentences(places, total, counts), ...fileSentences(runs.ledger)].join(' ') ||
+      [...keySentences(places, total, counts, days), ...fileSentences(runs.ledger)].join(' ') ||
       'No run has moved a key yet.',
     knowledge: knowledgeOf(runs.ledger),
     concerns,
-    next: nextStep(runs, places, concerns),
+    next: runs.next === undefined ? nextStep(runs, places, concerns) : runs.next.command,
+    migration: runs.next,
     places,
     runs: runs.records.length,
     newestRun: runs.records.at(-1)?.run,
@@ -110,10 +130,7 @@ export function overviewOf(runs: KnownRuns): Overview {
   };
 }
 
-/** The default of retire-keys-3-destroy. */
-const WAITING_DAYS = 30;
-
-function keySentences(places: Places, total: number, counts: Overview['counts']): readonly string[] {
+function keySentences(places: Places, total: number, counts: Overview['counts'], days: number): readonly string[] {
   if (total === 0) return [];
   const good = places.keys.filter(({ place }) => place !== 'needsAttention');
   const having = (arrival: 'moved' | 'replaced'): number => good.filter((key) => key.arrival === arrival).length;
@@ -121,7 +138,7 @@ function keySentences(places: Places, total: number, counts: Overview['counts'])
   const existing = good.map(({ entry }) => entry).filter(({ destroyed }) => destroyed === undefined);
   const halfRetired = existing.filter(({ encryption, decryption }) => isOff(encryption) && !isOff(decryption)).length;
   const unused = existing.flatMap((entry) => retirementOf(entry)?.at ?? []);
-  const day = dayOf(unused.reduce((last, at) => Math.max(last, at), 0) + WAITING_DAYS * DAY_MS);
+  const day = dayOf(unused.reduce((last, at) => Math.max(last, at), 0) + days * DAY_MS);
   const sentence = (many: number, one: string, several: string): readonly string[] =>
     many === 0 ? [] : [(many === 1 ? one : several).replace('#', count(many))];
   return [
@@ -136,8 +153,8 @@ function keySentences(places: Places, total: number, counts: Overview['counts'])
     ),
     ...sentence(
       unused.length,
-      `# old key is unused (step 2 of 3), and its ${WAITING_DAYS} days of waiting end on ${day}.`,
-      `# old keys are unused (step 2 of 3), and their ${WAITING_DAYS} days of waiting end on ${day}.`,
+      `# old key is unused (step 2 of 3), and its ${days} days of waiting end on ${day}.`,
+      `# old keys are unused (step 2 of 3), and their ${days} days of waiting end on ${day}.`,
     ),
     ...sentence(counts.destroyed, '# old key was destroyed.', '# old keys were destroyed.'),
   ];

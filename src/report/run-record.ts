@@ -395,3 +395,13 @@ function heldObjects(journal: Journal, state: string, generation: number): Recor
   }
   return [...held.values()];
 }
+
+/**
+ * Returns when the run last worked, in milliseconds since the epoch. A retry or a rollback continues an old run.
+ * `verify` counts only if it has found a fault.
+ */
+export function lastWorkOf(record: RunRecord): number {
+  const times = [...record.sessions, ...record.helpers].map(({ startedAt, endedAt }) => endedAt ?? startedAt);
+  const faults = verificationsOf(record).flatMap((verified) => (verified.hasPassed ? [] : verified.at));
+  return Math.max(record.startedAt, ...times, ...faults);
+}

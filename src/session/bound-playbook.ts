@@ -22,7 +22,7 @@ import type { Json, Playbook } from '../playbook/model.ts';
 import { parsePlaybookDocument } from '../playbook/parse-playbook.ts';
 import { fromJson } from '../playbook/source-tree.ts';
 import type { Caller, SessionOptions } from './caller.ts';
-import { rolesOfEarlierRuns } from './earlier-roles.ts';
+import { rolesOfEarlierRuns, rolesOfMigration } from './earlier-roles.ts';
 import { filesNamedIn, loadFileJob } from './file-job.ts';
 import { folderOpener, pairFindings } from './folder-checks.ts';
 import { hasRetiredKeys } from './key-history.ts';
@@ -150,7 +150,13 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
   const file = await readDevices(options);
   const isAsking = async () => bind.isAlone === true || needsLedger(general) || (await hasRetiredKeys(options.home));
   const ledger = bind.ledger ?? ((await isAsking()) ? await ledgerIn(options.home, options) : new Ledger());
-  const earlier = plan === undefined ? await rolesOfEarlierRuns(caller, general, { file, options }) : {};
+  const earlier =
+    plan === undefined
+      ? {
+          ...rolesOfMigration(general, file, options),
+          ...(await rolesOfEarlierRuns(caller, general, { file, options })),
+        }
+      : {};
   const isLeftOut = (role: string): boolean => plan !== undefined && role in general.devices && !(role in planned);
   const needed = (byRole: Readonly<Record<string, string>>) =>
     Object.fromEntries(Object.entries(byRole).filter(([role]) => !isLeftOut(role)));

@@ -45,6 +45,8 @@ export interface SessionOptions {
   readonly input: Readonly<Record<string, string>>;
   /** The absolute path of the state directory. */
   readonly home: string;
+  /** The folder that has migration.yaml and the edited playbooks, if the command is typed there or below it. */
+  readonly folder?: string | undefined;
   /** Set if the command names the file of a migration. Those in the state directory count in any case. */
   readonly migrationFile?: string | undefined;
   /** The inputs that the command lays over those of that file. */

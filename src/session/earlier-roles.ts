@@ -10,6 +10,7 @@ import type { PlanHead } from '../plan-model/model.ts';
 import type { DevicesFile } from '../playbook/devices-file.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
 import type { Caller, SessionOptions } from './caller.ts';
+import { usualMigration } from './find-project.ts';
 import { runsIn } from './find-run.ts';
 import { readRun } from './read-run.ts';
 
@@ -50,6 +51,24 @@ export async function rolesOfEarlierRuns(
   const text = Object.entries(names).map(([role, name]) => `${name} as ${role}`);
   await caller.notice(`Using ${text.join(' and ')}, as in run ${first.run}.`);
   return names;
+}
+
+/**
+ * Some playbooks have roles such as `token` and `account`. If no device has such a name, the role means the device of
+ * the migration that has exactly its adapter.
+ */
+export function rolesOfMigration(playbook: Playbook, file: DevicesFile, options: SessionOptions): Roles {
+  const open = Object.keys(playbook.devices).filter(
+    (role) => !ROLES.includes(role) && !Object.hasOwn(file.devices, role),
+  );
+  const migration = open.length === 0 || losesKeys(playbook) ? undefined : usualMigration(options);
+  const names = migration === undefined ? [] : [migration.from, migration.to];
+  const pairs = open.flatMap((role) => {
+    const [name, ...others] = names.filter((each) => file.devices[each]?.adapter === playbook.devices[role]);
+    const isOnlyRole = Object.values(playbook.devices).filter((kind) => kind === playbook.devices[role]).length === 1;
+    return name === undefined || others.length > 0 || !isOnlyRole ? [] : [[role, name]];
+  });
+  return Object.fromEntries(pairs);
 }
 
 /** Returns no roles for a run that did not work on the keys of exactly one device and on one other device. */

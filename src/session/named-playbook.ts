@@ -4,8 +4,9 @@
  * changes apply, so every command names such a copy, and none leaves out its approvals.
  */
 
+import { createHash } from 'node:crypto';
 import { readdirSync, statSync } from 'node:fs';
-import { basename, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { canonicalJson } from '../encoding/canonical-json.ts';
 import { quoted } from '../encoding/shell-word.ts';
@@ -15,6 +16,7 @@ import { unusedFileNotes } from '../plan-model/model.ts';
 import { actionsIn } from '../playbook/actions.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
 import { loadPlaybook } from '../playbook/parse-playbook.ts';
+import { STARTER_COPIES } from '../playbook/shipped.ts';
 import { readNamedFile, textFrom } from '../storage/read-file.ts';
 import { filesNamedIn } from './file-job.ts';
 import { namedPlaybook, packagedPlaybook } from './package-files.ts';
@@ -24,8 +26,25 @@ type Fields = Readonly<Record<string, Json>>;
 
 const isFile = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isFile() === true;
 
-/** Returns the files in this folder that have the name of a playbook of the package. */
-export const localCopies = (name: string): readonly string[] => [`${name}.yaml`, `${name}.yml`].filter(isFile);
+/**
+ * Returns the files in the operator's folder that have the name of a playbook of the package, and other steps or inputs.
+ * A copy that `init` of any release has written, and that nobody has edited, does not count.
+ */
+export async function editedCopies(name: string, source?: DevicesSource): Promise<readonly string[]> {
+  const edited: string[] = [];
+  for (const copy of [`${name}.yaml`, `${name}.yml`].map((file) => join(source?.folder ?? '.', file)).filter(isFile)) {
+    const [own, shipped] = [
+      await loadIfValid(copy, source),
+      await load(fileURLToPath(packagedPlaybook(`${name}.yaml`)), source),
+    ];
+    const isUnedited =
+      own !== null &&
+      (stepsDigest(own) === stepsDigest(shipped) ||
+        (STARTER_COPIES[name]?.includes(stepsDigest(own)) === true && !hasMoreApprovals(own, shipped)));
+    if (!isUnedited) edited.push(copy);
+  }
+  return edited;
+}
 
 /**
  * `name`: a path, or the name of a playbook of the package. Rejects with `usage` if it means the playbook of the
@@ -43,11 +62,9 @@ export async function readPlaybook(
       hint: `See it again: keyferry ${isMigrationPlan(file) ? 'migrate' : 'run'} ${quoted(file)} --dry-run`,
     });
   const playbook = await load(file, source);
-  const unused: string[] = [];
-  for (const copy of file === name ? [] : localCopies(name)) {
+  const unused = file === name ? [] : await editedCopies(name, source);
+  for (const copy of unused) {
     const own = await loadIfValid(copy, source);
-    if (own !== null && withoutWording(own) === withoutWording(playbook)) continue;
-    unused.push(copy);
     // A file with a mistake has no steps to compare, so every approval in it counts.
     if (isOnlyShown || !(own === null ? mentionsApproval(copy) : hasMoreApprovals(own, playbook))) continue;
     throw new KeyferryError(
@@ -68,14 +85,15 @@ export async function sayUnusedFiles({ file }: Playbook, say: (text: string) => 
   for (const note of unusedFileNotes(file)) await say(`${note}.`);
 }
 
-/** Returns the playbooks in this folder with their content. Those with mistakes count too. */
-export async function folderPlaybooks(): Promise<ReadonlyMap<string, Buffer>> {
+/** Returns the playbooks in the folder with their content. Those with mistakes count too. */
+export async function folderPlaybooks(folder = '.'): Promise<ReadonlyMap<string, Buffer>> {
   const playbooks = new Map<string, Buffer>();
-  for (const name of readdirSync('.').sort()) {
-    if (!/\.ya?ml$/.test(name) || !isFile(name)) continue;
+  for (const name of readdirSync(folder).sort()) {
+    const path = join(folder, name);
+    if (!/\.ya?ml$/.test(name) || !isFile(path)) continue;
     try {
-      const bytes = readNamedFile(name);
-      const isPlaybook = /^playbook\s*:/m.test(textFrom(bytes)) || (await loadIfValid(name)) !== null;
+      const bytes = readNamedFile(path);
+      const isPlaybook = /^playbook\s*:/m.test(textFrom(bytes)) || (await loadIfValid(path)) !== null;
       if (isPlaybook) playbooks.set(name, bytes);
     } catch (error) {
       // A file that this user cannot read, such as the devices file of somebody else, is no playbook for this user.
@@ -98,16 +116,17 @@ const loadIfValid = (file: string, source?: DevicesSource): Promise<Playbook | n
   });
 
 /**
- * Returns the playbook as JSON without its title and the descriptions of its inputs. Releases reword them, and a copy
- * that an earlier release has written must still count as unedited.
+ * Returns a digest of the playbook without its title and the descriptions of its inputs. Releases reword them, and a
+ * copy that an earlier release has written must still count as unedited.
  */
-function withoutWording({ document }: Playbook): string {
+export function stepsDigest({ document }: Playbook): string {
   const { inputs, ...rest } = document as Fields;
   const declared = Object.entries((inputs ?? {}) as Fields).map(([name, input]) => [
     name,
     { ...(input as Fields), description: null },
   ]);
-  return canonicalJson({ ...rest, title: null, inputs: Object.fromEntries(declared) });
+  const text = canonicalJson({ ...rest, title: null, inputs: Object.fromEntries(declared) });
+  return createHash('sha256').update(text).digest('hex').slice(0, 32);
 }
 
 /** Ignores comments. */

@@ -13,7 +13,7 @@ import type { SessionOptions } from './caller.ts';
 import { type AdapterRegistry, BUILT_IN_ADAPTERS, loadAdapters } from './registry.ts';
 
 /** The devices file, and the inputs, which may name variables with secrets. */
-export type DevicesSource = Pick<SessionOptions, 'devices'> & Partial<Pick<SessionOptions, 'input'>>;
+export type DevicesSource = Pick<SessionOptions, 'devices'> & Partial<Pick<SessionOptions, 'input' | 'folder'>>;
 
 /** Returns undefined if the file has no tree. Its next reader reports why, with the right message and exit code. */
 export function treeOf(path: string): SourceNode | undefined {

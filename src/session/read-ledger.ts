@@ -39,8 +39,11 @@ export async function knownRuns(
 ): Promise<KnownRuns> {
   const ledger = await withMigrations(home, given);
   const records: RunRecord[] = [];
+  const wavesOfRuns = new Map<string, string>();
   const errors = await forEachRun(home, async (record) => {
     records.push(record);
+    const wave = record.isOver || record.plan.migration === undefined ? undefined : await onlyWaveOf(record);
+    if (wave !== undefined) wavesOfRuns.set(record.run, wave);
     const job = typeof record.plan.inputs.manifest === 'string' ? await loadFileJob() : null;
     await addRun(ledger, record, job?.movedManifest(record.plan, job.projectOf(home, ledger.migrations, job.files)));
     await use?.(record);
@@ -57,7 +60,19 @@ export async function knownRuns(
   for (const record of stored.sort((a, b) => a.head.at - b.head.at))
     await addRecord(ledger, record).catch(noteUnreadable);
   if (ledger.namesFiles) ledger.files.adapter = (await loadFileJob()).files;
-  return { ledger, records, unreadable };
+  return { ledger, records, unreadable, wavesOfRuns };
+}
+
+async function onlyWaveOf(record: RunRecord): Promise<string | undefined> {
+  let only: string | undefined;
+  for await (const { item } of record.items()) {
+    const { source } = item;
+    // A public key has no row of its own.
+    if (source.kind !== 'key' || source.record.class === 'public') continue;
+    only ??= source.wave;
+    if (source.wave === undefined || source.wave.toLowerCase() !== only?.toLowerCase()) return undefined;
+  }
+  return only;
 }
 
 async function withMigrations(home: string, given: GivenMigration): Promise<Ledger> {

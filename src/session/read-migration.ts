@@ -96,7 +96,7 @@ function readRecord(path: string): MigrationRecord | undefined {
 }
 
 /** People can have given this name to a playbook. A file that cannot be read may be a migration. */
-function isMigrationFile(path: string): boolean {
+export function isMigrationFile(path: string): boolean {
   if (!existsSync(path)) return false;
   const text = orError(() => decodeText(readSource(path), path, new Problems()));
   return typeof text !== 'string' || !/^["']?playbook["']?\s*:/m.test(text);
@@ -185,18 +185,23 @@ function unreadable({ path, record, recordPath = '' }: Place, error: KeyferryErr
 }
 
 async function choicesOf(
-  { keys, leave, escrow }: Migration,
+  { keys, leave, escrow, to }: Migration,
   inputs: Readonly<Record<string, string>>,
   watch: (path: string) => string,
 ): Promise<Choices> {
-  const rowOf = keys === undefined ? undefined : await readRows(watch(keys)).catch(operatorError);
+  const list = keys === undefined ? undefined : await readRows(watch(keys)).catch(operatorError);
+  const [rowOf, waves] = list === undefined || list instanceof KeyferryError ? [list, []] : [list.rowOf, list.waves];
   if (leave !== undefined) watch(leave);
-  // Only a run of `retire` asks for this list.
+  // Most commands never ask for this list.
   let leaveList: ReturnType<typeof readLeaveList> | KeyferryError | undefined;
   return {
     ...consentIn(inputs),
     leave,
     escrow,
+    to,
+    waitingDays: /^\d{1,6}$/.test(inputs.after_days ?? '') ? Number(inputs.after_days) : undefined,
+    waves,
+    waveOf: (object) => (rowOf === undefined || rowOf instanceof KeyferryError ? '' : rowOf(object)?.wave),
     whyUnlisted(key, planned) {
       if (keys === undefined || rowOf === undefined) return null;
       if (rowOf instanceof KeyferryError) return `the list of keys cannot be read (${reasonIn(rowOf)})`;
@@ -216,5 +221,8 @@ async function choicesOf(
   };
 }
 
-const readRows = async (path: string): Promise<ReturnType<typeof rowFinder>> =>
-  rowFinder(await (await import('../plan/read-key-list.ts')).readKeyList(path, undefined));
+async function readRows(path: string): Promise<{ rowOf: ReturnType<typeof rowFinder>; waves: readonly string[] }> {
+  const { readKeyList, wavesOf } = await import('../plan/read-key-list.ts');
+  const list = await readKeyList(path, undefined);
+  return { rowOf: rowFinder(list), waves: wavesOf(list.rows) };
+}

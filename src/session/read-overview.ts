@@ -1,17 +1,21 @@
 /** Reads a state directory for the screens and pages about all its runs. */
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
+import { placesIn } from '../ledger/places.ts';
 import { AllRuns } from '../report/all-runs.ts';
 import { type Overview, overviewOf } from '../report/overview.ts';
 import type { RunRecord } from '../report/run-record.ts';
 import { findRun } from './find-run.ts';
+import { nextOfMigration } from './next-command.ts';
 import { forEachRun, knownRuns, unreadableRuns } from './read-ledger.ts';
 
 /** Rejects with `run-unknown` if there is neither a run nor a check. */
 export async function overviewIn(home: string, use?: (record: RunRecord) => Promise<void>): Promise<Overview> {
   const known = await knownRuns(home, use);
   if (known.records.length + known.unreadable.length + known.ledger.checks.size === 0) await findRun(home);
-  return overviewOf({ ...known, manifest: known.ledger.files.hasLists ? undefined : manifestBeside(home) });
+  const places = placesIn(known.ledger);
+  const manifest = known.ledger.files.hasLists ? undefined : manifestBeside(home);
+  return overviewOf({ ...known, manifest, next: nextOfMigration(known, {}, places) }, places);
 }
 
 const MANIFEST = 'files.csv';

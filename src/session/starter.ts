@@ -31,6 +31,8 @@ interface StarterRoute {
   readonly devices: string;
   /** The device that has the keys and the type of keys that the playbook moves, as arguments of `simulator fill`. */
   readonly sample: string;
+  /** Maps roles of the playbook to names of devices that read better in sentences. */
+  readonly names?: Readonly<Record<string, string>>;
 }
 
 export interface Starter {
@@ -60,7 +62,14 @@ export async function readStarter(): Promise<Starter> {
 }
 
 export const DEVICES_FILE = 'devices.yaml';
-const MIGRATION_FILE = 'migration.yaml';
+export const MIGRATION_FILE = 'migration.yaml';
+
+const APPROVERS = `
+# Two approvers must sign before keyferry destroys old keys. Each gives you a public key (RSA or EC, in PEM).
+# approvers:
+#   alice: { public-key: alice.pem }
+#   bob: { public-key: bob.pem }
+`;
 
 function chooseRoute({ routes }: Starter, { from, to }: RouteWish): StarterRoute {
   const route = routes.find((each) => each.from === (from ?? each.from) && each.to === (to ?? each.to));
@@ -78,12 +87,14 @@ const existsAlready = (path: string): KeyferryError =>
 
 /**
  * Creates the folder if necessary. Rejects with `usage` if there is no such route or device, or if there is another
- * devices file or playbook with one of the names. In that case, nothing is written.
+ * devices file or playbook with one of the names. In that case, nothing is written. Without `hasOwnNames`, the devices
+ * are named after the roles of the playbook, on which scripts rely.
  */
 export async function writeStarter(
   dir: string,
   wish: RouteWish = {},
   hosts: Readonly<Record<string, string>> = {},
+  { hasOwnNames = false } = {},
 ): Promise<StarterFiles> {
   const route = chooseRoute(await readStarter(), wish);
   const [source = ''] = route.sample.split(' ');
@@ -91,19 +102,24 @@ export async function writeStarter(
     ({ key, value }) => key !== source && textOf(fieldOf(value, 'adapter')) === route.to,
   );
   if (target === undefined) throw new Error(`${route.devices} has no device for ${route.to}`);
+  const nameOf = (role: string): string => (hasOwnNames ? route.names?.[role] : undefined) ?? role;
+  const devices = withHosts(await packagedText(route.devices), hosts).replaceAll(
+    /(?<=^ {2}|^# {3}|state: simulated\/)[\w-]+(?=:|$)/gm,
+    nameOf,
+  );
   const written = await writeFiles(dir, {
-    [DEVICES_FILE]: withHosts(await packagedText(route.devices), hosts),
+    [DEVICES_FILE]: devices + APPROVERS,
     [route.playbook]: await packagedText(route.playbook),
-    [MIGRATION_FILE]: migrationText(source, target.key),
+    [MIGRATION_FILE]: migrationText(nameOf(source), nameOf(target.key)),
   });
-  return { playbook: route.playbook, sample: route.sample, written };
+  return { playbook: route.playbook, sample: route.sample.replace(source, nameOf), written };
 }
 
 /** Like `writeStarter`, for two real tokens. */
 export async function writeRealStarter(dir: string, devices: RealDevices): Promise<StarterFiles> {
   const playbook = 'to-hsm.yaml';
   const written = await writeFiles(dir, {
-    [DEVICES_FILE]: devicesText(devices),
+    [DEVICES_FILE]: devicesText(devices) + APPROVERS,
     [playbook]: await packagedText(playbook),
     [MIGRATION_FILE]: migrationText('source', 'target'),
   });
@@ -150,7 +166,9 @@ to: ${to}
 # keys: keys.xlsx                        # which keys, new names, waves
 # data: data/files.csv                   # files under non-exportable keys
 # leave: leave.csv                       # what stays, who decided, and why
-# inputs: { extractable: false }         # inputs of the playbooks
+# escrow: spare                          # a second HSM for exportable copies; a key service needs one
+# inputs:                                # inputs of the playbooks
+#   elsewhere: "nothing, says NAME"      # what else is encrypted under the old keys; replaced keys and the destruction need it
 # approval: { quorum: 2 }                # before each run that changes a device
 # playbooks: { move: ./our-move.yaml }   # in place of a shipped playbook
 `;

@@ -31,6 +31,7 @@ import { readRegularFile } from '../storage/read-file.ts';
 import { type NewFile, writeWholeFile, writeWholeFolder } from '../storage/write-file.ts';
 import type { Caller } from './caller.ts';
 import { findRun } from './find-run.ts';
+import { nextOfMigration } from './next-command.ts';
 import { knownRuns } from './read-ledger.ts';
 import { overviewIn } from './read-overview.ts';
 
@@ -116,7 +117,9 @@ async function writeMigration(home: string, write: Write): Promise<MigrationStat
   known.records.forEach(requireFinished);
   const state = stateOf(known);
   const openRun = (run: string): Promise<OpenRun> => openFinishedRun(home, run);
-  await write(migrationFiles({ home, known, all, state, openRun }), subjectOfMigration(state));
+  const due = nextOfMigration(known);
+  const next = due?.command?.startsWith('evidence') ? { ...due, command: null } : due;
+  await write(migrationFiles({ home, known: { ...known, next }, all, state, openRun }), subjectOfMigration(state));
   return state;
 }
 

@@ -6,7 +6,8 @@ import { quoted } from '../encoding/shell-word.ts';
 import { labelBeginnings } from '../plan/left-out-keys.ts';
 import { STAGES } from '../playbook/migration-file.ts';
 import type { InputSpec, Playbook } from '../playbook/model.ts';
-import { localCopies, readPlaybook } from '../session/named-playbook.ts';
+import { editedCopies, readPlaybook } from '../session/named-playbook.ts';
+import type { DevicesSource } from '../session/read-devices.ts';
 import type { SurveyedKey, SurveyRoute } from './survey.ts';
 
 export interface SurveyCommand {
@@ -32,7 +33,11 @@ interface Group {
 }
 
 /** `source` is the name of the surveyed device. */
-export async function surveyCommands(source: string, keys: readonly SurveyedKey[]): Promise<readonly SurveyCommand[]> {
+export async function surveyCommands(
+  source: string,
+  keys: readonly SurveyedKey[],
+  options?: DevicesSource,
+): Promise<readonly SurveyCommand[]> {
   const groups = new Map<string, Group>();
   for (const { record, route, by, to } of keys) {
     const verb = by === STAGES.data ? 're-encrypt the data for' : PURPOSES[route];
@@ -46,18 +51,23 @@ export async function surveyCommands(source: string, keys: readonly SurveyedKey[
   return await Promise.all(
     sorted.map(async (group) => ({
       purpose: `${group.verb} ${group.labels.length.toLocaleString('en-US')} ${group.labels.length === 1 ? 'key' : 'keys'}`,
-      command: await commandFor(group, source, keys),
+      command: await commandFor(group, source, keys, options),
     })),
   );
 }
 
-async function commandFor({ by, to, labels }: Group, source: string, keys: readonly SurveyedKey[]): Promise<string> {
+async function commandFor(
+  { by, to, labels }: Group,
+  source: string,
+  keys: readonly SurveyedKey[],
+  options?: DevicesSource,
+): Promise<string> {
   // Keys that this playbook would block must stay out of its plan, if their labels allow it.
   const isMixed = keys.some(
     (key) => key.record.attributes.extractable !== false && key.route !== 'nothing' && key.by !== by,
   );
   // The operator may have changed the copy that `init` has written.
-  const [file = by] = localCopies(by);
+  const [file = by] = await editedCopies(by, options);
   const playbook = await readPlaybook(file);
   const devices = Object.keys(playbook.devices).flatMap((role) => {
     const name = role === sourceRole(playbook) ? source : to;

@@ -19,7 +19,7 @@ import { STAGES } from '../playbook/migration-file.ts';
 import { ROUTES, type ShippedName } from '../playbook/shipped.ts';
 import { playbookFor } from '../session/bound-playbook.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
-import { localCopies, readPlaybook } from '../session/named-playbook.ts';
+import { editedCopies, readPlaybook } from '../session/named-playbook.ts';
 import { deviceOpener, namedDevice, openDevices } from '../session/open-devices.ts';
 import { packagedPlaybook, packageVersion } from '../session/package-files.ts';
 import { readDevices } from '../session/read-devices.ts';
@@ -77,7 +77,7 @@ export async function surveyDevice(
         name: target.settings.name,
         cloning: cloning ?? null,
         successors: await successorsOn(source, target, { keys, certificates, ledger }),
-        ...(await routesTo(source, target, { keys, ledger, onProgress: display.show, trials })),
+        ...(await routesTo(source, target, { keys, options, ledger, onProgress: display.show, trials })),
       });
     }
     const tested = targets.length === 0 ? await withWrapRefusals(source, keys) : keys;
@@ -96,15 +96,17 @@ export async function surveyDevice(
 async function routesTo(
   source: BoundDevice,
   target: BoundDevice,
-  { keys, ...planning }: Pick<SurveyRequest, 'keys'> & Pick<MakePlanOptions, 'ledger' | 'onProgress' | 'trials'>,
+  {
+    keys,
+    options,
+    ...planning
+  }: { readonly options: SessionOptions } & Pick<SurveyRequest, 'keys'> &
+    Pick<MakePlanOptions, 'ledger' | 'onProgress' | 'trials'>,
 ): Promise<Pick<Destination, 'planned' | 'throughFiles'>> {
   const all = ROUTES.filter(({ from, to }) => is(source, from) && is(target, to));
   // An edited copy in this folder may ask for approvals, which another playbook would leave out.
   const edited: typeof all = [];
-  for (const route of all.filter(({ name }) => localCopies(name).length > 0)) {
-    const { file } = await readPlaybook(route.name, undefined, { isOnlyShown: true });
-    if ((file?.unused.length ?? 0) > 0) edited.push(route);
-  }
+  for (const route of all) if ((await editedCopies(route.name, options)).length > 0) edited.push(route);
   const fitting = [...new Set([...edited, ...all])];
   const planned = new PlannedRoutes(target.settings.name);
   for (const [index, { name: by, restoredBy }] of fitting.entries()) {

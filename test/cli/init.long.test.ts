@@ -34,7 +34,7 @@ async function initWith(dir: string, picks: readonly string[]): Promise<CliResul
   let screen = '';
   child.stdout?.on('data', (text: string) => {
     screen += text;
-    if (!/(Number \[1\]|the keys): $/.test(screen)) return;
+    if (!/(Number \[\d+\]|the keys): $/.test(screen)) return;
     const pick = open.shift() ?? 'no answer is left';
     const line = screen.split('\n').find((each) => /^ {2}\d+ {2}/.test(each) && each.includes(pick));
     child.stdin?.write(`${line?.trim().split(' ')[0] ?? pick}\n`);

@@ -5,6 +5,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { requestSignatures } from '../../migration/plan-signatures.ts';
 import { namedMigrationPlan } from '../../plan/migration-plan-file.ts';
 import { findRun } from '../../session/find-run.ts';
+import { planToSign } from '../../session/plan-to-sign.ts';
 import { requestApprovals } from '../../session/request-approvals.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
@@ -18,7 +19,7 @@ export interface ApprovalRequestOptions {
 
 export async function approvalRequest(
   shell: Shell,
-  name: string | undefined,
+  given: string | undefined,
   options: CommonOptions & ApprovalRequestOptions,
 ): Promise<number> {
   const view = new ApprovalView(createScreen(shell.io), options.json);
@@ -26,6 +27,7 @@ export async function approvalRequest(
     const file = join(options.out, `approval-${subject}-${approver}.txt`);
     return { approver, file, sha256: await writeStatement(resolve(file), text) };
   };
+  const name = given ?? (await planToSign(shell, options));
   const saved = await namedMigrationPlan(name);
   if (name !== undefined && saved !== null) {
     const { statements, ...request } = await requestSignatures(saved, options);

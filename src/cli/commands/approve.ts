@@ -4,6 +4,7 @@ import { signPlan } from '../../migration/plan-signatures.ts';
 import { namedMigrationPlan } from '../../plan/migration-plan-file.ts';
 import { approveRun, submissionOf } from '../../session/approve-run.ts';
 import { findRun } from '../../session/find-run.ts';
+import { planToSign } from '../../session/plan-to-sign.ts';
 import { readNamedFile } from '../../storage/read-file.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
@@ -16,13 +17,14 @@ export interface ApproveOptions {
 
 export async function approve(
   shell: Shell,
-  name: string | undefined,
+  given: string | undefined,
   options: CommonOptions & ApproveOptions,
 ): Promise<number> {
   const { home, devices, as, signature } = options;
   const read = () =>
     submissionOf(devices, as, readNamedFile(signature, 'The signature', MAX_SIGNATURE_BYTES), signature);
   const view = new ApprovalView(createScreen(shell.io), options.json);
+  const name = given ?? (await planToSign(shell, options));
   const saved = await namedMigrationPlan(name);
   if (name !== undefined && saved !== null) {
     await view.takenForPlan(as, await signPlan(saved, (await read()).submission, options), name, saved.head);

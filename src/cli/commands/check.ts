@@ -1,16 +1,19 @@
 /** The command `check`: says whether the old device can go, and records the result. */
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { keys } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { readMigration } from '../../playbook/migration-file.ts';
+import { type Migration, readMigration } from '../../playbook/migration-file.ts';
 import { checkOldDevice } from '../../session/check-old-device.ts';
+import { usualMigration } from '../../session/find-project.ts';
 import { recordMigration, USUAL_MIGRATION } from '../../session/read-migration.ts';
 import { fileError } from '../../storage/write-file.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';
-import { createScreen } from '../terminal/screen.ts';
+import { createScreen, type Screen } from '../terminal/screen.ts';
 import { showCheck } from '../views/check-view.ts';
+import { findNext, showNext } from '../views/next-view.ts';
 
 export interface CheckOptions {
   readonly leave?: string;
@@ -32,15 +35,35 @@ export async function check(
     throw new KeyferryError('usage', `${writeLeave} exists already; nothing was checked.`, {
       hint: 'Name a new file, and copy its rows into your list.',
     });
-  const migration =
-    old === undefined || options.migration !== USUAL_MIGRATION ? readMigration(options.migration) : null;
+  const isNamed = old === undefined || options.migration !== join(options.folder ?? '.', USUAL_MIGRATION);
+  const migration = isNamed ? readMigration(options.migration) : null;
   const names = old === undefined ? { old: migration?.from ?? '', others: [migration?.to ?? ''] } : { old, others };
+  const screen = createScreen(shell.io);
+  const canGo = await checkAndShow(shell, screen, { names, migration }, options);
+  const own = migration ?? usualMigration(options);
+  if (!options.json && own?.from === names.old && names.others.includes(own.to))
+    await showNext(screen, await findNext(options), options);
+  return canGo ? 0 : 5;
+}
+
+interface Subject {
+  readonly names: { readonly old: string; readonly others: readonly string[] };
+  readonly migration: Migration | null;
+}
+
+/** The checked objects are local to this function, so that their memory is free for the ledger afterwards. */
+async function checkAndShow(
+  shell: Shell,
+  screen: Screen,
+  { names, migration }: Subject,
+  options: CommonOptions & CheckOptions,
+): Promise<boolean> {
+  const { writeLeave } = options;
   const { report, objects, unusedRows } = await checkOldDevice(shell, names, {
     ...options,
     migrationFile: migration?.file,
   });
   if (migration !== null) await recordMigration(options.home, migration);
-  const screen = createScreen(shell.io);
   await showCheck(screen, report, unusedRows, options);
   if (writeLeave !== undefined) {
     const { leaveCsv } = await import('../../report/leave-csv.ts');
@@ -53,5 +76,5 @@ export async function check(
         escapeControls(`${rows} Fill in by and reason for those that stay behind, and delete the other rows.`),
       );
   }
-  return report.canGo ? 0 : 5;
+  return report.canGo;
 }

@@ -16,6 +16,7 @@ import { resolveSecret } from '../../playbook/resolve-secret.ts';
 import { type JournalProof, LIST, SIGNATURE } from '../../report/evidence.ts';
 import { checkEvidence } from '../../report/evidence-check.ts';
 import { findRun, runsIn } from '../../session/find-run.ts';
+import { NEW_KEY, USUAL_EVIDENCE, USUAL_KEY } from '../../session/next-command.ts';
 import { readRun } from '../../session/read-run.ts';
 import { type Assignment, writeEvidence } from '../../session/write-evidence.ts';
 import { pemFrom, readNamedFile } from '../../storage/read-file.ts';
@@ -39,10 +40,12 @@ export interface EvidenceOptions {
 export async function evidence(
   shell: Shell,
   requestedRun: string | undefined,
-  options: CommonOptions & EvidenceOptions,
+  given: CommonOptions & EvidenceOptions,
 ): Promise<number> {
+  const options = { ...given, ...defaultsOf(given, requestedRun) };
   const { key: keyFile, out, signature, timeStamp } = options;
-  if (keyFile === undefined || out === undefined) throw missing(out === undefined ? '--out <FOLDER>' : '--key <FILE>');
+  if (out === undefined) throw missing('--out <FOLDER>');
+  if (keyFile === undefined) throw missing('--key <FILE>', `Name your key, or create one: ${NEW_KEY} ${USUAL_KEY}`);
   if (options.all && requestedRun !== undefined)
     throw new KeyferryError('usage', '--all covers every run, so it cannot be combined with the name of a run.');
   const key = await readKey(shell, keyFile, options.passphrase);
@@ -61,6 +64,8 @@ export async function evidence(
   for (const line of [...(state?.warnings ?? []), ...(state?.overrides ?? [])])
     await screen.result(screen.styles.yellow(escapeControls(line)));
   const shownOut = escapeControls(out);
+  if (run !== null && requestedRun === undefined && options.folder !== undefined)
+    await screen.result('This covers only the latest run. For the whole migration, add --all.');
   if (isSigned) {
     const isPublic = key.type === 'public' ? '-pubin ' : '';
     await screen.result(`Evidence of ${nameOf(run)} is in ${shownOut}, signed.`);
@@ -77,6 +82,16 @@ export async function evidence(
       `Send ${escapeControls(timeStamp)} to a time-stamp authority, and save its answer as ${shownOut}/${LIST}.tsr.`,
     );
   return 0;
+}
+
+/** In the folder of a migration, the command needs no option. With `--out`, it covers one run unless `--all` is set. */
+function defaultsOf({ folder, key, out }: CommonOptions & EvidenceOptions, run: string | undefined): EvidenceOptions {
+  if (folder === undefined) return {};
+  const usualKey = join(folder, USUAL_KEY);
+  return {
+    ...(key === undefined && existsSync(usualKey) && { key: usualKey }),
+    ...(out === undefined && run === undefined && { all: true, out: join(folder, USUAL_EVIDENCE) }),
+  };
 }
 
 const nameOf = (run: string | null): string => (run === null ? 'the whole migration' : `run ${run}`);
@@ -218,4 +233,5 @@ function readPublicKey(path: string): KeyObject {
   }
 }
 
-const missing = (option: string): KeyferryError => new KeyferryError('usage', `Option '${option}' is missing.`);
+const missing = (option: string, hint?: string): KeyferryError =>
+  new KeyferryError('usage', `Option '${option}' is missing.`, { hint });

@@ -4,6 +4,7 @@
  */
 import { quoted } from '../../encoding/shell-word.ts';
 import {
+  MIGRATION_FILE,
   type RouteWish,
   readStarter,
   type StarterFiles,
@@ -28,14 +29,20 @@ export async function init(shell: Shell, dir: string, options: InitOptions): Pro
   // With --host, the operator is preparing real devices. So the next commands create no sample keys and stop at the
   // plan, which somebody must read before a run.
   const isTrial = logins.length === 0 && files.sample !== null;
-  const fill = isTrial ? [`simulator fill ${files.sample} --count 10 --prefix payments-`] : [];
-  const commands = ['devices', ...fill, `plan ${files.playbook}`, ...(isTrial ? [`run ${files.playbook}`] : [])].map(
-    (each) => `${commandName(shell.io)} ${each}`,
-  );
+  const fill = [`simulator fill ${files.sample} --count 10 --prefix payments-`];
+  // A folder that has another file with this name has no migration.
+  const hasMigration = files.written.includes(MIGRATION_FILE);
+  const work = hasMigration
+    ? [logins.length === 0 ? 'migrate' : 'migrate --dry-run']
+    : [`plan ${files.playbook}`, ...(isTrial ? [`run ${files.playbook}`] : [])];
+  const commands = [...(isTrial ? fill : ['devices']), ...work].map((each) => `${commandName(shell.io)} ${each}`);
   const next = [...inDir, ...logins, ...commands].map((command) => `  ${command}\n`).join('');
+  const guide = hasMigration
+    ? `${MIGRATION_FILE} describes the whole job, and can name a list of keys with waves and new names.\nThe migration uses ${files.playbook} only if you edit it.\n`
+    : '';
   const text = options.json
     ? `${JSON.stringify({ dir, files: files.written })}\n`
-    : `Wrote ${files.written.join(', ')}.\nNext:\n${next}To do the whole job of migration.yaml instead, run: ${commandName(shell.io)} migrate\n`;
+    : `Wrote ${files.written.join(', ')}.\n${guide}Next:\n${next}`;
   await shell.io.stdout.write(text);
   return 0;
 }
@@ -55,6 +62,6 @@ async function writeChosen({ io }: Shell, dir: string, options: InitOptions): Pr
   const real = Object.keys(host).length === 0 ? [REAL_TOKENS] : [];
   const question = `Which keys do you want to move? 1 to ${others.length + 1} begin with simulated devices.`;
   const choice = await choose<RouteWish & { title: string }>(io, question, [first, ...others, ...real]);
-  if (choice !== REAL_TOKENS) return await writeStarter(dir, choice, host);
+  if (choice !== REAL_TOKENS) return await writeStarter(dir, choice, host, { hasOwnNames: real.length > 0 });
   return await writeRealStarter(dir, await (await import('../views/token-picker.ts')).pickTokens(io));
 }

@@ -2,11 +2,12 @@
 import { type Attendant, type MigrateOptions, migrate as migrateKeys } from '../../migration/migrate.ts';
 import type { MigrationResult } from '../../migration/progress.ts';
 import type { MigrationDocument } from '../../report/documents.ts';
-import { type CommonOptions, quoted, type Shell } from '../shell.ts';
+import type { CommonOptions, Shell } from '../shell.ts';
 import { confirm } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { followingStage } from '../views/follow-run.ts';
 import { showMigrationPlan, showMigrationResult } from '../views/migration-view.ts';
+import { showNextAfter } from '../views/next-view.ts';
 
 export type Options = CommonOptions & { readonly yes: boolean; readonly cutOver?: boolean };
 
@@ -34,9 +35,6 @@ export async function attended(
   return result;
 }
 
-export const withWave = (command: string, wave: string | undefined): string =>
-  wave === undefined ? command : `${command} --wave ${quoted(wave)}`;
-
 export async function migrate(
   shell: Shell,
   plan: string | undefined,
@@ -51,14 +49,6 @@ export async function migrate(
     () => 'Go ahead?',
     (attendant) => migrateKeys(shell, options, attendant),
   );
-  if (options.json) return exitCode;
-  const screen = createScreen(shell.io);
-  if (document.state === 'done')
-    await screen.next(
-      withWave('retire', document.wave ?? undefined),
-      `switch off the old keys, when the applications use ${document.to}`,
-    );
-  if (document.state === 'paused' || document.state === 'failed')
-    await screen.next(plan === undefined ? withWave('migrate', options.wave) : `migrate ${quoted(plan)}`, 'go on');
+  if (!options.json) await showNextAfter(createScreen(shell.io), document, options);
   return exitCode;
 }

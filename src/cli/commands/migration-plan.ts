@@ -14,6 +14,7 @@ import { tableLines } from '../terminal/table.ts';
 import { followingStage } from '../views/follow-run.ts';
 import { LABEL, REASON_COLUMN } from '../views/item-table.ts';
 import { showMigrationPlan } from '../views/migration-view.ts';
+import { showNextAfter } from '../views/next-view.ts';
 import type { PlanOptions } from './plan.ts';
 import { writeReport } from './report.ts';
 
@@ -30,10 +31,9 @@ export async function planMigration(shell: Shell, options: ShowOptions & Migrate
   await show(screen, plan, out === undefined ? { ...document, digest: undefined } : document, options);
   if (options.json || options.format !== undefined) return exitCode;
   if (out === undefined) {
-    const wave = options.wave === undefined ? '' : ` --wave ${quoted(options.wave)}`;
     if (options.html !== undefined)
       await screen.note('The plan itself was not saved. To run what people sign, add --out FILE.');
-    await screen.next(`migrate${wave}`);
+    await showNextAfter(screen, document, { ...options, dryRun: true });
     return exitCode;
   }
   await screen.note(`Plan written to ${out}`);

@@ -1,6 +1,7 @@
 /** The command `plan`: reads the devices and shows what a run would do with every key, and why. It changes nothing. */
 
 import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { quoted } from '../../encoding/shell-word.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { isMigrationPlan, readPlanFile, writePlanFile } from '../../plan/plan-file.ts';
@@ -50,7 +51,11 @@ export async function plan(
   options: CommonOptions & PlanOptions,
 ): Promise<number> {
   if (name !== undefined && !saysMigration(name)) return await runPlan(shell, name, options);
-  return await (await import('./migration-plan.ts')).planFromFile(shell, name ?? USUAL_MIGRATION, options);
+  return await (await import('./migration-plan.ts')).planFromFile(
+    shell,
+    name ?? join(options.folder ?? '.', USUAL_MIGRATION),
+    options,
+  );
 }
 
 export async function runPlan(shell: Shell, file: string, options: CommonOptions & PlanOptions): Promise<number> {

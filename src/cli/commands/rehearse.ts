@@ -11,32 +11,37 @@ import type { Playbook } from '../../playbook/model.ts';
 import { expandPath } from '../../playbook/source-tree.ts';
 import { readComparableKeys } from '../../rehearsal/comparable-keys.ts';
 import { createRehearsal, type RehearseOptions } from '../../rehearsal/create-rehearsal.ts';
+import type { Rehearsal } from '../../rehearsal/rehearsal.ts';
 import { requireSimulated } from '../../rehearsal/trial-folder.ts';
 import { runTrials, type Trial, type TrialOptions, type TrialsRequest } from '../../rehearsal/trials.ts';
 import { readPlaybook, sayUnusedFiles } from '../../session/named-playbook.ts';
 import { deviceOpener, openDevices } from '../../session/open-devices.ts';
 import { namedPlaybook } from '../../session/package-files.ts';
 import { readDevicesFile } from '../../session/read-devices.ts';
+import { USUAL_MIGRATION } from '../../session/read-migration.ts';
 import { DEVICES_FILE } from '../../session/starter.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
+import { findNext } from '../views/next-view.ts';
 import { rehearsalReadme, rehearsalView, trialsView } from '../views/rehearsal-view.ts';
 
 type RehearseCommandOptions = CommonOptions & RehearseOptions & Omit<TrialOptions, 'trials' | 'playbook'>;
 
 export async function rehearse(
   shell: Shell,
-  { dir, playbook }: { readonly dir: string; readonly playbook: string | undefined },
+  { dir: folder, playbook }: { readonly dir: string | undefined; readonly playbook: string | undefined },
   options: RehearseCommandOptions & { readonly trials?: number },
 ): Promise<number> {
   const { trials } = options;
+  const dir = folder ?? join(options.folder ?? '.', 'rehearsal');
   if ((trials === undefined) !== (playbook === undefined))
     throw new KeyferryError('usage', 'Trials need a playbook and their number; nothing was written.', {
       hint: 'For example: keyferry rehearse FOLDER PLAYBOOK --trials 20',
     });
   const screen = createScreen(shell.io);
   if (trials === undefined || playbook === undefined) {
-    await rehearsalView(screen, options.json).show(await createRehearsal(shell, dir, options, rehearsalReadme));
+    const rehearsal = await createRehearsal(shell, dir, options, rehearsalReadme);
+    await rehearsalView(screen, options.json).show(rehearsal, await firstCommand(rehearsal));
     return 0;
   }
   const path = namedPlaybook(playbook);
@@ -49,10 +54,16 @@ export async function rehearse(
     await requireSimulated(dir);
   } else {
     const rehearsal = await createRehearsal(shell, dir, options, rehearsalReadme);
-    if (!options.json) await rehearsalView(screen, false).show(rehearsal);
+    if (!options.json) await rehearsalView(screen, false).show(rehearsal, await firstCommand(rehearsal));
   }
   const secretInputs = Object.keys(inputs).filter((name) => inputs[name]?.type === 'secret');
   return await practise(shell, resolve(dir), { ...options, trials, playbook: resolve(path), secretInputs });
+}
+
+async function firstCommand({ dir, migration }: Rehearsal): Promise<string> {
+  if (migration === undefined) return 'devices';
+  const next = await findNext({ home: join(dir, '.keyferry'), migration: join(dir, USUAL_MIGRATION) });
+  return next?.command ?? 'migrate';
 }
 
 /**

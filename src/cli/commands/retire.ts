@@ -3,10 +3,12 @@ import { quantity } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type RetirementStep, type RetireOptions, retire as retireKeys } from '../../migration/retire.ts';
 import type { MigrationDocument } from '../../report/documents.ts';
+import { withWave } from '../../session/next-command.ts';
 import type { Shell } from '../shell.ts';
 import { canAsk } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';
-import { attended, type Options, withWave } from './migrate.ts';
+import { findNext, showNext } from '../views/next-view.ts';
+import { attended, type Options } from './migrate.ts';
 
 const QUESTIONS: Readonly<Record<string, string>> = {
   'retire-1': 'Step 1: stop encrypting and signing with KEYS?',
@@ -35,10 +37,17 @@ export async function retire(
   );
   if (options.json) return exitCode;
   const screen = createScreen(shell.io);
-  const taken = Number(document.stages[0]?.stage.at(-1) ?? step ?? 3);
-  if (document.state === 'planned' && document.stages.length > 0)
-    await screen.next(withWave(`retire --step ${taken}`, given.wave));
-  if (document.state === 'done')
-    await screen.next(taken < 3 ? withWave(`retire --step ${taken + 1}`, given.wave) : 'check');
+  const [stage] = document.stages;
+  const next = await findNext(options);
+  // The plan that the operator has just read is the step to take.
+  if (
+    next !== undefined &&
+    document.state === 'planned' &&
+    stage !== undefined &&
+    stage.summary.skip < stage.summary.total
+  ) {
+    const command = `${withWave(`retire --step ${stage.stage.at(-1)}`, given.wave)}${given.skipWait ? ' --skip-wait' : ''}`;
+    await showNext(screen, { file: next.file, command }, options);
+  } else await showNext(screen, next, options);
   return exitCode;
 }

@@ -3,21 +3,43 @@
  * changes nothing.
  */
 
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { readMigration } from '../../playbook/migration-file.ts';
+import { usualMigration } from '../../session/find-project.ts';
+import { USUAL_MIGRATION } from '../../session/read-migration.ts';
 import { surveyCommands } from '../../survey/survey-commands.ts';
 import { surveyDevice } from '../../survey/survey-device.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
+import { findNext, showNext } from '../views/next-view.ts';
 import { type SurveyFormat, showSurvey, surveyFile } from '../views/survey-view.ts';
 import { writeReport } from './report.ts';
 
 export interface SurveyOptions {
+  /** The file that names the devices if the command line does not. */
+  readonly migration: string;
   readonly to: readonly string[];
   readonly format?: Exclude<SurveyFormat, 'summary'>;
   /** The file to write instead of stdout. */
   readonly out?: string;
 }
 
-export async function survey(shell: Shell, name: string, options: CommonOptions & SurveyOptions): Promise<number> {
+export async function survey(
+  shell: Shell,
+  device: string | undefined,
+  given: CommonOptions & SurveyOptions,
+): Promise<number> {
+  if (device === undefined && !existsSync(given.migration))
+    throw new KeyferryError('usage', "Missing required argument 'DEVICE'", {
+      hint: 'Name a device of the devices file, or go to the folder of a migration.',
+    });
+  const isNamed = device === undefined || given.migration !== join(given.folder ?? '.', USUAL_MIGRATION);
+  const migration = isNamed ? readMigration(given.migration) : usualMigration(given);
+  const name = device ?? migration?.from ?? '';
+  const to = device === undefined && given.to.length === 0 && migration ? [migration.to] : given.to;
+  const options = { ...given, to, migrationFile: migration?.file };
   const result = { ...(await surveyDevice(shell, name, options)), commands: [] };
   const screen = createScreen(shell.io, options.carried);
   if (options.out !== undefined) {
@@ -27,7 +49,11 @@ export async function survey(shell: Shell, name: string, options: CommonOptions 
     return 0;
   }
   const format = options.format ?? (options.json ? 'json' : 'summary');
-  const commands = format === 'summary' ? await surveyCommands(name, result.keys) : [];
-  await showSurvey(screen, { ...result, commands }, format);
+  const isOfMigration = format === 'summary' && name === migration?.from && to.every((each) => each === migration.to);
+  const keys = result.keys.flatMap(({ record }) => (record.isLogin ? [] : record.locator));
+  const next = isOfMigration ? await findNext(options, { keys }) : undefined;
+  const commands = format === 'summary' && next === undefined ? await surveyCommands(name, result.keys, options) : [];
+  await showSurvey(screen, { ...result, commands, hasNext: next !== undefined }, format);
+  await showNext(screen, next, options);
   return 0;
 }

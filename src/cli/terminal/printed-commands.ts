@@ -17,7 +17,7 @@ export const commandName = ({ env }: Pick<Io, 'env'>): string =>
 
 /** The commands that read the devices file or the state directory. */
 const COMMANDS =
-  'approval-request|approve|cancel|check|console|devices|evidence|keys|overview|plan|report|resume|retry|rollback|runs|run|simulator|status|survey|verify';
+  'approval-request|approve|cancel|check|console|devices|evidence|keys|migrate|overview|plan|report|resume|retire|retry|rollback|runs|run|simulator|status|survey|verify';
 
 /**
  * A command stands after a colon, a bracket, a quotation mark or a word that announces it. It ends with its clause. In

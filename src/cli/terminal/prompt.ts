@@ -61,17 +61,18 @@ export async function answerTo(io: Io, question: string): Promise<string | null>
 }
 
 /**
- * Lets the operator choose by number. Enter means the first choice. Rejects with `usage` if the answer is no such
+ * Lets the operator choose by number. Enter means the choice at the index `usual`. Rejects with `usage` if the answer is no such
  * number.
  */
 export async function choose<Choice extends { readonly title: string }>(
   io: Io,
   question: string,
   choices: readonly [Choice, ...Choice[]],
+  usual = 0,
 ): Promise<Choice> {
   const list = choices.map(({ title }, index) => `  ${index + 1}  ${title}\n`).join('');
-  const typed = await answerTo(io, `${question}\n${list}Number [1]: `);
-  const choice = typed === '' ? choices[0] : choices[/^\d{1,3}$/.test(typed ?? '') ? Number(typed) - 1 : -1];
+  const typed = await answerTo(io, `${question}\n${list}Number [${usual + 1}]: `);
+  const choice = typed === '' ? choices[usual] : choices[/^\d{1,3}$/.test(typed ?? '') ? Number(typed) - 1 : -1];
   if (choice !== undefined) return choice;
   throw new KeyferryError('usage', 'The answer is not a number from the list; nothing was written.', {
     hint: `Answer with a number from 1 to ${choices.length}.`,

@@ -4,6 +4,7 @@
  */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { isOver } from '../../report/run-record.ts';
 import { type ContinueOptions, continueRun } from '../../session/continue-run.ts';
 import { shortName } from '../../session/find-run.ts';
 import type { Follow } from '../../session/start-run.ts';
@@ -11,9 +12,10 @@ import type { RunResult } from '../../workflows/engine.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { progressDisplay } from '../terminal/progress-display.ts';
 import { createScreen } from '../terminal/screen.ts';
+import { findNext, showNext } from './next-view.ts';
 import { type RunView, runView } from './run-view.ts';
 
-type Place = Pick<CommonOptions, 'home' | 'json' | 'carried'>;
+type Place = Pick<CommonOptions, 'home' | 'json' | 'carried' | 'folder'>;
 
 const followingUntil =
   (shell: Shell, options: Place, finish: (view: RunView, result: RunResult) => Promise<void>): Follow =>
@@ -41,15 +43,20 @@ export const following = (
   options: Place,
   extra?: (result: RunResult) => Promise<Readonly<Record<string, unknown>>>,
 ): Follow =>
-  followingUntil(shell, options, async (view, result) =>
-    view.finished(result, { extra: await extra?.(result), name: await shortName(options.home, result.run) }),
-  );
+  followingUntil(shell, options, async (view, result) => {
+    const isOfMigration =
+      !options.json && result.exitCode === 0 && result.state === 'done' && result.plan.migration !== undefined;
+    const next = isOfMigration ? await findNext({ home: options.home }) : undefined;
+    const name = await shortName(options.home, result.run);
+    await view.finished(result, { extra: await extra?.(result), name, isStage: next !== undefined });
+    await showNext(createScreen(shell.io, options.carried), next, options);
+  });
 
 /** For a run that is one stage of a migration. The command says what comes next, and prints the only JSON. */
 export const followingStage = (shell: Shell, options: Place): Follow =>
   followingUntil(shell, options, async (view, result) => {
     if (options.json || result.error?.code === 'approval-waiting') return;
-    await view.finished(result, { name: result.run, isStage: result.exitCode === 0 });
+    await view.finished(result, { name: result.run, isStage: result.exitCode === 0 || !isOver(result.state) });
   });
 
 /** Returns the exit code. */

@@ -12,6 +12,7 @@ import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { type Paint, tableLines } from '../terminal/table.ts';
 import { LABEL, paintedCell } from './item-table.ts';
+import { nextArguments, showNext } from './next-view.ts';
 
 export interface OverviewOptions {
   readonly json: boolean;
@@ -19,10 +20,14 @@ export interface OverviewOptions {
   readonly items: boolean;
   /** `CommonOptions.carried`. */
   readonly carried: string;
+  readonly folder?: string | undefined;
 }
 
-export const showOverview = (screen: Screen, overview: Overview, options: OverviewOptions): Promise<void> =>
-  options.json ? screen.json(overviewJson(overview, options)) : showText(screen, overview, options);
+export function showOverview(screen: Screen, overview: Overview, options: OverviewOptions): Promise<void> {
+  if (!options.json) return showText(screen, overview, options);
+  const next = overview.migration === undefined ? overview.next : nextArguments(overview.migration, options);
+  return screen.json(overviewJson({ ...overview, next }, options));
+}
 
 const ORDER = Object.keys(PLACES) as readonly Place[];
 
@@ -71,7 +76,8 @@ async function showText(screen: Screen, overview: Overview, options: OverviewOpt
   for (const line of knowledge) await screen.result(styles.dim(escapeControls(line)));
   if (next === null) return;
   await screen.text('\n');
-  await screen.next(escapeControls(next));
+  if (overview.migration === undefined) await screen.next(escapeControls(next));
+  else await showNext(screen, overview.migration, options);
 }
 
 async function showConcern(

@@ -2,7 +2,12 @@
 
 import { duration, quantity } from '../../encoding/quantities.ts';
 import { quoted } from '../../encoding/shell-word.ts';
-import { REHEARSAL_LIMITS, type Rehearsal, type RehearsedDevice } from '../../rehearsal/rehearsal.ts';
+import {
+  REHEARSAL_LIMITS,
+  type Rehearsal,
+  type RehearsedDevice,
+  type RehearsedMigration,
+} from '../../rehearsal/rehearsal.ts';
 import type { Trial } from '../../rehearsal/trials.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';
@@ -10,9 +15,18 @@ import type { Screen } from '../terminal/screen.ts';
 const withoutTwin = (names: readonly string[]): readonly string[] =>
   names.length === 0 ? [] : [`Not simulated, so no playbook can use them here: ${names.join(', ')}`];
 
+const migrationLines = ({ files, samples, withoutInputs }: RehearsedMigration): readonly string[] => [
+  `Copied for the migration: ${files.join(', ')}`,
+  ...(samples === 0 ? [] : [`The folder data has ${quantity(samples, 'sample file')} in place of the listed files.`]),
+  ...(withoutInputs.length === 0
+    ? []
+    : [`Left out, because these inputs name paths outside the rehearsal: ${withoutInputs.join(', ')}`]),
+];
+
 export const rehearsalView = (screen: Screen, isJson: boolean) => ({
-  async show({ dir, devices, without, playbooks }: Rehearsal): Promise<void> {
-    if (isJson) return await screen.json({ limits: REHEARSAL_LIMITS, dir, devices, without, playbooks });
+  /** `next` has the arguments of the first command in the folder. */
+  async show({ dir, devices, without, playbooks, migration }: Rehearsal, next: string): Promise<void> {
+    if (isJson) return await screen.json({ limits: REHEARSAL_LIMITS, dir, devices, without, playbooks, migration });
     await screen.result(REHEARSAL_LIMITS);
     for (const { name, keys, differences } of devices) {
       await screen.result(`${name}: ${quantity(keys, 'key')} with the names and attributes of the real ones`);
@@ -21,7 +35,9 @@ export const rehearsalView = (screen: Screen, isJson: boolean) => ({
     for (const line of withoutTwin(without)) await screen.result(line);
     if (playbooks.length > 0)
       await screen.result(`Playbooks copied from this folder: ${escapeControls(playbooks.join(', '))}`);
-    await screen.text(`Next:\n  cd ${quoted(dir)}\n  keyferry devices\n`);
+    for (const line of migration === undefined ? [] : migrationLines(migration))
+      await screen.result(escapeControls(line));
+    await screen.text(`Next:\n  cd ${quoted(dir)}\n  keyferry ${escapeControls(next)}\n`);
   },
 });
 

@@ -18,6 +18,8 @@ import { type Cell, tableLines } from '../terminal/table.ts';
 export interface SurveyResult extends DeviceSurvey {
   /** Shown only in the summary. */
   readonly commands: readonly SurveyCommand[];
+  /** True if the next command of a migration follows. */
+  readonly hasNext?: boolean;
 }
 
 export type SurveyFormat = 'summary' | 'csv' | 'html' | 'json' | 'cyclonedx';
@@ -54,7 +56,10 @@ export async function showSurvey(screen: Screen, result: SurveyResult, format: S
   await resultLines(screen, WRITERS[format](result, screen));
   if (format !== 'summary' || result.keys.length === 0) return;
   for (const { purpose, command } of result.commands) await screen.next(command, purpose);
-  await screen.next(`${commandOf(result)} --format html --out survey.html`);
+  await screen.next(
+    `${commandOf(result)} --format html --out survey.html`,
+    result.hasNext ? 'see every key' : undefined,
+  );
 }
 
 const commandOf = ({ source, targets }: SurveyResult): string =>

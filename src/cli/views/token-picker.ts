@@ -61,15 +61,22 @@ async function pickToken(io: Io, role: string, source?: PickedToken): Promise<Pi
 }
 
 async function pickModule(io: Io, role: string, earlier?: InstalledModule): Promise<InstalledModule> {
-  const installed = installedModules().filter(({ path }) => path !== earlier?.path);
-  const choices = [...(earlier === undefined ? [] : [earlier]), ...installed].map((module) => ({
+  const installed = installedModules();
+  // Each module keeps its number in both questions.
+  const all =
+    earlier === undefined || installed.some(({ path }) => path === earlier.path) ? installed : [...installed, earlier];
+  const usual = Math.max(
+    0,
+    all.findIndex(({ path }) => path === earlier?.path),
+  );
+  const choices = all.map((module) => ({
     module,
     title: escapeControls(`${module.name}  ${module.path}`),
   }));
   const [first, ...others] = choices;
   const question = `Which PKCS#11 module reaches the token that ${role}? keyferry loads it.`;
   const another = { module: undefined, title: 'another module' };
-  const { module } = first === undefined ? another : await choose(io, question, [first, ...others, another]);
+  const { module } = first === undefined ? another : await choose(io, question, [first, ...others, another], usual);
   if (module !== undefined) return module;
   const path = await answerTo(io, `Path of the module of the token that ${role}: `);
   if (path !== null && path !== '') return moduleAt(expandPath(path, '.'));

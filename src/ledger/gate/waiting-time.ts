@@ -9,6 +9,9 @@ import type { Ledger } from '../ledger.ts';
 
 export const DAY_MS = 86_400_000;
 
+/** The default of retire-keys-3-destroy. */
+export const WAITING_DAYS = 30;
+
 export const dayOf = (at: number): string => new Date(at).toISOString().slice(0, 10);
 
 /** Undefined if no run has switched off the decryption of the key, or if that was rolled back. */

@@ -2,7 +2,7 @@
  * Makes a simulated token look like a real one. The keys are written into the state file directly, because no function
  * of PKCS#11 sets attributes such as CKA_LOCAL, and because a token can have keys that nobody could create on it today.
  */
-import { createPrivateKey, createPublicKey } from 'node:crypto';
+import { createPrivateKey, createPublicKey, randomBytes } from 'node:crypto';
 import { bytesOf, CKA_OF, CKO_OF, ckkOf, ulongBytes } from '../../adapters/pkcs11/module/attribute-codec.ts';
 import { CKA, CKO } from '../../adapters/pkcs11/module/constants.ts';
 import { numberOfAlgorithm } from '../../adapters/pkcs11/objects/key-algorithms.ts';
@@ -41,7 +41,8 @@ export const PKCS11_TWIN: TwinBuilder = {
   },
   store: async (device, keys) => storeObjects(device, keys.map(objectLike)),
   async furnish(device) {
-    storeObjects(device, (device.surroundings.certificates ?? []).map(certificateObject));
+    const { certificates = [], dataObjects = [] } = device.surroundings;
+    storeObjects(device, [...certificates.map(certificateObject), ...dataObjects.map(dataObject)]);
     return [];
   },
 };
@@ -103,16 +104,27 @@ function certificateObject({ der, label, id = '' }: Certificate): SimulatedObjec
   values.set(CKA.CERTIFICATE_TYPE, ulongBytes(X_509));
   const known = { LABEL: bytesOf(label), ID: bytesOf(id), SUBJECT: subject, ISSUER: issuer, SERIAL_NUMBER: serial };
   for (const [name, value] of Object.entries(known)) values.set(CKA[name as keyof typeof known], value);
+  return otherObject(CKO.CERTIFICATE, values, der);
+}
+
+function dataObject({ id, label }: { readonly id: string; readonly label: string }): SimulatedObject {
+  const values = new ValueList();
+  values.set(CKA.LABEL, bytesOf(label));
+  values.set(CKA.APPLICATION, bytesOf(id));
+  return otherObject(CKO.DATA, values, randomBytes(32));
+}
+
+function otherObject(objectClass: number, values: ValueList, material: Uint8Array): SimulatedObject {
   return new UnstoredObject({
     uid: newUid(),
     index: 0,
-    class: CKO.CERTIFICATE,
+    class: objectClass,
     keyType: NO_KEY,
     flags: USUAL_FLAGS,
     keyGenMechanism: -1,
     isCheckValueEmpty: false,
     values,
-    material: der,
+    material,
     keyObject: null,
     session: 0,
   });
