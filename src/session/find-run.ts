@@ -17,9 +17,10 @@ const LATEST = 'latest';
 
 /**
  * Finds the run that the operator means. `name` can be an id, the beginning of an id, or `latest`, which is also the
- * default. Returns any other text unchanged, so that reading the run rejects with `run-unknown`.
+ * default. Returns any other text unchanged, so that reading the run rejects with `run-unknown`. `start` has the
+ * arguments that begin a migration without runs.
  */
-export async function findRun(home: string, name: string = LATEST): Promise<string> {
+export async function findRun(home: string, name: string = LATEST, start = 'migrate'): Promise<string> {
   const runs = await runsIn(home);
   if (name !== LATEST) {
     const matches = name === '' || runs.includes(name) ? [] : runs.filter((run) => run.startsWith(name));
@@ -30,13 +31,13 @@ export async function findRun(home: string, name: string = LATEST): Promise<stri
   }
   const [latest] = runs;
   if (latest !== undefined) return latest;
-  throw new KeyferryError('run-unknown', `There is no run in ${home} yet.`, { hint: firstStep(resolve(home)) });
+  throw new KeyferryError('run-unknown', `There is no run in ${home} yet.`, { hint: firstStep(resolve(home), start) });
 }
 
 /** In a subfolder, a new run would begin a second state directory that knows nothing of the first. */
-function firstStep(home: string): string {
+function firstStep(home: string, start: string): string {
   const folder = dirname(home);
-  if (existsSync(join(folder, 'migration.yaml'))) return 'Start the migration with: keyferry migrate';
+  if (existsSync(join(folder, 'migration.yaml'))) return `Start the migration with: keyferry ${start}`;
   const above = dirname(folder);
   return above !== folder && existsSync(join(above, basename(home), 'runs'))
     ? `Change to ${above}, which has runs.`

@@ -12,10 +12,12 @@ import { forEachRun, knownRuns, unreadableRuns } from './read-ledger.ts';
 /** Rejects with `run-unknown` if there is neither a run nor a check. */
 export async function overviewIn(home: string, use?: (record: RunRecord) => Promise<void>): Promise<Overview> {
   const known = await knownRuns(home, use);
-  if (known.records.length + known.unreadable.length + known.ledger.checks.size === 0) await findRun(home);
   const places = placesIn(known.ledger);
+  const next = nextOfMigration(known, {}, places);
+  if (known.records.length + known.unreadable.length + known.ledger.checks.size === 0)
+    await findRun(home, undefined, next?.command ?? undefined);
   const manifest = known.ledger.files.hasLists ? undefined : manifestBeside(home);
-  return overviewOf({ ...known, manifest, next: nextOfMigration(known, {}, places) }, places);
+  return overviewOf({ ...known, manifest, next }, places);
 }
 
 const MANIFEST = 'files.csv';

@@ -1,6 +1,6 @@
 /** Tests lists of keys, and the guards of `migrate` and `retire`. */
 
-import { existsSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { openSession } from '../../src/index.ts';
@@ -181,6 +181,7 @@ describe('a migration', () => {
 
   test('to Vault by playbook leads the overview to the retirement', async () => {
     const fixture = await aFixture(simulated('source', 'pkcs11') + simulated('target', 'vault'));
+    rmSync(join(fixture.dir, 'migration.yaml'));
     await fixture.json(0, 'run', 'to-vault', '--yes');
     await fixture.json(0, 'verify');
     const { next } = await fixture.json<{ next: string }>(0, 'overview');

@@ -57,6 +57,8 @@ export class WholeMigration {
   async begin(): Promise<void> {
     const { keys, staying } = this.#job;
     await this.keyferry('init', '--from', 'luna-classic', '--to', 'cloudhsm');
+    // Without this file, the overview suggests single playbooks.
+    rmSync(join(this.dir, 'migration.yaml'));
     const approvers = APPROVERS.map((name) => {
       writeFileSync(join(this.dir, `${name}.pem`), this.#people.person(name).pem);
       return `  ${name}: { public-key: ${name}.pem }\n`;
