@@ -132,7 +132,7 @@ function argumentTerm(argument: Argument): string {
 /** These commands begin a folder of their own, or need none. */
 const WITHOUT_PROJECT = ['init', 'demo', 'worker', 'device-host', 'completion', 'playbooks'];
 
-/** Points the defaults of the paths at the folder of the migration. If people type one of these paths, the others stay. */
+/** Points the default paths at the folder of the migration. If people type one of these paths, the others stay. */
 async function enterProject(shell: Shell, program: Command, command: Command): Promise<void> {
   const { findProject } = await import('../session/find-project.ts');
   const defaults = command.optsWithGlobals<CommonOptions & { readonly migration?: string }>();

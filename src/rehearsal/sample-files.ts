@@ -18,7 +18,7 @@ export interface RealManifest {
   readonly rows: readonly ManifestRow[];
 }
 
-/** Keeps the key, the algorithm and the mistakes of each row, so that the plan of the rehearsal blocks the same files. */
+/** Keeps the key, the algorithm and the mistakes of each row, so that the rehearsal blocks the same files. */
 export async function writeSamples(dir: string, { path, rows }: RealManifest, keys: readonly TwinKey[]): Promise<void> {
   const secret = keys.filter(({ record }) => record.class === 'secret');
   const byForm = new Map(secret.flatMap((key) => formsOfKey(key.record.locator).map((form) => [form, key] as const)));

@@ -27,7 +27,7 @@ type Fields = Readonly<Record<string, Json>>;
 const isFile = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isFile() === true;
 
 /**
- * Returns the files in the operator's folder that have the name of a playbook of the package, and other steps or inputs.
+ * Returns the files in the operator's folder that have the name of a playbook of the package, and differ from it.
  * A copy that `init` of any release has written, and that nobody has edited, does not count.
  */
 export async function editedCopies(name: string, source?: DevicesSource): Promise<readonly string[]> {

@@ -1,6 +1,6 @@
 /**
- * Decides what comes next in a migration: `migrate`, `retire` or `evidence`, with the wave and the consent that are due.
- * It reads no device. It goes by the ledger and the files of the migration, so that all commands give the same answer.
+ * Decides what comes next in a migration: `migrate`, `retire` or `evidence`, with the wave and the consent that are
+ * due. It goes by the ledger and the files of the migration, and reads no device, so that all commands agree.
  */
 import { existsSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';

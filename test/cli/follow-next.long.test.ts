@@ -86,7 +86,10 @@ test('from a Luna to CloudHSM, with successors, files and the destruction', asyn
   await newcomer.type('simulator fill classic --count 1 --prefix fixed- --nonextractable-share 1');
   await newcomer.type('simulator fill classic --count 1 --prefix sign- --type ec-p256 --nonextractable-share 1');
   await newcomer.type('simulator encrypt classic --count 2 --dir data');
-  fixture.write('keys.csv', 'label,new-label,wave\npayments-0001,ledger,pilot\nfixed-0001,archive,pilot\npayments-0002,,rest\nsign-0001,web,rest\n');
+  fixture.write(
+    'keys.csv',
+    'label,new-label,wave\npayments-0001,ledger,pilot\nfixed-0001,archive,pilot\npayments-0002,,rest\nsign-0001,web,rest\n',
+  );
   newcomer.edit('migration.yaml', '# keys: keys.xlsx', 'keys: keys.csv');
   newcomer.edit('migration.yaml', '# data:', 'data:');
   newcomer.edit('migration.yaml', /# inputs:.*/, 'inputs:\n  wrapping_bits: 2048\n  subject: "CN={label}"');
@@ -95,7 +98,11 @@ test('from a Luna to CloudHSM, with successors, files and the destruction', asyn
   const followed = await newcomer.follow(nextOf((await fixture.keyferry('survey')).stdout), async (screen) => {
     if (screen.includes('Data may still need')) newcomer.edit('migration.yaml', /# ( +elsewhere: .*)NAME/, '$1Anna');
     if (screen.includes('It needs two approvers'))
-      newcomer.edit('devices.yaml', /# approvers:[\s\S]*/, 'approvers: { anna: { public-key: anna.pem }, bert: { public-key: bert.pem } }\n');
+      newcomer.edit(
+        'devices.yaml',
+        /# approvers:[\s\S]*/,
+        'approvers: { anna: { public-key: anna.pem }, bert: { public-key: bert.pem } }\n',
+      );
     if (screen.includes('waits for signatures')) await fixture.sign();
   });
   expect(followed).toEqual([
@@ -127,7 +134,8 @@ test('from a YubiHSM to KMS, with an escrow and a key that passes in plaintext',
 
   const followed = await newcomer.follow(nextOf((await fixture.keyferry('plan')).stdout), (screen) => {
     expect(screen).not.toContain('keyferry retire');
-    if (screen.includes('under escrow')) newcomer.edit('migration.yaml', '# escrow:', 'inputs: { wrapping_bits: 2048 }\nescrow:');
+    if (screen.includes('under escrow'))
+      newcomer.edit('migration.yaml', '# escrow:', 'inputs: { wrapping_bits: 2048 }\nescrow:');
   });
   expect(followed).toEqual(['migrate --wave 1', 'migrate --wave 1', 'migrate --wave 2 --allow-plaintext']);
   const { stdout } = await fixture.keyferry('report', '--all', '--format', 'mapping');

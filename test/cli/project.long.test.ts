@@ -2,9 +2,11 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { labelHex } from '../../src/keys/key-record.ts';
 import { STARTER_COPIES } from '../../src/playbook/shipped.ts';
 import { readPlaybook, stepsDigest } from '../../src/session/named-playbook.ts';
 import { readStarter } from '../../src/session/starter.ts';
+import { PKCS11_TWIN } from '../../src/simulators/pkcs11/twin.ts';
 import { startCli } from '../support/built-cli.ts';
 import { runCli, type Said } from '../support/cli-in-process.ts';
 import { MigrationFixture, simulated, work } from '../support/migration-fixture.ts';
@@ -53,8 +55,13 @@ test('a plan file is named while it has work, and the rest needs a new plan', as
   expect(await screen()).toMatch(/approval-request friday.plan\n {2}Next: keyferry migrate friday.plan\n$/);
   expect((await fixture.keyferry('approval-request')).stdout).toContain('Next: keyferry approve friday.plan');
   await fixture.sign('friday.plan');
-  for (const [given, due] of [[[], '--allow-plaintext'], [['--allow-plaintext'], '--cut-over']] as const)
-    expect(await screen(...given)).toContain(`run: keyferry migrate friday.plan ${due}\n  Next: keyferry migrate friday.plan ${due}\n`);
+  for (const [given, due] of [
+    [[], '--allow-plaintext'],
+    [['--allow-plaintext'], '--cut-over'],
+  ] as const)
+    expect(await screen(...given)).toContain(
+      `run: keyferry migrate friday.plan ${due}\n  Next: keyferry migrate friday.plan ${due}\n`,
+    );
   expect(await screen('--cut-over')).toMatch(/needs a new plan.\n {2}Next: keyferry migrate --wave 2 --out 2.plan\n$/);
 });
 
@@ -80,9 +87,16 @@ test('a rehearsal has the lists and sample files, and no path leads back to the 
   await fixture.fill('fixed-', 1, { isExportable: false });
   await fixture.fill('old-', 1, { type: 'des3', isExportable: false });
   await fixture.fill('stays-', 1);
+  const state = join(fixture.dir, 'simulated/source');
+  const [{ serial }] = (await fixture.json<{ devices: [{ serial: string }] }>(0, 'devices', 'source')).devices;
+  const dataObjects = [{ id: '', label: labelHex('config') }];
+  await PKCS11_TWIN.furnish?.({ state, serial, surroundings: { dataObjects } }, async () => []);
   const below = inFolder(fixture, 'lists');
   fixture.write('secret.bin', 'real');
-  fixture.write('lists/keys.xlsx', fixture.workbook([['label', 'new-label'], ['fixed-0001', 'archive'], ['old-0001']]));
+  fixture.write(
+    'lists/keys.xlsx',
+    fixture.workbook([['label', 'new-label'], ['fixed-0001', 'archive'], ['old-0001'], ['config']]),
+  );
   fixture.write('lists/leave.csv', 'label,by,reason\nstays-0001,Anna Berg,the test system was shut down in May\n');
   const rows = [
     `${join(fixture.dir, 'secret.bin')},fixed-0001,aes-gcm,${'0a'.repeat(12)},beef,${'ab'.repeat(32)}`,
@@ -98,9 +112,15 @@ test('a rehearsal has the lists and sample files, and no path leads back to the 
     withoutInputs: ['folder'],
   });
   expect(readFileSync(join(fixture.dir, 'rehearsal/migration.yaml'), 'utf8')).not.toContain(fixture.dir);
-  const { code, json, stdout } = await inFolder(fixture, 'rehearsal/data')('migrate', '--yes', '--allow-plaintext', '--cut-over', '--json');
+  const { code, json, stdout } = await inFolder(fixture, 'rehearsal/data')(
+    'migrate',
+    '--yes',
+    '--allow-plaintext',
+    '--cut-over',
+    '--json',
+  );
   expect([code, json.check], stdout).toMatchObject([0, { canGo: true }]);
-  expect(work(json as never)).toEqual({ replace: 2, data: 3, 'cut-over': 3 });
+  expect(work(json as never)).toEqual({ replace: 2, objects: 1, data: 3, 'cut-over': 3 });
   expect([readFileSync(join(fixture.dir, 'secret.bin'), 'utf8'), await fixture.labels('target')]).toEqual(['real', []]);
 });
 
@@ -128,7 +148,8 @@ test('a later release will know the playbooks that init writes today', async () 
 
 test('the menu of init names a YubiHSM and KMS as such, and their playbook still finds them', async () => {
   const { dir } = new MigrationFixture();
-  const { stdout } = await startCli(['init', 'job'], { cwd: dir, hasTerminal: true, answers: [['Number [1]', '5']] }).result;
+  const { stdout } = await startCli(['init', 'job'], { cwd: dir, hasTerminal: true, answers: [['Number [1]', '5']] })
+    .result;
   expect(stdout).toContain('simulator fill yubihsm ');
   const cwd = join(dir, 'job');
   expect(readFileSync(join(cwd, 'migration.yaml'), 'utf8')).toContain('from: yubihsm\nto: kms\n');

@@ -64,7 +64,9 @@ describe('a plan that two people have signed', () => {
       const { signal, stdout, stderr } = await startCli(run, { cwd: fixture.dir, signals }).result;
       expect([action, signal], stdout + stderr).toEqual([action, 'SIGKILL']);
     }
-    expect(waits(await fixture.json(4, ...run))).toEqual(['certificates']);
+    expect(await fixture.json(4, ...run)).toMatchObject({
+      waitingFor: [{ what: 'certificates', text: expect.stringContaining('make a new plan: keyferry migrate --out') }],
+    });
     expect(await fixture.labels('target')).toEqual(['data-0001', 'pay-0001', 'pay-0002', 'web-0001']);
     expect(await fixture.json(4, ...run)).toMatchObject({ runs: [], digest });
 

@@ -74,7 +74,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'the conformance suite must fit adapters that it has never seen, so it knows devices by the port alone',
   },
   rehearsal: {
-    may: ['session', 'simulators', ...BELOW_SESSION],
+    may: ['session', 'simulators', 'encrypted-data', ...BELOW_SESSION],
     reason: 'a rehearsal is built and tried without a terminal, and only returns what it has found',
   },
   survey: {

@@ -129,6 +129,7 @@ async function showMigration(
     );
     const whole = {
       migration: join(dir, 'migration.yaml'),
+      folder: dir,
       yes: true,
       dryRun: false,
       allowPlaintext: false,

@@ -2,6 +2,7 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type MigrateOptions, migrate } from '../../migration/migrate.ts';
 import { planDocument } from '../../migration/plan-draft.ts';
+import type { MigrationResult } from '../../migration/progress.ts';
 import { readMigrationPlan } from '../../plan/migration-plan-file.ts';
 import { type MigrationPlan, runOfPlan } from '../../plan-model/migration-plan.ts';
 import type { MigrationDocument } from '../../report/documents.ts';
@@ -23,12 +24,8 @@ type ShowOptions = CommonOptions & Partial<Pick<PlanOptions, 'html' | 'format' |
 export async function planMigration(shell: Shell, options: ShowOptions & MigrateOptions): Promise<number> {
   // With a format, `out` names the page.
   const out = options.format === undefined ? options.out : undefined;
-  const attendant = { follow: followingStage(shell, options) };
-  const { document, exitCode, plan } = await migrate(shell, { ...options, out, wantsPlan: true }, attendant);
-  if (plan === undefined) throw new Error('migrate has made no plan');
   const screen = createScreen(shell.io);
-  // Only a plan in a file can be run, so no other has a digest that people could rely on.
-  await show(screen, plan, out === undefined ? { ...document, digest: undefined } : document, options);
+  const { document, exitCode, head } = await planAndShow(shell, screen, out, options);
   if (options.json || options.format !== undefined) return exitCode;
   if (out === undefined) {
     if (options.html !== undefined)
@@ -37,9 +34,24 @@ export async function planMigration(shell: Shell, options: ShowOptions & Migrate
     return exitCode;
   }
   await screen.note(`Plan written to ${out}`);
-  if (plan.head.quorum > 0) await screen.next(`approval-request ${quoted(out)}`, 'ask for the signatures');
-  else await screen.next(runOfPlan(out, plan.head));
+  if (head.quorum > 0) await screen.next(`approval-request ${quoted(out)}`, 'ask for the signatures');
+  else await screen.next(runOfPlan(out, head));
   return exitCode;
+}
+
+/** The plan is local to this function, so that its memory is free for the ledger afterwards. */
+async function planAndShow(
+  shell: Shell,
+  screen: Screen,
+  out: string | undefined,
+  options: ShowOptions & MigrateOptions,
+): Promise<Omit<MigrationResult, 'plan'> & Pick<MigrationPlan, 'head'>> {
+  const attendant = { follow: followingStage(shell, options) };
+  const { document, exitCode, plan } = await migrate(shell, { ...options, out, wantsPlan: true }, attendant);
+  if (plan === undefined) throw new Error('migrate has made no plan');
+  // Only a plan in a file can be run, so no other has a digest that people could rely on.
+  await show(screen, plan, out === undefined ? { ...document, digest: undefined } : document, options);
+  return { document, exitCode, head: plan.head };
 }
 
 /** For `plan` with the file of a migration. */

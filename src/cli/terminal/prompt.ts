@@ -61,8 +61,8 @@ export async function answerTo(io: Io, question: string): Promise<string | null>
 }
 
 /**
- * Lets the operator choose by number. Enter means the choice at the index `usual`. Rejects with `usage` if the answer is no such
- * number.
+ * Lets the operator choose by number. Enter means the choice at the index `usual`. Rejects with `usage` if the
+ * answer is no such number.
  */
 export async function choose<Choice extends { readonly title: string }>(
   io: Io,

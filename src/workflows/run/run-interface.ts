@@ -47,7 +47,8 @@ export interface RunResult {
   /** The first keys that the run left out although its playbook asks for all keys. */
   readonly missed?: readonly StoredItem[];
   /** The steps and the playbook of the plan. They decide which words people see. */
-  readonly plan: Pick<PlanHead, 'each'> & Partial<Pick<PlanHead, 'document' | 'inputs' | 'leftOutByDefault' | 'migration'>>;
+  readonly plan: Pick<PlanHead, 'each'> &
+    Partial<Pick<PlanHead, 'document' | 'inputs' | 'leftOutByDefault' | 'migration'>>;
   readonly seconds: number;
   readonly leftovers: readonly Leftover[];
   /** Why the run is not done, or null if it is. */
