@@ -397,7 +397,7 @@ describe('keyferry evidence fails and leaves no files', () => {
       void close();
       return () => undefined;
     };
-    const shell = { io: {}, interrupts: { onInterrupt } } as unknown as Shell;
+    const shell = { io: {}, onInterrupt } as unknown as Shell;
     const options = { home, key: keyOf('operator'), out: at('new') } as CommonOptions & EvidenceOptions;
     await expect(evidence(shell, undefined, options)).rejects.toThrow(Interruption);
     expect(readdirSync(fixture)).toEqual(before);

@@ -92,6 +92,13 @@ describe('sample keys on simulated devices', () => {
 });
 
 describe('a survey', () => {
+  /** In the folder of a migration, the survey suggests `migrate`. */
+  async function withoutMigration(from: string, to: string): Promise<Trial> {
+    const run = await aTrial(from, to);
+    rmSync(join(run.cwd, 'migration.yaml'));
+    return run;
+  }
+
   /** Runs every command that the survey prints, and returns the plans. */
   async function follow(run: Trial, survey: string): Promise<string> {
     const commands = [...survey.matchAll(/^ {2}To .*: keyferry (.*)$/gm)].map(([, command = '']) => command);
@@ -103,7 +110,7 @@ describe('a survey', () => {
   }
 
   test('prints a command for each group of keys, with the names of this folder', async () => {
-    const run = await aTrial('luna-classic', 'cloudhsm');
+    const run = await withoutMigration('luna-classic', 'cloudhsm');
     await run('simulator fill classic --count 5 --prefix kunde- --nonextractable-share 0.4');
     await run('simulator fill classic --count 1 --type rsa-2048 --prefix web-');
     const survey = await run('survey classic --to cluster');
@@ -117,7 +124,7 @@ describe('a survey', () => {
   });
 
   test('recommends the playbook of this folder if somebody has edited it', async () => {
-    const run = await aTrial('luna-classic', 'cloudhsm');
+    const run = await withoutMigration('luna-classic', 'cloudhsm');
     await run('simulator fill classic --count 2 --prefix payments- --nonextractable-share 0');
     const file = join(run.cwd, 'classic-to-cloudhsm.yaml');
     writeFileSync(file, readFileSync(file, 'utf8').replace('default: 2048', 'default: 3072'));
@@ -127,7 +134,7 @@ describe('a survey', () => {
   });
 
   test('knows the playbooks for all kinds of keys on a YubiHSM', async () => {
-    const run = await aTrial('yubihsm', 'kms');
+    const run = await withoutMigration('yubihsm', 'kms');
     await run('simulator fill token --count 3 --prefix app-');
     await run('simulator fill token --count 2 --type ec-p256');
     const survey = await run('survey token --to account');
