@@ -103,6 +103,7 @@ export const FIXTURES: Readonly<Record<string, PageFixture>> = {
     },
   },
   'docs/1-start/migrate.md': { startsEmpty: true, check: shows('20 migrated', 'source can go', '20 retired') },
+  'docs/1-start/sign-a-plan.md': { startsEmpty: true, check: shows('Page written', '5 migrated', 'source can go') },
   'docs/1-start/hsm-to-hsm.md': {
     startsEmpty: true,
     check: async (reader) => {
