@@ -1,5 +1,4 @@
 /** Surveys a device for people, and also names double labels, other objects, and keys that a list lacks. */
-import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
 import { quantity } from '../encoding/quantities.ts';
 import { namesAndMore } from '../encoding/wording.ts';
@@ -11,7 +10,6 @@ import { rowFinder } from '../plan/listed-keys.ts';
 import { readKeyList } from '../plan/read-key-list.ts';
 import { readMigration } from '../playbook/migration-file.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
-import { USUAL_MIGRATION } from '../session/read-migration.ts';
 import { type DeviceSurvey, surveyDevice } from './survey-device.ts';
 
 export interface RemarkedSurvey extends DeviceSurvey {
@@ -28,7 +26,7 @@ export async function surveyWithRemarks(
 ): Promise<RemarkedSurvey> {
   const survey = await surveyDevice(caller, name, { ...options, withObjects: true });
   const keys = survey.keys.map(({ record }) => record).filter(countsAsKey);
-  const unlisted = await unlistedKeys(name, keys, options.migrationFile ?? USUAL_MIGRATION).catch((error: unknown) => {
+  const unlisted = await unlistedKeys(name, keys, options.migrationFile).catch((error: unknown) => {
     if (!(error instanceof KeyferryError)) throw error;
     return [`The survey cannot say which keys the migration leaves out. ${error.message}`];
   });
@@ -37,8 +35,8 @@ export async function surveyWithRemarks(
 
 const nameOf = (key: KeyRecord): string => shownLabel(key) || `id ${key.id}`;
 
-async function unlistedKeys(device: string, keys: readonly KeyRecord[], file: string): Promise<readonly string[]> {
-  const migration = existsSync(file) ? readMigration(file) : undefined;
+async function unlistedKeys(device: string, keys: readonly KeyRecord[], file?: string): Promise<readonly string[]> {
+  const migration = file === undefined ? undefined : readMigration(file);
   if (migration?.from !== device || migration.keys === undefined) return [];
   const rowOf = rowFinder(await readKeyList(migration.keys, undefined));
   const leave = migration.leave === undefined ? null : readLeaveList(migration.leave);

@@ -57,6 +57,8 @@ export class WholeMigration {
   async begin(): Promise<void> {
     const { keys, staying } = this.#job;
     await this.keyferry('init', '--from', 'luna-classic', '--to', 'cloudhsm');
+    // Without this file, the overview suggests single playbooks.
+    rmSync(join(this.dir, 'migration.yaml'));
     const approvers = APPROVERS.map((name) => {
       writeFileSync(join(this.dir, `${name}.pem`), this.#people.person(name).pem);
       return `  ${name}: { public-key: ${name}.pem }\n`;
@@ -80,7 +82,7 @@ export class WholeMigration {
   /** Reads the page of a plan. Returns how many keys or files it promises to process. */
   async #readPlan(args: readonly string[]): Promise<string> {
     const page = textOf(await this.keyferry('plan', ...args, '--format', 'html'));
-    const [, many = ''] = /([\d,]+) of [\d,]+ (?:keys|files) will be/.exec(page) ?? [];
+    const [, many = ''] = /([\d,]+) of [\d,]+ (?:keys|files) will (?:be|stop)/.exec(page) ?? [];
     const [, open = '0'] = /Data may still need ([\d,]+) /.exec(page) ?? [];
     const isAboutOldKeys = args.some((word) => /^(commit-data|retire-keys-)/.test(word));
     this.#expected = isAboutOldKeys ? Number(open.replaceAll(',', '')) : null;
