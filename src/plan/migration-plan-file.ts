@@ -2,7 +2,7 @@
  * Reads and writes the plan of a migration. Each line is JSON. After the head come the stages, each with the lines of
  * an ordinary plan file, then the rows of the list, and then the other objects.
  */
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { documentDigest, ItemsHash } from '../plan-model/digest.ts';
 import type { KeyRow } from '../plan-model/key-list.ts';
@@ -56,6 +56,10 @@ export function writeMigrationPlan(path: string, plan: MigrationPlan, force: boo
 
 /** Rejects with `plan-altered` if anything was changed or is missing, and with `plan-format` for another file. */
 export async function readMigrationPlan(path: string): Promise<MigrationPlan> {
+  if (!existsSync(path))
+    throw new KeyferryError('file-unreadable', `There is no plan ${path}.`, {
+      hint: 'Check the name, or write a plan with: keyferry migrate --out FILE',
+    });
   return withLinesOf(path, (all) => {
     const head = parseHead(all.next().value ?? undefined, path);
     const hash = new ItemsHash();
@@ -77,9 +81,11 @@ export async function readMigrationPlan(path: string): Promise<MigrationPlan> {
   });
 }
 
-/** For arguments that name a run or a plan. Returns null if there is no such file. */
+/** For arguments that name a run or a plan. Returns null for a name that can be a run. */
 export const namedMigrationPlan = async (name: string | undefined): Promise<MigrationPlan | null> =>
-  name !== undefined && statSync(name, { throwIfNoEntry: false })?.isFile() ? await readMigrationPlan(name) : null;
+  name !== undefined && (name.endsWith('.plan') || statSync(name, { throwIfNoEntry: false })?.isFile())
+    ? await readMigrationPlan(name)
+    : null;
 
 function parsed(line: Line | undefined): unknown {
   try {

@@ -2,11 +2,11 @@
  * Writes the plan of a migration as a page for a change board. Its first sheet is for readers who do not know keyferry:
  * what will happen, what cannot be undone, what needs consent, and what stays behind. Then each object has one row.
  */
+
 import { count, quantity } from '../encoding/quantities.ts';
 import { capitalised, namesAndMore } from '../encoding/wording.ts';
-import { isHistory } from '../keys/differences.ts';
 import { groupBy } from '../lists-by-key.ts';
-import { differenceSentences } from '../plan/differences.ts';
+import { finalSentences, notableDifferences } from '../plan/highlights.ts';
 import { type MigrationPlan, mayExpose, promisedItems, type SavedStage } from '../plan-model/migration-plan.ts';
 import { mechanismSentences } from '../plan-model/model.ts';
 import { EXPOSED, nounOf } from '../plan-model/work.ts';
@@ -46,16 +46,11 @@ ${sentences.length === 0 ? html`<p>It has nothing to do.</p>` : html`<ol>${sente
 function whatIsFinal(working: readonly SavedStage[]): readonly string[] {
   const sentences = working.flatMap((stage) => {
     const { head } = stage.plan;
-    const differences = head.differences?.filter((each) => !isHistory(each) && each.attribute !== 'unique-id') ?? [];
-    const [locked] = differences.filter(({ attribute, object }) => attribute === 'extractable' && object === 'key');
     const steps = [...head.prepare, ...head.each, ...(head.afterEach ?? []), ...head.finally];
     return [
-      ...(locked === undefined
-        ? []
-        : [
-            `The copies of ${quantity(locked.count, 'key')} can never be exported again. Applications can use them, but nobody can take them to a further device.`,
-          ]),
-      ...differenceSentences(differences.filter((each) => each !== locked)).map((text) => `Copies differ for ${text}`),
+      // A change board can do nothing with the name of an input.
+      ...finalSentences({ ...head, inputs: {} }),
+      ...notableDifferences(head).map((text) => `Copies differ for ${text}`),
       ...steps
         .filter(({ pointOfNoReturn, deletes }) => pointOfNoReturn && deletes !== 'temporary')
         .map(({ summary, device }) => `This step on ${device} is final: ${summary}.`),
@@ -151,7 +146,7 @@ export function* migrationPlanPage(plan: MigrationPlan): Iterable<string> {
     ['What will happen', whatHappens(plan, working)],
     [
       'What cannot be undone',
-      html`<div class="attention">${list(whatIsFinal(working), 'Nothing. A rollback deletes what the runs have created.')}</div>`,
+      html`<div class="attention">${list(whatIsFinal(working), 'Nothing. A rollback takes back what the runs have done.')}</div>`,
     ],
     [
       'What needs consent',

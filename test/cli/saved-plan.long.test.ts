@@ -223,6 +223,7 @@ describe('the plan file', () => {
     fixture.write('mailed.plan', `\ufeff${text.replaceAll('\n', '\r\n\r\n')}`);
     expect(await fixture.json(0, 'plan', 'show', 'mailed.plan')).toMatchObject({ wave: 'pilot' });
     expect((await refusal(fixture, 3, 'migrate', 'friday.plan', '--expect-digest', '00')).code).toBe('plan-digest');
+    expect((await refusal(fixture, 2, 'approval-request', 'fridy.plan')).message).toBe('There is no plan fridy.plan.');
     expect((await refusal(fixture, 3, 'run', 'friday.plan', '--yes')).message).toContain('plan of a whole migration');
   });
 
