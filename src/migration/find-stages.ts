@@ -75,7 +75,11 @@ export async function findKeyStages(
   const hasFiles = (key: Locator): boolean =>
     manifest?.problem !== null || manifest.namesOf(formsOfKey(key)).size > 0 || ledger.files.of(key).length > 0;
   return {
-    stages: await keyStages(work, chosen, { listed, ledger, certificates: survey.certificates }),
+    // A plan file has its own stages.
+    stages:
+      options.plan !== undefined
+        ? []
+        : await keyStages(work, chosen, { listed, ledger, certificates: survey.certificates }),
     keysWithFiles: options.wave === undefined ? null : chosen.map(({ record }) => record.locator).filter(hasFiles),
     unplanned,
     listed,

@@ -157,6 +157,7 @@ async function migrateInPool(
   const stopped = next === undefined ? null : await runAll(startable, { withoutStage });
   if (stopped !== null) return stopped;
 
+  saved?.release();
   let { check, objects } = await checkOpenObjects(work);
   const listedObjects = objects.filter((object) => isListed(object, listed));
   for (const stage of await (saved?.sharingStages(work, listedObjects) ?? sharingStages(work, listedObjects)))

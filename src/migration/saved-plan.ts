@@ -6,11 +6,11 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { locatorName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
 import { readMigrationPlan } from '../plan/migration-plan-file.ts';
-import { APPEARED, pinOf } from '../plan/pinned-items.ts';
+import { APPEARED, type Pin, pinOf } from '../plan/pinned-items.ts';
 import { isInWave, readKeyList } from '../plan/read-key-list.ts';
 import { type KeyList, type KeyRow, type Listing, listingJson } from '../plan-model/key-list.ts';
 import { type MigrationPlan, promisedItems, type SavedStage } from '../plan-model/migration-plan.ts';
-import type { Plan } from '../plan-model/model.ts';
+import { type Plan, releaseItems } from '../plan-model/model.ts';
 import { inputsOf, type Migration } from '../playbook/migration-file.ts';
 import type { Wait } from '../report/documents.ts';
 import { pinnedPlaybook } from '../session/bound-playbook.ts';
@@ -27,7 +27,11 @@ const MAX_CHANGES = 10;
 const WHOLE_PLAN = 'migration-plan';
 
 export class SavedPlan {
-  readonly #plan: MigrationPlan;
+  /** Has no items during the survey and the check, which need the memory. */
+  #plan: MigrationPlan;
+  /** The names of all objects in the plan. The survey takes out those that have arrived. */
+  readonly #open = new Set<string>();
+  readonly #pins: Pin[] = [];
   readonly #path: string;
   /** The keys and rows that the plan does not have. */
   readonly appeared: Explained[] = [];
@@ -83,6 +87,9 @@ export class SavedPlan {
       const decision = source.kind === 'key' ? leave?.find(source.record.locator) : undefined;
       if (decision !== undefined) changes.push(`${decision.by} now leaves ${label} behind: ${decision.reason}`);
     }
+    for (const { name } of this.#plan.others) this.#open.add(name);
+    for (const stage of stages) for (const name of keysOf(stage).keys()) this.#open.add(name);
+    this.release();
     if (changes.length === 0) return list && { ...list, wave: head.wave ?? undefined };
     const more = changes.length > MAX_CHANGES ? [`and ${changes.length - MAX_CHANGES} more`] : [];
     const lines = [`The files of the migration no longer say what ${this.#path} says; no run was started.`];
@@ -111,12 +118,20 @@ export class SavedPlan {
   }
 
   surveyed(keys: readonly SurveyedKey[]): void {
-    const { stages, others } = this.#plan;
-    const known = new Set([...others.map(({ name }) => name), ...stages.flatMap((stage) => [...keysOf(stage).keys()])]);
     const named = new Set(this.appeared.map(({ label }) => label));
     for (const { record } of keys)
-      if (!known.has(locatorName(record.locator)) && !named.has(record.label))
+      if (!this.#open.has(locatorName(record.locator)) && !named.has(record.label))
         this.appeared.push({ label: record.label, reason: APPEARED });
+    for (const { record, route } of keys) if (route === 'nothing') this.#open.delete(locatorName(record.locator));
+    // Two keys can have one name.
+    for (const { record, route } of keys) if (route !== 'nothing') this.#open.add(locatorName(record.locator));
+  }
+
+  /** Forgets the items, rows and other objects. The stages of sharing have none. */
+  release(): void {
+    for (const pin of this.#pins.splice(0)) pin.release();
+    for (const { plan } of this.#plan.stages) releaseItems(plan);
+    this.#plan = { ...this.#plan, rows: [], others: [] };
   }
 
   /** Gets the new plan of each stage. */
@@ -126,10 +141,18 @@ export class SavedPlan {
       if (reason === APPEARED && source.kind === 'file' && !named.has(label)) this.appeared.push({ label, reason });
   }
 
-  /** All stages but those of sharing. */
+  /** All stages but those of sharing, and those whose keys have all moved. */
   async stages(work: Work): Promise<readonly Stage[]> {
+    const again = await readMigrationPlan(this.#path);
+    expectDigest(again.head, { expectDigest: this.head.digest });
+    this.#plan = { ...again, rows: [], others: [] };
     const stages: Stage[] = [];
-    for (const saved of this.#plan.stages) if (saved.oldKeys === undefined) stages.push(await this.#stage(work, saved));
+    for (const saved of this.#plan.stages) {
+      const hasMoved = saved.name === 'move' && ![...keysOf(saved).keys()].some((name) => this.#open.has(name));
+      if (hasMoved) releaseItems(saved.plan);
+      else if (saved.oldKeys === undefined) stages.push(await this.#stage(work, saved));
+    }
+    this.#open.clear();
     return stages;
   }
 
@@ -152,6 +175,7 @@ export class SavedPlan {
     const playbook = await pinnedPlaybook(plan.head, options);
     requireKeepsKeys(playbook);
     const pin = oldKeys === undefined ? pinOf(saved) : { ...pinOf(saved), objection: () => null };
+    this.#pins.push(pin);
     const place = { digest: head.digest, stage: stages.indexOf(saved) };
     return {
       ...fields,

@@ -13,6 +13,8 @@ export interface Pin {
   objection(item: PlanItem): Pick<PlanItem, 'action' | 'reason'> | null;
   /** Returns the promised items of which a new plan has nothing under the same name. */
   missingFrom(items: readonly PlanItem[]): readonly PlanItem[];
+  /** Frees the memory. The pin then allows nothing. */
+  release(): void;
 }
 
 export const APPEARED = 'it is new since the plan was made';
@@ -47,6 +49,11 @@ export function pinOf(stage: SavedStage): Pin {
       if (!promised.has(saved)) return changed(`the plan leaves it out (${saved.reason})`);
       const how = differenceOf(saved.source, item.source);
       return how === null ? null : changed(how);
+    },
+    release() {
+      promised.clear();
+      byKey.clear();
+      names = undefined;
     },
     missingFrom(present) {
       const found = new Set(present.map(nameOf));
