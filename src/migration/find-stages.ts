@@ -51,11 +51,7 @@ export async function findKeyStages(
   ledger.noteName({ name: migration.from, serial });
   const listed = await listedIn(work, records, { serial, ledger });
   await witness?.surveyed(survey.keys, listed);
-  const destroyed = ledger.destroyedPairs(serial);
-  const isNeeded = (object: Locator): boolean =>
-    listed?.has(listedName(object)) !== false &&
-    !leave?.find(object) &&
-    (object.class === 'data' || !destroyed.has(object.id));
+  const isNeeded = neededObjects(listed, leave, ledger.destroyedPairs(serial));
   const isChosen = ({ locator }: KeyRecord): boolean =>
     listed?.has(locatorName(locator)) !== false && !leave?.find(locator);
   const manifest = ledger.manifestsOf(serial).find(({ path }) => path === migration.data);
@@ -88,6 +84,14 @@ export async function findKeyStages(
     hasLostRows,
   };
 }
+
+/** A function inside `findKeyStages` would keep its ledger in memory until the command ends. */
+const neededObjects =
+  (listed: FoundStages['listed'], leave: LeaveList | null, destroyed: ReadonlySet<string>): FoundStages['isNeeded'] =>
+  (object) =>
+    listed?.has(listedName(object)) !== false &&
+    !leave?.find(object) &&
+    (object.class === 'data' || !destroyed.has(object.id));
 
 const isReplaced = ({ route }: SurveyedKey): boolean => route === 're-encrypt' || route === 're-issue';
 

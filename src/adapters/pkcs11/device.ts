@@ -42,6 +42,7 @@ import { loadJobs } from './load-jobs.ts';
 import { asKeyferryError } from './module/ckr-errors.ts';
 import type { Handle } from './module/cryptoki.ts';
 import { allCertificates, repeatedCertificates } from './objects/certificates.ts';
+import { findObjectsOf } from './objects/class-search.ts';
 import { repeatedKeys } from './objects/duplicates.ts';
 import type { KeyFacts } from './objects/key-facts.ts';
 import { recordOf } from './objects/key-record.ts';
@@ -50,6 +51,7 @@ import { parseName, put } from './objects/object-index.ts';
 import { locateObject, loneObjects, recordOfObject } from './objects/object-store.ts';
 import { allOtherObjects } from './objects/other-objects.ts';
 import { spkiOf } from './objects/public-half.ts';
+import { countObjectFiles } from './objects/softhsm-files.ts';
 import { hasUnnamed, isUnfinished } from './objects/unfinished.ts';
 import { answerChallenge, makeChallenge } from './operations/challenge.ts';
 import { checkAndFingerprint, checkValue, fingerprintKey } from './operations/fingerprints.ts';
@@ -265,11 +267,14 @@ export class Pkcs11Device
     return { certificates: [...all].flatMap(([id, certificates]) => certificates.map((each) => ({ ...each, id }))) };
   }
 
-  /** True if every search, and one more now, has shown exactly the objects that this process knew of. */
+  /** For SoftHSM. True if every search has shown the objects that this process knew of, and the files show no others. */
   async isAsExpected(): Promise<boolean> {
     const token = this.#token;
-    if (token.index.isLoaded) await token.guard('reading', 'list the keys', () => token.catchUp());
-    return !token.index.hasDiffered;
+    return await token.guard('reading', 'list the keys', async () => {
+      if (token.index.isLoaded) await token.catchUp();
+      if (token.index.hasDiffered) return false;
+      return (await findObjectsOf(token, 'other')).length === countObjectFiles(token.info.serial);
+    });
   }
 
   async hasUnnamed(): Promise<boolean> {

@@ -56,8 +56,8 @@ export async function openHostedDevice(options: HostedDeviceOptions): Promise<Ke
   const device = (await hosted.open()) as Pick<Pkcs11Device, keyof Pkcs11Device>;
   // SoftHSM 2.6.1 is unreliable in a process that writes to the token itself. If one thread reads the file of an object
   // while another one writes it, the process keeps what it has read, and then misses the object, lists it twice, or
-  // shows it without its name. So a search that shows something unexpected is repeated in a process that has written
-  // nothing. That needs another login.
+  // shows it without its name. It can also miss the objects of other processes. So unless the searches and the files
+  // of the token show exactly what was expected, the work goes on in a new process. That needs another login.
   const isUnreliable = async (): Promise<boolean> =>
     hosted.hasWritten && (await device.describe()).manufacturer.startsWith('SoftHSM');
   /** Returns true if the next call runs in a new process. */
