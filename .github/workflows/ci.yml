@@ -21,8 +21,8 @@ jobs:
     name: Everything holds (${{ matrix.runner }})
     if: github.event_name == 'push' || github.event_name == 'pull_request'
     runs-on: ${{ matrix.runner }}
-    # .ci/run may take 40 minutes. The rest is for the steps before it, and for a slow runner.
-    timeout-minutes: 50
+    # .ci/run takes up to an hour on two cores. The rest is for the steps before it, and for a slow runner.
+    timeout-minutes: 75
     strategy:
       fail-fast: false
       matrix:

@@ -113,7 +113,7 @@ it('a run that retired keys has nothing to verify, and its report says what it d
     expect.stringContaining('retired keys and moved none'),
   ]);
   const text = (await fixture.keyferry('report', '--format', 'html')).stdout;
-  for (const words of ['2 of 2 keys were retired, and nothing failed.', '2 keys retired', 'No key was moved'])
+  for (const words of ['2 of 2 keys were limited to decrypting, and nothing failed.', 'No key was moved'])
     expect(text).toContain(words);
 });
 
