@@ -13,6 +13,7 @@ const WAITS: Readonly<Record<Wait['what'], string>> = {
   'cut-over': 'the cut-over',
   uses: 'consent to the uses that copies lack, with allow_lost in the migration',
   decision: 'a decision about objects that still need the old device',
+  escrow: 'exportable copies on the escrow device',
   migration: 'keys that have not moved',
   step: 'keys for which the step is not possible yet',
 };

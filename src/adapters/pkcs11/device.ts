@@ -267,7 +267,7 @@ export class Pkcs11Device
     return { certificates: [...all].flatMap(([id, certificates]) => certificates.map((each) => ({ ...each, id }))) };
   }
 
-  /** For SoftHSM. True if every search has shown the objects that this process knew of, and the files show no others. */
+  /** For SoftHSM. True if neither a search nor the files have shown objects that this process did not expect. */
   async isAsExpected(): Promise<boolean> {
     const token = this.#token;
     return await token.guard('reading', 'list the keys', async () => {
