@@ -267,14 +267,18 @@ export class Pkcs11Device
     return { certificates: [...all].flatMap(([id, certificates]) => certificates.map((each) => ({ ...each, id }))) };
   }
 
-  /** For SoftHSM. True if neither a search nor the files have shown objects that this process did not expect. */
+  /** True if every search, and one more now, has shown exactly the objects that this process knew of. */
   async isAsExpected(): Promise<boolean> {
     const token = this.#token;
-    return await token.guard('reading', 'list the keys', async () => {
-      if (token.index.isLoaded) await token.catchUp();
-      if (token.index.hasDiffered) return false;
-      return (await findObjectsOf(token, 'other')).length === countObjectFiles(token.info.serial);
-    });
+    if (token.index.isLoaded) await token.guard('reading', 'list the keys', () => token.catchUp());
+    return !token.index.hasDiffered;
+  }
+
+  /** Only for SoftHSM. True if this process sees as many objects as the token has files. */
+  async seesAllFiles(): Promise<boolean> {
+    const token = this.#token;
+    const handles = await token.guard('reading', 'list the objects', () => findObjectsOf(token, 'other'));
+    return handles.length === countObjectFiles(token.info.serial);
   }
 
   async hasUnnamed(): Promise<boolean> {

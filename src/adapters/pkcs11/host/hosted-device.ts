@@ -60,9 +60,10 @@ export async function openHostedDevice(options: HostedDeviceOptions): Promise<Ke
   // of the token show exactly what was expected, the work goes on in a new process. That needs another login.
   const isUnreliable = async (): Promise<boolean> =>
     hosted.hasWritten && (await device.describe()).manufacturer.startsWith('SoftHSM');
+  const isUpToDate = async (): Promise<boolean> => (await device.isAsExpected()) && (await device.seesAllFiles());
   /** Returns true if the next call runs in a new process. */
   const endDoubtfulWriter = async (isDoubtful = false): Promise<boolean> => {
-    if (!(await isUnreliable()) || (!isDoubtful && (await device.isAsExpected().catch(() => false)))) return false;
+    if (!(await isUnreliable()) || (!isDoubtful && (await isUpToDate().catch(() => false)))) return false;
     await hosted.endWriter();
     return true;
   };
