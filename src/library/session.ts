@@ -168,7 +168,7 @@ export interface EvidenceOptions {
   readonly signal?: AbortSignal;
 }
 
-/** What `evidence` has written. */
+/** The result of `evidence`. */
 export interface EvidenceOutcome {
   readonly folder: string;
   readonly isSigned: boolean;
