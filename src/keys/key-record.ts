@@ -53,8 +53,11 @@ type Kebab<Name extends string> = Name extends `${infer First}${infer Rest}`
 export type KebabName = Kebab<AttributeName>;
 
 /** Returns how a key with these attributes may be used. */
-export const usageOf = (attributes: KeyAttributes): KeyAttributes =>
-  Object.fromEntries(USAGE_ATTRIBUTES.flatMap((name) => (name in attributes ? [[name, attributes[name]]] : [])));
+export function usageOf(attributes: KeyAttributes): KeyAttributes {
+  const usage: { [name in Usage]?: boolean } = {};
+  for (const name of USAGE_ATTRIBUTES) if (name in attributes) usage[name] = attributes[name];
+  return usage;
+}
 
 const namesWithSeparator = <Name extends string>(separator: string): Readonly<Record<AttributeName, Name>> =>
   Object.fromEntries(

@@ -97,10 +97,10 @@ function templateType(template: Template): ValueType {
 /** Returns the arguments by name, including the defaults that the action declares. */
 export function previewArguments(step: Pick<Step, 'with' | 'spec'>, scope: Scope): Record<string, unknown> {
   const args: Record<string, unknown> = {};
-  for (const [name, field] of Object.entries(step.spec.input.fields)) {
-    if (field.default !== undefined) {
-      args[name] = field.default;
-    }
+  const { fields } = step.spec.input;
+  for (const name in fields) {
+    const value = fields[name]?.default;
+    if (value !== undefined) args[name] = value;
   }
   for (const [name, template] of Object.entries(step.with)) {
     args[name] = isTemplateKnown(template, scope) ? templateValue(template, scope) : notYet(templateType(template));

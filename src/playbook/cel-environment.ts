@@ -72,7 +72,7 @@ export function createCelEnvironment(symbols: Symbols): CelEnvironment {
   const Key = declare(
     environment,
     'Key',
-    plainFields(KEY_FIELDS, ({ key = unknownYet('key') }, name) => key.fields[name]),
+    plainFields(KEY_FIELDS, ({ key = unknownYet('key') }, name) => key.field(name)),
   );
   const Item = declare(
     environment,

@@ -3,8 +3,6 @@ import { ATTRIBUTE_NAMES, type KeyRecord, type NewName, snakeName } from '../key
 import type { KeyScope } from './model.ts';
 import { fileName, plainLabel } from './plain-label.ts';
 
-const ATTRIBUTE_FIELDS = ATTRIBUTE_NAMES.map((name) => [name, snakeName(name)] as const);
-
 /** The decisions of the plan about a key. */
 export interface PlannedKey {
   readonly mechanism?: string | undefined;
@@ -16,14 +14,33 @@ export function keyScope(record: KeyRecord, ref: unknown, planned: PlannedKey = 
   return new RecordScope(record, ref, planned);
 }
 
-type Fields = Record<string, string | number | boolean | null>;
+type Field = (record: KeyRecord, newName: NewName | undefined) => string | number | boolean;
 
-/**
- * Computes the fields only when an expression needs them. Most steps only pass on the key as a whole. Only the latest
- * key keeps its fields, because those of all keys of a plan would need more memory than the plan.
- */
+const newLabelOf = ({ label }: KeyRecord, newName: NewName | undefined): string => newName?.label ?? label;
+
+const FIELDS: Readonly<Record<string, Field>> = {
+  label: ({ label }) => label,
+  new_label: newLabelOf,
+  plain_label: (record, newName) => plainLabel(newLabelOf(record, newName)),
+  file_name: (record, newName) => fileName(newLabelOf(record, newName)),
+  file_name_with_id: (record, newName) => fileName(newLabelOf(record, newName), newName?.id ?? record.id),
+  id: ({ id }) => id,
+  class: (record) => record.class,
+  type: ({ type }) => type,
+  bits: ({ bits }) => bits,
+  curve: ({ curve }) => curve ?? '',
+  algorithm: ({ algorithm }) => algorithm ?? '',
+  kcv: ({ kcv }) => kcv ?? '',
+  may_leave: ({ exportable }) => exportable,
+  is_login: ({ isLogin }) => isLogin === true,
+  is_later_version: ({ versionOf }) => versionOf !== undefined,
+  ...Object.fromEntries(
+    ATTRIBUTE_NAMES.map((name): [string, Field] => [snakeName(name), ({ attributes }) => attributes[name] ?? false]),
+  ),
+};
+
+/** Computes a field only when an expression needs it. Most steps only pass on the key as a whole. */
 class RecordScope implements KeyScope {
-  static #latest: { readonly scope: RecordScope; readonly fields: Fields } | null = null;
   readonly ref: unknown;
   readonly mechanism: string | undefined;
   readonly #record: KeyRecord;
@@ -36,33 +53,7 @@ class RecordScope implements KeyScope {
     this.#newName = newName;
   }
 
-  get fields(): Fields {
-    if (RecordScope.#latest?.scope !== this)
-      RecordScope.#latest = { scope: this, fields: fieldsOf(this.#record, this.#newName) };
-    return RecordScope.#latest.fields;
+  field(name: string): string | number | boolean | undefined {
+    return FIELDS[name]?.(this.#record, this.#newName);
   }
-}
-
-function fieldsOf(record: KeyRecord, newName: NewName | undefined): Fields {
-  const { label, id, type, bits } = record;
-  const newLabel = newName?.label ?? label;
-  const fields: Fields = {
-    label,
-    new_label: newLabel,
-    plain_label: plainLabel(newLabel),
-    file_name: fileName(newLabel),
-    file_name_with_id: fileName(newLabel, newName?.id ?? id),
-    id,
-    class: record.class,
-    type,
-    bits,
-    curve: record.curve ?? '',
-    algorithm: record.algorithm ?? '',
-    kcv: record.kcv ?? '',
-    may_leave: record.exportable,
-    is_login: record.isLogin === true,
-    is_later_version: record.versionOf !== undefined,
-  };
-  for (const [name, field] of ATTRIBUTE_FIELDS) fields[field] = record.attributes[name] ?? false;
-  return fields;
 }

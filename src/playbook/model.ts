@@ -182,8 +182,6 @@ export interface KeyScope {
   readonly ref: unknown;
   /** The value of `mechanism: auto`. */
   readonly mechanism?: string | undefined;
-  /**
-   * The fields that KEY_FIELDS in symbols.ts lists.
-   */
-  readonly fields: Readonly<Record<string, string | number | boolean | null>>;
+  /** Returns one of the fields that KEY_FIELDS in symbols.ts lists. */
+  field(name: string): string | number | boolean | undefined;
 }

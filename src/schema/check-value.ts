@@ -13,37 +13,48 @@ import type { ObjectShape, Shape } from './shape.ts';
  * the value, because it may be long or secret.
  */
 export function valueProblem(value: unknown, shape: Shape): string | undefined {
-  const requirement = `must be ${describeShape(shape)}`;
+  const requirement = (): string => `must be ${describeShape(shape)}`;
   switch (shape.kind) {
     case 'string':
-      if (typeof value !== 'string') return requirement;
-      return shape.pattern !== undefined && !new RegExp(shape.pattern).test(value) ? patternMessage(shape) : undefined;
+      if (typeof value !== 'string') return requirement();
+      return shape.pattern !== undefined && !matches(value, shape.pattern) ? patternMessage(shape) : undefined;
     case 'integer':
-      return isIntegerWithin(value, shape.minimum, shape.maximum) ? undefined : requirement;
+      return isIntegerWithin(value, shape.minimum, shape.maximum) ? undefined : requirement();
     case 'number':
-      return typeof value === 'number' && Number.isFinite(value) ? undefined : requirement;
+      return typeof value === 'number' && Number.isFinite(value) ? undefined : requirement();
     case 'boolean':
-      return typeof value === 'boolean' ? undefined : requirement;
+      return typeof value === 'boolean' ? undefined : requirement();
     case 'duration':
-      if (typeof value !== 'string') return requirement;
-      return parseDuration(value) === undefined ? (durationLimit(value) ?? requirement) : undefined;
+      if (typeof value !== 'string') return requirement();
+      return parseDuration(value) === undefined ? (durationLimit(value) ?? requirement()) : undefined;
     case 'enum':
-      return [...shape.values, ...(shape.unlisted ?? [])].some((known) => known === value) ? undefined : requirement;
+      return [...shape.values, ...(shape.unlisted ?? [])].some((known) => known === value) ? undefined : requirement();
     case 'list':
-      return Array.isArray(value) ? firstMisfit(value.entries(), shape.of) : requirement;
+      return Array.isArray(value) ? firstMisfit(value.entries(), shape.of) : requirement();
     case 'map':
-      if (!isPlainObject(value)) return requirement;
+      if (!isPlainObject(value)) return requirement();
       return misnamedKey(value, shape.keyPattern) ?? firstMisfit(Object.entries(value), shape.of);
     case 'object':
-      return isPlainObject(value) ? objectMisfit(value, shape) : requirement;
+      return isPlainObject(value) ? objectMisfit(value, shape) : requirement();
     case 'opaque':
       if (isOpaque(value, shape.type) && shape.accepts?.(value) !== false) return undefined;
-      return shape.accepts === undefined ? requirement : `${requirement} (${shape.description ?? 'of another kind'})`;
+      return shape.accepts === undefined
+        ? requirement()
+        : `${requirement()} (${shape.description ?? 'of another kind'})`;
     case 'union':
       return shape.of.length === 0 || shape.of.some((member) => valueProblem(value, member) === undefined)
         ? undefined
-        : requirement;
+        : requirement();
   }
+}
+
+/** The arguments of every call are checked, so each pattern is compiled only once. */
+const PATTERNS = new Map<string, RegExp>();
+
+function matches(text: string, pattern: string): boolean {
+  const compiled = PATTERNS.get(pattern) ?? new RegExp(pattern);
+  PATTERNS.set(pattern, compiled);
+  return compiled.test(text);
 }
 
 function isOpaque(value: unknown, type: 'key' | 'artifact' | 'secret'): boolean {
@@ -92,7 +103,7 @@ function firstMisfit(entries: Iterable<[string | number, unknown]>, shape: Shape
 
 function misnamedKey(value: Readonly<Record<string, unknown>>, keyPattern: string | undefined): string | undefined {
   if (keyPattern === undefined) return undefined;
-  const wrong = Object.keys(value).find((key) => !new RegExp(keyPattern).test(key));
+  const wrong = Object.keys(value).find((key) => !matches(key, keyPattern));
   return wrong === undefined ? undefined : `${wrong} must match ${keyPattern}`;
 }
 

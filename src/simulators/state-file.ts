@@ -185,7 +185,11 @@ interface OpenFile {
   readonly database: SqliteDatabase;
   /** Selects the records that were written after a version. */
   readonly newer: SqliteStatement;
+  /** Selects the highest version. */
+  readonly newest: SqliteStatement;
   readonly write: SqliteStatement;
+  readonly begin: SqliteStatement;
+  readonly commit: SqliteStatement;
 }
 
 export class StateFile {
@@ -214,8 +218,10 @@ export class StateFile {
   refresh(isLazy = false): void {
     const now = performance.now();
     if (this.#file === null || (isLazy && now < this.#freshUntil)) return;
-    const { newer } = this.#file;
+    const { newer, newest } = this.#file;
     withStateErrors(this.#path, () => {
+      // Mostly nothing is new, and an iterator takes much longer to say so.
+      if (Number(newest.get()?.version) <= this.#version) return;
       for (const { version, id, value } of newer.iterate(this.#version)) {
         this.#applyRow(typeof value === 'string' ? value : Buffer.from(value as Uint8Array), String(id));
         this.#version = Number(version);
@@ -246,13 +252,13 @@ export class StateFile {
 
   #inTransaction<T>(work: () => T): T {
     if (this.#file === null) return work();
-    const { database } = this.#file;
+    const { database, begin, commit } = this.#file;
     return withStateErrors(this.#path, () => {
-      database.exec('BEGIN IMMEDIATE');
+      begin.run();
       try {
         this.refresh();
         const result = work();
-        database.exec('COMMIT');
+        commit.run();
         return result;
       } catch (error) {
         rollBack(database);
@@ -288,7 +294,10 @@ function openFile(path: string, isExclusive: boolean): OpenFile {
     return {
       database,
       newer: database.prepare('SELECT version, id, value FROM records WHERE version > ? ORDER BY version'),
+      newest: database.prepare('SELECT max(version) AS version FROM records'),
       write: database.prepare('INSERT OR REPLACE INTO records VALUES (?, ?, ?)'),
+      begin: database.prepare('BEGIN IMMEDIATE'),
+      commit: database.prepare('COMMIT'),
     };
   } catch (error) {
     database.close();

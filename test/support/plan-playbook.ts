@@ -30,7 +30,9 @@ export const anOutput = (step: string, output: string, type: ValueType = 'key'):
 });
 /** `key.FIELD` through a function. */
 export const ofKey = (compute: (fields: Readonly<Record<string, unknown>>) => unknown): Expression =>
-  anExpression([{ kind: 'key' }], (scope) => compute(scope.key?.fields ?? {}));
+  anExpression([{ kind: 'key' }], (scope) =>
+    compute(new Proxy({}, { get: (_, name: string) => scope.key?.field(name) })),
+  );
 
 const ANY: Shape = { kind: 'string' };
 export const takes = (...names: readonly string[]): ObjectShape => ({

@@ -314,12 +314,12 @@ export const entryRow = ({
   entry,
   ...place
 }: Pick<EntryRow, 'seq' | 'at' | 'payload' | 'closes'> & { readonly entry: Entry }): EntryRow => ({
-  ...place,
-  ...columnsOf(entry),
   version: versionOf(entry),
   opens: entry.kind === 'intent',
   moves: entry.kind === 'item' ? entry.state : null,
   resets: entry.kind === 'reset' ? entry.states : null,
+  ...place,
+  ...columnsOf(entry),
 });
 
 /**

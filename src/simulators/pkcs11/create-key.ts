@@ -105,7 +105,7 @@ export function generateSecret(
   const checked = checkTemplate(template, { personality, way: 'generate', class: CKO.SECRET_KEY, keyType, login });
   const bytes = generatedLength(row, keyType, checked);
   const material = keyType === CKK.DES3 ? withOddParity(randomBytes(bytes)) : randomBytes(bytes);
-  return makeObject({ ...context, way: 'generate', template: checked, material, mechanism: row.type });
+  return makeObject({ way: 'generate', template: checked, material, mechanism: row.type, ...context });
 }
 
 function generatedLength(row: MechanismRow, keyType: number, template: CheckedTemplate): number {

@@ -26,10 +26,11 @@ interface Work {
  * rejects with `module-hung`.
  */
 export async function answerOf<T>(module: HangingModule, work: Work, call: () => Promise<T>): Promise<T> {
-  const [settled] = await Promise.allSettled([call()]);
-  if (module.hang === null) {
-    if (settled.status === 'fulfilled') return settled.value;
-    throw settled.reason;
+  try {
+    const answer = await call();
+    if (module.hang === null) return answer;
+  } catch (error) {
+    if (module.hang === null) throw error;
   }
   await module.hang;
   const { device, operation, changes } = work;

@@ -130,12 +130,12 @@ function withUnwrapTemplate(unwrapping: SimulatedObject, template: readonly Attr
 }
 
 function unwrappedObject(context: CreationContext, template: CheckedTemplate, payload: Uint8Array): SimulatedObject {
-  const parts = { ...context, way: 'unwrap', template } as const;
+  const parts = { way: 'unwrap', template, ...context } as const;
   if (template.class === CKO.SECRET_KEY) {
     if (!isSecretLength(template.keyType, payload.length)) refuse(CKR.WRAPPED_KEY_LEN_RANGE);
     const valueLen = template.values.get(CKA.VALUE_LEN);
     if (valueLen !== undefined && readUlong(valueLen) !== payload.length) refuse(CKR.TEMPLATE_INCONSISTENT);
-    return makeObject({ ...parts, material: payload });
+    return makeObject({ material: payload, ...parts });
   }
   const key = privateKeyFromPkcs8(payload);
   const components = key === null ? null : publicComponents(key);

@@ -68,7 +68,7 @@ export class SequenceContext {
   /** Everything that the expressions of the playbook can refer to. Contains `steps`. */
   readonly values: Scope;
   readonly source: SourceKey | null;
-  readonly #steps: Record<string, Outputs>;
+  readonly #steps: Record<string, Outputs> = {};
   readonly #earlierCalls: Map<string, EarlierCall>;
   readonly #chain: ValueChain;
   /** Steps of the chain whose outputs no remaining step needs. */
@@ -93,7 +93,7 @@ export class SequenceContext {
     this.item = item;
     this.planned = planned ?? null;
     this.source = source ?? null;
-    this.#steps = { ...values.steps };
+    Object.assign(this.#steps, values.steps);
     this.values = { ...values, steps: this.#steps };
     this.#earlierCalls = earlierCalls;
     this.#chain = chain;

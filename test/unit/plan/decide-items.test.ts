@@ -221,7 +221,7 @@ describe('the decision for one key', () => {
 
   test('blocks only the key for which an expression fails', async () => {
     const where = anExpression([{ kind: 'key' }], (scope) => {
-      if (scope.key?.fields.label === 'b') throw new KeyferryError('argument-invalid', 'division by zero');
+      if (scope.key?.field('label') === 'b') throw new KeyferryError('argument-invalid', 'division by zero');
       return true;
     });
     const each = mainSteps().map((step) => (step.id === 'wrapped' ? { ...step, when: where } : step));

@@ -17,7 +17,7 @@ import {
 const scope: Scope = {
   inputs: { bits: 2048, gone: null },
   steps: { made: { data: 'x' } },
-  key: { ref: 'REF', fields: {} },
+  key: { ref: 'REF', field: () => undefined },
 };
 const given = (template: Template) =>
   previewArguments(aStep('d', ACTIONS.generate, { with: { it: template } }), scope).it;

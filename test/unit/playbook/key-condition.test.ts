@@ -4,10 +4,11 @@ import { compileKeyCondition } from '../../../src/playbook/condition.ts';
 import { keyScope } from '../../../src/playbook/key-scope.ts';
 
 const fields = { label: 'payments-1', bits: 256, type: 'aes', extractable: true };
+const key = { ref: {}, field: (name) => fields[name] };
 
 test('a condition on keys is true or false for each key', () => {
-  expect(compileKeyCondition('key.bits == 256 && key.extractable')({ ref: {}, fields })).toBe(true);
-  expect(compileKeyCondition('key.label.endsWith("2")')({ ref: {}, fields })).toBe(false);
+  expect(compileKeyCondition('key.bits == 256 && key.extractable')(key)).toBe(true);
+  expect(compileKeyCondition('key.label.endsWith("2")')(key)).toBe(false);
 });
 
 test('a condition can use the curve of an EC key, which is empty for other keys', () => {

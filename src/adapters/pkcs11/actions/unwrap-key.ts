@@ -74,11 +74,8 @@ export function usageIn(payload: WrappedPayload | null | undefined): KeyAttribut
 }
 
 /** Usage attributes are set only if they are known. A key from a file gets the device's defaults. */
-export const arrivingAttributes = (args: Pick<Args, 'wrapped-key' | 'like' | 'attributes' | 'keep'>) => ({
-  ...usageIn(args['wrapped-key']?.payload),
-  ...protectionOf(args),
-  ...keyAttributes(args.attributes),
-});
+export const arrivingAttributes = (args: Pick<Args, 'wrapped-key' | 'like' | 'attributes' | 'keep'>): KeyAttributes =>
+  Object.assign({}, usageIn(args['wrapped-key']?.payload), protectionOf(args), keyAttributes(args.attributes));
 
 /** Checks the wrapped key against the other arguments and returns the mechanism that unwraps it. */
 export function mechanismFor(
@@ -174,8 +171,8 @@ export const unwrapKey = pkcs11Creation({
         like === undefined
           ? []
           : [
-              ...(await restrictionFindings(token, like.locator, { ...more, like })),
-              ...(await keptFindings(token, { ...more, like })),
+              ...(await restrictionFindings(token, like.locator, { like, ...more })),
+              ...(await keptFindings(token, { like, ...more })),
             ],
       );
       const uses = calls.map(({ like }) =>
@@ -201,10 +198,10 @@ export const unwrapKey = pkcs11Creation({
       ...(await restrictionTemplate(token, name, args, mark)),
     ]);
     const template = templateOf(token, {
-      ...name,
       algorithm: args.like.record?.algorithm,
       attributes: arrivingAttributes(args),
       restrictions,
+      ...name,
     });
     const handle = await token.guard(
       'changing',
@@ -218,7 +215,7 @@ export const unwrapKey = pkcs11Creation({
     const { label } = targetOf(args.like, args);
     const algorithm = args.like.record?.algorithm;
     const restrictions = await traitTemplate(token, args, mark);
-    const template = templateOf(token, { ...name, algorithm, label, attributes, restrictions });
+    const template = templateOf(token, { algorithm, attributes, restrictions, ...name, label });
     const violations = await differencesAfterSetting(token, handle, template);
     violations.push(...(await lostRestrictions(token, handle, name, args, mark)));
     if (name.class === 'private') violations.push(...(await checkPair(token, name, handle)));

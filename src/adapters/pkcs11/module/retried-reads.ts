@@ -60,6 +60,12 @@ export function partialReadings(error: unknown): readonly PartialReading[] {
   throw error;
 }
 
+/** An attribute that was not requested has no value. */
+export function readingOf(readings: readonly PartialReading[], type: number): PartialReading {
+  for (const reading of readings) if (reading.type === type) return reading;
+  return { type, value: null };
+}
+
 const READING_CALLS = [
   'C_GetSlotList',
   'C_GetTokenInfo',

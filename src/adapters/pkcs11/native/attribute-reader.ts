@@ -155,33 +155,35 @@ async function readWith(
   lengths: readonly (number | null)[],
 ): Promise<AttributeReading[]> {
   const { functions, session, object } = from;
-  const requested = types.flatMap((type, index) => {
-    const length = lengths[index] ?? null;
-    return length === null ? [] : [{ type, length: NESTED_TEMPLATES.has(type) ? UNASKED_LENGTH : length }];
-  });
+  const requested: { readonly type: number; readonly start: number; readonly length: number }[] = [];
+  let total = 0;
+  for (const [index, type] of types.entries()) {
+    const known = lengths[index] ?? null;
+    if (known === null) continue;
+    const length = NESTED_TEMPLATES.has(type) ? UNASKED_LENGTH : known;
+    requested.push({ type, start: total, length });
+    total += Math.ceil(length / 8) * 8;
+  }
   if (requested.length === 0) return types.map((type) => ({ type, value: null }));
-  const values = await functions.withMemory(async (memory) => {
-    const rooms = requested.map(({ length }) => memory.room(length));
-    for (const { bytes } of rooms) bytes.fill(UNUSED);
-    const template = memory.ulongs(
-      ...requested.flatMap(({ type, length }, index) => [
-        type,
-        NESTED_TEMPLATES.has(type) ? 0 : (rooms[index]?.address ?? 0),
-        length,
-      ]),
-    );
+  /** A number is the length of a nested template. undefined: the module has skipped the attribute. */
+  const values = new Map<number, Uint8Array | number | null | undefined>();
+  await functions.withMemory(async (memory) => {
+    // All values share one buffer, because a buffer for each takes longer than the call.
+    const { address, bytes } = memory.room(total);
+    const room = new Uint8Array(bytes.buffer, bytes.byteOffset, total).fill(UNUSED);
+    const fields: (bigint | number)[] = [];
+    for (const { type, start, length } of requested)
+      fields.push(type, NESTED_TEMPLATES.has(type) ? 0 : address + BigInt(start), length);
+    const template = memory.ulongs(...fields);
     const isWhole = await callForSome(from.refusals, () =>
       functions.call('C_GetAttributeValue', session, object, template.address, requested.length),
     );
-    return new Map(
-      requested.map(({ type, length }, index) => {
-        const returned = lengthIn(template.bytes, index);
-        const bytes = rooms[index]?.bytes ?? Buffer.alloc(0);
-        const isSkipped = !isWhole && returned === length && length > 0 && bytes.every((byte) => byte === UNUSED);
-        if (isSkipped || returned === null) return [type, isSkipped ? undefined : null];
-        return [type, NESTED_TEMPLATES.has(type) ? returned : new Uint8Array(bytes.subarray(0, returned))];
-      }),
-    );
+    for (const [index, { type, start, length }] of requested.entries()) {
+      const returned = lengthIn(template.bytes, index);
+      const value = room.slice(start, start + Math.min(returned ?? 0, length));
+      const isSkipped = !isWhole && returned === length && length > 0 && value.every((byte) => byte === UNUSED);
+      values.set(type, isSkipped ? undefined : returned === null || NESTED_TEMPLATES.has(type) ? returned : value);
+    }
   });
   const readings: AttributeReading[] = [];
   for (const type of types) {
@@ -189,14 +191,17 @@ async function readWith(
     // A module that stops at the first attribute it cannot return has skipped the others.
     const isSkipped = value === undefined && values.has(type) && types.length > 1;
     if (isSkipped) readings.push(...(await readAttributes(from, [type])));
-    else readings.push({ type, value: value instanceof Uint8Array ? value : await nestedValue(from, type, value) });
+    else
+      readings.push({
+        type,
+        value: typeof value === 'number' ? await nestedValue(from, type, value) : (value ?? null),
+      });
   }
   return readings;
 }
 
-/** `length` is a number for nested templates only. */
-async function nestedValue(from: ObjectToRead, type: number, length: number | null | undefined) {
-  if (typeof length !== 'number' || length === UNASKED_LENGTH) return null;
+async function nestedValue(from: ObjectToRead, type: number, length: number): Promise<Uint8Array | null> {
+  if (length === UNASKED_LENGTH) return null;
   return length === 0 ? new Uint8Array(0) : await readNested(from, type, length);
 }
 

@@ -220,7 +220,7 @@ export class CallMemory {
   /** A structure whose fields all have 8 bytes, or a single CK_ULONG. */
   ulongs(...fields: readonly Argument[]): Place {
     const place = this.room(8 * fields.length);
-    for (const [index, field] of fields.entries()) place.bytes.writeBigUInt64LE(BigInt(field), 8 * index);
+    new BigUint64Array(place.bytes.buffer, place.bytes.byteOffset, fields.length).set(fields.map(BigInt));
     return place;
   }
 

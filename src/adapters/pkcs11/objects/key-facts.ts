@@ -20,7 +20,7 @@ import type { Traits } from '../../../keys/traits.ts';
 import { boolOf, CKA_OF, hexOf, keyTypeOf, ulongOf } from '../module/attribute-codec.ts';
 import { CKA, ckrName } from '../module/constants.ts';
 import type { AttributeReading, Cryptoki, Handle } from '../module/cryptoki.ts';
-import { type PartialReading, partialReadings } from '../module/retried-reads.ts';
+import { type PartialReading, partialReadings, readingOf } from '../module/retried-reads.ts';
 import { algorithmOf } from './key-algorithms.ts';
 import type { ObjectName } from './object-index.ts';
 import { restrictionsIn, restrictionTypes } from './restrictions.ts';
@@ -169,7 +169,7 @@ function factsIn(
   // Some modules name a mechanism although they have not generated the key.
   const { 'key-gen-mechanism': _mechanism, ...imported } = traits;
   const ownTraits = attributes.local === true ? traits : imported;
-  const uniqueId = hexOf(readings.find((reading) => reading.type === CKA.UNIQUE_ID)?.value ?? null);
+  const uniqueId = hexOf(readingOf(readings, CKA.UNIQUE_ID).value);
   const failure = readings.slice(0, NAMING.length).find((reading) => reading.failure !== undefined)?.failure;
   const unread = failure === undefined ? unreadIn(readings, keyClass, type) : undefined;
   return {
@@ -221,6 +221,8 @@ function bitsOf(keyClass: KeyClass, type: KeyType, size: Uint8Array | null): num
 const MAX_AGE_MS = 30_000;
 /** Takes about 10 MB. The oldest facts make room for new ones, and are read again when they are needed. */
 const MAX_KEYS = 8_192;
+/** To find its oldest entry, a Map steps over all deleted ones. That is too slow to do it for each key. */
+const FORGOTTEN_AT_ONCE = 256;
 
 /**
  * Attributes of keys that were read a moment ago. Several steps in a row need the attributes of the same key, and on a
@@ -237,8 +239,11 @@ export class RecentFacts {
 
   add(facts: KeyFacts): void {
     this.#facts.delete(facts.handle);
-    const [oldest] = this.#facts.size < MAX_KEYS ? [] : this.#facts.keys();
-    if (oldest !== undefined) this.#facts.delete(oldest);
+    if (this.#facts.size >= MAX_KEYS)
+      for (const oldest of this.#facts.keys()) {
+        if (this.#facts.size <= MAX_KEYS - FORGOTTEN_AT_ONCE) break;
+        this.#facts.delete(oldest);
+      }
     this.#facts.set(facts.handle, { facts, readAtMs: this.#now() });
   }
 

@@ -8,7 +8,7 @@ import { boolAttribute, boolOf, bytesOf, hexOf, ulongBytes, ulongOf } from '../m
 import { CKA } from '../module/constants.ts';
 import type { Attribute } from '../module/cryptoki.ts';
 import { decodeTemplate, encodeTemplate } from '../module/nested-template.ts';
-import type { PartialReading } from '../module/retried-reads.ts';
+import { type PartialReading, readingOf } from '../module/retried-reads.ts';
 
 interface Codec {
   readonly type: number;
@@ -85,8 +85,9 @@ export const restrictionTypes = (keyClass: KeyClass): readonly number[] =>
 export function restrictionsIn(readings: readonly PartialReading[]): Restrictions | undefined {
   const restrictions: { [name in RestrictionName]?: string } = {};
   for (const name of RESTRICTION_NAMES) {
-    const { value = null, failure } = readings.find(({ type }) => type === CODECS[name].type) ?? {};
-    const shown = value === null || value.length === 0 ? undefined : CODECS[name].decode(value);
+    const { type, decode } = CODECS[name];
+    const { value, failure } = readingOf(readings, type);
+    const shown = value === null || value.length === 0 ? undefined : decode(value);
     // SoftHSM fails to read the dates of a private object, but only if it has any.
     const text = failure === undefined ? shown : HIDDEN;
     if (text !== undefined) restrictions[name] = text;

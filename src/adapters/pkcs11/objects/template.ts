@@ -137,15 +137,18 @@ export interface Disputed {
 type Optional = readonly (readonly Attribute[])[];
 
 /**
- * Returns all optional attributes, then all except CKA_EXTRACTABLE, which a device may refuse only when it unwraps a
- * key, then only that one, and then none.
+ * For each of the `idleForms`, yields all optional attributes, then all except CKA_EXTRACTABLE, which a device may
+ * refuse only when it unwraps a key, then only that one, and then none.
  */
-function subsetsOf(offered: Optional): readonly Optional[] {
-  const having = (isExtractable: boolean): Optional =>
-    offered.map((part) => part.filter(({ type }) => (type === CKA.EXTRACTABLE) === isExtractable));
-  const parts = [having(false), having(true)];
-  if (offered.flat().length === 0) return [offered];
-  return parts.some((part) => part.flat().length === 0) ? [offered, []] : [offered, ...parts, []];
+function* formsOf(idleForms: readonly boolean[], offered: Optional): Iterable<{ kept: Optional; hasIdle: boolean }> {
+  for (const hasIdle of idleForms) {
+    yield { kept: offered, hasIdle };
+    if (offered.flat().length === 0) continue;
+    const parts = [false, true].map((isExtractable) =>
+      offered.map((part) => part.filter(({ type }) => (type === CKA.EXTRACTABLE) === isExtractable)),
+    );
+    for (const kept of parts.some((part) => part.flat().length === 0) ? [[]] : [...parts, []]) yield { kept, hasIdle };
+  }
 }
 
 const lessonsOf = scopedState(() => ({
@@ -183,7 +186,6 @@ export async function makeWith<T>(
   const isNeeded = disputed !== undefined && (disputedForms.get(disputed.name) ?? disputed.isLikely);
   const restrictionNames = templates.flatMap(({ restrictions = [] }) => restrictions.map(({ type }) => type)).join();
   const failures = failedRestrictions.get(restrictionNames) ?? 0;
-  const forms = idleForms.flatMap((hasIdle) => subsetsOf(offered).map((kept) => ({ kept, hasIdle })));
   let refusal: unknown = null;
   for (const isRestricted of hasRestrictions && failures < MAX_FAILURES ? [true, false] : [false]) {
     let latest: Attribute | null | undefined;
@@ -191,7 +193,7 @@ export async function makeWith<T>(
       const extra = hasExtra && disputed !== undefined ? await disputed.read() : null;
       if (extra === latest) continue;
       latest = extra;
-      for (const { kept, hasIdle } of forms) {
+      for (const { kept, hasIdle } of formsOf(idleForms, offered)) {
         const attributes = templates.map(({ required, idle = [], restrictions = [] }, index) => [
           ...required,
           ...(hasIdle ? idle : []),
@@ -204,7 +206,7 @@ export async function makeWith<T>(
           const result = await make(attributes);
           if (refusal !== null && disputed !== undefined) disputedForms.set(disputed.name, hasExtra);
           disputedForms.set(idleName, hasIdle);
-          const left = offered.flat().filter((attribute) => !kept.flat().includes(attribute));
+          const left = kept === offered ? [] : offered.flat().filter((attribute) => !kept.flat().includes(attribute));
           for (const { type } of left) if (type !== CKA.EXTRACTABLE) unknownAttributes.add(type);
           return result;
         } catch (error) {

@@ -7,7 +7,7 @@ import { TRAIT_NAMES, type TraitName, type Traits, UNKNOWN } from '../../../keys
 import { boolAttribute, boolOf, bytesOf, hexOf, ulongOf } from '../module/attribute-codec.ts';
 import { CKA, CKM } from '../module/constants.ts';
 import type { Attribute } from '../module/cryptoki.ts';
-import type { PartialReading } from '../module/retried-reads.ts';
+import { type PartialReading, readingOf } from '../module/retried-reads.ts';
 
 interface Codec {
   readonly type: number;
@@ -87,8 +87,9 @@ export const traitTypes = (objectClass: KeyClass): readonly number[] =>
 export function traitsIn(readings: readonly PartialReading[], objectClass: KeyClass): Traits {
   const traits: { [name in TraitName]?: string } = {};
   for (const name of NAMES[objectClass]) {
-    const { value = null, failure } = readings.find(({ type }) => type === CODECS[name].type) ?? {};
-    const shown = value === null || value.length === 0 ? undefined : CODECS[name].decode(value);
+    const { type, decode } = CODECS[name];
+    const { value, failure } = readingOf(readings, type);
+    const shown = value === null || value.length === 0 ? undefined : decode(value);
     const text = failure === undefined ? shown : UNKNOWN;
     if (text !== undefined) traits[name] = text;
   }
