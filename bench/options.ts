@@ -9,19 +9,20 @@ export interface BenchOptions {
   readonly only: readonly string[];
 }
 
-export const USAGE = `npm run bench -- [--json] [--quick] [--keys N] [--only CASE]…
+export const usage = (
+  cases: readonly string[],
+): string => `npm run bench -- [--json] [--quick] [--keys N] [--only CASE]…
 
   --json       one line of JSON on stdout
   --quick      small counts, for CI: says that everything works, not how fast it is
-  --keys N     keys of rsa-oaep-simulators (default 20000) and of the cases for memory (100000)
-  --only CASE  only this case (repeatable): rsa-oaep-simulators, softhsm, by-hand, network, other-host,
-               device-calls, device-calls-pair, command-calls, reencryption, machines, dead-machine, start-up.
-               These run only on request: memory, command-memory, migration-memory, saved-plan-memory,
-               handover-memory, backup-memory
-`;
+  --keys N     keys of rsa-oaep-simulators (default 10000) and of the cases for memory (100000)
+  --only CASE  only this case (repeatable); the cases for memory run only like this
+
+The cases:
+${cases.map((name) => `  ${name}\n`).join('')}`;
 
 /** Throws TypeError for what it does not know. */
-export function readOptions(args: readonly string[]): BenchOptions {
+export function readOptions(args: readonly string[], cases: readonly string[]): BenchOptions {
   const { values } = parseArgs({
     args: [...args],
     options: {
@@ -34,6 +35,8 @@ export function readOptions(args: readonly string[]): BenchOptions {
   if (values.keys !== undefined && !/^[1-9]\d{0,7}$/.test(values.keys)) {
     throw new TypeError(`--keys takes a whole number, not ${values.keys}`);
   }
+  const unknown = values.only.find((name) => !cases.includes(name));
+  if (unknown !== undefined) throw new TypeError(`there is no case ${unknown}`);
   return {
     isJson: values.json,
     isQuick: values.quick,

@@ -1,68 +1,64 @@
 /**
- * The engine against a bare loop that does the same cryptography. Rounds are interleaved, with the bare loop before and
- * after each run of the engine, because the machine's own speed changes from minute to minute; what counts is the
- * median of the rounds' ratios.
+ * The engine against two loops: a bare one that does only the cryptography, and one that also keeps the proofs and the
+ * durable intents. The loops run before and after each run of the engine, because the speed of a computer changes from
+ * minute to minute. The median of the rounds counts.
  */
 import { type CaseOptions, type CaseResult, caseResult, median, round } from './case.ts';
-import type { EngineReply, EngineRequest } from './engine-messages.ts';
+import type { EngineReply } from './engine-messages.ts';
+import { runProvingLoop } from './proving-loop.ts';
 import { runEngine } from './run-engine.ts';
 
 export interface TransferCase {
   readonly name: string;
-  readonly devices: EngineRequest['devices'];
+  readonly devices: 'simulated' | 'softhsm';
+  /** The goal against the bare loop. */
   readonly goal: number;
-  /** Keys per second of the bare loop. */
+  /** Returns the keys per second of the bare loop. */
   readonly bare: () => Promise<number>;
+  /** The number of keys that the proving loop moves. */
+  readonly provenKeys: number;
 }
 
-interface Round {
-  readonly bare: number;
-  readonly reply: EngineReply;
-}
+const PROVING_GOAL = 0.9;
 
-export async function transferCase(what: TransferCase, options: CaseOptions): Promise<CaseResult> {
+/** The keys per second of each loop. */
+type Loops = Readonly<Record<'bare' | 'proving', number>>;
+
+export async function transferCases(what: TransferCase, options: CaseOptions): Promise<CaseResult[]> {
   const { keys, rounds, progress, dir } = options;
-  const done: Round[] = [];
-  let before = await what.bare();
+  const runLoops = async (): Promise<Loops> => ({
+    proving: await runProvingLoop(what.devices, what.provenKeys, dir),
+    bare: await what.bare(),
+  });
+  const done: { readonly before: Loops; readonly reply: EngineReply; readonly after: Loops }[] = [];
   for (let number = 1; number <= rounds; number += 1) {
     progress(`${what.name}: round ${number} of ${rounds}, ${keys} keys`);
+    const before = done.at(-1)?.after ?? (await runLoops());
     const reply = await runEngine({ keys, devices: what.devices, parentDir: dir });
-    const after = await what.bare();
-    done.push({ bare: (before + after) / 2, reply });
-    before = after;
+    done.push({ before, reply, after: await runLoops() });
   }
-  const of = (value: (round: Round) => number): number => median(done.map(value));
-  const runRate = ({ reply }: Round): number => keys / reply.runSeconds;
-  const wholeRate = ({ reply }: Round): number => keys / (reply.planSeconds + reply.runSeconds);
-  return caseResult({
-    name: what.name,
-    keysPerSecond: round(of(runRate)),
-    ratio: of((each) => runRate(each) / each.bare),
-    goal: what.goal,
-    better: 'higher',
-    unit: 'share',
-    detail: {
-      keys,
-      rounds,
-      bareKeysPerSecond: round(of(({ bare }) => bare)),
-      ratios: done.map((each) => round(runRate(each) / each.bare, 3)),
-      ratioWithPlan: round(
-        of((each) => wholeRate(each) / each.bare),
-        3,
-      ),
-      planSeconds: round(
-        of(({ reply }) => reply.planSeconds),
-        2,
-      ),
-      runSeconds: round(
-        of(({ reply }) => reply.runSeconds),
-        2,
-      ),
-      cpuMicrosecondsPerKey: round(of(({ reply }) => (reply.cpuSeconds * 1e6) / keys)),
-      mainThreadMicrosecondsPerKey: round(
-        of(({ reply }) => (((reply.mainThread.planSeconds ?? 0) + (reply.mainThread.runSeconds ?? 0)) * 1e6) / keys),
-      ),
-      peakRssMb: round(of(({ reply }) => reply.peakRssMb)),
-    },
-  });
+  const typical = (value: (reply: EngineReply) => number): number => median(done.map(({ reply }) => value(reply)));
+  const against = (loop: keyof Loops, name: string, goal: number, more: CaseResult['detail']): CaseResult => {
+    const rates = done.map(({ before, after }) => (before[loop] + after[loop]) / 2);
+    const ratios = done.map(({ reply }, at) => keys / reply.runSeconds / (rates[at] ?? Number.NaN));
+    return caseResult({
+      name,
+      keysPerSecond: round(typical(({ runSeconds }) => keys / runSeconds)),
+      ratio: median(ratios),
+      goal,
+      better: 'higher',
+      unit: 'share',
+      detail: { keys, loopKeysPerSecond: round(median(rates)), ratios: ratios.map((each) => round(each, 3)), ...more },
+    });
+  };
+  const perKey = (seconds: (reply: EngineReply) => number): number => round((typical(seconds) * 1e6) / keys);
+  return [
+    against('bare', what.name, what.goal, {
+      planMicrosecondsPerKey: perKey(({ planSeconds }) => planSeconds),
+      runMicrosecondsPerKey: perKey(({ runSeconds }) => runSeconds),
+      mainThreadMicrosecondsPerKey: perKey(({ mainThread }) => mainThread.runSeconds ?? 0),
+      peakRssMb: round(typical(({ peakRssMb }) => peakRssMb)),
+    }),
+    against('proving', `${what.name}-proving`, PROVING_GOAL, { loopKeys: what.provenKeys }),
+  ];
 }

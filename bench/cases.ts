@@ -1,0 +1,86 @@
+/** The cases of the benchmark, with their sizes. */
+import { runBareOaepLoop } from './bare-oaep-loop.ts';
+import type { CaseOptions, CaseResult } from './case.ts';
+import { commandCallsCases } from './command-call-cases.ts';
+import { commandMemoryCase, type MemoryCaseName } from './command-memory-case.ts';
+import { deviceCallsCase } from './device-call-cases.ts';
+import { deadMachineCase, machinesCase } from './machines-cases.ts';
+import { memoryCase } from './memory-case.ts';
+import { meteredModule } from './metered-module.ts';
+import { growthCase, migrateCases } from './migrate-cases.ts';
+import { networkCases } from './network-cases.ts';
+import type { BenchOptions } from './options.ts';
+import { otherHostCase } from './other-host-case.ts';
+import { reencryptionCase } from './reencryption-case.ts';
+import { runBareSoftHsmLoop } from './softhsm-bare-loop.ts';
+import { startUpCase } from './start-up-case.ts';
+import { transferCases } from './transfer-case.ts';
+
+export interface Base extends Pick<CaseOptions, 'dir' | 'progress'> {
+  /** A folder in a file system in memory. SoftHSM writes a file for each key, so a disk would decide every ratio. */
+  readonly inMemory: string;
+}
+
+type Case = (base: Base, options: BenchOptions) => Promise<CaseResult | readonly CaseResult[]>;
+
+const commandMemory =
+  (name: MemoryCaseName): Case =>
+  (base, { isQuick, keys }) =>
+    commandMemoryCase(name, { ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) });
+
+/** The cases whose names end in `memory` take long, and run only with `--only`. */
+export const CASES: Readonly<Record<string, Case>> = {
+  migrate: (base, { isQuick }) =>
+    migrateCases({
+      ...base,
+      dir: base.inMemory,
+      keys: isQuick ? 30 : 600,
+      loopKeys: isQuick ? 10 : 100,
+      rounds: isQuick ? 1 : 3,
+    }),
+  growth: (base, { isQuick }) => growthCase({ ...base, keys: isQuick ? 500 : 20_000 }),
+  'rsa-oaep-simulators': (base, { isQuick, keys }) =>
+    transferCases(
+      {
+        name: 'rsa-oaep-simulators',
+        devices: 'simulated',
+        goal: 0.9,
+        bare: () => runBareOaepLoop(isQuick ? 500 : 3_000),
+        provenKeys: isQuick ? 500 : 3_000,
+      },
+      { ...base, keys: keys ?? (isQuick ? 500 : 10_000), rounds: isQuick ? 1 : 3 },
+    ),
+  softhsm: (base, { isQuick }) => {
+    const count = isQuick ? 60 : 600;
+    const bare = async (): Promise<number> =>
+      (await runBareSoftHsmLoop({ count, parentDir: base.inMemory })).keysPerSecond;
+    return transferCases(
+      { name: 'softhsm', devices: 'softhsm', goal: 0.8, bare, provenKeys: count },
+      { ...base, dir: base.inMemory, keys: count, rounds: isQuick ? 1 : 3 },
+    );
+  },
+  network: (base, { isQuick }) =>
+    networkCases(meteredModule(base.dir), {
+      ...base,
+      dir: base.inMemory,
+      keys: isQuick ? 30 : 400,
+      rounds: isQuick ? 1 : 3,
+    }),
+  'other-host': (base, { isQuick }) => otherHostCase({ ...base, keys: isQuick ? 30 : 300, rounds: isQuick ? 1 : 3 }),
+  'device-calls': (base, { isQuick }) =>
+    deviceCallsCase({ name: 'device-calls', kind: 'aes', goal: 10 }, { ...base, keys: isQuick ? 60 : 200 }),
+  'device-calls-pair': (base, { isQuick }) =>
+    deviceCallsCase({ name: 'device-calls-pair', kind: 'ec-pair', goal: 14 }, { ...base, keys: isQuick ? 60 : 200 }),
+  'command-calls': (base, { isQuick }) => commandCallsCases({ ...base, dir: base.inMemory, keys: isQuick ? 10 : 50 }),
+  reencryption: (base, { isQuick }) =>
+    reencryptionCase({ ...base, dir: base.inMemory, megabytes: isQuick ? 8 : 256, rounds: isQuick ? 1 : 3 }),
+  machines: (base, { isQuick }) => machinesCase({ ...base, keys: isQuick ? 200 : 600, rounds: 1 }),
+  'dead-machine': (base, { isQuick }) => deadMachineCase({ ...base, keys: isQuick ? 200 : 600 }),
+  memory: (base, { isQuick, keys }) => memoryCase({ ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) }),
+  'command-memory': commandMemory('command-memory'),
+  'migration-memory': commandMemory('migration-memory'),
+  'saved-plan-memory': commandMemory('saved-plan-memory'),
+  'handover-memory': commandMemory('handover-memory'),
+  'backup-memory': commandMemory('backup-memory'),
+  'start-up': (base, { isQuick }) => startUpCase({ ...base, rounds: isQuick ? 5 : 21 }),
+};
