@@ -1,10 +1,12 @@
 /**
- * `reencrypt-data` between two SoftHSM tokens, against a bare loop that makes the same device calls for the same file.
- * The loop runs in one thread, straight on the module, and computes no digests.
+ * `reencrypt-data` between two SoftHSM tokens, against two loops that make the same device calls for the same file.
+ * Both run in one thread, straight on the module. The bare loop proves nothing. The proving loop also computes the four
+ * digests that keyferry needs, and compares those of the content. The goal refers to the proving loop.
  */
 import { execFile } from 'node:child_process';
-import { createCipheriv, randomBytes } from 'node:crypto';
+import { createCipheriv, createHash, randomBytes } from 'node:crypto';
 import { closeSync, fsyncSync, mkdtempSync, openSync, readSync, rmSync, writeFileSync, writeSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -30,29 +32,38 @@ export async function reencryptionCase(options: ReencryptionOptions): Promise<Ca
   const dir = mkdtempSync(join(options.dir, 'reencryption-'));
   try {
     writeJob(dir, megabytes);
-    const speeds: { readonly bare: number; readonly run: number; readonly command: number }[] = [];
-    let before = megabytes / bareSeconds(dir, megabytes);
+    const loops = () => ({ bare: loopSeconds(dir, megabytes, false), proving: loopSeconds(dir, megabytes, true) });
+    const seconds: Readonly<Record<'bare' | 'proving' | 'run' | 'command', number>>[] = [];
+    let before = loops();
     for (let number = 1; number <= rounds; number += 1) {
       progress(`reencryption: round ${number} of ${rounds}, ${megabytes} MB`);
-      const { run, command } = await keyferrySeconds(dir);
-      const after = megabytes / bareSeconds(dir, megabytes);
-      speeds.push({ bare: (before + after) / 2, run: megabytes / run, command: megabytes / command });
+      const own = await keyferrySeconds(dir);
+      const after = loops();
+      seconds.push({ ...own, bare: (before.bare + after.bare) / 2, proving: (before.proving + after.proving) / 2 });
       before = after;
     }
-    const ratios = speeds.map(({ bare, run }) => run / bare);
+    const speedOf = (side: keyof (typeof seconds)[number]): number =>
+      round(median(seconds.map((each) => megabytes / each[side])));
+    const ratios = seconds.map(({ proving, run }) => proving / run);
+    const bareRatios = seconds.map(({ bare, run }) => bare / run);
     return caseResult({
       name: 'reencryption',
       keysPerSecond: null,
       ratio: median(ratios),
-      goal: 0.8,
+      goal: 0.9,
       better: 'higher',
       unit: 'share',
       detail: {
         megabytes,
-        mbPerSecond: round(median(speeds.map(({ run }) => run))),
-        bareMbPerSecond: round(median(speeds.map(({ bare }) => bare))),
-        commandMbPerSecond: round(median(speeds.map(({ command }) => command))),
+        mbPerSecond: speedOf('run'),
+        provingMbPerSecond: speedOf('proving'),
+        bareMbPerSecond: speedOf('bare'),
+        commandMbPerSecond: speedOf('command'),
         ratios: ratios.map((ratio) => round(ratio, 2)),
+        bareRatio: round(median(bareRatios), 2),
+        bareRatios: bareRatios.map((ratio) => round(ratio, 2)),
+        // The proving loop would have this ratio if all cores shared its work evenly and at no cost.
+        bareRatioLimit: round(median(seconds.map(({ bare, proving }) => (availableParallelism() * bare) / proving)), 2),
       },
     });
   } finally {
@@ -99,7 +110,7 @@ async function keyferrySeconds(dir: string): Promise<{ readonly run: number; rea
   return { run: (JSON.parse(stdout) as RunDocument).seconds, command };
 }
 
-function bareSeconds(dir: string, megabytes: number): number {
+function loopSeconds(dir: string, megabytes: number, isProving: boolean): number {
   const module = PlainModule.load(SOFTHSM_MODULE);
   const path = join(dir, 'bare.bin');
   const [file, result] = [openSync(join(dir, 'data.bin'), 'r'), openSync(path, 'w+')];
@@ -124,14 +135,33 @@ function bareSeconds(dir: string, megabytes: number): number {
   try {
     const [decrypt, encrypt] = [cbc('C_Decrypt', 'source'), cbc('C_Encrypt', 'target')];
     const readBack = cbc('C_Decrypt', 'target');
+    const [source, content, written, contentAgain] = [
+      digester(isProving),
+      digester(isProving),
+      digester(isProving),
+      digester(isProving),
+    ];
     const start = performance.now();
-    eachPiece(file, (piece) => writeSync(result, encrypt(decrypt(piece))));
+    eachPiece(file, (piece) => writeSync(result, written.add(encrypt(content.add(decrypt(source.add(piece)))))));
     fsyncSync(result);
-    eachPiece(result, readBack);
+    eachPiece(result, (piece) => contentAgain.add(readBack(piece)));
+    if (content.end() !== contentAgain.end()) throw new Error('the result of the loop has another content');
     return (performance.now() - start) / 1000;
   } finally {
     for (const descriptor of [file, result]) closeSync(descriptor);
     rmSync(path);
     module.finalize();
   }
+}
+
+/** `add` returns its piece. */
+function digester(isUsed: boolean): { readonly add: (piece: Buffer) => Buffer; readonly end: () => string } {
+  const digest = createHash('sha256');
+  return {
+    add: (piece) => {
+      if (isUsed) digest.update(piece);
+      return piece;
+    },
+    end: () => digest.digest('hex'),
+  };
 }
