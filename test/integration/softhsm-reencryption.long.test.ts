@@ -3,21 +3,10 @@
  * of bad input fails alone.
  */
 import { randomBytes } from 'node:crypto';
-import {
-  copyFileSync,
-  linkSync,
-  readdirSync,
-  readFileSync,
-  readlinkSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
-import { type FileHandle, open } from 'node:fs/promises';
+import { linkSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { lastJson } from '../support/built-cli.ts';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { installCli, lastJson, REPOSITORY } from '../support/built-cli.ts';
 import { runCli } from '../support/cli-in-process.ts';
 import { DataFixture } from '../support/data-fixture.ts';
 import { type Algorithm, sha256 } from '../support/encrypted-files.ts';
@@ -38,6 +27,13 @@ const at = (name: string): string => join(fixture.dir, name);
 function startAgain(): void {
   for (const name of [...fixture.named('file'), ...fixture.named('.keyferry')]) rmSync(at(name), { recursive: true });
   fixture.clear();
+}
+
+/** The processes of the modules write the results, so they load the disturbances. */
+function disturbWrites(): void {
+  const disturbances = join(REPOSITORY, 'test/support/disturbed-writes.mjs');
+  vi.stubEnv('NODE_OPTIONS', `${process.env.NODE_OPTIONS ?? ''} --import ${disturbances}`);
+  onTestFinished(() => void vi.unstubAllEnvs());
 }
 
 beforeAll(() => {
@@ -134,7 +130,7 @@ describe('a manifest with bad files', () => {
     expect(fixture.named('.reencrypted')).toEqual(['file-good.reencrypted', 'file-good.reencrypted.json']);
   });
 
-  it('fails only for files with wrong content, files that change during the run, and files without disk space', async () => {
+  it('fails only for files with wrong content, files that change during the run, and results that are not stored', async () => {
     startAgain();
     const content = randomBytes(3 * 1024 * 1024);
     for (const [name, algorithm] of [
@@ -142,6 +138,7 @@ describe('a manifest with bad files', () => {
       ['forged', 'aes-gcm'],
       ['busy', 'aes-cbc'],
       ['full', 'aes-cbc'],
+      ['garbled', 'aes-cbc'],
     ] as const)
       fixture.add(`file-${name}`, algorithm, content);
     fixture.add('file-digest', 'aes-cbc', content, { sha256: sha256(content) });
@@ -154,19 +151,9 @@ describe('a manifest with bad files', () => {
     fixture.writeManifest();
     const before = fixture.originals();
     const manifest = ['-i', 'manifest=files.csv', '--concurrency', '1'];
-    const handle = await open(at('files.csv'));
-    const prototype = Object.getPrototypeOf(handle) as FileHandle;
-    await handle.close();
-    const { appendFile } = prototype;
-    const spy = vi.spyOn(prototype, 'appendFile').mockImplementation(async function (this: FileHandle, ...args) {
-      const result = readlinkSync(`/proc/self/fd/${this.fd}`);
-      if (result.includes('file-full'))
-        throw Object.assign(new Error('no space'), { code: 'ENOSPC', syscall: 'write' });
-      if (result.includes('file-busy')) copyFileSync(at('file-good'), at('file-busy'));
-      return await appendFile.apply(this, args);
-    });
-    const result = await run(...REENCRYPT, ...manifest).finally(() => spy.mockRestore());
-    expect([result.code, lastJson(result).summary]).toMatchObject([1, { migrated: 1, failed: 4 }]);
+    disturbWrites();
+    const result = await run(...REENCRYPT, ...manifest);
+    expect([result.code, lastJson(result).summary]).toMatchObject([5, { migrated: 1, failed: 5 }]);
     const lines = (await run('status', '--items')).stdout.trimEnd().split('\n').slice(0, -1);
     const errors = lines.map((line) => JSON.parse(line)).map(({ label, error }) => [label, error?.code ?? null]);
     expect(Object.fromEntries(errors)).toEqual({
@@ -175,11 +162,59 @@ describe('a manifest with bad files', () => {
       'file-digest': 'data-invalid',
       'file-busy': 'file-changed',
       'file-full': 'disk-full',
+      'file-garbled': 'verification-failed',
     });
     expect([...fixture.originals()].filter(([path]) => path !== 'file-busy')).toEqual(
       [...before].filter(([path]) => path !== 'file-busy'),
     );
     expect(fixture.named('.reencrypted')).toEqual(['file-good.reencrypted', 'file-good.reencrypted.json']);
     expect(statSync(at('file-good.reencrypted')).mode & 0o777).toBe(statSync(at('file-good')).mode & 0o777);
+  });
+});
+
+describe('a file of several pieces', () => {
+  const content = randomBytes(5 * 1024 * 1024 + 3);
+
+  async function expectCommitted(...devices: readonly string[]): Promise<void> {
+    const result = await run('run', 'commit-data.yaml', '-i', 'manifest=files.csv', '--yes', ...devices);
+    expect(result.code, result.stderr + result.stdout).toBe(0);
+    expect(fixture.wrongFiles('files.csv.new')).toEqual([]);
+  }
+
+  it('stays as it is if the process of a module crashes in the middle of its result, and resume finishes it', async () => {
+    startAgain();
+    fixture.add('file-crash', 'aes-cbc', content);
+    fixture.writeManifest();
+    const before = fixture.originals();
+    disturbWrites();
+    const first = await run(...REENCRYPT, '-i', 'manifest=files.csv');
+    expect([first.code, lastJson(first).state]).toEqual([7, 'paused']);
+    expect(first.stderr).toContain('device-lost');
+    expect(fixture.originals()).toEqual(before);
+    expect(fixture.named('.reencrypted')).toEqual([]);
+    const resumed = await run('resume');
+    expect([resumed.code, lastJson(resumed).summary], resumed.stderr).toMatchObject([0, { migrated: 1 }]);
+    await expectCommitted();
+  });
+
+  it('is re-encrypted with a device on another host, which opens none of the files', async () => {
+    startAgain();
+    // A process on the other host would fail to write this result.
+    fixture.add('file-full', 'aes-cbc', content);
+    fixture.add('file-small', 'aes-gcm', content.subarray(0, 100));
+    fixture.writeManifest();
+    mkdirSync(at('bin'));
+    symlinkSync(join(REPOSITORY, 'test/support/fake-ssh.mjs'), at('bin/ssh'));
+    installCli(at('bin'));
+    disturbWrites();
+    vi.stubEnv('PATH', `${at('bin')}:${process.env.PATH}`);
+    vi.stubEnv('FAKE_SSH', fixture.dir);
+    const there = `target: { host: there, environment: { SOFTHSM2_CONF: ${fixture.env.SOFTHSM2_CONF} },`;
+    const devices = readFileSync(at('devices.yaml'), 'utf8').replace('target: {', there);
+    writeFileSync(at('remote.yaml'), devices, { mode: 0o600 });
+    const result = await run(...REENCRYPT, '-i', 'manifest=files.csv', '-d', 'remote.yaml');
+    expect([result.code, lastJson(result).summary], result.stderr).toMatchObject([0, { migrated: 2 }]);
+    expect(readFileSync(at('log'), 'utf8')).toContain('device-host');
+    await expectCommitted();
   });
 });

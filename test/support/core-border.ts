@@ -11,6 +11,7 @@ const JOBS = [
   'src/adapters/pkcs11/jobs/',
   'src/adapters/pkcs11/runbook/',
   'src/device/certificate-files.ts',
+  'src/device/kit/file-pieces.ts',
   'src/device/kit/successors/',
   'src/formats/cloud-packages/',
   'src/journal/postgres/',

@@ -186,7 +186,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'a device is derived from any key store, so this knows none of them',
   },
   kit: {
-    may: ['adapter-port', 'certificates', ...BASE],
+    may: ['adapter-port', ...DEVICE_DATA, ...BASE],
     reason: 'an action of any device knows no device: what differs is handed to it',
   },
   'cloud-packages': {

@@ -114,7 +114,7 @@ async function writeKey(
   // A service shows by a call whether its key reads a file. A fingerprint could belong to another version of the key.
   const markOf = async (key: KeyRef, isLeftOut: boolean) =>
     isLeftOut ? null : await markOfKey(boundDevice(run, key), key, run.salt ?? NOTHING);
-  return await writeResult(path, String(args.modified ?? ''), async ({ source, size, onRead, append }) => {
+  return await writeResult(path, String(args.modified ?? ''), async ({ source, size, result }) => {
     const { buffer, bytesRead } = await source.read(Buffer.alloc(HEAD_BYTES), 0, HEAD_BYTES, 0);
     const beginning = buffer.subarray(0, bytesRead);
     const file = await dataKeyFile(path, { key: oldKey, iv: old.iv, isWhole: wasWhole, head: beginning });
@@ -124,13 +124,17 @@ async function writeKey(
     const { head, rest } = isWhole
       ? { head: data.bytes, rest: size }
       : file.withKey(data.bytes, data.wrappingBits ?? 0, data.iv);
-    onRead(beginning.subarray(0, rest));
-    await append(head);
+    const [read, written] = [
+      createHash('sha256').update(beginning.subarray(0, rest)),
+      createHash('sha256').update(head),
+    ];
+    await result.appendFile(head);
     for await (const piece of piecesFrom(source, rest)) {
-      onRead(piece);
-      await append(piece);
+      for (const digest of [read, written]) digest.update(piece);
+      await result.appendFile(piece);
     }
     return {
+      digests: { source: read.digest('hex'), result: written.digest('hex') },
       original: { ...encryptionOf(oldKey, old, oldAad), ...(wasWhole && { isOfService: true }) },
       result: {
         ...encryptionOf(newKey, data, aad),

@@ -1,24 +1,16 @@
 /**
  * Re-encrypts files: an old key decrypts the content on its device, and a new key encrypts it on another device. The
- * content passes through the memory of this process in pieces, and never reaches a disk in plaintext.
+ * content passes through the memory of keyferry's processes in pieces, and never reaches a disk in plaintext.
  */
-import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import type { FilesConnection } from '../../device/built-in/connection.ts';
 import type { Encryption, FileMark, ReencryptionRecord } from '../../device/built-in/file-record.ts';
-import { discardBytes } from '../../device/kit/bulk-bytes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import {
-  beginsWithIv,
-  DATA_CIPHERS,
-  looksRandom,
-  newIv,
-  requireIvLength,
-} from '../../formats/encrypted-data/data-cipher.ts';
+import { beginsWithIv, looksRandom, newIv, requireIvLength } from '../../formats/encrypted-data/data-cipher.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import { ignoreFixedMode, publishFile } from '../../storage/write-file.ts';
-import { type ContentKey, contentDigest, crypt, decrypted, PIECE_BYTES } from './encrypted-content.ts';
+import { type ContentKey, contentDigest, copyContent, openFileOf } from './encrypted-content.ts';
 import { failure } from './key-file.ts';
 import {
   fileStampOf,
@@ -54,44 +46,32 @@ export async function reencrypt(
 ): Promise<ReencryptionRecord> {
   const { path } = request;
   progress.begin(path);
-  const onPiece = (data: Uint8Array): void => {
+  const onPiece = (bytes: number): void => {
     requireRunning();
     // Each byte is encrypted once and checked once.
-    progress.add(path, data.length / 2);
+    progress.add(path, bytes / 2);
   };
-  const gcmBytes = DATA_CIPHERS[request.from.algorithm].block === 0 ? PIECE_BYTES : 0;
-  return await writeResult(path, request.modified, async ({ source, size, result, onRead, append }) => {
+  return await writeResult(path, request.modified, async ({ source, sourcePath, size, result }) => {
     const ivBytes = request.from.iv.length;
     const { buffer: beginning } = await source.read(Buffer.alloc(ivBytes), 0, ivBytes, 0);
     // Programs that take the old IV from the beginning of the file look for the new one there.
     const isIvInFront = beginsWithIv(beginning, request.from.iv);
-    const [from, to] = [
-      { ...request.from, isIvInFront },
-      { ...request.to, isIvInFront },
-    ];
-    let isBeginning = true;
-    const digest = createHash('sha256');
-    let iv = newIv(to.algorithm, isIvInFront ? ivBytes : undefined);
-    let next = iv;
+    const from = { ...request.from, isIvInFront };
+    const to = { ...request.to, isIvInFront, iv: newIv(request.to.algorithm, isIvInFront ? ivBytes : undefined) };
+    const files = {
+      source: await openFileOf(sourcePath, source),
+      size,
+      result: await openFileOf(partPath(path), result),
+    };
     const knownProof = from.algorithm === 'aes-gcm' ? 'gcm-tag' : request.sha256 === '' ? null : 'sha256';
     let guessedProof: 'readable' | 'none' | null = null;
-    for await (const { data, isLast } of decrypted(source, size, from, onRead)) {
-      onPiece(data);
+    const { content, digests, iv } = await copyContent(files, { from, to }, (data) => {
+      onPiece(data.length);
       if (knownProof === null) guessedProof ??= looksRandom(data) ? 'none' : 'readable';
-      digest.update(data);
-      const encrypted = await encryptPiece({ ...to, iv: next }, data, isLast);
-      if (gcmBytes > 0) iv = Uint8Array.from(encrypted.iv);
-      else next = Uint8Array.from(encrypted.data.subarray(-DATA_CIPHERS[to.algorithm].block));
-      if (isIvInFront && isBeginning) {
-        if (to.algorithm === from.algorithm) requireIvLength(iv, from.iv);
-        await append(iv);
-      }
-      isBeginning = false;
-      await append(encrypted.data);
-      discardBytes(encrypted.data);
-    }
-    const content = digest.digest('hex');
+    });
+    if (isIvInFront && to.algorithm === from.algorithm) requireIvLength(iv, from.iv);
     return {
+      digests,
       original: encryptionOf(from),
       result: encryptionOf({ ...to, iv }),
       oldKey: await markOfKey(from.device, from.key, salt ?? new Uint8Array(0)),
@@ -103,7 +83,7 @@ export async function reencrypt(
             'data-invalid',
             `${path} was decrypted, but its content does not have the SHA-256 of the manifest`,
           );
-        if ((await contentDigest(result, resultSize, { ...to, iv }, onPiece)).sha256 !== content)
+        if ((await contentDigest(files.result, resultSize, { ...to, iv }, onPiece)).sha256 !== content)
           throw new KeyferryError('verification-failed', `the result for ${path} does not decrypt to the same content`);
       },
     };
@@ -112,16 +92,16 @@ export async function reencrypt(
 
 interface ResultFiles {
   readonly source: FileHandle;
+  readonly sourcePath: string;
   /** The size of the source in bytes. */
   readonly size: number;
   readonly result: FileHandle;
-  /** Takes everything that is read from the source, in order. */
-  readonly onRead: (bytes: Uint8Array) => void;
-  readonly append: (bytes: Uint8Array) => Promise<void>;
 }
 
 interface WrittenResult extends Required<Pick<ReencryptionRecord, 'oldKey' | 'newKey' | 'proof'>> {
   readonly isDataKey?: true;
+  /** SHA-256 in hex of the bytes that were read, and of those that were written. */
+  readonly digests: Readonly<Record<'source' | 'result', string>>;
   readonly original: Encryption;
   readonly result: Encryption;
   /** Rejects if the complete result is wrong. */
@@ -152,27 +132,19 @@ export async function writeResult(
     await removeParts(path);
     try {
       const result = await openFile(part, constants.O_RDWR | constants.O_CREAT | constants.O_EXCL);
-      const digests = { source: createHash('sha256'), result: createHash('sha256') };
       const requireUnchanged = async (): Promise<void> => {
         if (!isSameMark(fileStampOf(before), fileStampOf(await source.stat({ bigint: true }))))
           throw changed(path, 'it changed while it was read');
       };
-      const written = await write({
-        source,
-        size: Number(before.size),
-        result,
-        onRead: (bytes) => digests.source.update(bytes),
-        append: async (bytes) => {
-          digests.result.update(bytes);
-          await result.appendFile(bytes);
+      const written = await write({ source, sourcePath: oldPath, size: Number(before.size), result }).catch(
+        async (error: unknown) => {
+          // Pieces of two versions of a file look like damage.
+          if (error instanceof KeyferryError && error.code === 'data-invalid') await requireUnchanged();
+          throw error;
         },
-      }).catch(async (error: unknown) => {
-        // Pieces of two versions of a file look like damage.
-        if (error instanceof KeyferryError && error.code === 'data-invalid') await requireUnchanged();
-        throw error;
-      });
+      );
       await requireUnchanged();
-      const original: FileMark = { ...fileStampOf(before), sha256: digests.source.digest('hex') };
+      const original: FileMark = { ...fileStampOf(before), sha256: written.digests.source };
       await takeAttributes(result, before, path);
       await result.sync();
       const mark = fileStampOf(await result.stat({ bigint: true }));
@@ -180,7 +152,7 @@ export async function writeResult(
       const record: ReencryptionRecord = {
         format: 2,
         original: { ...original, ...written.original },
-        result: { ...mark, sha256: digests.result.digest('hex'), ...written.result },
+        result: { ...mark, sha256: written.digests.result, ...written.result },
         proof: written.proof,
         oldKey: written.oldKey,
         newKey: written.newKey,
@@ -252,14 +224,4 @@ export function fileFailure(path: string, cause: unknown): unknown {
     ? `the disk has no room for the result for ${path}`
     : `keyferry cannot access ${path} or a file beside it (${code})`;
   return new KeyferryError(isFull ? 'disk-full' : 'file-unreadable', message, { scope: 'item', cause });
-}
-
-async function encryptPiece(to: ContentKey, data: Uint8Array, isLast: boolean) {
-  const { block } = DATA_CIPHERS[to.algorithm];
-  if (!isLast || block === 0) return await crypt(to, 'encrypt', data, to.iv);
-  const count = block - (data.length % block);
-  const padded = Buffer.concat([data, Buffer.alloc(count, count)]);
-  const encrypted = await crypt(to, 'encrypt', padded, to.iv);
-  padded.fill(0);
-  return encrypted;
 }

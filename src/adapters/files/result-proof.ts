@@ -21,7 +21,7 @@ import {
 import { type KeyRef, labelText, locatorName } from '../../keys/key-record.ts';
 import { isWrappedKey } from '../../keys/wrapped-key.ts';
 import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
-import { type ContentDigest, contentDigest, oneByOne } from './encrypted-content.ts';
+import { type ContentDigest, contentDigest, oneByOne, openFileOf } from './encrypted-content.ts';
 import { isFile, originalPath, resultPath, stateOf } from './reencrypted-file.ts';
 
 interface ProofOptions {
@@ -269,7 +269,7 @@ function digestOf({ path, encryption, key, device }: EncryptedFile): Promise<Con
   return oneByOne(async () => {
     const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
     try {
-      return await contentDigest(file, encryption.size, {
+      return await contentDigest(await openFileOf(path, file), encryption.size, {
         key,
         device,
         algorithm,

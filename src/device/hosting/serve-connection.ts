@@ -5,6 +5,8 @@
  */
 import { uptime } from 'node:os';
 import type { Readable, Writable } from 'node:stream';
+import type { KeyDevice } from '../adapter.ts';
+import { methodsOf } from '../kit/device-methods.ts';
 import { DeviceServer, type OpenDevice, Outbox } from './device-server.ts';
 import { ARRIVAL_S, ownProcess, SILENCE_S } from './end-device-hosts.ts';
 import { FrameReader, frame, greetingLine } from './frames.ts';
@@ -15,6 +17,12 @@ export interface FromEngine<Setup> {
   /** The messages must arrive before this time, in seconds since the computer of the device host started. */
   readonly until: number;
   readonly messages: readonly ToHost<Setup>[];
+}
+
+/** The files are on the host of the engine, so it must not ask a process here to read or write them. */
+function withoutFiles(device: KeyDevice): KeyDevice {
+  const { cryptPiece: _, ...others } = methodsOf(device);
+  return others;
 }
 
 export function serveConnection<Setup>(
@@ -36,8 +44,8 @@ export function serveConnection<Setup>(
     }, 1_000);
     const send = (batch: readonly FromHost[]): void => void output.write(frame(batch));
     const outbox = new Outbox<FromHost>(send);
-    const server = new DeviceServer(
-      open,
+    const server = new DeviceServer<Setup>(
+      async (...args) => withoutFiles(await open(...args)),
       (message) => outbox.push(message),
       () => {
         outbox.flush();

@@ -1,7 +1,7 @@
 /**
  * reencrypt decrypts a file with an old key and encrypts its content with a new one. The content passes through the
- * memory of this process in pieces. The file itself is never changed: the result is written beside it, decrypted again
- * and compared.
+ * memory of keyferry's processes in pieces. The file itself is never changed: the result is written beside it,
+ * decrypted again and compared.
  */
 
 import { boundDevice, fileAction } from '../../../device/built-in/connection.ts';

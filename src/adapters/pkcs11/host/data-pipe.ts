@@ -1,5 +1,5 @@
 /**
- * Carries the data of `crypt` between the engine and a device host, beside their messages. In a message, Node.js would
+ * Carries the data of files between the engine and a device host, beside their messages. In a message, Node.js would
  * copy the data three times into memory that nobody can wipe or free. The n-th block in the pipe belongs to the n-th
  * message that announces one. A block has four bytes with its length, and then the data.
  */
@@ -7,6 +7,9 @@ import type { Duplex } from 'node:stream';
 import { bulkBytes, discardChunk } from '../../../device/kit/bulk-bytes.ts';
 
 const LENGTH_BYTES = 4;
+
+/** The argument and the result of these methods have a field `data`, which goes through the pipe. */
+export const hasData = (method: string): boolean => method === 'crypt' || method === 'cryptPiece';
 
 export class DataPipe {
   readonly #stream: Duplex;

@@ -5,7 +5,10 @@
  */
 
 import type { OpenDevice } from '../../../device/hosting/device-server.ts';
+import { methodsOf } from '../../../device/kit/device-methods.ts';
+import type { CryptsPieces } from '../../../device/kit/file-pieces.ts';
 import { startTrace, trace } from '../../../storage/trace.ts';
+import { loadJobs } from '../load-jobs.ts';
 import { createLoginGuard } from '../login/login.ts';
 import { tracedModule } from '../module/traced-module.ts';
 import { RunningCalls } from '../native/module-functions.ts';
@@ -27,7 +30,7 @@ const open: OpenDevice<HostSetup> = async (setup, secret) => {
     libraryParameters,
   });
   const module = tracedModule(name, nativeModule);
-  return openPkcs11Device({
+  const device = await openPkcs11Device({
     ...setup,
     driver: 'pkcs11',
     module,
@@ -36,6 +39,8 @@ const open: OpenDevice<HostSetup> = async (setup, secret) => {
     login: createLoginGuard({ home, device: name, retryPin, isPinAsked }),
     onClose: () => module.C_Finalize(),
   });
+  const pieces: CryptsPieces = { cryptPiece: async (request) => (await loadJobs()).cryptPiece(device, request) };
+  return { ...methodsOf(device), ...pieces };
 };
 
 serveParent(open, () => calls.end());

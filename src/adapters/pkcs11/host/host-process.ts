@@ -20,7 +20,7 @@ import { type CallOutcome, KeyferryError } from '../../../errors/keyferry-error.
 import type { Secret } from '../../../keys/secret.ts';
 import { programEnvironment } from '../../../storage/program-environment.ts';
 import { isTracing, trace, traceDescriptor, writeTraceLine } from '../../../storage/trace.ts';
-import { DataPipe } from './data-pipe.ts';
+import { DataPipe, hasData } from './data-pipe.ts';
 import { LAST_CALL_MS, registerHost, unregisterHost } from './host-register.ts';
 import { DATA_DESCRIPTOR, type HostSetup, TRACE_DESCRIPTOR } from './host-setup.ts';
 
@@ -126,7 +126,7 @@ export class HostProcess implements DeviceHost {
     const timeoutMs = this.#options.callTimeoutMs;
     const deadline = performance.now() + timeoutMs;
     return new Promise((resolve, reject) => {
-      const isCrypt = request.kind === 'call' && request.method === 'crypt';
+      const isCrypt = request.kind === 'call' && hasData(request.method);
       this.#pending.set(id, { what, changes, isCrypt, timeoutMs, deadline, resolve, reject });
       if (isCrypt) {
         const { data, ...rest } = request.args[0] as CryptRequest;

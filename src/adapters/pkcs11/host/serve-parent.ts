@@ -10,7 +10,7 @@ import type { CryptRequest, CryptResult } from '../../../device/adapter.ts';
 import { DeviceServer, type OpenDevice, Outbox } from '../../../device/hosting/device-server.ts';
 import type { FromHost, ToHost } from '../../../device/hosting/messages.ts';
 import { discardBytes } from '../../../device/kit/bulk-bytes.ts';
-import { DataPipe } from './data-pipe.ts';
+import { DataPipe, hasData } from './data-pipe.ts';
 import { LAST_CALL_MS } from './host-register.ts';
 import { DATA_DESCRIPTOR, type HostSetup } from './host-setup.ts';
 
@@ -54,7 +54,7 @@ export function serveParent(
     });
   });
   const pipe = new DataPipe(new Socket({ fd: DATA_DESCRIPTOR }));
-  /** Maps the ids of the running calls of `crypt` to their data. */
+  /** Maps the ids of the running calls that have data to that data. */
   const inputs = new Map<number, Uint8Array>();
   const send = (message: FromHost): void => {
     if (!('id' in message) || !inputs.has(message.id)) {
@@ -62,9 +62,9 @@ export function serveParent(
       return;
     }
     if (message.kind === 'answer') {
-      const { iv, data } = message.value as CryptResult;
+      const { iv, data, ...rest } = message.value as CryptResult;
       // The IV can be a part of the same buffer as the data.
-      outbox.push({ ...message, value: { iv: Uint8Array.from(iv) } });
+      outbox.push({ ...message, value: { ...rest, iv: Uint8Array.from(iv) } });
       pipe.send(data, () => discardBytes(data));
     } else outbox.push(message);
     discardBytes(inputs.get(message.id) as Uint8Array);
@@ -73,7 +73,7 @@ export function serveParent(
   const server = new DeviceServer(open, send, () => void endCalls().finally(() => process.exit(0)));
   process.on('message', (batch: readonly ToHost<HostSetup>[]) => {
     for (const message of batch) {
-      if (message.kind !== 'call' || message.method !== 'crypt') server.receive(message);
+      if (message.kind !== 'call' || !hasData(message.method)) server.receive(message);
       else
         pipe.receive((data) => {
           inputs.set(message.id, data);

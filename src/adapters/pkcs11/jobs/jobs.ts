@@ -44,6 +44,7 @@ import { generateSuccessorPair } from './successors/generate-successor-pair.ts';
 import { requestCertificate } from './successors/request-certificate.ts';
 import { storeCertificate } from './successors/store-certificate.ts';
 
+export { cryptPiece } from '../../../device/kit/file-pieces.ts';
 export { describeKek, openDataKey, sealDataKey } from './data/clear-data-keys.ts';
 export { cryptData } from './data/data-encryption.ts';
 export { fillToken } from './fill.ts';
