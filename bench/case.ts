@@ -24,6 +24,9 @@ export interface CaseOptions {
   readonly progress: (text: string) => void;
 }
 
+/** The goal against a loop that gives up no proof and no durable intent. */
+export const PROVING_GOAL = 0.9;
+
 export function caseResult(result: Omit<CaseResult, 'isMet'>): CaseResult {
   const isMet = result.better === 'higher' ? result.ratio >= result.goal : result.ratio <= result.goal;
   return { ...result, ratio: round(result.ratio, 3), isMet };

@@ -11,7 +11,7 @@ import { growthCase, migrateCases } from './migrate-cases.ts';
 import { networkCases } from './network-cases.ts';
 import type { BenchOptions } from './options.ts';
 import { otherHostCase } from './other-host-case.ts';
-import { reencryptionCase } from './reencryption-case.ts';
+import { reencryptionCases } from './reencryption-case.ts';
 import { runBareSoftHsmLoop } from './softhsm-bare-loop.ts';
 import { startUpCase } from './start-up-case.ts';
 import { transferCases } from './transfer-case.ts';
@@ -73,7 +73,7 @@ export const CASES: Readonly<Record<string, Case>> = {
     deviceCallsCase({ name: 'device-calls-pair', kind: 'ec-pair', goal: 14 }, { ...base, keys: isQuick ? 60 : 200 }),
   'command-calls': (base, { isQuick }) => commandCallsCases({ ...base, dir: base.inMemory, keys: isQuick ? 10 : 50 }),
   reencryption: (base, { isQuick }) =>
-    reencryptionCase({ ...base, dir: base.inMemory, megabytes: isQuick ? 8 : 256, rounds: isQuick ? 1 : 3 }),
+    reencryptionCases({ ...base, dir: base.inMemory, megabytes: isQuick ? 8 : 256, rounds: isQuick ? 1 : 3 }),
   machines: (base, { isQuick }) => machinesCase({ ...base, keys: isQuick ? 200 : 600, rounds: 1 }),
   'dead-machine': (base, { isQuick }) => deadMachineCase({ ...base, keys: isQuick ? 200 : 600 }),
   memory: (base, { isQuick, keys }) => memoryCase({ ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) }),

@@ -1,7 +1,7 @@
 /**
  * `reencrypt-data` between two SoftHSM tokens, against two loops that make the same device calls for the same file.
  * Both run in one thread, straight on the module. The bare loop proves nothing. The proving loop also computes the four
- * digests that keyferry needs, and compares those of the content. The goal refers to the proving loop.
+ * digests that keyferry needs, and compares those of the content.
  */
 import { execFile } from 'node:child_process';
 import { createCipheriv, createHash, randomBytes } from 'node:crypto';
@@ -15,7 +15,7 @@ import { CALL_BYTES } from '../src/adapters/pkcs11/jobs/data/data-encryption.ts'
 import type { RunDocument } from '../src/report/documents.ts';
 import { CK, CLASS, type Handle, KEY, PlainModule } from '../test/support/plain-module.ts';
 import { SOFTHSM_MODULE } from '../test/support/softhsm.ts';
-import { type CaseOptions, type CaseResult, caseResult, median, round } from './case.ts';
+import { type CaseOptions, type CaseResult, caseResult, median, PROVING_GOAL, round } from './case.ts';
 import { BENCH_PIN, makeSoftHsmTokens } from './softhsm-tokens.ts';
 
 const MAIN = fileURLToPath(new URL('../../dist/main.js', import.meta.url));
@@ -27,7 +27,7 @@ const LABEL = 'archive';
 type ReencryptionOptions = Omit<CaseOptions, 'keys'> & { readonly megabytes: number };
 
 /** The two sides alternate, because the machine's own speed changes. */
-export async function reencryptionCase(options: ReencryptionOptions): Promise<CaseResult> {
+export async function reencryptionCases(options: ReencryptionOptions): Promise<CaseResult[]> {
   const { megabytes, rounds, progress } = options;
   const dir = mkdtempSync(join(options.dir, 'reencryption-'));
   try {
@@ -44,28 +44,29 @@ export async function reencryptionCase(options: ReencryptionOptions): Promise<Ca
     }
     const speedOf = (side: keyof (typeof seconds)[number]): number =>
       round(median(seconds.map((each) => megabytes / each[side])));
-    const ratios = seconds.map(({ proving, run }) => proving / run);
-    const bareRatios = seconds.map(({ bare, run }) => bare / run);
-    return caseResult({
-      name: 'reencryption',
-      keysPerSecond: null,
-      ratio: median(ratios),
-      goal: 0.9,
-      better: 'higher',
-      unit: 'share',
-      detail: {
-        megabytes,
-        mbPerSecond: speedOf('run'),
-        provingMbPerSecond: speedOf('proving'),
-        bareMbPerSecond: speedOf('bare'),
+    const against = (loop: 'bare' | 'proving', name: string, goal: number, more: CaseResult['detail']): CaseResult => {
+      const ratios = seconds.map((each) => each[loop] / each.run);
+      const speeds = { megabytes, mbPerSecond: speedOf('run'), loopMbPerSecond: speedOf(loop) };
+      const detail = { ...speeds, ratios: ratios.map((ratio) => round(ratio, 2)), ...more };
+      return caseResult({
+        name,
+        keysPerSecond: null,
+        ratio: median(ratios),
+        goal,
+        better: 'higher',
+        unit: 'share',
+        detail,
+      });
+    };
+    // The proving loop would have this ratio to the bare one if all cores shared its work evenly and at no cost.
+    const bestPossible = median(seconds.map(({ bare, proving }) => (availableParallelism() * bare) / proving));
+    return [
+      against('bare', 'reencryption', 0.8, {
+        bestPossible: round(bestPossible, 2),
         commandMbPerSecond: speedOf('command'),
-        ratios: ratios.map((ratio) => round(ratio, 2)),
-        bareRatio: round(median(bareRatios), 2),
-        bareRatios: bareRatios.map((ratio) => round(ratio, 2)),
-        // The proving loop would have this ratio if all cores shared its work evenly and at no cost.
-        bareRatioLimit: round(median(seconds.map(({ bare, proving }) => (availableParallelism() * bare) / proving)), 2),
-      },
-    });
+      }),
+      against('proving', 'reencryption-proving', PROVING_GOAL, {}),
+    ];
   } finally {
     rmSync(dir, { recursive: true, force: true });
   }

@@ -3,7 +3,7 @@
  * durable intents. The loops run before and after each run of the engine, because the speed of a computer changes from
  * minute to minute. The median of the rounds counts.
  */
-import { type CaseOptions, type CaseResult, caseResult, median, round } from './case.ts';
+import { type CaseOptions, type CaseResult, caseResult, median, PROVING_GOAL, round } from './case.ts';
 import type { EngineReply } from './engine-messages.ts';
 import { runProvingLoop } from './proving-loop.ts';
 import { runEngine } from './run-engine.ts';
@@ -18,8 +18,6 @@ export interface TransferCase {
   /** The number of keys that the proving loop moves. */
   readonly provenKeys: number;
 }
-
-const PROVING_GOAL = 0.9;
 
 /** The keys per second of each loop. */
 type Loops = Readonly<Record<'bare' | 'proving', number>>;
