@@ -1,38 +1,48 @@
 /**
- * How much longer `keyferry --help` takes than node that does nothing. Interleaved, medians; needs the built command.
+ * How long `keyferry --help` takes, as a multiple of the time of a Node.js program that does nothing. They alternate,
+ * and the median counts. The case needs the built command.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type CaseOptions, type CaseResult, caseResult, median, round } from './case.ts';
 
 const COMMAND = fileURLToPath(new URL('../../dist/main.js', import.meta.url));
-const GOAL_MS = 60;
+const GOAL = 1.5;
+const TIMEOUT_MS = 30_000;
 
-function timed(args: readonly string[]): number {
+/** Node.js 20 reads these certificates at every start. That can take longer than all the rest, and would hide it. */
+const ENVIRONMENT = { ...process.env, NODE_EXTRA_CA_CERTS: undefined };
+
+function timed(...args: readonly string[]): number {
   const start = performance.now();
-  execFileSync(process.execPath, args, { stdio: 'ignore' });
+  execFileSync(process.execPath, args, { stdio: 'ignore', env: ENVIRONMENT, timeout: TIMEOUT_MS });
   return performance.now() - start;
 }
 
-export async function startUpCase({ rounds, progress }: Pick<CaseOptions, 'rounds' | 'progress'>): Promise<CaseResult> {
+export async function startUpCase({ rounds, dir, progress }: Omit<CaseOptions, 'keys'>): Promise<CaseResult> {
   if (!existsSync(COMMAND)) throw new Error('dist/main.js is missing: npm run build');
   progress(`start-up: ${rounds} rounds`);
-  const [bare, help]: [number[], number[]] = [[], []];
-  for (let number = 0; number <= rounds; number += 1) {
-    const pair = [timed(['-e', '0']), timed([COMMAND, '--help'])] as const;
-    // The first one reads the files from the disk.
-    if (number === 0) continue;
-    bare.push(pair[0]);
-    help.push(pair[1]);
-  }
+  // Like keyferry, the empty program is a file with an ES module.
+  const program = join(dir, 'empty.mjs');
+  writeFileSync(program, '');
+  const measure = () => ({
+    empty: timed(program),
+    help: timed(COMMAND, '--help'),
+    // This loads the whole command line, as every other command does.
+    version: timed(COMMAND, '--version'),
+  });
+  // The first round reads the files from the disk.
+  const samples = Array.from({ length: rounds + 1 }, measure).slice(1);
+  const msOf = (name: 'empty' | 'help' | 'version'): number => round(median(samples.map((each) => each[name])), 1);
   return caseResult({
     name: 'start-up',
     keysPerSecond: null,
-    ratio: median(help.map((value, index) => value - (bare[index] ?? 0))),
-    goal: GOAL_MS,
+    ratio: median(samples.map(({ empty, help }) => help / empty)),
+    goal: GOAL,
     better: 'lower',
-    unit: 'ms',
-    detail: { rounds, bareNodeMs: round(median(bare), 1), helpMs: round(median(help), 1) },
+    unit: 'times',
+    detail: { rounds, bareNodeMs: msOf('empty'), helpMs: msOf('help'), versionMs: msOf('version') },
   });
 }

@@ -7,8 +7,20 @@ import { writeSync } from 'node:fs';
 
 const UNLOADABLE = 8;
 
+/** Answers `keyferry --help` without the command line. If that fails, the command line reports why. */
+async function hasPrintedHelp(): Promise<boolean> {
+  if (process.argv.length !== 3 || process.argv[2] !== '--help') return false;
+  try {
+    const { overviewHelp } = await import('./cli/overview-help.ts');
+    const help = Buffer.from(overviewHelp(process.stdout.columns || undefined));
+    return writeSync(process.stdout.fd, help) === help.length;
+  } catch {
+    return false;
+  }
+}
+
 try {
-  await import('./process.ts');
+  if (!(await hasPrintedHelp())) await import('./process.ts');
 } catch (error) {
   const code = 'package-unloadable';
   const reason = error instanceof Error ? error.message : String(error);

@@ -1,10 +1,13 @@
 /**
- * Checks which modules every command loads before it does anything, even for help. `npm run bench` measures the time.
+ * Checks which modules every command loads before it does anything, and the help. `npm run bench` measures the time.
  * If an unnecessary module is loaded, this test fails and shows which imports lead to it.
  */
 import { readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { createProgram } from '../src/cli/command-line.ts';
+import { overviewHelp } from '../src/cli/overview-help.ts';
+import type { Shell } from '../src/cli/shell.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 /** With verbatimModuleSyntax, Node.js loads every import except `import type`. Dynamic imports have a bracket. */
@@ -40,6 +43,7 @@ const ALLOWED = new Set([
   'src/process.ts',
   'src/cli/command-line.ts',
   'src/cli/main-commands.ts',
+  'src/cli/overview-help.ts',
   'src/cli/terminal/interrupts.ts',
   'src/cli/terminal/io.ts',
   'src/cli/laboratory-commands.ts',
@@ -78,6 +82,25 @@ describe('the start of every command', () => {
     expect(cameFrom.size).toBeGreaterThan(10);
     const tooMuch = [...cameFrom.keys()].filter(isTooMuch);
     expect(tooMuch.map((module) => way(module, cameFrom))).toEqual([]);
+  });
+});
+
+describe('keyferry --help', () => {
+  it('loads only what folds its lines', () => {
+    const cameFrom = loadedBy('src/cli/overview-help.ts', (path) => readFileSync(join(ROOT, path), 'utf8'));
+    expect([...cameFrom.keys()].slice(1)).toEqual(['src/cli/terminal/display-width.ts', 'get-east-asian-width']);
+  });
+
+  it('has every command and option as it is declared', () => {
+    const program = createProgram({ io: {} } as Shell);
+    const commands = program.createHelp().visibleCommands(program);
+    const lines = overviewHelp(1000).split('\n');
+    const described = commands.filter((each) => lines.includes(`  ${each.name().padEnd(10)}${each.summary()}`));
+    const others = commands.filter((each) => !described.includes(each)).map((each) => each.name());
+    expect(lines.filter((line) => line.startsWith('  '))).toHaveLength(described.length);
+    expect(lines.slice(0, 2)).toEqual([`Usage: keyferry ${program.usage()}`, program.description()]);
+    expect(lines).toContain(`More commands: ${others.join(', ')}`);
+    expect(lines).toContain(`Options of every command: ${program.options.map(({ flags }) => flags).join('  ')}`);
   });
 });
 

@@ -3,7 +3,6 @@
  * errors and keep their suggestion of a similar name.
  */
 import { join, resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { type Argument, Command, CommanderError, Help, type Option } from 'commander';
 import { quoted } from '../encoding/shell-word.ts';
 import { capitalised } from '../encoding/wording.ts';
@@ -18,9 +17,9 @@ import {
   addRecordCommands,
   addStartCommands,
 } from './main-commands.ts';
+import { HELP_WIDTH, overviewHelp } from './overview-help.ts';
 import { addCommonOptions, type CommonOptions, carriedBy, isTyped, type Shell } from './shell.ts';
 import { addSignatureCommands } from './signature-commands.ts';
-import { folded } from './terminal/display-width.ts';
 
 /** Sets `shell.exitCode`. Rejects with the command's own error if it fails. */
 export async function runCommandLine(args: readonly string[], shell: Shell): Promise<void> {
@@ -71,48 +70,6 @@ function usageError(error: CommanderError): KeyferryError {
 }
 
 /**
- * `keyferry --help` describes only these commands. It lists the others by name, so that the help fits on one screen.
- */
-const WHOLE_JOB = ['init', 'migrate', 'check', 'retire', 'evidence'];
-const EVERYDAY = ['demo', 'plan', 'run', 'status'];
-
-const EXIT_CODES =
-  'Exit codes: 0 done, 1 keys failed or missing, 2 usage or playbook, 3 plan blocked, 4 waiting for people, 5 verification failed, ' +
-  '6 run in use, 7 device, 8 local state or output, 130 interrupted.';
-
-/** The folder with the documentation in the installed package. */
-const GUIDES = fileURLToPath(new URL('../../docs', import.meta.url));
-
-/** Formats the help of keyferry itself. The help of each command is formatted by commander. */
-function overview(program: Command, helper: Help): string {
-  const commands = helper.visibleCommands(program);
-  const everyday = [...WHOLE_JOB, ...EVERYDAY].flatMap((name) => commands.filter((each) => each.name() === name));
-  const others = commands.filter((command) => !everyday.includes(command)).map((command) => command.name());
-  const widest = Math.max(...everyday.map((command) => command.name().length));
-  const lines = everyday.map((command) => `  ${command.name().padEnd(widest)}  ${command.summary()}`);
-  // Non-breaking spaces prevent a line break between an option and its value.
-  const options = program.options.map(({ flags }) => flags.replaceAll(' ', '\u00a0'));
-  return [
-    `Usage: ${helper.commandUsage(program)}`,
-    program.description(),
-    '',
-    ...lines.slice(0, WHOLE_JOB.length),
-    '',
-    ...lines.slice(WHOLE_JOB.length),
-    '',
-    `More commands: ${others.join(', ')}`,
-    `Options of every command: ${options.join('  ')}`,
-    EXIT_CODES,
-    'keyferry help NAME explains a command, playbook, action or error code.',
-    `Guides: ${GUIDES}`,
-    '',
-  ]
-    .flatMap((line) => folded(line, helper.helpWidth ?? 80))
-    .join('\n')
-    .replaceAll('\u00a0', ' ');
-}
-
-/**
  * Adds the choices and the default value to the description. Flags and lists show no default, because a flag is always
  * off and a list always empty.
  */
@@ -160,8 +117,8 @@ export function createProgram(shell: Shell): Command {
       writeErr: (text) => void stderr.write(text),
       // src/process.ts prints all errors.
       outputError: () => undefined,
-      getOutHelpWidth: () => stdout.columns() ?? 100,
-      getErrHelpWidth: () => stderr.columns() ?? 100,
+      getOutHelpWidth: () => stdout.columns() ?? HELP_WIDTH,
+      getErrHelpWidth: () => stderr.columns() ?? HELP_WIDTH,
       getOutHasColors: () => false,
       getErrHasColors: () => false,
     })
@@ -171,7 +128,9 @@ export function createProgram(shell: Shell): Command {
       visibleGlobalOptions: ({ parent }) => (parent === null ? [] : [...program.options]),
       styleTitle: (title) => title.replace(/^Global Options:$/, 'Options of every command:'),
       formatHelp: (command, helper) =>
-        command.parent === null ? overview(command, helper) : Help.prototype.formatHelp.call(helper, command, helper),
+        command.parent === null
+          ? overviewHelp(helper.helpWidth)
+          : Help.prototype.formatHelp.call(helper, command, helper),
       optionDescription,
       subcommandTerm: (command) => [command.name(), ...command.registeredArguments.map(argumentTerm)].join(' '),
     })

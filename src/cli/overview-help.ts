@@ -1,0 +1,48 @@
+/**
+ * The text of `keyferry --help`. It stands here as a whole, so that printing it needs neither commander nor the
+ * commands. test/start-up.test.ts compares it with their declarations.
+ */
+import { fileURLToPath } from 'node:url';
+import { laidOut } from './terminal/display-width.ts';
+
+/** The width of all help if there is no terminal. */
+export const HELP_WIDTH = 100;
+
+/** Non-breaking spaces prevent a line break between an option and its value. */
+const OPTIONS = [
+  '-V, --version',
+  '-d, --devices <FILE>',
+  '--device <ROLE=NAME>',
+  '-i, --input <NAME=VALUE>',
+  '--home <DIR>',
+  '--journal <URL>',
+  '--json',
+  '--retry-pin',
+  '--trace <FILE>',
+].map((flags) => flags.replaceAll(' ', '\u00a0'));
+
+/** Only the commands of the whole job and the everyday ones are described, so that the help fits on one screen. */
+const TEXT = `Usage: keyferry <command> [options]
+Moves cryptographic keys between HSMs: planned, journalled, resumable, verified.
+
+  init      write a starter devices file and playbook
+  migrate   do all that can be done now, and say what is missing
+  check     say whether the old device can go
+  retire    switch off and finally destroy the old keys, step by step
+  evidence  write a signed folder about a run or the whole migration for an auditor
+
+  demo      show a complete migration on simulated devices
+  plan      show what a run would do with every key, and why
+  run       make a plan, ask for confirmation, and run the plan
+  status    show the state of a run and of its keys
+
+More commands: devices, keys, survey, playbooks, validate, graph, worker, resume, retry, cancel, rollback, \
+approval-request, approve, overview, runs, verify, report, rehearse, runbook, console, simulator, completion, help
+Options of every command: ${OPTIONS.join('  ')}
+Exit codes: 0 done, 1 keys failed or missing, 2 usage or playbook, 3 plan blocked, 4 waiting for people, \
+5 verification failed, 6 run in use, 7 device, 8 local state or output, 130 interrupted.
+keyferry help NAME explains a command, playbook, action or error code.
+Guides: ${fileURLToPath(new URL('../../docs', import.meta.url))}
+`;
+
+export const overviewHelp = (width: number = HELP_WIDTH): string => laidOut(TEXT, width).replaceAll('\u00a0', ' ');
