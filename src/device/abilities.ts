@@ -128,10 +128,14 @@ export interface StaysOpen {
    */
   dropCaches(): Promise<void>;
   /**
-   * After `true`, the device may answer from what it has read about a key since then. No key is changed meanwhile.
+   * After `true`, the device may answer from what it has listed and read since then. No key is changed meanwhile.
    * `false` and `dropCaches` end this. Absent: each part of the command reads the keys again.
    */
   shareReading?(isShared: boolean): Promise<void>;
+  /** The shared reading goes on, but the next question searches the device again for the objects that exist. */
+  forgetLists?(): Promise<void>;
+  /** Lists now what the first question about these would list, so that this overlaps with other work. */
+  readAhead?(what: 'keys' | 'other-objects'): Promise<void>;
   /** Does for an open device what `needsJobs` does when it is opened. */
   loadJobs?(): Promise<void>;
 }

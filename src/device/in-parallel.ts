@@ -2,6 +2,7 @@
  * Works on many keys at the same time, so that the calls to a device in the network overlap. No work is still running
  * when a function of this file rejects.
  */
+import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { BoundDevice, Device } from './adapter.ts';
 
 /** While one slow item holds up the results, this many times `limit` items may finish behind it. */
@@ -73,6 +74,22 @@ export async function inParallel<Item, Result>(
   const results: Result[] = [];
   for await (const result of inOrder(items, limit, work)) results.push(result);
   return results;
+}
+
+/** While `work` reads the keys of `source`, the source lists its other objects, and the targets list their keys. */
+export async function whileReadingAhead<Result>(
+  source: BoundDevice,
+  targets: readonly BoundDevice[],
+  work: Promise<Result>,
+): Promise<Result> {
+  const others = targets.filter(({ settings }) => settings.name !== source.settings.name);
+  const reads = [source.device.readAhead?.('other-objects'), ...others.map(({ device }) => device.readAhead?.('keys'))];
+  // The question that needs a list asks again, and knows what a failure means for its key.
+  const ignoreUnlessFinal = (error: unknown): void => {
+    if (!(error instanceof KeyferryError) || error.scope === 'run') throw error;
+  };
+  const [result] = await allOf([work, ...reads.map((read) => read?.catch(ignoreUnlessFinal))]);
+  return result;
 }
 
 /** Like `Promise.all`, but waits until all promises have settled before it throws the first error. */

@@ -20,7 +20,7 @@ import { emptyPlanBlocks } from './missed-keys.ts';
 import { moreCanaries } from './more-canaries.ts';
 import { openDataWarnings } from './open-data.ts';
 import type { Pin } from './pinned-items.ts';
-import { type PlanFindings, planFindings } from './plan-findings.ts';
+import { type PlanFindings, planFindings, previewAhead } from './plan-findings.ts';
 import { type PlanProgress, planItems } from './plan-items.ts';
 import { mayRun, templateReferences } from './preview-arguments.ts';
 import { deletesOnlyTemporaryObjects, deletesSource, effectivePlaybook, routesOf } from './routes.ts';
@@ -92,6 +92,16 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     now: (options.now?.() ?? new Date()).getTime(),
     planScope: { inputs, steps: {} },
   });
+  const previewItems = async (): ReturnType<typeof planItems> => {
+    let ahead: Promise<void> | undefined;
+    try {
+      return await planItems(context, options.onProgress, keyList, pin, () => {
+        ahead = previewAhead(context);
+      });
+    } finally {
+      await Promise.all([trials.end(), ahead]);
+    }
+  };
   // The inventory comes first, because it reads everything that the previews need to know about the source keys. So
   // each key is read only once.
   const {
@@ -104,7 +114,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     present,
     leftOutByDefault = 0,
     blocks = [],
-  } = await planItems(context, options.onProgress, keyList, pin).finally(() => trials.end());
+  } = await previewItems();
   if (present !== undefined) options.onInventory?.(present);
   const having = (gate: PlanItem['gate']): number =>
     items.filter((item) => item.gate === gate && item.action === 'move').length;

@@ -54,6 +54,18 @@ export async function planFindings(
   return { blocks: [...new Set(blocks)], canaryBlocks, warnings: [...new Set(warnings)] };
 }
 
+/**
+ * Asks about the steps of `prepare` that only read and have no arguments, while the items are previewed. The context
+ * keeps the answers. After a failure, `planFindings` asks again, so this never rejects.
+ */
+export async function previewAhead(context: PreviewContext): Promise<void> {
+  const steps = context.playbook.prepare.filter(
+    (step) => step.spec.effect === 'read' && Object.keys(step.with).length === 0 && step.when === null,
+  );
+  const preview = (step: Step) => previewCalls(step, [previewArguments(step, context.planScope)], [], context);
+  await Promise.allSettled(steps.map(preview));
+}
+
 async function previewOnce(step: Step, context: PreviewContext): Promise<readonly Finding[]> {
   try {
     if (!mayRun(step, context.planScope)) {

@@ -32,6 +32,7 @@ export async function planItems(
   onProgress: PlanProgress = () => undefined,
   list?: KeyList,
   pin?: Pin,
+  onListed?: () => void,
 ): Promise<PlannedItems> {
   const { playbook, planScope } = context;
   const { over } = playbook;
@@ -43,6 +44,7 @@ export async function planItems(
     over.kind === 'keys'
       ? await keyCandidates(context, over, onFound, list)
       : await fileCandidates(context, over, onFound, list);
+  onListed?.();
   const items: PlanItem[] = [];
   const differences = new DifferenceCounter();
   for await (const { candidate, draft } of decideItems(candidates, context)) {

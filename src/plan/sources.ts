@@ -6,6 +6,7 @@
 import { basename } from 'node:path';
 import type { BoundDevice, InventoryQuery, Outputs } from '../device/adapter.ts';
 import type { SourceFile } from '../device/built-in/files-adapter.ts';
+import { whileReadingAhead } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { compactRecord } from '../keys/compact-record.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, type KeyRef, type Locator, locatorName } from '../keys/key-record.ts';
@@ -80,11 +81,11 @@ export async function readSourceKeys(over: OverKeys, options: SourceKeysOptions)
     throw new KeyferryError('device-unknown', `no device is bound to ${over.from}, where the keys come from`);
   }
   const query = { ...inventoryQuery(source, options), objects: over.isObjects };
-  const keys = await readKeys(source, query, over, options);
+  const targets = arrivalDevices(options.playbook, options.devices);
+  const keys = await whileReadingAhead(source, targets, readKeys(source, query, over, options));
   if (query.fingerprint === undefined || query.decryptsTripleDes === true || !keys.some(isEncryptingTripleDes))
     return keys;
   // These keys need fingerprints that the target can compute too.
-  const targets = arrivalDevices(options.playbook, options.devices);
   const answers = await Promise.all(targets.map(({ device }) => device.onlyDecryptsTripleDes?.()));
   return answers.includes(true) ? await readKeys(source, { ...query, decryptsTripleDes: true }, over, options) : keys;
 }

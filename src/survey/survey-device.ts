@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import type { AdapterSpec, OtherObject } from '../device/adapter.ts';
 import { type BoundDevice, type DeviceSettings, type Finding, isKind, notYet } from '../device/adapter.ts';
-import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
+import { inParallel, keysAtOnce, whileReadingAhead } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName } from '../keys/key-record.ts';
 import { spkiSha256 } from '../keys/public-key.ts';
@@ -71,8 +71,11 @@ export async function surveyDevice(
     const ledger = await ledgerIn(options.home, options);
     const adapter = await adapterOf(source.settings, []);
     const keys: KeyRecord[] = [];
-    for await (const batch of source.device.inventory({ kcv: false }))
-      display.show(keys.push(...batch.map(listedRecord)), null);
+    const readKeys = async (): Promise<void> => {
+      for await (const batch of source.device.inventory({ kcv: false }))
+        display.show(keys.push(...batch.map(listedRecord)), null);
+    };
+    await whileReadingAhead(source, targets, readKeys());
     const certificates = await certificatesOf(source, keys, adapter);
     const { trials = new Map() } = caller;
     const destinations: Destination[] = [];

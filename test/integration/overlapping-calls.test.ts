@@ -1,6 +1,8 @@
 /** Every command overlaps its device calls. This file counts them, and the benchmark measures the time. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Pkcs11Device } from '../../src/adapters/pkcs11/device.ts';
+import { SessionPool } from '../../src/adapters/pkcs11/login/session-pool.ts';
+import { MigrationFixture, simulated } from '../support/migration-fixture.ts';
 import { PlaybookFixture } from '../support/playbook-fixture.ts';
 
 const KEYS = 60;
@@ -60,4 +62,45 @@ test('verify, check, migrate, a retirement and a rollback ask the devices about 
   await fixture.json('rollback', String(retired.run), '--yes');
   mostAtOnce();
   await overlapping('rollback', String(moved.run), '--yes');
+});
+
+/**
+ * Holds back all work in the sessions of all tokens until the next turn of the event loop. Work that overlaps begins in
+ * the same turn, so the number of turns is the length of the chain of calls that wait for each other.
+ */
+function countTurns(): () => number {
+  const { use } = SessionPool.prototype;
+  let turns = 0;
+  let turn: Promise<void> | null = null;
+  vi.spyOn(SessionPool.prototype, 'use').mockImplementation(async function (this: SessionPool, work) {
+    turn ??= new Promise(setImmediate).then(() => {
+      turns += 1;
+      turn = null;
+    });
+    await turn;
+    return await use.call(this, work);
+  });
+  return () => turns;
+}
+
+test('few uses of a session wait for each other in a migration', async () => {
+  onTestFinished(() => void vi.restoreAllMocks());
+  const entries = ['source', 'target'].map((name) => simulated(name, 'pkcs11', ', crypto-workers: 0'));
+  const fixture = new MigrationFixture(entries.join(''));
+  await fixture.fill('pay-', 1);
+  const turns = countTurns();
+  await fixture.migrate(0, '--dry-run');
+  const untilPlanned = turns();
+
+  // A run plans again if another test has begun or ended a run meanwhile, so only the rest of the command counts.
+  const { perform } = Pkcs11Device.prototype;
+  let untilFirstStep: number | undefined;
+  vi.spyOn(Pkcs11Device.prototype, 'perform').mockImplementation(function (this: Pkcs11Device, call) {
+    untilFirstStep ??= turns();
+    return perform.call(this, call);
+  });
+  await fixture.migrate(0);
+  expect(untilPlanned).toBeGreaterThan(0);
+  expect(untilPlanned).toBeLessThanOrEqual(28);
+  expect(turns() - (untilFirstStep ?? 0)).toBeLessThanOrEqual(38);
 });

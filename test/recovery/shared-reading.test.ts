@@ -5,9 +5,12 @@ import { withCaller } from '../../src/library/library-caller.ts';
 import { migrate } from '../../src/migration/migrate.ts';
 import { retire } from '../../src/migration/retire.ts';
 import type { Caller } from '../../src/session/caller.ts';
+import { checkOldDevice } from '../../src/session/check-old-device.ts';
+import { withDevicePool } from '../../src/session/device-pool.ts';
 import { deviceOpener, namedDevice, withOpenDevice } from '../../src/session/open-devices.ts';
 import { readDevices } from '../../src/session/read-devices.ts';
 import type { Follow } from '../../src/session/start-run.ts';
+import { surveyDevice } from '../../src/survey/survey-device.ts';
 import { MigrationFixture, preparedOnce } from '../support/migration-fixture.ts';
 import { listKeys, makeKey, refOf } from '../support/pkcs11-devices.ts';
 
@@ -61,6 +64,20 @@ test.each<[Change, number, string]>([
   });
   expect([runs, document.state]).toEqual([2, 'waiting']);
   expect(document.check).toMatchObject({ canGo: false, open: 1, counts: { [finding]: 1 } });
+});
+
+test('a check sees a key that has appeared since the survey of the same command', async () => {
+  const fixture = await prepared();
+  const options = optionsOf(fixture);
+  const { objects } = await withCaller(options, {}, ({ caller }) =>
+    withDevicePool(caller, {}, async (pooled) => {
+      await surveyDevice(pooled, 'source', { ...options, to: [] });
+      const settings = namedDevice(await readDevices(options), 'source');
+      await withOpenDevice(caller, settings, await deviceOpener(caller, { options }), ({ device }) => makeKey(device));
+      return await checkOldDevice(pooled, { old: 'source', others: ['target'] }, options);
+    }),
+  );
+  expect(objects).toHaveLength(4);
 });
 
 test('the gate sees a copy that was replaced after the check and the plan of retire', async () => {

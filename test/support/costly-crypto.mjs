@@ -1,5 +1,5 @@
 /**
- * Makes two slow functions of node:crypto fast for all tests. Generating an RSA key takes up to a second, and almost
+ * Makes the slow functions of node:crypto fast for all tests. Generating an RSA key takes up to a second, and almost
  * every run needs one. Nearly all of this time is the search for primes. So a few primes of each size are stored in the
  * folder for temporary files, and every two of them make another key. There are enough pairs that no test gets the same
  * key twice. Keys that share a prime are worthless outside of tests. The results of scrypt are cached, because they
@@ -158,7 +158,10 @@ else {
     },
   );
   const scryptSync = keepingResults(crypto.scryptSync);
-  Object.assign(crypto, { generateKeyPair, generateKeyPairSync, scryptSync, [REPLACED]: { command } });
+  // The pair for the tests of a device needs two different primes, which may be the same in every process.
+  let primes = 0;
+  const generatePrime = (bits, _options, done) => done(undefined, storedPrime(primes++, bits, 65_537n));
+  Object.assign(crypto, { generateKeyPair, generateKeyPairSync, generatePrime, scryptSync, [REPLACED]: { command } });
   syncBuiltinESMExports();
   storePrimesOfSoftHsm();
 }

@@ -57,7 +57,7 @@ import { recordOf } from './objects/key-record.ts';
 import { inWords, locate } from './objects/locate.ts';
 import { parseName, put } from './objects/object-index.ts';
 import { locateObject, loneObjects, recordOfObject } from './objects/object-store.ts';
-import { allOtherObjects } from './objects/other-objects.ts';
+import { allOtherObjects, searchOtherObjects } from './objects/other-objects.ts';
 import { spkiOf } from './objects/public-half.ts';
 import { countObjectFiles } from './objects/softhsm-files.ts';
 import { hasUnnamed, isUnfinished } from './objects/unfinished.ts';
@@ -155,7 +155,7 @@ export class Pkcs11Device
     const classes = query.classes ?? KEY_CLASSES;
     let isWhole = false;
     try {
-      for (const [keyClass, handles] of await token.findAll()) {
+      for (const [keyClass, handles] of await token.findAll(true)) {
         await token.noticeUniqueIds(handles[0]);
         for (let start = 0; start < handles.length; start += BATCH) {
           const batch = handles.slice(start, start + BATCH);
@@ -353,6 +353,18 @@ export class Pkcs11Device
     // Each part of a command has a salt of its own.
     if (isShared) this.#token.salt = null;
     this.#token.cache.shareReading(isShared);
+  }
+
+  async forgetLists(): Promise<void> {
+    this.#token.cache.shared?.lists.clear();
+  }
+
+  async readAhead(what: 'keys' | 'other-objects'): Promise<void> {
+    const token = this.#token;
+    if (what === 'keys') await token.guard('reading', 'list the keys', () => token.ensureIndexed());
+    // Only a shared reading keeps these lists.
+    else if (token.cache.shared !== undefined)
+      await token.guard('reading', 'list the objects', () => searchOtherObjects(token));
   }
 
   async loadJobs(): Promise<void> {

@@ -27,10 +27,11 @@ import { DISPENSABLE } from './objects/key-facts.ts';
 import { dataCiphers } from './operations/data-ciphers.ts';
 import { fallbacksOf, type Verb } from './operations/fallbacks.ts';
 import { fingerprintMethods, probeDigest } from './operations/fingerprints.ts';
-import { findSessionKeyWay } from './operations/session-keys.ts';
+import { trySessionKeyWay } from './operations/session-keys.ts';
 import { onlyDecryptsTripleDes } from './probes/key-limits.ts';
+import { prepareProbePair } from './probes/probe-pair.ts';
 import { RestrictionMemory } from './probes/restriction-memory.ts';
-import { prepareProbePair, type ResolvedWrap, resolveWrapMechanisms } from './probes/wrap-probe.ts';
+import { type ResolvedWrap, resolveWrapMechanisms } from './probes/wrap-probe.ts';
 import type { CapabilityOverrides, Pkcs11Profile } from './profile.ts';
 import { type Abilities, Token } from './token.ts';
 
@@ -66,7 +67,7 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
   const module = withRetriedReads(paced, options.capabilities?.probe === false ? [] : DISPENSABLE);
   if (options.capabilities?.probe !== false) prepareProbePair();
   if (options.needsJobs === true) await loadJobs();
-  const info = await selectToken(name, module, options.selector, options.profile);
+  const info = await selectToken(name, module, options.selector, options.profile, options.sessions);
   const isLoginRequired = options.profile.needsLogin === true || (info.flags & CKF.LOGIN_REQUIRED) !== 0;
   let isPinTyped = false;
   const connection = new Connection({
@@ -176,9 +177,12 @@ async function makeToken(
   });
 }
 
-/** Each of these tests needs the results of those before it. */
+/** The later tests need the results of the first ones. */
 async function probeMechanisms(token: Token, abilities: Abilities, options: OpenPkcs11Options): Promise<void> {
-  const tested = await resolveWrapMechanisms(token, mechanismsToTest(options));
+  const [tested, plainWay] = await allOf([
+    resolveWrapMechanisms(token, mechanismsToTest(options)),
+    token.isProbing ? trySessionKeyWay(token, 'create') : null,
+  ]);
   abilities.wrap = allowedOf(tested.wrap, 'wrap', options.capabilities);
   abilities.unwrap = allowedOf(tested.unwrap, 'unwrap', options.capabilities);
   // A list of mechanisms in the settings also rules out the fallbacks, and so does `probe: false`.
@@ -189,7 +193,7 @@ async function probeMechanisms(token: Token, abilities: Abilities, options: Open
       options.capabilities,
     );
   abilities.fallbacks = { wrap: fallbacks('wrap'), unwrap: fallbacks('unwrap') };
-  if (token.isProbing) abilities.sessionKeyWay = await findSessionKeyWay(token);
+  if (token.isProbing) abilities.sessionKeyWay = plainWay ?? (await trySessionKeyWay(token, 'unwrap'));
   if (token.profile.hasFipsMode === true) await onlyDecryptsTripleDes(token);
 }
 

@@ -3,7 +3,7 @@
  * module that learns more about the token keeps that knowledge itself (token-cache.ts).
  */
 
-import { inParallel } from '../../device/in-parallel.ts';
+import { allOf, inParallel } from '../../device/in-parallel.ts';
 import { actionsOver } from '../../device/kit/action.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Fingerprint } from '../../keys/fingerprint.ts';
@@ -20,6 +20,7 @@ import {
   type Cryptoki,
   CryptokiError,
   type Handle,
+  type MechanismInfo,
   type TokenInfo,
 } from './module/cryptoki.ts';
 import { type PartialReading, partialReadings, UnreadAttributes } from './module/retried-reads.ts';
@@ -30,6 +31,7 @@ import type { SessionKeyWay } from './operations/session-keys.ts';
 import type { RestrictionMemory } from './probes/restriction-memory.ts';
 import type { ResolvedWrap } from './probes/wrap-probe.ts';
 import type { Pkcs11Profile } from './profile.ts';
+import { Answers } from './token-cache.ts';
 
 const NAMELESS = { type: 'other', id: '', label: '' } as const;
 
@@ -94,6 +96,7 @@ export class Token {
   salt: Uint8Array | null = null;
   /** The mark of the latest call that had one, which Pkcs11Device sets. It begins the ids of the run's own keys. */
   mark: string | null = null;
+  readonly #mechanismInfos = new Answers<MechanismInfo>();
   #login: object = {};
   #hasUniqueIds: boolean | null = null;
   #refreshing: Promise<void> | null = null;
@@ -126,6 +129,11 @@ export class Token {
 
   get serial(): string {
     return this.info.serial;
+  }
+
+  /** Asks the device once about each mechanism. Throws CryptokiError. */
+  mechanismInfo(type: number): Promise<MechanismInfo> {
+    return this.#mechanismInfos.get(this, String(type), () => this.module.C_GetMechanismInfo(this.info.slot, type));
   }
 
   /** CKA_UNIQUE_ID in hex, or null. Devices can have it from PKCS#11 3.0 on. */
@@ -224,10 +232,20 @@ export class Token {
 
   /**
    * Lists the keys of each class. The searches run at the same time, because each takes up to ten calls, and every call
-   * waits for the network.
+   * waits for the network. `mayShare`: the lists of a shared reading are good enough.
    */
-  async findAll(classes: readonly KeyClass[] = KEY_CLASSES): Promise<ReadonlyMap<KeyClass, readonly Handle[]>> {
-    return new Map(await Promise.all(classes.map(async (keyClass) => [keyClass, await this.find(keyClass)] as const)));
+  async findAll(mayShare = false): Promise<ReadonlyMap<KeyClass, readonly Handle[]>> {
+    const list = async (keyClass: KeyClass) =>
+      [keyClass, await this.list(keyClass, () => this.find(keyClass), mayShare)] as const;
+    return new Map(await allOf(KEY_CLASSES.map(list)));
+  }
+
+  /** Returns the result of `search`, which lists a whole class. A shared reading keeps it for later questions. */
+  async list(name: string, search: () => Promise<readonly Handle[]>, mayShare = true): Promise<readonly Handle[]> {
+    const lists = this.cache.shared?.lists;
+    const handles = (mayShare ? lists?.get(name) : undefined) ?? (await search());
+    lists?.set(name, handles);
+    return handles;
   }
 
   /** Reads the whole token if that has not happened yet. Later calls cost nothing. */

@@ -6,7 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import { carriesKeys } from '../../device/abilities.ts';
 import { type BoundDevice, isKind, isPublicObject, isWholeList, type OtherObject } from '../../device/adapter.ts';
-import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
+import { allOf, inOrder, keysAtOnce, whileReadingAhead } from '../../device/in-parallel.ts';
 import { isNShield, kmdataWarning } from '../../device/nshield.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
@@ -66,7 +66,15 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   const salt = fixed ?? ledger.checks.get(serial)?.by.salt ?? randomBytes(16).toString('hex');
   const decisions = await Decisions.open(options.home, old, options.leave, salt);
   const check = new Check(options, salt, clock, decisions);
-  const keys = await withRetry(clock, () => check.readKeys());
+  // A check speaks for all objects that exist now, also for those that have appeared since a survey.
+  await allOf(
+    [old, ...others, ...options.spares, ...(options.escrows ?? [])].map(({ device }) => device.forgetLists?.()),
+  );
+  const keys = await whileReadingAhead(
+    old,
+    others,
+    withRetry(clock, () => check.readKeys()),
+  );
   const listOf = ({ device }: BoundDevice): Promise<readonly OtherObject[] | undefined> =>
     withRetry(clock, async () => await device.otherObjects?.(saltBytes(decisions.salt)));
   const listed = await listOf(old);

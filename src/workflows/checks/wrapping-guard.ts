@@ -6,6 +6,7 @@
 
 import { createHash } from 'node:crypto';
 import type { Outputs } from '../../device/adapter.ts';
+import { allOf } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
 import { stepsIn, templateValue } from '../../plan/preview-arguments.ts';
@@ -18,37 +19,32 @@ import { boundDevice } from '../calls/run-devices.ts';
 
 export type GuardedRun = Pick<RunBasis, 'journal' | 'playbook' | 'devices' | 'inputs' | 'salt' | 'clock'>;
 
+/** Compares the keys of all routes at the same time. The journal gets the results in the order of the playbook. */
 export async function guardWrappingKeys(run: GuardedRun, prepared: Scope['steps']): Promise<void> {
   const scope = { inputs: run.inputs, steps: prepared };
-  for (const route of routesOf(run.playbook)) {
-    const { wrap, unwrap } = route;
-    if (wrap?.spec.role?.kind !== 'wrap' || unwrap?.spec.role?.kind !== 'unwrap') continue;
+  const routes = routesOf(run.playbook).flatMap(({ wrap, unwrap }) => {
+    if (wrap?.spec.role?.kind !== 'wrap' || unwrap?.spec.role?.kind !== 'unwrap') return [];
     const wrapping = keyArgument(wrap, wrap.spec.role.wrappingKey, scope);
     const unwrapping = keyArgument(unwrap, unwrap.spec.role.unwrappingKey, scope);
-    if (wrapping === null || unwrapping === null) continue;
-    const name = `${wrap.id} → ${unwrap.id}`;
-    try {
-      const detail =
-        unwrapping.locator.class === 'secret'
-          ? await compareSecretKeys(run, wrapping, unwrapping)
-          : await comparePublicKeys(
-              run,
-              wrapping,
-              unwrapping,
-              generatedBy(unwrap, unwrap.spec.role.unwrappingKey, scope),
-            );
-      await run.journal.append({ kind: 'check', name: `wrapping-key ${name}`, result: 'passed', detail });
-    } catch (error) {
-      if (error instanceof KeyferryError) {
-        await run.journal.append({
-          kind: 'check',
-          name: `wrapping-key ${name}`,
-          result: 'failed',
-          detail: error.toRecord(),
-        });
-      }
+    if (wrapping === null || unwrapping === null) return [];
+    const generated = generatedBy(unwrap, unwrap.spec.role.unwrappingKey, scope);
+    return { name: `wrapping-key ${wrap.id} → ${unwrap.id}`, wrapping, unwrapping, generated };
+  });
+  const checks = routes.map(({ name, wrapping, unwrapping, generated }) => ({
+    name,
+    comparison:
+      unwrapping.locator.class === 'secret'
+        ? compareSecretKeys(run, wrapping, unwrapping)
+        : comparePublicKeys(run, wrapping, unwrapping, generated),
+  }));
+  await Promise.allSettled(checks.map(({ comparison }) => comparison));
+  for (const { name, comparison } of checks) {
+    const detail = await comparison.catch(async (error: unknown) => {
+      if (error instanceof KeyferryError)
+        await run.journal.append({ kind: 'check', name, result: 'failed', detail: error.toRecord() });
       throw error;
-    }
+    });
+    await run.journal.append({ kind: 'check', name, result: 'passed', detail });
   }
 }
 
@@ -61,8 +57,10 @@ async function comparePublicKeys(
 ): Promise<unknown> {
   const source = boundDevice(run.devices, wrapping.device);
   const target = boundDevice(run.devices, unwrapping.device);
-  const there = spkiHash(await withRetry(run.clock, () => source.device.publicKey(wrapping)));
-  const here = spkiHash(await withRetry(run.clock, () => target.device.publicKey(unwrapping)));
+  const [there, here] = await allOf([
+    withRetry(run.clock, () => source.device.publicKey(wrapping)).then(spkiHash),
+    withRetry(run.clock, () => target.device.publicKey(unwrapping)).then(spkiHash),
+  ]);
   if (there !== here) {
     throw new KeyferryError(
       'wrapping-key-swapped',

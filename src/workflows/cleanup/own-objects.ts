@@ -126,7 +126,7 @@ export class OwnObjects {
    * them.
    */
   async removeAll(): Promise<void> {
-    await this.#remove([...(await this.#find('run')), ...(await this.#find('item'))]);
+    await this.#remove((await allOf([this.#find('run'), this.#find('item')])).flat());
     if (!this.#run.isResumed) return;
     const isKnown = this.#knownKeyFilter();
     for (const { role, key } of await this.#find('result')) {

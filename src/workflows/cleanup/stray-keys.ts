@@ -20,9 +20,17 @@ interface EndingRun extends Pick<RunBasis, 'playbook' | 'devices' | 'clock' | 'o
   readonly leftovers: LeftoverList;
 }
 
-/** Lists wrapping keys that carry a label from the playbook. The run has already deleted its own. */
-export async function listStrayWrappingKeys(run: EndingRun): Promise<void> {
-  await listStraySharedKeys(run);
+interface StrayKey {
+  readonly role: string;
+  readonly key: KeyRef;
+}
+
+/**
+ * Lists wrapping keys that carry a label from the playbook. The run has already deleted its own. `shared` is the result
+ * of `findStraySharedKeys`.
+ */
+export async function listStrayWrappingKeys(run: EndingRun, shared: readonly StrayKey[]): Promise<void> {
+  for (const { role, key } of shared) run.leftovers.add(role, describeObject(key), STRAY);
   const { each, afterEach } = run.playbook;
   for (const step of each) {
     const label = step.with.label?.kind === 'literal' ? step.with.label.value : null;
@@ -43,29 +51,25 @@ export async function listStrayWrappingKeys(run: EndingRun): Promise<void> {
 const STRAY = 'another run created this key for its own use; that run may have left it behind, or may still use it';
 
 /**
- * Lists wrapping keys and throw-away keys that a run from another state directory created once for all its keys. Runs
+ * Finds wrapping keys and throw-away keys that a run from another state directory created once for all its keys. Runs
  * from this state directory are left out: they delete these keys when they end, and until then their own status lists
- * them.
+ * them. So this search need not wait until the run has deleted its own keys.
  */
-async function listStraySharedKeys(run: EndingRun): Promise<void> {
+export async function findStraySharedKeys(run: EndingRun): Promise<readonly StrayKey[]> {
   const { prepare, canary, finally: last } = run.playbook;
   const steps = prepare.filter((step) => step.spec.effect === 'create' && isDeletedAgain(step, last));
   if (canary !== null) steps.push(canary);
   const named = steps.flatMap(({ with: { label } }) => (label?.kind === 'literal' ? [label.value] : []));
   const labels = [...new Set(named)].flatMap((label) => (typeof label === 'string' && label !== '' ? label : []));
-  if (labels.length === 0) return;
+  if (labels.length === 0) return [];
   const marks = (await run.store.listRuns()).map(markOfRun);
   // A copy of a wrapping key has the label of the key in `like`, so each device is searched for all labels.
   const searches = [...new Set(steps.map(({ target }) => target))].map(async (role) => {
     const { device } = boundDevice(run.devices, role);
     // This search reads only objects that are new to keyferry. `find-keys` would read every key again.
-    return { role, keys: await namesakes(run, labels, () => device.marked(...labels)) };
+    return (await namesakes(run, labels, () => device.marked(...labels))).map((key) => ({ role, key }));
   });
-  for (const { role, keys } of await allOf(searches))
-    for (const key of keys) {
-      const isKnown = marks.some((mark) => carriesMark(key.locator, mark));
-      if (!isKnown) run.leftovers.add(role, describeObject(key), STRAY);
-    }
+  return (await allOf(searches)).flat().filter(({ key }) => !marks.some((mark) => carriesMark(key.locator, mark)));
 }
 
 async function namesakes(

@@ -3,6 +3,7 @@
  * result.
  */
 import { hostname } from 'node:os';
+import { allOf } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { RunEnding } from '../../journal/entry.ts';
 import type { InboxMessage } from '../../journal/owned-run.ts';
@@ -16,7 +17,7 @@ import { guardWrappingKeys } from '../checks/wrapping-guard.ts';
 import { parkItem, undoItems } from '../cleanup/cancel.ts';
 import { removeUnseenObjects } from '../cleanup/late-calls.ts';
 import { rollBack } from '../cleanup/rollback.ts';
-import { listStrayWrappingKeys } from '../cleanup/stray-keys.ts';
+import { findStraySharedKeys, listStrayWrappingKeys } from '../cleanup/stray-keys.ts';
 import { itemMover } from './move-item.ts';
 import { isToMove, Mover, moveRanges } from './mover.ts';
 import {
@@ -301,9 +302,9 @@ export class RunOwner {
     }
     await this.#shared.finish();
     if (workingState(this.#state) === 'cancelling') await this.#shared.undoResults();
-    await this.#run.ownObjects.removeAll();
+    const [, strays] = await allOf([this.#run.ownObjects.removeAll(), findStraySharedKeys(this.#run)]);
     await removeUnseenObjects(this.#run);
-    await listStrayWrappingKeys(this.#run);
+    await listStrayWrappingKeys(this.#run, strays);
     await reportRepeatedKeys(this.#run);
     await this.#run.ownObjects.reportUnnamed();
     if (workingState(this.#state) !== 'finishing') this.#shared.reportResults();

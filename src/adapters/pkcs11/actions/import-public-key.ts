@@ -4,6 +4,7 @@
  */
 
 import type { Violation } from '../../../device/adapter.ts';
+import { allOf } from '../../../device/in-parallel.ts';
 import { done } from '../../../device/kit/action.ts';
 import { artifact, id, label, permanent } from '../../../device/kit/arguments.ts';
 import { labelHex } from '../../../keys/key-record.ts';
@@ -63,18 +64,22 @@ export const importPublicKey = pkcs11Creation({
     return [handle];
   },
   async compare(token, { args }, { name, handles: [handle] }) {
-    const actual = spkiSha256(await spkiAt(token, handle, 'public'));
+    const publicKey = args['public-key'];
+    const [spki, widened] = await allOf([
+      spkiAt(token, handle, 'public'),
+      publicKey && differences(token, handle, template(token, publicKey, name.id, args.label), 'wrapping-key-widened'),
+    ]);
+    const actual = spkiSha256(spki);
     const outputs = { key: token.ref(name), spki_sha256: actual };
     const swapped = (rest: string): Violation => ({
       code: 'wrapping-key-swapped',
       message: `${token.name} has the public key ${actual}${rest}`,
     });
-    const publicKey = args['public-key'];
     if (publicKey === undefined) return done(outputs, [swapped('; the given key is no longer known.')]);
     const expected = spkiSha256(spkiFromPem(publicKey.pem));
     return done(outputs, [
       ...(expected === actual ? [] : [swapped(`, not the given key ${expected}.`)]),
-      ...(await differences(token, handle, template(token, publicKey, name.id, args.label), 'wrapping-key-widened')),
+      ...(widened ?? []),
     ]);
   },
 });

@@ -5,6 +5,7 @@
  * extractable then, so that it can be moved.
  */
 
+import { allOf } from '../../../device/in-parallel.ts';
 import { type Action, block, done, note } from '../../../device/kit/action.ts';
 import { permanent } from '../../../device/kit/arguments.ts';
 import { planArguments } from '../../../device/kit/check-arguments.ts';
@@ -97,7 +98,7 @@ export async function pairGenerator(token: Token, kind: PairKind): Promise<numbe
   if (generator === undefined) return `${token.name} cannot generate ${words} keys`;
   // Modules count the size of Ed25519 keys as 255 bits, 256 bits or 32 bytes, so only a trial can tell.
   if (type === 'other') return generator;
-  const { minKeySize, maxKeySize } = await token.module.C_GetMechanismInfo(token.info.slot, generator);
+  const { minKeySize, maxKeySize } = await token.mechanismInfo(generator);
   if (bits < minKeySize || (maxKeySize !== 0 && bits > maxKeySize))
     return `${token.name} generates ${words} keys of ${minKeySize} to ${maxKeySize} bits, not ${size}`;
   return curve !== undefined && (await lacksCurve(token, curve)) ? missingCurve(token, curve) : generator;
@@ -282,20 +283,21 @@ export function keyPairAction<Input extends ObjectShape>(action: PairAction<Inpu
       const request = action.request(args);
       const templates = pairTemplates(token, newPair(request), name.id);
       const isWrapping = request.purpose === 'wrapping';
-      const origin = isWrapping ? await originOf(token, privateKey) : 'marked';
       const code = isWrapping ? 'wrapping-key-widened' : 'attribute-mismatch';
+      const [origin, spki, ofPublic, ofPrivate] = await allOf([
+        isWrapping ? originOf(token, privateKey) : 'marked',
+        spkiAt(token, publicKey, 'public'),
+        differences(token, publicKey, templates.public, code),
+        differences(token, privateKey, templates.private, code),
+      ]);
       return done(
         {
           public_key: token.ref(name),
           private_key: token.ref({ ...name, class: 'private' }),
-          spki_sha256: spkiSha256(await spkiAt(token, publicKey, 'public')),
+          spki_sha256: spkiSha256(spki),
           ...(isWrapping ? { is_marked: origin === 'marked' } : {}),
         },
-        [
-          ...(await differences(token, publicKey, templates.public, code)),
-          ...(await differences(token, privateKey, templates.private, code)),
-          ...(typeof origin === 'string' ? [] : [origin]),
-        ],
+        [...ofPublic, ...ofPrivate, ...(typeof origin === 'string' ? [] : [origin])],
       );
     },
   });

@@ -5,6 +5,7 @@
 
 import type { KeyDevice } from '../../../device/adapter.ts';
 import { HostedDevice } from '../../../device/hosting/hosted-device.ts';
+import { allOf } from '../../../device/in-parallel.ts';
 import type { Secret } from '../../../keys/secret.ts';
 import { READ_ACTIONS } from '../actions/actions.ts';
 import type { Pkcs11Device } from '../device.ts';
@@ -60,10 +61,14 @@ export async function openHostedDevice(options: HostedDeviceOptions): Promise<Ke
   // of the token show exactly what was expected, the work goes on in a new process. That needs another login.
   const isUnreliable = async (): Promise<boolean> =>
     hosted.hasWritten && (await device.describe()).manufacturer.startsWith('SoftHSM');
-  const isUpToDate = async (): Promise<boolean> => (await device.isAsExpected()) && (await device.seesAllFiles());
-  /** Returns true if the next call runs in a new process. */
-  const endDoubtfulWriter = async (isDoubtful = false): Promise<boolean> => {
-    if (!(await isUnreliable()) || (!isDoubtful && (await isUpToDate().catch(() => false)))) return false;
+  const isUpToDate = async (): Promise<boolean> =>
+    (await allOf([device.isAsExpected(), device.seesAllFiles()])).every(Boolean);
+  /** Returns true if the next call runs in a new process. A call that is `underWay` ends first. */
+  const endDoubtfulWriter = async (isDoubtful = false, underWay?: Promise<unknown>): Promise<boolean> => {
+    const settled = Promise.allSettled([underWay]);
+    if (!(await isUnreliable())) return false;
+    const [isTrusted] = await Promise.all([!isDoubtful && isUpToDate().catch(() => false), settled]);
+    if (isTrusted) return false;
     await hosted.endWriter();
     return true;
   };
@@ -83,7 +88,10 @@ export async function openHostedDevice(options: HostedDeviceOptions): Promise<Ke
         await other.close();
       }
     },
-    repeatedKeys: (salt) => endDoubtfulWriter().then(() => device.repeatedKeys(salt)),
+    repeatedKeys: async (salt) => {
+      const search = device.repeatedKeys(salt);
+      return (await endDoubtfulWriter(false, search)) ? await device.repeatedKeys(salt) : await search;
+    },
     repeatedCertificates: async () => {
       const repeated = await device.repeatedCertificates();
       return (await endDoubtfulWriter(repeated.length > 0)) ? await device.repeatedCertificates() : repeated;

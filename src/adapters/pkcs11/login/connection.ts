@@ -9,7 +9,14 @@
 import { doubtIf } from '../../../errors/doubt.ts';
 import { type CallOutcome, KeyferryError } from '../../../errors/keyferry-error.ts';
 import { boolAttribute, boolAttributes, boolOf, ulongAttribute } from '../module/attribute-codec.ts';
-import { asKeyferryError, isDoubtful, isNotLoggedIn, isSessionGone, isTemplateRefusal } from '../module/ckr-errors.ts';
+import {
+  asKeyferryError,
+  isDoubtful,
+  isGone,
+  isNotLoggedIn,
+  isSessionGone,
+  isTemplateRefusal,
+} from '../module/ckr-errors.ts';
 import { CKA, CKK, CKM, CKO, CKR } from '../module/constants.ts';
 import { type Attribute, type Cryptoki, CryptokiError, type Handle, type SlotId } from '../module/cryptoki.ts';
 
@@ -237,7 +244,8 @@ export class Connection {
       const isTrue = name !== 'findObjects' || (await this.#couldSeeAll(session, answer as readonly Handle[]));
       return isTrue ? { answer } : { isLoginLost: true, outcome: 'not-applied' };
     } catch (error) {
-      if (!isDoubtful(error)) throw error;
+      // No login has an object with the handle 0 (CK_INVALID_HANDLE), which a test of the device uses.
+      if (!isDoubtful(error) || (isGone(error) && args.includes(0n))) throw error;
       if (!isSessionGone(error)) {
         if (!(await this.#isLoggedIn(session))) return { isLoginLost: true, outcome: 'not-applied' };
         if (!isNotLoggedIn(error) || !AUTHORISED.has(name)) throw error;
@@ -255,15 +263,21 @@ export class Connection {
   /** The result of a search proves itself if it contains a private object. */
   async #couldSeeAll(session: Handle, found: readonly Handle[]): Promise<boolean> {
     if (!this.#options.isLoginRequired) return true;
-    const isWitnessFound = this.#witness !== null && found.includes(withoutLogin(this.#witness));
-    return isWitnessFound || (await this.#isLoggedIn(session));
+    return this.#hasWitness(found) || (await this.#isLoggedIn(session, true));
   }
 
-  /** True if this session sees a private object, which no public session does. */
-  async #isLoggedIn(session: Handle): Promise<boolean> {
+  #hasWitness(found: readonly Handle[]): boolean {
+    return this.#witness !== null && found.includes(withoutLogin(this.#witness));
+  }
+
+  /**
+   * True if this session sees a private object, which no public session does. After a search, it is enough that
+   * another search finds the witness. After a failed call, the session must also read a private object.
+   */
+  async #isLoggedIn(session: Handle, isAfterSearch = false): Promise<boolean> {
     try {
       const objects = await this.#findWitnesses(session);
-      if (!this.#options.isLoginRequired) return true;
+      if (!this.#options.isLoginRequired || (isAfterSearch && this.#hasWitness(objects))) return true;
       // Some modules cannot read every object, so another one may have to prove the login.
       let failure: unknown = null;
       for (const object of objects) {

@@ -1,4 +1,5 @@
 /** Selects the token that the devices file names, among all tokens of a PKCS#11 module. */
+import { inParallel } from '../../../device/in-parallel.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { asKeyferryError } from '../module/ckr-errors.ts';
 import { CKF, CKR } from '../module/constants.ts';
@@ -21,14 +22,18 @@ const NO_TOKENS =
   "Check with the vendor's tool that the device is connected and initialised, and that keyferry runs with the environment variables and the " +
   'group that the module needs.';
 
-/** Rejects with `token-not-found`, whose message lists all tokens, or with `token-ambiguous`. */
+/**
+ * Reads `atOnce` tokens at the same time. Rejects with `token-not-found`, whose message lists all tokens, or with
+ * `token-ambiguous`.
+ */
 export async function selectToken(
   name: string,
   module: Cryptoki,
   selector: TokenSelector,
   { mayShareSerials }: Pick<Pkcs11Profile, 'mayShareSerials'> = {},
+  atOnce = 1,
 ): Promise<TokenInfo> {
-  const tokens = await listTokens(name, module);
+  const tokens = await listTokens(name, module, atOnce);
   const slot = selector.slotText ?? selector.slot;
   const matches = tokens.filter(
     (token) =>
@@ -60,15 +65,12 @@ export async function selectToken(
     : only;
 }
 
-export async function listTokens(name: string, module: Cryptoki): Promise<TokenInfo[]> {
+export async function listTokens(name: string, module: Cryptoki, atOnce = 1): Promise<TokenInfo[]> {
   try {
-    const tokens: TokenInfo[] = [];
-    for (const slot of await module.C_GetSlotList(true)) {
-      const info = await duringOtherLogins(() => readToken(module, slot));
-      // SoftHSM always shows one additional token that is not initialised.
-      if (info !== null && (info.flags & CKF.TOKEN_INITIALIZED) !== 0) tokens.push(info);
-    }
-    return tokens;
+    const read = (slot: bigint): Promise<TokenInfo | null> => duringOtherLogins(() => readToken(module, slot));
+    const tokens = await inParallel(await module.C_GetSlotList(true), atOnce, read);
+    // SoftHSM always shows one additional token that is not initialised.
+    return tokens.flatMap((info) => (info !== null && (info.flags & CKF.TOKEN_INITIALIZED) !== 0 ? info : []));
   } catch (error) {
     throw asKeyferryError(error, { device: name, operation: 'list the tokens', effect: 'reading' });
   }

@@ -73,6 +73,10 @@ export async function findObjectsOf(
   }
 }
 
+/** Like `findObjectsOf` for a whole class, but a shared reading searches only once. */
+export const listObjectsOf = (token: Token, searched: SearchedClass): Promise<readonly Handle[]> =>
+  token.list(searched === 'public-key' ? 'public' : searched, () => findObjectsOf(token, searched));
+
 /** `confirmed` has seen the device answer other calls before it passes on an error without a reason. */
 const isLasting = (error: unknown): boolean =>
   isUnexplained(error) || isTemplateRefusal(error) || (isFailedRead(error) && !mayPass(error));

@@ -13,6 +13,8 @@ class SharedReading {
   readonly #keys = new Map<Handle, { readonly facts: KeyFacts; readonly results: Record<string, string> }>();
   /** Thousands of keys have the same attributes. */
   readonly #attributes = new Map<string, KeyAttributes>();
+  /** The result of the last search for each whole class. */
+  readonly lists = new Map<string, readonly Handle[]>();
 
   /** Session keys are left out, because the next one may get the same handle. */
   add(facts: KeyFacts): void {

@@ -29,7 +29,7 @@ import type { Handle } from '../module/cryptoki.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
 import { certificateTraits, spkiOfCertificate } from './certificates.ts';
-import { findObjectsOf } from './class-search.ts';
+import { findObjectsOf, listObjectsOf } from './class-search.ts';
 import { otherObjects } from './other-objects.ts';
 import { findSpki } from './public-half.ts';
 import { traitsIn, traitTypes } from './traits.ts';
@@ -80,7 +80,7 @@ function namesOn(token: Token, objectClass: ObjectClass, isFresh = false): Promi
 
 async function listNames(token: Token, objectClass: ObjectClass): Promise<Names> {
   const names: Names = new Map();
-  await inParallel(await findObjectsOf(token, objectClass), token.parallel, async (handle) => {
+  await inParallel(await listObjectsOf(token, objectClass), token.parallel, async (handle) => {
     const readings = await token.read(handle, [idType(objectClass), CKA.LABEL]).catch((error: unknown) => {
       if (!isGone(error)) throw error;
     });

@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto';
 import type { OtherObject } from '../../../device/adapter.ts';
-import { inParallel } from '../../../device/in-parallel.ts';
+import { allOf, inParallel } from '../../../device/in-parallel.ts';
 import { listedObject } from '../../../device/kit/listed-object.ts';
 import { nameIn } from '../../../formats/certificates/certificates.ts';
 import { labelHex, labelText } from '../../../keys/key-record.ts';
@@ -16,7 +16,7 @@ import { CKA, CKO } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import type { Token } from '../token.ts';
 import { allCertificates, digestOf, isListedCertificate, issuersOnToken, spkiOfCertificate } from './certificates.ts';
-import { CLASS_WORDS, FailedSearch, findObjectsOf, type SearchedClass } from './class-search.ts';
+import { CLASS_WORDS, FailedSearch, listObjectsOf, type SearchedClass } from './class-search.ts';
 import { trustObjects } from './nss-trust.ts';
 import { type ObjectName, parseName } from './object-index.ts';
 import { findSpki, privateKeyOf } from './public-half.ts';
@@ -36,6 +36,13 @@ const listOr = <T>(onFailure: OnFailure, list: Promise<readonly T[]>): Promise<r
     return [];
   });
 
+/** Makes the searches of `allOtherObjects`, which need no index of the keys. */
+export async function searchOtherObjects(token: Token): Promise<void> {
+  const lists = (['other', 'certificate', 'data'] as const).map((searched) => listObjectsOf(token, searched));
+  // `allOtherObjects` searches again for a class that has failed, and reports it.
+  await listOr(() => undefined, allOf([allCertificates(token, true), ...lists]));
+}
+
 /** Lists everything besides the keys. One entry stands for each class that the device cannot list. */
 export async function allOtherObjects(token: Token, salt: Uint8Array | null): Promise<readonly OtherObject[]> {
   const unlisted = new Map<SearchedClass, OtherObject>();
@@ -43,11 +50,17 @@ export async function allOtherObjects(token: Token, salt: Uint8Array | null): Pr
     const label = labelHex(`unlisted ${CLASS_WORDS[searched]}`);
     unlisted.set(searched, { kind: 'hidden', unlisted: searched, id: '', label, name, digest: null, owners: [] });
   };
-  return [
-    ...(await otherObjects(token, salt, note)),
-    ...(await unknownObjects(token, salt, note)),
-    ...unlisted.values(),
-  ];
+  const list = (searched: SearchedClass): Promise<readonly Handle[]> => listOr(note, listObjectsOf(token, searched));
+  // Some modules show certificates only to a search for their class.
+  const [known, all, certificates, data] = await allOf([
+    otherObjects(token, salt, note),
+    list('other'),
+    list('certificate'),
+    list('data'),
+  ]);
+  const unknown = await unknownObjects(token, salt, [...all, ...certificates], data);
+  const failures = [...unlisted].toSorted(([one], [other]) => one.localeCompare(other, 'en'));
+  return [...known, ...unknown, ...failures.map(([, failure]) => failure)];
 }
 
 /** Throws CryptokiError. */
@@ -102,7 +115,7 @@ async function certificates(token: Token, pairIds: ReadonlySet<string>): Promise
 }
 
 async function dataObjects(token: Token, salt: Uint8Array | null): Promise<readonly OtherObject[]> {
-  const handles = await findObjectsOf(token, 'data');
+  const handles = await listObjectsOf(token, 'data');
   return await inParallel(handles, token.parallel, async (handle): Promise<OtherObject> => {
     const attributes = await token.read(handle, [CKA.LABEL, CKA.APPLICATION]);
     const [label = '', id = ''] = attributes.map((attribute) => hexOf(attribute?.value ?? null));
@@ -135,13 +148,10 @@ const KEY_CLASSES: readonly number[] = [CKO.PUBLIC_KEY, CKO.PRIVATE_KEY, CKO.SEC
 async function unknownObjects(
   token: Token,
   salt: Uint8Array | null,
-  onFailure: OnFailure,
+  all: readonly Handle[],
+  data: readonly Handle[],
 ): Promise<readonly OtherObject[]> {
-  const find = (searched: SearchedClass): Promise<readonly Handle[]> =>
-    listOr(onFailure, findObjectsOf(token, searched));
-  // Some modules show certificates only to a search for their class.
-  const [all, certificates, data] = await Promise.all([find('other'), find('certificate'), find('data')]);
-  const handles = new Set([...all, ...certificates].filter((handle) => !isListedCertificate(token, handle)));
+  const handles = new Set(all.filter((handle) => !isListedCertificate(token, handle)));
   const trust = await trustObjects(token, salt);
   for (const handle of [...data, ...trust.handles]) handles.delete(handle);
   for (const [, handle] of token.index.entries()) handles.delete(handle);

@@ -28,16 +28,13 @@ const AES_SESSION_KEY: readonly Attribute[] = sessionKeyTemplate(CKO.SECRET_KEY,
   SENSITIVE: true,
 });
 
-/** Returns null if the device refuses both ways. */
-export async function findSessionKeyWay(token: Token): Promise<SessionKeyWay | null> {
-  for (const way of ['create', 'unwrap'] as const) {
-    if (way === 'unwrap' && !(token.abilities.unwrap.has('aes-kw') && token.mechanisms.has(CKM.AES_ECB))) continue;
-    const handle = await attempt(() => make(token, way, PROBE_SESSION_KEY, CKA.ENCRYPT));
-    if (handle === null) continue;
-    await discard(token, handle);
-    return way;
-  }
-  return null;
+/** Returns null if the device refuses this way. `unwrap` needs the results of the tests of the mechanisms. */
+export async function trySessionKeyWay(token: Token, way: SessionKeyWay): Promise<SessionKeyWay | null> {
+  if (way === 'unwrap' && !(token.abilities.unwrap.has('aes-kw') && token.mechanisms.has(CKM.AES_ECB))) return null;
+  const handle = await attempt(() => make(token, way, PROBE_SESSION_KEY, CKA.ENCRYPT));
+  if (handle === null) return null;
+  await discard(token, handle);
+  return way;
 }
 
 /**

@@ -4,6 +4,7 @@
  */
 
 import { createPublicKey, randomBytes } from 'node:crypto';
+import { allOf } from '../../../device/in-parallel.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { parametersOf } from '../../../keys/curve.ts';
 import type { Fingerprint } from '../../../keys/fingerprint.ts';
@@ -143,7 +144,7 @@ export class RouteTrials {
   async end(): Promise<void> {
     const token = this.#token;
     TRIALS.delete(token.login);
-    for (const handle of this.#handles) await discard(token, handle).finally(() => token.cache.forget(handle));
+    await allOf(this.#handles.map((handle) => discard(token, handle).finally(() => token.cache.forget(handle))));
   }
 
   async #part<Value>(work: () => Promise<Value>): Promise<Tried<Value>> {
@@ -242,11 +243,10 @@ export class RouteTrials {
       return await key;
     } catch (error) {
       if (!(error instanceof Stopped) || error.obstacle.result !== 'not-tried' || !FALLBACKS.has(name)) throw error;
-      const { module, info } = this.#token;
       const { mechanism, keyWrap = mechanism } = this.#mechanism(verb, name);
       const flag = verb === 'wrap' ? CKF_MECHANISM.WRAP : CKF_MECHANISM.UNWRAP;
       for (const { type } of new Set([mechanism, keyWrap])) {
-        const { flags } = await this.#call(`describe ${name}`, () => module.C_GetMechanismInfo(info.slot, type));
+        const { flags } = await this.#call(`describe ${name}`, () => this.#token.mechanismInfo(type));
         if ((flags & flag) === 0) throw this.#stop('refused', `${this.#token.name} cannot ${verb} keys with ${name}`);
       }
       throw error;
@@ -257,9 +257,8 @@ export class RouteTrials {
     return this.#once(`pair ${bits}`, () =>
       this.#runKey('generate an RSA pair that only unwraps', async (isHarmless) => {
         const attributes = pairAttributes(isHarmless ? 'signing' : 'wrapping', false);
-        const pair = await this.#generatePair({ class: 'private', type: 'rsa', bits }, attributes);
-        await attempt(() => marksLocalKeys(this.#token, pair.handle));
-        return pair;
+        const readOrigin = (handle: Handle) => attempt(() => marksLocalKeys(this.#token, handle));
+        return await this.#generatePair({ class: 'private', type: 'rsa', bits }, attributes, readOrigin);
       }),
     );
   }
@@ -316,6 +315,7 @@ export class RouteTrials {
   async #generatePair(
     kind: Omit<TrialKind, 'usage'>,
     attributes: Readonly<Record<Extract<KeyClass, 'public' | 'private'>, KeyAttributes>>,
+    alsoRead?: (privateKey: Handle) => Promise<unknown>,
   ): Promise<SessionKey> {
     const token = this.#token;
     const { curve } = kind;
@@ -332,7 +332,8 @@ export class RouteTrials {
       token.pool.use((session) => token.module.C_GenerateKeyPair(session, { type }, publicPart, privatePart)),
     );
     const handle = this.#keep(pair.privateKey);
-    return { handle, spki: await spkiAt(token, this.#keep(pair.publicKey), 'public') };
+    const [spki] = await allOf([spkiAt(token, this.#keep(pair.publicKey), 'public'), alsoRead?.(handle)]);
+    return { handle, spki };
   }
 
   #mechanism(verb: Verb, name: string): ResolvedWrap {

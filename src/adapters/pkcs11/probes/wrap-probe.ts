@@ -7,15 +7,7 @@
  * the mechanisms that the playbook can use.
  */
 
-import {
-  constants,
-  createCipheriv,
-  createDecipheriv,
-  generateKeyPair,
-  type KeyObject,
-  privateDecrypt,
-} from 'node:crypto';
-import { promisify } from 'node:util';
+import { constants, createCipheriv, createDecipheriv, type KeyObject, privateDecrypt } from 'node:crypto';
 import { allOf } from '../../../device/in-parallel.ts';
 import { PROBE_BLOCKS } from '../../../keys/fingerprint.ts';
 import { WRAP_MECHANISMS, type WrapMechanism, type WrapMechanismName } from '../../../keys/wrap-mechanism.ts';
@@ -26,6 +18,7 @@ import { withRetry } from '../module/retried-reads.ts';
 import { mechanismOfRule, type WrapRule } from '../profile.ts';
 import type { Abilities, Token } from '../token.ts';
 import { type KeyWrapFormat, keyWrapFormat } from './key-wrap-format.ts';
+import { MODULUS_BYTES, probePair } from './probe-pair.ts';
 
 export interface ResolvedWrap {
   readonly name: string;
@@ -92,23 +85,8 @@ function unprovenBeside(known: Abilities['wrap'], unproven: Abilities['wrap'], c
 const inOrder = (resolved: ReadonlyMap<string, ResolvedWrap>): Map<string, ResolvedWrap> =>
   new Map([...resolved].toSorted(([one], [other]) => NAMES.indexOf(one) - NAMES.indexOf(other)));
 
-const MODULUS_BYTES = 256;
 /** RFC 5649 §3. */
 export const KWP_IV = Buffer.from('a65959a6', 'hex');
-
-let pair: Promise<{ readonly publicKey: KeyObject; readonly privateKey: KeyObject }> | undefined;
-/**
- * An RSA key pair of this process. A device wraps temporary keys under its public key, and this process opens the
- * result to see what the mechanism does. All tests of a process share the pair. It protects only keys that exist for
- * milliseconds.
- */
-const probePair = () => {
-  pair ??= promisify(generateKeyPair)('rsa', { modulusLength: MODULUS_BYTES * 8 });
-  return pair;
-};
-
-/** Begins to generate the pair, which takes as long as dozens of calls. A failure shows when the pair is needed. */
-export const prepareProbePair = (): void => void probePair().catch(() => undefined);
 
 /** The template of a session object with an RSA public key that only wraps. */
 export function wrappingKeyTemplate(publicKey: KeyObject): readonly Attribute[] {
@@ -196,7 +174,7 @@ function withHybrids(resolved: ReadonlyMap<string, ResolvedWrap>, canCombine = t
 /** The temporary key that is wrapped. `ciphertext` shows its value, and is null on a device without AES-ECB. */
 interface Payload {
   readonly handle: Handle;
-  readonly ciphertext: Uint8Array | null;
+  readonly ciphertext: Promise<Uint8Array | null>;
 }
 
 /** Without `bytes`, the key decrypts the blocks of its results itself, which takes 24 calls for each format. */
@@ -211,8 +189,6 @@ class WrapProbe {
   readonly unproven = { wrap: new Map<string, ResolvedWrap>(), unwrap: new Map<string, ResolvedWrap>() };
   readonly #token: Token;
   readonly #tested = new Set<string>();
-  /** CKF_… bits by mechanism number. RSA-OAEP has one number for all hashes. */
-  readonly #flags = new Map<number, Promise<number>>();
   readonly #made: Handle[] = [];
   readonly #formats = new Map<number, Promise<KeyWrapFormat | Exclude<Verdict, 'proven'>>>();
   #payload: Promise<Payload | null> | undefined;
@@ -237,20 +213,19 @@ class WrapProbe {
     const rule = this.#token.profile.wrap[mechanism.name as WrapMechanismName];
     if (rule === undefined || this.#tested.has(mechanism.name)) return;
     this.#tested.add(mechanism.name);
-    const resolved = await this.#resolve(mechanism, rule);
+    const token = this.#token;
+    // The flags of the likeliest number are read during the test. If that fails, they are read again when needed.
+    const likeliest = rule.numbers.find((number) => token.mechanisms.has(number));
+    const [resolved] = await allOf([
+      this.#resolve(mechanism, rule),
+      likeliest !== undefined && token.mechanismInfo(likeliest).catch(() => undefined),
+    ]);
     if (resolved === null) return;
-    const flags = await this.#flagsOf(resolved.mechanism.type);
+    const { flags } = await token.mechanismInfo(resolved.mechanism.type);
     // Some modules set neither flag for a mechanism that works. Then the result of the test counts.
     const isProvenWithoutFlags = (flags & (CKF_MECHANISM.WRAP | CKF_MECHANISM.UNWRAP)) === 0 && resolved.isProven;
     if (isProvenWithoutFlags || (flags & CKF_MECHANISM.WRAP) !== 0) this.wrap.set(mechanism.name, resolved);
     if (isProvenWithoutFlags || (flags & CKF_MECHANISM.UNWRAP) !== 0) this.unwrap.set(mechanism.name, resolved);
-  }
-
-  async #flagsOf(number: number): Promise<number> {
-    const { module, info } = this.#token;
-    const flags = this.#flags.get(number) ?? module.C_GetMechanismInfo(info.slot, number).then(({ flags }) => flags);
-    this.#flags.set(number, flags);
-    return await flags;
   }
 
   async #resolve(descriptor: WrapMechanism, rule: WrapRule): Promise<ResolvedWrap | null> {
@@ -283,20 +258,16 @@ class WrapProbe {
   }
 
   async #judgeRsa(mechanism: Mechanism, format: RsaFormat): Promise<Verdict> {
-    const payload = await this.#payloadKey();
-    if (payload === null) return 'unknown';
-    this.#publicKey ??= attempt(() => importProbeKey(this.#token));
-    const publicKey = await this.#publicKey;
-    if (publicKey === null) return 'unknown';
-    // Some modules keep objects that were created with CKA_TOKEN=false, so every object is destroyed.
-    if (!this.#made.includes(publicKey)) this.#made.push(publicKey);
+    this.#publicKey ??= this.#create(() => importProbeKey(this.#token));
+    const [payload, publicKey] = await allOf([this.#payloadKey(), this.#publicKey]);
+    if (payload === null || publicKey === null) return 'unknown';
     const { module, pool } = this.#token;
     const wrapped = await attempt(() =>
       pool.use((session) => module.C_WrapKey(session, mechanism, publicKey, payload.handle)),
     );
     if (wrapped === null) return 'refused';
     const keyBytes = await openProbe(wrapped, format);
-    if (keyBytes === null || !isKeyOf(keyBytes, payload.ciphertext)) return 'other';
+    if (keyBytes === null || !isKeyOf(keyBytes, await payload.ciphertext)) return 'other';
     if (format.kind === 'rsa-oaep') this.#oaep ??= { mechanism, format, publicKey };
     return 'proven';
   }
@@ -317,7 +288,7 @@ class WrapProbe {
         : createDecipheriv('aes-128-ecb', kekBytes, null).setAutoPadding(false).update(block);
     const read = await attempt(() => keyWrapFormat(wrapped, 16, decryptBlock));
     if (read === null) return 'unknown';
-    return read.format !== null && isKeyOf(read.key, payload.ciphertext) ? read.format : 'other';
+    return read.format !== null && isKeyOf(read.key, await payload.ciphertext) ? read.format : 'other';
   }
 
   /**
@@ -350,7 +321,10 @@ class WrapProbe {
       if (handle === null) return null;
       const { module, pool, mechanisms } = this.#token;
       const encrypt = () => pool.use((session) => module.encrypt(session, { type: CKM.AES_ECB }, handle, PROBE_BLOCKS));
-      return { handle, ciphertext: mechanisms.has(CKM.AES_ECB) ? await attempt(encrypt) : null };
+      const ciphertext = mechanisms.has(CKM.AES_ECB) ? attempt(encrypt) : Promise.resolve(null);
+      // The key is wrapped meanwhile. A failure shows when the ciphertext is needed.
+      ciphertext.catch(() => undefined);
+      return { handle, ciphertext };
     })();
     return this.#payload;
   }
@@ -365,15 +339,21 @@ class WrapProbe {
       ...boolAttributes({ TOKEN: false, PRIVATE: true, SENSITIVE: true }),
       ...usage,
     ];
-    const handle = await attempt(() =>
+    return await this.#create(() =>
       pool.use((session) => module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, template)),
     );
+  }
+
+  /** Some modules keep objects that were created with CKA_TOKEN=false, so every object is destroyed. */
+  async #create(call: () => Promise<Handle>): Promise<Handle | null> {
+    const handle = await attempt(call);
     if (handle !== null) this.#made.push(handle);
     return handle;
   }
 
   async cleanUp(): Promise<void> {
     (await this.#kek)?.bytes?.fill(0);
+    await (await this.#payload)?.ciphertext;
     await allOf(this.#made.map((handle) => discard(this.#token, handle)));
   }
 }

@@ -65,20 +65,20 @@ describe('opening a device for a playbook', () => {
     expect({ ...some.capabilities, ...none }).toEqual({ ...all.capabilities, ...none });
     // One wrap for each mechanism, and one to export the temporary key.
     expect(some.wraps).toBe(4);
-    expect(some.calls).toBeLessThanOrEqual(29);
-    expect(all.calls).toBeLessThanOrEqual(37);
+    expect(some.calls).toBeLessThanOrEqual(30);
+    expect(all.calls).toBeLessThanOrEqual(38);
   });
 
   it('takes few more calls if the device accepts no key in plaintext', async () => {
     const { calls, capabilities } = await forPlaybook({ stub: refusesClearKeys });
     expect(capabilities.fingerprints).toContain('wrap-kw');
-    expect(calls).toBeLessThanOrEqual(35);
+    expect(calls).toBeLessThanOrEqual(36);
   });
 
   it('tests one RSA-OAEP mechanism if the playbook names none, because the other tests need it', async () => {
     const { calls, capabilities } = await forPlaybook({}, ['aes-kwp']);
     expect(capabilities.unwrap).toEqual(['rsa-oaep-sha1', 'aes-kw', 'aes-kwp', 'rsa-aes-kwp-sha1']);
-    expect(calls).toBeLessThanOrEqual(29);
+    expect(calls).toBeLessThanOrEqual(30);
   });
 
   it('tests all mechanisms if the playbook needs one that the device lacks', async () => {
