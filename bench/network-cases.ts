@@ -13,12 +13,15 @@ const DELAY_MS = 5;
 interface Command extends JobCommand {
   readonly name: string;
   readonly goal: number;
+  /** True if every round must meet the goal. Otherwise the median counts. */
+  readonly isForEveryRound?: true;
 }
 
 /** The commands run in this order. */
 const COMMANDS: readonly Command[] = [
   { line: 'survey source --to target', name: 'network-survey', goal: 0.8 },
-  { line: 'run hsm-to-hsm --yes', name: 'network', goal: 0.85 },
+  { line: 'migrate --yes', name: 'network-whole-migrate', goal: 0.85, isForEveryRound: true, isUndone: true },
+  { line: 'run hsm-to-hsm --yes', name: 'network', goal: 0.85, isForEveryRound: true },
   { line: 'verify', name: 'network-verify', goal: 0.8 },
   { line: 'check', name: 'network-check', goal: 0.8 },
   { line: 'migrate --yes', name: 'network-migrate', goal: 0.8 },
@@ -40,20 +43,23 @@ export async function networkCases(
   const samples = COMMANDS.map((): { readonly local: Sample; readonly remote: Sample }[] => []);
   for (let number = 1; number <= rounds; number += 1) {
     progress(`network: round ${number} of ${rounds}, ${keys} keys`);
+    // Both sides of a round do the same work for their RSA keys: see metered-module.c. A job copies the environment.
+    process.env.KEY_SEED = String(number);
     const [local, remote] = [new Job(dir, { module, tokens }, 0), new Job(dir, { module, tokens }, DELAY_MS)];
+    delete process.env.KEY_SEED;
     for (const [at, command] of COMMANDS.entries())
       samples[at]?.push({ local: await local.measure(command), remote: await remote.measure(command) });
     local.remove();
     remote.remove();
   }
-  return COMMANDS.map(({ name, goal }, at) => {
+  return COMMANDS.map(({ name, goal, isForEveryRound }, at) => {
     const pairs = samples[at] ?? [];
     const ratios = pairs.map(({ local, remote }) => local.seconds / remote.seconds);
     const secondsOf = (place: 'local' | 'remote'): number => median(pairs.map((pair) => pair[place].seconds));
     return caseResult({
       name,
       keysPerSecond: round(keys / secondsOf('remote')),
-      ratio: median(ratios),
+      ratio: isForEveryRound ? Math.min(...ratios) : median(ratios),
       goal,
       better: 'higher',
       unit: 'share',
