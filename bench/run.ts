@@ -27,6 +27,8 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal
 async function runCase(request: CaseRequest): Promise<readonly CaseResult[] | null> {
   const child = fork(new URL('./case-main.js', import.meta.url), [JSON.stringify(request)], {
     detached: true,
+    // Node.js 20 reads these certificates at every start, which can take longer than all the rest of the start.
+    env: { ...process.env, NODE_EXTRA_CA_CERTS: undefined },
     stdio: ['ignore', 2, 2, 'ipc'],
   });
   const endGroup = (): void => {

@@ -12,12 +12,9 @@ const COMMAND = fileURLToPath(new URL('../../dist/main.js', import.meta.url));
 const GOAL = 1.5;
 const TIMEOUT_MS = 30_000;
 
-/** Node.js 20 reads these certificates at every start. That can take longer than all the rest, and would hide it. */
-const ENVIRONMENT = { ...process.env, NODE_EXTRA_CA_CERTS: undefined };
-
 function timed(...args: readonly string[]): number {
   const start = performance.now();
-  execFileSync(process.execPath, args, { stdio: 'ignore', env: ENVIRONMENT, timeout: TIMEOUT_MS });
+  execFileSync(process.execPath, args, { stdio: 'ignore', timeout: TIMEOUT_MS });
   return performance.now() - start;
 }
 

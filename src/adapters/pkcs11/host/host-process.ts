@@ -318,8 +318,7 @@ function forkHost(options: HostProcessOptions): ChildProcess {
   const child = fork(program, [String(process.pid)], {
     execPath: '/usr/bin/env',
     execArgv,
-    // Node.js 20 reads these certificates at every start, which can take 150 ms. A host makes no connection itself.
-    env: { ...programEnvironment(), NODE_EXTRA_CA_CERTS: undefined },
+    env: programEnvironment(),
     serialization: 'advanced',
     detached: true,
     stdio: ['ignore', 'pipe', 'pipe', 'ipc', 'pipe', ...(isTracing() ? [traceDescriptor() ?? ('pipe' as const)] : [])],
