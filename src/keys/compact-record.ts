@@ -2,6 +2,7 @@
  * Copies records and locators for those who keep one for every key of a device. The order of the fields must not
  * change, because the digest of a plan covers it.
  */
+import type { Fingerprint } from './fingerprint.ts';
 import { ATTRIBUTE_NAMES, type KeyAttributes, type KeyRecord, type Locator } from './key-record.ts';
 import type { Traits } from './traits.ts';
 
@@ -43,23 +44,35 @@ function sharedAttributes(attributes: KeyAttributes): KeyAttributes {
   return ordered;
 }
 
-/** Returns the locator with its fields in a fixed order. Fields that are the same in `like` share their memory. */
-export function compactLocator(locator: Locator, like: Locator = locator, { keepsSample = false } = {}): Locator {
+/**
+ * Returns the one copy of a text that belongs to a single key. The ledger, a survey, a plan and a check each get their
+ * own from a journal or a device. V8 keeps the name of a property only once, and only as long as somebody needs it.
+ */
+export function onlyCopy(text: string): string {
+  const holder: Record<string, null> = Object.create(null);
+  holder[text] = null;
+  const copy = Object.keys(holder)[0];
+  return copy === text ? copy : text;
+}
+
+function compactFingerprint({ method, value, sample }: Fingerprint, keepsSample: boolean): Fingerprint {
+  const fingerprint = { method: sharedText(method), value: onlyCopy(value) };
+  return keepsSample && sample !== undefined ? { ...fingerprint, sample } : fingerprint;
+}
+
+/** Returns the locator with its fields in a fixed order. */
+export function compactLocator(locator: Locator, { keepsSample = false } = {}): Locator {
   const { serial, class: keyClass, type, id, label, fingerprint, uniqueId } = locator;
-  const value = fingerprint?.value === like.fingerprint?.value ? like.fingerprint?.value : undefined;
-  return {
+  // V8 reserves room for more fields in an object with a spread.
+  const compact = {
     serial: sharedText(serial),
     class: sharedText(keyClass),
     type: sharedText(type),
-    id: id === like.id ? like.id : id,
-    label: label === like.label ? like.label : label,
-    fingerprint: fingerprint && {
-      method: sharedText(fingerprint.method),
-      value: value ?? fingerprint.value,
-      ...(keepsSample && fingerprint.sample !== undefined && { sample: fingerprint.sample }),
-    },
-    ...(uniqueId === undefined ? {} : { uniqueId }),
+    id: onlyCopy(id),
+    label: onlyCopy(label),
+    fingerprint: fingerprint && compactFingerprint(fingerprint, keepsSample),
   };
+  return uniqueId === undefined ? compact : Object.assign(compact, { uniqueId });
 }
 
 /**
@@ -67,14 +80,14 @@ export function compactLocator(locator: Locator, like: Locator = locator, { keep
  * result needs less than half of the memory of a record from another process.
  */
 export function compactRecord(record: KeyRecord, handle = ''): KeyRecord {
-  const { id } = record.locator;
-  return {
-    locator: compactLocator(record.locator),
+  const locator = compactLocator(record.locator);
+  const { isLogin, versionOf, versions, restrictions, traits, isCertificate, rights } = record;
+  const compact = {
+    locator,
     handle,
-    label: record.label,
+    label: onlyCopy(record.label),
     labelIsHex: record.labelIsHex,
-    // In a record from another process, `record.id` is a second copy of the same text. Only one copy is kept.
-    id: record.id === id ? id : record.id,
+    id: record.id === locator.id ? locator.id : record.id,
     class: sharedText(record.class),
     type: sharedText(record.type),
     bits: record.bits,
@@ -84,12 +97,15 @@ export function compactRecord(record: KeyRecord, handle = ''): KeyRecord {
     attributes: sharedAttributes(record.attributes),
     exportable: record.exportable,
     reason: record.reason,
-    ...(record.isLogin === undefined ? {} : { isLogin: record.isLogin }),
-    ...(record.versionOf === undefined ? {} : { versionOf: record.versionOf }),
-    ...(record.versions === undefined ? {} : { versions: record.versions }),
-    ...(record.restrictions === undefined ? {} : { restrictions: record.restrictions }),
-    ...(record.traits === undefined ? {} : { traits: sharedTraits(record.traits) }),
-    ...(record.isCertificate === undefined ? {} : { isCertificate: record.isCertificate }),
-    ...(record.rights === undefined ? {} : { rights: sharedText(record.rights) }),
   };
+  return Object.assign(
+    compact,
+    isLogin !== undefined && { isLogin },
+    versionOf !== undefined && { versionOf },
+    versions !== undefined && { versions },
+    restrictions !== undefined && { restrictions },
+    traits !== undefined && { traits: sharedTraits(traits) },
+    isCertificate !== undefined && { isCertificate },
+    rights !== undefined && { rights: sharedText(rights) },
+  );
 }

@@ -18,6 +18,7 @@ import {
   usesIn,
 } from '../keys/key-record.ts';
 import type { PlanDevice } from '../plan-model/model.ts';
+import { arrivalsColumn, type Column, markColumn, outcomesColumn, plainColumn } from './fact-columns.ts';
 
 export type NamedDevice = Pick<PlanDevice, 'name' | 'adapter' | 'serial'>;
 
@@ -108,13 +109,17 @@ export const viewOf = (record: KeyRecord): KeyView => ({
 });
 
 /** Thousands of keys have the same few uses, so each list is kept in memory only once. */
-const SHARED_USES = new Map<string, readonly Usage[]>();
+const SHARED_USES = new Map<number, readonly Usage[]>();
+const USE_BITS: ReadonlyMap<string, number> = new Map(USAGE_ATTRIBUTES.map((use, at) => [use, 1 << at]));
 
 function sharedUses(...lists: readonly (readonly string[])[]): readonly Usage[] {
-  const uses = USAGE_ATTRIBUTES.filter((use) => lists.some((list) => list.includes(use)));
-  const shared = SHARED_USES.get(uses.join()) ?? uses;
-  SHARED_USES.set(uses.join(), shared);
-  return shared;
+  let bits = 0;
+  for (const list of lists) for (const use of list) bits |= USE_BITS.get(use) ?? 0;
+  const known = SHARED_USES.get(bits);
+  if (known !== undefined) return known;
+  const uses = USAGE_ATTRIBUTES.filter((_, at) => (bits & (1 << at)) !== 0);
+  SHARED_USES.set(bits, uses);
+  return uses;
 }
 
 export const newer = <Known extends Dated>(known: Known | undefined, next: Known): Known =>
@@ -125,7 +130,48 @@ export const isOff = (step: SwitchOff | undefined): step is SwitchOff =>
 
 const NONE: readonly never[] = [];
 
+/** The fields of `KeyEntry` that are stored in columns. */
+const COLUMNS = {
+  mark: markColumn,
+  compared: markColumn,
+  arrivals: arrivalsColumn,
+  outcomes: outcomesColumn,
+  packings: arrivalsColumn,
+  packaged: plainColumn,
+  receipt: plainColumn,
+  trial: plainColumn,
+  service: plainColumn,
+  certificate: plainColumn,
+  encryption: plainColumn,
+  decryption: plainColumn,
+  destroyed: plainColumn,
+  statement: plainColumn,
+  objection: plainColumn,
+} satisfies { [Field in keyof KeyEntry]?: () => Column<KeyEntry[Field]> };
+
+/** The facts about all keys of one ledger. */
+export class FactTable {
+  /** In the order of `COLUMNS`. */
+  readonly columns: readonly Column<unknown>[] = Object.values(COLUMNS).map((newColumn) => newColumn());
+  rows = 0;
+}
+
+/** Each reading of a fact gives a new object, so do not compare facts with `===`. */
 export class KeyEntry {
+  static {
+    for (const [at, field] of Object.keys(COLUMNS).entries())
+      Object.defineProperty(KeyEntry.prototype, field, {
+        get(this: KeyEntry): unknown {
+          return this.#table.columns[at]?.get(this.#row, this.locator);
+        },
+        set(this: KeyEntry, value: unknown): void {
+          this.#table.columns[at]?.set(this.#row, this.locator, value);
+        },
+      });
+  }
+
+  readonly #table: FactTable;
+  readonly #row: number;
   readonly locator: Locator;
   kind = '';
   kcv: string | null = null;
@@ -148,36 +194,39 @@ export class KeyEntry {
   /** Undefined if no inventory says whether the key has a certificate. */
   isCertified: boolean | undefined;
   /** The newest fingerprint of the key. */
-  mark: Mark | undefined;
+  declare mark: Mark | undefined;
   /** The fingerprint that the key and its copy had in common before a use was switched off. */
-  compared: Mark | undefined;
+  declare compared: Mark | undefined;
   /** One for each other device. */
-  arrivals: readonly Arrival[] = NONE;
+  declare arrivals: readonly Arrival[];
   /** One for each set of devices. */
-  outcomes: readonly Outcome[] = NONE;
+  declare outcomes: readonly Outcome[];
   /** The folders that have the wrapped key. Their locators have the serial numbers of the folders. */
-  packings: readonly Arrival[] = NONE;
+  declare packings: readonly Arrival[];
   /** A file for a device that keyferry does not see has the wrapped key. */
-  packaged: Dated | undefined;
-  receipt: Dated | undefined;
+  declare packaged: Dated | undefined;
+  declare receipt: Dated | undefined;
   /** A run has called the device with this serial number to generate a successor, and has not finished the key. */
   generation: { readonly run: string; readonly serial: string; readonly isOver: boolean } | undefined;
   /** For a key in a folder: the run that has tried or restored it, on the device with the key pair. */
-  trial: Dated | undefined;
+  declare trial: Dated | undefined;
   /** A key service got the material of this key. */
-  service: (Dated & { readonly name: string }) | undefined;
-  certificate: (Dated & { readonly isMissing: boolean }) | undefined;
-  encryption: SwitchOff | undefined;
-  decryption: SwitchOff | undefined;
-  destroyed: Dated | undefined;
+  declare service: (Dated & { readonly name: string }) | undefined;
+  declare certificate: (Dated & { readonly isMissing: boolean }) | undefined;
+  declare encryption: SwitchOff | undefined;
+  declare decryption: SwitchOff | undefined;
+  declare destroyed: Dated | undefined;
   /** The statement about all data that no list names. `migration`: it came from the file of this migration. */
-  statement: (Dated & { readonly text: string | null; readonly migration?: string | undefined }) | undefined;
+  declare statement: (Dated & { readonly text: string | null; readonly migration?: string | undefined }) | undefined;
   /** `fingerprint`: that of the key about which the person has decided, with the salt of the check. */
   decision: (Decision & { readonly fingerprint: Fingerprint | null }) | undefined;
   /** Why the newest check did not clear the key. A run that finishes the key later takes it back. */
-  objection: (Dated & { readonly reason: string }) | undefined;
+  declare objection: (Dated & { readonly reason: string }) | undefined;
 
-  constructor(locator: Locator) {
+  constructor(locator: Locator, table: FactTable) {
+    this.#table = table;
+    this.#row = table.rows;
+    table.rows += 1;
     this.locator = locator;
   }
 
@@ -245,39 +294,36 @@ export class KeyEntry {
   lose(devices: readonly Pick<NamedDevice, 'serial'>[], at: number, state: 'lost' | 'deleted' = 'lost'): void {
     const changed = (arrival: Arrival): Arrival =>
       arrival.at <= at && arrival.state !== 'deleted' && devices.some(({ serial }) => serial === arrival.locator.serial)
-        ? compactArrival({ ...arrival, at, state })
+        ? { ...arrival, at, state }
         : arrival;
     if (this.arrivals.length > 0) this.arrivals = this.arrivals.map(changed);
     if (this.packings.length > 0) this.packings = this.packings.map(changed);
   }
 
   end(outcome: Outcome): void {
-    const serials = ({ by }: Outcome): string =>
-      by.devices
-        .map(({ serial }) => serial)
-        .sort()
-        .join();
-    const earlier = this.outcomes.find((each) => serials(each) === serials(outcome));
+    const { outcomes } = this;
+    const earlier = outcomes.find(({ by }) => serialsOf(by) === serialsOf(outcome.by));
     if (earlier !== undefined && earlier.at > outcome.at) return;
-    this.outcomes = this.outcomes.filter((each) => each !== earlier).concat(outcome);
+    this.outcomes = outcomes.filter((each) => each !== earlier).concat(outcome);
     if (outcome.state === 'done' && this.objection !== undefined && this.objection.at <= outcome.at)
       this.objection = undefined;
   }
 }
 
-/** V8 needs several times the memory for an object or a list that a spread has created and that has grown since. */
-const compactArrival = ({ by, at, kind, locator, source, isCompared, state }: Arrival): Arrival => ({
-  by,
-  at,
-  kind,
-  locator,
-  source,
-  isCompared,
-  state,
-});
+const SERIALS = new WeakMap<Witness, string>();
 
-function withArrival(arrivals: readonly Arrival[], arrival: Arrival): readonly Arrival[] {
-  const next = compactArrival(arrival);
+function serialsOf(by: Witness): string {
+  const serials =
+    SERIALS.get(by) ??
+    by.devices
+      .map(({ serial }) => serial)
+      .sort()
+      .join();
+  SERIALS.set(by, serials);
+  return serials;
+}
+
+function withArrival(arrivals: readonly Arrival[], next: Arrival): readonly Arrival[] {
   const earlier = arrivals.find(({ locator }) => locator.serial === next.locator.serial);
   if (earlier === undefined) return arrivals.concat(next);
   return earlier.at > next.at ? arrivals : arrivals.map((each) => (each === earlier ? next : each));

@@ -7,11 +7,21 @@
 
 import { PKCS11_ADAPTERS } from '../device/adapter.ts';
 import { withoutBackupMark } from '../keys/backup-mark.ts';
+import { ByName } from '../keys/by-name.ts';
 import { formsOfKey } from '../keys/key-name.ts';
 import { canReadData, carriesMark, type Locator, labelHex, locatorName, pairOf } from '../keys/key-record.ts';
+import { addTo } from '../lists-by-key.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import type { Choices, CurrentMigration } from './current-migration.ts';
-import { type Dated, KeyEntry, type KeyView, type NamedDevice, type ObjectEntry, type Witness } from './entry.ts';
+import {
+  type Dated,
+  FactTable,
+  KeyEntry,
+  type KeyView,
+  type NamedDevice,
+  type ObjectEntry,
+  type Witness,
+} from './entry.ts';
 import { Folders } from './folders.ts';
 import { isDataDone, type ListedFile, ListedFiles, type OldData } from './listed-files.ts';
 import type { ManifestRows } from './manifest-rows.ts';
@@ -66,10 +76,11 @@ export class Ledger {
   refresh = (): Promise<void> => Promise.resolve();
   /** The names that each device has had in devices files, by its serial number. */
   readonly #deviceNames = new Map<string, Set<string>>();
-  /** Maps `locatorName` to the first key with this name. */
-  readonly #keys = new Map<string, KeyEntry>();
-  /** The other keys of names that several keys have. */
-  readonly #namesakes = new Map<string, KeyEntry[]>();
+  readonly #facts = new FactTable();
+  /** The first key with each name. */
+  readonly #keys = new ByName<KeyEntry>(({ locator }) => withoutBackupMark(locator));
+  /** Maps the first key with a name to the other keys that have it. */
+  readonly #namesakes = new Map<KeyEntry, KeyEntry[]>();
   #pairs: ReadonlyMap<string, KeyEntry> | undefined;
   #oldest: ReadonlyMap<string, KeyEntry> | undefined;
   #origins: ReadonlyMap<string, KeyEntry> | undefined;
@@ -104,7 +115,7 @@ export class Ledger {
     const [other, ...more] = free;
     if (other === undefined || more.length > 0 || taken.length > 0) return this.#add(view.locator);
     if (other.seenAt > at) return undefined;
-    this.#keys.delete(locatorName(withoutBackupMark(view.locator)));
+    this.#keys.delete(withoutBackupMark(view.locator));
     return this.#add(view.locator);
   }
 
@@ -298,16 +309,15 @@ export class Ledger {
   }
 
   #named(locator: Locator): readonly KeyEntry[] {
-    const name = locatorName(withoutBackupMark(locator));
-    const first = this.#keys.get(name);
-    return first === undefined ? [] : [first, ...(this.#namesakes.get(name) ?? [])];
+    const first = this.#keys.get(withoutBackupMark(locator));
+    return first === undefined ? [] : [first, ...(this.#namesakes.get(first) ?? [])];
   }
 
   #add(locator: Locator): KeyEntry {
-    const name = locatorName(withoutBackupMark(locator));
-    const entry = new KeyEntry(locator);
-    if (this.#keys.has(name)) this.#namesakes.set(name, [...(this.#namesakes.get(name) ?? []), entry]);
-    else this.#keys.set(name, entry);
+    const first = this.#keys.get(withoutBackupMark(locator));
+    const entry = new KeyEntry(locator, this.#facts);
+    if (first === undefined) this.#keys.set(entry);
+    else addTo(this.#namesakes, first, entry);
     return entry;
   }
 }

@@ -98,7 +98,7 @@ function addResult(
   if (FINDINGS[finding].refutes && result.lost === undefined) entry.lose(by.devices, at);
   const earlier = entry.arrivals.find(({ locator }) => locator.serial === copy?.serial);
   if (copy !== undefined) {
-    const locator = compactLocator(copy, view.locator);
+    const locator = compactLocator(copy);
     const { fingerprint } = locator;
     const found = { ...fact, kind: 'copy', locator, source: fingerprint, isCompared: true } as const;
     // The run that created the copy knows which differences were meant.

@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import type { Fact } from '../device/action-spec.ts';
 import { isAlreadyThere, type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { lossesIn } from '../keys/allowed-losses.ts';
-import { compactLocator, sharedText } from '../keys/compact-record.ts';
+import { compactLocator, onlyCopy, sharedText } from '../keys/compact-record.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, type Locator, renamed } from '../keys/key-record.ts';
 import { markText } from '../keys/run-mark.ts';
@@ -261,7 +261,8 @@ class RunFacts {
       facts.flatMap((fact) => this.#linesOf(fact).map(({ id }) => id));
     const scopes = ['each', 'after-each'] as const;
     for (const { entry } of entries({ kinds: ['intent'], scopes, steps: ids('encryption-off', 'decryption-off') }))
-      if (entry.kind === 'intent' && entry.compared !== undefined) this.#compared.set(entry.call.item, entry.compared);
+      if (entry.kind === 'intent' && entry.compared !== undefined)
+        this.#compared.set(entry.call.item, { ...entry.compared, value: onlyCopy(entry.compared.value) });
     for (const { entry, at } of entries({ kinds: ['outcome'], scopes, steps: ids('destroyed') }))
       if (entry.kind === 'outcome' && entry.result === 'applied') this.#destroyed.set(entry.call.item, at);
     for (const { entry } of entries({ kinds: ['intent', 'outcome'], scopes, steps: ids('successor') }))
@@ -431,7 +432,6 @@ class RunFacts {
           fingerprint: isReplaced ? (stored.item.successor ?? null) : fingerprint,
           uniqueId: undefined,
         },
-        entry.locator,
         // Nothing else identifies a successor that has no fingerprint.
         { keepsSample: isReplaced === true },
       ),
@@ -466,7 +466,7 @@ class RunFacts {
       entry.receipt = undefined;
     const earlier = entry.packings.find(({ locator, state }) => locator.serial === folder.serial && state === 'holds');
     if (ending === 'found' && earlier !== undefined) return;
-    const locator = compactLocator({ ...record.locator, serial: folder.serial, uniqueId: undefined }, entry.locator);
+    const locator = compactLocator({ ...record.locator, serial: folder.serial, uniqueId: undefined });
     const packing: Arrival = {
       ...fact,
       kind: 'copy',

@@ -4,9 +4,10 @@
  * included, because they differ between equal plans.
  */
 import { createHash } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import type { BoundDevice } from '../device/adapter.ts';
 import { canonicalJson } from '../encoding/canonical-json.ts';
-import { compactRecord } from '../keys/compact-record.ts';
+import { compactRecord, onlyCopy, sharedText } from '../keys/compact-record.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import type { Json } from '../playbook/model.ts';
 import type { PlanDevice, PlanHead, PlanItem } from './model.ts';
@@ -14,6 +15,21 @@ import type { PlanDevice, PlanHead, PlanItem } from './model.ts';
 /** For commands that list all keys of a device. Keeps what plans leave out. */
 export const listedRecord = (record: KeyRecord): KeyRecord =>
   record.isUnclear === true ? record : compactRecord(record, record.handle);
+
+/**
+ * Changes an item that was just read from a file or a journal, so that it shares the texts of its key with all other
+ * records, and its notes with the item before it.
+ */
+export function compactItem(item: PlanItem, previous: PlanItem | undefined): PlanItem {
+  const { source } = item;
+  if (source.kind === 'key') Object.assign(source, { record: compactRecord(source.record) });
+  if (source.kind === 'key' && source.mechanism) Object.assign(source, { mechanism: sharedText(source.mechanism) });
+  return Object.assign(item, {
+    key: onlyCopy(item.key),
+    label: onlyCopy(item.label),
+    notes: previous !== undefined && isDeepStrictEqual(previous.notes, item.notes) ? previous.notes : item.notes,
+  });
+}
 
 /** Returns an item as one line of JSON. Plan files contain this line, and the digest covers it. */
 export function itemLine(item: PlanItem): string {

@@ -8,8 +8,14 @@ import { closeSync, readSync } from 'node:fs';
 import { canonicalJson } from '../encoding/canonical-json.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { compactRecord } from '../keys/compact-record.ts';
-import { digestDocument, documentDigest, ItemsHash, itemLine, pinnedDocument } from '../plan-model/digest.ts';
+import {
+  compactItem,
+  digestDocument,
+  documentDigest,
+  ItemsHash,
+  itemLine,
+  pinnedDocument,
+} from '../plan-model/digest.ts';
 import { PLAN_FORMAT, type Plan, type PlanHead, type PlanItem, summaryOf } from '../plan-model/model.ts';
 import type { Json } from '../playbook/model.ts';
 import { openRegularFile, readNamedFile, textFrom } from '../storage/read-file.ts';
@@ -124,7 +130,7 @@ function readItems(lines: Lines, head: PlanHead, path: string): PlanItem[] {
   for (let index = 0; index < total; index += 1) {
     const { done, value: line } = lines.next();
     if (done === true) break;
-    const item = parseItem(line, index, path);
+    const item = parseItem(line, index, path, items.at(-1));
     hash.add(`${line.text.slice(0, -SUFFIX_LENGTH)}}`);
     if (SUFFIX.exec(line.text)?.[1] !== linkOf(hash) || item.index !== index) {
       throw altered(path, `item ${index} differs (line ${line.number})`);
@@ -144,7 +150,7 @@ function readItems(lines: Lines, head: PlanHead, path: string): PlanItem[] {
   return items;
 }
 
-function parseItem(line: Line, index: number, path: string): PlanItem {
+function parseItem(line: Line, index: number, path: string, previous: PlanItem | undefined): PlanItem {
   try {
     const { link: _link, ...item } = JSON.parse(line.text) as PlanItem & { link: unknown };
     if (
@@ -152,10 +158,8 @@ function parseItem(line: Line, index: number, path: string): PlanItem {
       typeof item.key === 'string' &&
       typeof item.source === 'object' &&
       item.source !== null
-    ) {
-      const { source } = item;
-      return source.kind === 'key' ? { ...item, source: { ...source, record: compactRecord(source.record) } } : item;
-    }
+    )
+      return compactItem({ ...item }, previous);
   } catch (error) {
     if (!(error instanceof SyntaxError) && !(error instanceof TypeError)) {
       throw error;

@@ -74,6 +74,7 @@ export async function* migrationFiles({ home, known, all, state, openRun }: Migr
   yield { name: 'report.html', content: inBlocks(allRunsPage(all, overview, state.warnings)) };
   // The page names the SHA-256 of this list.
   yield { name: 'keys.csv', content: inBlocks(allRunsCsv(all)) };
+  all.latest.clear();
   yield jsonFile(OVERVIEW, { ...overviewJson(overview, { items: true, carried: '' }), ...state });
   yield* checkFiles(home, known);
   for (const seen of known.records) {

@@ -2,10 +2,14 @@
  * Keeps the newest item of each key and file, for each set of devices, as `report --all` lists them. It says only how
  * runs have ended. The ledger says what that proves.
  */
+import { isDeepStrictEqual } from 'node:util';
 import type { StoredItem } from '../journal/journal.ts';
 import { targetKeyOf } from '../journal/journal.ts';
-import { compactLocator, compactRecord } from '../keys/compact-record.ts';
-import { locatorName } from '../keys/key-record.ts';
+import { ByName } from '../keys/by-name.ts';
+import { compactLocator } from '../keys/compact-record.ts';
+import type { Locator } from '../keys/key-record.ts';
+import { compactItem } from '../plan-model/digest.ts';
+import type { PlanItem } from '../plan-model/model.ts';
 import { outcomeWord, workOf } from '../plan-model/work.ts';
 import type { RunRecord } from './run-record.ts';
 
@@ -17,27 +21,49 @@ export interface LatestItem {
   readonly stored: StoredItem;
 }
 
+const locatorOf = ({ stored }: LatestItem): Locator =>
+  (stored.item.source as Extract<PlanItem['source'], { kind: 'key' }>).record.locator;
+
+interface Index {
+  readonly keys: ByName<LatestItem>;
+  /** By their paths. */
+  readonly files: Map<string, LatestItem>;
+}
+
 export class LatestItems {
   readonly all: LatestItem[] = [];
-  /** For each set of devices: maps the name of a key, or the path of a file, to its index in `all`. */
-  readonly #indexes = new Map<string, Map<string, number>>();
+  /** For each set of devices. */
+  readonly #indexes = new Map<string, Index>();
 
   /** Runs must be added from the oldest to the newest. */
   async add({ run, plan, items }: RunRecord): Promise<void> {
     // A trial changes nothing, and the items of a rotation stay as they are.
     if (['try', 'rotate'].includes(workOf(plan).kind)) return;
     const devices = JSON.stringify(plan.devices.map(({ serial }) => serial).sort());
-    const indexes = this.#indexes.get(devices) ?? new Map<string, number>();
-    this.#indexes.set(devices, indexes);
+    const index = this.#indexes.get(devices) ?? { keys: new ByName(locatorOf), files: new Map() };
+    this.#indexes.set(devices, index);
     const word = outcomeWord(plan);
+    let previous: StoredItem | undefined;
     for await (const stored of items()) {
       const { source } = stored.item;
-      const name = source.kind === 'key' ? locatorName(source.record.locator) : source.path;
-      const index = indexes.get(name) ?? this.all.length;
-      if (!saysMore(stored, this.all[index]?.stored)) continue;
-      indexes.set(name, index);
-      this.all[index] = { run, plan, word, stored: withSharedParts(stored) };
+      const earlier = source.kind === 'key' ? index.keys.get(source.record.locator) : index.files.get(source.path);
+      if (!saysMore(stored, earlier?.stored)) continue;
+      previous = withSharedParts(stored, previous);
+      const latest = { run, plan, word, stored: previous };
+      if (earlier !== undefined) {
+        Object.assign(earlier, latest);
+        continue;
+      }
+      this.all.push(latest);
+      if (source.kind === 'key') index.keys.set(latest);
+      else index.files.set(source.path, latest);
     }
+  }
+
+  /** Frees the memory. */
+  clear(): void {
+    this.all.length = 0;
+    this.#indexes.clear();
   }
 }
 
@@ -48,15 +74,20 @@ function saysMore({ state }: StoredItem, earlier: StoredItem | undefined): boole
   return state !== 'skipped' || (earlier.state !== 'migrated' && earlier.state !== 'replaced');
 }
 
-/**
- * Items that were read from a journal have their own copies of texts and attributes that most keys have in common, and
- * of the id, label and fingerprint that a copy has in common with its source.
- */
-function withSharedParts(stored: StoredItem): StoredItem {
-  const { item } = stored;
-  if (item.source.kind !== 'key') return stored;
-  const record = compactRecord(item.source.record);
+/** Items that were read from a journal have their own copies of everything that most keys have in common. */
+function withSharedParts(stored: StoredItem, previous: StoredItem | undefined): StoredItem {
+  const { item, target, verification } = stored;
   const locator = targetKeyOf(stored)?.locator;
-  const target = locator && { ...(stored.target as object), locator: compactLocator(locator, record.locator) };
-  return { ...stored, item: { ...item, source: { kind: 'key', record } }, target: target ?? stored.target };
+  return {
+    ...stored,
+    item: compactItem(withoutListing(item), previous?.item),
+    target: locator === undefined ? target : { ...(target as object), locator: compactLocator(locator) },
+    verification:
+      previous && isDeepStrictEqual(previous.verification, verification) ? previous.verification : verification,
+  };
+}
+
+function withoutListing(item: PlanItem): PlanItem {
+  const { source } = item;
+  return { ...item, source: source.kind === 'key' ? { kind: 'key', record: source.record } : source };
 }

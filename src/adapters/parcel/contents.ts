@@ -6,6 +6,7 @@
 import { hash, type KeyObject } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { onlyCopy } from '../../keys/compact-record.ts';
 import { EVIDENCE_CURVES, isSignatureOf, MAX_SIGNATURE_BYTES } from '../../keys/signing-key.ts';
 import { readNamedFile, readRegularFile, systemReason, unreadableFile } from '../../storage/read-file.ts';
 import { signatureForms, signedForms, textAsWritten } from './carried-files.ts';
@@ -54,7 +55,7 @@ export class Contents {
   constructor(folder: string, ending: Ending, signers: readonly KeyObject[]) {
     const names = namesIn(folder);
     this.folder = folder;
-    this.names = names.filter((name) => hasEnding(name, ending));
+    this.names = names.filter((name) => hasEnding(name, ending)).map(onlyCopy);
     this.#names = new Set(this.names);
     this.#lists = names.filter((name) => LIST.test(name)).map((name) => readList(join(folder, name), ending, signers));
   }
@@ -117,8 +118,9 @@ function readList(path: string, ending: Ending, signers: readonly KeyObject[]): 
   const bytes = readNamedFile(path, 'The list', MAX_LIST_BYTES);
   const text = textAsWritten(bytes);
   const files = new Map<string, string>();
+  // A text that was cut out of the list would keep the whole list in memory.
   for (const [, sha256 = '', name = ''] of text.matchAll(/^([0-9a-f]{64}) [ *]([a-z0-9.-]+)$/gm))
-    if (hasEnding(name, ending)) files.set(name, sha256);
+    if (hasEnding(name, ending)) files.set(onlyCopy(name), onlyCopy(sha256));
   return {
     isSigned: files.size > 0 && signers.length > 0 && isSignedBy(path, signedForms(bytes, text), signers),
     files,

@@ -4,6 +4,7 @@
  * newest intact revision stands for the key.
  */
 
+import { ByName } from '../../keys/by-name.ts';
 import { type KeyRecord, type Locator, locatorName } from '../../keys/key-record.ts';
 import { addTo } from '../../lists-by-key.ts';
 import { KEY_FILE } from './contents.ts';
@@ -29,7 +30,8 @@ const firstFileOf = (file: string): string => file.replace(REVISION, KEY_FILE);
 
 export class KeyIndex {
   readonly #byFile = new Map<string, Packed>();
-  readonly #byName = new Map<string, Packed[]>();
+  /** No list is empty. */
+  readonly #byName = new ByName<readonly Packed[]>(([first]) => (first as Packed).record.locator);
   /** Maps the first file of a key to its later revisions. */
   readonly #later = new Map<string, Packed[]>();
   readonly #unread = new Set<string>();
@@ -42,19 +44,20 @@ export class KeyIndex {
     this.delete(packed.file);
     this.#byFile.set(packed.file, packed);
     if (packed.isUnread) this.#unread.add(packed.file);
-    addTo(this.#byName, locatorName(packed.record.locator), packed);
+    this.#byName.set(this.namesakes(packed.record.locator).concat(packed));
     if (revisionOf(packed.file) > 1) addTo(this.#later, firstFileOf(packed.file), packed);
   }
 
   delete(file: string): void {
     const packed = this.#byFile.get(file);
     if (packed === undefined) return;
-    const removeFrom = (lists: Map<string, Packed[]>, name: string) =>
-      lists.set(name, lists.get(name)?.filter((each) => each !== packed) ?? []);
+    const without = (list: readonly Packed[] = []): Packed[] => list.filter((each) => each !== packed);
     this.#byFile.delete(file);
     this.#unread.delete(file);
-    removeFrom(this.#byName, locatorName(packed.record.locator));
-    removeFrom(this.#later, firstFileOf(file));
+    const namesakes = without(this.namesakes(packed.record.locator));
+    if (namesakes.length === 0) this.#byName.delete(packed.record.locator);
+    else this.#byName.set(namesakes);
+    if (revisionOf(file) > 1) this.#later.set(firstFileOf(file), without(this.#later.get(firstFileOf(file))));
   }
 
   in(file: string): Packed | undefined {
@@ -73,7 +76,7 @@ export class KeyIndex {
 
   /** The files with this name, also the replaced ones. Two carriers can bring the same key twice. */
   namesakes(locator: Locator): readonly Packed[] {
-    return this.#byName.get(locatorName(locator)) ?? [];
+    return this.#byName.get(locator) ?? [];
   }
 
   /** The revisions that come after this file, oldest first. They may be damaged or lost. */

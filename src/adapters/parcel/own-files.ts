@@ -7,6 +7,7 @@
 import { appendFileSync, readFileSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { onlyCopy } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
 import { addTo } from '../../lists-by-key.ts';
 import { fileExists } from '../../storage/read-file.ts';
@@ -50,7 +51,7 @@ export class OwnFiles {
   all(ending: Ending): ReadonlyMap<string, string> {
     const files = new Map<string, string>();
     for (const [, sha256 = '', name = ''] of textOf(this.#path).matchAll(/^([0-9a-f]{64}) {2}(\S+)$/gm))
-      if (name.endsWith(ending)) files.set(name, sha256);
+      if (name.endsWith(ending)) files.set(onlyCopy(name), onlyCopy(sha256));
     return files;
   }
 }

@@ -10,7 +10,7 @@ import type { ActingConnection } from '../../device/kit/acting-device.ts';
 import type { ErrorCode, ErrorScope } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { ADDRESS_FILE } from '../../keys/address-fingerprint.ts';
-import { compactRecord } from '../../keys/compact-record.ts';
+import { compactRecord, onlyCopy } from '../../keys/compact-record.ts';
 import { type Fingerprint, fingerprintOf, sameFingerprint } from '../../keys/fingerprint.ts';
 import {
   isObjectClass,
@@ -281,7 +281,7 @@ export class Parcel implements ActingConnection {
       return this.#unreadable(name, sha256, `${name} was changed after it was packed`);
     return {
       file: name,
-      sha256,
+      sha256: onlyCopy(sha256),
       record: recordOf(key, name, this),
       problem: this.problemOf(contents, name, sha256, key),
     };
@@ -375,7 +375,12 @@ export class Parcel implements ActingConnection {
   /** Writes the file of a key. `fingerprint` is for the state directory, if the file must not show it. */
   async pack(file: string, key: PackedKey, fingerprint: Fingerprint | null): Promise<KeyRef> {
     const text = writeKeyFile(key);
-    const packed = { file, sha256: sha256Of(text), record: recordOf(key, file, this), problem: null };
+    const packed = {
+      file: onlyCopy(file),
+      sha256: onlyCopy(sha256Of(text)),
+      record: recordOf(key, file, this),
+      problem: null,
+    };
     if (fingerprint !== null) await this.remember(packed, fingerprint);
     await this.write(file, text);
     this.index.add(packed);
