@@ -16,6 +16,12 @@ import { type CaseOptions, type CaseResult, caseResult, round } from './case.ts'
 const MAIN = fileURLToPath(new URL('../../dist/main.js', import.meta.url));
 const METER = new URL('./peak-memory.js', import.meta.url).href;
 
+/** For every command, with 100,000 keys. */
+export const GOAL_MB = 400;
+
+/** Several times what the slowest command needs on busy cores. */
+const limitMs = (keys: number): number => 120_000 + keys * 30;
+
 const OLD_KEYS = '--device source=classic --device target=cluster -i elsewhere=nothing';
 /** Receipts count only with a signature. One key signs for both places here. */
 const SIGNING = { 'signing-key': 'auditor.pem', 'signed-by': ['signer.pem'] };
@@ -89,17 +95,21 @@ export type MemoryCaseName = keyof typeof COMMANDS;
 
 export async function commandMemoryCase(
   name: MemoryCaseName,
-  options: Omit<CaseOptions, 'rounds'>,
+  options: Omit<CaseOptions, 'rounds'> & { readonly inMemory: string },
 ): Promise<CaseResult> {
   const { keys, progress } = options;
-  const dir = mkdtempSync(join(options.dir, 'commands-'));
+  // A folder has a file for each key, and each waits for the disk. Files in memory do not count for a process.
+  const dir = mkdtempSync(join(options.inMemory, 'commands-'));
+  // The file system in memory may forbid programs.
+  const programs = mkdtempSync(join(options.dir, 'programs-'));
+  const run = (command: string): Promise<number> => peakMb(command, { dir, programs, timeoutMs: limitMs(keys) });
   try {
-    writeJob(dir);
-    await peakMb(dir, `simulator fill classic --count ${keys} --prefix payments- -d here.yaml`);
+    writeJob(dir, programs);
+    await run(`simulator fill classic --count ${keys} --prefix payments- -d here.yaml`);
     const peaks = new Map<string, number>();
     for (const command of COMMANDS[name]) {
       const start = performance.now();
-      const peak = await peakMb(dir, filledIn(dir, command));
+      const peak = await run(filledIn(dir, command));
       peaks.set(command, peak);
       progress(`${name}: ${keys} keys, ${peak} MB, ${round((performance.now() - start) / 1000)} s: ${command}`);
     }
@@ -107,19 +117,21 @@ export async function commandMemoryCase(
       name,
       keysPerSecond: null,
       ratio: Math.max(...peaks.values()),
-      goal: 512,
+      goal: GOAL_MB,
       better: 'lower',
       unit: 'MB',
       detail: { keys, ...Object.fromEntries(peaks) },
     });
   } finally {
-    rmSync(dir, { recursive: true, force: true });
+    for (const folder of [dir, programs]) rmSync(folder, { recursive: true, force: true });
   }
 }
 
-function writeJob(dir: string): void {
-  const write = (name: string, content: string | Buffer, mode = 0o600): void =>
-    writeFileSync(join(dir, name), content, { mode });
+function writeJob(dir: string, programs: string): void {
+  const write = (name: string, content: string | Buffer): void =>
+    writeFileSync(join(dir, name), content, { mode: 0o600 });
+  const script = (name: string, text: string): void =>
+    writeFileSync(join(programs, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
   const devices = (more: object): string =>
     JSON.stringify({
       devices: {
@@ -134,11 +146,11 @@ function writeJob(dir: string): void {
         parcel: { adapter: 'parcel', driver: 'folder', path: 'parcel', ...SIGNING },
       },
     });
-  for (const folder of ['bin', 'parcel']) mkdirSync(join(dir, folder));
-  write('bin/ssh', '#!/bin/sh\nwhile [ "$1" != -- ]; do shift; done\nexec sh -c "$3"\n', 0o755);
-  write('bin/keyferry', `#!/bin/sh\nexec ${process.execPath} ${MAIN} "$@"\n`, 0o755);
+  mkdirSync(join(dir, 'parcel'));
+  script('ssh', 'while [ "$1" != -- ]; do shift; done\nexec sh -c "$3"');
+  script('keyferry', `exec ${process.execPath} ${MAIN} "$@"`);
   write('here.yaml', devices({}));
-  write('devices.yaml', devices({ host: 'localhost', command: join(dir, 'bin/keyferry') }));
+  write('devices.yaml', devices({ host: 'localhost', command: join(programs, 'keyferry') }));
   const migration = { keyferry: 1, migration: 'payments', from: 'classic', to: 'cluster' };
   write('migration.yaml', JSON.stringify({ ...migration, inputs: { elsewhere: 'nothing' } }));
   const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
@@ -155,18 +167,26 @@ function filledIn(dir: string, command: string): string {
     });
 }
 
+interface Job {
+  readonly dir: string;
+  /** The folder with the scripts `ssh` and `keyferry`. */
+  readonly programs: string;
+  readonly timeoutMs: number;
+}
+
 /** Runs a command, and returns the largest resident memory of its process. */
-async function peakMb(dir: string, command: string): Promise<number> {
+async function peakMb(command: string, { dir, programs, timeoutMs }: Job): Promise<number> {
   const child = spawn(process.execPath, ['--import', METER, MAIN, ...command.split(' ')], {
     cwd: dir,
-    env: { ...process.env, HOME: dir, PATH: `${join(dir, 'bin')}${delimiter}${process.env.PATH}` },
+    env: { ...process.env, HOME: dir, PATH: `${programs}${delimiter}${process.env.PATH}` },
     stdio: ['ignore', 'ignore', 'pipe', 'pipe'],
+    timeout: timeoutMs,
+    killSignal: 'SIGKILL',
   });
-  const [errors, kilobytes, [code]] = await Promise.all([
-    text(child.stdio[2] as NodeJS.ReadableStream),
-    text(child.stdio[3] as NodeJS.ReadableStream),
-    once(child, 'exit'),
-  ]);
-  if (code !== 0) throw new Error(`keyferry ${command} ended with ${code}\n${errors.slice(-2000)}`);
+  const output = Promise.all([2, 3].map((descriptor) => text(child.stdio[descriptor] as NodeJS.ReadableStream)));
+  const [code, signal] = await once(child, 'exit');
+  if (child.killed) throw new Error(`keyferry ${command} did not end within ${timeoutMs / 1000} s`);
+  const [errors = '', kilobytes] = await output;
+  if (code !== 0) throw new Error(`keyferry ${command} ended with ${code ?? signal}\n${errors.slice(-2000)}`);
   return round(Number(kilobytes) / 1024);
 }

@@ -3,6 +3,7 @@
  * each has a process of its own here, like a real module, and only the engine is measured.
  */
 import { type CaseOptions, type CaseResult, caseResult, round } from './case.ts';
+import { GOAL_MB } from './command-memory-case.ts';
 import { runEngine } from './run-engine.ts';
 
 export async function memoryCase({ keys, dir, progress }: Omit<CaseOptions, 'rounds'>): Promise<CaseResult> {
@@ -12,7 +13,7 @@ export async function memoryCase({ keys, dir, progress }: Omit<CaseOptions, 'rou
     name: 'memory',
     keysPerSecond: round(keys / reply.runSeconds),
     ratio: reply.peakRssMb,
-    goal: 512,
+    goal: GOAL_MB,
     better: 'lower',
     unit: 'MB',
     detail: { keys, peakAfterPlanMb: round(reply.plannedRssMb), inUseMb: round(reply.retainedMb) },

@@ -22,6 +22,8 @@ export async function runEngine(options: {
         execArgv: ['--expose-gc'],
         env: { ...process.env, ...options.env },
         serialization: 'advanced',
+        timeout: 120_000 + keys * 30,
+        killSignal: 'SIGKILL',
         // What the engine's process says belongs to nobody's result.
         stdio: ['ignore', 2, 2, 'ipc'],
       });
