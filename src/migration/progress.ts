@@ -90,7 +90,8 @@ async function addRequests(home: string, run: string, requests: string[]): Promi
   });
 }
 
-const UNLISTED: Listing = {};
+/** All keys without a row share this object. */
+export const UNLISTED: Listing = {};
 
 /** The list for a stage that works on these keys. They keep what the list of the migration says about them. */
 export function chosenKeys(keys: readonly Locator[], listed: ReadonlyMap<string, Listing> | null): KeyList {

@@ -18,6 +18,7 @@ import { expectDigest } from '../session/ready-run.ts';
 import type { SurveyedKey } from '../survey/survey.ts';
 import type { CheckedObject } from '../workflows/checks/check-device.ts';
 import { coverOf, standingOf, whyUnsigned } from './plan-signatures.ts';
+import { UNLISTED } from './progress.ts';
 import { keysOfUsers, sharingStage } from './sharing.ts';
 import { type Explained, type MigrationOptions, requireKeepsKeys, type Stage, type Work } from './stage.ts';
 
@@ -210,10 +211,15 @@ export class SavedPlan {
   }
 }
 
+function listingOf(source: Listing): Listing {
+  const { newName, wave, columns } = source;
+  return (newName ?? wave ?? columns) === undefined ? UNLISTED : listingJson(source);
+}
+
 const keysOf = ({ plan }: SavedStage): Map<string, Listing> =>
   new Map(
     plan.items.flatMap(({ source }) =>
-      source.kind === 'key' ? [[locatorName(source.record.locator), listingJson(source)] as const] : [],
+      source.kind === 'key' ? [[locatorName(source.record.locator), listingOf(source)] as const] : [],
     ),
   );
 

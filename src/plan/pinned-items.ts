@@ -56,8 +56,11 @@ export function pinOf(stage: SavedStage): Pin {
       names = undefined;
     },
     missingFrom(present) {
-      const found = new Set(present.map(nameOf));
-      return [...promised].filter((item) => !found.has(nameOf(item)));
+      // The key of an item covers its name, so names are needed only for the items with other keys.
+      const keys = new Set(present.map(({ key }) => key));
+      const unseen = [...promised].filter(({ key }) => !keys.has(key));
+      const found = new Set(unseen.length === 0 ? [] : present.map(nameOf));
+      return unseen.filter((item) => !found.has(nameOf(item)));
     },
   };
 }
