@@ -96,7 +96,7 @@ export function compactRecord(record: KeyRecord, handle = ''): KeyRecord {
     kcv: record.kcv,
     attributes: sharedAttributes(record.attributes),
     exportable: record.exportable,
-    reason: record.reason,
+    reason: record.reason && onlyCopy(record.reason),
   };
   return Object.assign(
     compact,
