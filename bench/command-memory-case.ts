@@ -25,6 +25,8 @@ const limitMs = (keys: number): number => 120_000 + keys * 30;
 const OLD_KEYS = '--device source=classic --device target=cluster -i elsewhere=nothing';
 /** Receipts count only with a signature. One key signs for both places here. */
 const SIGNING = { 'signing-key': 'auditor.pem', 'signed-by': ['signer.pem'] };
+/** The plan of step 3 of a retirement is blocked without them. */
+const APPROVERS = ['alice', 'bob'];
 const FROM = '--device source=classic';
 const TO = '--device target=cluster -i name=berlin';
 
@@ -145,6 +147,7 @@ function writeJob(dir: string, programs: string): void {
         },
         parcel: { adapter: 'parcel', driver: 'folder', path: 'parcel', ...SIGNING },
       },
+      approvers: Object.fromEntries(APPROVERS.map((name) => [name, { 'public-key': `${name}.pem` }])),
     });
   mkdirSync(join(dir, 'parcel'));
   script('ssh', 'while [ "$1" != -- ]; do shift; done\nexec sh -c "$3"');
@@ -153,7 +156,9 @@ function writeJob(dir: string, programs: string): void {
   write('devices.yaml', devices({ host: 'localhost', command: join(programs, 'keyferry') }));
   const migration = { keyferry: 1, migration: 'payments', from: 'classic', to: 'cluster' };
   write('migration.yaml', JSON.stringify({ ...migration, inputs: { elsewhere: 'nothing' } }));
-  const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  const newPair = () => generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  for (const name of APPROVERS) write(`${name}.pem`, newPair().publicKey.export({ type: 'spki', format: 'pem' }));
+  const { privateKey, publicKey } = newPair();
   write('signer.pem', publicKey.export({ type: 'spki', format: 'pem' }));
   write('auditor.pem', privateKey.export({ type: 'pkcs8', format: 'pem' }));
 }
