@@ -5,7 +5,6 @@
 
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { limitHeapGrowth } from '../src/cli/heap-growth.ts';
 import { openRunStore } from '../src/journal/run-store.ts';
 import { Ledger } from '../src/ledger/ledger.ts';
 import { makePlan } from '../src/plan/make-plan.ts';
@@ -13,12 +12,14 @@ import { usableMechanisms } from '../src/plan/routes.ts';
 import { resolveInputs } from '../src/playbook/inputs.ts';
 import { loadPlaybook } from '../src/playbook/parse-playbook.ts';
 import { loadAdapters } from '../src/session/registry.ts';
+import { delayOptimisation, limitHeapGrowth } from '../src/v8-settings.ts';
 import { startRun } from '../src/workflows/engine.ts';
 import { fillSource, openEngineDevices, routeOf } from './engine-devices.ts';
 import type { EngineMessage, EngineReply, EngineRequest } from './engine-messages.ts';
 import { makeSoftHsmTokens } from './softhsm-tokens.ts';
 
 limitHeapGrowth(process.versions.node);
+delayOptimisation(process.versions.node);
 
 const ADAPTERS = await loadAdapters();
 

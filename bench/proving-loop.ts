@@ -11,7 +11,7 @@ import { CKA, CKG, CKK, CKM, CKO } from '../src/adapters/pkcs11/module/constants
 import type { Attribute, Cryptoki, Handle, Mechanism } from '../src/adapters/pkcs11/module/cryptoki.ts';
 import { ModuleFunctions, RunningCalls } from '../src/adapters/pkcs11/native/module-functions.ts';
 import { NativeCryptoki } from '../src/adapters/pkcs11/native/native-cryptoki.ts';
-import koffi from 'koffi';
+import * as koffi from 'koffi';
 import { readFacts } from '../src/adapters/pkcs11/objects/key-facts.ts';
 import { CLOUDHSM_PIN, cloudhsmPersonality } from '../src/simulators/cluster/cloudhsm-personality.ts';
 import { LUNA_CLASSIC_PIN, lunaClassicPersonality } from '../src/simulators/luna-classic/driver.ts';

@@ -5,7 +5,6 @@
  */
 
 import { runCommandLine } from './cli/command-line.ts';
-import { limitHeapGrowth } from './cli/heap-growth.ts';
 import { createShell } from './cli/shell.ts';
 import { createInterrupts, INTERRUPTED } from './cli/terminal/interrupts.ts';
 import { createOutput, type Io } from './cli/terminal/io.ts';
@@ -14,6 +13,7 @@ import { Interruption } from './errors/interruption.ts';
 import { KeyferryError } from './errors/keyferry-error.ts';
 import { loadFailure } from './session/package-files.ts';
 import { ownEnvironment } from './storage/program-environment.ts';
+import { delayOptimisation, limitHeapGrowth } from './v8-settings.ts';
 
 const BUG = 70;
 const OUTPUT_LOST = ERROR_CODES['output-unwritable'].exitCode;
@@ -24,6 +24,7 @@ const LAST_OUTPUT_MS = 1_000;
 const args = process.argv.slice(2);
 
 limitHeapGrowth(process.versions.node);
+delayOptimisation(process.versions.node);
 
 // The AWS SDK warns on stderr that its later versions need a newer Node.js. keyferry pins the SDK version, so the
 // warning is useless.

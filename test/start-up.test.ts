@@ -52,8 +52,8 @@ const ALLOWED = new Set([
   'src/cli/terminal/screen.ts',
   'src/cli/shell.ts',
   'src/cli/signature-commands.ts',
-  // V8 must get its flag before the memory grows.
-  'src/cli/heap-growth.ts',
+  // V8 must get its flags before the work begins.
+  'src/v8-settings.ts',
   // Help folds its lines to the terminal's width.
   'get-east-asian-width',
   'src/cli/terminal/display-width.ts',

@@ -21,7 +21,7 @@ interface Layer {
   readonly reason: string;
 }
 
-const BASE = ['keys', 'schema', 'storage', 'encoding', 'lists', 'errors'];
+const BASE = ['keys', 'schema', 'storage', 'encoding', 'lists', 'v8', 'errors'];
 
 const BELOW_SESSION = [
   ...['workflows', 'report', 'plan', 'plan-model', 'ledger', 'journal', 'journal-port', 'playbook', 'approvals'],
@@ -208,6 +208,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'storage is files, locks and SQLite; what they hold belongs to others',
   },
   encoding: { may: [], reason: 'how bytes and numbers become text does not depend on what they mean' },
+  v8: { may: [], reason: 'the settings of V8 come before everything else' },
   lists: { may: [], reason: 'maps and lists do not depend on what they hold' },
   errors: { may: [], reason: 'errors are thrown everywhere, so they may depend on nothing' },
 };
@@ -225,6 +226,7 @@ export function layerOf(path: string): string | null {
   if (path === 'src/index.ts') return 'library';
   if (path === 'src/adapter.ts') return 'adapter-entry';
   if (path === 'src/lists-by-key.ts') return 'lists';
+  if (path === 'src/v8-settings.ts') return 'v8';
   if (posix.dirname(path) === 'src/device') return 'adapter-port';
   if (path === 'src/session/registry.ts' || path === 'src/session/plug-ins.ts') return 'adapter-registry';
   if (JOURNAL_PORTS.includes(path)) return 'journal-port';

@@ -14,8 +14,8 @@ import { setFlagsFromString } from 'node:v8';
 const HOST = new URL('../../dist/adapters/pkcs11/host/host-main.js', import.meta.url).href;
 const JOINED_HOST = join(tmpdir(), 'joined-host.js');
 
-// Most processes end before optimised code has repaid its compilation, so V8 waits 15 times longer than usual before it
-// optimises a function. Later releases do not have this flag. A host ends too soon to gain from it.
+// The processes of the test runner get the setting that keyferry has for itself (`delayOptimisation` in
+// src/v8-settings.ts). A host sets it only when its device is open.
 if (process.versions.node.startsWith('20.') && !process.argv[1]?.endsWith('/host-main.js'))
   setFlagsFromString('--interrupt-budget=1000000');
 

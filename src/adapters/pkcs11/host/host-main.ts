@@ -8,6 +8,7 @@ import type { OpenDevice } from '../../../device/hosting/device-server.ts';
 import { methodsOf } from '../../../device/kit/device-methods.ts';
 import type { CryptsPieces } from '../../../device/kit/file-pieces.ts';
 import { startTrace, trace } from '../../../storage/trace.ts';
+import { delayOptimisation } from '../../../v8-settings.ts';
 import { loadJobs } from '../load-jobs.ts';
 import { createLoginGuard } from '../login/login.ts';
 import { tracedModule } from '../module/traced-module.ts';
@@ -39,6 +40,8 @@ const open: OpenDevice<HostSetup> = async (setup, secret) => {
     login: createLoginGuard({ home, device: name, retryPin, isPinAsked }),
     onClose: () => module.C_Finalize(),
   });
+  // This comes late, because Node.js must compile its own modules anew once a flag has changed.
+  delayOptimisation(process.versions.node);
   const pieces: CryptsPieces = { cryptPiece: async (request) => (await loadJobs()).cryptPiece(device, request) };
   return { ...methodsOf(device), ...pieces };
 };
