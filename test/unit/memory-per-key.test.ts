@@ -25,7 +25,7 @@ async function heapBytes(): Promise<number> {
 }
 
 /** Counts what is freed with the value, so that compiled code and shared texts do not count. */
-async function bytesPerKey(make: () => Promise<unknown>): Promise<number> {
+async function freedPerKey(make: () => Promise<unknown>): Promise<number> {
   const held: unknown[] = [];
   await make().then((value) => held.push(value));
   const before = await heapBytes();
@@ -33,6 +33,11 @@ async function bytesPerKey(make: () => Promise<unknown>): Promise<number> {
   const bytes = (before - (await heapBytes())) / KEYS;
   expect(bytes).toBeGreaterThan(100);
   return bytes;
+}
+
+/** A collection can also free what earlier tests have left in this process, so the least of three counts. */
+async function bytesPerKey(make: () => Promise<unknown>): Promise<number> {
+  return Math.min(await freedPerKey(make), await freedPerKey(make), await freedPerKey(make));
 }
 
 /** Journals and devices give each reader its own copy of every text. */
