@@ -55,9 +55,10 @@ export async function findKeyStages(
 ): Promise<FoundStages> {
   const { migration, options } = work;
   await requireEscrowDevice(work);
-  const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] });
+  const ledger = await ledgerIn(options.home, options);
+  const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] }, ledger);
   const records = survey.keys.map(({ record }) => record);
-  const [{ serial }, ledger] = [survey.source.description, await ledgerIn(options.home, options)];
+  const { serial } = survey.source.description;
   ledger.noteName({ name: migration.from, serial });
   const listed = await listedIn(work, records, { serial, ledger });
   await witness?.surveyed(survey.keys, listed);

@@ -11,6 +11,7 @@ import { markClaims } from '../journal/device-claims.ts';
 import { locatorName } from '../keys/key-record.ts';
 import { isCleared } from '../ledger/gate/findings.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
+import { Ledger } from '../ledger/ledger.ts';
 import { isConverting, isRetiring, type StageName } from '../playbook/migration-file.ts';
 import { checkJson } from '../report/check-report.ts';
 import type { MigrationDocument, StageDocument } from '../report/documents.ts';
@@ -188,7 +189,8 @@ async function migrateInPool(
     if (ended !== null) return ended;
     ({ check, objects } = await checkOpenObjects(work));
   }
-  const ledger = await ledgerIn(options.home, work.options);
+  // The ledger only explains why objects still need the old device, and reading it takes long.
+  const ledger = objects.length === 0 ? new Ledger() : await ledgerIn(options.home, work.options);
   const situation = { objects, listed, versions, stages: shown(), ledger, lostUses: check?.lostUses };
   const waitingFor = waitsOf(work, { ...situation, ...options, keyStages: stages });
   return result({ waitingFor, unlisted: unlistedOf(work, situation), check });

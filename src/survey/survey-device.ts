@@ -10,6 +10,7 @@ import { type KeyRecord, type KeyRef, type Locator, locatorName } from '../keys/
 import { spkiSha256 } from '../keys/public-key.ts';
 import { RESTRICTION_NAMES } from '../keys/restrictions.ts';
 import { Gate } from '../ledger/gate/gate.ts';
+import type { Ledger } from '../ledger/ledger.ts';
 import { type MakePlanOptions, makePlan } from '../plan/make-plan.ts';
 import { recordedSuccessor } from '../plan/namesakes.ts';
 import { keyRefOf } from '../plan/sources.ts';
@@ -52,6 +53,7 @@ export async function surveyDevice(
   caller: Caller,
   name: string,
   options: SessionOptions & { readonly to: readonly string[]; readonly withObjects?: boolean },
+  knownLedger?: Ledger,
 ): Promise<DeviceSurvey> {
   const file = await readDevices(options);
   if (options.to.includes(name)) {
@@ -68,7 +70,7 @@ export async function surveyDevice(
   try {
     const [source, ...targets] = [...devices.values()];
     if (source === undefined) throw new Error(`device "${name}" was opened and is not there`);
-    const ledger = await ledgerIn(options.home, options);
+    const ledger = knownLedger ?? (await ledgerIn(options.home, options));
     const adapter = await adapterOf(source.settings, []);
     const keys: KeyRecord[] = [];
     const readKeys = async (): Promise<void> => {
