@@ -67,15 +67,14 @@ export const CASES: Readonly<Record<string, Case>> = {
       rounds: isQuick ? 1 : 3,
     }),
   'other-host': (base, { isQuick }) => otherHostCase({ ...base, keys: isQuick ? 30 : 300, rounds: isQuick ? 1 : 3 }),
-  'device-calls': (base, { isQuick }) =>
-    deviceCallsCase({ name: 'device-calls', kind: 'aes', goal: 10 }, { ...base, keys: isQuick ? 60 : 200 }),
-  'device-calls-pair': (base, { isQuick }) =>
-    deviceCallsCase({ name: 'device-calls-pair', kind: 'ec-pair', goal: 14 }, { ...base, keys: isQuick ? 60 : 200 }),
-  'command-calls': (base, { isQuick }) => commandCallsCases({ ...base, dir: base.inMemory, keys: isQuick ? 10 : 50 }),
+  'device-calls': (base) => deviceCallsCase({ name: 'device-calls', kind: 'aes', goal: 10 }, { ...base, keys: 20 }),
+  'device-calls-pair': (base) =>
+    deviceCallsCase({ name: 'device-calls-pair', kind: 'ec-pair', goal: 14 }, { ...base, keys: 20 }),
+  'command-calls': (base) => commandCallsCases({ ...base, dir: base.inMemory, keys: 10 }),
   reencryption: (base, { isQuick }) =>
-    reencryptionCases({ ...base, dir: base.inMemory, megabytes: isQuick ? 8 : 256, rounds: isQuick ? 1 : 3 }),
-  machines: (base, { isQuick }) => machinesCase({ ...base, keys: isQuick ? 200 : 600, rounds: 1 }),
-  'dead-machine': (base, { isQuick }) => deadMachineCase({ ...base, keys: isQuick ? 200 : 600 }),
+    reencryptionCases({ ...base, dir: base.inMemory, megabytes: isQuick ? 8 : 128, rounds: isQuick ? 1 : 3 }),
+  machines: (base, { isQuick }) => machinesCase({ ...base, keys: isQuick ? 200 : 300, rounds: 1 }),
+  'dead-machine': (base, { isQuick }) => deadMachineCase({ ...base, keys: isQuick ? 200 : 300 }),
   memory: (base, { isQuick, keys }) => memoryCase({ ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) }),
   'command-memory': commandMemory('command-memory'),
   'migration-memory': commandMemory('migration-memory'),

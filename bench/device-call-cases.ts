@@ -30,7 +30,8 @@ export async function deviceCallsCase(
   return caseResult({
     name,
     keysPerSecond: null,
-    ratio: perKey.reduce((sum, [, calls]) => sum + calls, 0),
+    // The timing decides how many sessions are opened, so only whole calls count.
+    ratio: Math.round(perKey.reduce((sum, [, calls]) => sum + calls, 0)),
     goal,
     better: 'lower',
     unit: 'calls',

@@ -13,7 +13,7 @@ const DELAY_MS = 5;
 interface Command extends JobCommand {
   readonly name: string;
   readonly goal: number;
-  /** True if every round must meet the goal. Otherwise the median counts. */
+  /** True if the command runs in every round, and the worst one counts. Otherwise it runs only in the first. */
   readonly isForEveryRound?: true;
 }
 
@@ -48,18 +48,19 @@ export async function networkCases(
     const [local, remote] = [new Job(dir, { module, tokens }, 0), new Job(dir, { module, tokens }, DELAY_MS)];
     delete process.env.KEY_SEED;
     for (const [at, command] of COMMANDS.entries())
-      samples[at]?.push({ local: await local.measure(command), remote: await remote.measure(command) });
+      if (number === 1 || command.isForEveryRound)
+        samples[at]?.push({ local: await local.measure(command), remote: await remote.measure(command) });
     local.remove();
     remote.remove();
   }
-  return COMMANDS.map(({ name, goal, isForEveryRound }, at) => {
+  return COMMANDS.map(({ name, goal }, at) => {
     const pairs = samples[at] ?? [];
     const ratios = pairs.map(({ local, remote }) => local.seconds / remote.seconds);
     const secondsOf = (place: 'local' | 'remote'): number => median(pairs.map((pair) => pair[place].seconds));
     return caseResult({
       name,
       keysPerSecond: round(keys / secondsOf('remote')),
-      ratio: isForEveryRound ? Math.min(...ratios) : median(ratios),
+      ratio: Math.min(...ratios),
       goal,
       better: 'higher',
       unit: 'share',

@@ -11,6 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { SOFTHSM_MODULE } from '../test/support/softhsm.ts';
 import { SshHosts } from '../test/support/sshd.ts';
 import { type CaseOptions, type CaseResult, caseResult, median, round } from './case.ts';
+import { meteredModule } from './metered-module.ts';
 import { BENCH_PIN, makeSoftHsmTokens } from './softhsm-tokens.ts';
 
 const MAIN = fileURLToPath(new URL('../../dist/main.js', import.meta.url));
@@ -57,7 +58,7 @@ async function roundTrip(): Promise<number> {
 }
 
 /** Returns the seconds that the whole command takes. */
-async function timedRun(keys: number, isRemote: boolean, parentDir: string): Promise<number> {
+async function timedRun(keys: number, isRemote: boolean, parentDir: string, seed: number): Promise<number> {
   const dir = mkdtempSync(join(parentDir, 'other-host-'));
   const conf = makeSoftHsmTokens(join(dir, 'softhsm'), keys);
   const hosts = await SshHosts.start({ [HOST]: { SOFTHSM2_CONF: conf } });
@@ -72,9 +73,14 @@ async function timedRun(keys: number, isRemote: boolean, parentDir: string): Pro
     program('keyferry', `${process.execPath} ${MAIN}`);
     const device = { adapter: 'pkcs11', driver: 'pkcs11', module: SOFTHSM_MODULE, pin: { env: 'PIN' } };
     const there = isRemote ? { host: HOST, command: join(bin, 'keyferry') } : {};
-    const devices = { source: { ...device, ...there, token: 'source' }, target: { ...device, token: 'target' } };
+    const devices = {
+      source: { ...device, ...there, token: 'source' },
+      target: { ...device, module: meteredModule(parentDir), token: 'target' },
+    };
     writeFileSync(join(dir, 'devices.yaml'), JSON.stringify({ devices }), { mode: 0o600 });
-    const env = { ...process.env, PATH: `${bin}${delimiter}${process.env.PATH}`, PIN: BENCH_PIN };
+    // Both sides of a round do the same work for their RSA keys: see metered-module.c.
+    const meter = { KEY_SEED: String(seed), CALL_DELAY_MS: '0', CALL_COUNTS: join(dir, 'calls') };
+    const env = { ...process.env, ...meter, PATH: `${bin}${delimiter}${process.env.PATH}`, PIN: BENCH_PIN };
     const start = performance.now();
     const child = spawn(process.execPath, [MAIN, 'run', 'hsm-to-hsm', '--yes'], { cwd: dir, env, stdio: 'ignore' });
     const [code] = await once(child, 'exit');
@@ -95,7 +101,7 @@ export async function otherHostCase({ keys, rounds, dir, progress }: CaseOptions
   const pairs: { readonly local: number; readonly remote: number }[] = [];
   for (let number = 1; number <= rounds; number += 1) {
     progress(`other-host: round ${number} of ${rounds}, ${keys} keys`);
-    pairs.push({ local: await timedRun(keys, false, dir), remote: await timedRun(keys, true, dir) });
+    pairs.push({ local: await timedRun(keys, false, dir, number), remote: await timedRun(keys, true, dir, number) });
   }
   const ratios = pairs.map(({ local, remote }) => remote / local);
   const seconds = [median(pairs.map(({ local }) => local)), median(pairs.map(({ remote }) => remote))] as const;

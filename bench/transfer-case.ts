@@ -1,6 +1,6 @@
 /**
  * The engine against two loops: a bare one that does only the cryptography, and one that also keeps the proofs and the
- * durable intents. The loops run before and after each run of the engine, because the speed of a computer changes from
+ * durable intents. The three take turns, because the speed of a computer changes from
  * minute to minute. The median of the rounds counts.
  */
 import { type CaseOptions, type CaseResult, caseResult, median, PROVING_GOAL, round } from './case.ts';
@@ -24,20 +24,16 @@ type Loops = Readonly<Record<'bare' | 'proving', number>>;
 
 export async function transferCases(what: TransferCase, options: CaseOptions): Promise<CaseResult[]> {
   const { keys, rounds, progress, dir } = options;
-  const runLoops = async (): Promise<Loops> => ({
-    proving: await runProvingLoop(what.devices, what.provenKeys, dir),
-    bare: await what.bare(),
-  });
-  const done: { readonly before: Loops; readonly reply: EngineReply; readonly after: Loops }[] = [];
+  const done: (Loops & { readonly reply: EngineReply })[] = [];
   for (let number = 1; number <= rounds; number += 1) {
     progress(`${what.name}: round ${number} of ${rounds}, ${keys} keys`);
-    const before = done.at(-1)?.after ?? (await runLoops());
+    const proving = await runProvingLoop(what.devices, what.provenKeys, dir);
     const reply = await runEngine({ keys, devices: what.devices, parentDir: dir });
-    done.push({ before, reply, after: await runLoops() });
+    done.push({ proving, reply, bare: await what.bare() });
   }
   const typical = (value: (reply: EngineReply) => number): number => median(done.map(({ reply }) => value(reply)));
   const against = (loop: keyof Loops, name: string, goal: number, more: CaseResult['detail']): CaseResult => {
-    const rates = done.map(({ before, after }) => (before[loop] + after[loop]) / 2);
+    const rates = done.map((each) => each[loop]);
     const ratios = done.map(({ reply }, at) => keys / reply.runSeconds / (rates[at] ?? Number.NaN));
     return caseResult({
       name,

@@ -1,6 +1,8 @@
 /** Formats numbers, durations and dates for people, for example `12,345` and `3 min 20 s`. */
 
-export const count = (value: number): string => value.toLocaleString('en-US');
+/** The first use of a locale takes longer than all the rest of a short command's output. */
+export const count = (value: number): string =>
+  Number.isSafeInteger(value) ? String(value).replace(/\B(?=(\d{3})+$)/g, ',') : value.toLocaleString('en-US');
 
 export const quantity = (value: number, singular: string, plural = `${singular}s`): string =>
   `${count(value)} ${value === 1 ? singular : plural}`;

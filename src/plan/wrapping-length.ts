@@ -8,14 +8,7 @@ import type { KeyRecord } from '../keys/key-record.ts';
 import { payloadSize, sizeInWords } from '../keys/payload-size.ts';
 import { mechanismNamed, oaepCapacity } from '../keys/wrap-mechanism.ts';
 import type { Playbook, Scope, Step, Template } from '../playbook/model.ts';
-import {
-  isTemplateKnown,
-  mayRun,
-  previewArguments,
-  stepsIn,
-  templateReferences,
-  templateValue,
-} from './preview-arguments.ts';
+import { isTemplateKnown, mayRun, stepsIn, templateReferences, templateValue } from './preview-arguments.ts';
 import { type Route, wrapsItem } from './routes.ts';
 
 /** Returns null if the key of the item fits, or if this is not known before the run. */
@@ -39,6 +32,8 @@ export function lengthProblem(
   );
 }
 
+const BITS = 'modulus-bits';
+
 interface WrappingPair {
   readonly generator: Step;
   readonly bits: number;
@@ -55,7 +50,11 @@ function pairBehind(template: Template, steps: readonly Step[], scope: Scope): W
   const [id, ...others] = stepsIn(templateReferences(template));
   const step = steps.find((candidate) => candidate.id === id);
   if (step === undefined || others.length > 0) return null;
-  const bits = previewArguments(step, scope)['modulus-bits'];
+  const given = step.with[BITS];
+  const bits =
+    given === undefined
+      ? step.spec.input.fields[BITS]?.default
+      : isTemplateKnown(given, scope) && templateValue(given, scope);
   if (typeof bits === 'number') return { generator: step, bits };
   const [source, ...more] = Object.values(step.with).filter((value) => stepsIn(templateReferences(value)).length > 0);
   return source === undefined || more.length > 0 ? null : pairBehind(source, steps, scope);

@@ -51,7 +51,7 @@ interface Limit {
 
 function limitsOf(spec: ActionSpec, { serial, capabilities }: DeviceDescription): Limit[] {
   const limits: Limit[] = [];
-  for (const [operation, calls] of Object.entries(spec.deviceCalls ?? { [spec.name]: 1 })) {
+  for (const [operation, calls] of spec.deviceCalls ? Object.entries(spec.deviceCalls) : [[spec.name, 1] as const]) {
     const rate = capabilities.rates[operation];
     if (rate !== undefined && rate > 0) limits.push({ name: `${serial}/${operation}`, spanMs: (calls * 1000) / rate });
   }
