@@ -33,7 +33,7 @@ export interface JournalTuning {
   readonly groupCommit?: boolean;
   /**
    * Minimum time between two commits. A commit starts earlier if COMMIT_SIZE entries wait or `flush` is called. Without
-   * this pause, two workers on a fast disk would cause one commit per entry. Default 2.
+   * this pause, two workers on a fast disk would cause one commit per entry. Default: `SPACING_MS`.
    */
   readonly commitSpacingMs?: number;
   /**
@@ -59,6 +59,9 @@ export interface Committer {
  * commits at once.
  */
 const COMMIT_SIZE = 64;
+
+/** An engine that has never been idle since the last commit has other work to do, and gains from larger groups. */
+const SPACING_MS = { idle: 2, busy: 16 };
 
 const COMMITS_BEFORE_THREAD = 50;
 
@@ -92,6 +95,8 @@ export class JournalWriter {
   #queue: QueuedEntry[] = [];
   #scheduled: 'soon' | NodeJS.Timeout | null = null;
   #lastCommitMs = Number.NEGATIVE_INFINITY;
+  /** The time for which the event loop had been idle when the last commit began. */
+  #idleMs = Number.NaN;
   #commits = 0;
   #thread: Committer | null = null;
   #starting: Promise<void> | null = null;
@@ -197,7 +202,8 @@ export class JournalWriter {
     // While the thread writes a group, the next group collects entries. `#commitThere` schedules that group when it
     // finishes.
     if (this.#scheduled === 'soon' || this.#writing !== null) return;
-    const spacing = this.#tuning.commitSpacingMs ?? 2;
+    const isBusy = this.#thread !== null && performance.nodeTiming.idleTime === this.#idleMs;
+    const spacing = this.#tuning.commitSpacingMs ?? SPACING_MS[isBusy ? 'busy' : 'idle'];
     const waitMs = this.#queue.length >= COMMIT_SIZE ? 0 : this.#lastCommitMs + spacing - performance.now();
     if (waitMs > 0) {
       this.#scheduled ??= setTimeout(() => this.#commitQueue(), Math.ceil(waitMs));
@@ -259,6 +265,7 @@ export class JournalWriter {
   async #commitThere(thread: Committer, group: readonly QueuedEntry[]): Promise<void> {
     // The pause counts from the start of the commit, because the next group collects entries meanwhile.
     this.#lastCommitMs = performance.now();
+    this.#idleMs = performance.nodeTiming.idleTime;
     try {
       this.#applyEffect(await thread.commit(rowsOf(group)));
       this.#writing = null;
