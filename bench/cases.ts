@@ -23,6 +23,9 @@ export interface Base extends Pick<CaseOptions, 'dir' | 'progress'> {
 
 type Case = (base: Base, options: BenchOptions) => Promise<CaseResult | readonly CaseResult[]>;
 
+/** With fewer keys than sessions, each further key would also open a session. */
+const MORE_THAN_SESSIONS = 100;
+
 const commandMemory =
   (name: MemoryCaseName): Case =>
   (base, { isQuick, keys }) =>
@@ -67,12 +70,13 @@ export const CASES: Readonly<Record<string, Case>> = {
       rounds: isQuick ? 1 : 3,
     }),
   'other-host': (base, { isQuick }) => otherHostCase({ ...base, keys: isQuick ? 30 : 300, rounds: isQuick ? 1 : 3 }),
-  'device-calls': (base) => deviceCallsCase({ name: 'device-calls', kind: 'aes', goal: 10 }, { ...base, keys: 20 }),
+  'device-calls': (base) =>
+    deviceCallsCase({ name: 'device-calls', kind: 'aes', goal: 10 }, { ...base, keys: MORE_THAN_SESSIONS }),
   'device-calls-pair': (base) =>
-    deviceCallsCase({ name: 'device-calls-pair', kind: 'ec-pair', goal: 14 }, { ...base, keys: 20 }),
+    deviceCallsCase({ name: 'device-calls-pair', kind: 'ec-pair', goal: 14 }, { ...base, keys: MORE_THAN_SESSIONS }),
   'command-calls': (base) => commandCallsCases({ ...base, dir: base.inMemory, keys: 10 }),
   reencryption: (base, { isQuick }) =>
-    reencryptionCases({ ...base, dir: base.inMemory, megabytes: isQuick ? 8 : 128, rounds: isQuick ? 1 : 3 }),
+    reencryptionCases({ ...base, dir: base.inMemory, megabytes: isQuick ? 8 : 256, rounds: isQuick ? 1 : 3 }),
   machines: (base, { isQuick }) => machinesCase({ ...base, keys: isQuick ? 200 : 300, rounds: 1 }),
   'dead-machine': (base, { isQuick }) => deadMachineCase({ ...base, keys: isQuick ? 200 : 300 }),
   memory: (base, { isQuick, keys }) => memoryCase({ ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) }),

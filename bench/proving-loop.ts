@@ -1,17 +1,17 @@
 /**
  * A bare loop that does the work which no migration may leave out. It generates a wrapping key pair and destroys it at
  * the end. For each key, it writes a durable intent, moves the key, reads all attributes back, compares the
- * fingerprints and writes the outcome. It makes one call at a time, and plans, looks up and retries nothing.
+ * fingerprints and writes the outcome. It makes one call at a time in one thread, and plans, looks up and retries nothing.
  */
 import { hash } from 'node:crypto';
 import { closeSync, fdatasyncSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
+import * as koffi from 'koffi';
 import { boolAttributes, textAttribute, ulongAttribute } from '../src/adapters/pkcs11/module/attribute-codec.ts';
 import { CKA, CKG, CKK, CKM, CKO } from '../src/adapters/pkcs11/module/constants.ts';
 import type { Attribute, Cryptoki, Handle, Mechanism } from '../src/adapters/pkcs11/module/cryptoki.ts';
 import { ModuleFunctions, RunningCalls } from '../src/adapters/pkcs11/native/module-functions.ts';
 import { NativeCryptoki } from '../src/adapters/pkcs11/native/native-cryptoki.ts';
-import * as koffi from 'koffi';
 import { readFacts } from '../src/adapters/pkcs11/objects/key-facts.ts';
 import { CLOUDHSM_PIN, cloudhsmPersonality } from '../src/simulators/cluster/cloudhsm-personality.ts';
 import { LUNA_CLASSIC_PIN, lunaClassicPersonality } from '../src/simulators/luna-classic/driver.ts';
@@ -155,9 +155,20 @@ async function logIn(module: Cryptoki, pin: string, label?: string): Promise<Sid
   throw new Error(`there is no token ${label}`);
 }
 
+/** Makes every call in this thread, as the bare loop does. Waiting for another thread is no necessary work. */
+const DIRECT_KOFFI = {
+  ...koffi,
+  decode: Object.assign((address: bigint, type: koffi.TypeObject) => {
+    const call = koffi.decode(address, type) as (...args: unknown[]) => unknown;
+    return {
+      async: (...args: unknown[]) => (args.pop() as (error: null, result: unknown) => void)(null, call(...args)),
+    };
+  }, koffi.decode),
+};
+
 async function openSoftHsm(dir: string): Promise<Devices> {
   // This comes first, because it changes settings of koffi that are fixed once any library is loaded.
-  const module = new NativeCryptoki(new ModuleFunctions(koffi, SOFTHSM_MODULE, new RunningCalls()), undefined);
+  const module = new NativeCryptoki(new ModuleFunctions(DIRECT_KOFFI, SOFTHSM_MODULE, new RunningCalls()), undefined);
   makeSoftHsmTokens(dir, 0);
   await module.C_Initialize();
   const [source, target] = [await logIn(module, BENCH_PIN, 'source'), await logIn(module, BENCH_PIN, 'target')];
