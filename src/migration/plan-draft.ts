@@ -71,7 +71,7 @@ export class PlanDraft {
       const locator = namedKey(record);
       const name = locatorName(locator);
       const [listing, decision] = [listed?.get(name), this.#leave?.find(locator)];
-      const known = { name, label: shownLabel(record), type: objectType(record) };
+      const [label, type] = [shownLabel(record), objectType(record)];
       const isListed = listing !== undefined;
       const wave = rowOf?.(locator)?.wave;
       const [fate, why] = ((): readonly [OtherObject['fate'], string] => {
@@ -83,7 +83,7 @@ export class PlanDraft {
         if (listed === null || isListed) return ['stays', reason];
         return ['stays', whyUnlisted(wave)];
       })();
-      this.#others.set(name, { ...known, wave: wave || undefined, ...listing, fate, reason: why });
+      this.#others.set(name, { name, label, type, wave: wave || undefined, ...listing, fate, reason: why });
       const isOwn = decision === undefined && (listed === null || isListed) && record.class !== 'public';
       if (isOwn && from.adapter === 'cloudhsm' && to.adapter === 'cloudhsm') this.#sharable.push(locator);
     }
