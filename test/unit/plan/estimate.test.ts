@@ -14,8 +14,8 @@ const estimateOf = (verify: string, keys = 100, capabilities: Partial<Capabiliti
   const playbook = loadPlaybook(join(REPOSITORY, 'playbooks/cloudhsm-to-kms.yaml'), ADAPTERS);
   const account = fakeDevice({ role: 'account', capabilities: { rates: DEFAULT_QUOTAS, ...capabilities } }).bound;
   const inputs = { prefix: 'payments-', alias_prefix: 'alias/', verify };
-  const fields = { class: 'secret', type: 'aes', bits: 256 };
-  const scope = { inputs, steps: {}, key: { ref: null, field: (name) => fields[name] } };
+  const fields: Record<string, string | number | boolean> = { class: 'secret', type: 'aes', bits: 256 };
+  const scope = { inputs, steps: {}, key: { ref: null, field: (name: string) => fields[name] } };
   const shareOf = (step: Step): number => (mayRun(step, scope) ? share : 0);
   return estimate(keys, playbook, { inputs, steps: {} }, new Map([['account', account]]), shareOf);
 };

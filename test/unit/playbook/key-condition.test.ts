@@ -3,8 +3,13 @@ import type { KeyRecord } from '../../../src/keys/key-record.ts';
 import { compileKeyCondition } from '../../../src/playbook/condition.ts';
 import { keyScope } from '../../../src/playbook/key-scope.ts';
 
-const fields = { label: 'payments-1', bits: 256, type: 'aes', extractable: true };
-const key = { ref: {}, field: (name) => fields[name] };
+const fields: Record<string, string | number | boolean> = {
+  label: 'payments-1',
+  bits: 256,
+  type: 'aes',
+  extractable: true,
+};
+const key = { ref: {}, field: (name: string) => fields[name] };
 
 test('a condition on keys is true or false for each key', () => {
   expect(compileKeyCondition('key.bits == 256 && key.extractable')(key)).toBe(true);
