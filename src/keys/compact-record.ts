@@ -3,7 +3,7 @@
  * change, because the digest of a plan covers it.
  */
 import type { Fingerprint } from './fingerprint.ts';
-import { ATTRIBUTE_NAMES, type KeyAttributes, type KeyRecord, type Locator } from './key-record.ts';
+import { ATTRIBUTE_NAMES, type KeyAttributes, type KeyRecord, type Locator, locatorName } from './key-record.ts';
 import type { Traits } from './traits.ts';
 
 /** Thousands of keys have the same few texts and attributes, so each value is kept in memory only once. */
@@ -12,8 +12,12 @@ const SHARED_ATTRIBUTES = new Map<number, KeyAttributes>();
 
 export function sharedText<T extends string>(text: T): T {
   const known = SHARED_TEXTS.get(text);
-  if (known === undefined) SHARED_TEXTS.set(text, text);
-  return (known ?? text) as T;
+  if (known !== undefined) return known as T;
+  // V8 may turn any other copy into a pointer to this one. A text that is joined from such a pointer has two bytes for
+  // each character.
+  const copy = onlyCopy(text);
+  SHARED_TEXTS.set(copy, copy);
+  return copy as T;
 }
 
 const SHARED_TRAITS = new Map<string, Traits>();
@@ -54,6 +58,9 @@ export function onlyCopy(text: string): string {
   const copy = Object.keys(holder)[0];
   return copy === text ? copy : text;
 }
+
+/** The `locatorName` for a list of all keys. All such lists share the text. */
+export const keptName = (locator: Locator): string => onlyCopy(locatorName(locator));
 
 function compactFingerprint({ method, value, sample }: Fingerprint, keepsSample: boolean): Fingerprint {
   const fingerprint = { method: sharedText(method), value: onlyCopy(value) };

@@ -5,8 +5,9 @@ import { join } from 'node:path';
 import { isKind } from '../device/adapter.ts';
 import { keys as counted } from '../encoding/quantities.ts';
 import { firstNames } from '../encoding/wording.ts';
+import { keptName } from '../keys/compact-record.ts';
 import { formsOfKey } from '../keys/key-name.ts';
-import { type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts';
+import type { KeyRecord, Locator } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { groupBy } from '../lists-by-key.ts';
@@ -68,7 +69,7 @@ export async function findKeyStages(
   const chosen = survey.keys.filter(({ record }) => isChosen(record));
   const own = chosen.filter(({ record }) => !along.has(record));
   const unplanned = new Map(
-    own.filter(needsStage).map(({ record, reason }) => [locatorName(record.locator), { label: record.label, reason }]),
+    own.filter(needsStage).map(({ record, reason }) => [keptName(record.locator), { label: record.label, reason }]),
   );
   const manifests = new Map<StageName, ListedManifest>();
   for (const name of ['data', 'deks'] as const) {

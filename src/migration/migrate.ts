@@ -42,6 +42,7 @@ import {
   type MigrationOptions,
   planStage,
   readStage,
+  releaseKeys,
   runStage,
   type Stage,
   stageDocument,
@@ -168,6 +169,7 @@ async function migrateInPool(
       if (wait !== undefined) return result({ waitingFor: [wait] });
       if (run === null) continue;
       runs.push(run);
+      releaseKeys(stage);
       if (run.exitCode !== 0) return result();
     }
     return null;

@@ -2,6 +2,7 @@
 
 import { isKind } from '../device/adapter.ts';
 import { userLoss, usersIn } from '../keys/allowed-losses.ts';
+import { keptName, sharedText } from '../keys/compact-record.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import { type Locator, locatorName, shownLabel } from '../keys/key-record.ts';
 import type { Decision } from '../ledger/entry.ts';
@@ -69,9 +70,9 @@ export class PlanDraft {
     const pairs = new Set(keys.flatMap(({ record }) => (record.class === 'private' ? record.id : [])));
     for (const { record, route, reason } of keys) {
       const locator = namedKey(record);
-      const name = locatorName(locator);
+      const name = keptName(locator);
       const [listing, decision] = [listed?.get(name), this.#leave?.find(locator)];
-      const [label, type] = [shownLabel(record), objectType(record)];
+      const [label, type] = [shownLabel(record), sharedText(objectType(record))];
       const isListed = listing !== undefined;
       const wave = rowOf?.(locator)?.wave;
       const [fate, why] = ((): readonly [OtherObject['fate'], string] => {

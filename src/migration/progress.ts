@@ -1,7 +1,9 @@
 /** The parts that `migrate` and `retire` share: the keys of a migration, its own runs, and the result of a command. */
+
 import { relative } from 'node:path';
 import type { DeviceSettings } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { keptName } from '../keys/compact-record.ts';
 import { type Locator, locatorName } from '../keys/key-record.ts';
 import { listedName } from '../plan/listed-keys.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
@@ -97,7 +99,7 @@ export const UNLISTED: Listing = {};
 export function chosenKeys(keys: readonly Locator[], listed: ReadonlyMap<string, Listing> | null): KeyList {
   const listingOf = (key: Locator): Listing =>
     listed?.get(locatorName(key)) ?? listed?.get(listedName(key)) ?? UNLISTED;
-  return { found: new Map(keys.map((key) => [locatorName(key), listingOf(key)])) };
+  return { found: new Map(keys.map((key) => [keptName(key), listingOf(key)])) };
 }
 
 /** Continues the unfinished runs of these stages, oldest first, until one does not end. Only names all other runs. */

@@ -3,6 +3,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { keptName } from '../keys/compact-record.ts';
 import { locatorName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
 import { readMigrationPlan } from '../plan/migration-plan-file.ts';
@@ -126,7 +127,7 @@ export class SavedPlan {
         this.appeared.push({ label: record.label, reason: APPEARED });
     for (const { record, route } of keys) if (route === 'nothing') this.#open.delete(locatorName(record.locator));
     // Two keys can have one name.
-    for (const { record, route } of keys) if (route !== 'nothing') this.#open.add(locatorName(record.locator));
+    for (const { record, route } of keys) if (route !== 'nothing') this.#open.add(keptName(record.locator));
   }
 
   /** Forgets the items, rows and other objects. The stages of sharing have none. */
@@ -219,7 +220,7 @@ function listingOf(source: Listing): Listing {
 const keysOf = ({ plan }: SavedStage): Map<string, Listing> =>
   new Map(
     plan.items.flatMap(({ source }) =>
-      source.kind === 'key' ? [[locatorName(source.record.locator), listingOf(source)] as const] : [],
+      source.kind === 'key' ? [[keptName(source.record.locator), listingOf(source)] as const] : [],
     ),
   );
 

@@ -239,6 +239,12 @@ export function runStage(
   );
 }
 
+/** Empties the list of a stage that has run, because the check needs the memory. Stages over files share their list. */
+export function releaseKeys({ playbook, keyList }: Stage): void {
+  if (playbook.over?.kind === 'keys' && keyList !== undefined && 'found' in keyList)
+    (keyList.found as Map<string, unknown>).clear();
+}
+
 /**
  * A key that only signs has no use left for step 2. A run must still record that step, which starts the waiting time.
  */

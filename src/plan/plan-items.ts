@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
+import { onlyCopy } from '../keys/compact-record.ts';
 import { type KeyRecord, locatorDigest, locatorName } from '../keys/key-record.ts';
 import type { KeyList, Listing } from '../plan-model/key-list.ts';
 import type { CountedDifference, PlanHead, PlanItem } from '../plan-model/model.ts';
@@ -63,21 +64,17 @@ export async function planItems(
   return { ...found, items, differences: differences.counted, stepCounts, exposesPlaintext };
 }
 
-function planItem(
-  { key, label, problem, place, ...candidate }: Candidate,
-  draft: Draft,
-  previous?: PlanItem,
-): PlanItem {
+function planItem({ key, label, problem, place, source }: Candidate, draft: Draft, previous?: PlanItem): PlanItem {
   const { action, reasons } = draft;
   const mechanism = action === 'move' ? draft.scope.key?.mechanism : undefined;
-  // V8 needs several times the memory for an object that begins with a spread and then gets more fields.
-  const source = mechanism === undefined ? candidate.source : Object.assign({}, candidate.source, { mechanism });
+  // All candidates stay in memory until the plan is complete, so the item shares the object of its candidate.
+  if (mechanism !== undefined) Object.assign(source, { mechanism });
   const index = previous === undefined ? 0 : previous.index + 1;
   // Most keys have the same notes as the key before them, so they share that list.
   const notes = previous !== undefined && isDeepStrictEqual(previous.notes, draft.notes) ? previous.notes : draft.notes;
   const text = reasons.join('; ').replaceAll('.; ', '; ');
   const reason = action === 'block' && problem === undefined && place !== undefined ? `${place}: ${text}` : text;
-  const item = { index, key, label, action, reason: action === 'move' ? null : reason, notes, source };
+  const item = { index, key, label, action, reason: action === 'move' ? null : onlyCopy(reason), notes, source };
   const { gate, refutes, successor, successorType, successorName } = draft;
   const isAsked = gate !== undefined && (action === 'move' || action === 'duplicate');
   const cause = draft.blocks.find((finding) => finding.cause !== undefined)?.cause;
@@ -126,9 +123,8 @@ async function keyCandidates(
   const sourceOf = (record: KeyRecord): PlanItem['source'] => {
     const listing = listingOf(record);
     const newName = nameOf(record, listing?.newName);
-    return newName === listing?.newName
-      ? { kind: 'key', record, ...listing }
-      : { kind: 'key', record, ...listing, newName };
+    // Unlike a literal, this object has room for the mechanism and needs none for a listing that it lacks.
+    return Object.assign({}, { kind: 'key', record } as const, listing, newName !== listing?.newName && { newName });
   };
   const candidates = wanted
     .filter(({ isChosen }) => isChosen)

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import type { AdapterSpec, OtherObject } from '../device/adapter.ts';
 import { type BoundDevice, type DeviceSettings, type Finding, isKind, notYet } from '../device/adapter.ts';
-import { inParallel, keysAtOnce, whileReadingAhead } from '../device/in-parallel.ts';
+import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName } from '../keys/key-record.ts';
 import { spkiSha256 } from '../keys/public-key.ts';
@@ -72,23 +72,24 @@ export async function surveyDevice(
     if (source === undefined) throw new Error(`device "${name}" was opened and is not there`);
     const ledger = knownLedger ?? (await ledgerIn(options.home, options));
     const adapter = await adapterOf(source.settings, []);
-    const keys: KeyRecord[] = [];
-    const readKeys = async (): Promise<void> => {
-      for await (const batch of source.device.inventory({ kcv: false }))
-        display.show(keys.push(...batch.map(listedRecord)), null);
-    };
-    await whileReadingAhead(source, targets, readKeys());
-    const certificates = await certificatesOf(source, keys, adapter);
     const { trials = new Map() } = caller;
+    // The plans come first, so that their records and those of the survey are never in memory together.
+    const routes = new Map<BoundDevice, Pick<Destination, 'planned' | 'throughFiles'>>();
+    for (const target of targets)
+      routes.set(target, await routesTo(source, target, { options, ledger, onProgress: display.show, trials }));
+    const keys: KeyRecord[] = [];
+    for await (const batch of source.device.inventory({ kcv: false }))
+      display.show(keys.push(...batch.map(listedRecord)), null);
+    const certificates = await certificatesOf(source, keys, adapter);
     const destinations: Destination[] = [];
-    for (const target of targets) {
+    for (const [target, found] of routes) {
       const isSameKind = target.settings.adapter === source.settings.adapter;
       const cloning = isSameKind ? adapter.cloning : undefined;
       destinations.push({
         name: target.settings.name,
         cloning: cloning ?? null,
         successors: await successorsOn(source, target, { keys, certificates, ledger }),
-        ...(await routesTo(source, target, { keys, options, ledger, onProgress: display.show, trials })),
+        ...found,
       });
     }
     const tested = targets.length === 0 ? await withWrapRefusals(source, keys) : keys;
@@ -112,11 +113,9 @@ async function routesTo(
   source: BoundDevice,
   target: BoundDevice,
   {
-    keys,
     options,
     ...planning
-  }: { readonly options: SessionOptions } & Pick<SurveyRequest, 'keys'> &
-    Pick<MakePlanOptions, 'ledger' | 'onProgress' | 'trials'>,
+  }: { readonly options: SessionOptions } & Pick<MakePlanOptions, 'ledger' | 'onProgress' | 'trials'>,
 ): Promise<Pick<Destination, 'planned' | 'throughFiles'>> {
   const all = routesBetween(source.settings, target.settings);
   // An edited copy in this folder may ask for approvals, which another playbook would leave out.
@@ -124,9 +123,10 @@ async function routesTo(
   for (const route of all) if ((await editedCopies(route.name, options)).length > 0) edited.push(route);
   const fitting = [...new Set([...edited, ...all])];
   const planned = new PlannedRoutes(target.settings.name);
-  for (const [index, { name: by, restoredBy }] of fitting.entries()) {
+  let hasRoutes = false;
+  for (const { name: by, restoredBy } of fitting) {
     if (restoredBy !== undefined) return { planned, throughFiles: [by, restoredBy] };
-    if (index > 0 && planned.hasRoutes(keys)) continue;
+    if (hasRoutes) continue;
     const playbook = await readPlaybook(fileURLToPath(packagedPlaybook(`${by}.yaml`)));
     // With an empty prefix, the playbook selects all keys.
     const given: Record<string, string> = 'prefix' in playbook.inputs ? { prefix: '' } : {};
@@ -139,6 +139,7 @@ async function routesTo(
       const losses = Object.entries(LOSSES).filter(([name]) => isLossy && name in playbook.inputs);
       const request = { ...given, ...Object.fromEntries(losses) };
       const { inputs } = await resolveInputs({ playbook, given: request, secrets: 'unused', ports });
+      let keys: readonly KeyRecord[] = [];
       const plan = await makePlan({
         playbook: await playbookFor(
           playbook,
@@ -151,9 +152,13 @@ async function routesTo(
         approvers: {},
         fingerprint: true,
         version: packageVersion(),
+        onInventory: (all) => {
+          keys = all;
+        },
       });
       if (isLossy) planned.addLossy(plan);
       else planned.add(plan);
+      hasRoutes = planned.hasRoutes(keys);
       return plan.items.some(isBlockedForLoss);
     };
     if ((await addPlan(false)) && 'allow_lost' in playbook.inputs) await addPlan(true);

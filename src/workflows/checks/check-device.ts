@@ -9,6 +9,7 @@ import { type BoundDevice, isKind, isPublicObject, isWholeList, type OtherObject
 import { allOf, inOrder, keysAtOnce, whileReadingAhead } from '../../device/in-parallel.ts';
 import { isNShield, kmdataWarning } from '../../device/nshield.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { compactLocator, onlyCopy } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import type { KeyRecord } from '../../keys/key-record.ts';
 import { contentOfKey, contentsOfObject } from '../../ledger/content-seals.ts';
@@ -88,8 +89,9 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     const own = (record.class === 'private' && certificates.get(record.id)) || [];
     return { key: viewOf(record), isCertified: own.length > 0, result: await check.judgeKey(record, own) };
   };
-  for await (const object of inOrder(keys, keysAtOnce([old, ...others]), judge))
-    onProgress(objects.push(object), keys.length);
+  const total = keys.length;
+  for await (const object of inOrder(drained(keys), keysAtOnce([old, ...others]), judge))
+    onProgress(objects.push(object), total);
   const elsewhere = new Map<string, BoundDevice>();
   // A folder takes the place of no device, for these objects as for keys.
   const holders = others.filter(({ device }) => !carriesKeys(device));
@@ -98,7 +100,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
       if (object.digest !== null) elsewhere.set(contentOf(object), other);
   const judgeObject = (object: OtherObject) => check.judgeObject(object, elsewhere.get(contentOf(object)));
   for await (const object of inOrder(lone, OBJECTS_AT_ONCE, judgeObject))
-    onProgress(objects.push(object), keys.length + lone.length);
+    onProgress(objects.push(object), total + lone.length);
   const isComplete = isWholeList(listed);
   const notes = await withRetry(clock, () => notesAbout(old, listed !== undefined));
   const isReplaced = ({ result }: CheckedObject): boolean => FINDINGS[result.finding].hasSuccessor === true;
@@ -121,9 +123,17 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   return { head: { kind: 'check', at, ...devices, salt, isComplete, total: objects.length, notes }, objects };
 }
 
+/** Takes each value out of the list, so that its memory is free as soon as it has been used. */
+function* drained<Value>(values: Value[]): Iterable<Value> {
+  values.reverse();
+  for (let value = values.pop(); value !== undefined; value = values.pop()) yield value;
+}
+
 /** True for an object that counts beside the keys. `destroyed` has the ids of the pairs that runs have destroyed. */
 export const standsAlone = (object: OtherObject, ledger: Ledger, destroyed: ReadonlySet<string>): boolean =>
   object.owners.length === 0 && !ledger.isTemporary(object) && !(isPublicObject(object) && destroyed.has(object.id));
+
+const WITH_SAMPLE = { keepsSample: true };
 
 /** Node.js computes the tags of decisions in four threads. */
 const OBJECTS_AT_ONCE = 4;
@@ -173,7 +183,7 @@ class Check {
   }
 
   /** Returns the keys that somebody may need, sorted by label. Two copies of one key count once. */
-  async readKeys(): Promise<readonly KeyRecord[]> {
+  async readKeys(): Promise<KeyRecord[]> {
     const { old, others, ledger, onProgress } = this.#options;
     const knows = ({ description }: BoundDevice) => description.capabilities.fingerprints;
     const own = FINGERPRINT_METHODS.filter((method) => knows(old).includes(method));
@@ -235,9 +245,10 @@ class Check {
     const { finding, reason, copy, salt, file, lost, unshared } = await withRetry(this.#clock, () =>
       this.#gate.judgeKey(question),
     );
-    const found = copy === undefined ? {} : { copy: salt === this.#salt ? copy : { ...copy, fingerprint: null } };
+    const kept = copy && compactLocator(salt === this.#salt ? copy : { ...copy, fingerprint: null }, WITH_SAMPLE);
+    const found = kept && { copy: kept };
     if (finding !== 'service-need' || copy === undefined || this.#options.spares.length === 0)
-      return { finding, reason, lost, unshared, ...found, ...(file === undefined ? {} : { file }) };
+      return { finding, reason: onlyCopy(reason), lost, unshared, ...found, ...(file === undefined ? {} : { file }) };
     const spare = await withRetry(this.#clock, () => this.#gateWithSpares.judgeKey(question));
     return {
       ...(spare.finding === 'same' || spare.finding === 'lost-use'
