@@ -46,7 +46,6 @@ export const CASES: Readonly<Record<string, Case>> = {
     transferCases(
       {
         name: 'rsa-oaep-simulators',
-        devices: 'simulated',
         goal: 0.9,
         bare: () => runBareOaepLoop(isQuick ? 500 : 3_000),
         provenKeys: isQuick ? 500 : 3_000,
@@ -58,7 +57,7 @@ export const CASES: Readonly<Record<string, Case>> = {
     const bare = async (): Promise<number> =>
       (await runBareSoftHsmLoop({ count, parentDir: base.inMemory })).keysPerSecond;
     return transferCases(
-      { name: 'softhsm', devices: 'softhsm', goal: 0.8, bare, provenKeys: count },
+      { name: 'softhsm', module: meteredModule(base.dir), goal: 0.8, bare, provenKeys: count },
       { ...base, dir: base.inMemory, keys: count, rounds: isQuick ? 1 : 3 },
     );
   },
@@ -82,7 +81,6 @@ export const CASES: Readonly<Record<string, Case>> = {
   memory: (base, { isQuick, keys }) => memoryCase({ ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) }),
   'command-memory': commandMemory('command-memory'),
   'migration-memory': commandMemory('migration-memory'),
-  'saved-plan-memory': commandMemory('saved-plan-memory'),
   'handover-memory': commandMemory('handover-memory'),
   'backup-memory': commandMemory('backup-memory'),
   'start-up': (base, { isQuick }) => startUpCase({ ...base, rounds: isQuick ? 5 : 21 }),

@@ -22,7 +22,6 @@ export const GOAL_MB = 400;
 /** Several times what the slowest command needs on busy cores. */
 const limitMs = (keys: number): number => 120_000 + keys * 30;
 
-const OLD_KEYS = '--device source=classic --device target=cluster -i elsewhere=nothing';
 /** Receipts count only with a signature. One key signs for both places here. */
 const SIGNING = { 'signing-key': 'auditor.pem', 'signed-by': ['signer.pem'] };
 /** The plan of step 3 of a retirement is blocked without them. */
@@ -38,41 +37,32 @@ const COMMANDS = {
   'command-memory': [
     'keys classic',
     'plan classic-to-cloudhsm --out first.plan --html plan.html',
-    'run first.plan --yes',
+    'run first.plan --dry-run',
+    'migrate --out friday.plan',
+    'plan show friday.plan --html friday.html',
+    'migrate friday.plan --yes',
     'verify',
     'status --items',
     'report --json',
     'report --format html',
     'evidence --key auditor.pem --out evidence',
-    'rollback --dry-run',
-    'survey classic --to cluster',
-    `run retire-keys-1-stop-encrypting --yes ${OLD_KEYS}`,
-    `run retire-keys-2-stop-decrypting --yes ${OLD_KEYS}`,
-    'survey classic --to cluster --format html',
-    'plan classic-to-cloudhsm',
-    'overview',
-    'report --all --json',
-    'report --all --format html',
-    'report --all --format mapping',
+    'migrate friday.plan',
   ],
   'migration-memory': [
-    'migrate --dry-run',
     'migrate --yes',
-    'migrate',
-    'check',
     'retire --step 1 --yes',
     'retire --step 2 --yes',
     'retire --step 3 --skip-wait --dry-run',
     'check --json',
+    'migrate',
+    'survey classic --to cluster --format html',
+    'overview',
+    'report --all --json',
+    'report --all --format html',
+    'report --all --format mapping',
     'evidence --all --key auditor.pem --out evidence',
     'evidence verify evidence --key signer.pem',
     'rollback LATEST --yes',
-  ],
-  'saved-plan-memory': [
-    'migrate --out friday.plan',
-    'plan show friday.plan --html friday.html',
-    'migrate friday.plan --yes',
-    'migrate friday.plan',
   ],
   'handover-memory': [
     `run handover-1-open --yes ${TO} -i folder=parcel --home berlin`,

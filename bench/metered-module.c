@@ -3,7 +3,8 @@
  * CALL_COUNTS names. It has a row for each function: the name in 24 bytes, then the count in 8. All processes that load the module share the file.
  *
  * The search for the primes of an RSA key takes a random time, which can differ by more than all delays together. With KEY_SEED, SoftHSM still searches, but
- * its random numbers come from that seed. So two commands with one seed do the same work. Such keys are worthless.
+ * its random numbers come from that seed, and those for each further pair from the next seed. So two commands with one seed do the same work. Such keys are
+ * worthless.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -61,7 +62,7 @@ static CK_RV generate_from_seed(CK_ULONG a, CK_ULONG b, CK_ULONG c, CK_ULONG d, 
   /* In a device host, SoftHSM uses the OpenSSL of Node.js. */
   int (*set_method)(void *) = dlsym(RTLD_DEFAULT, "RAND_set_rand_method");
   if (set_method == NULL || !set_method(random_method)) return CKR_GENERAL_ERROR;
-  state = seed << 32 | __atomic_add_fetch(&pairs, 1, __ATOMIC_RELAXED);
+  state = (seed + __atomic_fetch_add(&pairs, 1, __ATOMIC_RELAXED)) << 32 | 1;
   CK_RV result = wrap_C_GenerateKeyPair(a, b, c, d, e, f, g, h);
   state = 0;
   set_method(NULL);
@@ -88,6 +89,7 @@ CK_RV C_GetFunctionList(CK_FUNCTION_LIST_PTR_PTR list) {
   metered.version = real->version;
   CK_FUNCTIONS(INSTALL)
   seed = getenv("KEY_SEED") == NULL ? 0 : atol(getenv("KEY_SEED"));
+  pairs = 0;
   if (seed != 0) metered.C_GenerateKeyPair = generate_from_seed;
   *list = &metered;
   return CKR_OK;

@@ -44,7 +44,7 @@ export async function networkCases(
   for (let number = 1; number <= rounds; number += 1) {
     progress(`network: round ${number} of ${rounds}, ${keys} keys`);
     // Both sides of a round do the same work for their RSA keys: see metered-module.c. A job copies the environment.
-    process.env.KEY_SEED = String(number);
+    process.env.KEY_SEED = String(10 * number);
     const [local, remote] = [new Job(dir, { module, tokens }, 0), new Job(dir, { module, tokens }, DELAY_MS)];
     delete process.env.KEY_SEED;
     for (const [at, command] of COMMANDS.entries())

@@ -79,7 +79,7 @@ async function timedRun(keys: number, isRemote: boolean, parentDir: string, seed
     };
     writeFileSync(join(dir, 'devices.yaml'), JSON.stringify({ devices }), { mode: 0o600 });
     // Both sides of a round do the same work for their RSA keys: see metered-module.c.
-    const meter = { KEY_SEED: String(seed), CALL_DELAY_MS: '0', CALL_COUNTS: join(dir, 'calls') };
+    const meter = { KEY_SEED: String(10 * seed), CALL_DELAY_MS: '0', CALL_COUNTS: join(dir, 'calls') };
     const env = { ...process.env, ...meter, PATH: `${bin}${delimiter}${process.env.PATH}`, PIN: BENCH_PIN };
     const start = performance.now();
     const child = spawn(process.execPath, [MAIN, 'run', 'hsm-to-hsm', '--yes'], { cwd: dir, env, stdio: 'ignore' });

@@ -19,7 +19,6 @@ import { LUNA_CLASSIC_PIN, lunaClassicPersonality } from '../src/simulators/luna
 import { inPromises } from '../src/simulators/pkcs11/direct-cryptoki.ts';
 import type { Personality } from '../src/simulators/pkcs11/personality.ts';
 import { createSimulatedModule } from '../src/simulators/pkcs11/simulated-module.ts';
-import { SOFTHSM_MODULE } from '../test/support/softhsm.ts';
 import { BENCH_PIN, makeSoftHsmTokens } from './softhsm-tokens.ts';
 
 /** So many keys share one write to the disk, as they do in the engine. */
@@ -44,10 +43,10 @@ interface Devices {
   close(): Promise<unknown>;
 }
 
-/** Returns keys per second. */
-export async function runProvingLoop(on: 'simulated' | 'softhsm', count: number, parentDir: string): Promise<number> {
+/** Returns keys per second. `library` is the path of a module for SoftHSM. Without it, the devices are simulated. */
+export async function runProvingLoop(library: string | undefined, count: number, parentDir: string): Promise<number> {
   const dir = mkdtempSync(join(parentDir, 'proving-'));
-  const devices = await (on === 'softhsm' ? openSoftHsm(dir) : openSimulators(dir));
+  const devices = await (library === undefined ? openSimulators(dir) : openSoftHsm(library, dir));
   const journal = new Journal(join(dir, 'journal'));
   try {
     const { module, session } = devices.source;
@@ -167,9 +166,9 @@ const DIRECT_KOFFI = {
   }, koffi.decode),
 };
 
-async function openSoftHsm(dir: string): Promise<Devices> {
+async function openSoftHsm(library: string, dir: string): Promise<Devices> {
   // This comes first, because it changes settings of koffi that are fixed once any library is loaded.
-  const module = new NativeCryptoki(new ModuleFunctions(DIRECT_KOFFI, SOFTHSM_MODULE, new RunningCalls()), undefined);
+  const module = new NativeCryptoki(new ModuleFunctions(DIRECT_KOFFI, library, new RunningCalls()), undefined);
   makeSoftHsmTokens(dir, 0);
   await module.C_Initialize();
   const [source, target] = [await logIn(module, BENCH_PIN, 'source'), await logIn(module, BENCH_PIN, 'target')];

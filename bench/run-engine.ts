@@ -9,7 +9,7 @@ export async function runEngine(options: {
   readonly devices: EngineRequest['devices'];
   readonly parentDir: string;
   readonly kind?: EngineRequest['kind'];
-  readonly module?: string;
+  readonly module?: string | undefined;
   /** Environment variables for the engine's process and its device hosts. */
   readonly env?: Readonly<Record<string, string>>;
 }): Promise<EngineReply> {

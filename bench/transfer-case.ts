@@ -3,6 +3,7 @@
  * durable intents. The three take turns, because the speed of a computer changes from
  * minute to minute. The median of the rounds counts.
  */
+import { join } from 'node:path';
 import { type CaseOptions, type CaseResult, caseResult, median, PROVING_GOAL, round } from './case.ts';
 import type { EngineReply } from './engine-messages.ts';
 import { runProvingLoop } from './proving-loop.ts';
@@ -10,7 +11,8 @@ import { runEngine } from './run-engine.ts';
 
 export interface TransferCase {
   readonly name: string;
-  readonly devices: 'simulated' | 'softhsm';
+  /** The path of the metered module in front of SoftHSM. Without it, the devices are simulated. */
+  readonly module?: string;
   /** The goal against the bare loop. */
   readonly goal: number;
   /** Returns the keys per second of the bare loop. */
@@ -27,8 +29,13 @@ export async function transferCases(what: TransferCase, options: CaseOptions): P
   const done: (Loops & { readonly reply: EngineReply })[] = [];
   for (let number = 1; number <= rounds; number += 1) {
     progress(`${what.name}: round ${number} of ${rounds}, ${keys} keys`);
-    const proving = await runProvingLoop(what.devices, what.provenKeys, dir);
-    const reply = await runEngine({ keys, devices: what.devices, parentDir: dir });
+    // Both sides of a round do the same work for their RSA keys: see metered-module.c.
+    Object.assign(process.env, { KEY_SEED: `${number}1`, CALL_DELAY_MS: '0', CALL_COUNTS: join(dir, 'calls') });
+    const proving = await runProvingLoop(what.module, what.provenKeys, dir);
+    const devices = what.module === undefined ? 'simulated' : 'softhsm';
+    // The first pair of the engine is that of the plan's trial.
+    const env = { KEY_SEED: `${number}0` };
+    const reply = await runEngine({ keys, devices, module: what.module, parentDir: dir, env });
     done.push({ proving, reply, bare: await what.bare() });
   }
   const typical = (value: (reply: EngineReply) => number): number => median(done.map(({ reply }) => value(reply)));
