@@ -153,13 +153,15 @@ export class Pkcs11Device
     }
     const build = token.index.begin();
     const classes = query.classes ?? KEY_CLASSES;
+    // A later question of a shared reading may need the check value, and would then read each key again.
+    const withCheckValue = query.kcv === false || token.cache.shared !== undefined;
     let isWhole = false;
     try {
       for (const [keyClass, handles] of await token.findAll(true)) {
         await token.noticeUniqueIds(handles[0]);
         for (let start = 0; start < handles.length; start += BATCH) {
           const batch = handles.slice(start, start + BATCH);
-          const read = (handle: Handle) => token.factsIfThere(handle, keyClass, query.kcv === false);
+          const read = (handle: Handle) => token.factsIfThere(handle, keyClass, withCheckValue);
           const facts = (await inParallel(batch, token.parallel, read)).flatMap((key) => key ?? []);
           for (const key of facts) put(build, key, key.handle);
           if (classes.includes(keyClass))
