@@ -157,6 +157,7 @@ export async function withNewPlan<Result>(
     // From the first claim on, no other run changes these keys, so the second plan is right.
     if (await bound.claimItems(() => plan.items)) {
       releaseItems(plan);
+      bound.inventory.keys = null;
       plan = await planFor(caller, bound, options);
       await bound.claimItems(() => plan.items);
     }
