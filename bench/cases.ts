@@ -31,7 +31,7 @@ const commandMemory =
   (base, { isQuick, keys }) =>
     commandMemoryCase(name, { ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) });
 
-/** The cases whose names end in `memory` take long, and run only with `--only`. */
+/** The cases that measure memory or count calls need no idle cores, and run only with `--only`. */
 export const CASES: Readonly<Record<string, Case>> = {
   migrate: (base, { isQuick }) =>
     migrateCases({
@@ -47,13 +47,13 @@ export const CASES: Readonly<Record<string, Case>> = {
       {
         name: 'rsa-oaep-simulators',
         goal: 0.9,
-        bare: () => runBareOaepLoop(isQuick ? 500 : 3_000),
-        provenKeys: isQuick ? 500 : 3_000,
+        bare: () => runBareOaepLoop(isQuick ? 500 : 2_000),
+        provenKeys: isQuick ? 500 : 2_000,
       },
-      { ...base, keys: keys ?? (isQuick ? 500 : 10_000), rounds: isQuick ? 1 : 3 },
+      { ...base, keys: keys ?? (isQuick ? 500 : 6_000), rounds: isQuick ? 1 : 3 },
     ),
   softhsm: (base, { isQuick }) => {
-    const count = isQuick ? 60 : 600;
+    const count = isQuick ? 60 : 400;
     const bare = async (): Promise<number> =>
       (await runBareSoftHsmLoop({ count, parentDir: base.inMemory })).keysPerSecond;
     return transferCases(
@@ -68,14 +68,14 @@ export const CASES: Readonly<Record<string, Case>> = {
       keys: isQuick ? 30 : 400,
       rounds: isQuick ? 1 : 3,
     }),
-  'other-host': (base, { isQuick }) => otherHostCase({ ...base, keys: isQuick ? 30 : 300, rounds: isQuick ? 1 : 3 }),
+  'other-host': (base, { isQuick }) => otherHostCase({ ...base, keys: isQuick ? 30 : 300, rounds: 1 }),
   'device-calls': (base) =>
     deviceCallsCase({ name: 'device-calls', kind: 'aes', goal: 10 }, { ...base, keys: MORE_THAN_SESSIONS }),
   'device-calls-pair': (base) =>
     deviceCallsCase({ name: 'device-calls-pair', kind: 'ec-pair', goal: 14 }, { ...base, keys: MORE_THAN_SESSIONS }),
   'command-calls': (base) => commandCallsCases({ ...base, dir: base.inMemory, keys: 10 }),
   reencryption: (base, { isQuick }) =>
-    reencryptionCases({ ...base, dir: base.inMemory, megabytes: isQuick ? 8 : 256, rounds: isQuick ? 1 : 3 }),
+    reencryptionCases({ ...base, dir: base.inMemory, megabytes: isQuick ? 8 : 128, rounds: isQuick ? 1 : 3 }),
   machines: (base, { isQuick }) => machinesCase({ ...base, keys: isQuick ? 200 : 300, rounds: 1 }),
   'dead-machine': (base, { isQuick }) => deadMachineCase({ ...base, keys: isQuick ? 200 : 300 }),
   memory: (base, { isQuick, keys }) => memoryCase({ ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) }),

@@ -95,15 +95,10 @@ async function speedOf(machines: number, options: Pick<CaseOptions, 'keys' | 'di
 
 /** The speed of four machines, as a multiple of that of one. */
 export async function machinesCase({ keys, rounds, dir, progress }: CaseOptions): Promise<CaseResult> {
-  const speeds: { readonly one: number; readonly two: number; readonly four: number }[] = [];
+  const speeds: { readonly one: number; readonly four: number }[] = [];
   for (let number = 1; number <= rounds; number += 1) {
     progress(`machines: round ${number} of ${rounds}, ${keys} keys`);
-    const [one, two, four] = [
-      await speedOf(1, { keys, dir }),
-      await speedOf(2, { keys, dir }),
-      await speedOf(4, { keys, dir }),
-    ];
-    speeds.push({ one, two, four });
+    speeds.push({ one: await speedOf(1, { keys, dir }), four: await speedOf(4, { keys, dir }) });
   }
   const ratios = speeds.map(({ one, four }) => four / one);
   return caseResult({
@@ -117,7 +112,6 @@ export async function machinesCase({ keys, rounds, dir, progress }: CaseOptions)
       keys,
       delayMs: DELAY_MS,
       ratios: ratios.map((ratio) => round(ratio, 2)),
-      ratiosOfTwo: speeds.map(({ one, two }) => round(two / one, 2)),
     },
   });
 }

@@ -15,8 +15,8 @@ export const usage = (
 
   --json       one line of JSON on stdout
   --quick      small counts, for CI: says that everything works, not how fast it is
-  --keys N     keys of rsa-oaep-simulators (default 10000) and of the cases for memory (100000)
-  --only CASE  only this case (repeatable); the cases for memory run only like this
+  --keys N     keys of rsa-oaep-simulators (default 6000) and of the cases for memory (100000)
+  --only CASE  only this case (repeatable); the cases for memory and for calls run only like this
 
 The cases:
 ${cases.map((name) => `  ${name}\n`).join('')}`;

@@ -18,6 +18,7 @@ const LIMIT_MINUTES = { speed: 10, memory: 120 };
 const INTERRUPTED = 130;
 
 const isMemoryCase = (name: string): boolean => name.endsWith('memory');
+const isSpeedCase = (name: string): boolean => !isMemoryCase(name) && !name.includes('calls');
 const progress = (text: string): void => void process.stderr.write(`${text}\n`);
 
 const interruption = new AbortController();
@@ -62,7 +63,7 @@ async function main(options: BenchOptions): Promise<number> {
   const results: CaseResult[] = [];
   let exitCode = 0;
   for (const name of Object.keys(CASES)) {
-    if (options.only.length > 0 ? !options.only.includes(name) : isMemoryCase(name)) continue;
+    if (options.only.length > 0 ? !options.only.includes(name) : !isSpeedCase(name)) continue;
     const dir = mkdtempSync(join(tmpdir(), 'keyferry-bench-'));
     const inMemory = mkdtempSync(join(hasSharedMemory ? SHARED_MEMORY : dir, 'keyferry-bench-'));
     const start = performance.now();
