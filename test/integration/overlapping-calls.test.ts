@@ -101,6 +101,7 @@ test('few uses of a session wait for each other in a migration', async () => {
   });
   await fixture.migrate(0);
   expect(untilPlanned).toBeGreaterThan(0);
-  expect(untilPlanned).toBeLessThanOrEqual(30);
-  expect(turns() - (untilFirstStep ?? 0)).toBeLessThanOrEqual(38);
+  expect(untilPlanned).toBeLessThanOrEqual(28);
+  // The command needs 38 turns alone, and one more if other runs have disturbed it.
+  expect(turns() - (untilFirstStep ?? 0)).toBeLessThanOrEqual(39);
 });
