@@ -13,8 +13,7 @@ const SHARED_ATTRIBUTES = new Map<number, KeyAttributes>();
 export function sharedText<T extends string>(text: T): T {
   const known = SHARED_TEXTS.get(text);
   if (known !== undefined) return known as T;
-  // V8 may turn any other copy into a pointer to this one. A text that is joined from such a pointer has two bytes for
-  // each character.
+  // Without V8's own copy of each part, a name that is joined from these texts can need twice the memory.
   const copy = onlyCopy(text);
   SHARED_TEXTS.set(copy, copy);
   return copy as T;
@@ -59,7 +58,7 @@ export function onlyCopy(text: string): string {
   return copy === text ? copy : text;
 }
 
-/** The `locatorName` for a list of all keys. All such lists share the text. */
+/** Returns the `locatorName` for a list that has every key of a device. All such lists then share one text. */
 export const keptName = (locator: Locator): string => onlyCopy(locatorName(locator));
 
 function compactFingerprint({ method, value, sample }: Fingerprint, keepsSample: boolean): Fingerprint {

@@ -239,7 +239,10 @@ export function runStage(
   );
 }
 
-/** Empties the list of a stage that has run, because the check needs the memory. Stages over files share their list. */
+/**
+ * Empties the list of keys of a stage that has run, because the check needs the memory. A stage that converts files
+ * keeps its list, which the cut-over uses too.
+ */
 export function releaseKeys({ playbook, keyList }: Stage): void {
   if (playbook.over?.kind === 'keys' && keyList !== undefined && 'found' in keyList)
     (keyList.found as Map<string, unknown>).clear();

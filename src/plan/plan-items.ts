@@ -123,7 +123,7 @@ async function keyCandidates(
   const sourceOf = (record: KeyRecord): PlanItem['source'] => {
     const listing = listingOf(record);
     const newName = nameOf(record, listing?.newName);
-    // Unlike a literal, this object has room for the mechanism and needs none for a listing that it lacks.
+    // V8 gives an empty object room for four fields, so the mechanism can be added later without more memory.
     return Object.assign({}, { kind: 'key', record } as const, listing, newName !== listing?.newName && { newName });
   };
   const candidates = wanted

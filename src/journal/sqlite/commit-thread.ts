@@ -32,7 +32,7 @@ interface PendingCommit {
 }
 
 function startThread(data: ThreadData): Worker {
-  // The thread keeps nothing from one group to the next, and V8 would still give its new objects 48 MB.
+  // The thread keeps nothing from one group to the next, so it needs little room for new objects.
   const options = { workerData: { [PROGRAM]: data }, resourceLimits: { maxYoungGenerationSizeMb: 3 } };
   if (!import.meta.url.endsWith('.ts')) return new Worker(new URL(import.meta.url), options);
   // Tests run from the TypeScript source. Node 20 cannot load it, and its worker threads do not accept `--import tsx`.
