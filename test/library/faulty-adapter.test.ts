@@ -1,5 +1,5 @@
 /** The example adapter with a device that keeps less than it promises. */
-import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { REPOSITORY } from '../support/built-cli.ts';
@@ -37,6 +37,27 @@ test('an import that has reported success is repeated neither by its run nor by 
     expect((await fixture.keyferry('status', '--items', '--json')).stdout).toContain('A copy may exist on target');
     expect(await fixture.labels('target', 'key.class == "secret"')).toEqual(['payments-0001']);
   }
+});
+
+test('a retry counts the copy of an unanswered import for its run, so that a rollback deletes it', async () => {
+  // While the file `trouble` exists, the device loses its reply to an import and cannot compare the new key.
+  const failInTrouble = `if (key.label.startsWith('payments-') && existsSync(join(this.folder, '../trouble')))
+    throw new KeyferryError('device-refused', 'The connection was lost.');`;
+  const fixture = await withChanges({
+    "import { join } from 'node:path';": "import { join } from 'node:path'; import { existsSync } from 'node:fs';",
+    'await this.add(key, material);': `await this.add(key, material); ${failInTrouble}`,
+    'async probe(key, method) {': `async probe(key, method) { ${failInTrouble}`,
+  });
+  fixture.write('trouble', '');
+  expect(await fixture.json(1, 'run', 'to-hsm', '--yes')).toMatchObject({ summary: { needsAttention: 1 } });
+  expect(await fixture.json(1, 'retry', '--yes')).toMatchObject({ summary: { needsAttention: 1 } });
+  rmSync(join(fixture.dir, 'trouble'));
+
+  const { run, summary } = await fixture.json(0, 'retry', '--yes');
+  expect(summary).toMatchObject({ migrated: 1, skipped: 0 });
+  expect(await fixture.labels('target', 'key.class == "secret"')).toEqual(['payments-0001']);
+  await fixture.json(0, 'rollback', String(run), '--yes');
+  expect(await fixture.labels('target', 'key.class == "secret"')).toEqual([]);
 });
 
 test('migrate knows the copy that it has accepted without comparison, and no other key with its name', async () => {

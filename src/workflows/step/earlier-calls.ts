@@ -1,8 +1,9 @@
 /** Reads from the journal what earlier processes did for an item or a block. A resumed run goes on from there. */
 
+import { arrivalOf } from '../../device/action-spec.ts';
 import type { Expectation, Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { CallId, EntryScope } from '../../journal/entry.ts';
+import { CANARY_ITEM, type CallId, type EntryScope } from '../../journal/entry.ts';
 import type { Step } from '../../playbook/model.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';
 import { withRetry } from '../calls/retry.ts';
@@ -46,6 +47,7 @@ export async function readEarlierCalls(run: HistoryRun, query: CallQuery): Promi
   const earlierGenerations = new Map<string, EarlierCall>();
   const { item, afterSeq = -1 } = query;
   const scopes: readonly EntryScope[] = [...query.scopes, 'undo'];
+  const retrySeq = startOfGeneration(run);
   for (const { entry, at, seq } of run.journal.entries({
     kinds: ['intent', 'outcome'],
     scopes,
@@ -54,7 +56,8 @@ export async function readEarlierCalls(run: HistoryRun, query: CallQuery): Promi
     if (entry.kind !== 'intent' && entry.kind !== 'outcome') continue;
     const { call } = entry;
     if (call.item !== item || seq <= afterSeq) continue;
-    const isEarlier = call.generation !== run.generation;
+    // A retry that finds the object of an earlier call records the outcome under the name of that call.
+    const isEarlier = call.generation !== run.generation && seq < retrySeq;
     if (isEarlier && call.scope === 'undo') continue;
     const callsOfKind = isEarlier ? earlierGenerations : call.scope === 'undo' ? undoCalls : calls;
     if (!isEarlier) earlierGenerations.delete(call.step);
@@ -78,9 +81,7 @@ export async function readEarlierCalls(run: HistoryRun, query: CallQuery): Promi
         });
     }
   }
-  // A retry looks for the object of a call that has reported success, and does not make that call again.
-  for (const [step, earlier] of earlierGenerations)
-    if (earlier.state === 'open' && earlier.isAfterSuccess) calls.set(step, earlier);
+  for (const [id, earlier] of earlierGenerations) if (isInherited(earlier, query)) calls.set(id, earlier);
   // A key pair has two undo calls, and both need the outputs of its step.
   const undone: string[] = [];
   for (const [name, undo] of undoCalls) {
@@ -92,6 +93,25 @@ export async function readEarlierCalls(run: HistoryRun, query: CallQuery): Promi
   }
   for (const id of undone) calls.delete(id);
   return calls;
+}
+
+/** Returns the number of the entry with which the current retry began, or infinity if there has been no retry. */
+function startOfGeneration({ journal, generation }: HistoryRun): number {
+  if (generation > 1)
+    for (const { entry, seq } of journal.entries({ kinds: ['reset'] }))
+      if (entry.kind === 'reset' && entry.generation === generation) return seq;
+  return Number.POSITIVE_INFINITY;
+}
+
+/**
+ * True if a retry first asks the device what this call of an earlier generation did. A call that has reported success
+ * is never made again. A call that may have brought the key of an item decides whether that key belongs to this run.
+ */
+function isInherited(earlier: EarlierCall, { steps }: CallQuery): boolean {
+  if (earlier.state !== 'open') return false;
+  const { scope, item, step } = earlier.call;
+  const bringsKey = steps.some(({ id, spec }) => id === step && spec.effect === 'create' && arrivalOf(spec) !== null);
+  return earlier.isAfterSuccess === true || (bringsKey && scope === 'each' && item !== CANARY_ITEM);
 }
 
 /** Asks the device whether an undo call without an answer has deleted the object. */
