@@ -6,6 +6,7 @@ import type { Argument, Command } from 'commander';
 import { createProgram } from '../../src/cli/command-line.ts';
 import type { Shell } from '../../src/cli/shell.ts';
 import { SURVEY_COLUMNS } from '../../src/cli/views/survey-view.ts';
+import { ALL_RUNS_COLUMNS } from '../../src/report/all-runs.ts';
 import { REPORT_COLUMNS } from '../../src/report/csv.ts';
 import { MAPPING_COLUMNS } from '../../src/report/mapping.ts';
 import type { GeneratedFile } from './error-docs.ts';
@@ -162,6 +163,7 @@ is \`other\`.
 function csvColumns(): string {
   const listed: readonly (readonly [command: string, columns: readonly string[]])[] = [
     ['report, report --all', Object.keys(REPORT_COLUMNS)],
+    ['report --all, after these columns', Object.keys(ALL_RUNS_COLUMNS)],
     ['report --format mapping', MAPPING_COLUMNS],
     ['survey --format csv', Object.keys(SURVEY_COLUMNS)],
   ];
@@ -177,7 +179,7 @@ These commands write tables as CSV:
 ${rows.join('\n')}
 
 The column \`key\` is a short id that keyferry gives to the key. The JSON of plans and reports uses the same id. The columns \`id\`, \`class\`, \`type\` and \`bits\`
-describe the key on the old device. With \`--all\`, the column \`run\` names the last run that has changed the key.
+describe the key on the old device. With \`--all\`, the column \`run\` names the run that the row is about.
 
 A spreadsheet treats a cell as a formula if it begins with \`=\`, \`+\`, \`-\` or \`@\`. To prevent this, keyferry writes an apostrophe before such a value, so the
 label \`-old\` becomes \`'-old\`. A script that needs the exact label must remove this apostrophe, or read the JSON instead.

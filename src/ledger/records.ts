@@ -58,6 +58,8 @@ export interface CheckResult {
   readonly unshared?: Locator | undefined;
   /** The path of a listed file that needs the key. */
   readonly file?: string;
+  /** For a replaced key that can read data: the statement that no other data needs it. */
+  readonly statement?: string;
   readonly decision?: Decision;
   /** True if a decision names the object, but is about the object as it was before a change. */
   readonly isChanged?: true;

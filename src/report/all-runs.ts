@@ -5,19 +5,20 @@
 
 import { createHash } from 'node:crypto';
 import { count } from '../encoding/quantities.ts';
+import { targetKeyOf } from '../journal/journal.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
 import { isEscrow } from '../plan-model/model.ts';
-import { reportHeading, reportLine } from './csv.ts';
+import { type CsvColumns, csvHeading, csvLine, REPORT_COLUMNS, type ReportRow, reportRow } from './csv.ts';
 import { deviceTable, KEY_COLUMNS, keyRow, simulatedNote } from './html.ts';
 import { itemJson, jsonListLines, summaryJson } from './json.ts';
-import { LatestItems } from './latest-items.ts';
+import { type LatestItem, LatestItems } from './latest-items.ts';
 import { type Mapping, type Mappings, mappingsOf } from './mapping.ts';
 import { html, type Markup } from './markup.ts';
 import { approvalsOfAll, headlineOf, stagesPicture } from './migration-summary.ts';
 import type { Overview } from './overview.ts';
 import { concernTexts, exceptionsOf } from './overview-parts.ts';
 import { attention, pageLines, signatureLines, table, time } from './page.ts';
-import { overridesOf, type RunRecord } from './run-record.ts';
+import { outcomeOf, overridesOf, type RunRecord } from './run-record.ts';
 
 /** Collects runs, which must be added from the oldest to the newest. */
 export class AllRuns {
@@ -59,12 +60,23 @@ export class AllRuns {
   }
 }
 
-/**
- * The columns are the same as in the report of a single run. The first column names the run that last changed the key.
- */
+/** The state `migrated` means only that a run has done its work on an item. This says what that work was. */
+const resultOf = ({ stored, word }: LatestItem): string => outcomeOf(stored, word);
+
+function targetDeviceOf({ stored, plan }: LatestItem): string | null {
+  const serial = targetKeyOf(stored)?.locator.serial;
+  return plan.devices.find((device) => device.serial === serial)?.name ?? null;
+}
+
+/** These columns follow those of a single run. They tell the rows of one key apart. */
+export const ALL_RUNS_COLUMNS: CsvColumns<LatestItem> = { result: resultOf, target_device: targetDeviceOf };
+
+const COLUMNS: CsvColumns<ReportRow & LatestItem> = { ...REPORT_COLUMNS, ...ALL_RUNS_COLUMNS };
+
 export async function* allRunsCsv(all: AllRuns): AsyncIterable<string> {
-  yield reportHeading;
-  for (const { run, stored, plan } of all.latest.all) yield reportLine(run, stored, plan);
+  yield csvHeading(COLUMNS);
+  for (const item of all.latest.all)
+    yield csvLine(COLUMNS, { ...reportRow(item.run, item.stored, item.plan), ...item });
 }
 
 export async function* allRunsJson({ records, unreadable, latest }: AllRuns): AsyncIterable<string> {
@@ -73,14 +85,18 @@ export async function* allRunsJson({ records, unreadable, latest }: AllRuns): As
     startedAt: new Date(record.startedAt).toISOString(),
   }));
   yield `{"runs":${JSON.stringify(listed)},"unreadable":${JSON.stringify(unreadable)},"items":[`;
-  yield* jsonListLines(latest.all, ({ run, stored, plan }) => ({ run, ...itemJson(stored, plan) }));
+  yield* jsonListLines(latest.all, (item) => ({
+    run: item.run,
+    ...itemJson(item.stored, item.plan),
+    result: resultOf(item),
+  }));
   yield ']}';
 }
 
-/** Each device once, as the newest run has seen it. */
+/** Each device once, as the newest run has seen it. A role holds only for one playbook, so none is shown. */
 function devicesOf(records: readonly RunRecord[]): Markup {
   const devices = new Map(records.flatMap((record) => record.devices.map((device) => [device.serial, device])));
-  return deviceTable([...devices.values()]);
+  return deviceTable([...devices.values()].map((device) => ({ ...device, role: device.name })));
 }
 
 export const overrideSentences = (records: readonly RunRecord[]): readonly string[] =>
@@ -136,11 +152,11 @@ export async function* allRunsPage(
         ),
       ],
     ],
-    columns: [...KEY_COLUMNS, 'Run'],
+    columns: [...KEY_COLUMNS, 'Run', 'Target'],
     keys: latest.all,
-    rowOf: ({ run, stored, plan, word }) => {
-      const { style, cells } = keyRow(stored, plan, word);
-      return { style, cells: [...cells, run] };
+    rowOf: (item) => {
+      const { style, cells } = keyRow(item.stored, item.plan, item.word);
+      return { style, cells: [...cells, item.run, targetDeviceOf(item) ?? ''] };
     },
     closing: [
       'Signatures',

@@ -16,6 +16,8 @@ export interface CheckRow {
   readonly kind: string;
   readonly finding: Finding;
   readonly reason: string;
+  /** For a replaced key that can read data: the statement that no other data needs it. */
+  readonly statement?: string;
   readonly decision: Decision | null;
   /** True if the object has another way, or is left behind by a decision. */
   readonly mayGo: boolean;
@@ -161,10 +163,11 @@ function sentenceOf({ device: { name }, total, isComplete }: RecordHead, open: n
 }
 
 export function checkRow(object: ListedObject & { readonly result: CheckResult }): CheckRow {
-  const { finding, reason, decision = null, isChanged } = object.result;
+  const { finding, reason, statement, decision = null, isChanged } = object.result;
   const verdict = {
     finding,
     reason,
+    ...(statement !== undefined && { statement }),
     decision,
     mayGo: isCleared(object.result),
     ...(isChanged && { changed: isChanged }),

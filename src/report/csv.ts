@@ -29,7 +29,7 @@ const field = (value: unknown, name: string): string | null => {
 /**
  * docs/8-reference/command-line.md lists these columns. Spreadsheets and scripts rely on them, so new ones come last.
  */
-export const REPORT_COLUMNS: CsvColumns<ReturnType<typeof rowOf>> = {
+export const REPORT_COLUMNS: CsvColumns<ReportRow> = {
   run: ({ run }) => run,
   key: ({ stored }) => stored.item.key,
   label: ({ stored }) => stored.item.label,
@@ -57,7 +57,9 @@ export const REPORT_COLUMNS: CsvColumns<ReturnType<typeof rowOf>> = {
       .join('; '),
 };
 
-const rowOf = (run: string, stored: StoredItem, plan: PlanHead) => ({
+export type ReportRow = ReturnType<typeof reportRow>;
+
+export const reportRow = (run: string, stored: StoredItem, plan: PlanHead) => ({
   run,
   plan,
   stored,
@@ -73,15 +75,11 @@ export const csvLine = <Row>(columns: CsvColumns<Row>, row: Row): string =>
     .map((cell) => csvCell(cell(row)))
     .join(',')}\r`;
 
-export const reportHeading = csvHeading(REPORT_COLUMNS);
-export const reportLine = (run: string, stored: StoredItem, plan: PlanHead): string =>
-  csvLine(REPORT_COLUMNS, rowOf(run, stored, plan));
-
 export async function* csvReport({
   run,
   plan,
   items,
 }: Pick<RunRecord, 'run' | 'plan' | 'items'>): AsyncIterable<string> {
-  yield reportHeading;
-  for await (const stored of items()) yield reportLine(run, stored, plan);
+  yield csvHeading(REPORT_COLUMNS);
+  for await (const stored of items()) yield csvLine(REPORT_COLUMNS, reportRow(run, stored, plan));
 }

@@ -221,6 +221,8 @@ export interface CheckDocument {
   readonly counts: Readonly<Record<string, number>>;
   readonly unusedRows: readonly string[];
   readonly items: readonly (Readonly<Record<'label' | 'id' | 'kind' | 'finding' | 'reason', string>> & {
+    /** Only for a replaced key that can read data: the statement that no other data needs it. */
+    readonly statement?: string;
     readonly mayGo: boolean;
   })[];
 }
@@ -258,6 +260,8 @@ export interface MigrationDocument {
   readonly runs: readonly RunDocument[];
   /** The paths of the CSRs that these runs have written. Absent if there are none. */
   readonly requests?: readonly string[];
+  /** The number of replaced keys for which `--cut-over` has recorded that no application uses them. Absent if none. */
+  readonly cutOverKeys?: number | undefined;
   readonly waitingFor: readonly Wait[];
   /** Only after the check of `migrate`: the objects that need the old device, and that no list names. */
   readonly unlisted?: { readonly count: number; readonly text: string } | undefined;

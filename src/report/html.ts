@@ -84,7 +84,7 @@ export function keyRow(stored: StoredItem, plan: PlanHead, word: string | null =
   const locator = targetOf(stored)?.locator;
   const outcome = outcomeOf(stored, word);
   return {
-    style: outcome.replace(' ', '-'),
+    style: outcome.replaceAll(' ', '-'),
     cells: [
       labelOf(item),
       record === null ? 'file' : keyKind(record),

@@ -1,6 +1,7 @@
 /**
- * Keeps the newest item of each key and file, for each set of devices, as `report --all` lists them. It says only how
- * runs have ended. The ledger says what that proves.
+ * Keeps the newest item of each key and file, for each set of devices, as `report --all` lists them. The retirement of
+ * a key has an item of its own, so that it hides neither the copy nor its proof. The items say only how runs have
+ * ended. The ledger says what that proves.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { StoredItem } from '../journal/journal.ts';
@@ -10,13 +11,13 @@ import { compactLocator } from '../keys/compact-record.ts';
 import type { Locator } from '../keys/key-record.ts';
 import { compactItem } from '../plan-model/digest.ts';
 import type { PlanItem } from '../plan-model/model.ts';
-import { outcomeWord, workOf } from '../plan-model/work.ts';
+import { shownOutcome, workOf } from '../plan-model/work.ts';
 import type { RunRecord } from './run-record.ts';
 
 export interface LatestItem {
   readonly run: string;
   readonly plan: RunRecord['plan'];
-  /** See `outcomeWord`. */
+  /** See `shownOutcome`. */
   readonly word: string | null;
   readonly stored: StoredItem;
 }
@@ -32,17 +33,19 @@ interface Index {
 
 export class LatestItems {
   readonly all: LatestItem[] = [];
-  /** For each set of devices. */
+  /** For each set of devices, with a second one for retirements. */
   readonly #indexes = new Map<string, Index>();
 
   /** Runs must be added from the oldest to the newest. */
   async add({ run, plan, items }: RunRecord): Promise<void> {
     // A trial changes nothing, and the items of a rotation stay as they are.
-    if (['try', 'rotate'].includes(workOf(plan).kind)) return;
-    const devices = JSON.stringify(plan.devices.map(({ serial }) => serial).sort());
-    const index = this.#indexes.get(devices) ?? { keys: new ByName(locatorOf), files: new Map() };
-    this.#indexes.set(devices, index);
-    const word = outcomeWord(plan);
+    const { kind } = workOf(plan);
+    if (kind === 'try' || kind === 'rotate') return;
+    const isRetirement = kind === 'retire' || kind === 'destroy';
+    const name = JSON.stringify([isRetirement, ...plan.devices.map(({ serial }) => serial).sort()]);
+    const index = this.#indexes.get(name) ?? { keys: new ByName(locatorOf), files: new Map() };
+    this.#indexes.set(name, index);
+    const word = shownOutcome(plan);
     let previous: StoredItem | undefined;
     for await (const stored of items()) {
       const { source } = stored.item;

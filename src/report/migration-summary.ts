@@ -84,8 +84,30 @@ export function stagesPicture(overview: Overview): Markup {
 <p>${sentence === headlineOf(overview) ? '' : sentence}</p>`;
 }
 
+/** What people have said, so that replaced keys may go. keyferry cannot prove any of it. */
+export interface Assurances {
+  /** Maps each statement about unlisted data to the time when a run recorded it, or to null if no run has. */
+  readonly statements: ReadonlyMap<string, number | null>;
+  /** The number of keys whose applications use the successor, according to `migrate --cut-over`. */
+  readonly cutOvers: number;
+}
+
+export function assurancesOf(places: Places, ledger: Ledger): Assurances {
+  const statements = new Map<string, number | null>();
+  let cutOvers = 0;
+  for (const { entry, arrival } of places.keys) {
+    if (arrival !== 'replaced') continue;
+    if (entry.cutOver !== undefined && entry.cutOver === entry.arrival?.by.run) cutOvers += 1;
+    const { text: recorded = null, at = 0 } = entry.statement ?? {};
+    if (recorded !== null) statements.set(recorded, Math.max(at, statements.get(recorded) ?? 0));
+    const current = entry.destroyed === undefined ? ledger.statementOf(entry) : null;
+    if (current !== null && !statements.has(current)) statements.set(current, null);
+  }
+  return { statements, cutOvers };
+}
+
 /** Lists the valid signatures, and the statements about data on which the second stage rests. */
-export function approvalsOfAll(records: readonly RunRecord[], { places }: Overview): Markup {
+export function approvalsOfAll(records: readonly RunRecord[], { assurances }: Overview): Markup {
   const rows = records.flatMap(({ run, plan, approvals, signatures, isOver }) =>
     approvals.records.map(({ request, state, approvers }) => {
       const signed = signatures.filter(({ nonce }) => nonce === request.nonce);
@@ -98,17 +120,17 @@ export function approvalsOfAll(records: readonly RunRecord[], { places }: Overvi
     }),
   );
   const unasked = records.filter(({ approvals }) => approvals.records.length === 0).length;
-  const statements = new Map<string, number>();
-  for (const { entry, arrival } of places.keys) {
-    const { text = null, at = 0 } = entry.statement ?? {};
-    if (text !== null && arrival === 'replaced') statements.set(text, Math.max(at, statements.get(text) ?? 0));
-  }
+  const { statements, cutOvers } = assurances;
   const signatures =
     rows.length === 0
       ? html`<p>No run has asked for an approval.</p>`
       : html`<div class="wide"><table><thead><tr><th>Request</th><th>Signed by</th><th>State</th><th>Run</th></tr></thead>
 <tbody>${rows}</tbody></table></div>
 <p class="soft">${unasked === 0 ? '' : `${keys(unasked, 'other run')} did not ask for an approval.`}</p>`;
-  const stated = [...statements].map(([text, at]) => [text, time(at)]);
-  return html`${signatures}${stated.length === 0 ? '' : table(['The operator’s statement about data that no list names', 'Recorded'], stated)}`;
+  const stated = [...statements].map(([text, at]) => [text, at === null ? 'in the files of the migration' : time(at)]);
+  const confirmed =
+    cutOvers === 0
+      ? ''
+      : html`<p>With <code>migrate --cut-over</code>, the operator has confirmed that the applications no longer use ${keys(cutOvers, 'replaced key')}.</p>`;
+  return html`${signatures}${stated.length === 0 ? '' : table(['The operator’s statement about data that no list names', 'Recorded'], stated)}${confirmed}`;
 }

@@ -8,7 +8,7 @@ import { DAY_MS, dayOf, retirementOf, WAITING_DAYS } from '../ledger/gate/waitin
 import type { Ledger } from '../ledger/ledger.ts';
 import { type Place, type Places, placesIn } from '../ledger/places.ts';
 import { concernsOf } from './concerns.ts';
-import { type Stages, stagesOf } from './migration-summary.ts';
+import { type Assurances, assurancesOf, type Stages, stagesOf } from './migration-summary.ts';
 import { nextStep } from './next-step.ts';
 import { time } from './page.ts';
 import type { RunRecord } from './run-record.ts';
@@ -68,6 +68,7 @@ export interface Overview {
   readonly total: number;
   readonly counts: Readonly<Record<Place, number>>;
   readonly stages: Stages;
+  readonly assurances: Assurances;
   readonly sentence: string;
   /** Says how old the facts are, and what the last check has found. No overview clears a device. */
   readonly knowledge: readonly string[];
@@ -116,6 +117,7 @@ export function overviewOf(runs: KnownRuns, places: Places = placesIn(runs.ledge
     total,
     counts,
     stages: stagesOf(places, runs.ledger),
+    assurances: assurancesOf(places, runs.ledger),
     sentence:
       [...keySentences(places, total, counts, days), ...fileSentences(runs.ledger)].join(' ') ||
       'No run has moved a key yet.',
@@ -187,5 +189,5 @@ function knowledgeOf(ledger: Ledger): readonly string[] {
     });
   return ledger.knownAt === 0
     ? checks
-    : [`keyferry has recorded nothing since ${time(ledger.knownAt)}, and has read no device for this.`, ...checks];
+    : [`These facts come from keyferry's records, which end at ${time(ledger.knownAt)}.`, ...checks];
 }

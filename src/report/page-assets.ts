@@ -30,7 +30,7 @@ figure { margin: 0; position: relative; }
 .course .failures { stroke: var(--bad); }
 .course rect { fill: var(--out); opacity: .5; }
 figcaption { display: flex; justify-content: space-between; gap: 1rem; font-size: .875rem; margin-top: .25rem; }
-.moved, .replaced, .retired, .destroyed { fill: var(--good); } .already-there { fill: var(--there); } .cannot-leave { fill: var(--kept); }
+.moved, .replaced, .retired, .limited-to-decrypting, .switched-off, .destroyed { fill: var(--good); } .already-there { fill: var(--there); } .cannot-leave { fill: var(--kept); }
 .left-out, .rolled-back { fill: var(--out); } .to-do { fill: var(--open); } .much-to-do { fill: var(--hard); } .failed, .needs-attention { fill: var(--bad); }
 .legend { display: flex; flex-wrap: wrap; gap: .25rem 1.5rem; padding: 0; margin: .75rem 0; list-style: none; }
 .legend svg { display: inline; width: .75rem; height: .75rem; margin-right: .375rem; }

@@ -29,7 +29,10 @@ test('the page of the whole migration shows each stage only when it is reached, 
   expect(oldReport).not.toContain('List this data');
 
   fixture.describe('inputs: { wrapping_bits: 2048, elsewhere: "no data of R&D, says Anna Berg" }');
-  expect((await pageOf(fixture)).stages).toEqual([4, 4, 0, 0, 0]);
+  expect(await pageOf(fixture)).toMatchObject({
+    stages: [4, 4, 0, 0, 0],
+    page: expect.stringContaining('no data of R&amp;D, says Anna Berg'),
+  });
   await fixture.retire(0, 1);
   expect((await pageOf(fixture)).stages).toEqual([4, 4, 4, 0, 0]);
   await fixture.retire(0, 2);
@@ -56,6 +59,24 @@ test('the page of the whole migration shows each stage only when it is reached, 
     /4 keys to be destroyed.*<b>anna<\/b> <span class="time">\d{4}-.*<b>bert<\/b>.*approved \(2 of 2\)/s,
   );
   expect(page).toContain('no data of R&amp;D, says Anna Berg');
+  const { stdout: csv } = await fixture.keyferry('report', '--all', '--format', 'csv');
+  const [heading = [], ...rows] = csv
+    .trimEnd()
+    .split('\r\n')
+    .map((line) => line.split(','));
+  const cellsOf = (label: string): unknown =>
+    rows
+      .filter((row) => row.includes(label))
+      .map((row) => ['result', 'target_device', 'verification_result'].map((name) => row[heading.indexOf(name)]));
+  // The destruction hides neither where a key has gone nor its proof.
+  expect(cellsOf('pay-0001')).toEqual([
+    ['moved', 'target', 'same'],
+    ['destroyed', '', ''],
+  ]);
+  expect(cellsOf('data-0001')).toEqual([
+    ['replaced', 'target', ''],
+    ['destroyed', '', ''],
+  ]);
   await fixture.keyferry('report', '--all', '--format', 'html', '--out', 'all.html');
   expect(readFileSync(join(fixture.dir, 'all.html'), 'utf8')).toBe(page);
 });

@@ -8,10 +8,11 @@ import { carriesKeys } from '../../device/abilities.ts';
 import { type BoundDevice, isKind, isPublicObject, isWholeList, type OtherObject } from '../../device/adapter.ts';
 import { allOf, inOrder, keysAtOnce, whileReadingAhead } from '../../device/in-parallel.ts';
 import { isNShield, kmdataWarning } from '../../device/nshield.ts';
+import { quantity } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { compactLocator, onlyCopy } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
-import type { KeyRecord } from '../../keys/key-record.ts';
+import { canReadData, type KeyRecord } from '../../keys/key-record.ts';
 import { contentOfKey, contentsOfObject } from '../../ledger/content-seals.ts';
 import type { Consent } from '../../ledger/current-migration.ts';
 import { Decisions, type Subject } from '../../ledger/decisions.ts';
@@ -28,7 +29,7 @@ import { addTo } from '../../lists-by-key.ts';
 import { compareLocators } from '../../plan/sources.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
-import { saltBytes } from '../../proof/material.ts';
+import { refOn, saltBytes } from '../../proof/material.ts';
 import { withRetry } from '../calls/retry.ts';
 import { type CallClock, systemClock } from '../clock.ts';
 
@@ -108,6 +109,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     notes.push(
       `The replaced keys on ${old.settings.name} still work, because keyferry cannot switch them off there. An application may still use them without your knowledge. Repeat this check just before anything is deleted.`,
     );
+  for (const other of others) notes.push(...(await withRetry(clock, () => formatNotes(old, other, objects))));
   for (const { settings, description } of others)
     if (isNShield(description)) notes.push(`${kmdataWarning(settings.name)}.`);
   await decisions.save();
@@ -148,6 +150,25 @@ async function notesAbout(
     ...(hasList ? [] : [unlisted]),
     ...(scope === undefined ? [] : [`The check of ${name} speaks only for ${scope}.`]),
     ...((await device.notes?.()) ?? []),
+  ];
+}
+
+/** A key service has the same AES key, but decrypts only what it has encrypted itself. */
+async function formatNotes(old: BoundDevice, other: BoundDevice, objects: readonly CheckedObject[]): Promise<string[]> {
+  const { device, description, settings } = other;
+  if (device.describeKek === undefined || description.adapter === old.description.adapter) return [];
+  const copies = objects.flatMap((object) => {
+    const { copy } = object.result;
+    return copy?.serial === description.serial && copy.type === 'aes' ? [copy] : [];
+  });
+  const [first] = copies;
+  if (
+    first === undefined ||
+    (await device.describeKek(refOn(other, { ...first, fingerprint: null }))).serviceFormat === undefined
+  )
+    return [];
+  return [
+    `${settings.name} has ${quantity(copies.length, 'AES key')} of ${old.settings.name}, but reads only its own format of ciphertext. If ${old.settings.name} has encrypted data with such a key, re-encrypt that data before ${old.settings.name} goes.`,
   ];
 }
 
@@ -240,13 +261,17 @@ class Check {
 
   async #ask(record: KeyRecord): Promise<CheckResult> {
     if (record.isUnclear) return { finding: 'unreadable', reason: record.reason ?? 'the device cannot read it' };
-    const { old, consent } = this.#options;
+    const { old, consent, ledger } = this.#options;
     const question = { ...consent, device: old.role, record, loss: 'device', isClaimed: true } as const;
     const { finding, reason, copy, salt, file, lost, unshared } = await withRetry(this.#clock, () =>
       this.#gate.judgeKey(question),
     );
     const kept = copy && compactLocator(salt === this.#salt ? copy : { ...copy, fingerprint: null }, WITH_SAMPLE);
     const found = kept && { copy: kept };
+    if (finding === 'replaced' && canReadData(record.class, viewOf(record).uses)) {
+      const statement = consent?.statement ?? ledger.statementOf(record);
+      if (statement !== null) return { finding, reason: onlyCopy(reason), lost, unshared, ...found, statement };
+    }
     if (finding !== 'service-need' || copy === undefined || this.#options.spares.length === 0)
       return { finding, reason: onlyCopy(reason), lost, unshared, ...found, ...(file === undefined ? {} : { file }) };
     const spare = await withRetry(this.#clock, () => this.#gateWithSpares.judgeKey(question));
