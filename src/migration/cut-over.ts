@@ -7,11 +7,15 @@ import { writeRecord } from '../ledger/records.ts';
 import { ledgerIn } from '../session/read-ledger.ts';
 import type { OpenMigration } from './progress.ts';
 
-/** Leaves out the keys that still have listed files under them. `listed` is null if all keys are meant. */
+/**
+ * Leaves out the keys that still have listed files under them. `listed` is null if all keys are meant. Returns the
+ * number of keys that it has recorded.
+ */
 export async function recordCutOver(
   { options, migration }: OpenMigration,
   listed: ReadonlyMap<string, unknown> | null,
-): Promise<void> {
+): Promise<number> {
+  let total = 0;
   const ledger = await ledgerIn(options.home, options);
   for (const { device } of ledger.oldDevices) {
     if (!ledger.migrationsOf(device.serial).some(({ name }) => name === migration.migration)) continue;
@@ -25,5 +29,7 @@ export async function recordCutOver(
       }));
     const head = { kind: 'cut-over', at: Date.now(), device, others: [], salt: '', isComplete: false } as const;
     if (lines.length > 0) await writeRecord(options.home, { ...head, total: lines.length }, lines);
+    total += lines.length;
   }
+  return total;
 }

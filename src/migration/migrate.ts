@@ -183,8 +183,8 @@ async function migrateInPool(
   if (stopped !== null) return stopped;
 
   saved?.release();
-  if (options.cutOver && !isKind(work.from, 'pkcs11'))
-    await (await import('./cut-over.ts')).recordCutOver(work, listed);
+  const isConfirming = options.cutOver && !isKind(work.from, 'pkcs11');
+  const cutOverKeys = isConfirming ? await (await import('./cut-over.ts')).recordCutOver(work, listed) : 0;
   let { check, objects } = await checkOpenObjects(work);
   const listedObjects = objects.filter((object) => isListed(object, listed));
   for (const stage of await (saved?.sharingStages(work, listedObjects) ?? sharingStages(work, listedObjects)))
@@ -199,7 +199,7 @@ async function migrateInPool(
   const ledger = objects.length === 0 ? new Ledger() : await ledgerIn(options.home, work.options);
   const situation = { objects, listed, versions, stages: shown(), ledger, lostUses: check?.lostUses };
   const waitingFor = waitsOf(work, { ...situation, ...options, keyStages: stages });
-  return result({ waitingFor, unlisted: unlistedOf(work, situation), check });
+  return result({ waitingFor, unlisted: unlistedOf(work, situation), check, cutOverKeys: cutOverKeys || undefined });
 }
 
 async function savedPlanOf(options: MigrateOptions, isSaving: boolean): Promise<SavedPlan | undefined> {

@@ -32,6 +32,8 @@ import { givenInputs, type MigrationOptions, playbookOf, type Work } from './sta
 export interface OpenMigration extends Work {
   readonly from: DeviceSettings;
   readonly to: DeviceSettings;
+  /** The names of the simulated ones among the old, the new and the escrow device. */
+  readonly simulated: readonly string[];
   readonly list: KeyList | undefined;
   /** The playbook that moves keys to a device of this kind, or undefined if keyferry has none. */
   readonly mover: string | undefined;
@@ -79,7 +81,10 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
       await addRequests(options.home, result.run, requests);
     return result;
   };
-  return { ...work, follow: followRun, from, to, mover, list, requests };
+  const simulated = [from.name, to.name, migration.escrow ?? []]
+    .flat()
+    .filter((name) => file.devices[name]?.driver === 'simulated');
+  return { ...work, follow: followRun, from, to, simulated, mover, list, requests };
 }
 
 async function addRequests(home: string, run: string, requests: string[]): Promise<void> {
@@ -163,6 +168,7 @@ export type Parts = Partial<
     | 'waitingTimeEnds'
     | 'digest'
     | 'appeared'
+    | 'cutOverKeys'
   >
 > & {
   readonly runs?: readonly RunResult[];
@@ -171,7 +177,10 @@ export type Parts = Partial<
 /**
  * The first of these decides the state: a run that has failed or paused, blocked keys, and work that waits for people.
  */
-export function resultOf({ migration, options, from, to, requests }: OpenMigration, parts: Parts): MigrationResult {
+export function resultOf(
+  { migration, options, from, to, simulated, requests }: OpenMigration,
+  parts: Parts,
+): MigrationResult {
   const {
     stages = [],
     runs = [],
@@ -182,6 +191,7 @@ export function resultOf({ migration, options, from, to, requests }: OpenMigrati
     unlisted,
     digest,
     appeared,
+    cutOverKeys,
   } = parts;
   const stopped = runs.findLast(({ exitCode }) => exitCode !== 0);
   const isSigning = stopped?.error?.code === 'approval-waiting';
@@ -197,10 +207,12 @@ export function resultOf({ migration, options, from, to, requests }: OpenMigrati
     if (options.dryRun) return ['planned', 0];
     return waitingFor.length > 0 ? ['waiting', 4] : ['done', 0];
   })();
-  const simulated = [from, to].filter(({ driver }) => driver === 'simulated').map(({ name }) => name);
   const names = { migration: migration.migration, from: from.name, to: to.name, wave: options.wave ?? null, simulated };
   const error = isSigning ? undefined : stopped?.error?.toRecord();
   const found = { digest, appeared, withoutStage, waitingFor, unlisted, check, standing, waitingTimeEnds, error };
   const written = requests.length === 0 ? {} : { requests };
-  return { document: { ...names, state, stages, runs: runs.map(summaryJson), ...written, ...found }, exitCode };
+  return {
+    document: { ...names, state, stages, runs: runs.map(summaryJson), ...written, cutOverKeys, ...found },
+    exitCode,
+  };
 }

@@ -91,8 +91,8 @@ async function retireInPool(
     new KeyferryError('usage', `${message}; nothing was done.`, { hint });
   if (!isKind(from, 'pkcs11'))
     throw refuse(
-      `keyferry cannot switch off the keys of a ${from.adapter} device, so this migration has no such stage`,
-      'Its keys go on working. Repeat keyferry check just before anything is deleted there.',
+      `keyferry cannot switch off the keys of a ${from.adapter} device, so they go on working`,
+      'If keyferry check says that the device can go, delete the keys with the tools of the device.',
     );
   if (options.skipWait && from.driver !== 'simulated')
     throw refuse(`${from.name} is not simulated, so the waiting time cannot be skipped`, 'Leave out --skip-wait.');

@@ -10,18 +10,21 @@ const kindsOf = (trials: readonly Trial[]): string => [...new Set(trials.map(({ 
 
 /**
  * Describes the trials that have not worked, or have compared nothing. A refusal is left out if another mechanism works
- * for its kind.
+ * for its kind in the same plan. Each argument has the trials of one plan.
  */
-export function obstacleSentences(trials: readonly Trial[]): readonly string[] {
-  const isWorking = (kind: string): boolean => trials.some((each) => each.kind === kind && each.result === 'works');
-  const open = trials.flatMap((trial) =>
-    trial.result === 'works' || (trial.result === 'refused' && isWorking(trial.kind)) ? [] : [trial],
+export function obstacleSentences(...plans: readonly (readonly Trial[])[]): readonly string[] {
+  const open = plans.flatMap((trials) => {
+    const isWorking = (kind: string): boolean => trials.some((each) => each.kind === kind && each.result === 'works');
+    return trials.flatMap((trial) =>
+      trial.result === 'works' || (trial.result === 'refused' && isWorking(trial.kind)) ? [] : [trial],
+    );
+  });
+  const sentences = [...groupBy(open, obstacleInWords)].map(([obstacle, same]) =>
+    same[0]?.result === 'refused'
+      ? `Refused for ${kindsOf(same)}: ${obstacle}.`
+      : `The plan has not tested the transfer of ${kindsOf(same)} keys: ${obstacle}.`,
   );
-  const sentences = [...groupBy(open, obstacleInWords)].map(
-    ([obstacle, same]) =>
-      `${same[0]?.result === 'refused' ? 'Refused' : 'Not tried'} for ${kindsOf(same)}: ${obstacle}.`,
-  );
-  const uncompared = kindsOf(trials.filter(({ result, isUncompared }) => result === 'works' && isUncompared));
+  const uncompared = kindsOf(plans.flat().filter(({ result, isUncompared }) => result === 'works' && isUncompared));
   if (uncompared === '') return sentences;
   return [
     `Not compared for ${uncompared}: a throw-away key has arrived, but the devices have no way to compare it.`,

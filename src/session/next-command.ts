@@ -112,11 +112,13 @@ function decide(situation: Situation, seen: Sighting, places: Places): Decision 
   if (check === undefined || records.some((record) => lastWorkOf(record) > check.at))
     return { command: 'migrate', before: ['The evidence needs a new check of the devices, with which migrate ends.'] };
   if (check.open > 0 || ledger.unreadable.length > 0) return { command: 'migrate', before: rest };
-  const clearing = canRetire
-    ? []
-    : [
-        `keyferry switches off no keys on ${from}, so they still work. Repeat keyferry check just before anything is deleted there.`,
-      ];
+  // If keys were replaced, the check itself has this warning.
+  const clearing =
+    canRetire || arrived.some(({ arrival }) => arrival?.kind === 'successor')
+      ? []
+      : [
+          `keyferry switches off no keys on ${from}, so they still work. Repeat keyferry check just before anything is deleted there.`,
+        ];
   return evidence(situation, clearing);
 }
 

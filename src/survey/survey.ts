@@ -18,7 +18,7 @@ export const SURVEY_ROUTES = {
   're-encrypt': 'replace, and re-encrypt the data',
   clone: "copy with the vendor's tool",
   'move-pair': 'moves as a key pair',
-  move: 'moves under a wrapping key',
+  move: 'moves as a secret key',
   nothing: 'nothing to do',
 } as const;
 export type SurveyRoute = keyof typeof SURVEY_ROUTES;

@@ -1,5 +1,6 @@
 /** The inputs, screens and reports of a migration to AWS KMS say what really happens there. */
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { Mapping } from '../../src/report/mapping.ts';
 import { packagedPlaybook } from '../../src/session/package-files.ts';
@@ -35,6 +36,32 @@ test('all keys from a YubiHSM become multi-Region keys, have an ARN in the mappi
   );
   expect(renewal.stdout).toMatch(/1 of 1 keys will be imported[\s\S]*: 1 imported/);
   expect(renewal.stdout).not.toMatch(/will move|Cannot be undone/);
+});
+
+test('the evidence has what people have said, and warns that AWS KMS cannot read the data of a moved key', async () => {
+  const fixture = new MigrationFixture(
+    simulated('source', 'yubihsm') + simulated('target', 'kms', QUICK) + simulated('spare', 'yubihsm'),
+  );
+  await fixture.fill('disk-', 1);
+  await fixture.fill('locked-', 1, { isExportable: false });
+  fixture.describe('escrow: spare\ninputs: { wrapping_bits: 2048, elsewhere: "nothing, says Anna Berg" }');
+  expect((await fixture.migrate(4, '--allow-plaintext')).simulated).toEqual(['source', 'target', 'spare']);
+  const { stdout } = await fixture.keyferry('migrate', '--cut-over', '--yes');
+  expect(stdout).toMatch(/Recorded: your applications no longer use 1 replaced key\.\nsource can go/);
+  expect(stdout).toContain('target has 1 AES key of source, but reads only its own format of ciphertext.');
+  expect(stdout.match(/still work/g)).toHaveLength(1);
+
+  await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+  const read = (name: string): string => readFileSync(join(fixture.dir, 'evidence', name), 'utf8');
+  expect(JSON.parse(read('checks/1-source.json')).items).toContainEqual(
+    expect.objectContaining({ label: 'locked-0001', statement: 'nothing, says Anna Berg' }),
+  );
+  expect(read('report.html')).toMatch(/nothing, says Anna Berg.*the applications no longer use 1 replaced key/s);
+  expect(read('report.html')).not.toContain('spare (target)');
+  expect(read('keys.csv').match(/,disk-0001,.*/g)).toEqual([
+    expect.stringMatching(/,moved,spare$/),
+    expect.stringMatching(/,moved,target$/),
+  ]);
 });
 
 test('the plan names the inputs that an edited playbook ignores', async () => {

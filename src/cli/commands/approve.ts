@@ -2,6 +2,8 @@
 import { MAX_SIGNATURE_BYTES } from '../../keys/signing-key.ts';
 import { signPlan } from '../../migration/plan-signatures.ts';
 import { namedMigrationPlan } from '../../plan/migration-plan-file.ts';
+import type { PlanHead } from '../../plan-model/model.ts';
+import { workOf } from '../../plan-model/work.ts';
 import { approveRun, submissionOf } from '../../session/approve-run.ts';
 import { findRun } from '../../session/find-run.ts';
 import { planToSign } from '../../session/plan-to-sign.ts';
@@ -9,6 +11,7 @@ import { readNamedFile } from '../../storage/read-file.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { ApprovalView } from '../views/approval-view.ts';
+import { findNext, nextArguments } from '../views/next-view.ts';
 
 export interface ApproveOptions {
   readonly as: string;
@@ -33,6 +36,14 @@ export async function approve(
   const run = await findRun(home, name);
   const { plan, record, isOwned } = await approveRun(home, run, read);
   if (record === null) await view.handedOver(as, run);
-  else await view.taken(as, record, { plan, run, isOwned });
+  else await view.taken(as, record, { plan, run, isOwned, next: await continuation(run, plan, options) });
   return 0;
+}
+
+/** `retire` continues its own run, and then checks the devices. */
+async function continuation(run: string, plan: PlanHead, options: CommonOptions): Promise<string> {
+  const isOfRetire = plan.migration !== undefined && workOf(plan).kind === 'destroy' && !options.json;
+  const next = isOfRetire ? await findNext(options) : undefined;
+  const command = next && nextArguments(next, options);
+  return command?.startsWith('retire --step 3') ? command : `resume ${run}`;
 }

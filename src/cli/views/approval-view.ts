@@ -2,10 +2,11 @@
 
 import { isUnsigned } from '../../approvals/state.ts';
 import { type ApprovalRecord, expiryText } from '../../approvals/statement.ts';
-import { dateTime } from '../../encoding/quantities.ts';
+import { dateTime, quantity } from '../../encoding/quantities.ts';
 import { quoted } from '../../encoding/shell-word.ts';
 import { type MigrationPlanHead, runOfPlan } from '../../plan-model/migration-plan.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
+import { workOf } from '../../plan-model/work.ts';
 import { actionOf, approvalJson, mayStillSign, type PlanSteps } from '../../report/approval-json.ts';
 import type { PlanApprovalDocument } from '../../report/documents.ts';
 import { escapeControls } from '../terminal/display-width.ts';
@@ -107,11 +108,14 @@ export class ApprovalView {
     await this.#screen.next(`approve ${subject} --as ${name} --signature ${name}.sig`);
   }
 
-  /** `isOwned` is true if a process is waiting for this approval. That process continues without a resume. */
+  /**
+   * `isOwned` is true if a process is waiting for this approval. That process continues without a resume. `next` is the
+   * command that continues the run otherwise.
+   */
   async taken(
     approver: string,
     record: ApprovalRecord,
-    to: { plan: PlanHead; run: string; isOwned: boolean },
+    to: { plan: PlanHead; run: string; isOwned: boolean; next: string },
   ): Promise<void> {
     if (this.#isJson) {
       await this.#screen.json({ run: to.run, approver, ...approvalJson(record, to.plan) });
@@ -124,7 +128,12 @@ export class ApprovalView {
     );
     if (isUnsigned(record)) await this.#screen.result(`  ${approvalLine(record, to.plan, styles)}`);
     else if (to.isOwned) await this.#screen.result('The waiting process continues by itself.');
-    else await this.#screen.next(`resume ${to.run}`);
+    else {
+      const keys = quantity(to.plan.summary.move, 'key');
+      if (workOf(to.plan).kind === 'destroy')
+        await this.#screen.result(`The next command goes on to destroy ${keys}, and does not ask again.`);
+      await this.#screen.next(escapeControls(to.next));
+    }
   }
 
   /** Shown if the signature is valid but the process that owns the run has not recorded it yet. */

@@ -150,7 +150,7 @@ export async function showMigrationPlan(
   const notes = working.flatMap((stage) =>
     stage.isLater ? [] : [...(isShort ? stage.notable : stage).notes, ...(copiesObjects ? [] : stage.leftBehind)],
   );
-  notes.push(...plan.stages.flatMap(({ isLater, trials }) => (isLater ? [] : obstacleSentences(trials))));
+  notes.push(...obstacleSentences(...plan.stages.flatMap(({ isLater, trials }) => (isLater ? [] : [trials]))));
   const work = [
     ...working.map((stage) => escapeControls(stageLine(stage, cutOver))),
     // Step 2 has work even if it changes no key.
@@ -186,11 +186,13 @@ export async function showMigrationResult(
   isPlanShown: boolean,
 ): Promise<void> {
   const { styles } = screen;
-  const { check, state, runs, requests = [], unlisted } = result;
-  const idle = runs.length === 0 && state === 'done' && unlisted === undefined ? ['There is nothing to do.'] : [];
+  const { check, state, runs, requests = [], unlisted, cutOverKeys = 0 } = result;
+  const isIdle = runs.length + cutOverKeys === 0 && state === 'done' && unlisted === undefined;
+  const cutOver = `${styles.green('Recorded:')} your applications no longer use ${quantity(cutOverKeys, 'replaced key')}.`;
   const lines = [
     ...(isPlanShown ? [] : headLines(result, styles)),
-    ...idle,
+    ...(isIdle ? ['There is nothing to do.'] : []),
+    ...(cutOverKeys === 0 ? [] : [cutOver]),
     ...requests.map((path) => `CSR written: ${escapeControls(path)}`),
     ...(check === null ? [] : [styles.bold(escapeControls(check.sentence)), ...check.problems.map(escapeControls)]),
     ...noteLines(check?.notes ?? [], styles),

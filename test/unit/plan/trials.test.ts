@@ -99,7 +99,9 @@ describe('the trials of a plan', () => {
   it('say that a kind was not tried, and why', async () => {
     const plan = await planBetween(await endsWith(['aes'], {}, { policies: ['no session objects'] }), TO_HSM);
     expect(plan.head.summary.move).toBe(1);
-    expect(mechanismSentences(plan.head).at(-1)).toMatch(/^Not tried for aes-256: target has no session objects/);
+    expect(mechanismSentences(plan.head).at(-1)).toMatch(
+      /^The plan has not tested the transfer of aes-256 keys: target has no session objects/,
+    );
   });
 
   it('offer an untried weak mechanism only if the target lists it for unwrapping', async () => {
