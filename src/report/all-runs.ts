@@ -152,11 +152,15 @@ export async function* allRunsPage(
         ),
       ],
     ],
-    columns: [...KEY_COLUMNS, 'Run', 'Target'],
+    columns: [...KEY_COLUMNS, 'Run'],
+    // A key has a row for each of its copies, and one for its retirement.
+    noun: 'row',
     keys: latest.all,
     rowOf: (item) => {
       const { style, cells } = keyRow(item.stored, item.plan, item.word);
-      return { style, cells: [...cells, item.run, targetDeviceOf(item) ?? ''] };
+      const [device, at] = [targetDeviceOf(item), KEY_COLUMNS.indexOf('State')];
+      const named = device === null ? cells : cells.with(at, `${cells[at]} (${device})`);
+      return { style, cells: [...named, item.run] };
     },
     closing: [
       'Signatures',

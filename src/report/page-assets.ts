@@ -100,7 +100,7 @@ export const PAGE_SCRIPT = `
   const byId = (id) => document.getElementById(id);
   const collator = new Intl.Collator('en', { numeric: true });
   const headings = [...document.querySelectorAll('th[data-column]')];
-  let rows, styles, texts, order;
+  let rows, styles, noun, texts, order;
   let sort = null;
 
   const rowOf = (index) => {
@@ -121,7 +121,7 @@ export const PAGE_SCRIPT = `
     const words = byId('search').value.toLowerCase().split(/\\s+/).filter((word) => word !== '');
     const matches = order.filter((index) => words.every((word) => texts[index].includes(word)));
     byId('rows').replaceChildren(...matches.slice(0, SHOWN).map(rowOf));
-    const all = matches.length.toLocaleString('en-US') + (matches.length === 1 ? ' key' : ' keys');
+    const all = matches.length.toLocaleString('en-US') + ' ' + noun + (matches.length === 1 ? '' : 's');
     byId('matches').textContent = matches.length > SHOWN ? all + ', the first ' + SHOWN + ' shown' : all;
   };
   const arrange = () => {
@@ -131,7 +131,7 @@ export const PAGE_SCRIPT = `
     order.sort((a, b) => sign * collator.compare(rows[a][column], rows[b][column]) || a - b);
   };
   const load = (text) => {
-    ({ rows, styles } = JSON.parse(text));
+    ({ rows, styles, noun } = JSON.parse(text));
     texts = rows.map((row) => row.join('\\n').toLowerCase());
     arrange();
     show();

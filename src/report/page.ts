@@ -53,6 +53,8 @@ export interface Page<Key> {
   readonly columns: readonly string[];
   readonly keys: Iterable<Key>;
   readonly rowOf: (key: Key) => KeyRow;
+  /** The word with which the list counts its rows. Default: `key`. */
+  readonly noun?: string;
   /** A section below the list of keys. On paper, it is the end of the document. */
   readonly closing: readonly [heading: string, content: Content];
   /** If true, the closing section begins on a new sheet, and may fill several. */
@@ -107,7 +109,7 @@ ${sections.map(sectionOf)}</main>
     yield `${styles.length === 0 ? '' : ','}${embeddedJson(cells.map(readable)).text}`;
     styles.push(style);
   }
-  yield html`],"styles":${embeddedJson(styles)}}</script>
+  yield html`],"styles":${embeddedJson(styles)},"noun":${embeddedJson(page.noun ?? 'key')}}</script>
 <script>${new Markup(PAGE_SCRIPT)}</script>
 </body>
 </html>`.text;

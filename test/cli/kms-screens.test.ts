@@ -57,6 +57,7 @@ test('the evidence has what people have said, and warns that AWS KMS cannot read
     expect.objectContaining({ label: 'locked-0001', statement: 'nothing, says Anna Berg' }),
   );
   expect(read('report.html')).toMatch(/nothing, says Anna Berg.*the applications no longer use 1 replaced key/s);
+  expect(read('report.html')).toMatch(/"moved \(spare\)".*"moved \(target\)"/s);
   expect(read('report.html')).not.toContain('spare (target)');
   expect(read('keys.csv').match(/,disk-0001,.*/g)).toEqual([
     expect.stringMatching(/,moved,spare$/),
