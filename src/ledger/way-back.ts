@@ -13,6 +13,12 @@ export const switchingRuns = (...steps: readonly (SwitchOff | undefined)[]): rea
 export const rollbacksOf = (runs: readonly string[]): string =>
   runs.map((run) => `keyferry rollback ${run}`).join(', then ');
 
+/** No run is known if somebody has changed the key by hand, or if the state directory comes from an older backup. */
+export const wayToSwitchOn = (runs: readonly string[]): string =>
+  runs.length === 0
+    ? 'no run in this state directory has switched that off, so switch it on with the tools of the device, and repeat the command'
+    : `switch it on again first: ${rollbacksOf(runs)}`;
+
 /** With these findings, the key has to be copied or replaced again. */
 const WITHOUT_COPY: readonly Finding[] = ['only-here', 'other-key', 'not-comparable', 'lost-successor'];
 

@@ -96,12 +96,19 @@ export function readHsm(stateDir: string): DeviceContents {
 }
 
 /** Deletes the keys and data objects with this label. Certificates stay. */
-export function deleteFromHsm(stateDir: string, label: string): void {
+export const deleteFromHsm = (stateDir: string, label: string): void =>
+  rewrite(stateDir, label, (object) => packObject(object, true));
+
+/** Lets the keys with this label decrypt, as the tools of a vendor can. */
+export const switchOnInHsm = (stateDir: string, label: string): void =>
+  rewrite(stateDir, label, (object) => packObject(Object.assign(object, { flags: object.flags | USES.decrypt })));
+
+function rewrite(stateDir: string, label: string, pack: (object: PackedObject) => ReturnType<typeof packObject>): void {
   const objects = liveObjects(stateDir).filter((each) => each.class !== CKO.CERTIFICATE && labelOf(each) === label);
   const file = new StateFile({ stateDir, name: serialIn(stateDir), apply: () => undefined });
   try {
     file.change((put) => {
-      for (const object of objects) put(String(object.uid), packObject(object, true));
+      for (const object of objects) put(String(object.uid), pack(object));
     });
   } finally {
     file.close();

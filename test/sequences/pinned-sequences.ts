@@ -183,4 +183,12 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     steps: ['plan', 'replace source', 'migrate saved.plan --allow-plaintext --cut-over', 'check'],
     left: 2,
   },
+  {
+    name: 'a successor is lost, and the state directory has forgotten who switched the old key off',
+    theme: 'files',
+    victim: 'fixed-aes',
+    start: 7,
+    steps: ['replace target exportable', 'revert home 4', 'finish'],
+    left: 2,
+  },
 ];

@@ -3,6 +3,7 @@
  * target cannot hold, and consents only to the loss of uses that it does not have.
  */
 import { rmSync } from 'node:fs';
+import { switchOnInHsm } from './device-keys.ts';
 import type { Operator } from './operator.ts';
 import { editPapers } from './papers.ts';
 import type { Referee } from './referee.ts';
@@ -24,7 +25,7 @@ export async function followScreens(referee: Referee, operator: Operator): Promi
     last = screen;
     for (const step of steps) {
       fixture.transcript.push(step);
-      if (step.startsWith('keyferry ')) await operator.type('home', step.split(' ').slice(1));
+      if (step.startsWith('keyferry ')) await typePrinted(referee, operator, step);
       else if (/^(edit|discard) /.test(step)) {
         if (step.startsWith('edit')) editPapers(fixture, step);
         else rmSync(step.slice('discard '.length));
@@ -33,6 +34,16 @@ export async function followScreens(referee: Referee, operator: Operator): Promi
     }
   }
   referee.require('no-progress', ['The screens do not lead to a check that lets the old device go.']);
+}
+
+/** A rollback of files may ask the operator to switch their old key on by hand. The next round repeats it. */
+async function typePrinted(referee: Referee, operator: Operator, command: string): Promise<void> {
+  const { fixture } = referee;
+  const { stdout } = await operator.type('home', command.split(' ').slice(1));
+  if (!/can no longer decrypt, so nobody could read the old file; .*with the tools of the device/.test(stdout)) return;
+  fixture.transcript.push(`switch on ${fixture.dataKey}`);
+  switchOnInHsm(fixture.path('source'), labelOf(fixture.dataKey));
+  referee.noteAccident();
 }
 
 /** Returns the steps that answer the screen. A printed command begins with `keyferry`. */

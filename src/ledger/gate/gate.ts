@@ -38,7 +38,7 @@ import { statIfThere } from '../../storage/read-file.ts';
 import type { Consent } from '../current-migration.ts';
 import { isOff } from '../entry.ts';
 import type { Ledger } from '../ledger.ts';
-import { rollbacksOf, switchingRuns } from '../way-back.ts';
+import { rollbacksOf, switchingRuns, wayToSwitchOn } from '../way-back.ts';
 import type { CertificateFolder } from './certificate-folder.ts';
 import { type Scene, serviceNeed, whyServiceNeeds } from './dependents.ts';
 import { DeviceIndex } from './device-index.ts';
@@ -240,8 +240,7 @@ export class Gate {
     if (needsUses && off.length > 0) {
       const { decryption, encryption } = this.ledger.find(planned) ?? {};
       const runs = switchingRuns(decryption, encryption);
-      const remedy = runs.length === 0 ? '' : `; switch it on again first: ${rollbacksOf(runs)}`;
-      return `its source key can no longer ${off.join(', ')}, so applications need the copy${remedy}`;
+      return `its source key can no longer ${off.join(', ')}, so applications need the copy; ${wayToSwitchOn(runs)}`;
     }
     const isSame = material === undefined ? null : await hasMaterial(bound, planned.locator, material);
     if (
@@ -270,11 +269,8 @@ export class Gate {
     if (now === null) return `${name} no longer exists, so nobody could read the old file`;
     const entry = this.ledger.find({ locator: key });
     if (usesIn(now.attributes, ['decrypt', 'unwrap']).length === 0) {
-      const remedy =
-        entry?.decryption?.state === 'off'
-          ? `; switch it on again first: keyferry rollback ${entry.decryption.by.run}`
-          : '';
-      return `${name} can no longer decrypt, so nobody could read the old file${remedy}`;
+      const remedy = wayToSwitchOn(switchingRuns(entry?.decryption));
+      return `${name} can no longer decrypt, so nobody could read the old file; ${remedy}`;
     }
     // Earlier releases recorded no fingerprint of the old key, and not every device can try a key on a data key. Then
     // the run that replaced the key is the best proof, although it may have seen another key than the file needs.
