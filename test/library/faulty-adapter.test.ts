@@ -49,7 +49,12 @@ test('a retry counts the copy of an unanswered import for its run, so that a rol
     'async probe(key, method) {': `async probe(key, method) { ${failInTrouble}`,
   });
   fixture.write('trouble', '');
-  expect(await fixture.json(1, 'run', 'to-hsm', '--yes')).toMatchObject({ summary: { needsAttention: 1 } });
+  // Without its stop-when, the run ends instead of pausing, so each retry begins a new generation.
+  fixture.write('move.yaml', shipped('playbooks/to-hsm.yaml').replace(/^ *stop-when:.*\n/m, ''));
+  expect(await fixture.json(1, 'run', 'move.yaml', '--yes')).toMatchObject({
+    state: 'done',
+    summary: { needsAttention: 1 },
+  });
   expect(await fixture.json(1, 'retry', '--yes')).toMatchObject({ summary: { needsAttention: 1 } });
   rmSync(join(fixture.dir, 'trouble'));
 
