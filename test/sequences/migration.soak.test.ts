@@ -79,14 +79,19 @@ async function findFault(
 
 it.each(DESTRUCTIONS)('finds among all jobs that $name', (fault) => findFault(fault, migrationSequences()), TIMEOUT_MS);
 
-// These faults need a certain store or the step `finish`, and the other sequences would only cost time.
+const runsSavedPlan = (steps: readonly string[]): boolean =>
+  steps.some((step) => step.startsWith('migrate saved.plan'));
+
+// These faults need a certain store, a saved plan or `finish`, and the other sequences would only cost time.
 it.each(MIGRATION_FAULTS)(
   'finds in its job that $name',
   (fault) => {
     const { theme, steps } = fault.sequence;
     const all = THEMES[theme].migration === undefined ? playbookSequences() : migrationSequences();
     const isAlike = (each: Sequence): boolean =>
-      each.theme === theme && each.steps.includes('finish') === steps.includes('finish');
+      each.theme === theme &&
+      each.steps.includes('finish') === steps.includes('finish') &&
+      (!runsSavedPlan(steps) || runsSavedPlan(each.steps));
     return findFault(fault, all.filter(isAlike));
   },
   TIMEOUT_MS,
