@@ -84,7 +84,7 @@ export function stagesPicture(overview: Overview): Markup {
 <p>${sentence === headlineOf(overview) ? '' : sentence}</p>`;
 }
 
-/** What people have said, so that replaced keys may go. keyferry cannot prove any of it. */
+/** The operator gives these assurances before a replaced key may be deleted. keyferry cannot verify them. */
 export interface Assurances {
   /** Maps each statement about unlisted data to the time when a run recorded it, or to null if no run has. */
   readonly statements: ReadonlyMap<string, number | null>;
