@@ -121,10 +121,12 @@ function disturbedMigration(name: ThemeName): fc.Arbitrary<Sequence> {
   const answer = weighted([3, MIGRATES], [1, step('check')], [3, fc.constant([])]);
   const saved = savedPlans(weighted([4, edit], [3, accident], [1, command], [1, fc.constant([])]));
   const disturbance = weighted([2, inOrder(edit, answer)], [5, inOrder(accident, answer)], [3, command], [3, saved]);
+  // A key that takes the name of a planned one tests the plan only as long as no key has been moved.
+  const beforeAll = weighted([2, disturbance], [1, savedPlans(step('replace source'))]);
   const episodes = fc.tuple(
     placed([...places, ...signed, ...signed, ...signed], () => inOrder(edit, answer)),
     fc.array(
-      placed([...places, theme.recipe.length], () => disturbance),
+      placed([...places, theme.recipe.length], (place) => (place === 0 ? beforeAll : disturbance)),
       { maxLength: 3, size: 'max' },
     ),
   );

@@ -79,19 +79,21 @@ async function findFault(
 
 it.each(DESTRUCTIONS)('finds among all jobs that $name', (fault) => findFault(fault, migrationSequences()), TIMEOUT_MS);
 
-const runsSavedPlan = (steps: readonly string[]): boolean =>
-  steps.some((step) => step.startsWith('migrate saved.plan'));
+const verbOf = (step = ''): string | undefined => step.split(' ')[0];
 
-// These faults need a certain store, a saved plan or `finish`, and the other sequences would only cost time.
+// These faults need a certain store, key and kind of step, and some need `finish` or a job that has not begun.
+// The other sequences would only cost time.
 it.each(MIGRATION_FAULTS)(
   'finds in its job that $name',
   (fault) => {
-    const { theme, steps } = fault.sequence;
+    const { theme, victim, start, steps } = fault.sequence;
     const all = THEMES[theme].migration === undefined ? playbookSequences() : migrationSequences();
     const isAlike = (each: Sequence): boolean =>
       each.theme === theme &&
+      each.victim === victim &&
+      (start > 0 || each.start === 0) &&
       each.steps.includes('finish') === steps.includes('finish') &&
-      (!runsSavedPlan(steps) || runsSavedPlan(each.steps));
+      each.steps.some((step) => verbOf(step) === verbOf(steps[0]));
     return findFault(fault, all.filter(isAlike));
   },
   TIMEOUT_MS,
