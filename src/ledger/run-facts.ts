@@ -438,7 +438,8 @@ class RunFacts {
         { keepsSample: isReplaced === true },
       ),
       source: fingerprint,
-      isCompared: ending === 'found' ? !isReplaced : result === 'same' && strength === 'strong',
+      // A key service finds a copy by its name, so the plan has compared nothing there.
+      isCompared: ending === 'found' ? !isReplaced && !isService : result === 'same' && strength === 'strong',
       state: isLost ? 'lost' : 'holds',
     });
     if (isReplaced && ending === 'done' && this.#has('certificate-request'))

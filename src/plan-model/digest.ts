@@ -42,6 +42,7 @@ export function itemLine(item: PlanItem): string {
     notes: item.notes,
     gate: item.gate,
     refutes: item.refutes,
+    isUnproven: item.isUnproven,
     successor: item.successor,
     successorType: item.successorType,
     successorName: item.successorName,

@@ -42,6 +42,8 @@ export interface PlanItem {
   readonly gate?: 'proven' | 'only-here' | 'overridden';
   /** True if the plan saw that the copy or successor which earlier runs recorded is lost. */
   readonly refutes?: true;
+  /** True if a key service has the copy already, and the run must still prove its material. */
+  readonly isUnproven?: true;
   /** The fingerprint of a successor that the plan has found on the target. */
   readonly successor?: Fingerprint;
   /** The type of that successor, if it differs from that of the old key. */

@@ -89,7 +89,7 @@ export async function compareInventory(
       : await compareFiles(plan, over);
   const planned = plan.items.filter(({ action }) => action === 'move');
   // The source key may have changed since it was moved, for example because it was retired. Its copy is still good.
-  const unchanged = planned.filter(({ index }) => changes[index]?.isSameKey !== false);
+  const unchanged = planned.filter(({ index, isUnproven }) => changes[index]?.isSameKey !== false && !isUnproven);
   const copies =
     over.kind === 'keys'
       ? await copiesOnTarget(plan.head, unchanged, { devices, playbook, ledger })

@@ -26,6 +26,7 @@ import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { SamePaths } from '../storage/same-path.ts';
 import { type Climb, Ladder, trialFinding } from './choose-mechanism.ts';
 import { gateFindings, noteRefutation, withNamesakeJudged } from './gate-findings.ts';
+import { provingService } from './gated-steps.ts';
 import { mayRun, previewArguments } from './preview-arguments.ts';
 import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './routes.ts';
 import { adoptOutputs, compareLocators, itemScope, keyScope } from './sources.ts';
@@ -56,6 +57,7 @@ export interface Draft {
   differences: readonly Difference[];
   gate?: PlanItem['gate'];
   refutes?: PlanItem['refutes'];
+  isUnproven?: PlanItem['isUnproven'];
   successor?: PlanItem['successor'];
   successorType?: PlanItem['successorType'];
   successorName?: PlanItem['successorName'];
@@ -365,9 +367,23 @@ export async function previewEach(
   }
   for (const draft of drafts) {
     if (draft.there === null || draft.action !== 'move') continue;
+    if (draft.missing.length === 0 && lacksProof(draft, context))
+      Object.assign(draft, { isUnproven: true, missing: ['no run has proved its material'] });
     if (draft.missing.length === 0) conclude(draft, 'duplicate', draft.there);
     else addOnce(draft.notes, `${draft.there}; this run finishes it: ${draft.missing.join(', ')}`);
   }
+}
+
+/**
+ * A key service finds a copy by its name, and only a second import proves the material of some keys. If the ledger has
+ * no run with that proof, for example because the state directory was lost, the copy would never count.
+ */
+function lacksProof({ record, steps }: Draft, { gate, repeatsProofs, devices }: PreviewContext): boolean {
+  const service = provingService(steps);
+  if (repeatsProofs !== true || gate === undefined || record === null || service === undefined) return false;
+  const serial = devices.get(service)?.description.serial;
+  const arrival = gate.ledger.find(record)?.arrivals.find(({ locator }) => locator.serial === serial);
+  return arrival?.state !== 'holds' || !arrival.isCompared;
 }
 
 const UNCOMPARED =

@@ -62,10 +62,17 @@ export const losingRoles = (playbook: Playbook): readonly string[] =>
 
 const stepsOf = (all: Playbook): readonly Step[] => [...all.prepare, ...all.each, ...all.afterEach, ...all.finally];
 
+/** Returns the role of the key service if these steps import a key there, and prove its material by another import. */
+export function provingService(steps: readonly Step[]): string | undefined {
+  const isProving = steps.some(({ spec }) => spec.role?.kind === 'prove' && spec.effect === 'change');
+  return isProving ? steps.find(({ spec }) => spec.establishes === 'service-copy')?.target : undefined;
+}
+
 /** True if the plan or the run of this playbook depends on what earlier runs have done. */
 export const needsLedger = (playbook: Playbook): boolean =>
   playbook.verify === 'weak' ||
   hasGatedStep(playbook) ||
+  provingService(playbook.each) !== undefined ||
   stepsOf(playbook).some(
     ({ spec }) => spec.asksRuns === true || spec.establishes === 'result' || spec.establishes === 'result-in-place',
   );

@@ -87,6 +87,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     ledger,
     override,
     migration,
+    repeatsProofs: options.ledger !== undefined,
     openFolders: options.openFolders,
     escrows: options.escrows,
     warnings: gateWarnings,

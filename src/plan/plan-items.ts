@@ -75,7 +75,7 @@ function planItem({ key, label, problem, place, source }: Candidate, draft: Draf
   const text = reasons.join('; ').replaceAll('.; ', '; ');
   const reason = action === 'block' && problem === undefined && place !== undefined ? `${place}: ${text}` : text;
   const item = { index, key, label, action, reason: action === 'move' ? null : onlyCopy(reason), notes, source };
-  const { gate, refutes, successor, successorType, successorName } = draft;
+  const { gate, refutes, isUnproven, successor, successorType, successorName } = draft;
   const isAsked = gate !== undefined && (action === 'move' || action === 'duplicate');
   const cause = draft.blocks.find((finding) => finding.cause !== undefined)?.cause;
   Object.assign(
@@ -85,7 +85,7 @@ function planItem({ key, label, problem, place, source }: Candidate, draft: Draf
     successorType && { successorType },
     successorName && { successorName },
   );
-  return Object.assign(item, isAsked && { gate }, refutes && { refutes });
+  return Object.assign(item, isAsked && { gate }, refutes && { refutes }, isUnproven && { isUnproven });
 }
 
 interface Candidates {

@@ -37,6 +37,8 @@ export interface PreviewContext {
   readonly override?: string | undefined;
   /** The name of the migration whose stage is planned. */
   readonly migration?: string | undefined;
+  /** True if a copy in a key service is unfinished as long as the ledger has no proof of its material. */
+  readonly repeatsProofs?: boolean | undefined;
   /** True if the devices are also asked which attributes will differ on the copies. */
   readonly namesDifferences?: true;
   /** Gets the warnings of the gate. */

@@ -152,6 +152,14 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     left: 2,
   },
   {
+    name: 'the state directory is lost when AWS KMS has an AES key that only a run can prove',
+    theme: 'escrow',
+    victim: 'ec',
+    start: 1,
+    steps: ['revert home 4', 'finish'],
+    left: 2,
+  },
+  {
     name: 'another key takes the name of a replaced transit key, which has no fingerprint',
     theme: 'replace-in-kms',
     victim: 'fixed-aes',

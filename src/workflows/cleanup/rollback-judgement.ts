@@ -99,7 +99,9 @@ export interface JudgeOptions {
 export async function judgeItem(run: JudgedRun, stored: StoredItem, options: JudgeOptions): Promise<Judgement | null> {
   const { item } = stored;
   const { calls, unclear } = await recordedCalls(run, item, options);
-  const created = calls.filter(({ step }) => isUndoable(step.spec) && isKept(step, run.playbook));
+  const created = calls.filter(
+    (call) => isUndoable(call.step.spec) && isKept(call.step, run.playbook) && !wasInPlace(run, call, stored),
+  );
   const recorded = created.filter(({ step, outputs }) => {
     const deletions = step.spec.undo ?? [];
     return deletions.length === 0 || deletions.some(({ output }) => outputs[output] !== undefined);
@@ -150,6 +152,16 @@ export async function judgeItem(run: JudgedRun, stored: StoredItem, options: Jud
     context: newContext(),
     creations,
   };
+}
+
+/**
+ * True for a call that has changed nothing, because its alias in a key service pointed to the copy before. Other calls
+ * may expect the id of the copy too: those that create it, and those that store its certificate on an HSM.
+ */
+function wasInPlace({ playbook }: JudgedRun, { step, expectation }: RecordedCall, stored: StoredItem): boolean {
+  if (expectation?.kind !== 'marker' || expectation.id !== targetKeyOf(stored)?.locator.id) return false;
+  if (Object.values(step.spec.outputs).some(({ type }) => type === 'key')) return false;
+  return playbook.each.some(({ target, spec }) => target === step.target && spec.establishes === 'service-copy');
 }
 
 /**

@@ -218,6 +218,8 @@ async function lacksSteps(
   // This run started to create the key, in this process or an earlier one. So it also finishes the key.
   if (context.earlierCalls.size > 0 || context.createdObjects.some(({ step }) => makesCopy(step, playbook)))
     return true;
+  // No device can say whether a run has proved the material. Only the plan has read that from the ledger.
+  if (context.planned?.isUnproven) return true;
   const { values } = context;
   const steps = { ...values.steps, [copyStep.id]: outputs };
   const draft = newDraft({ ...values, steps }, context.source?.ref.record ?? null);
