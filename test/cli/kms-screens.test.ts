@@ -65,18 +65,21 @@ test('the evidence has what people have said, and warns that AWS KMS cannot read
   ]);
 });
 
-test('a KMS key without a proof is imported again by a saved plan, and a rollback of that run leaves it alone', async () => {
+test('a rotated KMS key without a proof is imported again by a saved plan, and a rollback of that run leaves it alone', async () => {
   const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'kms', QUICK));
   await fixture.fill('disk-', 1);
   const summary = async (...args: string[]) => (await fixture.json<{ summary: unknown }>(0, ...args)).summary;
   expect(await summary('run', 'to-kms', '-i', 'verify=functional', '--yes')).toMatchObject({ migrated: 1 });
   expect(await summary('plan', 'to-kms', '-i', 'verify=functional')).toMatchObject({ duplicate: 1 });
+  const rotation = ['--device', 'account=target', '--device', 'cluster=source', '-i', 'generation=2027'];
+  await fixture.json(0, 'run', 'kms-rotate', ...rotation, '-i', 'prefix=disk-', '--yes');
 
-  expect((await fixture.keyferry('plan', 'to-kms', '--out', 'proof.plan')).stdout).toContain('no run has proved');
+  const plan = ['plan', 'to-kms', '-i', 'prefix=disk-'];
+  expect((await fixture.keyferry(...plan, '--out', 'proof.plan')).stdout).toContain('no run has proved');
   const proof = await fixture.json<{ run: string }>(0, 'run', 'proof.plan', '--yes');
   expect(proof).toMatchObject({ summary: { migrated: 1 } });
   expect((await fixture.keyferry('rollback', proof.run, '--yes')).stdout).toContain('there is nothing to roll back');
-  expect(await summary('plan', 'to-kms')).toMatchObject({ move: 0, duplicate: 1 });
+  expect(await summary(...plan)).toMatchObject({ move: 0, duplicate: 1 });
   expect(await fixture.labels('target')).toEqual(['disk-0001']);
 });
 

@@ -24,9 +24,10 @@ import { checkControl, isRefusedMaterial, type RefusedMaterial } from './refuse-
 async function confirm(
   kms: KmsConnection,
   repeatedImport: Import,
-  { control, materialId }: { readonly control: RefusedMaterial | undefined; readonly materialId?: string | undefined },
+  options: { readonly control: RefusedMaterial | undefined; readonly materialId?: string | undefined },
 ): Promise<ActionResult> {
   const { ref } = repeatedImport;
+  const { control, materialId = kms.reimported.get(ref.locator.id) } = options;
   const ready = await kms.waitFor(async () => {
     const metadata = await describeKey(kms, ref);
     return hasMaterial(metadata) ? metadata : undefined;
@@ -103,7 +104,8 @@ export const confirmMaterial = kmsAction({
       control: CONTROL,
       'key-material-id': optional({
         kind: 'string',
-        description: 'Id of the material to compare with. By default, this is the current material of the key',
+        description:
+          'Id of the material to compare with. By default, this is the current material of the key, or an earlier one that the run has just imported again',
       }),
     }),
     deviceCalls: { DescribeKey: 1, ImportKeyMaterial: 1 },

@@ -232,10 +232,13 @@ async function importAsOneOf(
       throw kms.fail('argument-invalid', `nothing was imported: the ${inWords(request.ref.locator)} ${UNSURE}.`);
     const expires = expiresOn(expiry);
     try {
-      await sendImport(kms, request, expires, {
+      const { KeyMaterialId: accepted } = await sendImport(kms, request, expires, {
         ...described,
         ...importType(material, materials.length),
       });
+      const [keyId, current] = [request.ref.locator.id, materialIdOf(materials[0] ?? material)];
+      if (accepted === undefined || current === '' || accepted === current) kms.reimported.delete(keyId);
+      else kms.reimported.set(keyId, accepted);
       return { material, expires };
     } catch (error) {
       if (materials.length === 1 || !isNamed(error, 'IncorrectKeyMaterialException')) throw error;
