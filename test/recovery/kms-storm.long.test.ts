@@ -124,8 +124,11 @@ describe('a run that was killed and never resumed', () => {
     expect(found.map(({ state, aliases }) => `${state} ${aliases.length}`)).toEqual(Array(MANY).fill('Enabled 1'));
     expect(found.map(({ print }) => print).sort()).toEqual(before.map(printOfSource).sort());
 
-    const plan = lastJson(await runCli(['plan', 'playbook.yaml', '--json', '--home', 'third'], at));
-    expect(plan.summary).toMatchObject({ total: MANY, duplicate: MANY });
+    // The second run has also proved the keys that the first one had finished. A third directory knows of no proof.
+    const planIn = async (home: string) =>
+      lastJson(await runCli(['plan', 'playbook.yaml', '--json', '--home', home], at)).summary;
+    expect(await planIn('another')).toMatchObject({ total: MANY, duplicate: MANY });
+    expect(await planIn('third')).toMatchObject({ total: MANY, move: MANY });
   });
 });
 
