@@ -138,6 +138,11 @@ test('a KMS keeps its aliases, tags and states, and plans find the copies of ear
   await keyferry(dir, 'rehearse', 'rehearsal');
   const rehearsal = join(dir, 'rehearsal');
   const plan = await planIn(rehearsal, ...inputs);
-  expect(plan).toEqual(await planIn(dir, ...inputs));
-  expect(plan.map((item) => (item as { action: string }).action).sort()).toEqual(['block', 'duplicate', 'move']);
+  // A rehearsal has no records of the real runs, so it proves the copy again, as every new state directory does.
+  expect(plan).toEqual(await planIn(dir, ...inputs, '--home', 'another'));
+  expect(JSON.stringify(plan)).toMatch(/account already has this key[^;]*key-0003[^;]*; this run finishes it/);
+  const unproved = [...inputs, '-i', 'verify=functional'];
+  const found = await planIn(rehearsal, ...unproved);
+  expect(found).toEqual(await planIn(dir, ...unproved));
+  expect(found.map((item) => (item as { action: string }).action).sort()).toEqual(['block', 'duplicate', 'move']);
 });
