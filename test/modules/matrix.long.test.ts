@@ -1,4 +1,4 @@
-/** The part of matrix.soak.test.ts that CI runs: SoftHSM with fewer mechanisms, NSS and p11-kit. */
+/** The part of matrix.soak.test.ts that CI runs: from SoftHSM with fewer mechanisms to NSS. */
 import { test } from 'vitest';
 import { expectPair } from './migrate-pair.ts';
 import { QUICK_PAIRS } from './pairs.ts';

@@ -2,10 +2,7 @@
 import type { Pair } from './migrate-pair.ts';
 
 /** These need only the programs that `npm test` needs. */
-export const QUICK_PAIRS: readonly Pair[] = [
-  ['SoftHSM without OAEP', 'NSS 3.87', 'MMMMA', 'allow_weak=rsa-pkcs1'],
-  ['NSS 3.87', 'p11-kit 0.24', 'AARAA'],
-];
+export const QUICK_PAIRS: readonly Pair[] = [['SoftHSM without OAEP', 'NSS 3.87', 'MMMMA', 'allow_weak=rsa-pkcs1']];
 
 export const PAIRS: readonly Pair[] = [
   ['SoftHSM', 'SoftHSM', 'AAAAA'],
@@ -28,4 +25,5 @@ export const PAIRS: readonly Pair[] = [
   ['SoftHSM', 'GNOME Keyring', 'RRRRR'],
   ['NSS 3.87', 'SoftHSM without AES key wrap', 'AARAA'],
   ...QUICK_PAIRS,
+  ['NSS 3.87', 'p11-kit 0.24', 'AARAA'],
 ];

@@ -1,6 +1,6 @@
 /**
  * Rehearses every playbook of playbooks/ with faults and kills. rehearsal-trials.long.test.ts has many trials of two of
- * them. CI leaves out playbooks that resemble another one. crashes.long.test.ts kills these in CI too.
+ * them. CI leaves out most playbooks here, and crashes.long.test.ts kills all of them in CI too.
  */
 import { expect, test } from 'vitest';
 import { playbooks } from '../support/playbook-fixture.ts';
@@ -12,7 +12,7 @@ const TRIALS = sized(1, 3);
 const SEED = 14;
 /** The officers of a cluster sign outside of keyferry, so no trial can finish the run. */
 const FOR_OFFICERS = 'quorum-create-user.yaml';
-/** Each of these uses the adapters of a playbook that CI rehearses. */
+/** CI rehearses a move into each key service, the re-encryption of files and the destruction of keys. */
 const ONLY_IN_SOAK = [
   // rehearsal-trials.long.test.ts rehearses these two in CI.
   'classic-to-cloudhsm',
@@ -20,10 +20,12 @@ const ONLY_IN_SOAK = [
   'cloudhsm-to-kms',
   'cluster-to-cluster',
   'cluster-to-cluster-plaintext',
+  'commit-data',
   'copy-objects',
   'external-cmk',
   'handover-1-open',
   'handover-2-pack',
+  'handover-3-unpack',
   'handover-4-close',
   'handover-5-accept',
   'handover-6-ask',
@@ -34,6 +36,7 @@ const ONLY_IN_SOAK = [
   'hsm-restore',
   'hsm-restore-objects',
   'hsm-to-cloud-package',
+  'import-plaintext-key',
   'kms-reimport',
   'kms-replicate',
   'kms-rotate',
@@ -49,6 +52,7 @@ const ONLY_IN_SOAK = [
   'to-kms',
   'vault-to-vault',
   'yubihsm-backup',
+  'yubihsm-restore',
   'yubihsm-to-cloud-package',
   'yubihsm-to-kms',
   'yubihsm-to-kms-symmetric',

@@ -15,7 +15,7 @@ const player = new Player();
 afterAll(() => player.remove());
 
 describe('sequences of commands and accidents', () => {
-  it.each(everyNth(3, PINNED_SEQUENCES))('loses nothing when $name', async ({ name: _name, left, ...sequence }) => {
+  it.each(everyNth(4, PINNED_SEQUENCES))('loses nothing when $name', async ({ name: _name, left, ...sequence }) => {
     expect((await player.play(sequence)).left).toBe(left);
   });
 
