@@ -1,4 +1,4 @@
-/** The part of matrix.soak.test.ts that CI runs: from SoftHSM with fewer mechanisms to NSS. */
+/** CI runs this part of matrix.soak.test.ts, which moves keys from SoftHSM without OAEP to NSS. */
 import { test } from 'vitest';
 import { expectPair } from './migrate-pair.ts';
 import { QUICK_PAIRS } from './pairs.ts';

@@ -1,6 +1,6 @@
 /**
  * Rehearses every playbook of playbooks/ with faults and kills. rehearsal-trials.long.test.ts has many trials of two of
- * them. CI leaves out most playbooks here, and crashes.long.test.ts kills all of them in CI too.
+ * them. CI rehearses only a few playbooks, but crashes.long.test.ts kills a run of every playbook in CI too.
  */
 import { expect, test } from 'vitest';
 import { playbooks } from '../support/playbook-fixture.ts';
@@ -12,7 +12,7 @@ const TRIALS = sized(1, 3);
 const SEED = 14;
 /** The officers of a cluster sign outside of keyferry, so no trial can finish the run. */
 const FOR_OFFICERS = 'quorum-create-user.yaml';
-/** CI rehearses a move into each key service, the re-encryption of files and the destruction of keys. */
+/** CI leaves these out. It keeps moves into KMS and Vault, the re-encryption of files and the destruction of keys. */
 const ONLY_IN_SOAK = [
   // rehearsal-trials.long.test.ts rehearses these two in CI.
   'classic-to-cloudhsm',
