@@ -1,85 +1,27 @@
 /** The memory of a command follows from these bytes for each key, see docs/benchmark.md. */
-import { hash } from 'node:crypto';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
-import { expect, test } from 'vitest';
-import type { StoredItem } from '../../src/journal/journal.ts';
-import { compactRecord } from '../../src/keys/compact-record.ts';
-import type { KeyRecord } from '../../src/keys/key-record.ts';
-import type { RecordedRun } from '../../src/ledger/run-facts.ts';
-import { LatestItems } from '../../src/report/latest-items.ts';
-import type { RunRecord } from '../../src/report/run-record.ts';
-import { arrived, ledgerAfter, recordedRun, stored } from '../support/ledger-runs.ts';
-import { aPlanItem, aRecord } from '../support/report-journal.ts';
+import { execFileSync } from 'node:child_process';
+import { beforeAll, expect, test } from 'vitest';
+import { supportProgram } from '../support/support-program.ts';
 
-const KEYS = 2000;
+/**
+ * Nothing else may change the heap between two collections. A compiler in the background keeps a value alive until it
+ * has finished, which takes long on a busy machine. A shared process also frees the garbage of other tests.
+ */
+const QUIET_HEAP = ['--expose-gc', '--single-threaded', '--no-opt', '--no-flush-bytecode'];
 
-setFlagsFromString('--expose-gc');
-const collectGarbage = runInNewContext('gc') as () => void;
-setFlagsFromString('--no-expose-gc');
+let bytes: Record<string, number>;
 
-async function heapBytes(): Promise<number> {
-  await new Promise(setImmediate);
-  collectGarbage();
-  return process.memoryUsage().heapUsed;
-}
-
-/** Counts what is freed with the value, so that compiled code and shared texts do not count. */
-async function freedPerKey(make: () => Promise<unknown>): Promise<number> {
-  const held: unknown[] = [];
-  await make().then((value) => held.push(value));
-  const before = await heapBytes();
-  held.pop();
-  const bytes = (before - (await heapBytes())) / KEYS;
-  expect(bytes).toBeGreaterThan(100);
-  return bytes;
-}
-
-/** A collection can also free what earlier tests have left in this process, so the least of three counts. */
-async function bytesPerKey(make: () => Promise<unknown>): Promise<number> {
-  return Math.min(await freedPerKey(make), await freedPerKey(make), await freedPerKey(make));
-}
-
-/** Journals and devices give each reader its own copy of every text. */
-const ownCopy = <Value>(value: Value): Value => JSON.parse(JSON.stringify(value));
-
-function keyAt(index: number, salt: string): KeyRecord {
-  const id = hash('sha256', `id ${index}`).slice(0, 32);
-  const record = aRecord(`payments-${index}`, {
-    id,
-    kcv: id.slice(0, 6),
-    attributes: { encrypt: true, decrypt: true },
-  });
-  const fingerprint = { method: 'encrypt-ecb', value: hash('sha256', `${salt} ${index}`) } as const;
-  return { ...record, locator: { ...record.locator, id, fingerprint } };
-}
-
-function runOf(n: number, fact: Parameters<typeof recordedRun>[1]): RecordedRun {
-  async function* items(): AsyncIterable<StoredItem> {
-    for (let index = 0; index < KEYS; index += 1) {
-      const key = keyAt(index, `salt ${n}`);
-      const result = fact === 'copy' ? arrived(key) : stored(key, 'migrated');
-      const item = aPlanItem(index, key, { notes: ['a note that all keys have'] });
-      yield ownCopy({ ...result, item, at: 1.8e12 + n * KEYS + index });
-    }
-  }
-  return { ...recordedRun(n, fact, [], { inputs: { elsewhere: 'nothing' } }), items };
-}
-
-const runs = [runOf(1, 'copy'), runOf(2, 'encryption-off'), runOf(3, 'decryption-off')];
-const records = (): KeyRecord[] => Array.from({ length: KEYS }, (_, at) => compactRecord(ownCopy(keyAt(at, 'salt'))));
-
-async function latestItems(): Promise<LatestItems> {
-  const latest = new LatestItems();
-  await latest.add(runs[0] as unknown as RunRecord);
-  return latest;
-}
+beforeAll(() => {
+  const args = [...QUIET_HEAP, supportProgram('bytes-per-key-main')];
+  bytes = JSON.parse(execFileSync(process.execPath, args, { encoding: 'utf8' }));
+});
 
 test.each([
-  ['the ledger after a move and two steps of retirement', () => ledgerAfter(...runs), 900],
-  ['a list of keys', async () => records(), 550],
-  ['two lists of the same keys', async () => [records(), records()], 850],
-  ['the items of report --all', latestItems, 1100],
-])('the bytes for each key in %s', async (_, make, limit) => {
-  expect(await bytesPerKey(make)).toBeLessThan(limit);
+  ['the ledger after a move and two steps of retirement', 'ledger', 900],
+  ['a list of keys', 'list', 550],
+  ['two lists of the same keys', 'twoLists', 850],
+  ['the items of report --all', 'latestItems', 1100],
+])('the bytes for each key in %s', (_, structure, limit) => {
+  expect(bytes[structure]).toBeGreaterThan(100);
+  expect(bytes[structure]).toBeLessThan(limit);
 });
