@@ -324,7 +324,7 @@ describe('the output', () => {
     expect(human.code).toBe(0);
     expect(human.stdout).toMatch(/^Plan: [\s\S]*\nDone in [^\n]*: 0 migrated, 12 skipped {2}run \S+\n/);
     expect(human.stdout).not.toMatch(/Moving keys|Preparing/);
-    expect(human.stderr).toMatch(/^(Preparing|Proving|Moving|Cleaning|Done|canary)/m);
+    expect(human.stderr).toMatch(/^(Preparing|Prechecks|Moving|Cleaning|Done|canary)/m);
     for (const line of human.stderr.trimEnd().split('\n'))
       expect(line).toMatch(/^[A-Z][\w ]+ · \d+ of \d+ \(\d+ %\)|^canary: /);
     // No escape, no carriage return, no backspace.

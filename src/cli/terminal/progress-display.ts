@@ -161,7 +161,7 @@ export async function readingDisplay(
 const PHASE_WORDS: Readonly<Record<Progress['state'], string>> = {
   planned: 'Starting',
   preparing: 'Preparing',
-  proving: 'Proving the route',
+  proving: 'Prechecks',
   moving: 'Moving keys',
   finishing: 'Cleaning up',
   done: 'Done',

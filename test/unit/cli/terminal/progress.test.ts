@@ -31,6 +31,11 @@ describe('progressLine', () => {
     expect(progressLine(aProgress(3, { work: 'Replacing keys', state: 'preparing' }), null)).toMatch(/^Preparing · 3/);
   });
 
+  test('names no transfer in the phase of the canary, because a retirement has that phase too', () => {
+    const progress = aProgress(0, { work: 'Switching off keys', state: 'proving' });
+    expect(progressLine(progress, null)).toBe('Prechecks · 0 of 20,000 (0 %)');
+  });
+
   test('says for whom keys wait, and how long', () => {
     const waiting = { items: 2, device: 'account', seconds: 250 };
     expect(progressLine(aProgress(19_998, { rate: null, etaSeconds: null, waiting }), null)).toBe(
