@@ -89,8 +89,6 @@ export class KmsConnection {
   catalog: KeyCatalog;
   /** Materials that are not those of a source key, because KMS has refused them: source, key id and material id. */
   readonly otherMaterials = new Set<string>();
-  /** From the id of a rotated key to the id of its earlier material, if the last import was for that material. */
-  readonly reimported = new Map<string, string>();
   readonly #transport: KmsTransport;
   readonly #openedAt = Date.now();
   /** From key id or alias to the creation time of the key, in milliseconds since the epoch. */

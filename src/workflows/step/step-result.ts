@@ -4,7 +4,7 @@ import type { ActionSpec } from '../../device/action-spec.ts';
 import type { ActionResult, Outputs, Violation } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { CallId } from '../../journal/entry.ts';
-import { isKeyRef } from '../../keys/key-record.ts';
+import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
 import { adoptOutputs } from '../../plan/sources.ts';
 import type { Step } from '../../playbook/model.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';
@@ -48,9 +48,13 @@ function durableOutputs(spec: ActionSpec, outputs: Outputs): Outputs {
     const lifetime = spec.outputs[name]?.lifetime;
     if ((lifetime !== 'permanent' && lifetime !== 'perishable') || outputs[name] === undefined) continue;
     const value = outputs[name];
-    durable[name] = isKeyRef(value) ? { kind: 'key', device: value.device, locator: value.locator } : value;
+    durable[name] = isKeyRef(value) ? durableKey(value) : value;
   }
   return durable;
+}
+
+function durableKey({ device, locator, earlierMaterial }: KeyRef): KeyRef {
+  return { kind: 'key', device, locator, ...(earlierMaterial === undefined ? {} : { earlierMaterial }) };
 }
 
 /**

@@ -27,7 +27,7 @@ async function confirm(
   options: { readonly control: RefusedMaterial | undefined; readonly materialId?: string | undefined },
 ): Promise<ActionResult> {
   const { ref } = repeatedImport;
-  const { control, materialId = kms.reimported.get(ref.locator.id) } = options;
+  const { control, materialId = ref.earlierMaterial } = options;
   const ready = await kms.waitFor(async () => {
     const metadata = await describeKey(kms, ref);
     return hasMaterial(metadata) ? metadata : undefined;

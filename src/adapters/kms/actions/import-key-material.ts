@@ -32,7 +32,7 @@ import { checkImport, type Import, sameMaterial, sendImport } from '../import-ca
 import { hasMaterial, isPendingDeletion, isReplica } from '../key-model.ts';
 import { sourceDigest } from '../key-tags.ts';
 import { describeKey, inWords, keyIdOf } from '../locate.ts';
-import { isSymmetric, materialIdOf, materialsOf } from '../materials.ts';
+import { hasSeveralMaterials, isSymmetric, materialIdOf, materialsOf } from '../materials.ts';
 import { likeField } from './arguments.ts';
 
 function result(
@@ -176,16 +176,17 @@ export const IMPORT_OUTPUTS: Readonly<Record<string, OutputSpec>> = {
 
 /** Sends an import that `checkImport` has accepted, once, and waits until the key shows the material. */
 export async function importWrapped(kms: KmsConnection, args: ImportArguments, request: Import): Promise<ActionResult> {
-  const { ref } = request;
+  const { earlierMaterial: _, ...ref } = request.ref;
   const before = await describeKey(kms, ref);
   const described =
     args.description !== undefined && isSymmetric(before) ? { KeyMaterialDescription: args.description } : {};
   const materials = await materialsOf(kms, before);
-  const { material, expires } = await importAsOneOf(kms, args, request, { materials, described });
+  const { material, expires, accepted } = await importAsOneOf(kms, args, request, { materials, described });
+  const isEarlier = accepted !== undefined && ![accepted, ''].includes(materialIdOf(before));
   try {
     return result(
       kms,
-      ref,
+      isEarlier ? { ...ref, earlierMaterial: accepted } : ref,
       await awaitMaterial(kms, ref, { expires, id: materials.length > 1 ? materialIdOf(material) : null }),
       expires,
     );
@@ -219,7 +220,7 @@ async function importAsOneOf(
   args: ImportArguments,
   request: Import,
   { materials, described }: Candidates,
-): Promise<{ readonly material: KeyMetadata; readonly expires: Date | null }> {
+): Promise<{ readonly material: KeyMetadata; readonly expires: Date | null; readonly accepted: string | undefined }> {
   const source = args.like === undefined ? '' : sourceDigest(args.like);
   const nameOf = (material: KeyMetadata): string => `${source} ${material.KeyId} ${materialIdOf(material)}`;
   // An import token may be worth nothing after a refusal. The engine then repeats this step with a new one, which must
@@ -236,10 +237,7 @@ async function importAsOneOf(
         ...described,
         ...importType(material, materials.length),
       });
-      const [keyId, current] = [request.ref.locator.id, materialIdOf(materials[0] ?? material)];
-      if (accepted === undefined || current === '' || accepted === current) kms.reimported.delete(keyId);
-      else kms.reimported.set(keyId, accepted);
-      return { material, expires };
+      return { material, expires, accepted };
     } catch (error) {
       if (materials.length === 1 || !isNamed(error, 'IncorrectKeyMaterialException')) throw error;
       kms.otherMaterials.add(nameOf(material));
@@ -258,7 +256,7 @@ export async function reconcileImport(
   let last = await describeKey(kms, ref);
   if (isPendingDeletion(last)) return ambiguous(`the ${inWords(ref.locator)} is pending deletion`);
   // It is not known which of several materials the call was for. To import it once more changes nothing but its expiry.
-  if ((await materialsOf(kms, last)).length > 1) return ABSENT;
+  if (await hasSeveralMaterials(kms, last)) return ABSENT;
   const imported = await kms.lookRepeatedly(async () => {
     last = (await kms.describe(keyIdOf(kms, ref))) ?? last;
     const expiry = expiryFor(last, asked);

@@ -274,6 +274,16 @@ describe('an ImportKeyMaterial call without an answer', () => {
     await device.close();
   });
 
+  it('is done also if the caller may not list the materials of the key', async () => {
+    const stub = answering('ListKeyRotations', refusal('AccessDeniedException'));
+    const { device, sent } = await openStubbedKms({ stub });
+    const call = await importCall(device, await createdKey(device), AES);
+    await device.perform(call);
+    expect(await device.reconcile(call, null)).toMatchObject({ state: 'done', violations: [] });
+    expect(sent).toContain('ListKeyRotations');
+    await device.close();
+  });
+
   it('is absent if KMS never received it, and the same call works again', async () => {
     const { device } = await openStubbedKms({ stub: dropping('ImportKeyMaterial') });
     const key = await createdKey(device);
