@@ -290,7 +290,7 @@ export interface KeyRef {
   readonly newName?: NewName;
   /** The choice of the plan for `mechanism: auto`. A device uses one of its fallbacks only if it stands here. */
   readonly plannedMechanism?: string;
-  /** Only in the result of an import into a rotated key: the material that was imported, if it is an earlier one. */
+  /** An import into a rotated key sets this to the id of the imported material, unless that is the current one. */
   readonly earlierMaterial?: string;
   /** Only in previews: the plan sends a throw-away key of this kind, so the device need not guess what it can wrap. */
   readonly isTried?: true;

@@ -27,10 +27,10 @@ export async function materialsOf(kms: KmsConnection, metadata: KeyMetadata): Pr
   return isExpiring ? await listMaterials(kms, metadata) : [metadata];
 }
 
-/** True if the key has more than one material. False also if the caller may not list them. */
-export async function hasSeveralMaterials(kms: KmsConnection, metadata: KeyMetadata): Promise<boolean> {
+/** Returns false if the key has several materials, and also if the caller may not list them. */
+export async function hasOnlyOneMaterial(kms: KmsConnection, metadata: KeyMetadata): Promise<boolean> {
   try {
-    return (await listMaterials(kms, metadata)).length > 1;
+    return (await listMaterials(kms, metadata)).length === 1;
   } catch (error) {
     if (isDenied(error)) return false;
     throw error;

@@ -32,7 +32,7 @@ import { checkImport, type Import, sameMaterial, sendImport } from '../import-ca
 import { hasMaterial, isPendingDeletion, isReplica } from '../key-model.ts';
 import { sourceDigest } from '../key-tags.ts';
 import { describeKey, inWords, keyIdOf } from '../locate.ts';
-import { hasSeveralMaterials, isSymmetric, materialIdOf, materialsOf } from '../materials.ts';
+import { hasOnlyOneMaterial, isSymmetric, materialIdOf, materialsOf } from '../materials.ts';
 import { likeField } from './arguments.ts';
 
 function result(
@@ -256,7 +256,7 @@ export async function reconcileImport(
   let last = await describeKey(kms, ref);
   if (isPendingDeletion(last)) return ambiguous(`the ${inWords(ref.locator)} is pending deletion`);
   // It is not known which of several materials the call was for. To import it once more changes nothing but its expiry.
-  if (await hasSeveralMaterials(kms, last)) return ABSENT;
+  if (!(await hasOnlyOneMaterial(kms, last))) return ABSENT;
   const imported = await kms.lookRepeatedly(async () => {
     last = (await kms.describe(keyIdOf(kms, ref))) ?? last;
     const expiry = expiryFor(last, asked);

@@ -274,13 +274,15 @@ describe('an ImportKeyMaterial call without an answer', () => {
     await device.close();
   });
 
-  it('is done also if the caller may not list the materials of the key', async () => {
+  it('is absent if the caller may not list the materials of the key, and a second import works', async () => {
     const stub = answering('ListKeyRotations', refusal('AccessDeniedException'));
     const { device, sent } = await openStubbedKms({ stub });
-    const call = await importCall(device, await createdKey(device), AES);
+    const key = await createdKey(device);
+    const call = await importCall(device, key, AES);
     await device.perform(call);
-    expect(await device.reconcile(call, null)).toMatchObject({ state: 'done', violations: [] });
+    expect(await device.reconcile(call, null)).toEqual({ state: 'absent' });
     expect(sent).toContain('ListKeyRotations');
+    expect((await device.perform(await importCall(device, key, AES))).violations).toEqual([]);
     await device.close();
   });
 
