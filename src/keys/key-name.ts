@@ -27,6 +27,15 @@ export function formsOfKey({ label, id }: Pick<Locator, 'label' | 'id'>): readon
   return [...(label === '' ? [] : [ofLabel]), ...(id === '' ? [] : [`id ${id.replaceAll('-', '')}`])];
 }
 
+/** Returns the label that all versions of a key share, in hex. */
+export const labelWithoutVersion = ({ label }: Pick<Locator, 'label'>): string =>
+  Buffer.from(
+    Buffer.from(label, 'hex')
+      .toString('latin1')
+      .replace(/:v\d+$/, ''),
+    'latin1',
+  ).toString('hex');
+
 /** Returns the form `LABEL:vN`, which names the oldest version of a key without the later ones. */
 export const formsOfOldest = ({ label, versions }: Pick<Locator, 'label'> & Versioned): readonly string[] =>
   versions === undefined ? [] : [labelForm(`${Buffer.from(label, 'hex')}:v${versions.oldest}`)];

@@ -134,9 +134,14 @@ export class Ledger {
     this.#deviceNames.set(serial, (this.#deviceNames.get(serial) ?? new Set<string>()).add(name));
   }
 
+  /** True if a devices file has given this name to the device, now or in an earlier run. */
+  hasHadName(serial: string, name: string): boolean {
+    return this.#deviceNames.get(serial)?.has(name) === true;
+  }
+
   /** Returns the migrations whose old device this is, or could be. */
   migrationsOf(serial: string): readonly CurrentMigration[] {
-    return this.migrations.filter(({ from }) => from === null || this.#deviceNames.get(serial)?.has(from));
+    return this.migrations.filter(({ from }) => from === null || this.hasHadName(serial, from));
   }
 
   /** True if any run or migration has a list of files. */

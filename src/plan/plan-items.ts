@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
+import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { onlyCopy } from '../keys/compact-record.ts';
 import { type KeyRecord, locatorDigest, locatorName } from '../keys/key-record.ts';
 import type { KeyList, Listing } from '../plan-model/key-list.ts';
@@ -180,6 +181,10 @@ async function fileCandidates(
     const whySkipped = reasonsToSkip(context, list);
     for (const file of files) skipped.push(await whySkipped(file));
   }
+  const { judgeByRecord } = await import('./recorded-files.ts');
+  const verdicts = await inParallel(files.entries(), keysAtOnce(context.devices.values()), async ([at, file]) =>
+    skipped[at] === undefined ? await judgeByRecord(file, context) : { skip: skipped[at] },
+  );
   const candidates = (await withNewKeys(files, context)).map(
     ({ path, name, size, row, problem, place }, at): Candidate => ({
       key: itemKey(createHash('sha256').update(`file/${path}`).digest().toString('hex', 0, 8)),
@@ -187,7 +192,7 @@ async function fileCandidates(
       source: { kind: 'file', path, size, ...(row === undefined ? {} : { row }) },
       problem,
       place,
-      skip: skipped[at],
+      ...verdicts[at],
     }),
   );
   return { candidates, warnings: files.length === 0 ? [none] : [] };

@@ -44,7 +44,7 @@ async function replaceKey(fixture: PlaybookFixture, device: string): Promise<voi
     'again.yaml',
     `keyferry: 1\nplaybook: again\ntitle: Again\ndevices: { ${device}: pkcs11 }\nprepare:\n${steps}`,
   );
-  await fixture.json('run', 'again.yaml', '--yes');
+  await fixture.json('run', 'again.yaml', '--yes', '--override', 'the test loses this key');
 }
 
 const reasons = async (fixture: PlaybookFixture): Promise<Record<string, string | null>> => {

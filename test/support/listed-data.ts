@@ -3,7 +3,7 @@ import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { sha256 } from './encrypted-files.ts';
-import { MigrationFixture } from './migration-fixture.ts';
+import { MigrationFixture, simulated } from './migration-fixture.ts';
 import { filesUnder } from './playbook-fixture.ts';
 
 export const OLD_KEY = 'archive-0001';
@@ -51,3 +51,25 @@ export const snapshotOf = (folder: string): Record<string, string> =>
       return [name, `${stats.mtimeMs} ${stats.isFile() ? sha256(readFileSync(join(folder, name))) : ''}`];
     }),
   );
+
+export const readFile = ({ dir }: MigrationFixture, name: string): Buffer => readFileSync(join(dir, name));
+
+/** Replaces the first match in a text file. */
+export function editFile(fixture: MigrationFixture, name: string, old: string | RegExp, next: string): void {
+  const text = readFile(fixture, name).toString();
+  if (text.replace(old, next) === text) throw new Error(`${name} does not have ${old}`);
+  fixture.write(name, text.replace(old, next));
+}
+
+/** Returns the exit code and all output of a command, on one line. */
+export async function screenOf(fixture: MigrationFixture, ...args: readonly string[]): Promise<string> {
+  const { code, stdout, stderr } = await fixture.keyferry(...args);
+  return `exit ${code}: ${stdout} ${stderr}`.replace(/\s+/g, ' ');
+}
+
+/** Adds the device `third`, and a migration from `target` to it. Returns the options that choose this migration. */
+export function addSecondMigration(fixture: MigrationFixture, lines: string, adapter = 'pkcs11'): string[] {
+  editFile(fixture, 'devices.yaml', 'approvers:', `${simulated('third', adapter)}approvers:`);
+  fixture.write('second.yaml', `keyferry: 1\nmigration: second\nfrom: target\nto: third\n${lines}\n`);
+  return ['--migration', 'second.yaml'];
+}

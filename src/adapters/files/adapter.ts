@@ -19,8 +19,8 @@ import { writePackage } from './actions/write-package.ts';
 import { writePlaintext } from './actions/write-plaintext.ts';
 import { readsOriginal, whyChangedNeeds } from './changed-file.ts';
 import { readManifest } from './manifest.ts';
-import { hasOriginal, readRecord, serialsToProve, stateOf } from './reencrypted-file.ts';
-import { verifyResult, whyUnreadable } from './result-proof.ts';
+import { isOriginalInPlace, readRecord, serialsToProve, stateOf } from './reencrypted-file.ts';
+import { isResultKey, verifyResult, whyUnreadable } from './result-proof.ts';
 import { manifestFiles, sourceFiles } from './source-files.ts';
 
 export const files: FilesAdapter = {
@@ -46,7 +46,8 @@ export const files: FilesAdapter = {
   readManifest,
   readRecord,
   stateOf,
-  hasOriginal,
+  isOriginalInPlace,
+  isResultKey,
   serialsToProve,
   whyUnreadable,
   whyChangedNeeds,

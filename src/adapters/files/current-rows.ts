@@ -105,7 +105,11 @@ async function cellsNow(file: ListedFile, onUnproven: () => void): Promise<Cells
   const committed = isWaiting ? record.replaces : record;
   for (const each of [record, record.replaces])
     if (each !== undefined && (await isFile(path, each.result, { isQuick: true }))) return newCells(row, each);
-  if (committed === undefined || (await isFile(path, record.original, { isQuick: true }))) return oldCells(row, record);
+  const isOriginal = await isFile(path, record.original, { isQuick: true });
+  // The row may belong to the earlier migration, whose result is the old file of the later one.
+  if (isOriginal && record.earlier !== undefined)
+    return oldCells(row, record) ?? newCells(row, { result: record.original });
+  if (committed === undefined || isOriginal) return oldCells(row, record);
   return await rewrittenCells(file, committed, onUnproven);
 }
 
@@ -138,7 +142,7 @@ async function rewrittenCells(
   };
 }
 
-function newCells(row: Cells, { result }: ReencryptionRecord): Cells {
+function newCells(row: Cells, { result }: Pick<ReencryptionRecord, 'result'>): Cells {
   const { algorithm, iv, aad } = result;
   const newKey = row['new-key'];
   return {

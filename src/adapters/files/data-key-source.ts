@@ -17,6 +17,7 @@ import type { WrappedKey } from '../../keys/wrapped-key.ts';
 import { suggestion } from '../../schema/nearest.ts';
 import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
 import { type KekRun, serviceFormatOf } from './keks.ts';
+import { finishedMigration, versionUnder } from './later-migration.ts';
 import { oldFilePath, recordInPlace } from './reencrypted-file.ts';
 
 /** Maps algorithms of data keys to the cipher that decrypts them as data, for devices that cannot unwrap them. */
@@ -34,7 +35,8 @@ export async function readDataKey(
 ): Promise<WrappedKey & { readonly iv: Uint8Array }> {
   const { key } = args;
   if (!isKeyRef(key)) throw new KeyferryError('argument-invalid', 'file.read-data-key needs the old key');
-  const committed = await recordInPlace(path);
+  const isInPlace = (await finishedMigration(path, key, run.devices)) !== null;
+  const committed = isInPlace ? null : await recordInPlace(path);
   const isConverted = committed !== null && committed.result.algorithm !== committed.original.algorithm;
   // The new manifest describes the result, and this reads the old file.
   const row = isConverted && args.algorithm === committed.result.algorithm ? committed.original : args;
@@ -51,7 +53,11 @@ export async function readDataKey(
   const format = await serviceFormatOf(run, key);
   if (format !== undefined && row.algorithm && row.algorithm !== format)
     throw invalid(path, `its key reads only ${format}, and the row has the algorithm ${row.algorithm}`);
-  const { algorithm: ownAlgorithm, bytes, bits } = await dataKeyFile(path, { key, iv, isWhole: format !== undefined });
+  const {
+    algorithm: ownAlgorithm,
+    bytes,
+    bits,
+  } = await dataKeyFile(run, path, { key, iv, isWhole: format !== undefined });
   const mechanism = format ?? ownAlgorithm ?? String(row.algorithm ?? '');
   const problem = format === undefined ? formProblem(mechanism, bytes.length, iv.length) : null;
   if (problem !== null) throw invalid(path, problem);
@@ -69,8 +75,12 @@ interface Reading {
 }
 
 /** Reads the old file, also if a result has taken its place. */
-export async function dataKeyFile(path: string, { key, iv, isWhole, head }: Reading): Promise<DataKeyFile> {
-  const oldPath = await oldFilePath(path);
+export async function dataKeyFile(
+  run: KekRun,
+  path: string,
+  { key, iv, isWhole, head }: Reading,
+): Promise<DataKeyFile> {
+  const oldPath = await versionUnder(path, key, run.devices);
   const beginning = head ?? readRegularFile(oldPath, HEAD_BYTES);
   const size = Number((await statIfThere(oldPath))?.size ?? 0);
   const names = [key.locator.id, key.locator.label].map((text) => Buffer.from(text, 'hex'));

@@ -114,10 +114,11 @@ async function writeKey(
   // A service shows by a call whether its key reads a file. A fingerprint could belong to another version of the key.
   const markOf = async (key: KeyRef, isLeftOut: boolean) =>
     isLeftOut ? null : await markOfKey(boundDevice(run, key), key, run.salt ?? NOTHING);
-  return await writeResult(path, String(args.modified ?? ''), async ({ source, size, result }) => {
+  const conversion = { path, modified: String(args.modified ?? ''), oldKey, devices: run.devices };
+  return await writeResult(conversion, async ({ source, size, result }) => {
     const { buffer, bytesRead } = await source.read(Buffer.alloc(HEAD_BYTES), 0, HEAD_BYTES, 0);
     const beginning = buffer.subarray(0, bytesRead);
-    const file = await dataKeyFile(path, { key: oldKey, iv: old.iv, isWhole: wasWhole, head: beginning });
+    const file = await dataKeyFile(run, path, { key: oldKey, iv: old.iv, isWhole: wasWhole, head: beginning });
     if (Buffer.compare(file.bytes, old.bytes) !== 0) throw changed(path, 'it has another data key than a moment ago');
     if (file.algorithm !== null && file.algorithm !== data.mechanism)
       throw new KeyferryError('data-invalid', `${path}: ${cmsRefusal(data.mechanism)}`);

@@ -7,7 +7,7 @@
  *
  * These files contain everything that is needed to continue, so a run can be killed at any time. If the new key is lost
  * after the result has taken the place of `a`, `a.original` is re-encrypted once more. Until the next commit, the
- * unreadable file stays at `a`.
+ * unreadable file stays at `a`. later-migration.ts says what happens to these files when `a` is migrated again.
  */
 import { createHash } from 'node:crypto';
 import { type BigIntStats, createReadStream, readFileSync, statSync } from 'node:fs';
@@ -48,10 +48,12 @@ export function readRecord(path: string): ReencryptionRecord | null {
   throw failure(`${file} was not written by keyferry`);
 }
 
+export const recordText = (record: ReencryptionRecord): string => `${JSON.stringify(record, null, 2)}\n`;
+
 /** Replaces the record in one step. */
-export async function writeRecord(path: string, record: ReencryptionRecord): Promise<void> {
+export async function writeRecord(path: string, record: ReencryptionRecord, place = recordPath(path)): Promise<void> {
   await rm(recordPartPath(path), { force: true });
-  await writeWholeFile(recordPath(path), `${JSON.stringify(record, null, 2)}\n`, { temporary: recordPartPath(path) });
+  await writeWholeFile(place, recordText(record), { temporary: recordPartPath(path) });
 }
 
 export const fileStampOf = (stats: BigIntStats): Omit<FileMark, 'sha256'> => ({
@@ -128,6 +130,12 @@ export async function isUntouched(path: string, mark: Omit<FileMark, 'sha256'>):
   return stats !== null && isSameMark(fileStampOf(stats), mark);
 }
 
+/** True if the file is neither of the recorded versions and no result waits, so an application has written it. */
+export async function isRewritten(path: string, { state, record }: ReencryptionState): Promise<boolean> {
+  if (state !== 'none' || record === null || (await statIfThere(path)) === null) return false;
+  return (await statIfThere(resultPath(path))) === null && !(await isFile(path, record.original));
+}
+
 /** Returns `NAME.original` if a result is committed and that file still exists. Otherwise returns `path`. */
 export async function oldFilePath(path: string): Promise<string> {
   const original = originalPath(path);
@@ -148,16 +156,16 @@ export async function stateOf(path: string): Promise<ReencryptionState> {
   return inPlace === null ? { state: 'none', record } : { state: 'committed', record: inPlace };
 }
 
-/** True if the old version of the file still exists, with the content that its record describes. */
-export const hasOriginal = async (path: string, { state, record }: ReencryptionState): Promise<boolean> =>
-  record !== null && (await isFile(state === 'committed' ? originalPath(path) : path, record.original));
+/** True if applications still use the old version of the file, with the content that its record describes. */
+export const isOriginalInPlace = (path: string, record: ReencryptionRecord): Promise<boolean> =>
+  isFile(path, record.original);
 
 export async function serialsToProve(path: string, record: ReencryptionRecord, isRollback: boolean): Promise<string[]> {
   const { result, original, newKey } = record;
   // Without a fingerprint, the content is compared with that of the old file. A file that has changed since its
   // commit is tried with the old key too.
-  const isRewritten = (await statIfThere(resultPath(path))) === null && !(await isUntouched(path, result));
-  return !(newKey || result.isOfService) || isRewritten || isRollback
+  const isTouched = (await statIfThere(resultPath(path))) === null && !(await isUntouched(path, result));
+  return !(newKey || result.isOfService) || isTouched || isRollback
     ? [result.key.serial, original.key.serial]
     : [result.key.serial];
 }

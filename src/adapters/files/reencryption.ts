@@ -4,20 +4,23 @@
  */
 import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
-import type { FilesConnection } from '../../device/built-in/connection.ts';
+import type { FilesConnection, OpenDevices } from '../../device/built-in/connection.ts';
 import type { Encryption, FileMark, ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { beginsWithIv, looksRandom, newIv, requireIvLength } from '../../formats/encrypted-data/data-cipher.ts';
+import type { KeyRef } from '../../keys/key-record.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import { ignoreFixedMode, publishFile } from '../../storage/write-file.ts';
 import { type ContentKey, contentDigest, copyContent, openFileOf } from './encrypted-content.ts';
 import { failure } from './key-file.ts';
+import { finishedMigration, setAside } from './later-migration.ts';
 import {
   fileStampOf,
   isFile,
   isSameMark,
   oldFilePath,
   partPath,
+  readRecord,
   recordInPlace,
   removeParts,
   resultPath,
@@ -41,7 +44,7 @@ export interface Reencryption {
  * `verification-failed` or `disk-full`, and with the error of `requireRunning` if the run has to stop.
  */
 export async function reencrypt(
-  { requireRunning, progress, salt }: FilesConnection,
+  { requireRunning, progress, salt, devices }: FilesConnection,
   request: Reencryption,
 ): Promise<ReencryptionRecord> {
   const { path } = request;
@@ -51,7 +54,8 @@ export async function reencrypt(
     // Each byte is encrypted once and checked once.
     progress.add(path, bytes / 2);
   };
-  return await writeResult(path, request.modified, async ({ source, sourcePath, size, result }) => {
+  const conversion = { path, modified: request.modified, oldKey: request.from.key, devices };
+  return await writeResult(conversion, async ({ source, sourcePath, size, result }) => {
     const ivBytes = request.from.iv.length;
     const { buffer: beginning } = await source.read(Buffer.alloc(ivBytes), 0, ivBytes, 0);
     // Programs that take the old IV from the beginning of the file look for the new one there.
@@ -108,20 +112,25 @@ interface WrittenResult extends Required<Pick<ReencryptionRecord, 'oldKey' | 'ne
   readonly check?: (size: number) => Promise<void>;
 }
 
+interface Conversion extends Pick<Reencryption, 'path' | 'modified'> {
+  readonly oldKey: KeyRef;
+  readonly devices: OpenDevices;
+}
+
 /**
  * Creates a result beside a file. `write` writes its content, and the result gets its name when it is complete and
- * checked. Until then, an earlier result stays. The file itself is never changed. `modified` says when the file was
- * last changed according to the plan, or is an empty text.
+ * checked. Until then, an earlier result stays. The file itself is never changed.
  */
 export async function writeResult(
-  path: string,
-  modified: string,
+  { path, modified, oldKey, devices }: Conversion,
   write: (files: ResultFiles) => Promise<WrittenResult>,
 ): Promise<ReencryptionRecord> {
   const part = partPath(path);
   return await withFiles(path, async (openFile) => {
-    const replaces = await recordInPlace(path);
-    const oldPath = await oldFilePath(path);
+    const finished = await finishedMigration(path, oldKey, devices);
+    const earlier = finished ?? readRecord(path)?.earlier;
+    const replaces = finished === null ? await recordInPlace(path) : null;
+    const oldPath = finished === null ? await oldFilePath(path) : path;
     const source = await openFile(oldPath, constants.O_RDONLY);
     const before = await source.stat({ bigint: true });
     const { mtimeMs = 0n } = (await statIfThere(path)) ?? {};
@@ -158,7 +167,9 @@ export async function writeResult(
         newKey: written.newKey,
         ...(written.isDataKey === true ? { isDataKey: true } : {}),
         ...(replaces === null ? {} : { replaces: { ...replaces, replaces: undefined } }),
+        ...(earlier === undefined ? {} : { earlier }),
       };
+      if (finished !== null) await setAside(path, finished);
       await writeRecord(path, record);
       await publishFile(part, resultPath(path));
       return record;

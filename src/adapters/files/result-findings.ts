@@ -1,13 +1,7 @@
 /** Previews the steps that write results beside files. */
 
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
-import {
-  boundDevice,
-  type FileServices,
-  type FilesConnection,
-  type OpenDevices,
-} from '../../device/built-in/connection.ts';
-import type { ReencryptionRecord } from '../../device/built-in/file-record.ts';
+import { boundDevice, type FilesConnection } from '../../device/built-in/connection.ts';
 import { type Arguments, block, note } from '../../device/kit/action.ts';
 import { DATA_CIPHERS, type DataCipherName, GCM_TAG_BYTES } from '../../formats/encrypted-data/data-cipher.ts';
 import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
@@ -22,21 +16,12 @@ import {
 } from '../../keys/key-record.ts';
 import { isWrappedKey, type WrappedKey } from '../../keys/wrapped-key.ts';
 import { statIfThere } from '../../storage/read-file.ts';
-import { nameProblem } from '../../storage/write-file.ts';
 import { cmsRefusal, dataKeyFile, IN_CLEAR, unknownAlgorithm } from './data-key-source.ts';
+import { earlierFindings, rowIn } from './earlier-result.ts';
 import { isBetweenTokens, kekFacts, keyInWords, newAlgorithm, serviceFormatOf } from './keks.ts';
-import { folderFindings } from './paths.ts';
-import {
-  isFile,
-  oldFilePath,
-  originalPath,
-  readRecord,
-  recordInPlace,
-  recordPartPath,
-  resultPath,
-  stateOf,
-} from './reencrypted-file.ts';
-import { itemMessage, whyUnreadable } from './result-proof.ts';
+import { versionUnder } from './later-migration.ts';
+import { originalPath } from './reencrypted-file.ts';
+import { itemMessage } from './result-proof.ts';
 
 /** The new key uses the same mode. If an AES key replaces a 3DES key, the cipher changes with it. */
 export const newCipher = (old: DataCipherName, type: KeyType): DataCipherName =>
@@ -47,11 +32,11 @@ export async function reencryptionFindings(context: FilesConnection, args: Argum
   const { 'old-key': oldKey, 'new-key': newKey } = args;
   // If a key was not found, the step that looks for it has already reported this.
   if (!isKeyRef(oldKey) || !isKeyRef(newKey)) return [];
-  const earlier = await earlierFindings(path, args, context);
+  const earlier = await earlierFindings(path, rowIn(args, oldKey, newKey), context.devices);
   if (earlier.some(({ level }) => level !== 'note')) return earlier;
   const algorithm = String(args.algorithm ?? '');
   if (!isCipher(algorithm)) return [block(unknownAlgorithm(algorithm, Object.keys(DATA_CIPHERS)))];
-  const stats = await statIfThere(await oldFilePath(path));
+  const stats = await statIfThere(await versionUnder(path, oldKey, context.devices));
   const size = Number(stats?.size ?? 0);
   const reasons = [
     ...formProblems(algorithm, size, String(args.iv ?? ''), String(args.aad ?? '')),
@@ -67,61 +52,6 @@ export async function reencryptionFindings(context: FilesConnection, args: Argum
 }
 
 const isCipher = (name: string): name is DataCipherName => Object.hasOwn(DATA_CIPHERS, name);
-
-/**
- * A file must not be decrypted with its old key again after it was re-encrypted: with CBC, that could look like a
- * success. So a result that can be read counts as done. If the new key is lost, the old file is re-encrypted once more.
- * Returns only notes if there is something to do.
- */
-async function earlierFindings(path: string, args: Arguments, { devices }: FileServices): Promise<readonly Finding[]> {
-  if (nameProblem(recordPartPath(path)) !== null)
-    return [block('its name is too long for the files that keyferry writes beside it; give it a shorter name')];
-  const { state, record } = await stateOf(path);
-  if (state !== 'none') {
-    const why = await whyUnreadable(path, devices, { sha256: String(args.sha256 ?? '') });
-    if (why !== null) return [await unusableFinding(path, record, why, args, devices)];
-    const newKey = args['new-key'];
-    const isSameKey = isKeyRef(newKey) && locatorName(record.result.key) === locatorName(newKey.locator);
-    const reason =
-      state === 'ready' ? 'it already has a result for this key' : 'it is already encrypted with the new key';
-    if (isSameKey) return [{ level: 'duplicate', reason }];
-  }
-  const original = originalPath(path);
-  if ((await statIfThere(original)) !== null)
-    return [block(`${original} is left from an earlier re-encryption; delete it if nobody needs it any more`)];
-  // Another run may have written both files since the record was read. It writes the record first.
-  return record === null && (await statIfThere(resultPath(path))) !== null && readRecord(path) === null
-    ? [block(`${resultPath(path)} already exists, and keyferry did not write it`)]
-    : await folderFindings(path);
-}
-
-/** Decides whether an unreadable result can be created again. After a commit, that needs `NAME.original`. */
-async function unusableFinding(
-  path: string,
-  record: ReencryptionRecord,
-  why: string,
-  { iv }: Arguments,
-  devices: OpenDevices,
-): Promise<Finding> {
-  const inPlace = await recordInPlace(path);
-  if (inPlace === null) return note(`re-encrypted once more, because its result cannot be used: ${why}`);
-  const original = originalPath(path);
-  if (!isOpen(record, devices))
-    return block(`a result has replaced it, and ${why}; roll back the run that put the result in place first`);
-  if (!(await isFile(original, inPlace.original)))
-    return block(
-      `it cannot be used (${why}), and ${original} is missing or has changed; restore the lost key from a backup of its HSM, or ${original} from a backup`,
-    );
-  if (String(iv ?? '').toLowerCase() !== inPlace.original.iv)
-    return block(
-      `it cannot be used (${why}), and the row has another IV than ${original}; use the manifest from before the commit`,
-    );
-  return note(`re-encrypted once more from ${original}, because it cannot be used: ${why}`);
-}
-
-/** True if the device with the new key is open. */
-export const isOpen = ({ result }: ReencryptionRecord, devices: OpenDevices): boolean =>
-  [...devices.values()].some(({ description }) => description.serial === result.key.serial);
 
 function formProblems(algorithm: DataCipherName, size: number, iv: string, aad: string): string[] {
   const { block: blockBytes, iv: ivBytes } = DATA_CIPHERS[algorithm];
@@ -188,7 +118,7 @@ export async function dataKeyResultFindings(
   const { from, 'old-key': oldKey, 'new-key': newKey, sha256 } = args;
   const path = String(args.path);
   if (!isWrappedKey(from) || !isKeyRef(oldKey) || !isKeyRef(newKey)) return [];
-  const earlier = await earlierFindings(path, { ...args, iv: Buffer.from(from.iv ?? []).toString('hex') }, context);
+  const earlier = await earlierFindings(path, rowIn(args, oldKey, newKey), context.devices);
   if (earlier.some(({ level }) => level !== 'note')) return earlier;
   const { mechanism } = from;
   if (from.bytes.length === 0)
@@ -238,7 +168,11 @@ async function conversionFindings(
         : next.problem;
     return [unable(newKey, 'encrypt data keys', problem)];
   }
-  const file = await dataKeyFile(String(args.path), { key: oldKey, iv, isWhole: old.serviceFormat !== undefined });
+  const file = await dataKeyFile(context, String(args.path), {
+    key: oldKey,
+    iv,
+    isWhole: old.serviceFormat !== undefined,
+  });
   if (file.algorithm !== null && file.algorithm !== algorithm) return [block(cmsRefusal(algorithm))];
   const { name } = boundDevice(context, newKey).settings;
   if (next.serviceFormat !== undefined)

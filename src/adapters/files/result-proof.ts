@@ -6,7 +6,13 @@ import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
 import type { BoundDevice, KeyDevice } from '../../device/adapter.ts';
 import type { OpenDevices } from '../../device/built-in/connection.ts';
-import type { Encryption, FileMark, KeyMark, ReencryptionRecord } from '../../device/built-in/file-record.ts';
+import {
+  type Encryption,
+  type FileMark,
+  hasRecordedName,
+  type KeyMark,
+  type ReencryptionRecord,
+} from '../../device/built-in/file-record.ts';
 import type { FileVerification } from '../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { DataCipherName } from '../../formats/encrypted-data/data-cipher.ts';
@@ -18,7 +24,7 @@ import {
   type FingerprintMethod,
   sameFingerprint,
 } from '../../keys/fingerprint.ts';
-import { type KeyRef, labelText, locatorName } from '../../keys/key-record.ts';
+import { type KeyRef, type Locator, labelText, locatorName } from '../../keys/key-record.ts';
 import { isWrappedKey } from '../../keys/wrapped-key.ts';
 import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
 import { type ContentDigest, contentDigest, oneByOne, openFileOf } from './encrypted-content.ts';
@@ -207,6 +213,26 @@ export async function isOldKeySame(
 ): Promise<boolean | null> {
   const old = encryptedFile(path, record.original, devices);
   return old && (await hasMark(old, record.oldKey ?? null).catch(nullForItem));
+}
+
+/**
+ * True if this key has the material that encrypted the result. Where nothing can compare the material, the device and
+ * the name of the key decide.
+ */
+export async function isResultKey(
+  path: string,
+  { original, result, newKey }: ReencryptionRecord,
+  key: Locator,
+  devices: OpenDevices,
+): Promise<boolean> {
+  const isNamed = hasRecordedName(result, key);
+  // A key that has moved has the material of its copy, but the file has left the old device.
+  if (!isNamed && key.serial === original.key.serial) return false;
+  const file = encryptedFile(path, { ...result, key }, devices);
+  if (file === null) return isNamed;
+  if (result.isOfService !== true) return (await hasMark(file, newKey ?? null).catch(nullForItem)) ?? isNamed;
+  if (isNamed) return true;
+  return (await statIfThere(path)) !== null && (await isReadByService(file).catch(nullForItem)) === true;
 }
 
 /** True if the key has the recorded fingerprint. Null if none is recorded, or if the device cannot compute it. */

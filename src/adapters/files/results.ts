@@ -5,15 +5,15 @@ import type { ActionCall, ActionResult, Forecast, Outputs, Reconciliation } from
 import type { FilesConnection } from '../../device/built-in/connection.ts';
 import type { ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import { ABSENT, ambiguous, applied, done } from '../../device/kit/action.ts';
-import { isKeyRef, type KeyRef, locatorName } from '../../keys/key-record.ts';
+import type { KeyRef } from '../../keys/key-record.ts';
 import type { LastingArgsOf, ObjectShape } from '../../schema/shape.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import { text } from './actions/arguments.ts';
 import { named } from './artifact.ts';
+import { judgeEarlierResult, rowIn } from './earlier-result.ts';
 import { withFileLock, withoutFileLock } from './file-lock.ts';
 import { isFile, partPath, readRecord, recordInPlace, resultPath, stateOf } from './reencrypted-file.ts';
-import { fileFailure } from './reencryption.ts';
-import { whyUnreadable } from './result-proof.ts';
+import { changed, fileFailure } from './reencryption.ts';
 
 export const RESULT = {
   effect: 'create',
@@ -24,6 +24,7 @@ export const RESULT = {
     path: text('the result'),
     algorithm: text('how the result is encrypted'),
     iv: text('the initialisation vector of the result, in hex'),
+    digest: text('the SHA-256 of the encrypted result, in hex'),
     proof: text('gcm-tag, key-wrap, sha256, readable or not authenticated'),
     strength: text('strong; weak if only the key is proven to be right; or none'),
   },
@@ -38,6 +39,7 @@ const outputsOf = (
   ...(newKey && newKey.salt !== Buffer.from(salt ?? []).toString('hex') ? {} : { path: resultPath(path) }),
   algorithm: result.algorithm,
   iv: result.iv,
+  digest: result.sha256,
   proof: proof === 'none' ? 'not authenticated' : proof,
   strength: proof === 'none' ? 'none' : proof === 'readable' ? 'weak' : 'strong',
 });
@@ -53,17 +55,16 @@ export const readAlone: typeof alone = (connection, path, work) =>
 /** Creates a result, unless another run has done so since the plan was made. */
 export const resultFor = (
   connection: FilesConnection,
-  { path, 'new-key': newKey }: { readonly path: string; readonly 'new-key': KeyRef },
+  args: { readonly path: string; readonly 'old-key': KeyRef; readonly 'new-key': KeyRef },
   create: () => Promise<ReencryptionRecord>,
 ): Promise<ActionResult> =>
-  alone(connection, path, async () => {
+  alone(connection, args.path, async () => {
+    const { path } = args;
+    const finding = await judgeEarlierResult(path, rowIn(args, args['old-key'], args['new-key']), connection.devices);
+    if (finding === null || finding.level === 'note') return done(outputsOf(path, await create(), connection));
     const { state, record } = await stateOf(path);
-    const isDone =
-      state === 'ready' &&
-      isKeyRef(newKey) &&
-      locatorName(record.result.key) === locatorName(newKey.locator) &&
-      (await whyUnreadable(path, connection.devices)) === null;
-    return done(outputsOf(path, isDone ? record : await create(), connection));
+    if (finding.level !== 'duplicate' || state !== 'ready') throw changed(path, finding.reason);
+    return done(outputsOf(path, record, connection));
   });
 
 const NO_RESULT = 'none';
@@ -90,7 +91,10 @@ export const reconcileResult = <Input extends ObjectShape>(
     const record = readRecord(path);
     const version = await resultVersion(path);
     if ((await statIfThere(partPath(path))) !== null)
-      return { state: 'unfinished', outputs: { path: resultPath(path) } };
+      return {
+        state: 'unfinished',
+        outputs: { path: resultPath(path), ...(record && { digest: record.result.sha256 }) },
+      };
     // A result that existed before the call belongs to an older version of the file, or to a key that is lost.
     if (record === null || version === NO_RESULT || version === earlier) return ABSENT;
     if (version.startsWith(IN_PLACE))

@@ -1,6 +1,7 @@
 /** The record beside a re-encrypted file. The adapter for files writes it, and the gate decides by it. */
 import type { Fingerprint } from '../../keys/fingerprint.ts';
-import type { Locator } from '../../keys/key-record.ts';
+import { labelWithoutVersion } from '../../keys/key-name.ts';
+import { type Locator, locatorName } from '../../keys/key-record.ts';
 
 /** Identifies one version of a file. The digest decides. The other fields only avoid reading the file. */
 export interface FileMark {
@@ -54,6 +55,8 @@ export interface ReencryptionRecord {
   readonly oldKey?: KeyMark | null;
   /** Describes the unreadable file that this result will replace. `original` is then at `NAME.original`. */
   readonly replaces?: ReencryptionRecord;
+  /** The record of the migration before this one, if that migration has put the file under the old key. */
+  readonly earlier?: ReencryptionRecord;
 }
 
 /**
@@ -64,3 +67,23 @@ export interface ReencryptionRecord {
 export type ReencryptionState =
   | { readonly state: 'none'; readonly record: ReencryptionRecord | null }
   | { readonly state: 'ready' | 'committed'; readonly record: ReencryptionRecord };
+
+/** True if the key has the device and the name that a record gives. This says nothing about its material. */
+export function hasRecordedName({ key: recorded, isOfService, needsKeyId }: Encryption, key: Locator): boolean {
+  if (recorded.serial !== key.serial) return false;
+  if (needsKeyId === true) return recorded.id === key.id;
+  // The ciphertext of a service can belong to any version of its key.
+  if (isOfService === true) return labelWithoutVersion(recorded) === labelWithoutVersion(key);
+  return locatorName(recorded) === locatorName(key);
+}
+
+/** Returns the records of the migrations before this one, newest first. */
+export function earlierRecords({ earlier }: ReencryptionRecord): readonly ReencryptionRecord[] {
+  return earlier === undefined ? [] : [earlier, ...earlierRecords(earlier)];
+}
+
+/** True if an earlier migration has taken the file away from this key, and a later one has converted it again. */
+export function isFormerKey(record: ReencryptionRecord, key: Locator): boolean {
+  if (hasRecordedName(record.original, key) || hasRecordedName(record.result, key)) return false;
+  return earlierRecords(record).some(({ original }) => hasRecordedName(original, key));
+}

@@ -2,6 +2,7 @@
  * Declares everything that the core asks about files. src/adapters/files answers it. The session loads that adapter
  * only if something names files, and passes it on in the playbook and in the ledger.
  */
+import type { Locator } from '../../keys/key-record.ts';
 import type { FileAction, OpenDevices } from './connection.ts';
 import type { ReencryptionRecord, ReencryptionState } from './file-record.ts';
 
@@ -17,7 +18,9 @@ export interface FilesAdapter {
 
   readRecord(path: string): ReencryptionRecord | null;
   stateOf(path: string): Promise<ReencryptionState>;
-  hasOriginal(path: string, state: ReencryptionState): Promise<boolean>;
+  isOriginalInPlace(path: string, record: ReencryptionRecord): Promise<boolean>;
+  /** True if this key has encrypted the result. The name of the key counts unless its material is seen to differ. */
+  isResultKey(path: string, record: ReencryptionRecord, key: Locator, devices: OpenDevices): Promise<boolean>;
 
   /** Returns the serial numbers of the devices that the proofs below need for this file. */
   serialsToProve(path: string, record: ReencryptionRecord, isRollback: boolean): Promise<readonly string[]>;

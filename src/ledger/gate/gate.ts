@@ -115,6 +115,12 @@ export interface CopyQuestion {
   readonly opener?: KeyRef | undefined;
 }
 
+export interface FileQuestion {
+  readonly path: string;
+  /** The SHA-256 of the result that the run has written or put in place. Earlier releases recorded none. */
+  readonly digest: string | undefined;
+}
+
 /** The answers if neither a run nor a migration has a list of files. */
 const NO_LISTS = { needOf: async (): Promise<null> => null, whySuccessorIsNeeded: async (): Promise<null> => null };
 
@@ -253,13 +259,18 @@ export class Gate {
   }
 
   /** Returns null if the re-encrypted version of the file may be deleted, or replaced by the old one. */
-  async judgeFile(path: string): Promise<string | null> {
+  async judgeFile({ path, digest }: FileQuestion): Promise<string | null> {
     const adapter = requireFiles(this.ledger.files.adapter);
     const record = adapter.readRecord(path);
     if (record === null)
       return (await statIfThere(dirname(path))) === null
         ? `the folder ${dirname(path)} is missing; if it was moved, move it back for the rollback`
         : null;
+    const isOwn =
+      digest === undefined
+        ? record.earlier === undefined
+        : digest === record.result.sha256 || digest === record.replaces?.result.sha256;
+    if (!isOwn) return 'another run has converted it since; roll back that run instead';
     const { key } = record.original;
     const holder = this.#indexes.get(key.serial)?.bound;
     if (holder === undefined)

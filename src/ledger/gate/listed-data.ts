@@ -1,11 +1,11 @@
 /** Says which listed file cannot be read without a key that is about to go. */
 
 import { requireFiles } from '../../device/built-in/built-ins.ts';
+import { hasRecordedName, isFormerKey, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import { orNull } from '../../errors/or-error.ts';
 import { formsOfKey, formsOfName } from '../../keys/key-name.ts';
-import { canReadData, type KeyRecord, type Locator, locatorName, usesIn } from '../../keys/key-record.ts';
+import { canReadData, type KeyRecord, type Locator, usesIn } from '../../keys/key-record.ts';
 import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
-import { isOff } from '../entry.ts';
 import type { ListedFile } from '../listed-files.ts';
 import type { ManifestRows } from '../manifest-rows.ts';
 import { rollbacksOf } from '../way-back.ts';
@@ -157,16 +157,18 @@ function adviceFor(file: ListedFile, key: Locator, { ledger, devices }: Pick<Sce
 async function whyNeeded(file: ListedFile, key: Locator, { ledger, devices }: Scene): Promise<string | null> {
   const { path, manifest } = file;
   const adapter = requireFiles(ledger.files.adapter);
-  const reencryption = await adapter.stateOf(path);
-  const { state, record } = reencryption;
+  const { state, record } = await adapter.stateOf(path);
   const advice = adviceFor(file, key, { ledger, devices });
   if (record === null) return `it has not been re-encrypted; ${advice}`;
-  if (locatorName(record.result.key) === locatorName(key)) {
-    // The old version is another way, as long as it has the same content and its key works.
-    const { destroyed, decryption } = ledger.find({ locator: record.original.key }) ?? {};
-    const isOld = await adapter.hasOriginal(path, reencryption);
-    return isOld && destroyed === undefined && !isOff(decryption) ? null : 'it is encrypted with this key';
+  if (await adapter.isResultKey(path, record, key, devices)) {
+    // `NAME.original` is no other way, because applications read only the file that is in place.
+    if (!(await adapter.isOriginalInPlace(path, record))) return `it is encrypted with this key; ${advice}`;
+    if (await adapter.readsOriginal(path, record, devices)) return null;
+    return 'its result is encrypted with this key, and no open device reads the old file; cut over, or roll back the run that wrote the result';
   }
+  // Another key has the name of the lost new key, and the unchanged result cannot need it.
+  if (state !== 'none' && hasRecordedName(record.result, key)) return null;
+  if (isFormerKey(record, key)) return await whyFormerKeyIsNeeded(file, record, { ledger, devices });
   if (state === 'ready') return 'its result is not in its place yet; run commit-data first';
   if (state === 'committed') {
     const why = await adapter.whyUnreadable(path, devices);
@@ -175,4 +177,18 @@ async function whyNeeded(file: ListedFile, key: Locator, { ledger, devices }: Sc
     return `${why}; if that key is lost for good, put the old file back with: ${rollbacksOf(commit)}`;
   }
   return await adapter.whyChangedNeeds(path, record, { devices, manifest, advice });
+}
+
+/** A later migration has taken over the file, so one of the keys of that migration must read it. */
+async function whyFormerKeyIsNeeded(
+  { path }: ListedFile,
+  record: ReencryptionRecord,
+  { ledger, devices }: Scene,
+): Promise<string | null> {
+  const adapter = requireFiles(ledger.files.adapter);
+  const isRead = (await adapter.isOriginalInPlace(path, record))
+    ? await adapter.readsOriginal(path, record, devices)
+    : (await adapter.whyUnreadable(path, devices)) === null;
+  if (isRead) return null;
+  return `a later migration has converted it again, and no open device reads it; if the check of that migration accepts the file, ${OFF_THE_LIST}`;
 }

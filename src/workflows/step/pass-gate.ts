@@ -185,7 +185,9 @@ export async function whyResultsStay(
   if (source.kind === 'file') {
     if (!isRollback || results.length === 0) return null;
     if (!facts.has('result') && !facts.has('result-in-place')) return 'it came from a file that may no longer exist';
-    return await withRetry(run.clock, () => run.gate.judgeFile(run.moved?.today(source.path) ?? source.path));
+    const path = run.moved?.today(source.path) ?? source.path;
+    const digest = results.map(({ outputs }) => outputs.digest).findLast((value) => typeof value === 'string');
+    return await withRetry(run.clock, () => run.gate.judgeFile({ path, digest }));
   }
   const copy = results.find(({ step }) =>
     ['copy', 'service-copy', 'packed'].includes(factOf(step, run.playbook) ?? ''),

@@ -9,17 +9,17 @@ import type { ReencryptionRecord } from '../../../device/built-in/file-record.ts
 import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/kit/action.ts';
 import { object, optional, path, required } from '../../../schema/shape.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
+import { isOpen } from '../earlier-result.ts';
 import { folderFindings } from '../paths.ts';
 import { isFile, originalPath, playbookFor, readRecord, resultPath, stateOf } from '../reencrypted-file.ts';
-import { isOpen } from '../result-findings.ts';
 import { whyUnreadable } from '../result-proof.ts';
 import { alone, forecastResult, readAlone } from '../results.ts';
 import { failed, swap } from '../swap.ts';
 import { text } from './arguments.ts';
 import { whyNotRestorable } from './restore.ts';
 
-const resultOf = (path: string, { result: { algorithm, iv } }: ReencryptionRecord): ActionResult =>
-  done({ original: originalPath(path), algorithm, iv });
+const resultOf = (path: string, { result: { algorithm, iv, sha256 } }: ReencryptionRecord): ActionResult =>
+  done({ original: originalPath(path), algorithm, iv, digest: sha256 });
 
 const isCommitted = async (path: string, record: ReencryptionRecord): Promise<boolean> =>
   (await statIfThere(resultPath(path))) === null && (await isFile(path, record.result));
@@ -43,6 +43,7 @@ export const commitFile = fileAction({
       original: text('the old file'),
       algorithm: text('how the new file is encrypted'),
       iv: text('the initialisation vector of the new file, in hex'),
+      digest: text('the SHA-256 of the encrypted new file, in hex'),
     },
   },
   preview: (connection, { path: file, sha256 = '' }) => (file === undefined ? [] : findings(file, sha256, connection)),
@@ -74,7 +75,9 @@ export const commitFile = fileAction({
       // An earlier commit has created NAME.original, so that file does not show that this call has begun.
       if (record?.replaces !== undefined && (await isFile(file, record.replaces.result))) return ABSENT;
       const isKept = record !== null && (await isFile(originalPath(file), record.original));
-      return isKept ? { state: 'unfinished', outputs: { original: originalPath(file) } } : ABSENT;
+      return isKept
+        ? { state: 'unfinished', outputs: { original: originalPath(file), digest: record.result.sha256 } }
+        : ABSENT;
     }),
   byHand: ({ path: file }) => [
     `Stop the applications that use ${file}. Rename it to ${file}.original, and ${file}.reencrypted to ${file}. Give the applications the new key and IV.`,

@@ -5,23 +5,37 @@
 import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { fileAction } from '../../../device/built-in/connection.ts';
+import type { ReencryptionRecord } from '../../../device/built-in/file-record.ts';
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
 import { object, path, required } from '../../../schema/shape.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
 import { syncToDisk } from '../../../storage/write-file.ts';
+import { bringBack } from '../later-migration.ts';
 import {
+  isRewritten,
   originalPath,
   partPath,
   recordInPlace,
   recordPath,
   removeParts,
   resultPath,
+  stateOf,
   writeRecord,
 } from '../reencrypted-file.ts';
 import { alone, readAlone } from '../results.ts';
 import { failed } from '../swap.ts';
 
 const fileOf = (result: string): string => result.slice(0, -resultPath('').length);
+
+/** Returns the record that still describes the file when the work of the call is deleted, or null. */
+async function recordThatStays(
+  file: string,
+  { isUnfinished, isThere }: Readonly<Record<'isUnfinished' | 'isThere', boolean>>,
+): Promise<ReencryptionRecord | null> {
+  const current = await stateOf(file);
+  const isOfEarlierCall = isUnfinished && (isThere || (await isRewritten(file, current)));
+  return isOfEarlierCall ? current.record : (current.record?.earlier ?? null);
+}
 
 export const discardResult = fileAction({
   spec: {
@@ -41,9 +55,11 @@ export const discardResult = fileAction({
       if (!isUnfinished && !isReplacing && (await statIfThere(originalPath(file))) !== null)
         throw failed(`${result} was not deleted, because it has replaced ${file}`);
       // The record goes first: after a crash, `reconcile` looks for the result to find out whether something is left.
-      if (inPlace !== null) await writeRecord(file, inPlace);
-      else if (!isUnfinished || !isThere) await rm(recordPath(file), { force: true });
+      const remaining = inPlace ?? (await recordThatStays(file, { isUnfinished, isThere }));
+      if (remaining === null) await rm(recordPath(file), { force: true });
+      else await writeRecord(file, remaining);
       if (!isUnfinished) await rm(result, { force: true });
+      if (remaining !== null) await bringBack(file, remaining);
       await removeParts(file);
       await syncToDisk(dirname(file));
       return done({});

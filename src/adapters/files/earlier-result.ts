@@ -1,0 +1,123 @@
+/**
+ * Decides what a conversion does with a file that has a record already. A file must not be decrypted with its old key
+ * again after it was re-encrypted: with CBC, that could look like a success.
+ */
+import type { Finding } from '../../device/adapter.ts';
+import type { OpenDevices } from '../../device/built-in/connection.ts';
+import { hasRecordedName, isFormerKey, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
+import { type Arguments, block, note } from '../../device/kit/action.ts';
+import type { KeyRef } from '../../keys/key-record.ts';
+import { isWrappedKey } from '../../keys/wrapped-key.ts';
+import { statIfThere } from '../../storage/read-file.ts';
+import { nameProblem } from '../../storage/write-file.ts';
+import { finishedMigration } from './later-migration.ts';
+import { folderFindings } from './paths.ts';
+import {
+  isFile,
+  originalPath,
+  readRecord,
+  recordInPlace,
+  recordPartPath,
+  resultPath,
+  stateOf,
+} from './reencrypted-file.ts';
+import { isResultKey, whyUnreadable } from './result-proof.ts';
+
+/** A row of a manifest, with the keys that its names stand for. Bytes are in hex, and missing values are empty. */
+export interface BoundRow {
+  readonly oldKey: KeyRef;
+  readonly newKey: KeyRef;
+  readonly algorithm: string;
+  readonly iv: string;
+  readonly aad: string;
+  readonly sha256: string;
+}
+
+/** The actions for data keys get the algorithm and the IV together with the encrypted key. */
+export function rowIn(args: Arguments, oldKey: KeyRef, newKey: KeyRef): BoundRow {
+  const text = (name: string): string => String(args[name] ?? '').toLowerCase();
+  const { from } = args;
+  const algorithm = isWrappedKey(from) ? from.mechanism : text('algorithm');
+  const iv = isWrappedKey(from) ? Buffer.from(from.iv ?? []).toString('hex') : text('iv');
+  return { oldKey, newKey, algorithm, iv, aad: text('aad'), sha256: text('sha256') };
+}
+
+const duplicate = (reason: string): Finding => ({ level: 'duplicate', reason });
+
+/** Returns only notes if there is something to do. */
+export async function earlierFindings(path: string, row: BoundRow, devices: OpenDevices): Promise<readonly Finding[]> {
+  if (nameProblem(recordPartPath(path)) !== null)
+    return [block('its name is too long for the files that keyferry writes beside it; give it a shorter name')];
+  const finding = await judgeEarlierResult(path, row, devices);
+  if (finding !== null) return finding.level === 'note' ? [finding, ...(await folderFindings(path))] : [finding];
+  const original = originalPath(path);
+  if ((await statIfThere(original)) !== null)
+    return [block(`${original} is left from an earlier re-encryption; delete it if nobody needs it any more`)];
+  // Another run may be writing both files. It writes the record first.
+  if ((await statIfThere(resultPath(path))) !== null && readRecord(path) === null)
+    return [block(`${resultPath(path)} already exists, and keyferry did not write it`)];
+  return await folderFindings(path);
+}
+
+/** Returns null if no earlier result matters, and a note if the file is converted although it has one. */
+export async function judgeEarlierResult(path: string, row: BoundRow, devices: OpenDevices): Promise<Finding | null> {
+  const { state, record } = await stateOf(path);
+  if (record === null) return null;
+  const [oldKey, newKey] = [row.oldKey.locator, row.newKey.locator];
+  if (isFormerKey(record, oldKey)) return duplicate('it has left this key, and a later migration has converted it');
+  const hasNewKey = hasRecordedName(record.result, newKey);
+  if (!hasNewKey && (await finishedMigration(path, row.oldKey, devices)) !== null)
+    return judgeLaterMigration(row, record, state === 'committed');
+  if (state === 'none') return null;
+  if (!hasNewKey && state === 'ready' && (await isResultKey(path, record, oldKey, devices)))
+    return block('its result under this key is not in its place yet; cut over the earlier migration first');
+  const why = await whyUnreadable(path, devices, { sha256: row.sha256 });
+  if (why !== null) return await judgeUnusable(path, row, { record, why }, devices);
+  if (hasNewKey)
+    return duplicate(
+      state === 'ready' ? 'it already has a result for this key' : 'it is already encrypted with the new key',
+    );
+  if (state === 'ready') return null;
+  return block(`a result under another new key has replaced it; ${ROLL_BACK}`);
+}
+
+const ROLL_BACK = 'roll back the run that put the result in place first';
+
+/** The old manifest has the same paths, and often the same names of keys. Its IVs would spoil each first block. */
+function judgeLaterMigration(row: BoundRow, { original, result }: ReencryptionRecord, isUnchanged: boolean): Finding {
+  const hasOldIv = row.iv === original.iv && row.iv !== result.iv;
+  const differs = row.algorithm !== result.algorithm || row.iv !== result.iv;
+  if (result.isOfService !== true && (isUnchanged ? differs : hasOldIv)) {
+    const how = result.iv === '' ? result.algorithm : `${result.algorithm} and the IV ${result.iv}`;
+    return block(
+      `an earlier migration has encrypted it with ${how}, and the row says otherwise; use the manifest that its cut-over has written, whose name ends in .new`,
+    );
+  }
+  return note('it comes from an earlier migration, whose .original file and record are kept with a number');
+}
+
+/** Decides whether an unusable result can be created again. After a commit, that needs `NAME.original`. */
+async function judgeUnusable(
+  path: string,
+  row: BoundRow,
+  { record, why }: { readonly record: ReencryptionRecord; readonly why: string },
+  devices: OpenDevices,
+): Promise<Finding> {
+  const inPlace = await recordInPlace(path);
+  if (inPlace === null) return note(`re-encrypted once more, because its result cannot be used: ${why}`);
+  const original = originalPath(path);
+  if (!isOpen(record, devices)) return block(`a result has replaced it, and ${why}; ${ROLL_BACK}`);
+  if (!(await isFile(original, inPlace.original)))
+    return block(
+      `it cannot be used (${why}), and ${original} is missing or has changed; restore the lost key from a backup of its HSM, or ${original} from a backup`,
+    );
+  if (row.iv !== inPlace.original.iv)
+    return block(
+      `it cannot be used (${why}), and the row has another IV than ${original}; use the manifest from before the commit`,
+    );
+  return note(`re-encrypted once more from ${original}, because it cannot be used: ${why}`);
+}
+
+/** True if the device with the new key is open. */
+export const isOpen = ({ result }: ReencryptionRecord, devices: OpenDevices): boolean =>
+  [...devices.values()].some(({ description }) => description.serial === result.key.serial);

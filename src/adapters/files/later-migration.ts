@@ -1,0 +1,77 @@
+/**
+ * A file that one migration has put under a key can be listed in the next migration, with that key as its old key. The
+ * next migration then converts the file that is in place. The files of the earlier one are kept with a number:
+ *
+ *   a.original.1          the file from before the earlier migration
+ *   a.reencrypted.json.1  the record that says how it is encrypted
+ */
+import { readFile, rename, rm } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import type { OpenDevices } from '../../device/built-in/connection.ts';
+import { hasRecordedName, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
+import type { KeyRef } from '../../keys/key-record.ts';
+import { statIfThere } from '../../storage/read-file.ts';
+import { syncToDisk } from '../../storage/write-file.ts';
+import {
+  isRewritten,
+  oldFilePath,
+  originalPath,
+  recordPath,
+  recordText,
+  stateOf,
+  writeRecord,
+} from './reencrypted-file.ts';
+import { isResultKey } from './result-proof.ts';
+
+/** Returns the record of the migration that has put the file in place under this key, or null if there is none. */
+export async function finishedMigration(
+  path: string,
+  { locator }: KeyRef,
+  devices: OpenDevices,
+): Promise<ReencryptionRecord | null> {
+  const current = await stateOf(path);
+  const { state, record } = current;
+  if (record === null || hasRecordedName(record.original, locator)) return null;
+  if (state !== 'committed' && !(await isRewritten(path, current))) return null;
+  return (await isResultKey(path, record, locator, devices)) ? record : null;
+}
+
+/** Returns the path of the version of the file that a conversion decrypts with this key. */
+export async function versionUnder(path: string, oldKey: KeyRef, devices: OpenDevices): Promise<string> {
+  return (await finishedMigration(path, oldKey, devices)) === null ? await oldFilePath(path) : path;
+}
+
+interface KeptPaths {
+  readonly original: string;
+  readonly record: string;
+}
+
+const exists = async (path: string): Promise<boolean> => (await statIfThere(path)) !== null;
+
+/** Returns the numbered paths that this record has already, or else the first ones that are free. */
+async function keptPaths(path: string, record: ReencryptionRecord): Promise<KeptPaths> {
+  const hasOriginal = await exists(originalPath(path));
+  for (let number = 1; ; number += 1) {
+    const kept = { original: `${originalPath(path)}.${number}`, record: `${recordPath(path)}.${number}` };
+    const isTaken = await exists(kept.original);
+    if (isTaken && hasOriginal) continue;
+    if (await exists(kept.record)) {
+      if ((await readFile(kept.record, 'utf8')) === recordText(record)) return kept;
+    } else if (!isTaken) return kept;
+  }
+}
+
+/** Frees the name `NAME.original` for the next migration. It overwrites nothing, and can be repeated after a crash. */
+export async function setAside(path: string, record: ReencryptionRecord): Promise<void> {
+  const kept = await keptPaths(path, record);
+  await writeRecord(path, record, kept.record);
+  if (await exists(originalPath(path))) await rename(originalPath(path), kept.original);
+  await syncToDisk(dirname(path));
+}
+
+/** Reverses `setAside`, once `record` is the record of the file again. */
+export async function bringBack(path: string, record: ReencryptionRecord): Promise<void> {
+  const kept = await keptPaths(path, record);
+  if (await exists(kept.original)) await rename(kept.original, originalPath(path));
+  await rm(kept.record, { force: true });
+}

@@ -1,0 +1,42 @@
+/**
+ * Decides about listed files by their records, before any step is previewed. The steps cannot do this, because a
+ * commit knows only the path of its file, and neither the row nor the migration.
+ */
+import { requireFiles } from '../device/built-in/built-ins.ts';
+import { earlierRecords, type ReencryptionRecord } from '../device/built-in/file-record.ts';
+import type { SourceFile } from '../device/built-in/files-adapter.ts';
+import { orNull } from '../errors/or-error.ts';
+import { migrationOf } from '../plan-model/model.ts';
+import type { Candidate } from './decide-items.ts';
+import type { PreviewContext } from './step-preview.ts';
+
+/** An empty verdict leaves the file to the steps. */
+export type FileVerdict = Pick<Candidate, 'problem' | 'skip'>;
+
+export async function judgeByRecord(file: SourceFile, context: PreviewContext): Promise<FileVerdict> {
+  const facts = context.playbook.each.map(({ spec }) => spec.establishes);
+  const isOnlyCommitting = facts.includes('result-in-place') && !facts.includes('result');
+  if (!isOnlyCommitting || file.row === undefined || file.problem !== undefined) return {};
+  // The steps report a record that cannot be read.
+  const record = orNull(() => requireFiles(context.playbook.files).readRecord(file.path));
+  if (record === null) return {};
+  return judgeDevice(file, record, context) ?? {};
+}
+
+/** The cut-over of a migration counts only results on its own new device. Returns null for such a result. */
+function judgeDevice(file: SourceFile, record: ReencryptionRecord, context: PreviewContext): FileVerdict | null {
+  const ledger = context.gate?.ledger;
+  const migration = ledger?.migrations.find(({ name, choices }) => choices && name === migrationOf(context));
+  if (ledger === undefined || migration?.choices === undefined) return null;
+  const { to } = migration.choices;
+  const { serial } = record.result.key;
+  const holder = [...context.devices.values()].find(({ description }) => description.serial === serial);
+  const notConverted = {
+    problem: `${file.place}: it has no result under a key on ${to} yet; let migrate re-encrypt it first`,
+  };
+  if (holder?.settings.name === migration.from) return notConverted;
+  if (ledger.hasHadName(serial, to)) return null;
+  if (earlierRecords(record).some(({ result }) => ledger.hasHadName(result.key.serial, to)))
+    return { skip: 'a later migration has converted it again' };
+  return notConverted;
+}
