@@ -87,6 +87,8 @@ export class ListedFiles {
       if (!forms.has(row.key)) forms.set(row.key, formsOfName(row.key));
       for (const form of forms.get(row.key) ?? []) addTo(rows, form, row);
     }
+    // The list that was read last comes last, so its row counts if several lists name a file.
+    this.#lists.delete(JSON.stringify(inputs));
     this.#lists.set(JSON.stringify(inputs), { manifest: typeof manifest === 'string' ? manifest : null, rows });
   }
 
@@ -130,6 +132,15 @@ export class ListedFiles {
       for (const { path, algorithm } of forms.flatMap((form) => rows.get(form) ?? []))
         files.set(path, { path, manifest, algorithm, place: this.placeOf(path), isSeen: true });
     return [...files.values()];
+  }
+
+  /** Returns the files of all lists by their paths. */
+  all(): Map<string, ListedFile> {
+    const files = new Map<string, ListedFile>();
+    for (const { manifest, rows } of this.#lists.values())
+      for (const { path, algorithm } of [...rows.values()].flat())
+        files.set(path, { path, manifest, algorithm, place: this.placeOf(path), isSeen: true });
+    return files;
   }
 
   /** True if any run has read a list of files. */

@@ -1,13 +1,11 @@
 /** The rows of a manifest as it is on disk now, by the names of their keys. Each row is a need of its key. */
-import { realpathSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
 import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { reasonIn } from '../errors/problems.ts';
 import { sharedText } from '../keys/compact-record.ts';
 import { formsOfName } from '../keys/key-name.ts';
 import { addTo } from '../lists-by-key.ts';
-import { FileNames } from '../storage/file-names.ts';
+import { FileNames, listedPath } from '../storage/file-names.ts';
 import type { SeenRow } from './listed-files.ts';
 
 export interface ManifestEntry {
@@ -57,16 +55,5 @@ export class ManifestRows {
 
   pathOf({ written }: Pick<ManifestEntry, 'written'>): string {
     return listedPath(this.path, written, this.#fileNames);
-  }
-}
-
-/** Returns the path that a plan gives to the file of a row: links are followed, if the file exists. */
-export function listedPath(manifest: string, written: string, names: FileNames): string {
-  const path = resolve(dirname(manifest), written);
-  try {
-    return realpathSync.native(names.find(path));
-  } catch {
-    // The gate reports a file that is missing or cannot be read.
-    return path;
   }
 }

@@ -8,10 +8,9 @@ import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'nod
 import type { FileRow, FilesAdapter } from '../device/built-in/files-adapter.ts';
 import { orNull } from '../errors/or-error.ts';
 import type { PlanHead } from '../plan-model/model.ts';
-import { FileNames } from '../storage/file-names.ts';
+import { FileNames, listedPath } from '../storage/file-names.ts';
 import type { CurrentMigration } from './current-migration.ts';
 import { manifestsIn } from './ledger.ts';
-import { listedPath } from './manifest-rows.ts';
 
 export interface Project {
   /** The absolute path of the state directory. */

@@ -183,7 +183,7 @@ async function fileCandidates(
   }
   const { judgeByRecord } = await import('./recorded-files.ts');
   const verdicts = await inParallel(files.entries(), keysAtOnce(context.devices.values()), async ([at, file]) =>
-    skipped[at] === undefined ? await judgeByRecord(file, context) : { skip: skipped[at] },
+    skipped[at] === undefined ? await judgeByRecord(file, source, context) : { skip: skipped[at] },
   );
   const candidates = (await withNewKeys(files, context)).map(
     ({ path, name, size, row, problem, place }, at): Candidate => ({

@@ -5,7 +5,7 @@
 import { requireFiles } from '../device/built-in/built-ins.ts';
 import { earlierRecords, type ReencryptionRecord } from '../device/built-in/file-record.ts';
 import type { SourceFile } from '../device/built-in/files-adapter.ts';
-import { orNull } from '../errors/or-error.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
 import { migrationOf } from '../plan-model/model.ts';
 import type { Candidate } from './decide-items.ts';
 import type { PreviewContext } from './step-preview.ts';
@@ -13,14 +13,27 @@ import type { PreviewContext } from './step-preview.ts';
 /** An empty verdict leaves the file to the steps. */
 export type FileVerdict = Pick<Candidate, 'problem' | 'skip'>;
 
-export async function judgeByRecord(file: SourceFile, context: PreviewContext): Promise<FileVerdict> {
+export async function judgeByRecord(file: SourceFile, manifest: string, context: PreviewContext): Promise<FileVerdict> {
+  try {
+    return await judgeFile(file, manifest, context);
+  } catch (error) {
+    // The error of a device concerns the whole plan.
+    if (!(error instanceof KeyferryError) || (error.device !== undefined && error.scope !== 'item')) throw error;
+    return { problem: `${file.place}: ${error.message}` };
+  }
+}
+
+async function judgeFile(file: SourceFile, manifest: string, context: PreviewContext): Promise<FileVerdict> {
   const facts = context.playbook.each.map(({ spec }) => spec.establishes);
   const isOnlyCommitting = facts.includes('result-in-place') && !facts.includes('result');
   if (!isOnlyCommitting || file.row === undefined || file.problem !== undefined) return {};
-  // The steps report a record that cannot be read.
-  const record = orNull(() => requireFiles(context.playbook.files).readRecord(file.path));
+  const adapter = requireFiles(context.playbook.files);
+  const record = adapter.readRecord(file.path);
   if (record === null) return {};
-  return judgeDevice(file, record, context) ?? {};
+  const ofDevice = judgeDevice(file, record, context);
+  if (ofDevice !== null) return ofDevice;
+  const correction = await adapter.whyListedOtherwise(file.path, { manifest, devices: context.devices });
+  return correction === null ? {} : { problem: `${file.place}: ${correction}` };
 }
 
 /** The cut-over of a migration counts only results on its own new device. Returns null for such a result. */

@@ -2,8 +2,8 @@
  * Finds files whose names have the same characters in another form: macOS writes an accent as a character of its own,
  * and other systems do not. The form counts for the comparison only. Names on disk stay as they are.
  */
-import { existsSync, readdirSync } from 'node:fs';
-import { join, parse, sep } from 'node:path';
+import { existsSync, readdirSync, realpathSync } from 'node:fs';
+import { dirname, join, parse, resolve, sep } from 'node:path';
 
 export class FileNames {
   /**
@@ -38,3 +38,14 @@ export class FileNames {
 export const formOf = (name: string): string => name.normalize('NFC');
 
 const isAscii = (text: string): boolean => Buffer.byteLength(text) === text.length;
+
+/** Returns the path that a plan gives to the file of a row: links are followed, if the file exists. */
+export function listedPath(manifest: string, written: string, names: FileNames): string {
+  const path = resolve(dirname(manifest), written);
+  try {
+    return realpathSync.native(names.find(path));
+  } catch {
+    // The gate reports a file that is missing or cannot be read.
+    return path;
+  }
+}

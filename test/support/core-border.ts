@@ -16,6 +16,7 @@ const JOBS = [
   'src/formats/cloud-packages/',
   'src/journal/postgres/',
   'src/ledger/gate/certificate-folder.ts',
+  'src/ledger/gate/files-by-record.ts',
   'src/ledger/gate/listed-data.ts',
   'src/ledger/manifest-rows.ts',
   'src/ledger/moved-manifest.ts',

@@ -18,10 +18,12 @@ import { writeManifest } from './actions/write-manifest.ts';
 import { writePackage } from './actions/write-package.ts';
 import { writePlaintext } from './actions/write-plaintext.ts';
 import { readsOriginal, whyChangedNeeds } from './changed-file.ts';
+import { whyListedOtherwise } from './corrected-row.ts';
 import { readManifest } from './manifest.ts';
 import { isOriginalInPlace, readRecord, serialsToProve, stateOf } from './reencrypted-file.ts';
-import { isResultKey, verifyResult, whyUnreadable } from './result-proof.ts';
+import { isResultKey, whyUnreadable } from './result-proof.ts';
 import { manifestFiles, sourceFiles } from './source-files.ts';
+import { verifyResult } from './verify-result.ts';
 
 export const files: FilesAdapter = {
   actions: [
@@ -52,5 +54,6 @@ export const files: FilesAdapter = {
   whyUnreadable,
   whyChangedNeeds,
   readsOriginal,
+  whyListedOtherwise,
   verifyResult,
 };

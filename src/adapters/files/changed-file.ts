@@ -2,17 +2,13 @@
  * Tries keys on files whose record proves too little: a file that an application has written since its commit, and an
  * old file that a rollback would make the only version. Either key may have encrypted such a file.
  */
-import { realpathSync, statSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
 import type { OpenDevices } from '../../device/built-in/connection.ts';
 import type { ReencryptionRecord } from '../../device/built-in/file-record.ts';
-import type { ChangedFile, ManifestRow } from '../../device/built-in/files-adapter.ts';
+import type { ChangedFile } from '../../device/built-in/files-adapter.ts';
 import { statIfThere } from '../../storage/read-file.ts';
-import { readManifest } from './manifest.ts';
+import { rowsOf } from './manifest-index.ts';
 import { isFile, originalPath, resultPath } from './reencrypted-file.ts';
 import { CERTAIN, isOldKeySame, LIKELY, tryKey } from './result-proof.ts';
-
-type Rows = ReadonlyMap<string, ManifestRow['values']>;
 
 export async function whyChangedNeeds(
   path: string,
@@ -36,7 +32,7 @@ async function whyChangedUnreadable(
   if ((await tryKey(path, { encryption: result, record, devices })).certainty === CERTAIN) return null;
   // Only the application knows an IV that it has chosen itself, so its owners write it into a manifest.
   for (const list of manifest === null ? [] : [`${manifest}.new`, manifest]) {
-    const row = rowsOf(list).get(path);
+    const row = rowsOf(path, list).findLast(({ problem }) => problem === null)?.values;
     if (row === undefined) continue;
     const encryption = { ...result, iv: row.iv?.toLowerCase() ?? result.iv, aad: row.aad?.toLowerCase() ?? result.aad };
     if ((await tryKey(path, { encryption, record, devices, sha256: row.sha256 })).certainty === CERTAIN) return null;
@@ -45,25 +41,6 @@ async function whyChangedUnreadable(
     return 'it was written with the old key after its commit; run reencrypt-data and commit-data again';
   const list = manifest === null ? 'the new manifest' : `${manifest}.new`;
   return `it has changed since its commit, and nothing proves that the new key reads it; write its IV and SHA-256 into ${list}, or take it off the list and run reencrypt-data again`;
-}
-
-/** Thousands of files share a manifest, so it is read again only when it has changed. */
-const MANIFESTS = new Map<string, { readonly version: string; readonly rows: Rows }>();
-
-function rowsOf(list: string): Rows {
-  const stats = statSync(list, { bigint: true, throwIfNoEntry: false });
-  if (stats === undefined) return new Map();
-  const version = `${stats.size} ${stats.ctimeNs}`;
-  const known = MANIFESTS.get(list);
-  if (known?.version === version) return known.rows;
-  const rows = new Map<string, ManifestRow['values']>();
-  for (const { values, problem } of readManifest(list).rows) {
-    const path = resolve(dirname(list), values.path ?? '');
-    if (problem === null && statSync(path, { throwIfNoEntry: false }) !== undefined)
-      rows.set(realpathSync(path), values);
-  }
-  MANIFESTS.set(list, { version, rows });
-  return rows;
 }
 
 /** True if the old key reads the old file as surely as it did when the file was re-encrypted. */

@@ -6,10 +6,9 @@
 import { realpath, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import type { OpenDevices } from '../../device/built-in/connection.ts';
-import type { Encryption, ReencryptionRecord } from '../../device/built-in/file-record.ts';
+import { type Encryption, isNameOf, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import type { ManifestRow } from '../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { formsOfKey, formsOfName } from '../../keys/key-name.ts';
 import { labelText } from '../../keys/key-record.ts';
 import { FileNames } from '../../storage/file-names.ts';
 import { statIfThere } from '../../storage/read-file.ts';
@@ -176,9 +175,6 @@ function earlierCells({ row, earlier }: ListedFile): Cells | null {
 }
 
 const hasIv = ({ iv = '' }: Cells, encryption: Encryption): boolean => iv.toLowerCase() === encryption.iv;
-
-const isNameOf = (name: string | undefined, { key }: Encryption): boolean =>
-  name !== undefined && formsOfName(name).some((form) => formsOfKey(key).includes(form));
 
 /** Keeps the name that the operator has written, if it is a name of this key. */
 const nameOf = (encryption: Encryption, written?: string): string =>

@@ -1,6 +1,7 @@
 /** Reads the encrypted data key of a file, for the plan and for the run. */
 
 import type { Finding, Outputs } from '../../device/adapter.ts';
+import type { Encryption } from '../../device/built-in/file-record.ts';
 import type { Arguments } from '../../device/kit/action.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { DATA_CIPHERS, type DataCipherName } from '../../formats/encrypted-data/data-cipher.ts';
@@ -39,7 +40,7 @@ export async function readDataKey(
   const committed = isInPlace ? null : await recordInPlace(path);
   const isConverted = committed !== null && committed.result.algorithm !== committed.original.algorithm;
   // The new manifest describes the result, and this reads the old file.
-  const row = isConverted && args.algorithm === committed.result.algorithm ? committed.original : args;
+  const row = isConverted && describes(args, committed.result) ? committed.original : args;
   const iv = Buffer.from(String(row.iv ?? ''), 'hex');
   // Nothing is left to read if the old file is deleted. The later steps find the result, or block the file.
   if (isConverted && (await oldFilePath(path)) === path)
@@ -63,6 +64,11 @@ export async function readDataKey(
   if (problem !== null) throw invalid(path, problem);
   const payload = bits === 0 ? null : ({ class: 'secret', type: 'aes', bits } as const);
   return { kind: 'wrapped-key', mechanism, bytes, payload, iv };
+}
+
+/** A key service has no IVs, so its format alone shows that a row describes its ciphertext. */
+function describes({ algorithm, iv = '' }: Arguments, result: Encryption): boolean {
+  return algorithm === result.algorithm && (result.isOfService === true || String(iv).toLowerCase() === result.iv);
 }
 
 interface Reading {

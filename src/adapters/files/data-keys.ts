@@ -114,7 +114,13 @@ async function writeKey(
   // A service shows by a call whether its key reads a file. A fingerprint could belong to another version of the key.
   const markOf = async (key: KeyRef, isLeftOut: boolean) =>
     isLeftOut ? null : await markOfKey(boundDevice(run, key), key, run.salt ?? NOTHING);
-  const conversion = { path, modified: String(args.modified ?? ''), oldKey, devices: run.devices };
+  const conversion = {
+    path,
+    modified: String(args.modified ?? ''),
+    sha256: String(args.sha256 ?? ''),
+    oldKey,
+    devices: run.devices,
+  };
   return await writeResult(conversion, async ({ source, size, result }) => {
     const { buffer, bytesRead } = await source.read(Buffer.alloc(HEAD_BYTES), 0, HEAD_BYTES, 0);
     const beginning = buffer.subarray(0, bytesRead);

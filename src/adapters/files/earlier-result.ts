@@ -4,16 +4,24 @@
  */
 import type { Finding } from '../../device/adapter.ts';
 import type { OpenDevices } from '../../device/built-in/connection.ts';
-import { hasRecordedName, isFormerKey, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
+import {
+  earlierRecords,
+  hasRecordedName,
+  isFormerKey,
+  type ReencryptionRecord,
+} from '../../device/built-in/file-record.ts';
 import { type Arguments, block, note } from '../../device/kit/action.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
 import { isWrappedKey } from '../../keys/wrapped-key.ts';
+import { readIfThere, refOn } from '../../proof/material.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import { nameProblem } from '../../storage/write-file.ts';
+import { type Row, whyOutdated } from './corrected-row.ts';
 import { finishedMigration } from './later-migration.ts';
 import { folderFindings } from './paths.ts';
 import {
   isFile,
+  isOriginalInPlace,
   originalPath,
   readRecord,
   recordInPlace,
@@ -21,7 +29,7 @@ import {
   resultPath,
   stateOf,
 } from './reencrypted-file.ts';
-import { isResultKey, whyUnreadable } from './result-proof.ts';
+import { isOldKeySame, isResultKey, whyUnreadable } from './result-proof.ts';
 
 /** A row of a manifest, with the keys that its names stand for. Bytes are in hex, and missing values are empty. */
 export interface BoundRow {
@@ -68,11 +76,14 @@ export async function judgeEarlierResult(path: string, row: BoundRow, devices: O
   const hasNewKey = hasRecordedName(record.result, newKey);
   if (!hasNewKey && (await finishedMigration(path, row.oldKey, devices)) !== null)
     return judgeLaterMigration(row, record, state === 'committed');
-  if (state === 'none') return null;
+  if (state === 'none') return await judgeWithoutResult(path, row, record, devices);
   if (!hasNewKey && state === 'ready' && (await isResultKey(path, record, oldKey, devices)))
     return block('its result under this key is not in its place yet; cut over the earlier migration first');
   const why = await whyUnreadable(path, devices, { sha256: row.sha256 });
-  if (why !== null) return await judgeUnusable(path, row, { record, why }, devices);
+  if (why !== null) return await judgeUnusable(path, row, { record, why, isCorrected: false }, devices);
+  const correction = await whyOutdated(path, asListed(row), devices);
+  if (correction !== null)
+    return await judgeUnusable(path, row, { record, why: correction, isCorrected: true }, devices);
   if (hasNewKey)
     return duplicate(
       state === 'ready' ? 'it already has a result for this key' : 'it is already encrypted with the new key',
@@ -80,6 +91,11 @@ export async function judgeEarlierResult(path: string, row: BoundRow, devices: O
   if (state === 'ready') return null;
   return block(`a result under another new key has replaced it; ${ROLL_BACK}`);
 }
+
+const asListed = ({ oldKey, algorithm, iv, aad, sha256 }: BoundRow): Row => ({
+  cells: { algorithm, iv, aad, sha256 },
+  oldKey: oldKey.locator,
+});
 
 const ROLL_BACK = 'roll back the run that put the result in place first';
 
@@ -96,26 +112,66 @@ function judgeLaterMigration(row: BoundRow, { original, result }: ReencryptionRe
   return note('it comes from an earlier migration, whose .original file and record are kept with a number');
 }
 
+/** The file has changed since its record was written, or its result is not complete. */
+async function judgeWithoutResult(
+  path: string,
+  row: BoundRow,
+  record: ReencryptionRecord,
+  devices: OpenDevices,
+): Promise<Finding | null> {
+  if (hasIvOfOtherVersion(row, record) && (await isOriginalInPlace(path, record)))
+    return block(`the row has the IV of another version of the file; its present IV is ${record.original.iv}`);
+  const doubt = await whyOutdated(path, asListed(row), devices);
+  return doubt === null ? null : block(doubt);
+}
+
+/** True for a row from the manifest of another time. Such a row is no correction. */
+function hasIvOfOtherVersion({ iv }: BoundRow, record: ReencryptionRecord): boolean {
+  const others = [record.result, record.replaces?.result, ...earlierRecords(record).map(({ original }) => original)];
+  return iv !== '' && iv !== record.original.iv && others.some((version) => version?.iv === iv);
+}
+
+interface Unusable {
+  readonly record: ReencryptionRecord;
+  readonly why: string;
+  /** True if the row has changed, and false if the new key does not read the result. */
+  readonly isCorrected: boolean;
+}
+
 /** Decides whether an unusable result can be created again. After a commit, that needs `NAME.original`. */
 async function judgeUnusable(
   path: string,
   row: BoundRow,
-  { record, why }: { readonly record: ReencryptionRecord; readonly why: string },
+  { record, why, isCorrected }: Unusable,
   devices: OpenDevices,
 ): Promise<Finding> {
   const inPlace = await recordInPlace(path);
+  const original = inPlace === null ? path : originalPath(path);
+  const remedy = isCorrected
+    ? `restore ${original} from a backup, or undo the change of the row if it was a mistake`
+    : `restore the lost key from a backup of its HSM, or ${original} from a backup`;
+  const refuse = (obstacle: string): Finding => block(`it cannot be used (${why}), and ${obstacle}`);
+  if (inPlace !== null && !isOpen(record, devices)) return block(`a result has replaced it, and ${why}; ${ROLL_BACK}`);
+  if (inPlace !== null && !(await isFile(original, inPlace.original)))
+    return refuse(`${original} is missing or has changed; ${remedy}`);
+  if (hasIvOfOtherVersion(row, record))
+    return refuse(`the row has another IV than ${original}; use the manifest from before the commit`);
+  // The new result overwrites the earlier one. If the correction is wrong, the earlier key must be able to repair that.
+  if (isCorrected && row.sha256 === '' && !(await hasEarlierKey(path, record, devices)))
+    return refuse(
+      'the key that it was converted with is not on the open devices, so this result could not be made again; add the SHA-256 to the row, or move the result away and put the old file in its place',
+    );
   if (inPlace === null) return note(`re-encrypted once more, because its result cannot be used: ${why}`);
-  const original = originalPath(path);
-  if (!isOpen(record, devices)) return block(`a result has replaced it, and ${why}; ${ROLL_BACK}`);
-  if (!(await isFile(original, inPlace.original)))
-    return block(
-      `it cannot be used (${why}), and ${original} is missing or has changed; restore the lost key from a backup of its HSM, or ${original} from a backup`,
-    );
-  if (row.iv !== inPlace.original.iv)
-    return block(
-      `it cannot be used (${why}), and the row has another IV than ${original}; use the manifest from before the commit`,
-    );
   return note(`re-encrypted once more from ${original}, because it cannot be used: ${why}`);
+}
+
+/** True if the old key of the record is still there. A device without fingerprints can show only its name. */
+async function hasEarlierKey(path: string, record: ReencryptionRecord, devices: OpenDevices): Promise<boolean> {
+  const isSame = await isOldKeySame(path, record, devices);
+  if (isSame !== null) return isSame;
+  const { key } = record.original;
+  const holder = [...devices.values()].find(({ description }) => description.serial === key.serial);
+  return holder !== undefined && (await readIfThere(holder, refOn(holder, { ...key, fingerprint: null }))) !== null;
 }
 
 /** True if the device with the new key is open. */

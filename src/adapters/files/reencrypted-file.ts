@@ -6,8 +6,8 @@
  *   a.original          the old file, after the result has taken its place.
  *
  * These files contain everything that is needed to continue, so a run can be killed at any time. If the new key is lost
- * after the result has taken the place of `a`, `a.original` is re-encrypted once more. Until the next commit, the
- * unreadable file stays at `a`. later-migration.ts says what happens to these files when `a` is migrated again.
+ * or the row is corrected after the result has taken the place of `a`, `a.original` is re-encrypted once more. Until
+ * the next commit, the unusable file stays at `a`. later-migration.ts describes a further migration of `a`.
  */
 import { createHash } from 'node:crypto';
 import { type BigIntStats, createReadStream, readFileSync, statSync } from 'node:fs';
@@ -46,6 +46,12 @@ export function readRecord(path: string): ReencryptionRecord | null {
     if (code !== undefined) throw failure(`${file} cannot be read (${code})`, cause);
   }
   throw failure(`${file} was not written by keyferry`);
+}
+
+/** Returns the field `rowDigest` of a record. `sha256` is the cell of the row, or an empty text. */
+export function rowDigestOf(sha256: string, resultSha256: string): string | null {
+  if (sha256 === '') return null;
+  return createHash('sha256').update(`${resultSha256} ${sha256.toLowerCase()}`).digest('hex');
 }
 
 export const recordText = (record: ReencryptionRecord): string => `${JSON.stringify(record, null, 2)}\n`;

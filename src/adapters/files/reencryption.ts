@@ -24,6 +24,7 @@ import {
   recordInPlace,
   removeParts,
   resultPath,
+  rowDigestOf,
   writeRecord,
 } from './reencrypted-file.ts';
 import { markOfKey } from './result-proof.ts';
@@ -54,7 +55,7 @@ export async function reencrypt(
     // Each byte is encrypted once and checked once.
     progress.add(path, bytes / 2);
   };
-  const conversion = { path, modified: request.modified, oldKey: request.from.key, devices };
+  const conversion = { path, modified: request.modified, sha256: request.sha256, oldKey: request.from.key, devices };
   return await writeResult(conversion, async ({ source, sourcePath, size, result }) => {
     const ivBytes = request.from.iv.length;
     const { buffer: beginning } = await source.read(Buffer.alloc(ivBytes), 0, ivBytes, 0);
@@ -112,7 +113,7 @@ interface WrittenResult extends Required<Pick<ReencryptionRecord, 'oldKey' | 'ne
   readonly check?: (size: number) => Promise<void>;
 }
 
-interface Conversion extends Pick<Reencryption, 'path' | 'modified'> {
+interface Conversion extends Pick<Reencryption, 'path' | 'modified' | 'sha256'> {
   readonly oldKey: KeyRef;
   readonly devices: OpenDevices;
 }
@@ -122,7 +123,7 @@ interface Conversion extends Pick<Reencryption, 'path' | 'modified'> {
  * checked. Until then, an earlier result stays. The file itself is never changed.
  */
 export async function writeResult(
-  { path, modified, oldKey, devices }: Conversion,
+  { path, modified, sha256, oldKey, devices }: Conversion,
   write: (files: ResultFiles) => Promise<WrittenResult>,
 ): Promise<ReencryptionRecord> {
   const part = partPath(path);
@@ -163,6 +164,7 @@ export async function writeResult(
         original: { ...original, ...written.original },
         result: { ...mark, sha256: written.digests.result, ...written.result },
         proof: written.proof,
+        rowDigest: rowDigestOf(sha256, written.digests.result),
         oldKey: written.oldKey,
         newKey: written.newKey,
         ...(written.isDataKey === true ? { isDataKey: true } : {}),

@@ -57,7 +57,7 @@ export async function whyUnreadable(
 }
 
 /** Like `whyUnreadable`, but rejects with the reason, and says what has proven that the file can be read. */
-async function proveResult(
+export async function proveResult(
   path: string,
   devices: OpenDevices,
   { sha256 = '', isThorough = false }: ProofOptions = {},
@@ -179,6 +179,20 @@ export async function tryKey(
   const file = encryptedFile(path, { ...encryption, iv, size: Number(stats.size) }, devices);
   const certainty = file && (await certaintyOf(file, record.isDataKey === true, sha256).catch(nullForItem));
   return { iv, certainty: certainty ?? 0 };
+}
+
+/** True only if the key decrypts the file to content, or to a data key, with this SHA-256. */
+export async function hasDigest(
+  path: string,
+  { encryption, record, devices }: Attempt,
+  sha256: string,
+): Promise<boolean> {
+  const size = Number((await statIfThere(path))?.size ?? 0);
+  const file = encryptedFile(path, { ...encryption, size }, devices);
+  // A service could show the digest only by returning the data key in plaintext.
+  if (file === null || encryption.isOfService === true) return false;
+  if (record.isDataKey === true) return (await openInside(file, null, sha256).catch(nullForItem)) !== null;
+  return (await digestOf(file).catch(nullForItem))?.sha256 === sha256.toLowerCase();
 }
 
 /** A wrong key gives a valid padding in one of 256 cases, so padding alone makes the key only likely. */
@@ -356,20 +370,3 @@ async function openInside(
     throw error;
   }
 }
-
-/**
- * Checks for `keyferry verify` that the result, or the file that it has replaced, can be read with the key that is on
- * the device now, and has the content of the old file. Rejects if this is not so.
- */
-export async function verifyResult(devices: OpenDevices, path: string): Promise<FileVerification> {
-  try {
-    return { ...(await proveResult(path, devices, { isThorough: true })), result: 'same' };
-  } catch (error) {
-    const isUntested = error instanceof KeyferryError && UNTESTED.has(error.code);
-    if (isUntested) return { method: 'record', strength: 'none', result: 'not-compared' };
-    throw error;
-  }
-}
-
-/** The device is not open, or cannot show whether it has the right key. */
-const UNTESTED: ReadonlySet<string> = new Set(['device-unknown', 'capability-missing']);

@@ -1,6 +1,6 @@
 /** The record beside a re-encrypted file. The adapter for files writes it, and the gate decides by it. */
 import type { Fingerprint } from '../../keys/fingerprint.ts';
-import { labelWithoutVersion } from '../../keys/key-name.ts';
+import { formsOfKey, formsOfName, labelWithoutVersion } from '../../keys/key-name.ts';
 import { type Locator, locatorName } from '../../keys/key-record.ts';
 
 /** Identifies one version of a file. The digest decides. The other fields only avoid reading the file. */
@@ -53,7 +53,12 @@ export interface ReencryptionRecord {
   readonly newKey?: KeyMark | null;
   /** Recognises the old key in the same way, before a rollback relies on it. Absent in records of earlier releases. */
   readonly oldKey?: KeyMark | null;
-  /** Describes the unreadable file that this result will replace. `original` is then at `NAME.original`. */
+  /**
+   * Recognises the `sha256` of the row with which the content was compared. It is hashed together with the digest of
+   * the result. Null: the row had none. Absent in records of earlier releases.
+   */
+  readonly rowDigest?: string | null;
+  /** Describes the unusable file that this result will replace. `original` is then at `NAME.original`. */
   readonly replaces?: ReencryptionRecord;
   /** The record of the migration before this one, if that migration has put the file under the old key. */
   readonly earlier?: ReencryptionRecord;
@@ -76,6 +81,10 @@ export function hasRecordedName({ key: recorded, isOfService, needsKeyId }: Encr
   if (isOfService === true) return labelWithoutVersion(recorded) === labelWithoutVersion(key);
   return locatorName(recorded) === locatorName(key);
 }
+
+/** True if a cell of a manifest has the label or the id of the key. */
+export const isNameOf = (name: string | undefined, { key }: Pick<Encryption, 'key'>): boolean =>
+  name !== undefined && formsOfName(name).some((form) => formsOfKey(key).includes(form));
 
 /** Returns the records of the migrations before this one, newest first. */
 export function earlierRecords({ earlier }: ReencryptionRecord): readonly ReencryptionRecord[] {

@@ -29,7 +29,16 @@ export interface FilesAdapter {
   /** For a file that does not match its record. Returns null only if it was deleted, or if the new key reads it. */
   whyChangedNeeds(path: string, record: ReencryptionRecord, question: ChangedFile): Promise<string | null>;
   readsOriginal(path: string, record: ReencryptionRecord, devices: OpenDevices): Promise<boolean>;
-  verifyResult(devices: OpenDevices, path: string): Promise<FileVerification>;
+  /** Returns null unless the manifest now says something else about the file than when its result was made. */
+  whyListedOtherwise(path: string, question: RowQuestion): Promise<string | null>;
+  verifyResult(devices: OpenDevices, path: string, manifest: string | null): Promise<FileVerification>;
+}
+
+export interface RowQuestion {
+  readonly devices: OpenDevices;
+  readonly manifest: string | null;
+  /** The old key that is about to go. */
+  readonly key?: Locator;
 }
 
 export interface ChangedFile {

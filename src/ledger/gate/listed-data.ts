@@ -6,11 +6,13 @@ import { orNull } from '../../errors/or-error.ts';
 import { formsOfKey, formsOfName } from '../../keys/key-name.ts';
 import { canReadData, type KeyRecord, type Locator, usesIn } from '../../keys/key-record.ts';
 import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
+import type { Ledger } from '../ledger.ts';
 import type { ListedFile } from '../listed-files.ts';
 import type { ManifestRows } from '../manifest-rows.ts';
 import { rollbacksOf } from '../way-back.ts';
 import type { Scene } from './dependents.ts';
 import type { DeviceIndex } from './device-index.ts';
+import { FilesByRecord } from './files-by-record.ts';
 import type { OldKey } from './old-key.ts';
 import type { Copy } from './other-ways.ts';
 
@@ -29,6 +31,8 @@ export class ListedData {
   readonly #scene: Scene;
   readonly #indexes: readonly DeviceIndex[];
   readonly #strays = new WeakMap<ManifestRows, Promise<readonly Stray[]>>();
+  /** The ledger gets a new list of migrations when one of their files changes. */
+  readonly #byRecord = new WeakMap<Ledger['migrations'], FilesByRecord>();
 
   constructor(scene: Scene, indexes: readonly DeviceIndex[]) {
     this.#scene = scene;
@@ -37,7 +41,7 @@ export class ListedData {
 
   /** `copies` is asked only if a file depends on them. `isMoved`: the key has a copy or a receipt. */
   async needOf(old: OldKey, isMoved: boolean, copies: () => AsyncIterable<Copy>): Promise<FileNeed | null> {
-    const { ledger } = this.#scene;
+    const { ledger, devices } = this.#scene;
     const { locator } = old.record;
     const isReading = canReadData(locator.class, old.uses) && ledger.isCounted(locator);
     const manifests = isReading ? ledger.manifestsOf(locator.serial) : [];
@@ -58,8 +62,14 @@ export class ListedData {
         if (copy !== undefined && (await reads(copy, file))) return true;
       }
     };
-    for (const file of ledger.filesOf(old.record)) {
-      if (isMoved && (await isReadByCopy(file))) continue;
+    for (const file of this.#filesOf(old.record)) {
+      if (isMoved && (await isReadByCopy(file))) {
+        // A copy also reads a result that a wrong row has damaged.
+        const question = { manifest: file.manifest, devices };
+        const correction = await requireFiles(ledger.files.adapter).whyListedOtherwise(file.path, question);
+        if (correction === null) continue;
+        return { file: file.path, reason: `${file.path} still needs it: ${correction}` };
+      }
       const reason = await whyNeeded(file, locator, this.#scene);
       if (reason === null) continue;
       const advice = `copy the key to a PKCS#11 device that has it, or convert the file yourself and ${file.isSeen ? OFF_THE_LIST : 'take it off the list'}`;
@@ -92,6 +102,16 @@ export class ListedData {
     return `${loss}, and ${which} encrypted with it; restore that key from a backup of its device${otherwise}`;
   }
 
+  /** Returns the files whose row or record names the key. */
+  #filesOf(key: Parameters<Ledger['filesOf']>[0]): Iterable<ListedFile> {
+    const { ledger } = this.#scene;
+    const byRecord = this.#byRecord.get(ledger.migrations) ?? new FilesByRecord(ledger);
+    this.#byRecord.set(ledger.migrations, byRecord);
+    const files = new Map(ledger.filesOf(key).map((file) => [file.path, file]));
+    for (const file of byRecord.of(key.locator)) if (!files.has(file.path)) files.set(file.path, file);
+    return files.values();
+  }
+
   #straysOf(manifest: ManifestRows): Promise<readonly Stray[]> {
     const strays = this.#strays.get(manifest) ?? this.#findStrays(manifest);
     this.#strays.set(manifest, strays);
@@ -113,7 +133,9 @@ export class ListedData {
         if (strays.has(row.algorithm)) continue;
         const path = manifest.pathOf(row);
         const isConverted =
-          (await adapter.stateOf(path)).state === 'committed' && (await adapter.whyUnreadable(path, devices)) === null;
+          (await adapter.stateOf(path)).state === 'committed' &&
+          (await adapter.whyUnreadable(path, devices)) === null &&
+          (await adapter.whyListedOtherwise(path, { manifest: manifest.path, devices })) === null;
         if (!isConverted) strays.set(row.algorithm, { ...row, name, path, manifest: manifest.path, place: 'old' });
       }
     }
@@ -168,6 +190,8 @@ async function whyNeeded(file: ListedFile, key: Locator, { ledger, devices }: Sc
   }
   // Another key has the name of the lost new key, and the unchanged result cannot need it.
   if (state !== 'none' && hasRecordedName(record.result, key)) return null;
+  const correction = await adapter.whyListedOtherwise(path, { manifest, devices, key });
+  if (correction !== null) return correction;
   if (isFormerKey(record, key)) return await whyFormerKeyIsNeeded(file, record, { ledger, devices });
   if (state === 'ready') return 'its result is not in its place yet; run commit-data first';
   if (state === 'committed') {

@@ -249,20 +249,23 @@ function noteVerdict(journal: Journal, stored: StoredItem, verified: VerifiedIte
 /** An error that concerns only this item becomes its result. */
 async function verifyItem(run: Verifying, stored: StoredItem): Promise<Result> {
   const { source } = stored.item;
-  const { each, over, files } = run.playbook;
+  const { each, over } = run.playbook;
   const target = targetKeyOf(stored);
   const isData = each.some(({ spec }) => spec.establishes === 'result' || spec.establishes === 'result-in-place');
   try {
-    if (source.kind === 'file' && target === null && isData)
-      return {
-        verification: await requireFiles(files).verifyResult(run.devices, run.moved?.today(source.path) ?? source.path),
-        error: null,
-      };
+    if (source.kind === 'file' && target === null && isData) return await verifyFile(run, source.path);
     if (target === null || (source.kind === 'key' && over?.kind !== 'keys')) return { verification: null, error: null };
     return await verifyKey(run, stored, target);
   } catch (error) {
     return await failureOf(run, error);
   }
+}
+
+async function verifyFile({ playbook, devices, plan, moved }: Verifying, path: string): Promise<Result> {
+  const { manifest } = moved?.valuesToday(plan.inputs) ?? plan.inputs;
+  const list = typeof manifest === 'string' ? manifest : null;
+  const verification = await requireFiles(playbook.files).verifyResult(devices, moved?.today(path) ?? path, list);
+  return { verification, error: null };
 }
 
 /** Throws the error again if it concerns the whole run. */

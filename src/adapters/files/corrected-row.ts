@@ -1,0 +1,150 @@
+/**
+ * A result counts only for the old key, algorithm, IV, AAD and digest with which it was made. With a wrong row, CBC and
+ * ECB give wrong plaintext without an error. So a row that says something else today puts its result in doubt. A row
+ * may also describe the result itself, as those of the new manifest do.
+ */
+import type { OpenDevices } from '../../device/built-in/connection.ts';
+import {
+  type Encryption,
+  earlierRecords,
+  isNameOf,
+  type ReencryptionRecord,
+} from '../../device/built-in/file-record.ts';
+import type { ManifestRow, RowQuestion } from '../../device/built-in/files-adapter.ts';
+import { HEAD_BYTES, readDataKeyFile } from '../../formats/encrypted-data/data-key-file.ts';
+import type { Locator } from '../../keys/key-record.ts';
+import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
+import { rowsOf } from './manifest-index.ts';
+import { isRewritten, originalPath, playbookFor, resultPath, rowDigestOf, stateOf } from './reencrypted-file.ts';
+import { CERTAIN, hasDigest, isOldKeySame, tryKey, tryKeys } from './result-proof.ts';
+
+export interface Row {
+  /** A step has no cell `key`, because it gets the key itself. */
+  readonly cells: ManifestRow['values'];
+  /** The key that the row names, if the caller has found it on its device. */
+  readonly oldKey?: Locator | undefined;
+}
+
+/** Compares a result with its rows in today's manifest. Returns null, or the objection with the way on. */
+export async function whyListedOtherwise(
+  path: string,
+  { manifest, devices, key }: RowQuestion,
+): Promise<string | null> {
+  const { state, record } = await stateOf(path);
+  if (record === null || manifest === null) return null;
+  for (const { values: cells, problem } of rowsOf(path, manifest)) {
+    if (problem !== null) return `its row has a mistake (${problem}); correct it`;
+    if (describesEarlierMigration(path, cells, record)) continue;
+    const row = { cells, oldKey: key && isNameOf(cells.key, { key }) ? key : undefined };
+    const why = await whyOutdated(path, row, devices);
+    if (why === null) continue;
+    return state === 'none' ? why : `${why}; convert it again with migrate or ${playbookFor(record)}`;
+  }
+  return null;
+}
+
+function describesEarlierMigration(path: string, cells: Row['cells'], record: ReencryptionRecord): boolean {
+  const fits = (each: ReencryptionRecord): boolean => changedCell(path, { cells }, each) === null;
+  return earlierRecords(record).some(fits) && !fits(record);
+}
+
+/** Returns null if the file has no result, or one that counts for this row. */
+export async function whyOutdated(path: string, row: Row, devices: OpenDevices): Promise<string | null> {
+  const current = await stateOf(path);
+  const { state, record } = current;
+  if (record === null) return null;
+  if (state === 'none') return (await isRewritten(path, current)) ? await whyInDoubt(path, row, record, devices) : null;
+  const place = state === 'ready' ? resultPath(path) : path;
+  const cell = changedCell(place, row, record);
+  if (cell !== null) return `its result was made with another ${cell} than its row has now`;
+  const { sha256 = '' } = row.cells;
+  if (isNewDigest(sha256, record) && !(await hasDigest(place, { encryption: record.result, record, devices }, sha256)))
+    return 'nothing shows that its result has the SHA-256 that its row has now';
+  if (sha256 !== '' || record.proof !== 'none' || row.oldKey === undefined) return null;
+  const withRowKey = { ...record, original: { ...record.original, key: row.oldKey } };
+  if (!hasSameName(row.oldKey, record.original) || (await isOldKeySame(path, withRowKey, devices)) !== false)
+    return null;
+  return 'its result was made with another key of the same name, and its row has no SHA-256 to decide between them';
+}
+
+/** Returns the cell that describes neither the old file nor the result, or null. */
+function changedCell(path: string, row: Row, record: ReencryptionRecord): string | null {
+  const { original, result } = record;
+  const { algorithm = '', iv = '', aad = '' } = row.cells;
+  if (!namesRecordedKey(row, record)) return 'key';
+  const isKnownAlgorithm = ['', original.algorithm, result.algorithm].includes(algorithm);
+  if (!isKnownAlgorithm && !namesItsAlgorithm(path, record)) return 'algorithm';
+  if (![original.iv, result.iv].includes(iv.toLowerCase())) return 'IV';
+  const usesAad = original.algorithm === 'aes-gcm' || original.aad !== '';
+  return usesAad && ![original.aad, result.aad].includes(aad.toLowerCase()) ? 'AAD' : null;
+}
+
+const hasSameName = ({ id, label }: Locator, { key }: Encryption): boolean => id === key.id && label === key.label;
+
+function namesRecordedKey({ cells, oldKey }: Row, { original, result }: ReencryptionRecord): boolean {
+  // A service refuses a wrong key, and its keys have aliases and versions that no record knows.
+  if (original.isOfService === true) return true;
+  if (cells.key !== undefined)
+    return isNameOf(cells.key, original) || (isNameOf(cells.key, result) && cells['new-key'] === undefined);
+  if (oldKey === undefined || hasSameName(oldKey, original)) return true;
+  // The new manifest has the name of the new key, and the old device can have another key with that name.
+  return oldKey.label === result.key.label && oldKey.label !== original.key.label && cells.iv === result.iv;
+}
+
+/** True for a CMS message, for which a conversion ignores the algorithm of the row. */
+function namesItsAlgorithm(path: string, { isDataKey, original, result }: ReencryptionRecord): boolean {
+  if (isDataKey !== true) return false;
+  const names = [original.key.id, original.key.label].map((text) => Buffer.from(text, 'hex'));
+  const file = readDataKeyFile(readRegularFile(path, HEAD_BYTES), result.size, names);
+  return typeof file !== 'string' && file.algorithm !== null;
+}
+
+/** True if a wrong row would have made the conversion fail. */
+const isProven = ({ proof }: ReencryptionRecord): boolean => proof !== 'none' && proof !== 'readable';
+
+/** True if the record shows that the content was not compared with this digest. */
+function isNewDigest(sha256: string, record: ReencryptionRecord): boolean {
+  if (sha256 === '') return false;
+  if (record.rowDigest === undefined) return !isProven(record);
+  return record.rowDigest !== rowDigestOf(sha256, record.result.sha256);
+}
+
+/**
+ * An application has written the file since its commit, and may have kept the wrong plaintext in it. Another
+ * conversion would lose what it has written, so only a person can decide.
+ */
+async function whyInDoubt(
+  path: string,
+  row: Row,
+  record: ReencryptionRecord,
+  devices: OpenDevices,
+): Promise<string | null> {
+  if (isProven(record)) return null;
+  const cell = changedCell(path, row, record) ?? (isNewDigest(row.cells.sha256 ?? '', record) ? 'SHA-256' : null);
+  if (cell === null || (await describesFileInPlace(path, row, record, devices))) return null;
+  const original = originalPath(path);
+  const reading = await tryKeys(path, record, devices);
+  // Such a file is not known to come from the result, so it is converted like a new one.
+  if (reading?.key === 'old' || (reading === null && (await statIfThere(original)) === null)) return null;
+  return (
+    `it was converted with another ${cell} than its row has now, and has been written since, so keyferry keeps both files and their keys; ` +
+    `if it is damaged, move it away, give ${original} its name, and convert that again; ` +
+    'if it is right, undo the change of its row, or write its present SHA-256 there'
+  );
+}
+
+/** True if the row has provably followed what the application has written with the new key. */
+async function describesFileInPlace(
+  path: string,
+  row: Row,
+  record: ReencryptionRecord,
+  devices: OpenDevices,
+): Promise<boolean> {
+  const { iv = '', sha256 = '' } = row.cells;
+  const attempt = { encryption: { ...record.result, iv: iv.toLowerCase() }, record, devices };
+  if (sha256 !== '') return await hasDigest(path, attempt, sha256);
+  const showsIv = record.result.isIvInFront === true || record.result.algorithm === 'aes-gcm';
+  if (!showsIv || iv === '' || !namesRecordedKey(row, record)) return false;
+  const reading = await tryKey(path, attempt);
+  return reading.certainty === CERTAIN && reading.iv === attempt.encryption.iv;
+}

@@ -1,0 +1,31 @@
+/** Checks a re-encrypted file for `keyferry verify`. */
+import type { OpenDevices } from '../../device/built-in/connection.ts';
+import type { FileVerification } from '../../device/built-in/files-adapter.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { whyListedOtherwise } from './corrected-row.ts';
+import { proveResult } from './result-proof.ts';
+
+/** The device is not open, or cannot show whether it has the right key. */
+const UNTESTED: ReadonlySet<string> = new Set(['device-unknown', 'capability-missing']);
+
+const NOT_COMPARED: FileVerification = { method: 'record', strength: 'none', result: 'not-compared' };
+
+/**
+ * Rejects unless the result agrees with its row in the manifest, can be read with the key that is on the device now,
+ * and has the content of the old file.
+ */
+export async function verifyResult(
+  devices: OpenDevices,
+  path: string,
+  manifest: string | null,
+): Promise<FileVerification> {
+  try {
+    const proof = await proveResult(path, devices, { isThorough: true });
+    const correction = await whyListedOtherwise(path, { manifest, devices });
+    if (correction !== null) throw new KeyferryError('data-invalid', correction, { scope: 'item' });
+    return { ...proof, result: 'same' };
+  } catch (error) {
+    if (error instanceof KeyferryError && UNTESTED.has(error.code)) return NOT_COMPARED;
+    throw error;
+  }
+}

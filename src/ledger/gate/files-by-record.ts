@@ -1,0 +1,67 @@
+/**
+ * Finds listed files by the keys that their records name. A row is not enough: it names only the old key, and people
+ * can change it after the conversion.
+ */
+import { requireFiles } from '../../device/built-in/built-ins.ts';
+import { type Encryption, hasRecordedName, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
+import { orNull } from '../../errors/or-error.ts';
+import { labelWithoutVersion } from '../../keys/key-name.ts';
+import { type Locator, locatorName } from '../../keys/key-record.ts';
+import { addTo } from '../../lists-by-key.ts';
+import { type Ledger, manifestsIn } from '../ledger.ts';
+import type { ListedFile } from '../listed-files.ts';
+
+interface RecordedKey {
+  readonly encryption: Encryption;
+  readonly files: ListedFile[];
+}
+
+const namesOf = (key: Locator): readonly string[] => [
+  ...(key.label === '' ? [] : [`${key.serial} label ${labelWithoutVersion(key)}`]),
+  ...(key.id === '' ? [] : [`${key.serial} id ${key.id}`]),
+];
+
+export class FilesByRecord {
+  readonly #keys = new Map<string, RecordedKey>();
+  readonly #byName = new Map<string, RecordedKey[]>();
+
+  /** Reads the record of every file that a run or a migration of this state directory lists. */
+  constructor(ledger: Ledger) {
+    const adapter = requireFiles(ledger.files.adapter);
+    for (const file of allFiles(ledger)) {
+      // The gate reports a damaged record for the keys that the rows and the journals name.
+      const record = orNull(() => adapter.readRecord(file.path));
+      for (const encryption of record === null ? [] : versionsIn(record)) this.#add(encryption, file);
+    }
+  }
+
+  of(key: Locator): readonly ListedFile[] {
+    const similar = new Set(namesOf(key).flatMap((name) => this.#byName.get(name) ?? []));
+    return [...similar].filter(({ encryption }) => hasRecordedName(encryption, key)).flatMap(({ files }) => files);
+  }
+
+  #add(encryption: Encryption, file: ListedFile): void {
+    const name = locatorName(encryption.key);
+    let key = this.#keys.get(name);
+    if (key === undefined) {
+      key = { encryption, files: [] };
+      this.#keys.set(name, key);
+      for (const each of namesOf(encryption.key)) addTo(this.#byName, each, key);
+    }
+    key.files.push(file);
+  }
+}
+
+function versionsIn({ original, replaces }: ReencryptionRecord): readonly Encryption[] {
+  return [original, ...(replaces === undefined ? [] : versionsIn(replaces))];
+}
+
+function allFiles(ledger: Ledger): Iterable<ListedFile> {
+  const files = ledger.files.all();
+  for (const manifest of ledger.migrations.flatMap(manifestsIn))
+    for (const row of [...manifest.byName.values()].flat()) {
+      const path = manifest.pathOf(row);
+      if (!files.has(path)) files.set(path, { path, manifest: manifest.path, algorithm: row.algorithm, place: 'old' });
+    }
+  return files.values();
+}
