@@ -53,6 +53,12 @@ export interface FileState {
   readonly state: 'done' | 'open' | 'failed';
 }
 
+/** The key under which a run has put a file: the serial number of its device, and its label or id. */
+export interface ResultKey {
+  readonly serial: string;
+  readonly name: string;
+}
+
 interface FileList {
   readonly manifest: string | null;
   /** The rows under each form of a key's name. */
@@ -67,6 +73,9 @@ export class ListedFiles {
   /** The runs that have written a result for a file, or put it in place, oldest first. */
   readonly #writers = new Map<string, readonly string[]>();
   readonly #states = new Map<string, FileState>();
+  /** Maps the path of a file to the key of its newest result. */
+  readonly #resultKeys = new Map<string, ResultKey>();
+  #byResultKey: ReadonlyMap<string, readonly ListedFile[]> | undefined;
   /** Maps the paths in journals to those of today, if their project was moved or copied. */
   readonly #moves = new Map<string, string>();
 
@@ -121,6 +130,30 @@ export class ListedFiles {
 
   noteWriter(path: string, run: string): void {
     this.#writers.set(path, [...(this.#writers.get(path) ?? []), run]);
+  }
+
+  noteResult(path: string, key: ResultKey): void {
+    this.#resultKeys.set(path, key);
+  }
+
+  /**
+   * Returns the listed files that runs have put in place under this key. Their place is `old`, because only this key
+   * reads them. Ask only after all runs are added.
+   */
+  under(key: Locator): readonly ListedFile[] {
+    if (this.#resultKeys.size === 0) return [];
+    this.#byResultKey ??= this.#groupByResultKey();
+    return formsOfKey(key).flatMap((form) => this.#byResultKey?.get(`${key.serial} ${form}`) ?? []);
+  }
+
+  #groupByResultKey(): ReadonlyMap<string, readonly ListedFile[]> {
+    const groups = new Map<string, ListedFile[]>();
+    for (const file of this.all().values()) {
+      const key = this.#resultKeys.get(file.path);
+      if (key === undefined || file.place !== 'in-place') continue;
+      for (const form of formsOfName(key.name)) addTo(groups, `${key.serial} ${form}`, { ...file, place: 'old' });
+    }
+    return groups;
   }
 
   /** The files that the newest lists name as encrypted with this key, by its label or by its id in hex. */

@@ -4,6 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import type { Fact } from '../device/action-spec.ts';
+import type { FileRow } from '../device/built-in/files-adapter.ts';
 import { isAlreadyThere, type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { lossesIn } from '../keys/allowed-losses.ts';
 import { compactLocator, onlyCopy, sharedText } from '../keys/compact-record.ts';
@@ -322,7 +323,16 @@ class RunFacts {
     const isDone = ending === 'done' || ending === 'found';
     const place = isDone ? reached : ending === 'rolled-back' ? undone : before;
     const state = isDone ? 'done' : ending === 'failed' ? 'failed' : 'open';
+    if (isDone && row !== undefined && this.#has('result')) this.#noteResult(path, row);
     files.note(path, { run, at, label: stored.item.label, place: isData ? place : null, state });
+  }
+
+  /** The record beside the file names the key more exactly, but people can delete that record. */
+  #noteResult(path: string, { values, newKey }: FileRow): void {
+    const target = this.#record.plan.devices.find(({ role }) => role === 'target');
+    const name = values.new_key ?? newKey ?? values.key;
+    if (target !== undefined && name !== undefined)
+      this.#ledger.files.noteResult(path, { serial: target.serial, name: sharedText(name) });
   }
 
   #addObject({ locator }: KeyRecord, ending: Ending, at: number): void {

@@ -71,7 +71,10 @@ export async function proveResult(
   if (record.result.isOfService === true) {
     // The run that wrote the file has compared its data key, and the digest shows that the file is still the same.
     if (await isReadByService(result)) return strong('key-wrap');
-    throw failure('data-invalid', `${inWords(result)} does not decrypt it: it is another key, or is switched off`);
+    throw failure(
+      'data-invalid',
+      `${inWords(result)} does not decrypt it: it is another key, or is switched off; if it is disabled or scheduled for deletion, undo that first`,
+    );
   }
   const isKeySame = await hasMark(result, record.newKey ?? null);
   if (isKeySame === false)

@@ -52,8 +52,8 @@ export class FilesByRecord {
   }
 }
 
-function versionsIn({ original, replaces }: ReencryptionRecord): readonly Encryption[] {
-  return [original, ...(replaces === undefined ? [] : versionsIn(replaces))];
+function versionsIn({ original, result, replaces }: ReencryptionRecord): readonly Encryption[] {
+  return [original, result, ...(replaces === undefined ? [] : versionsIn(replaces))];
 }
 
 function allFiles(ledger: Ledger): Iterable<ListedFile> {

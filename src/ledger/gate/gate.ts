@@ -8,7 +8,7 @@
  * | a use of a key | its copy, receipt or successor, if the playbook claims one, and its escrow copy |
  * | a key | the same, and no listed file, key service or backup that needs it |
  * | a successor that is generated again | no file under the lost one, and an old key whose uses are on |
- * | a copy, in a rollback or after a failure | its source, usable and with the same material |
+ * | a copy, in a rollback or after a failure | its source, usable and with the same material; no listed file under it |
  * | a version of a file, in a rollback | the key that reads the other version |
  *
  * A need counts as soon as a manifest or a migration names it. If the files of a migration cannot be read, all its keys
@@ -111,6 +111,8 @@ export interface CopyQuestion {
   readonly planned: KeyRecord;
   /** False if the source may be switched off, because the same rollback switches it on again. */
   readonly needsUses: boolean;
+  /** The copies, if other runs may have encrypted files with them. */
+  readonly copies: readonly Locator[];
   /** The key that has unwrapped the copy, if it may still exist. */
   readonly opener?: KeyRef | undefined;
 }
@@ -122,7 +124,11 @@ export interface FileQuestion {
 }
 
 /** The answers if neither a run nor a migration has a list of files. */
-const NO_LISTS = { needOf: async (): Promise<null> => null, whySuccessorIsNeeded: async (): Promise<null> => null };
+const NO_LISTS = {
+  needOf: async (): Promise<null> => null,
+  whySuccessorIsNeeded: async (): Promise<null> => null,
+  whyCopyIsNeeded: async (): Promise<null> => null,
+};
 
 export class Gate {
   readonly ledger: Ledger;
@@ -236,7 +242,7 @@ export class Gate {
   }
 
   /** Returns null if the copy of this key may be deleted. */
-  async judgeCopy({ device, planned, needsUses, opener }: CopyQuestion): Promise<string | null> {
+  async judgeCopy({ device, planned, needsUses, copies, opener }: CopyQuestion): Promise<string | null> {
     const { bound } = this.#indexOf(device);
     const { fingerprint } = planned.locator;
     const material = fingerprint === null ? undefined : { fingerprint, salt: this.#options.salt };
@@ -255,6 +261,10 @@ export class Gate {
       (isSame === null && material !== undefined && off.length === 0)
     )
       return `the key "${planned.label}" on ${bound.settings.name} has different key material than when the plan was made`;
+    for (const copy of copies) {
+      const need = await (await this.#data()).whyCopyIsNeeded(copy);
+      if (need !== null) return need;
+    }
     return await this.#whyClosed(bound, opener);
   }
 

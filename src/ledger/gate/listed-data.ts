@@ -102,14 +102,31 @@ export class ListedData {
     return `${loss}, and ${which} encrypted with it; restore that key from a backup of its device${otherwise}`;
   }
 
+  /** Returns null unless runs have put listed files under this copy. Its source may not read their new format. */
+  async whyCopyIsNeeded(copy: Locator): Promise<string | null> {
+    const { files } = this.#scene.ledger;
+    for (const file of [...this.#recordedUnder(copy), ...files.under(copy)]) {
+      if ((await whyNeeded(file, copy, this.#scene)) === null) continue;
+      const runs = files.writersOf([file.path]);
+      const undo =
+        runs.length === 0 ? 'roll back its cut-over first' : `first put the old file back with: ${rollbacksOf(runs)}`;
+      return `${file.path} is encrypted with the copy; ${undo}`;
+    }
+    return null;
+  }
+
   /** Returns the files whose row or record names the key. */
-  #filesOf(key: Parameters<Ledger['filesOf']>[0]): Iterable<ListedFile> {
+  #filesOf(key: KeyRecord): Iterable<ListedFile> {
+    const files = new Map(this.#scene.ledger.filesOf(key).map((file) => [file.path, file]));
+    for (const file of this.#recordedUnder(key.locator)) if (!files.has(file.path)) files.set(file.path, file);
+    return files.values();
+  }
+
+  #recordedUnder(key: Locator): readonly ListedFile[] {
     const { ledger } = this.#scene;
     const byRecord = this.#byRecord.get(ledger.migrations) ?? new FilesByRecord(ledger);
     this.#byRecord.set(ledger.migrations, byRecord);
-    const files = new Map(ledger.filesOf(key).map((file) => [file.path, file]));
-    for (const file of byRecord.of(key.locator)) if (!files.has(file.path)) files.set(file.path, file);
-    return files.values();
+    return byRecord.of(key);
   }
 
   #straysOf(manifest: ManifestRows): Promise<readonly Stray[]> {

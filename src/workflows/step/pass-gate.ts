@@ -7,7 +7,7 @@ import type { ActionCall, Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { CANARY_ITEM, type Entry } from '../../journal/entry.ts';
 import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts';
-import { isKeyRef, type KeyRecord, type KeyRef, locatorName } from '../../keys/key-record.ts';
+import { isKeyRef, type KeyRecord, type KeyRef, type Locator, locatorName } from '../../keys/key-record.ts';
 import type { Gate, Verdict } from '../../ledger/gate/gate.ts';
 import type { FreshArrival } from '../../ledger/gate/other-ways.ts';
 import { whyWithdrawn } from '../../ledger/gate/withdrawn.ts';
@@ -169,6 +169,22 @@ interface Undone {
   readonly outputs: Outputs;
 }
 
+/** In AWS KMS, one step creates the key and another imports its material. Undoing the first step deletes the copy. */
+function holdsImportedMaterial({ step, outputs }: Undone, { playbook }: GatedRun): boolean {
+  const isService = playbook.each.some(
+    ({ target, spec }) => target === step.target && spec.establishes === 'service-copy',
+  );
+  return isService && Object.values(outputs).some(isKeyRef);
+}
+
+/** Returns the secret and private keys that these steps have put on other devices than that of the source. */
+function createdKeys(results: readonly Undone[], source: KeyRecord): readonly Locator[] {
+  return results
+    .flatMap(({ outputs }) => Object.values(outputs).filter(isKeyRef))
+    .map(({ locator }) => locator)
+    .filter((key) => key.class !== 'public' && key.serial !== source.locator.serial);
+}
+
 /**
  * Asks the gate before the results of these steps are taken back. Returns why they have to stay, or null.
  * `isRollback`: applications may have changed over to the results since the run ended.
@@ -189,12 +205,13 @@ export async function whyResultsStay(
     const digest = results.map(({ outputs }) => outputs.digest).findLast((value) => typeof value === 'string');
     return await withRetry(run.clock, () => run.gate.judgeFile({ path, digest }));
   }
-  const copy = results.find(({ step }) =>
-    ['copy', 'service-copy', 'packed'].includes(factOf(step, run.playbook) ?? ''),
-  );
+  const copy =
+    results.find(({ step }) => ['copy', 'service-copy', 'packed'].includes(factOf(step, run.playbook) ?? '')) ??
+    (isRollback ? results.find((result) => holdsImportedMaterial(result, run)) : undefined);
   if (copy === undefined) return null;
   const needsUses = isRollback && !facts.has('encryption-off') && !facts.has('decryption-off');
-  const question = { device: sourceRole(run.playbook), planned: source.record, needsUses };
+  const copies = isRollback ? createdKeys(results, source.record) : [];
+  const question = { device: sourceRole(run.playbook), planned: source.record, needsUses, copies };
   const { role } = copy.step.spec;
   const opener = role?.kind === 'unwrap' ? previewArguments(copy.step, context.values)[role.unwrappingKey] : undefined;
   return await withRetry(run.clock, () =>

@@ -1,0 +1,56 @@
+/** A copy or successor stays as long as keyferry has put listed files under it. */
+import { randomBytes } from 'node:crypto';
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { encryptKey } from '../support/data-key-fixture.ts';
+import { SimulatedDeks } from '../support/kek-fixture.ts';
+import { editFile, screenOf } from '../support/listed-data.ts';
+import { simulated } from '../support/migration-fixture.ts';
+import { materialsOn } from '../support/playbook-fixture.ts';
+
+const ALL = ['--allow-plaintext', '--cut-over'];
+const INPUTS = 'inputs: { elsewhere: "none, says Anna Berg", allow_lost: "sign,verify,wrap,unwrap" }';
+
+/** Returns the runs that have moved the KEK, rewrapped its data key, and put the result in place. */
+async function moveKek(fixture: SimulatedDeks): Promise<string[]> {
+  await fixture.fill('kek-', 1);
+  const [kek = Buffer.of(), iv] = [materialsOn(fixture, 'source').get('kek-0001'), randomBytes(16)];
+  const row = { path: 'a.dek', key: 'kek-0001', algorithm: 'aes-cbc', iv: `0x${iv.toString('hex')}` };
+  fixture.add(row, (dataKey) => encryptKey('aes-cbc', kek, iv, dataKey));
+  fixture.describe(`deks: deks.csv\n${INPUTS}`);
+  const { stdout } = await fixture.keyferry('migrate', '--yes', '--json', ...ALL);
+  return JSON.parse(stdout).runs.map(({ run }: { run: string }) => run);
+}
+
+test.for(['kms', 'vault'])('a rollback keeps a KEK in %s until its cut-over is rolled back', async (target) => {
+  const fixture = new SimulatedDeks('pkcs11', target);
+  const [move = '', rewrap = '', cutOver = ''] = await moveKek(fixture);
+  expect(await screenOf(fixture, 'rollback', move, '--yes')).toMatch(
+    new RegExp(`a.dek is encrypted with the copy.*rollback ${cutOver}`),
+  );
+  expect(await fixture.opened()).toEqual(fixture.dataKeys);
+  for (const run of [cutOver, rewrap, move]) await fixture.json(0, 'rollback', run, '--yes');
+});
+
+test.for(['kms', 'vault'])(
+  'a rollback keeps a KEK in %s although the record of its file is deleted',
+  async (target) => {
+    const fixture = new SimulatedDeks('pkcs11', target);
+    const [move = ''] = await moveKek(fixture);
+    for (const name of ['a.dek.original', 'a.dek.reencrypted.json']) rmSync(join(fixture.dir, name));
+    expect(await screenOf(fixture, 'rollback', move, '--yes')).toContain('a.dek is encrypted with the copy');
+    expect(await fixture.opened()).toEqual(fixture.dataKeys);
+  },
+);
+
+test('a rollback keeps a copy in KMS whose source is switched off', async () => {
+  const fixture = new SimulatedDeks('pkcs11', 'kms');
+  editFile(fixture, 'devices.yaml', 'approvers:', `${simulated('spare', 'pkcs11')}approvers:`);
+  await fixture.fill('kek-', 1);
+  fixture.describe(`escrow: spare\n${INPUTS}`);
+  const move = (await fixture.migrate(0)).runs.at(-1)?.run ?? '';
+  await fixture.retire(0, 1);
+  expect(await screenOf(fixture, 'rollback', move, '--yes')).toContain('so applications need the copy');
+  await fixture.json(0, 'check');
+});
