@@ -162,7 +162,7 @@ export class Ledger {
     return this.migrationsOf(serial).flatMap(({ choices }) => choices ?? []);
   }
 
-  /** Returns the files that runs have read under this key, and those that a manifest lists for it now. */
+  /** Returns the files that runs have read or put under this key, and those that a manifest lists for it now. */
   filesOf(key: Pick<KeyView, 'locator' | 'kcv' | 'versionOf'>): readonly ListedFile[] {
     const { locator, versionOf } = key;
     // A row names a key with all its versions, and its file may need any of them.
@@ -178,6 +178,8 @@ export class Ledger {
           files.set(path, files.has(path) ? { ...listed, isSeen: true } : listed);
         }
     }
+    for (const file of own.flatMap((name) => this.files.under(name)))
+      files.set(file.path, { ...file, ...files.get(file.path), place: file.place });
     return [...files.values()];
   }
 

@@ -5,7 +5,17 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { encryptKey } from '../support/data-key-fixture.ts';
 import { SimulatedDeks } from '../support/kek-fixture.ts';
-import { editFile, screenOf } from '../support/listed-data.ts';
+import {
+  addSecondMigration,
+  editFile,
+  filesReadBy,
+  LISTED,
+  MANIFEST,
+  OLD_KEY,
+  STATED,
+  screenOf,
+  withListedFiles,
+} from '../support/listed-data.ts';
 import { simulated } from '../support/migration-fixture.ts';
 import { materialsOn } from '../support/playbook-fixture.ts';
 
@@ -53,4 +63,26 @@ test('a rollback keeps a copy in KMS whose source is switched off', async () => 
   await fixture.retire(0, 1);
   expect(await screenOf(fixture, 'rollback', move, '--yes')).toContain('so applications need the copy');
   await fixture.json(0, 'check');
+});
+
+test.for([
+  ['nothing', []],
+  ['the records', ['data/a.bin.reencrypted.json', 'data/b.bin.reencrypted.json']],
+  ['the journals', ['.keyferry/runs']],
+] as const)('a renamed successor stays for its files after the deletion of %s', async ([, deleted]) => {
+  const fixture = await withListedFiles();
+  fixture.write('keys.csv', `label,new-label,new-id\n${OLD_KEY},renamed,7f01\n`);
+  fixture.describe(`keys: keys.csv\n${LISTED}`);
+  await fixture.migrate(0, ...ALL);
+  for (const name of ['data/a.bin.original', 'data/b.bin.original', ...deleted])
+    rmSync(join(fixture.dir, name), { recursive: true });
+  const second = addSecondMigration(fixture, STATED);
+  await fixture.migrate(4, ...second);
+  expect(await screenOf(fixture, 'check', ...second)).toMatch(/^exit 5.*a\.bin still needs it/);
+  await fixture.keyferry('retire', '--step', '1', '--yes', ...second);
+  expect(await fixture.labels('target', 'key.attributes.encrypt')).toEqual(['renamed']);
+  editFile(fixture, 'second.yaml', 'inputs', `data: ${MANIFEST}.new\ninputs`);
+  await fixture.migrate(0, ...second, ...ALL);
+  const key = materialsOn(fixture, 'third').get('renamed');
+  expect(filesReadBy(fixture, key, `${MANIFEST}.new.new`)).toEqual(['a.bin', 'b.bin']);
 });

@@ -3,7 +3,9 @@
  * can change it after the conversion.
  */
 import { requireFiles } from '../../device/built-in/built-ins.ts';
+import type { OpenDevices } from '../../device/built-in/connection.ts';
 import { type Encryption, hasRecordedName, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
+import type { FilesAdapter } from '../../device/built-in/files-adapter.ts';
 import { orNull } from '../../errors/or-error.ts';
 import { labelWithoutVersion } from '../../keys/key-name.ts';
 import { type Locator, locatorName } from '../../keys/key-record.ts';
@@ -22,22 +24,33 @@ const namesOf = (key: Locator): readonly string[] => [
 ];
 
 export class FilesByRecord {
+  readonly #adapter: FilesAdapter;
   readonly #keys = new Map<string, RecordedKey>();
   readonly #byName = new Map<string, RecordedKey[]>();
 
   /** Reads the record of every file that a run or a migration of this state directory lists. */
   constructor(ledger: Ledger) {
-    const adapter = requireFiles(ledger.files.adapter);
+    this.#adapter = requireFiles(ledger.files.adapter);
     for (const file of allFiles(ledger)) {
       // The gate reports a damaged record for the keys that the rows and the journals name.
-      const record = orNull(() => adapter.readRecord(file.path));
+      const record = orNull(() => this.#adapter.readRecord(file.path));
       for (const encryption of record === null ? [] : versionsIn(record)) this.#add(encryption, file);
     }
   }
 
-  of(key: Locator): readonly ListedFile[] {
-    const similar = new Set(namesOf(key).flatMap((name) => this.#byName.get(name) ?? []));
-    return [...similar].filter(({ encryption }) => hasRecordedName(encryption, key)).flatMap(({ files }) => files);
+  /** A key that has got another label or id since is recognised by its material. */
+  async of(key: Locator, devices: OpenDevices): Promise<readonly ListedFile[]> {
+    const found: RecordedKey[] = [];
+    for (const recorded of new Set(namesOf(key).flatMap((name) => this.#byName.get(name) ?? [])))
+      if (hasRecordedName(recorded.encryption, key) || (await this.#isRenamed(recorded, key, devices)))
+        found.push(recorded);
+    return found.flatMap(({ files }) => files);
+  }
+
+  async #isRenamed({ files: [file] }: RecordedKey, key: Locator, devices: OpenDevices): Promise<boolean> {
+    const record = file && this.#adapter.readRecord(file.path);
+    if (file === undefined || !record) return false;
+    return await this.#adapter.isResultKey(file.path, record, key, devices);
   }
 
   #add(encryption: Encryption, file: ListedFile): void {

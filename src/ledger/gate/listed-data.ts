@@ -62,7 +62,7 @@ export class ListedData {
         if (copy !== undefined && (await reads(copy, file))) return true;
       }
     };
-    for (const file of this.#filesOf(old.record)) {
+    for (const file of await this.#filesOf(old.record)) {
       if (isMoved && (await isReadByCopy(file))) {
         // A copy also reads a result that a wrong row has damaged.
         const question = { manifest: file.manifest, devices };
@@ -105,7 +105,7 @@ export class ListedData {
   /** Returns null unless runs have put listed files under this copy. Its source may not read their new format. */
   async whyCopyIsNeeded(copy: Locator): Promise<string | null> {
     const { files } = this.#scene.ledger;
-    for (const file of [...this.#recordedUnder(copy), ...files.under(copy)]) {
+    for (const file of [...(await this.#recordedUnder(copy)), ...files.under(copy)]) {
       if ((await whyNeeded(file, copy, this.#scene)) === null) continue;
       const runs = files.writersOf([file.path]);
       const undo =
@@ -116,17 +116,17 @@ export class ListedData {
   }
 
   /** Returns the files whose row or record names the key. */
-  #filesOf(key: KeyRecord): Iterable<ListedFile> {
+  async #filesOf(key: KeyRecord): Promise<Iterable<ListedFile>> {
     const files = new Map(this.#scene.ledger.filesOf(key).map((file) => [file.path, file]));
-    for (const file of this.#recordedUnder(key.locator)) if (!files.has(file.path)) files.set(file.path, file);
+    for (const file of await this.#recordedUnder(key.locator)) if (!files.has(file.path)) files.set(file.path, file);
     return files.values();
   }
 
-  #recordedUnder(key: Locator): readonly ListedFile[] {
-    const { ledger } = this.#scene;
+  #recordedUnder(key: Locator): Promise<readonly ListedFile[]> {
+    const { ledger, devices } = this.#scene;
     const byRecord = this.#byRecord.get(ledger.migrations) ?? new FilesByRecord(ledger);
     this.#byRecord.set(ledger.migrations, byRecord);
-    return byRecord.of(key);
+    return byRecord.of(key, devices);
   }
 
   #straysOf(manifest: ManifestRows): Promise<readonly Stray[]> {
@@ -192,6 +192,12 @@ function adviceFor(file: ListedFile, key: Locator, { ledger, devices }: Pick<Sce
   return file.isSeen ? `run reencrypt-data and commit-data, or ${OFF_THE_LIST}` : migrating;
 }
 
+/** Returns null if a migration of this device lists the file already. */
+function adviceForResult({ manifest }: ListedFile, { serial }: Locator, ledger: Ledger): string | null {
+  if (manifest === null || ledger.manifestsOf(serial).some(({ path }) => path === manifest)) return null;
+  return `convert it again, with the manifest that its cut-over has written (${manifest}.new)`;
+}
+
 /** Returns null if another key, which is on its device now, can read the file. */
 async function whyNeeded(file: ListedFile, key: Locator, { ledger, devices }: Scene): Promise<string | null> {
   const { path, manifest } = file;
@@ -201,7 +207,8 @@ async function whyNeeded(file: ListedFile, key: Locator, { ledger, devices }: Sc
   if (record === null) return `it has not been re-encrypted; ${advice}`;
   if (await adapter.isResultKey(path, record, key, devices)) {
     // `NAME.original` is no other way, because applications read only the file that is in place.
-    if (!(await adapter.isOriginalInPlace(path, record))) return `it is encrypted with this key; ${advice}`;
+    if (!(await adapter.isOriginalInPlace(path, record)))
+      return `it is encrypted with this key; ${adviceForResult(file, key, ledger) ?? advice}`;
     if (await adapter.readsOriginal(path, record, devices)) return null;
     return 'its result is encrypted with this key, and no open device reads the old file; cut over, or roll back the run that wrote the result';
   }
