@@ -23,6 +23,7 @@ inputs:
     type: string
     minimum: 1
     description: "what else is encrypted under these keys, such as backups and archives, and why nobody needs it any more"
+  trust: { type: string, default: "", description: "for replaced signing keys: why nobody needs their signatures any more, and who says so" }
   allow_lost: { type: string, default: "", description: "uses that the copies may lack, with commas between them; keyferry check names them" }
   without_successor: { type: boolean, default: false, description: also destroys keys that have no copy or successor on the target }
 

@@ -98,6 +98,15 @@ function labelsText(labels: readonly string[], { summary, keyList }: PlanHead): 
   return `${names.join(', ')}${more > 0 ? ` and ${more} more` : ''}${keyList === undefined ? '' : ` (list: ${keyList})`}`;
 }
 
+/** The plan has all statements, and its digest covers them. */
+const QUOTED_STATEMENTS = 10;
+
+function quotedTrust({ trustStatements = [] }: PlanHead): readonly string[] {
+  const quoted = trustStatements.slice(0, QUOTED_STATEMENTS).map((sentence) => `-- ${sentence}`);
+  const more = trustStatements.length - quoted.length;
+  return more === 0 ? quoted : [...quoted, `-- The plan has ${more} more of these statements.`];
+}
+
 /** `labels` are those of the first items that the plan processes. */
 export function subjectOf(
   { target, action, approval }: Pick<Step, 'target' | 'action'> & Partial<Pick<Step, 'approval'>>,
@@ -108,6 +117,7 @@ export function subjectOf(
   const statement = approval?.statement?.map((part) =>
     typeof part === 'string' ? part : String(part.evaluate(scope)),
   );
+  const text = [statement?.join('').trim() ?? [], quotedTrust(plan)].flat().join(' ');
   const isOfFiles = nounOf(plan) === 'file';
   const devices = plan.devices.map(({ name, serial, trust }) => `${name} (serial ${serial}, ${trust})`);
   return {
@@ -116,7 +126,7 @@ export function subjectOf(
     devices: ascii(devices.join(', ')) || 'none',
     keys: `${isOfFiles ? 'none; files: ' : ''}${plan.summary.move} of ${plan.summary.total} will ${workOf(plan).verbs.will}`,
     ...(labels.length === 0 ? {} : { labels: ascii(labelsText(labels, plan)) }),
-    ...(statement === undefined ? {} : { statement: ascii(statement.join('').trim()) }),
+    ...(text === '' ? {} : { statement: ascii(text) }),
   };
 }
 

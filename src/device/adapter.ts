@@ -103,6 +103,8 @@ export interface OtherObject {
   readonly digest: string | null;
   /** For certificates: the SHA-256 of the certified public key (SPKI), in hex. */
   readonly publicKey?: string;
+  /** For certificates that can be read. `lastDay` is the last day of the validity, for example 2031-05-03. */
+  readonly role?: { readonly isAuthority: boolean; readonly isSelfSigned: boolean; readonly lastDay: string };
   /** The ids of the private keys that take the object along when they move. Empty if the object stands alone. */
   readonly owners: readonly string[];
   /** Stands for content that cannot be read, such as hidden domains. A decision covers only the parts of its time. */

@@ -10,8 +10,19 @@ import type { ManifestRows } from './manifest-rows.ts';
 export interface Consent {
   /** The statement about all data that no list names. */
   readonly statement?: string | undefined;
+  /** The statement that nobody needs signatures of the keys of this command. A migration names its keys instead. */
+  readonly trust?: string | undefined;
   /** The names of the uses and restrictions that a copy may lack. */
   readonly allowedLosses?: readonly string[];
+}
+
+/** A person says that nobody needs signatures of the key with this name any more. */
+export interface TrustStatement {
+  /** A label or an id, as it is written. */
+  readonly name: string;
+  /** The forms of that name; see keys/key-name.ts. */
+  readonly forms: readonly string[];
+  readonly text: string;
 }
 
 export interface CurrentMigration {
@@ -31,7 +42,7 @@ export interface CurrentMigration {
 }
 
 /** Everything in a migration that lets keys go. The inputs of the command line are included. */
-export interface Choices extends Consent {
+export interface Choices extends Omit<Consent, 'trust'> {
   /** The name of the new device. */
   readonly to: string;
   /** The input `after_days`, if the migration has it. */
@@ -53,6 +64,8 @@ export interface Choices extends Consent {
   whyUnlisted(key: NamedObject, planned?: { readonly wave?: string | undefined }): string | null;
   /** Returns the statement in the row of this key. It takes the place of the statement for all keys. */
   statementFor(key: Locator): string | undefined;
+  /** Returns the statements whose names fit this key. Only its device knows whether they fit other keys too. */
+  trustIn(key: NamedObject): readonly TrustStatement[];
   /** Returns null unless the list under `leave` has this key, or cannot be read. */
   whyLeft(key: NamedObject): string | null;
 }

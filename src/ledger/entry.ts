@@ -146,6 +146,7 @@ const COLUMNS = {
   decryption: plainColumn,
   destroyed: plainColumn,
   statement: plainColumn,
+  trust: plainColumn,
   objection: plainColumn,
 } satisfies { [Field in keyof KeyEntry]?: () => Column<KeyEntry[Field]> };
 
@@ -218,6 +219,8 @@ export class KeyEntry {
   declare destroyed: Dated | undefined;
   /** The statement about all data that no list names. `migration`: it came from the file of this migration. */
   declare statement: (Dated & { readonly text: string | null; readonly migration?: string | undefined }) | undefined;
+  /** The newest answer of the gate about trust in this replaced key, with the statement on which it rests. */
+  declare trust: (Dated & { readonly isOpen: boolean; readonly statement?: string | undefined }) | undefined;
   /** `fingerprint` identifies the key that the decision is about. It has the salt of the check. */
   decision: (Decision & { readonly fingerprint: Fingerprint | null }) | undefined;
   /**

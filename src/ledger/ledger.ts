@@ -8,11 +8,11 @@
 import { PKCS11_ADAPTERS } from '../device/adapter.ts';
 import { withoutBackupMark } from '../keys/backup-mark.ts';
 import { ByName } from '../keys/by-name.ts';
-import { formsOfKey } from '../keys/key-name.ts';
+import { formsOfKey, type Versioned } from '../keys/key-name.ts';
 import { canReadData, carriesMark, type Locator, labelHex, locatorName, pairOf } from '../keys/key-record.ts';
 import { addTo } from '../lists-by-key.ts';
 import { namedKey } from '../plan-model/key-list.ts';
-import type { Choices, CurrentMigration } from './current-migration.ts';
+import type { Choices, CurrentMigration, TrustStatement } from './current-migration.ts';
 import {
   type Dated,
   FactTable,
@@ -195,6 +195,22 @@ export class Ledger {
     }
     const { text = null, migration } = this.find(key)?.statement ?? {};
     return migration !== undefined && this.migrations.some(({ name }) => name === migration) ? null : text;
+  }
+
+  trustIn(key: Locator & Versioned): readonly TrustStatement[] {
+    return this.choicesOf(key.serial).flatMap((choices) => choices.trustIn(key));
+  }
+
+  /** True if a replaced signing key is known to lack its statement. This is for screens: the gate asks the devices. */
+  awaitsTrust(entry: KeyEntry): boolean {
+    const { locator, trust } = entry;
+    if (locator.class !== 'private' || entry.arrival?.kind !== 'successor' || entry.destroyed !== undefined)
+      return false;
+    const isNamed = this.trustIn(namedKey(entry)).length > 0;
+    if (trust === undefined) return entry.everUses.includes('sign') && entry.isCertified === false && !isNamed;
+    if (trust.isOpen) return true;
+    // People can take a statement out of their migration again.
+    return trust.statement !== undefined && this.choicesOf(locator.serial).length > 0 && !isNamed;
   }
 
   noteDevice(device: NamedDevice, by: Witness, isLeaving: boolean): ReadDevice {

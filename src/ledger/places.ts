@@ -11,6 +11,7 @@ export type Place =
   | 'moved'
   | 'openData'
   | 'uncertified'
+  | 'openTrust'
   | 'replaced'
   | 'retired'
   | 'destroyed'
@@ -118,6 +119,7 @@ function placeOf(entry: KeyEntry, arrival: PlacedKey['arrival'], ledger: Ledger)
   if (arrival === 'replaced' && entry.isCertified !== false && entry.certificate?.isMissing) return 'uncertified';
   if (ledger.openDataOf(entry) !== null) return 'openData';
   if (arrival !== null && entry.objection !== undefined) return 'needsAttention';
+  if (ledger.awaitsTrust(entry)) return 'openTrust';
   if (isOff(entry.encryption) || isOff(entry.decryption)) return 'retired';
   if (arrival !== null) return arrival;
   const packings = entry.packings.filter(({ state }) => state === 'holds');

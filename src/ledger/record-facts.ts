@@ -123,6 +123,9 @@ function addResult(
     entry.arrive({ ...successor, at, state: 'holds' });
     entry.certificate = newer(entry.certificate, { by, at, isMissing: finding === 'uncertified' });
   }
+  const isTrustOpen = finding === 'open-trust';
+  if (isTrustOpen || result.trustStatement !== undefined || (finding === 'replaced' && entry.trust?.isOpen))
+    entry.trust = newer(entry.trust, { by, at, isOpen: isTrustOpen, statement: result.trustStatement });
   if (finding === 'confirmed') entry.receipt = newer(entry.receipt, fact);
   if (FINDINGS[finding].mayGo)
     entry.outcomes = entry.outcomes.map((each) =>
@@ -132,6 +135,7 @@ function addResult(
   const isListed = file !== undefined && ledger.filesOf(entry).some(({ path }) => path === files.pathOf(file));
   const runs = isListed ? [files.stateOf(file) ?? []].flat() : entry.outcomes;
   const isDoneSince = (file !== undefined && !isListed) || runs.some((run) => run.state === 'done' && run.at > at);
-  // The ledger itself knows whether the statement about other data is still missing.
-  entry.objection = isCleared(result) || isDoneSince || lacksStatement(reason) ? undefined : { by, at, reason };
+  // The ledger itself knows whether a statement is still missing.
+  const isWaiting = lacksStatement(reason) || isTrustOpen;
+  entry.objection = isCleared(result) || isDoneSince || isWaiting ? undefined : { by, at, reason };
 }

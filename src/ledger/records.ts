@@ -60,6 +60,8 @@ export interface CheckResult {
   readonly file?: string;
   /** For a replaced key that can read data: the statement that no other data needs it. */
   readonly statement?: string;
+  /** For a replaced signing key: the statement that nobody needs its signatures. */
+  readonly trustStatement?: string | undefined;
   readonly decision?: Decision;
   /** True if a decision names the object, but is about the object as it was before a change. */
   readonly isChanged?: true;

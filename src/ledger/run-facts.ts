@@ -70,10 +70,14 @@ export const witnessOf = (run: string, plan: PlanHead): Witness => ({
 
 /** Returns what the operator says about all data that no list names. Earlier releases accepted placeholders. */
 export const statementIn = ({ elsewhere }: Readonly<Record<string, unknown>>): string | undefined =>
-  typeof elsewhere === 'string' && whyNoStatement(elsewhere) === null ? elsewhere : undefined;
+  asStatement(elsewhere);
+
+const asStatement = (text: unknown): string | undefined =>
+  typeof text === 'string' && whyNoStatement(text) === null ? text : undefined;
 
 export const consentIn = (inputs: Readonly<Record<string, unknown>>): Consent => ({
   statement: statementIn(inputs),
+  trust: asStatement(inputs.trust),
   allowedLosses: lossesIn(inputs.allow_lost),
 });
 
@@ -493,7 +497,7 @@ class RunFacts {
 
   #addRetirement({ entry, stored, ending, fact }: KeyItem): void {
     const { plan } = this.#record;
-    const { index, gate } = stored.item;
+    const { index, gate, trust, isTrustOpen = false } = stored.item;
     const isDone = ending === 'done' || ending === 'found';
     const destroyedAt = this.#destroyed.get(index);
     if (destroyedAt !== undefined) {
@@ -508,6 +512,8 @@ class RunFacts {
         text: isDone ? this.#statement : null,
         migration: plan.typedInputs?.includes('elsewhere') ? undefined : migrationOf(plan),
       });
+    if ((trust !== undefined || isTrustOpen) && (isDone || destroyedAt !== undefined))
+      entry.trust = newer(entry.trust, { by: fact.by, at: fact.at, isOpen: isTrustOpen, statement: trust });
     // The gate accepts a successor only with its certificate.
     if (gate === 'proven' && entry.certificate?.isMissing)
       entry.certificate = newer(entry.certificate, { by: fact.by, at: this.#plannedAt, isMissing: false });

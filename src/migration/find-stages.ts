@@ -18,7 +18,7 @@ import type { Playbook } from '../playbook/model.ts';
 import { ROUTES } from '../playbook/shipped.ts';
 import { ledgerIn } from '../session/read-ledger.ts';
 import { replacingStage, type SurveyedKey } from '../survey/survey.ts';
-import { type DeviceSurvey, surveyDevice } from '../survey/survey-device.ts';
+import { surveyDevice } from '../survey/survey-device.ts';
 import { escrowStage, requireEscrowDevice } from './escrow.ts';
 import { isChosenBy, SeenVersions, versionsAlong } from './key-versions.ts';
 import { listedIn } from './listed-objects.ts';
@@ -96,10 +96,7 @@ export async function findKeyStages(
   }
   return {
     // A plan file has its own stages.
-    stages:
-      options.plan !== undefined
-        ? []
-        : await keyStages(work, chosen, { along, listed, ledger, certificates: survey.certificates }),
+    stages: options.plan !== undefined ? [] : await keyStages(work, chosen, { along, listed, ledger }),
     unplanned,
     listed,
     versions: new SeenVersions(records, isChosen, witness?.appeared),
@@ -134,11 +131,9 @@ async function keyStages(
     along,
     listed,
     ledger,
-    certificates,
-  }: Pick<FoundStages, 'listed'> &
-    Pick<DeviceSurvey, 'certificates'> & { readonly ledger: Ledger; readonly along: ReadonlySet<KeyRecord> },
+  }: Pick<FoundStages, 'listed'> & { readonly ledger: Ledger; readonly along: ReadonlySet<KeyRecord> },
 ): Promise<readonly Stage[]> {
-  const { migration, mover, from, to } = work;
+  const { migration, mover, to } = work;
   const playbookFor = (key: SurveyedKey): string | undefined => {
     const { record, route, by } = key;
     if (route === 'nothing' || record.class === 'public') return undefined;
@@ -175,14 +170,8 @@ async function keyStages(
       records.map(({ locator }) => locator),
       listed,
     );
-    const isUncertified = ({ id }: KeyRecord): boolean => (certificates?.get(id) ?? []).length === 0;
     const playbook = await playbookOf(work, name, usual);
-    const note =
-      name === 'replace'
-        ? macNote(records)
-        : name === 'replace-pairs'
-          ? uncertifiedNote(records.filter(isUncertified), from.name)
-          : ignoredInputsNote(work, playbook);
+    const note = noteFor(work, { name, playbook }, records);
     stages.push({
       name,
       playbook,
@@ -192,6 +181,11 @@ async function keyStages(
     });
   }
   return stages;
+}
+
+function noteFor(work: OpenMigration, { name, playbook }: Stage, keys: readonly KeyRecord[]): string | undefined {
+  if (name === 'move') return ignoredInputsNote(work, playbook);
+  return name === 'replace' ? macNote(keys) : undefined;
 }
 
 const named = (keys: readonly KeyRecord[], noun: string): string =>
@@ -216,11 +210,6 @@ function macNote(keys: readonly KeyRecord[]): string | undefined {
   if (macKeys.length === 0) return undefined;
   return `${named(macKeys, 'MAC key')} will get new material. A successor cannot verify old MACs, and nobody who shares the old key can verify new ones. To keep such a key as it is, list it under leave.`;
 }
-
-const uncertifiedNote = (keys: readonly KeyRecord[], old: string): string | undefined =>
-  keys.length === 0
-    ? undefined
-    : `${old} has no certificate for ${named(keys, 'key pair')}, so keyferry waits for no new one. Have the CSRs signed, or hand out the new public keys, before you retire the old keys.`;
 
 /**
  * Returns the stages for certificates, public keys and data objects. The check reports the objects that no stage can

@@ -20,7 +20,6 @@ import type { Caller } from '../session/caller.ts';
 import { checkOldDevice } from '../session/check-old-device.ts';
 import { withDevicePool } from '../session/device-pool.ts';
 import { ledgerIn } from '../session/read-ledger.ts';
-import type { CheckedObject } from '../workflows/checks/check-device.ts';
 import { listedIn } from './listed-objects.ts';
 import type { Attendant } from './migrate.ts';
 import {
@@ -44,7 +43,7 @@ import {
   withSteps,
 } from './stage.ts';
 import { statedKeys } from './statements.ts';
-import { examplesOf, isListed } from './waits.ts';
+import { examplesOf, isListed, trustWait } from './waits.ts';
 
 export type RetirementStep = 1 | 2 | 3;
 
@@ -138,7 +137,7 @@ async function retireInPool(
 interface FoundStep extends Pick<MigrationDocument, 'standing' | 'waitingTimeEnds' | 'check'> {
   readonly waitingFor: Wait[];
   /** Null if no key is ready for the step. */
-  readonly next: ({ readonly step: RetirementStep } & Pick<Stage, 'keyList' | 'input' | 'note'>) | null;
+  readonly next: ({ readonly step: RetirementStep } & Pick<Stage, 'keyList' | 'input'>) | null;
 }
 
 /** The checked objects and the ledger are local to this function, so that their memory is free for the plan. */
@@ -178,6 +177,8 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
     });
   if (report.lostUses !== undefined && needed.some(({ result }) => result.lost !== undefined))
     waitingFor.push({ what: 'uses', text: report.lostUses.text });
+  const trusted = needed.filter(({ result }) => result.finding === 'open-trust');
+  if (trusted.length > 0) waitingFor.push(trustWait(work, trusted));
   const switchedOff = ready.flatMap(({ key, next }) => (next === 3 ? key : []));
   const waitingTimeEnds = await endOfWaitingTime(work, switchedOff, ledger);
   const found = { standing, waitingTimeEnds, waitingFor, check: checkJson(report) };
@@ -195,20 +196,5 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
       text: `Nobody has said what else is encrypted under ${counted(stated.unstated.length, 'key')} (${examplesOf(stated.unstated.map((key) => ({ key })))}), so step 3 leaves them alone. Say it in the column elsewhere of the list of keys.`,
     });
   const locators = stated.keys.map(({ locator }) => locator);
-  const note = step === 1 ? uncertifiedNote(own) : undefined;
-  return { ...found, next: { step, keyList: chosenKeys(locators, listed), input: stated.input, note } };
-}
-
-/** The gate asks for a new certificate only if the old device has one. */
-function uncertifiedNote(objects: readonly CheckedObject[]): string | undefined {
-  const pairs = objects.filter(
-    (each) =>
-      'key' in each &&
-      each.result.finding === 'replaced' &&
-      each.key.locator.class === 'private' &&
-      each.key.uses.includes('sign') &&
-      !each.isCertified,
-  );
-  if (pairs.length === 0) return undefined;
-  return `keyferry cannot see whether anybody trusts the successors of ${counted(pairs.length, 'key pair')} (${examplesOf(pairs)}), because the old keys have no certificate on their device. After this step, the old keys no longer sign.`;
+  return { ...found, next: { step, keyList: chosenKeys(locators, listed), input: stated.input } };
 }

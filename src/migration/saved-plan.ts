@@ -9,7 +9,14 @@ import type { LeaveList } from '../ledger/leave-list.ts';
 import { readMigrationPlan } from '../plan/migration-plan-file.ts';
 import { APPEARED, type Pin, pinOf } from '../plan/pinned-items.ts';
 import { isInWave, readKeyList } from '../plan/read-key-list.ts';
-import { type KeyList, type KeyRow, type Listing, listingJson, namedKey } from '../plan-model/key-list.ts';
+import {
+  isTrustColumn,
+  type KeyList,
+  type KeyRow,
+  type Listing,
+  listingJson,
+  namedKey,
+} from '../plan-model/key-list.ts';
 import { type MigrationPlan, promisedItems, type SavedStage } from '../plan-model/migration-plan.ts';
 import { type Plan, releaseItems } from '../plan-model/model.ts';
 import { inputsOf, type Migration } from '../playbook/migration-file.ts';
@@ -224,8 +231,13 @@ const keysOf = ({ plan }: SavedStage): Map<string, Listing> =>
     ),
   );
 
+/** Statements about trust are left out. The gate reads them when it asks, and no stage depends on them. */
 const cellsOf = ({ newName, wave, columns }: KeyRow): Readonly<Record<string, string | undefined>> => ({
-  ...Object.fromEntries(Object.entries(columns ?? {}).map(([title, cell]) => [title.toLowerCase(), cell])),
+  ...Object.fromEntries(
+    Object.entries(columns ?? {})
+      .filter(([title]) => !isTrustColumn(title))
+      .map(([title, cell]) => [title.toLowerCase(), cell]),
+  ),
   'the new label': newName?.label,
   'the new id': newName?.id,
   'the wave': wave,

@@ -8,6 +8,7 @@ import { join, relative } from 'node:path';
 import { isKind } from '../device/adapter.ts';
 import { keys as counted } from '../encoding/quantities.ts';
 import { quoted } from '../encoding/shell-word.ts';
+import { firstNames } from '../encoding/wording.ts';
 import { labelText, locatorName } from '../keys/key-record.ts';
 import type { KeyView } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
@@ -17,7 +18,7 @@ import { listedName } from '../plan/listed-keys.ts';
 import { NO_CUT_OVER } from '../plan-model/causes.ts';
 import type { Listing, NamedObject } from '../plan-model/key-list.ts';
 import { namedKey } from '../plan-model/key-list.ts';
-import { isConverting, STAGES } from '../playbook/migration-file.ts';
+import { isConverting, STAGES, trustField } from '../playbook/migration-file.ts';
 import { fileName } from '../playbook/plain-label.ts';
 import { type LostUses, waysToKeepMaterial } from '../report/check-report.ts';
 import type { MigrationDocument, StageDocument, Wait } from '../report/documents.ts';
@@ -66,6 +67,19 @@ export function examplesOf(objects: readonly (CheckedObject | { readonly key: Ke
     .slice(0, 3)
     .map((each) => ('key' in each ? (labelText(each.key.locator.label) ?? each.key.locator.label) : each.other.name));
   return `${labels.join(', ')}${objects.length > labels.length ? ', …' : ''}`;
+}
+
+/** The example names one key, because people must think about each. */
+export function trustWait({ migration }: OpenMigration, objects: readonly CheckedObject[]): Wait {
+  const keys = objects.map(nameOf);
+  const names = keys.map(({ label, id }) => labelText(label) || id);
+  const [first = ''] = names;
+  const example = names.lastIndexOf(first) > 0 ? keys[0]?.id || first : first;
+  const column = migration.keys === undefined ? '' : `the column trust-statement of ${here(migration.keys)}, or `;
+  return {
+    what: 'trust',
+    text: `Verifiers may still need signatures of ${counted(keys.length, 'replaced key')} (${firstNames(names, 3)}). keyferry check has the reasons. When nobody needs them any more, say so for each key in ${column}${migration.file}: ${trustField([example])}`,
+  };
 }
 
 /**
@@ -158,6 +172,7 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
     if (finding === 'no-escrow') return 'escrow';
     if (finding === 'service-need' && migration.escrow === undefined) return 'service';
     if (finding === 'uncertified') return 'certificates';
+    if (finding === 'open-trust') return 'trust';
     if (finding === 'lost-use' && object.result.lost !== undefined) return 'uses';
     if (lacksOnlyStatement(object, ledger)) return 'data';
     if (object.result.reason === NO_CUT_OVER) return waits.some(({ what }) => what === 'cut-over') ? null : 'cut-over';
@@ -171,6 +186,7 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
   );
   for (const [what, group] of groups) {
     const which = `${counted(group.length, what === 'decision' ? 'object' : 'replaced key')} (${examplesOf(group)})`;
+    if (what === 'trust') waits.push(trustWait(work, group));
     if (what === 'uses')
       waits.push({
         what,

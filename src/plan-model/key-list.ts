@@ -52,8 +52,16 @@ export type KeyList =
   | { readonly found: ReadonlyMap<string, Listing> };
 
 /** Returns what the column `elsewhere` says about the unlisted data of the key. A placeholder is no statement. */
-export function statementOf({ columns = {} }: Listing = {}): string | undefined {
-  const [, text] = Object.entries(columns).find(([title]) => title.toLowerCase() === 'elsewhere') ?? [];
+export const statementOf = (listing: Listing = {}): string | undefined =>
+  statementUnder(listing, (title) => title.toLowerCase() === 'elsewhere');
+
+/** A column `trust` is the user's own. */
+export const isTrustColumn = (title: string): boolean => /^trust[\s_-]statement$/i.test(title);
+
+export const trustStatementOf = (listing: Listing): string | undefined => statementUnder(listing, isTrustColumn);
+
+function statementUnder({ columns = {} }: Listing, isMeant: (title: string) => boolean): string | undefined {
+  const [, text] = Object.entries(columns).find(([title]) => isMeant(title)) ?? [];
   return text !== undefined && whyNoStatement(text) === null ? text : undefined;
 }
 

@@ -40,6 +40,10 @@ export interface PlanItem {
    * has none, and the playbook claims none. overridden: the gate refused, and the operator overrode it.
    */
   readonly gate?: 'proven' | 'only-here' | 'overridden';
+  /** For a replaced signing key: the statement that nobody needs its signatures. */
+  readonly trust?: string;
+  /** True if the run switches off a replaced signing key that lacks this statement. */
+  readonly isTrustOpen?: true;
   /** True if the plan saw that the copy or successor which earlier runs recorded is lost. */
   readonly refutes?: true;
   /** True if a key service has the copy already, and the run must still prove its material. */
@@ -203,6 +207,10 @@ export interface PlanHead {
   /** Problems of the whole plan that prevent a run. */
   readonly blocks: readonly string[];
   readonly warnings: readonly string[];
+  /** The warnings that the short plan of a migration shows too. Absent if there are none. */
+  readonly notable?: readonly string[];
+  /** The statements of the items about trust, as sentences for the approvers. Absent if there are none. */
+  readonly trustStatements?: readonly string[];
   /** The attributes that will differ on the copies. Absent if there are none, and in plans of earlier releases. */
   readonly differences?: readonly CountedDifference[];
   readonly version: string;

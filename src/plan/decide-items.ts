@@ -56,6 +56,8 @@ export interface Draft {
   /** The attributes that will differ on the copies of the item's objects. */
   differences: readonly Difference[];
   gate?: PlanItem['gate'];
+  trust?: PlanItem['trust'];
+  isTrustOpen?: PlanItem['isTrustOpen'];
   refutes?: PlanItem['refutes'];
   isUnproven?: PlanItem['isUnproven'];
   successor?: PlanItem['successor'];

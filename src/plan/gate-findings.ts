@@ -5,6 +5,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isKeyRef, type KeyRecord, locatorName, renamed } from '../keys/key-record.ts';
 import { FINDINGS } from '../ledger/gate/findings.ts';
 import type { Gate } from '../ledger/gate/gate.ts';
+import { statementOfTrust, type TrustAnswer } from '../ledger/gate/trust.ts';
 import type { Step } from '../playbook/model.ts';
 import { identityOf } from '../proof/material.ts';
 import type { Draft } from './decide-items.ts';
@@ -79,12 +80,21 @@ async function objectionToItem(
   const question = { ...questionOf(step, playbook, draft.scope), record, loss };
   // The copy does not exist yet, so only the run can look at it.
   const arrivals: (string | null)[] = [];
+  let isCopied = false;
   for (const earlier of draft.there === null ? stepsBefore(step, playbook, draft.scope) : []) {
     const fact = factOf(earlier, playbook);
+    if (fact === 'copy' || fact === 'service-copy') isCopied = true;
     if (isArrivalFact(fact)) arrivals.push(await gate.judgeArrival(question, fact, earlier.target));
   }
-  if (arrivals.length > 0) return arrivals.includes(null) ? null : (arrivals[0] ?? null);
-  const { finding, reason, isBlocked, refutes, warnings, lost } = await gate.judgeKey({
+  if (arrivals.length > 0) {
+    if (!arrivals.includes(null)) return arrivals[0] ?? null;
+    if (isCopied) return null;
+    const ahead = await gate.judgeTrustAhead(question);
+    if (ahead.state === 'open' && loss !== 'use') return ahead.reason;
+    noteTrust(draft, ahead);
+    return null;
+  }
+  const { finding, reason, isBlocked, refutes, warnings, lost, trust } = await gate.judgeKey({
     ...question,
     wantsWarnings: true,
   });
@@ -93,6 +103,7 @@ async function objectionToItem(
   if (isBlocked && finding === 'lost-use' && lost !== undefined)
     return `${reason}; if nobody needs that, pass -i allow_lost=${[...(question.allowedLosses ?? []), ...lost].join(',')}`;
   if (isBlocked) return reason;
+  noteTrust(draft, trust);
   if (FINDINGS[finding].mayGo) {
     if (salt !== null) draft.gate ??= 'proven';
     if (finding === 'accepted') notes.push(reason);
@@ -102,6 +113,12 @@ async function objectionToItem(
     if (draft.gate === 'only-here') notes.push(`exists nowhere else: ${reason}`);
   }
   return null;
+}
+
+function noteTrust(draft: Draft, answer: TrustAnswer | undefined): void {
+  const statement = statementOfTrust(answer);
+  if (statement !== undefined) draft.trust = statement;
+  if (answer?.state === 'open') draft.isTrustOpen = true;
 }
 
 /**

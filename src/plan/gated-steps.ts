@@ -88,7 +88,7 @@ export function questionOf(
   step: Step,
   playbook: Steps,
   scope: Scope,
-): Pick<KeyQuestion, 'device' | 'isClaimed' | 'statement' | 'allowedLosses'> {
+): Pick<KeyQuestion, 'device' | 'isClaimed' | 'statement' | 'trust' | 'allowedLosses'> {
   const claims = (earlier: Step): boolean =>
     earlier.spec.claimsCopy === true ||
     earlier.spec.role?.kind === 'compare' ||

@@ -1,6 +1,7 @@
 /** Matches the rows of a list with the keys of a device. A row that does not name exactly one key blocks the plan. */
 import { formsOfKey, formsOfName, formsOfOldest } from '../keys/key-name.ts';
 import { type KeyRecord, type Locator, labelText, locatorName, pairOf } from '../keys/key-record.ts';
+import type { TrustStatement } from '../ledger/current-migration.ts';
 import { addTo } from '../lists-by-key.ts';
 import {
   type KeyList,
@@ -9,6 +10,7 @@ import {
   type NamedObject,
   namedKey,
   statementOf,
+  trustStatementOf,
 } from '../plan-model/key-list.ts';
 import type { Playbook } from '../playbook/model.ts';
 import { nearest } from '../schema/nearest.ts';
@@ -145,6 +147,14 @@ export interface FoundRow {
   /** Empty if the row has no wave. */
   readonly wave: string;
   readonly statement: string | undefined;
+  readonly trust: TrustStatement | undefined;
+}
+
+function trustIn(row: KeyRow): TrustStatement | undefined {
+  const text = trustStatementOf(row);
+  if (text === undefined) return undefined;
+  const name = row.id ?? row.label ?? row.name ?? '';
+  return { name, forms: formsOfName(name), text };
 }
 
 /** Returns a function that finds the row of a key in any wave, without a device. */
@@ -153,7 +163,7 @@ export function rowFinder(list: KeyList): (key: NamedObject) => FoundRow | undef
   /** The rows with a label and an id, by their label. Later versions have other ids. */
   const labelled = new Map<string, FoundRow>();
   for (const row of 'rows' in list ? list.rows : []) {
-    const found = { wave: row.wave ?? '', statement: statementOf(row) };
+    const found = { wave: row.wave ?? '', statement: statementOf(row), trust: trustIn(row) };
     for (const form of formsOfRow(row)) rows.set(`${row.class ?? ''}/${form}`, found);
     if (row.label !== undefined && row.id) labelled.set(formsOfName(row.label)[0] ?? '', found);
   }

@@ -23,6 +23,7 @@ import type { Pin } from './pinned-items.ts';
 import { type PlanFindings, planFindings, previewAhead } from './plan-findings.ts';
 import { type PlanProgress, planItems } from './plan-items.ts';
 import { mayRun, templateReferences } from './preview-arguments.ts';
+import { trustStatementsIn, trustWarnings } from './replaced-signers.ts';
 import { deletesOnlyTemporaryObjects, deletesSource, effectivePlaybook, routesOf } from './routes.ts';
 import { previewContext } from './step-preview.ts';
 import { switchedOffWarnings } from './switched-off-keys.ts';
@@ -133,6 +134,8 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const canaries = await moreCanaries(items, context);
   // A source that cannot generate the canary of the playbook may still generate those of the other kinds.
   const hasOwn = findings.canaryBlocks.length === 0 || canaries.length === 0 || !choosesMechanisms(playbook);
+  const trustStatements = trustStatementsIn(items);
+  const notable = [...(await trustWarnings(items, options)), ...trustStatements];
   const head: HeadWithoutDigest = {
     format: choosesMechanisms(playbook) || keyList !== undefined || items.some(hasNewName) ? PLAN_FORMAT : 1,
     playbook: playbook.name,
@@ -171,6 +174,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
         : [`the operator overrides the gate for ${having('overridden')} of these keys, and says: ${override}`]),
       ...((keyList !== undefined && 'rows' in keyList && keyList.notes) || []),
       ...gateWarnings,
+      ...notable,
       ...(around?.warnings ?? []),
       ...findings.warnings,
       ...warnings,
@@ -184,6 +188,8 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
           ]),
       ...(pace.inWords === null ? [] : [pace.inWords]),
     ],
+    ...(notable.length === 0 ? {} : { notable }),
+    ...(trustStatements.length === 0 ? {} : { trustStatements }),
     ...(differences.length === 0 ? {} : { differences }),
     version: options.version,
     createdAt: (options.now?.() ?? new Date()).toISOString(),

@@ -7,7 +7,7 @@ import { namesAndMore } from '../encoding/wording.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { Problems, summarise } from '../errors/problems.ts';
 import { labelHex, labelText } from '../keys/key-record.ts';
-import type { KeyList, KeyRow } from '../plan-model/key-list.ts';
+import { isTrustColumn, type KeyList, type KeyRow } from '../plan-model/key-list.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { readNamedFile } from '../storage/read-file.ts';
 import {
@@ -162,8 +162,9 @@ function rowsOf(
     cell.flaw && refuse(cell, `the cell ${cellAddress(cell)} ${cell.flaw.problem}`, cell.flaw.hint);
   // A title that cannot be read may be that of a column which decides something.
   for (const cell of heading) if (!cell.flaw?.isMerged) refuseFlaw(cell);
+  const hasStatements = (title = ''): boolean => title.toLowerCase() === 'elsewhere' || isTrustColumn(title);
   const isDecisive = (at: number): boolean =>
-    columns === null ? at === 0 : known.has(at) || heading[at]?.text.toLowerCase() === 'elsewhere';
+    columns === null ? at === 0 : known.has(at) || hasStatements(heading[at]?.text);
   const unread: string[] = [];
 
   const AS_TEXT = 'format the column as text, and type the value again';

@@ -127,7 +127,15 @@ function statementInputs({ prepare, each, afterEach, finally: last, document }: 
     .flatMap((part) => (typeof part === 'string' ? [] : part.references))
     .flatMap((reference) => (reference.kind === 'input' ? [reference.name] : []));
   const rest = JSON.stringify(document, (field, value: unknown) => (field === 'approval' ? undefined : value));
-  return ['elsewhere', ...signed.filter((name) => !new RegExp(`\\binputs\\.${name}\\b`).test(rest))];
+  // Only a playbook that retires or destroys keys gives `trust` to the gate.
+  const isRetiring = [...each, ...afterEach].some(
+    ({ spec }) => spec.role?.kind === 'retire' || spec.establishes === 'destroyed',
+  );
+  return [
+    'elsewhere',
+    ...(isRetiring ? ['trust'] : []),
+    ...signed.filter((name) => !new RegExp(`\\binputs\\.${name}\\b`).test(rest)),
+  ];
 }
 
 function fallback(

@@ -2,11 +2,12 @@
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { whyNoStatement } from '../keys/statement.ts';
 import { type ArgsOf, object, optional, path, required } from '../schema/shape.ts';
 import { decodeText, readSource } from '../storage/text.ts';
 import { checkShape } from './check-shape.ts';
 import { SHIPPED, type ShippedName } from './shipped.ts';
-import { expandPath, Problems, summarise } from './source-tree.ts';
+import { entryOf, expandPath, fieldOf, Problems, type SourceNode, summarise, textOf } from './source-tree.ts';
 import { KEBAB_PATTERN } from './symbols.ts';
 import { parseYaml } from './yaml.ts';
 
@@ -73,6 +74,14 @@ export const MIGRATION = object({
       'the folder into which you put the certificates of new key pairs, in PEM or DER format. Default: certificates',
     ),
   ),
+  trust: optional({
+    kind: 'list',
+    of: object({
+      keys: required({ kind: 'list', of: { kind: 'string' }, description: 'the labels or ids of the old keys' }),
+      statement: required({ kind: 'string', description: 'why nobody needs their signatures, and who says so' }),
+    }),
+    description: 'statements that nobody needs signatures of these replaced keys any more',
+  }),
   inputs: optional({
     kind: 'map',
     of: { kind: 'union', of: [{ kind: 'string' }, { kind: 'number' }, { kind: 'boolean' }] },
@@ -122,10 +131,37 @@ export function readMigration(file: string): Migration {
     problems.add(root.place, 'sheet needs a workbook under keys');
   if (root !== undefined && values?.deks !== undefined && values.deks === values.data)
     problems.add(root.place, 'data and deks name the same manifest; list whole files and data keys separately');
+  checkTrust(root, problems);
   if (values !== undefined && problems.count === 0)
     return { requests: inFolder('requests'), certificates: inFolder('certificates'), ...values, file };
   const diagnostics = problems.list();
   throw new KeyferryError('playbook-invalid', summarise(`The migration ${file}`, diagnostics), { diagnostics });
+}
+
+/** Returns the field `trust` for these keys. keyferry refuses its placeholders. */
+export const trustField = (names: readonly string[] = ['LABEL']): string =>
+  `trust: [{ keys: [${names.map((name) => JSON.stringify(name)).join(', ')}], statement: "REASON, says NAME" }]`;
+
+const NO_TRUST_INPUT = 'trust is no input of a migration, because a statement about trust must name its keys';
+
+/** Throws `input-invalid` if a command of a migration has got one statement about trust for all keys. */
+export function refuseTrustInput(inputs: Readonly<Record<string, string>>, file: string): void {
+  if (inputs.trust === undefined) return;
+  throw new KeyferryError('input-invalid', `${NO_TRUST_INPUT}; nothing was done.`, {
+    hint: `Write this into ${file}: ${trustField()}`,
+  });
+}
+
+function checkTrust(root: SourceNode | undefined, problems: Problems): void {
+  const input = entryOf(fieldOf(root, 'inputs'), 'trust');
+  if (input !== undefined) problems.add(input.keyPlace, NO_TRUST_INPUT, `write this outside inputs: ${trustField()}`);
+  const list = fieldOf(root, 'trust');
+  for (const entry of list?.kind === 'list' ? list.items : []) {
+    const text = textOf(fieldOf(entry, 'statement'));
+    const why = text === undefined ? null : whyNoStatement(text);
+    if (why === null) continue;
+    problems.add(entry.place, `this is no statement, because ${why}`, 'write what is true, and who says so');
+  }
 }
 
 /** Returns the inputs as they would be written on a command line. */

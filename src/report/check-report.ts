@@ -18,6 +18,8 @@ export interface CheckRow {
   readonly reason: string;
   /** For a replaced key that can read data: the statement that no other data needs it. */
   readonly statement?: string;
+  /** For a replaced signing key: the statement that nobody needs its signatures. */
+  readonly trustStatement?: string;
   readonly decision: Decision | null;
   /** True if the object has another way, or is left behind by a decision. */
   readonly mayGo: boolean;
@@ -163,11 +165,12 @@ function sentenceOf({ device: { name }, total, isComplete }: RecordHead, open: n
 }
 
 export function checkRow(object: ListedObject & { readonly result: CheckResult }): CheckRow {
-  const { finding, reason, statement, decision = null, isChanged } = object.result;
+  const { finding, reason, statement, trustStatement, decision = null, isChanged } = object.result;
   const verdict = {
     finding,
     reason,
     ...(statement !== undefined && { statement }),
+    ...(trustStatement !== undefined && { trustStatement }),
     decision,
     mayGo: isCleared(object.result),
     ...(isChanged && { changed: isChanged }),

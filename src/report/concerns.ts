@@ -89,6 +89,7 @@ export function concernsOf(runs: KnownRuns, places: Places): readonly Concern[] 
     ...advised(at('openData'), (group) =>
       openData(group, runs, isOwn(group.route.source.serial) ? own?.file : undefined),
     ),
+    ...at('openTrust').map((group) => openTrust(group, isOwn(group.route.source.serial) ? own?.file : undefined)),
     ...at('retired', ({ arrival }) => arrival === null).map((group) =>
       about(
         group,
@@ -191,6 +192,13 @@ function missingCertificates(group: Group): Concern {
     `${form(all, 'was', 'were')} replaced, and no run has stored ${form(all, 'the certificate of its successor', 'the certificates of their successors')}. ` +
     `Send the requests to your certificate authority, and put its answers into the folder certificates. Keep ${route.source.name} until then.`;
   return about(group, rest, `run store-certificates${device}${inputOf('files', 'certificates/*.pem')}`, 'compared');
+}
+
+/** `migration` is the path of the migration's file, if the keys belong to one. */
+function openTrust(group: Group, migration: string | undefined): Concern {
+  const place = migration === undefined ? 'with -i trust=…' : `under trust in ${migration}`;
+  const rest = `${form(group.keys, 'was', 'were')} replaced, but verifiers may know only the old public key. When nobody needs signatures of such a key any more, say so ${place}`;
+  return about(group, migration === undefined ? rest : `${rest}.`, null, 'never');
 }
 
 function packedKeys(group: Group): Concern {

@@ -223,6 +223,8 @@ export interface CheckDocument {
   readonly items: readonly (Readonly<Record<'label' | 'id' | 'kind' | 'finding' | 'reason', string>> & {
     /** Only for a replaced key that can read data: the statement that no other data needs it. */
     readonly statement?: string;
+    /** Only for a replaced signing key: the statement that nobody needs its signatures. */
+    readonly trustStatement?: string;
     readonly mayGo: boolean;
   })[];
 }
@@ -232,6 +234,8 @@ export interface SurveyDocument {
   readonly device: string;
   readonly serial: string;
   readonly to: readonly string[];
+  /** Sentences about the signing keys that need a successor. Absent if there are none. */
+  readonly notes?: readonly string[];
   /** The number of keys for each route. */
   readonly summary: Readonly<Record<string, number>>;
   readonly keys: readonly (Readonly<Record<'label' | 'id' | 'route' | 'reason', string>> & {
@@ -351,6 +355,7 @@ export interface Wait {
     | 'cut-over'
     | 'decision'
     | 'uses'
+    | 'trust'
     | 'escrow'
     | 'migration'
     | 'step';

@@ -1,8 +1,11 @@
 /** Creates the first part of the page of a whole migration, for readers who will not read the rest. */
 import { count, keys } from '../encoding/quantities.ts';
+import { namesAndMore } from '../encoding/wording.ts';
 import { isOff, type KeyEntry } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { Places } from '../ledger/places.ts';
+import { addTo } from '../lists-by-key.ts';
+import { namedKey } from '../plan-model/key-list.ts';
 import { nounOf, verbsOf } from '../plan-model/work.ts';
 import { html, type Markup } from './markup.ts';
 import type { Overview } from './overview.ts';
@@ -26,7 +29,7 @@ export function stagesOf(places: Places, ledger: Ledger): Stages {
   // The place does not show what was still open when a key was destroyed or left behind.
   const finished = arrived.filter(({ entry, arrival }) => {
     const lacksCertificate = arrival === 'replaced' && entry.isCertified !== false && entry.certificate?.isMissing;
-    return !lacksCertificate && ledger.openDataOf(entry) === null;
+    return !lacksCertificate && ledger.openDataOf(entry) === null && !ledger.awaitsTrust(entry);
   });
   const destroyedOr = (isMeant: (entry: KeyEntry) => boolean): number =>
     places.keys.filter(({ entry }) => entry.destroyed !== undefined || isMeant(entry)).length;
@@ -52,6 +55,7 @@ export function headlineOf(overview: Overview): string {
   const endings: readonly (readonly [many: number, one: string, several: string])[] = [
     [lost, 'and # was destroyed without a known copy', 'and # were destroyed without a known copy'],
     [failed, 'and # has failed or is missing', 'and # have failed or are missing'],
+    [counts.openTrust, 'but verifiers may still need # old key', 'but verifiers may still need # old keys'],
     [arrived - finished, 'but # still waits for data or a certificate', 'but # still wait for data or certificates'],
     [
       arrived === total || decryptOnly > 0 ? concerns.length : 0,
@@ -90,12 +94,17 @@ export interface Assurances {
   readonly statements: ReadonlyMap<string, number | null>;
   /** The number of keys whose applications use the successor, according to `migrate --cut-over`. */
   readonly cutOvers: number;
+  /** Maps each statement about trust to the names of the signing keys for which the gate has accepted it. */
+  readonly trust: ReadonlyMap<string, readonly string[]>;
 }
 
 export function assurancesOf(places: Places, ledger: Ledger): Assurances {
   const statements = new Map<string, number | null>();
   let cutOvers = 0;
+  const trust = new Map<string, string[]>();
   for (const { entry, arrival } of places.keys) {
+    const trusted = acceptedTrust(entry, ledger);
+    if (trusted !== undefined) addTo(trust, trusted, entry.label || `id ${entry.locator.id}`);
     if (arrival !== 'replaced') continue;
     if (entry.cutOver !== undefined && entry.cutOver === entry.arrival?.by.run) cutOvers += 1;
     const { text: recorded = null, at = 0 } = entry.statement ?? {};
@@ -103,8 +112,16 @@ export function assurancesOf(places: Places, ledger: Ledger): Assurances {
     const current = entry.destroyed === undefined ? ledger.statementOf(entry) : null;
     if (current !== null && !statements.has(current)) statements.set(current, null);
   }
-  return { statements, cutOvers };
+  return { statements, cutOvers, trust };
 }
+
+function acceptedTrust(entry: KeyEntry, ledger: Ledger): string | undefined {
+  if (entry.locator.class !== 'private' || entry.successor === undefined || ledger.awaitsTrust(entry)) return undefined;
+  // A destruction that an earlier release has planned records no statement, although its gate has read one.
+  return entry.trust?.statement ?? (entry.destroyed && ledger.trustIn(namedKey(entry))[0]?.text);
+}
+
+const NAMED_SIGNERS = 100;
 
 /** Lists the valid signatures, and the statements about data on which the second stage rests. */
 export function approvalsOfAll(records: readonly RunRecord[], { assurances }: Overview): Markup {
@@ -128,9 +145,11 @@ export function approvalsOfAll(records: readonly RunRecord[], { assurances }: Ov
 <tbody>${rows}</tbody></table></div>
 <p class="soft">${unasked === 0 ? '' : `${keys(unasked, 'other run')} did not ask for an approval.`}</p>`;
   const stated = [...statements].map(([text, at]) => [text, at === null ? 'in the files of the migration' : time(at)]);
+  const signers = [...assurances.trust].map(([text, names]) => [text, namesAndMore(names, NAMED_SIGNERS)]);
+  const trusted = signers.length === 0 ? '' : table(['The operator’s statement about trust', 'Signing keys'], signers);
   const confirmed =
     cutOvers === 0
       ? ''
       : html`<p>With <code>migrate --cut-over</code>, the operator has confirmed that the applications no longer use ${keys(cutOvers, 'replaced key')}.</p>`;
-  return html`${signatures}${stated.length === 0 ? '' : table(['The operator’s statement about data that no list names', 'Recorded'], stated)}${confirmed}`;
+  return html`${signatures}${stated.length === 0 ? '' : table(['The operator’s statement about data that no list names', 'Recorded'], stated)}${trusted}${confirmed}`;
 }

@@ -32,17 +32,26 @@ function verification({ records, ledger }: KnownRuns, { keys }: Places): string 
 
 function retirement({ ledger }: KnownRuns, places: Places): string | null {
   const old = places.keys.filter(
-    ({ place, arrival }) => arrival !== null && ['moved', 'replaced', 'retired'].includes(place),
+    ({ place, arrival }) => arrival !== null && ['moved', 'replaced', 'retired', 'openTrust'].includes(place),
   );
   const groups = groupsOf(old, ledger).filter(({ route }) => endsInRetirement(route));
   const having = (isOpen: (key: PlacedKey) => boolean) => groups.find(({ keys }) => keys.some(isOpen));
   const encrypting = having(({ entry }) => !isOff(entry.encryption) && !isOff(entry.decryption));
-  if (encrypting !== undefined) return `run ${playbookFor('retire-keys-1-stop-encrypting', encrypting.route)}`;
+  if (encrypting !== undefined)
+    return `run ${playbookFor('retire-keys-1-stop-encrypting', encrypting.route, trustInput(encrypting.keys))}`;
   const decrypting = having(({ entry }) => !isOff(entry.decryption));
-  if (decrypting !== undefined) return `run ${playbookFor('retire-keys-2-stop-decrypting', decrypting.route)}`;
+  if (decrypting !== undefined)
+    return `run ${playbookFor('retire-keys-2-stop-decrypting', decrypting.route, trustInput(decrypting.keys))}`;
   const [unused] = groups;
   if (unused === undefined) return null;
   const statement = old.map(({ entry }) => ledger.statementOf(entry)).find(Boolean);
   // The plan says when the waiting time ends and who has to sign. Until then, a run would destroy nothing.
-  return `plan ${playbookFor('retire-keys-3-destroy', unused.route, statement ? inputOf('elsewhere', statement) : NOTHING_ELSE)}`;
+  return `plan ${playbookFor('retire-keys-3-destroy', unused.route, statement ? inputOf('elsewhere', statement) : NOTHING_ELSE)}${trustInput(unused.keys)}`;
+}
+
+/** The input speaks for all keys of the command, so an earlier statement is repeated only if they all share it. */
+function trustInput(keys: readonly PlacedKey[]): string {
+  const [statement, ...others] = new Set(keys.flatMap(({ entry }) => entry.trust?.statement ?? []));
+  const isOpen = others.length > 0 || keys.some(({ place }) => place === 'openTrust');
+  return inputOf('trust', isOpen ? 'nobody needs their signatures, says NAME' : statement);
 }

@@ -13,6 +13,7 @@ import type { Ledger } from '../ledger/ledger.ts';
 import { writeRecord } from '../ledger/records.ts';
 import { consentIn } from '../ledger/run-facts.ts';
 import { rollbacksOf, runsOf, type WayBack, wayBackFor } from '../ledger/way-back.ts';
+import { refuseTrustInput } from '../playbook/migration-file.ts';
 import { type CheckReport, checkReport, checkRow, lostUsesOf } from '../report/check-report.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { type CheckedDevice, type CheckedObject, checkDevice } from '../workflows/checks/check-device.ts';
@@ -48,6 +49,7 @@ export function checkOldDevice(caller: Caller, names: Names, options: CheckOptio
 async function check(caller: Caller, names: Names, options: CheckOptions): Promise<CheckResult> {
   const file = await readDevices(options);
   const settings = new Map([names.old, ...names.others].map((name) => [name, namedDevice(file, name)]));
+  if (options.migrationFile !== undefined) refuseTrustInput(options.input, options.migrationFile);
   requireConsents(options.input);
   const ledger = await ledgerIn(options.home, options);
   const migration = ledger.migrations.find(({ from, choices }) => from === names.old && choices !== undefined);
@@ -119,13 +121,15 @@ function wayBackNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonl
   ];
 }
 
-/** Throws `input-invalid` for a placeholder in the statement, and for a loss that has no such name. */
-function requireConsents({ elsewhere = '', allow_lost: losses }: SessionOptions['input']): void {
-  const why = elsewhere === '' ? null : whyNoStatement(elsewhere);
-  if (why !== null)
-    throw new KeyferryError('input-invalid', `The input elsewhere is no statement, because ${why}; nothing was done.`, {
+/** Throws `input-invalid` for a placeholder in a statement, and for a loss that has no such name. */
+function requireConsents({ elsewhere = '', trust = '', allow_lost: losses }: SessionOptions['input']): void {
+  for (const [name, text] of Object.entries({ elsewhere, trust })) {
+    const why = text === '' ? null : whyNoStatement(text);
+    if (why === null) continue;
+    throw new KeyferryError('input-invalid', `The input ${name} is no statement, because ${why}; nothing was done.`, {
       hint: 'Write in your own words what is true, and who says so.',
     });
+  }
   const unknown = lossesIn(losses).find((name) => !new RegExp(LOSSES_PATTERN).test(name));
   if (unknown !== undefined)
     throw new KeyferryError('input-invalid', `allow_lost has no use or restriction ${unknown}; nothing was done.`, {

@@ -12,6 +12,7 @@ import { Problems, reasonIn } from '../errors/problems.ts';
 import type { Choices, CurrentMigration } from '../ledger/current-migration.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
 import { consentIn } from '../ledger/run-facts.ts';
+import { trustFinder } from '../ledger/trust-statements.ts';
 import { rowFinder } from '../plan/listed-keys.ts';
 import { inputsOf, type Migration, readMigration } from '../playbook/migration-file.ts';
 import { openHome } from '../storage/home.ts';
@@ -186,7 +187,7 @@ function unreadable({ path, record, recordPath = '' }: Place, error: KeyferryErr
 }
 
 async function choicesOf(
-  { keys, certificates, sheet, leave, escrow, to }: Migration,
+  { keys, certificates, sheet, leave, escrow, to, trust = [] }: Migration,
   inputs: Readonly<Record<string, string>>,
   watch: (path: string) => string,
 ): Promise<Choices> {
@@ -195,6 +196,7 @@ async function choicesOf(
   if (leave !== undefined) watch(leave);
   // Most commands never ask for this list.
   let leaveList: ReturnType<typeof readLeaveList> | KeyferryError | undefined;
+  const namedTrust = trustFinder(trust);
   return {
     ...consentIn(inputs),
     leave,
@@ -213,6 +215,10 @@ async function choicesOf(
       return isMoved ? `it is in another wave of ${shown(keys)} now` : null;
     },
     statementFor: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.statement),
+    trustIn(key) {
+      const inRow = rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.trust;
+      return inRow === undefined ? namedTrust(key) : [inRow, ...namedTrust(key)];
+    },
     whyLeft(key) {
       if (leave === undefined) return null;
       leaveList ??= orError(() => readLeaveList(leave));

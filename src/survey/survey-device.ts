@@ -13,6 +13,7 @@ import { Gate } from '../ledger/gate/gate.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { type MakePlanOptions, makePlan } from '../plan/make-plan.ts';
 import { recordedSuccessor } from '../plan/namesakes.ts';
+import { signerSentences } from '../plan/replaced-signers.ts';
 import { keyRefOf } from '../plan/sources.ts';
 import { listedRecord } from '../plan-model/digest.ts';
 import type { PlanItem } from '../plan-model/model.ts';
@@ -44,6 +45,8 @@ export interface DeviceSurvey {
   readonly targets: readonly BoundDevice[];
   readonly keys: readonly SurveyedKey[];
   readonly certificates: SurveyRequest['certificates'];
+  /** Full sentences about the signing keys that need a successor, and have none yet. */
+  readonly signers?: readonly string[];
   /** Only with `withObjects`: the objects that no key takes along. Null if the device does not list them. */
   readonly objects?: readonly OtherObject[] | null;
 }
@@ -95,7 +98,8 @@ export async function surveyDevice(
     }
     const tested = targets.length === 0 ? await withWrapRefusals(source, keys) : keys;
     const surveyed = surveyKeys({ keys: tested, destinations, certificates, ledger, now: new Date() });
-    const found = { source, targets, keys: surveyed, certificates };
+    const replaced = surveyed.filter((key) => awaitsSuccessor(key, ledger)).map(({ record }) => record);
+    const found = { source, targets, keys: surveyed, certificates, signers: await signerSentences(source, replaced) };
     if (options.withObjects !== true) return found;
     const all = await otherObjectsOf(source);
     const destroyed = ledger.destroyedPairs(source.description.serial);
@@ -105,6 +109,12 @@ export async function surveyDevice(
     await close();
   }
 }
+
+const awaitsSuccessor = ({ record, route }: SurveyedKey, ledger: Ledger): boolean =>
+  route !== 'nothing' &&
+  record.versionOf === undefined &&
+  replacingStage(record) === 'replace-pairs' &&
+  ledger.find(record)?.arrival === undefined;
 
 /**
  * Makes one plan after the other for the packaged playbooks that move keys from `source` to `target`, until every key

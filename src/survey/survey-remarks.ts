@@ -9,6 +9,7 @@ import { countsAsKey } from '../keys/key-total.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
 import { rowFinder } from '../plan/listed-keys.ts';
 import { readKeyList } from '../plan/read-key-list.ts';
+import { nameOfKey } from '../plan/replaced-signers.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import { readMigration } from '../playbook/migration-file.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
@@ -32,17 +33,18 @@ export async function surveyWithRemarks(
     if (!(error instanceof KeyferryError)) throw error;
     return [`The survey cannot say which keys the migration leaves out. ${error.message}`];
   });
-  return { ...survey, remarks: [...unlisted, ...doubleLabels(keys), ...otherObjects(survey, keys.length)] };
+  return {
+    ...survey,
+    remarks: [...(survey.signers ?? []), ...unlisted, ...doubleLabels(keys), ...otherObjects(survey, keys.length)],
+  };
 }
-
-const nameOf = (key: KeyRecord): string => shownLabel(key) || `id ${key.id}`;
 
 async function unlistedKeys(device: string, keys: readonly KeyRecord[], file?: string): Promise<readonly string[]> {
   const migration = file === undefined ? undefined : readMigration(file);
   if (migration?.from !== device || migration.keys === undefined) return [];
   const rowOf = rowFinder(await readKeyList(migration.keys, { sheet: migration.sheet }));
   const leave = migration.leave === undefined ? null : readLeaveList(migration.leave);
-  const names = keys.filter((key) => rowOf(namedKey(key)) === undefined && !leave?.find(namedKey(key))).map(nameOf);
+  const names = keys.filter((key) => rowOf(namedKey(key)) === undefined && !leave?.find(namedKey(key))).map(nameOfKey);
   if (names.length === 0) return [];
   return [
     `${basename(migration.keys)} leaves out ${quantity(names.length, 'key')}: ${namesAndMore(names.sort(), NAMED)}. A key stays on ${device} until it has a row in that list.`,

@@ -12,6 +12,7 @@ const WAITS: Readonly<Record<Wait['what'], string>> = {
   data: 'a list of the encrypted data',
   'cut-over': 'the cut-over',
   uses: 'consent to the uses that copies lack, with allow_lost in the migration',
+  trust: 'a statement about the replaced signing keys, under trust in the migration',
   decision: 'a decision about objects that still need the old device',
   escrow: 'exportable copies on the escrow device',
   migration: 'keys that have not moved',

@@ -32,7 +32,7 @@ interface Listed extends Pick<ViewOptions, 'items'> {
 }
 
 /** Moving or replacing does not help objects with these findings. */
-const WITH_OWN_ADVICE: readonly string[] = ['hidden', 'unknown-needs', 'service-need', 'no-escrow'];
+const WITH_OWN_ADVICE: readonly string[] = ['hidden', 'unknown-needs', 'service-need', 'no-escrow', 'open-trust'];
 
 /** Number of objects that are shown without `--items`. */
 const SHOWN = 20;

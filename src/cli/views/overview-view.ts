@@ -37,6 +37,7 @@ const LOOKS: Readonly<Record<Place, readonly [symbol: string, style: Exclude<key
   replaced: ['▓', 'green'],
   openData: ['▒', 'yellow'],
   uncertified: ['▒', 'yellow'],
+  openTrust: ['▒', 'yellow'],
   backedUp: ['○', 'green'],
   leftBehind: ['·', 'cyan'],
   retired: ['■', 'cyan'],

@@ -1,6 +1,7 @@
 /** Describes an object besides the keys by its content, in the same way for all devices. */
 import { createHash } from 'node:crypto';
 import { certificateFields } from '../../formats/certificates/certificate-fields.ts';
+import { certificateRole } from '../../formats/certificates/certificate-role.ts';
 import { labelText } from '../../keys/key-record.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
 import { isPublicObject, type OtherObject } from '../adapter.ts';
@@ -16,5 +17,6 @@ export function listedObject(
   const prefix = isPublicObject(object) ? new Uint8Array() : salt;
   const digest = content && prefix && createHash('sha256').update(prefix).update(content).digest('hex');
   if (kind !== 'certificate' || content === null) return { ...object, name, digest };
-  return { ...object, name, digest, publicKey: spkiSha256(certificateFields(content).publicKey) };
+  const publicKey = spkiSha256(certificateFields(content).publicKey);
+  return { ...object, name, digest, publicKey, role: certificateRole(content) };
 }

@@ -7,15 +7,21 @@ import { join } from 'node:path';
 import type { BoundDevice } from '../../device/adapter.ts';
 import { certificatesIn, hasExpired } from '../../device/certificate-files.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { type CertificateRole, certificateRole } from '../../formats/certificates/certificate-role.ts';
 import type { Locator } from '../../keys/key-record.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
 import { addTo } from '../../lists-by-key.ts';
 import { refOn } from '../../proof/material.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 
+interface CertificateFile {
+  readonly path: string;
+  readonly role: CertificateRole | undefined;
+}
+
 export class CertificateFolder {
   /** Maps the SHA-256 of a public key to the files with a valid certificate of it. */
-  readonly #files = new Map<string, string[]>();
+  readonly #files = new Map<string, CertificateFile[]>();
 
   static async read(path: string): Promise<CertificateFolder> {
     const folder = new CertificateFolder();
@@ -24,21 +30,25 @@ export class CertificateFolder {
     return folder;
   }
 
-  /** Returns the file that has a certificate of this key, or null. */
-  async fileFor(holder: BoundDevice, key: Locator): Promise<string | null> {
-    if (this.#files.size === 0) return null;
-    for (const path of this.#files.get(spkiSha256(await holder.device.publicKey(refOn(holder, key)))) ?? []) {
-      const [findings = []] = await holder.device.preview('store-certificate', [{ path }], null);
-      if (findings.some(({ cause }) => cause === 'lost-certificates')) return path;
+  /** Returns the files that count as certificates of this key. */
+  async filesFor(holder: BoundDevice, key: Locator): Promise<readonly CertificateFile[]> {
+    if (this.#files.size === 0) return [];
+    const files: CertificateFile[] = [];
+    for (const file of this.#files.get(spkiSha256(await holder.device.publicKey(refOn(holder, key)))) ?? []) {
+      const [findings = []] = await holder.device.preview('store-certificate', [{ path: file.path }], null);
+      if (findings.some(({ cause }) => cause === 'lost-certificates')) files.push(file);
     }
-    return null;
+    return files;
   }
 
   #add(path: string): void {
     try {
       for (const certificate of certificatesIn(path))
         if (!hasExpired(certificate))
-          addTo(this.#files, spkiSha256(certificate.publicKey.export({ type: 'spki', format: 'der' })), path);
+          addTo(this.#files, spkiSha256(certificate.publicKey.export({ type: 'spki', format: 'der' })), {
+            path,
+            role: certificateRole(certificate.raw),
+          });
     } catch (error) {
       // The plan of `migrate` names the files that are no certificates.
       if (!(error instanceof KeyferryError)) throw error;

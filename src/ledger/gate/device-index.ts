@@ -9,7 +9,7 @@ import { formsOfKey, type Versioned } from '../../keys/key-name.ts';
 import type { Locator } from '../../keys/key-record.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
 import { addTo, groupBy } from '../../lists-by-key.ts';
-import { type Material, refOn, saltBytes } from '../../proof/material.ts';
+import { type Material, onCode, refOn, saltBytes } from '../../proof/material.ts';
 
 type Keys = ReadonlyMap<string, readonly Locator[]>;
 
@@ -22,7 +22,7 @@ const fullName = (key: Locator): string => `${labelName(key)}/${key.id}`;
 interface Certificates {
   readonly byOwner: ReadonlyMap<string, readonly OtherObject[]>;
   readonly digests: ReadonlySet<string | null>;
-  readonly publicKeys: ReadonlySet<string | undefined>;
+  readonly byPublicKey: ReadonlyMap<string | undefined, readonly OtherObject[]>;
 }
 
 export class DeviceIndex {
@@ -93,11 +93,25 @@ export class DeviceIndex {
 
   /** True if a certificate has the public key of this private key. */
   async isCertified(key: Locator, material?: Material): Promise<boolean> {
-    const { publicKeys } = await this.#certificates();
+    const { byPublicKey } = await this.#certificates();
     return (
-      publicKeys.size > 0 &&
-      publicKeys.has(spkiSha256(await this.bound.device.publicKey(refOn(this.bound, key, material))))
+      byPublicKey.size > 0 &&
+      byPublicKey.has(spkiSha256(await this.bound.device.publicKey(refOn(this.bound, key, material))))
     );
+  }
+
+  /**
+   * Returns the roles of the certificates that have the public key of this private key. Some keys show their public key
+   * only by a signature. If that is impossible or not allowed, the certificates with the id of the key count.
+   */
+  async rolesOf(key: Locator, mayUseKey = true): Promise<readonly OtherObject['role'][]> {
+    const { byOwner, byPublicKey } = await this.#certificates();
+    if (byPublicKey.size === 0) return [];
+    const ref = refOn(this.bound, { ...key, fingerprint: null });
+    const spki = mayUseKey ? await this.bound.device.publicKey(ref).catch(onCode('capability-missing', null)) : null;
+    const own =
+      spki === null ? byOwner.get(key.id)?.filter(({ id }) => id === key.id) : byPublicKey.get(spkiSha256(spki));
+    return own?.map(({ role }) => role) ?? [];
   }
 
   #names(): Promise<Readonly<Record<'byName' | 'byLabel', Keys>>> {
@@ -123,7 +137,7 @@ export class DeviceIndex {
       const byOwner = new Map<string, OtherObject[]>();
       for (const certificate of all) for (const owner of certificate.owners) addTo(byOwner, owner, certificate);
       const digests = new Set(all.map(({ digest }) => digest));
-      return { byOwner, digests, publicKeys: new Set(all.map(({ publicKey }) => publicKey)) };
+      return { byOwner, digests, byPublicKey: groupBy(all, ({ publicKey }) => publicKey) };
     });
   }
 

@@ -28,6 +28,7 @@ const TABLE = {
   'lost-successor': { words: 'replaced, but the successor is lost', refutes: true },
   uncertified: { words: 'replaced, certificate missing', hasSuccessor: true },
   'open-data': { words: 'replaced, but data may still need the old key', hasSuccessor: true },
+  'open-trust': { words: 'replaced, but verifiers may still need the old key', hasSuccessor: true },
   'unread-data': { words: 'the same key is on NEW, but cannot read listed files there' },
   unconfirmed: { words: 'packed, without a recent receipt' },
   'service-need': { words: 'a key service may need the material again' },

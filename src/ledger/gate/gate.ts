@@ -6,7 +6,7 @@
  * | what would be lost | what the gate requires |
  * |---|---|
  * | a use of a key | its copy, receipt or successor, if the playbook claims one, and its escrow copy |
- * | a key | the same, and no listed file, key service or backup that needs it |
+ * | a key | the same, and no listed file, verifier, key service or backup that needs it |
  * | a successor that is generated again | no file under the lost one, and an old key whose uses are on |
  * | a copy, in a rollback or after a failure | its source, usable and with the same material; no listed file under it |
  * | a version of a file, in a rollback | the key that reads the other version |
@@ -17,7 +17,7 @@
  */
 
 import { dirname, relative } from 'node:path';
-import type { BoundDevice } from '../../device/adapter.ts';
+import { type BoundDevice, isKind } from '../../device/adapter.ts';
 import { requireFiles } from '../../device/built-in/built-ins.ts';
 import { isOneDevice } from '../../device/serial-numbers.ts';
 import { formsOfName } from '../../keys/key-name.ts';
@@ -56,6 +56,7 @@ import {
   type WaySearch,
   whyLost,
 } from './other-ways.ts';
+import { type Roles, type TrustAnswer, TrustNeed } from './trust.ts';
 import { DAY_MS } from './waiting-time.ts';
 
 /** An older receipt does not prove that the other site still has the key. */
@@ -83,8 +84,8 @@ export interface KeyQuestion extends Consent {
   /** True if somebody relies on a copy or successor, so that the key must have one. */
   readonly isClaimed: boolean;
   /**
-   * True if the gate must check that no data needs the key, although the key only loses a use. `retire` sets this for
-   * all its keys.
+   * True if the gate must check that no data and no verifier needs the key, although the key only loses a use.
+   * `retire` sets this for all its keys.
    */
   readonly isDataChecked?: boolean;
   readonly fresh?: FreshArrival | undefined;
@@ -93,6 +94,8 @@ export interface KeyQuestion extends Consent {
 }
 
 export interface Verdict extends Way {
+  /** Set if the gate has asked who trusts the key. An open answer does not block the loss of a use by itself. */
+  readonly trust?: TrustAnswer | undefined;
   readonly isBlocked: boolean;
   /** The path of a listed file that needs the key. */
   readonly file?: string;
@@ -136,11 +139,13 @@ export class Gate {
   readonly #indexes = new Map<string, DeviceIndex>();
   readonly #escrows: readonly DeviceIndex[];
   readonly #folders = new Map<string, Promise<CertificateFolder>>();
+  readonly #trust: TrustNeed;
   #listedData: Promise<ListedData> | undefined;
 
   constructor(options: GateOptions) {
     this.ledger = options.ledger;
     this.#options = options;
+    this.#trust = new TrustNeed(options.ledger, options.mayUseKeys !== false);
     for (const bound of options.devices.values()) {
       const { serial } = bound.description;
       this.ledger.noteName({ name: bound.settings.name, serial });
@@ -175,7 +180,17 @@ export class Gate {
     const { mayGo, isDecidable } = FINDINGS[way.finding];
     const isDecided = isDecidable === true && old.entry?.decision !== undefined;
     const isAsked = isClaimed && this.#options.mayUseKeys !== false;
-    return { ...withExpiry(way), isBlocked: isAsked && !mayGo && !isDecided, refutes, warnings };
+    const isBlocked = isAsked && !mayGo && !isDecided;
+    const trust = isBlocked || (loss === 'device' && !mayGo) ? undefined : await this.#trustIn(old, way, question);
+    if (trust?.state === 'open' && (loss !== 'use' || question.isDataChecked))
+      return { ...way, finding: 'open-trust', reason: trust.reason, isBlocked: true, refutes, warnings };
+    return { ...withExpiry(way), isBlocked, refutes, warnings, trust };
+  }
+
+  /** For a plan whose run first generates the successor. That key has no certificate when the old one is retired. */
+  judgeTrustAhead({ device, record, trust: given }: KeyQuestion): Promise<TrustAnswer> {
+    const couldSign = record.attributes.sign === true;
+    return this.#trust.judge({ record, own: this.#indexOf(device), couldSign, given, successorRoles: async () => [] });
   }
 
   /** Returns the usable copy of a key on the other devices, or null. */
@@ -387,10 +402,37 @@ export class Gate {
     if (certificates.length === 0 || successor === undefined || (await on.isCertified(successor.locator))) return way;
     const { name } = on.bound.settings;
     for (const { certificates: path } of this.ledger.choicesOf(record.locator.serial)) {
-      const file = await (await this.#certificateFolder(path)).fileFor(on.bound, successor.locator);
-      if (file !== null) return { ...way, reason: `${way.reason}, and ${relative('.', file)} has its certificate` };
+      const [file] = await (await this.#certificateFolder(path)).filesFor(on.bound, successor.locator);
+      if (file !== undefined)
+        return { ...way, reason: `${way.reason}, and ${relative('.', file.path)} has its certificate` };
     }
     return { finding: 'uncertified', reason: `its successor on ${name} has no certificate yet` };
+  }
+
+  /** Returns undefined unless the key is a private key that has a successor and no copy. */
+  async #trustIn(old: OldKey, way: Way, question: KeyQuestion): Promise<TrustAnswer | undefined> {
+    const { record, fresh, trust: given } = question;
+    if (record.class !== 'private' || hasCopy(way)) return undefined;
+    const holder = way.finding === 'replaced' ? way.on : undefined;
+    const seen = old.entry?.arrivals.find(({ locator }) => locator.serial === holder?.bound.description.serial);
+    const successor = [fresh, seen, old.entry?.successor].find((each) => each?.kind === 'successor')?.locator;
+    if (successor === undefined) return undefined;
+    const couldSign = old.uses.includes('sign') || (await hasInheritedSigning(holder, successor));
+    const successorRoles = async () => (holder === undefined ? [] : await this.#rolesOf(holder, successor, record));
+    const own = this.#indexOf(question.device);
+    const answer = await this.#trust.judge({ record, own, couldSign, given, successorRoles });
+    // A plan that may use no key has not looked at the successor, so it leaves the refusal to its run.
+    return answer.state === 'open' && this.#options.mayUseKeys === false ? undefined : answer;
+  }
+
+  async #rolesOf(holder: DeviceIndex, successor: Locator, old: KeyRecord): Promise<Roles> {
+    const roles = [...(await holder.rolesOf(successor))];
+    if (roles.length > 0) return roles;
+    for (const { certificates: path } of this.ledger.choicesOf(old.locator.serial)) {
+      const files = await (await this.#certificateFolder(path)).filesFor(holder.bound, successor);
+      roles.push(...files.map(({ role }) => role));
+    }
+    return roles;
   }
 
   #certificateFolder(path: string): Promise<CertificateFolder> {
@@ -512,6 +554,16 @@ function withExpiry(way: Way): Way {
   return end === undefined
     ? way
     : { ...way, finding: 'expiring', reason: `${way.reason}, but expires there at ${end}` };
+}
+
+/**
+ * On a PKCS#11 device, a successor gets the uses of its old key. So it shows that the old key could sign, also if the
+ * state directory has lost the run that switched this use off.
+ */
+async function hasInheritedSigning(holder: DeviceIndex | undefined, successor: Locator): Promise<boolean> {
+  if (holder === undefined || !isKind(holder.bound.settings, 'pkcs11')) return false;
+  const record = await readIfThere(holder.bound, refOn(holder.bound, { ...successor, fingerprint: null }));
+  return record?.attributes.sign === true;
 }
 
 /** True if the material of the key is somewhere else, whatever else is wrong there. */

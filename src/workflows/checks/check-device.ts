@@ -9,6 +9,7 @@ import { type BoundDevice, isKind, isPublicObject, isWholeList, type OtherObject
 import { allOf, inOrder, keysAtOnce, whileReadingAhead } from '../../device/in-parallel.ts';
 import { isNShield, kmdataWarning } from '../../device/nshield.ts';
 import { quantity } from '../../encoding/quantities.ts';
+import { firstNames } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { compactLocator, onlyCopy } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
@@ -21,11 +22,13 @@ import { FINDINGS } from '../../ledger/gate/findings.ts';
 import type { OpenFolders } from '../../ledger/gate/folder-pairs.ts';
 import { Gate } from '../../ledger/gate/gate.ts';
 import { isPretence, pretenceOf } from '../../ledger/gate/other-ways.ts';
+import { statementOfTrust } from '../../ledger/gate/trust.ts';
 import type { LeaveList } from '../../ledger/leave-list.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { objectName } from '../../ledger/record-facts.ts';
 import type { CheckResult, ListedObject, RecordHead } from '../../ledger/records.ts';
 import { addTo } from '../../lists-by-key.ts';
+import { nameOfKey } from '../../plan/replaced-signers.ts';
 import { compareLocators } from '../../plan/sources.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
@@ -109,6 +112,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     notes.push(
       `The replaced keys on ${old.settings.name} still work, because keyferry cannot switch them off there. An application may still use them without your knowledge. Repeat this check just before anything is deleted.`,
     );
+  if (check.recertified.length > 0) notes.push(pinningNote(check.recertified));
   for (const other of others) notes.push(...(await withRetry(clock, () => formatNotes(old, other, objects))));
   for (const { settings, description } of others)
     if (isNShield(description)) notes.push(`${kmdataWarning(settings.name)}.`);
@@ -153,6 +157,9 @@ async function notesAbout(
   ];
 }
 
+const pinningNote = (names: readonly string[]): string =>
+  `A CA has certified the successors of ${quantity(names.length, 'signing key')} (${firstNames(names.toSorted(), 3)}). A verifier that has pinned an old key or certificate still needs the new one.`;
+
 /** A key service has the same AES key, but decrypts only what it has encrypted itself. */
 async function formatNotes(old: BoundDevice, other: BoundDevice, objects: readonly CheckedObject[]): Promise<string[]> {
   const { device, description, settings } = other;
@@ -177,6 +184,8 @@ const contentOf = ({ kind, id, label, digest }: OtherObject): string =>
   isPublicObject({ kind }) ? `${kind}/${digest}` : `${kind}/${id}/${label}/${digest}`;
 
 class Check {
+  /** The names of the replaced signing keys that need no statement, because their verifiers trust a CA. */
+  readonly recertified: string[] = [];
   readonly #options: CheckOptions;
   readonly #salt: string;
   readonly #clock: CallClock;
@@ -263,11 +272,13 @@ class Check {
     if (record.isUnclear) return { finding: 'unreadable', reason: record.reason ?? 'the device cannot read it' };
     const { old, consent, ledger } = this.#options;
     const question = { ...consent, device: old.role, record, loss: 'device', isClaimed: true } as const;
-    const { finding, reason, copy, salt, file, lost, unshared } = await withRetry(this.#clock, () =>
+    const { finding, reason, copy, salt, file, lost, unshared, trust } = await withRetry(this.#clock, () =>
       this.#gate.judgeKey(question),
     );
     const kept = copy && compactLocator(salt === this.#salt ? copy : { ...copy, fingerprint: null }, WITH_SAMPLE);
-    const found = kept && { copy: kept };
+    if (trust?.state === 'met' && trust.proof === 'certificate') this.recertified.push(nameOfKey(record));
+    const trustStatement = statementOfTrust(trust);
+    const found = trustStatement === undefined ? kept && { copy: kept } : { trustStatement };
     if (finding === 'replaced' && canReadData(record.class, viewOf(record).uses)) {
       const statement = consent?.statement ?? ledger.statementOf(record);
       if (statement !== null) return { finding, reason: onlyCopy(reason), lost, unshared, ...found, statement };

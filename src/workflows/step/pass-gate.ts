@@ -10,6 +10,7 @@ import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts'
 import { isKeyRef, type KeyRecord, type KeyRef, type Locator, locatorName } from '../../keys/key-record.ts';
 import type { Gate, Verdict } from '../../ledger/gate/gate.ts';
 import type { FreshArrival } from '../../ledger/gate/other-ways.ts';
+import { statementOfTrust } from '../../ledger/gate/trust.ts';
 import { whyWithdrawn } from '../../ledger/gate/withdrawn.ts';
 import { consentIn, statementIn, witnessOf } from '../../ledger/run-facts.ts';
 import { factOf, isArrivalFact, isGated, lossOf, questionOf } from '../../plan/gated-steps.ts';
@@ -77,6 +78,8 @@ export async function passGate(
     const fresh = isItem ? freshArrival(run, context) : undefined;
     const verdict = await run.gate.judgeKey({ ...question, record, loss, isClaimed, fresh });
     if (isRetiring && verdict.isBlocked && isAboutLists(verdict)) return { withdrawn: verdict.reason };
+    if (isItem && loss === 'key' && hasOtherTrust(planned, verdict))
+      return { withdrawn: 'its statement about trust has changed since this run was planned' };
     passage = { ...passage, ...(verdict.isBlocked ? refuse(record.label, verdict.reason) : {}) };
     if (loss === 'use' && isItem) passage = { ...passage, ...comparedValue(run, verdict, record) };
   }
@@ -105,12 +108,18 @@ export async function passNamesake(
   if (kind === 'block' || kind === 'skip') throw new KeyferryError('key-stale', `${old.label}: ${reason}`);
 }
 
+/** The approvers have read the statement of the plan. Plans of earlier releases have none. */
+function hasOtherTrust(planned: PlanItem | null, { trust }: Verdict): boolean {
+  const statement = statementOfTrust(trust);
+  return planned?.trust !== undefined && statement !== undefined && statement !== planned.trust;
+}
+
 const typedInputs = ({ inputs, typedInputs: names = [] }: PlanHead): PlanHead['inputs'] =>
   Object.fromEntries(Object.entries(inputs).filter(([name]) => names.includes(name)));
 
 /** Other refusals show that something has happened to a device, so the item fails. */
 const isAboutLists = ({ finding, lost }: Verdict): boolean =>
-  lost !== undefined || ['open-data', 'unread-data', 'unknown-needs', 'no-escrow'].includes(finding);
+  lost !== undefined || ['open-data', 'open-trust', 'unread-data', 'unknown-needs', 'no-escrow'].includes(finding);
 
 function whyNoLongerChosen({ plan, gate }: GatedRun, { planned }: SequenceContext, loss: string): string | null {
   if (planned?.source.kind !== 'key') return null;

@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto';
 import type { OtherObject } from '../../../device/adapter.ts';
 import { allOf, inParallel } from '../../../device/in-parallel.ts';
 import { listedObject } from '../../../device/kit/listed-object.ts';
+import { certificateRole } from '../../../formats/certificates/certificate-role.ts';
 import { nameIn } from '../../../formats/certificates/certificates.ts';
 import { labelHex, labelText } from '../../../keys/key-record.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
@@ -108,7 +109,8 @@ async function certificates(token: Token, pairIds: ReadonlySet<string>): Promise
           owners.set(digestOf(each), (owners.get(digestOf(each)) ?? new Set<string>()).add(owner));
       const name = label === '' ? nameIn({ der }) : `${nameOf({ label, id: '' })} (${nameIn({ der })})`;
       const publicKey = spki === null ? {} : { publicKey: spkiSha256(spki) };
-      found.push({ kind: 'certificate', id, label, name, digest: digestOf(certificate), ...publicKey });
+      const role = certificateRole(der);
+      found.push({ kind: 'certificate', id, label, name, digest: digestOf(certificate), role, ...publicKey });
     }
   }
   return found.map((object) => ({ ...object, owners: [...(owners.get(object.digest) ?? [])] }));
