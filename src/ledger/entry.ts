@@ -179,11 +179,13 @@ export class KeyEntry {
   exportable = false;
   /** True for the credentials of the device, which nobody has to move. */
   isLogin = false;
-  /** Most keys lack this field and the next two, which need memory only where they are set. */
+  /** Most keys lack the declared fields, which need memory only where they are set. */
   declare versionOf: Versioned['versionOf'];
   declare versions: Versioned['versions'];
   /** The run that has generated the successor to which the applications have changed. */
   declare cutOver: string | undefined;
+  /** Set if the newest check has found no copy that decrypts the data of the old device. */
+  declare hasOtherFormat: true | undefined;
   /** The uses that the key had before its retirement began. */
   uses: readonly Usage[] = NONE;
   /** The uses that the key had when somebody last saw it. */

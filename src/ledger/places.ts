@@ -9,6 +9,7 @@ import { objectName } from './record-facts.ts';
 
 export type Place =
   | 'moved'
+  | 'otherFormat'
   | 'openData'
   | 'uncertified'
   | 'openTrust'
@@ -109,6 +110,9 @@ function hasArrivedByFolder({ receipt, packings, locator }: KeyEntry, ledger: Le
   });
 }
 
+const lacksFormatStatement = (entry: KeyEntry, ledger: Ledger): boolean =>
+  entry.hasOtherFormat === true && entry.decision === undefined && ledger.statementOf(entry) === null;
+
 function placeOf(entry: KeyEntry, arrival: PlacedKey['arrival'], ledger: Ledger): Place {
   const outcome = outcomeOf(entry);
   const isLost = arrival === null && entry.arrivals.some(({ state }) => state === 'lost');
@@ -119,6 +123,7 @@ function placeOf(entry: KeyEntry, arrival: PlacedKey['arrival'], ledger: Ledger)
   if (arrival === 'replaced' && entry.isCertified !== false && entry.certificate?.isMissing) return 'uncertified';
   if (ledger.openDataOf(entry) !== null) return 'openData';
   if (arrival !== null && entry.objection !== undefined) return 'needsAttention';
+  if (arrival === 'moved' && lacksFormatStatement(entry, ledger)) return 'otherFormat';
   if (ledger.awaitsTrust(entry)) return 'openTrust';
   if (isOff(entry.encryption) || isOff(entry.decryption)) return 'retired';
   if (arrival !== null) return arrival;

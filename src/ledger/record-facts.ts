@@ -123,6 +123,8 @@ function addResult(
     entry.arrive({ ...successor, at, state: 'holds' });
     entry.certificate = newer(entry.certificate, { by, at, isMissing: finding === 'uncertified' });
   }
+  if (finding === 'other-format' || (finding !== 'replaced' && result.statement !== undefined))
+    entry.hasOtherFormat = true;
   const isTrustOpen = finding === 'open-trust';
   if (isTrustOpen || result.trustStatement !== undefined || (finding === 'replaced' && entry.trust?.isOpen))
     entry.trust = newer(entry.trust, { by, at, isOpen: isTrustOpen, statement: result.trustStatement });
@@ -136,6 +138,6 @@ function addResult(
   const runs = isListed ? [files.stateOf(file) ?? []].flat() : entry.outcomes;
   const isDoneSince = (file !== undefined && !isListed) || runs.some((run) => run.state === 'done' && run.at > at);
   // The ledger itself knows whether a statement is still missing.
-  const isWaiting = lacksStatement(reason) || isTrustOpen;
+  const isWaiting = lacksStatement(reason) || isTrustOpen || finding === 'other-format';
   entry.objection = isCleared(result) || isDoneSince || isWaiting ? undefined : { by, at, reason };
 }

@@ -58,7 +58,7 @@ export interface CheckResult {
   readonly unshared?: Locator | undefined;
   /** The path of a listed file that needs the key. */
   readonly file?: string;
-  /** For a replaced key that can read data: the statement that no other data needs it. */
+  /** For a key whose successor or copy cannot read its data: the statement that no other data needs it. */
   readonly statement?: string;
   /** For a replaced signing key: the statement that nobody needs its signatures. */
   readonly trustStatement?: string | undefined;

@@ -165,13 +165,14 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
     const plan = exposing.find((each) => each.stage === name && each.playbook === playbook.name);
     return plan?.summary.skip === 0 && !situation.allowPlaintext && keyList && 'found' in keyList ? keyList.found : [];
   });
-  const kindOf = (object: CheckedObject): Wait['what'] | 'service' | 'simulated' | null => {
+  const kindOf = (object: CheckedObject): Wait['what'] | 'service' | 'simulated' | 'format' | null => {
     const { finding } = object.result;
     if (finding === 'only-here' && exposed.some((keys) => isListed(object, keys))) return null;
     if (finding === 'simulated') return 'simulated';
     if (finding === 'no-escrow') return 'escrow';
     if (finding === 'service-need' && migration.escrow === undefined) return 'service';
     if (finding === 'uncertified') return 'certificates';
+    if (finding === 'other-format') return 'format';
     if (finding === 'open-trust') return 'trust';
     if (finding === 'lost-use' && object.result.lost !== undefined) return 'uses';
     if (lacksOnlyStatement(object, ledger)) return 'data';
@@ -221,7 +222,11 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
         text: `No certificate yet for ${which}. Have the CSRs in ${here(migration.requests)} signed, and put the certificates into ${here(migration.certificates)}, in PEM or DER.${ignored} ${afterwards}${lostRequests(work, group, listed)}`,
       });
     }
-    if (what === 'data') {
+    if (what === 'data' || what === 'format') {
+      const needed =
+        what === 'data'
+          ? which
+          : `${counted(group.length, 'moved key')} (${examplesOf(group)}), because ${to.name} cannot decrypt what ${from.name} has encrypted`;
       const manifests = [migration.data ?? [], migration.deks ?? []].flat().map(here);
       const fields = isKind(from, 'pkcs11') && isKind(to, 'pkcs11') ? 'data' : 'deks';
       const list =
@@ -233,8 +238,8 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
           ? ''
           : ` For a single key, write that text into the column elsewhere of ${here(migration.keys)}.`;
       waits.push({
-        what,
-        text: `Data may still need ${which}. ${list} write this under inputs in ${migration.file}, with the name of a person who knows it: elsewhere: "nothing else, says NAME".${column}`,
+        what: 'data',
+        text: `Data may still need ${needed}. ${list} write this under inputs in ${migration.file}, with the name of a person who knows it: elsewhere: "nothing else, says NAME".${column}`,
       });
     }
     if (what === 'decision') {

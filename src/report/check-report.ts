@@ -16,7 +16,7 @@ export interface CheckRow {
   readonly kind: string;
   readonly finding: Finding;
   readonly reason: string;
-  /** For a replaced key that can read data: the statement that no other data needs it. */
+  /** For a key whose successor or copy cannot read its data: the statement that no other data needs it. */
   readonly statement?: string;
   /** For a replaced signing key: the statement that nobody needs its signatures. */
   readonly trustStatement?: string;

@@ -89,6 +89,7 @@ export function concernsOf(runs: KnownRuns, places: Places): readonly Concern[] 
     ...advised(at('openData'), (group) =>
       openData(group, runs, isOwn(group.route.source.serial) ? own?.file : undefined),
     ),
+    ...at('otherFormat').map(otherFormat),
     ...at('openTrust').map((group) => openTrust(group, isOwn(group.route.source.serial) ? own?.file : undefined)),
     ...at('retired', ({ arrival }) => arrival === null).map((group) =>
       about(
@@ -199,6 +200,12 @@ function openTrust(group: Group, migration: string | undefined): Concern {
   const place = migration === undefined ? 'with -i trust=…' : `under trust in ${migration}`;
   const rest = `${form(group.keys, 'was', 'were')} replaced, but verifiers may know only the old public key. When nobody needs signatures of such a key any more, say so ${place}`;
   return about(group, migration === undefined ? rest : `${rest}.`, null, 'never');
+}
+
+function otherFormat(group: Group): Concern {
+  const { route, keys: all } = group;
+  const rest = `${form(all, 'is', 'are')} in a key service that cannot decrypt what ${route.source.name} has encrypted. When no such data is left, say so with the input elsewhere.`;
+  return about(group, rest, null, 'never');
 }
 
 function packedKeys(group: Group): Concern {

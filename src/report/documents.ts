@@ -221,7 +221,7 @@ export interface CheckDocument {
   readonly counts: Readonly<Record<string, number>>;
   readonly unusedRows: readonly string[];
   readonly items: readonly (Readonly<Record<'label' | 'id' | 'kind' | 'finding' | 'reason', string>> & {
-    /** Only for a replaced key that can read data: the statement that no other data needs it. */
+    /** Only for a key whose successor or copy cannot read its data: the statement that no other data needs it. */
     readonly statement?: string;
     /** Only for a replaced signing key: the statement that nobody needs its signatures. */
     readonly trustStatement?: string;

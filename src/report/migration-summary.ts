@@ -27,7 +27,8 @@ export function stagesOf(places: Places, ledger: Ledger): Stages {
   const copied = places.objects.filter(({ place }) => place === 'moved').length;
   const arrived = places.keys.filter(({ arrival, place }) => arrival !== null && place !== 'needsAttention');
   // The place does not show what was still open when a key was destroyed or left behind.
-  const finished = arrived.filter(({ entry, arrival }) => {
+  const finished = arrived.filter(({ entry, arrival, place }) => {
+    if (place === 'otherFormat') return false;
     const lacksCertificate = arrival === 'replaced' && entry.isCertified !== false && entry.certificate?.isMissing;
     return !lacksCertificate && ledger.openDataOf(entry) === null && !ledger.awaitsTrust(entry);
   });
@@ -105,7 +106,7 @@ export function assurancesOf(places: Places, ledger: Ledger): Assurances {
   for (const { entry, arrival } of places.keys) {
     const trusted = acceptedTrust(entry, ledger);
     if (trusted !== undefined) addTo(trust, trusted, entry.label || `id ${entry.locator.id}`);
-    if (arrival !== 'replaced') continue;
+    if (arrival !== 'replaced' && !entry.hasOtherFormat) continue;
     if (entry.cutOver !== undefined && entry.cutOver === entry.arrival?.by.run) cutOvers += 1;
     const { text: recorded = null, at = 0 } = entry.statement ?? {};
     if (recorded !== null) statements.set(recorded, Math.max(at, statements.get(recorded) ?? 0));

@@ -32,7 +32,8 @@ function verification({ records, ledger }: KnownRuns, { keys }: Places): string 
 
 function retirement({ ledger }: KnownRuns, places: Places): string | null {
   const old = places.keys.filter(
-    ({ place, arrival }) => arrival !== null && ['moved', 'replaced', 'retired', 'openTrust'].includes(place),
+    ({ place, arrival }) =>
+      arrival !== null && ['moved', 'replaced', 'retired', 'openTrust', 'otherFormat'].includes(place),
   );
   const groups = groupsOf(old, ledger).filter(({ route }) => endsInRetirement(route));
   const having = (isOpen: (key: PlacedKey) => boolean) => groups.find(({ keys }) => keys.some(isOpen));

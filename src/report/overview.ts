@@ -17,6 +17,7 @@ import { checkOf } from './suggested-commands.ts';
 /** The words for people and the colour of the bar, for each place. */
 export const PLACES: Readonly<Record<Place, { readonly name: string; readonly style: string }>> = {
   moved: { name: 'moved', style: 'moved' },
+  otherFormat: { name: 'moved, old key may be needed', style: 'to-do' },
   openData: { name: 'replaced, old key may be needed', style: 'to-do' },
   uncertified: { name: 'replaced, certificate missing', style: 'to-do' },
   openTrust: { name: 'replaced, old key may be trusted', style: 'to-do' },
@@ -147,7 +148,11 @@ function keySentences(places: Places, total: number, counts: Overview['counts'],
   return [
     `${count(moved)} of ${keys(total, places.objects.length === 0 ? 'key' : 'object')} ${moved === 1 || total === 1 ? 'is' : 'are'} on the target.`,
     ...sentence(having('replaced'), '# has a successor there.', '# have successors there.'),
-    ...sentence(counts.openData, 'Data may still need # old key.', 'Data may still need # old keys.'),
+    ...sentence(
+      counts.openData + counts.otherFormat,
+      'Data may still need # old key.',
+      'Data may still need # old keys.',
+    ),
     ...sentence(counts.openTrust, 'Verifiers may still need # old key.', 'Verifiers may still need # old keys.'),
     ...sentence(counts.backedUp, '# is in a backup.', '# are in a backup.'),
     ...sentence(

@@ -32,7 +32,14 @@ interface Listed extends Pick<ViewOptions, 'items'> {
 }
 
 /** Moving or replacing does not help objects with these findings. */
-const WITH_OWN_ADVICE: readonly string[] = ['hidden', 'unknown-needs', 'service-need', 'no-escrow', 'open-trust'];
+const WITH_OWN_ADVICE: readonly string[] = [
+  'hidden',
+  'unknown-needs',
+  'service-need',
+  'no-escrow',
+  'open-trust',
+  'other-format',
+];
 
 /** Number of objects that are shown without `--items`. */
 const SHOWN = 20;

@@ -35,6 +35,7 @@ const ORDER = Object.keys(PLACES) as readonly Place[];
 const LOOKS: Readonly<Record<Place, readonly [symbol: string, style: Exclude<keyof Styles, 'bold'>]>> = {
   moved: ['█', 'green'],
   replaced: ['▓', 'green'],
+  otherFormat: ['▒', 'yellow'],
   openData: ['▒', 'yellow'],
   uncertified: ['▒', 'yellow'],
   openTrust: ['▒', 'yellow'],

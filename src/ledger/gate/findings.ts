@@ -30,6 +30,7 @@ const TABLE = {
   'open-data': { words: 'replaced, but data may still need the old key', hasSuccessor: true },
   'open-trust': { words: 'replaced, but verifiers may still need the old key', hasSuccessor: true },
   'unread-data': { words: 'the same key is on NEW, but cannot read listed files there' },
+  'other-format': { words: 'the same key is on NEW, but data in the old format may still need the old key' },
   unconfirmed: { words: 'packed, without a recent receipt' },
   'service-need': { words: 'a key service may need the material again' },
   'no-escrow': { words: 'on NEW, but without an exportable copy on the escrow device' },

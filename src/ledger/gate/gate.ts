@@ -46,6 +46,7 @@ import { FINDINGS, type Finding } from './findings.ts';
 import { NO_NEEDS, type OpenFolders, pairNeeds } from './folder-pairs.ts';
 import type { ListedData } from './listed-data.ts';
 import { OldKey } from './old-key.ts';
+import { hasOtherFormat, hasReadingCopy, otherFormatReason } from './other-format.ts';
 import {
   copiesOf,
   type FreshArrival,
@@ -94,6 +95,8 @@ export interface KeyQuestion extends Consent {
 }
 
 export interface Verdict extends Way {
+  /** Set if no copy reads the data of the old device, so that the key goes on this statement. */
+  readonly statement?: string | undefined;
   /** Set if the gate has asked who trusts the key. An open answer does not block the loss of a use by itself. */
   readonly trust?: TrustAnswer | undefined;
   readonly isBlocked: boolean;
@@ -181,10 +184,22 @@ export class Gate {
     const isDecided = isDecidable === true && old.entry?.decision !== undefined;
     const isAsked = isClaimed && this.#options.mayUseKeys !== false;
     const isBlocked = isAsked && !mayGo && !isDecided;
+    const isFinal = loss !== 'use' || question.isDataChecked === true;
+    const service = isAsked && mayGo && isFinal ? await this.#onlyInOtherFormat(search, way) : null;
+    const statement = service === null ? undefined : (question.statement ?? ledger.statementOf(record) ?? undefined);
+    if (service !== null && statement === undefined)
+      return {
+        ...way,
+        finding: 'other-format',
+        reason: otherFormatReason(service),
+        isBlocked: true,
+        refutes,
+        warnings,
+      };
     const trust = isBlocked || (loss === 'device' && !mayGo) ? undefined : await this.#trustIn(old, way, question);
-    if (trust?.state === 'open' && (loss !== 'use' || question.isDataChecked))
+    if (trust?.state === 'open' && isFinal)
       return { ...way, finding: 'open-trust', reason: trust.reason, isBlocked: true, refutes, warnings };
-    return { ...withExpiry(way), isBlocked, refutes, warnings, trust };
+    return { ...withExpiry(way), isBlocked, refutes, warnings, trust, statement };
   }
 
   /** For a plan whose run first generates the successor. That key has no certificate when the old one is retired. */
@@ -234,6 +249,11 @@ export class Gate {
     const files = await (await this.#data()).needOf(old, kind === 'copy', async function* () {
       yield { holder: target, record };
     });
+    if (files === null && kind === 'copy' && (statement ?? this.ledger.statementOf(record)) === null) {
+      const search = this.#search(old, this.#indexOf(question.device), question);
+      const isUnread = this.#options.mayUseKeys !== false && hasOtherFormat(old, target);
+      if (isUnread && !(await hasReadingCopy(search, this.#escrowsOf(old)))) return otherFormatReason(target);
+    }
     if (files !== null || kind === 'copy' || !canReadData(record.class, old.uses)) return files?.reason ?? null;
     return (statement ?? this.ledger.statementOf(record)) === null ? NO_STATEMENT : null;
   }
@@ -407,6 +427,13 @@ export class Gate {
         return { ...way, reason: `${way.reason}, and ${relative('.', file.path)} has its certificate` };
     }
     return { finding: 'uncertified', reason: `its successor on ${name} has no certificate yet` };
+  }
+
+  /** Returns the key service that has the copy, if no copy can decrypt the data of the old device. */
+  async #onlyInOtherFormat(search: WaySearch, way: Way): Promise<BoundDevice | null> {
+    const holder = way.on?.bound;
+    if (holder === undefined || !hasCopy(way) || !hasOtherFormat(search.old, holder)) return null;
+    return (await hasReadingCopy(search, this.#escrowsOf(search.old))) ? null : holder;
   }
 
   /** Returns undefined unless the key is a private key that has a successor and no copy. */

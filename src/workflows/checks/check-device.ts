@@ -272,7 +272,7 @@ class Check {
     if (record.isUnclear) return { finding: 'unreadable', reason: record.reason ?? 'the device cannot read it' };
     const { old, consent, ledger } = this.#options;
     const question = { ...consent, device: old.role, record, loss: 'device', isClaimed: true } as const;
-    const { finding, reason, copy, salt, file, lost, unshared, trust } = await withRetry(this.#clock, () =>
+    const { finding, reason, copy, salt, file, lost, unshared, trust, statement } = await withRetry(this.#clock, () =>
       this.#gate.judgeKey(question),
     );
     const kept = copy && compactLocator(salt === this.#salt ? copy : { ...copy, fingerprint: null }, WITH_SAMPLE);
@@ -280,10 +280,12 @@ class Check {
     const trustStatement = statementOfTrust(trust);
     const found = trustStatement === undefined ? kept && { copy: kept } : { trustStatement };
     if (finding === 'replaced' && canReadData(record.class, viewOf(record).uses)) {
-      const statement = consent?.statement ?? ledger.statementOf(record);
-      if (statement !== null) return { finding, reason: onlyCopy(reason), lost, unshared, ...found, statement };
+      const text = consent?.statement ?? ledger.statementOf(record);
+      if (text !== null) return { finding, reason: onlyCopy(reason), lost, unshared, ...found, statement: text };
     }
-    if (finding !== 'service-need' || copy === undefined || this.#options.spares.length === 0)
+    if (statement !== undefined) return { finding, reason: onlyCopy(reason), statement, ...found };
+    const needsSecondCopy = finding === 'service-need' || finding === 'other-format';
+    if (!needsSecondCopy || copy === undefined || this.#options.spares.length === 0)
       return { finding, reason: onlyCopy(reason), lost, unshared, ...found, ...(file === undefined ? {} : { file }) };
     const spare = await withRetry(this.#clock, () => this.#gateWithSpares.judgeKey(question));
     return {

@@ -119,7 +119,8 @@ const typedInputs = ({ inputs, typedInputs: names = [] }: PlanHead): PlanHead['i
 
 /** Other refusals show that something has happened to a device, so the item fails. */
 const isAboutLists = ({ finding, lost }: Verdict): boolean =>
-  lost !== undefined || ['open-data', 'open-trust', 'unread-data', 'unknown-needs', 'no-escrow'].includes(finding);
+  lost !== undefined ||
+  ['open-data', 'open-trust', 'other-format', 'unread-data', 'unknown-needs', 'no-escrow'].includes(finding);
 
 function whyNoLongerChosen({ plan, gate }: GatedRun, { planned }: SequenceContext, loss: string): string | null {
   if (planned?.source.kind !== 'key') return null;
