@@ -103,7 +103,19 @@ function addResult(
   if (copy !== undefined) {
     const locator = compactLocator(copy);
     const { fingerprint } = locator;
-    const found = { ...fact, kind: 'copy', locator, source: fingerprint, isCompared: true } as const;
+    // The run that has imported the key into AWS KMS may be in another state directory.
+    const service = by.devices.find(({ serial, adapter }) => serial === copy.serial && adapter === 'kms');
+    if (service !== undefined && view.exportable) {
+      entry.service ??= { by, at, name: service.name };
+      ledger.hasServices = true;
+    }
+    const found = {
+      ...fact,
+      kind: service === undefined ? 'copy' : 'service-copy',
+      locator,
+      source: fingerprint,
+      isCompared: true,
+    } as const;
     // The run that created the copy knows which differences were meant.
     const known = earlier?.by.run && earlier.state !== 'deleted' ? earlier : found;
     // A plan that found the copy has not recorded its name, and people can rename it.

@@ -40,7 +40,7 @@ import { isOff } from '../entry.ts';
 import type { Ledger } from '../ledger.ts';
 import { rollbacksOf, switchingRuns, wayToSwitchOn } from '../way-back.ts';
 import type { CertificateFolder } from './certificate-folder.ts';
-import { type Scene, serviceNeed, whyServiceNeeds } from './dependents.ts';
+import { importingService, isImportedCopy, type Scene, serviceNeed, whyServiceNeeds } from './dependents.ts';
 import { DeviceIndex } from './device-index.ts';
 import { FINDINGS, type Finding } from './findings.ts';
 import { NO_NEEDS, type OpenFolders, pairNeeds } from './folder-pairs.ts';
@@ -401,7 +401,8 @@ export class Gate {
   async #way(search: WaySearch, own: DeviceIndex, { record, loss, fresh }: KeyQuestion): Promise<Way> {
     const { old, others } = search;
     if (this.#options.mayUseKeys === false) return recordedWay(old, others);
-    const way = await findWay(search);
+    const found = await findWay(search);
+    const way = isImportedCopy(found) ? { ...found, isService: true } : found;
     const { on, finding } = way;
     if (on === undefined || (finding !== 'replaced' && (finding !== 'same' || loss !== 'device'))) return way;
     const certificates = await own.certificatesOf(record.locator);
@@ -489,8 +490,9 @@ export class Gate {
     const isImported = question.fresh?.kind === 'service-copy' && way.on !== undefined;
     const imported = isImported ? serviceNeed(way.on.bound.settings.name, 'this run') : null;
     const end = way.record?.expiresAt;
-    const expiringOn = end === undefined ? undefined : (way.on?.bound.settings.name ?? 'a key service');
-    const service = imported ?? (await whyServiceNeeds(old, this.ledger, expiringOn));
+    const isRecorded = this.ledger.serviceOf(old.record) !== undefined;
+    const seenOn = isSeeing && !isRecorded ? await importingService(search, way) : undefined;
+    const service = imported ?? (await whyServiceNeeds(old, this.ledger, seenOn));
     // A plan that may use no key leaves the question about the escrow to its run.
     const escrow = old.record.exportable || service !== null ? this.#escrowOf(old.record) : undefined;
     const isEscrowDue = escrow !== undefined && isSeeing && isMoved && question.isClaimed;
