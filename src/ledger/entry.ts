@@ -184,6 +184,8 @@ export class KeyEntry {
   declare versions: Versioned['versions'];
   /** The run that has generated the successor to which the applications have changed. */
   declare cutOver: string | undefined;
+  /** The latest version that the key had at its newest cut-over. */
+  declare cutOverVersion: number | undefined;
   /** Set if the newest check has found no copy that decrypts the data of the old device. */
   declare hasOtherFormat: true | undefined;
   /** The uses that the key had before its retirement began. */
@@ -268,6 +270,11 @@ export class KeyEntry {
   isOther({ kcv, versions }: Pick<KeyView, 'kcv' | 'versions'>): boolean {
     const [then, now] = [this.versions?.createdAt, versions?.createdAt];
     return isOtherKcv(this.kcv, kcv) || (then !== undefined && now !== undefined && then !== now);
+  }
+
+  /** True if the key has got a new version since its cut-over, which shows that somebody still looks after it. */
+  isRotatedSinceCutOver(versions = this.versions): boolean {
+    return this.cutOverVersion !== undefined && versions !== undefined && versions.latest > this.cutOverVersion;
   }
 
   /** `isRetiring`: somebody may have switched off uses by hand just before. */

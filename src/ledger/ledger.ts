@@ -316,13 +316,16 @@ export class Ledger {
   /**
    * True for a replaced key of a migration that keyferry cannot switch off, until its applications have changed to the
    * successor. That is when its listed files are put in place, or when `migrate --cut-over` says so for a key without.
+   * A rotation of the old key needs a new cut-over.
    */
-  awaitsCutOver(entry: KeyEntry): boolean {
+  awaitsCutOver(entry: KeyEntry, versions = entry.versions): boolean {
     const { locator, arrival, uses } = entry;
     const adapter = this.devices.get(locator.serial)?.device.adapter ?? '';
     if (arrival?.kind !== 'successor' || PKCS11_ADAPTERS.includes(adapter) || !canReadData(locator.class, uses))
       return false;
-    if (this.migrationsOf(locator.serial).length === 0 || entry.cutOver === arrival.by.run) return false;
+    if (this.migrationsOf(locator.serial).length === 0) return false;
+    if (entry.isRotatedSinceCutOver(versions)) return true;
+    if (entry.cutOver === arrival.by.run) return false;
     const files = this.filesOf(entry);
     return files.length === 0 || files.some(({ place }) => place !== 'in-place');
   }

@@ -26,8 +26,11 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
   }
   if (kind === 'cut-over') {
     for await (const line of lines()) {
-      const entry = 'key' in line ? ledger.find(line.key) : undefined;
-      if (entry !== undefined) entry.cutOver = line.successorFrom;
+      if (!('key' in line)) continue;
+      const entry = ledger.find(line.key);
+      if (entry === undefined) continue;
+      entry.cutOver = line.successorFrom;
+      entry.cutOverVersion = line.latestVersion ?? line.key.versions?.latest;
     }
     return;
   }

@@ -69,8 +69,10 @@ export interface CheckResult {
 
 export type RecordLine = ListedObject & {
   readonly result?: CheckResult;
-  /** In a cut-over: the run that has generated the successor. */
+  /** In a cut-over: the run that has generated the successor. Absent if the listed files show the cut-over. */
   readonly successorFrom?: string | undefined;
+  /** In a cut-over: the latest version of the key. For releases before 0.3.1, that of `key` counts. */
+  readonly latestVersion?: number | undefined;
 };
 
 export interface StoredRecord {

@@ -2,18 +2,22 @@
  * Records that the applications have changed to the successors. On a device whose keys keyferry cannot switch off,
  * nothing else marks that moment, and the old keys can encrypt new data until then.
  */
-import { locatorName } from '../keys/key-record.ts';
-import { writeRecord } from '../ledger/records.ts';
+import { canReadData, locatorName } from '../keys/key-record.ts';
+import type { KeyEntry } from '../ledger/entry.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import { type RecordLine, writeRecord } from '../ledger/records.ts';
 import { ledgerIn } from '../session/read-ledger.ts';
+import type { SeenVersions } from './key-versions.ts';
 import type { OpenMigration } from './progress.ts';
 
 /**
  * Leaves out the keys that still have listed files under them. `listed` is null if all keys are meant. Returns the
- * number of keys that it has recorded.
+ * number of keys without listed files that it has recorded.
  */
 export async function recordCutOver(
   { options, migration }: OpenMigration,
   listed: ReadonlyMap<string, unknown> | null,
+  seen?: SeenVersions,
 ): Promise<number> {
   let total = 0;
   const ledger = await ledgerIn(options.home, options);
@@ -21,15 +25,26 @@ export async function recordCutOver(
     if (!ledger.migrationsOf(device.serial).some(({ name }) => name === migration.migration)) continue;
     const lines = [...ledger.keys()]
       .filter(({ locator }) => locator.serial === device.serial && listed?.has(locatorName(locator)) !== false)
-      .filter((key) => ledger.awaitsCutOver(key) && ledger.filesOf(key).length === 0)
-      .map(({ locator, kind, kcv, exportable, uses, versions, successor }) => ({
-        key: { locator: { ...locator, fingerprint: null }, kind, kcv, exportable, uses, versions },
-        isCertified: false,
-        successorFrom: successor?.by.run ?? undefined,
-      }));
+      .flatMap((key) => lineOf(key, seen?.latestOf(key) ?? key.versions?.latest, ledger) ?? []);
     const head = { kind: 'cut-over', at: Date.now(), device, others: [], salt: '', isComplete: false } as const;
     if (lines.length > 0) await writeRecord(options.home, { ...head, total: lines.length }, lines);
-    total += lines.length;
+    total += lines.filter(({ successorFrom }) => successorFrom !== undefined).length;
   }
   return total;
+}
+
+/** Returns null if the key cannot have its cut-over yet, or if the ledger has it already. */
+function lineOf(key: KeyEntry, latestVersion: number | undefined, ledger: Ledger): RecordLine | null {
+  const { locator, kind, kcv, exportable, uses, versions, arrival } = key;
+  if (arrival?.kind !== 'successor' || !canReadData(locator.class, uses)) return null;
+  const files = ledger.filesOf(key);
+  if (files.some(({ place }) => place !== 'in-place')) return null;
+  if (!ledger.awaitsCutOver(key) && latestVersion === key.cutOverVersion) return null;
+  return {
+    key: { locator: { ...locator, fingerprint: null }, kind, kcv, exportable, uses, versions },
+    isCertified: false,
+    // A rollback can take listed files back, and their cut-over with them.
+    successorFrom: files.length === 0 ? (arrival.by.run ?? undefined) : key.cutOver,
+    latestVersion,
+  };
 }

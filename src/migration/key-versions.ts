@@ -41,16 +41,23 @@ const keyOf = ({
 export class SeenVersions {
   /** Maps the label of a key to its versions by `locatorName`, each with the answer whether it is chosen. */
   readonly #keys = new Map<string, Map<string, boolean>>();
+  readonly #latest = new Map<string, number>();
 
   /** `appeared` has the keys that a saved plan does not know. They count as new. */
   constructor(keys: readonly KeyRecord[], isChosen: IsChosen, appeared: readonly { readonly label: string }[] = []) {
     const unknown = new Set(appeared.map(({ label }) => label));
     for (const key of keys) {
+      if (key.versions !== undefined) this.#latest.set(locatorName(key.locator), key.versions.latest);
       const label = keyOf(key);
       if (label === undefined || unknown.has(key.label)) continue;
       this.#keys.set(label, (this.#keys.get(label) ?? new Map()).set(locatorName(key.locator), isChosen(key)));
     }
     for (const [label, versions] of this.#keys) if (![...versions.values()].includes(true)) this.#keys.delete(label);
+  }
+
+  /** Returns the number of the latest version of the key whose oldest version this is. */
+  latestOf({ locator }: Pick<KeyView, 'locator'>): number | undefined {
+    return this.#latest.get(locatorName(locator));
   }
 
   /** new: a rotation has added the version since. unlisted: only other versions of its key are chosen. */

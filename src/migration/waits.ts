@@ -15,7 +15,7 @@ import type { Ledger } from '../ledger/ledger.ts';
 import { isDataDone } from '../ledger/listed-files.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { listedName } from '../plan/listed-keys.ts';
-import { NO_CUT_OVER } from '../plan-model/causes.ts';
+import { lacksCutOver } from '../plan-model/causes.ts';
 import type { Listing, NamedObject } from '../plan-model/key-list.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import { isConverting, STAGES, trustField } from '../playbook/migration-file.ts';
@@ -176,7 +176,7 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
     if (finding === 'open-trust') return 'trust';
     if (finding === 'lost-use' && object.result.lost !== undefined) return 'uses';
     if (lacksOnlyStatement(object, ledger)) return 'data';
-    if (object.result.reason === NO_CUT_OVER) return waits.some(({ what }) => what === 'cut-over') ? null : 'cut-over';
+    if (lacksCutOver(object.result.reason)) return waits.some(({ what }) => what === 'cut-over') ? null : 'cut-over';
     if (finding === 'open-data' && waits.length > 0) return null;
     const isData = 'other' in object && object.other.kind === 'data';
     return isData && exposing.some(({ stage }) => stage === 'objects') ? null : 'decision';

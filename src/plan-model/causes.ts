@@ -36,8 +36,13 @@ const EARLIER_NO_STATEMENT =
 export const NO_CUT_OVER =
   'applications can still encrypt with it, so the statement about other data counts only after the cut-over; when they have changed to the successor, run keyferry migrate --cut-over';
 
+export const ROTATED_SINCE_CUT_OVER =
+  'it was rotated after the cut-over, so an application may still encrypt with it; when all have changed to the successor, run keyferry migrate --cut-over again';
+
+export const lacksCutOver = (reason: string): boolean => reason === NO_CUT_OVER || reason === ROTATED_SINCE_CUT_OVER;
+
 export const lacksStatement = (reason: string): boolean =>
-  [NO_STATEMENT, EARLIER_NO_STATEMENT, NO_CUT_OVER].includes(reason);
+  [NO_STATEMENT, EARLIER_NO_STATEMENT].includes(reason) || lacksCutOver(reason);
 
 /** The start of a plan's warning about data that may be lost. Pages show such a warning as a problem. */
 export const OPEN_DATA = 'data may still need ';

@@ -31,7 +31,7 @@ import {
   USAGE_ATTRIBUTES,
   usesIn,
 } from '../../keys/key-record.ts';
-import { NO_CUT_OVER, NO_STATEMENT } from '../../plan-model/causes.ts';
+import { NO_CUT_OVER, NO_STATEMENT, ROTATED_SINCE_CUT_OVER } from '../../plan-model/causes.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
 import { hasMaterial, materialOf, readIfThere, refOn } from '../../proof/material.ts';
 import { statIfThere } from '../../storage/read-file.ts';
@@ -549,7 +549,8 @@ export class Gate {
   #whyUnlisted({ record, uses, entry, bound }: OldKey, { statement }: KeyQuestion): string | null {
     if (!canReadData(record.class, uses)) return null;
     if ((statement ?? this.ledger.statementOf(record)) === null) return NO_STATEMENT;
-    if (entry !== undefined && this.ledger.awaitsCutOver(entry)) return NO_CUT_OVER;
+    if (entry !== undefined && this.ledger.awaitsCutOver(entry, record.versions))
+      return entry.isRotatedSinceCutOver(record.versions) ? ROTATED_SINCE_CUT_OVER : NO_CUT_OVER;
     const [hidden] = this.ledger.unreadable;
     if (hidden !== undefined)
       return `run ${hidden} cannot be read, and may know files that still need it; see keyferry status ${hidden}`;
