@@ -9,7 +9,15 @@ import { PKCS11_ADAPTERS } from '../device/adapter.ts';
 import { withoutBackupMark } from '../keys/backup-mark.ts';
 import { ByName } from '../keys/by-name.ts';
 import { formsOfKey, type Versioned } from '../keys/key-name.ts';
-import { canReadData, carriesMark, type Locator, labelHex, locatorName, pairOf } from '../keys/key-record.ts';
+import {
+  canReadData,
+  carriesMark,
+  type KeyRecord,
+  type Locator,
+  labelHex,
+  locatorName,
+  pairOf,
+} from '../keys/key-record.ts';
 import { addTo } from '../lists-by-key.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import type { Choices, CurrentMigration, TrustStatement } from './current-migration.ts';
@@ -22,6 +30,7 @@ import {
   type ObjectEntry,
   type Witness,
 } from './entry.ts';
+import type { Reading } from './first-reading.ts';
 import { Folders } from './folders.ts';
 import { isDataDone, type ListedFile, ListedFiles, type OldData } from './listed-files.ts';
 import type { ManifestRows } from './manifest-rows.ts';
@@ -77,6 +86,8 @@ export class Ledger {
   migrations: readonly CurrentMigration[] = [];
   /** Reads the migrations again if their files have changed. A run can wait for days before it destroys a key. */
   refresh = (): Promise<void> => Promise.resolve();
+  /** Returns those of the keys that have appeared since a statement was first read; see first-reading.ts. */
+  keysSince: (reading: Reading, keys: readonly KeyRecord[]) => Promise<readonly KeyRecord[]> = async () => [];
   /** The names that each device has had in devices files, by its serial number. */
   readonly #deviceNames = new Map<string, Set<string>>();
   readonly #facts = new FactTable();

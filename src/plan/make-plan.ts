@@ -18,7 +18,7 @@ import { estimate, fileEstimate } from './estimate.ts';
 import { differencesOf, factOf, isArrivalFact } from './gated-steps.ts';
 import { emptyPlanBlocks } from './missed-keys.ts';
 import { moreCanaries } from './more-canaries.ts';
-import { openDataWarnings } from './open-data.ts';
+import { lateKeyWarnings, openDataWarnings } from './open-data.ts';
 import type { Pin } from './pinned-items.ts';
 import { type PlanFindings, planFindings, previewAhead } from './plan-findings.ts';
 import { type PlanProgress, planItems } from './plan-items.ts';
@@ -135,7 +135,11 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   // A source that cannot generate the canary of the playbook may still generate those of the other kinds.
   const hasOwn = findings.canaryBlocks.length === 0 || canaries.length === 0 || !choosesMechanisms(playbook);
   const trustStatements = trustStatementsIn(items);
-  const notable = [...(await trustWarnings(items, options)), ...trustStatements];
+  const notable = [
+    ...(await trustWarnings(items, options)),
+    ...trustStatements,
+    ...(await lateKeyWarnings({ playbook, inputs, items }, ledger)),
+  ];
   const head: HeadWithoutDigest = {
     format: choosesMechanisms(playbook) || keyList !== undefined || items.some(hasNewName) ? PLAN_FORMAT : 1,
     playbook: playbook.name,

@@ -3,22 +3,26 @@
  * new keys.
  */
 
-import { count } from '../encoding/quantities.ts';
-import { firstNames } from '../encoding/wording.ts';
+import { count, quantity } from '../encoding/quantities.ts';
+import { firstNames, namesAndMore } from '../encoding/wording.ts';
+import { canReadData, type KeyRecord } from '../keys/key-record.ts';
 import type { KeyEntry } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { isDataDone, type OldData } from '../ledger/listed-files.ts';
 import { statementIn } from '../ledger/run-facts.ts';
+import { addTo } from '../lists-by-key.ts';
 import { OPEN_DATA } from '../plan-model/causes.ts';
+import { statementOf } from '../plan-model/key-list.ts';
 import type { PlanHead, PlanItem } from '../plan-model/model.ts';
 import type { Playbook } from '../playbook/model.ts';
+import { nameOfKey } from './replaced-signers.ts';
 import { deletesSource } from './routes.ts';
 
 /** The warning names at most this many keys. */
 const NAMED = 3;
 
 interface PlannedWork {
-  readonly playbook: Pick<Playbook, 'each'>;
+  readonly playbook: Pick<Playbook, 'each'> & Partial<Pick<Playbook, 'afterEach'>>;
   readonly inputs: PlanHead['inputs'];
   readonly items: readonly PlanItem[];
 }
@@ -58,4 +62,34 @@ function warning(labels: readonly string[], which: string): readonly string[] {
   return [
     `${OPEN_DATA}${count(labels.length)} ${which} (${firstNames(labels, NAMED)}); see what is open with: keyferry overview`,
   ];
+}
+
+/** People must look at each of these keys, so the warning names many. */
+const NAMED_LATE_KEYS = 100;
+
+/** Names the keys that a plan destroys on the word of a statement that is older than they are. */
+export async function lateKeyWarnings(
+  { playbook, inputs, items }: PlannedWork,
+  ledger: Ledger,
+): Promise<readonly string[]> {
+  if (![...playbook.each, ...(playbook.afterEach ?? [])].some(deletesSource)) return [];
+  const byStatement = new Map<string, KeyRecord[]>();
+  for (const { action, source } of items) {
+    // The statement in a row is about that very key.
+    if (action !== 'move' || source.kind !== 'key' || statementOf(source) !== undefined) continue;
+    const entry = ledger.find(source.record);
+    if (entry === undefined || !canReadData(entry.locator.class, entry.everUses)) continue;
+    if (entry.arrival?.kind !== 'successor' && !entry.hasOtherFormat) continue;
+    const statement = statementIn(inputs) ?? ledger.statementOf(entry);
+    if (statement !== null) addTo(byStatement, statement, source.record);
+  }
+  const warnings: string[] = [];
+  for (const [statement, keys] of byStatement) {
+    const late = await ledger.keysSince({ serial: keys[0]?.locator.serial ?? '', statement }, keys);
+    if (late.length === 0) continue;
+    warnings.push(
+      `${quantity(late.length, 'key')} appeared after keyferry had first read the statement elsewhere: ${namesAndMore(late.map(nameOfKey), NAMED_LATE_KEYS)}. No other key reads the data of such a key, so make sure that the statement is true for it.`,
+    );
+  }
+  return warnings;
 }

@@ -1,5 +1,6 @@
 /** Reads the ledger of a state directory. Everything that speaks about the whole migration begins here. */
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { keysSince } from '../ledger/first-reading.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import { addRecord } from '../ledger/record-facts.ts';
 import { readRecord, recordPaths, type StoredRecord } from '../ledger/records.ts';
@@ -38,6 +39,7 @@ export async function knownRuns(
   given: GivenMigration = {},
 ): Promise<KnownRuns> {
   const ledger = await withMigrations(home, given);
+  ledger.keysSince = (reading, keys) => keysSince(home, reading, keys);
   const records: RunRecord[] = [];
   const wavesOfRuns = new Map<string, string>();
   const errors = await forEachRun(home, async (record) => {

@@ -2,7 +2,9 @@
 import { type BoundDevice, isWholeList, type OtherObject } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { viewOf } from '../ledger/entry.ts';
+import { recordFirstReading } from '../ledger/first-reading.ts';
 import { type RecordLine, writeRecord } from '../ledger/records.ts';
+import { statementIn } from '../ledger/run-facts.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import { withRetry } from '../workflows/calls/retry.ts';
 import { systemClock } from '../workflows/clock.ts';
@@ -29,6 +31,8 @@ export async function takeInventory(
     for (const { owners: _owners, ...other } of lone) yield { other };
   }
   const { serial, adapter } = source.description;
+  const statement = statementIn(plan.inputs);
+  if (statement !== undefined) await recordFirstReading(home, { serial, statement }, keys);
   const device = { name: source.settings.name, adapter, serial };
   const size = { isComplete: isWholeList(objects), total: keys.length + lone.length };
   await writeRecord(home, { kind: 'inventory', at: Date.now(), device, others: [], salt: '', ...size }, lines());

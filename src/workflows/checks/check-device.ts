@@ -18,6 +18,7 @@ import { contentOfKey, contentsOfObject } from '../../ledger/content-seals.ts';
 import type { Consent } from '../../ledger/current-migration.ts';
 import { Decisions, type Subject } from '../../ledger/decisions.ts';
 import { viewOf } from '../../ledger/entry.ts';
+import { recordFirstReading } from '../../ledger/first-reading.ts';
 import { FINDINGS } from '../../ledger/gate/findings.ts';
 import type { OpenFolders } from '../../ledger/gate/folder-pairs.ts';
 import { Gate } from '../../ledger/gate/gate.ts';
@@ -80,6 +81,8 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     others,
     withRetry(clock, () => check.readKeys()),
   );
+  for (const { statement } of [options.consent ?? {}, ...ledger.choicesOf(serial)])
+    if (statement !== undefined) await recordFirstReading(options.home, { serial, statement }, keys);
   const listOf = ({ device }: BoundDevice): Promise<readonly OtherObject[] | undefined> =>
     withRetry(clock, async () => await device.otherObjects?.(saltBytes(decisions.salt)));
   const listed = await listOf(old);

@@ -1,0 +1,53 @@
+/**
+ * Remembers which keys a device had when keyferry first read a statement `elsewhere`. The statement also covers keys
+ * that appear later, although its author cannot have meant them. So the plan of a destruction names those keys.
+ */
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { isOtherKcv, type KeyRecord, locatorName } from '../keys/key-record.ts';
+import { groupBy } from '../lists-by-key.ts';
+import { pathExists } from '../storage/write-file.ts';
+import { ledgerPath, valuesIn, writeLines } from './records.ts';
+
+const FORMAT = 1;
+
+type Key = Pick<KeyRecord, 'locator' | 'kcv'>;
+
+export interface Reading {
+  /** The serial number of the old device. */
+  readonly serial: string;
+  readonly statement: string;
+}
+
+const pathOf = (home: string, { serial, statement }: Reading): string =>
+  ledgerPath(home, 'statement', `${serial}/${statement}`);
+
+/** Does nothing if the statement has been read before. A statement with another text is a new one. */
+export async function recordFirstReading(home: string, reading: Reading, keys: readonly Key[]): Promise<void> {
+  const path = pathOf(home, reading);
+  if (await pathExists(path)) return;
+  function* lines(): Iterable<object> {
+    for (const { locator, kcv } of keys) yield { name: locatorName(locator), kcv };
+  }
+  await writeLines(path, 'The keys of a statement', { format: FORMAT, at: Date.now(), ...reading }, lines());
+}
+
+/** Returns those of the keys that the device did not have at the first reading. */
+export async function keysSince(
+  home: string,
+  reading: Reading,
+  keys: readonly KeyRecord[],
+): Promise<readonly KeyRecord[]> {
+  const path = pathOf(home, reading);
+  if (!(await pathExists(path))) return [];
+  const damaged = (how: string): KeyferryError =>
+    new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
+      hint: 'Make sure that the statement elsewhere is true for all keys, and write it again in other words.',
+    });
+  const byName = groupBy(keys, ({ locator }) => locatorName(locator));
+  const later = new Set(keys);
+  for await (const line of valuesIn(path, damaged)) {
+    const { name = '', kcv = null } = line as { readonly name?: string; readonly kcv?: string | null };
+    for (const key of byName.get(name) ?? []) if (!isOtherKcv(kcv, key.kcv)) later.delete(key);
+  }
+  return [...later];
+}
