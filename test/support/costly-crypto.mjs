@@ -12,7 +12,7 @@
 import crypto from 'node:crypto';
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
-import { tmpdir } from 'node:os';
+import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { isMainThread } from 'node:worker_threads';
@@ -141,7 +141,8 @@ function keepingResults(scrypt) {
 function storePrimesOfSoftHsm() {
   const addon = join(FOLDER, 'stored-primes.node');
   const isHost = isMainThread && process.argv[1]?.endsWith('/host-main.js');
-  if (isHost && process.env.KEYFERRY_TEST_SIZE !== 'full' && existsSync(addon)) process.dlopen({ exports: {} }, addon);
+  if (!isHost || process.env.KEYFERRY_TEST_SIZE === 'full' || !existsSync(addon)) return;
+  process.dlopen({ exports: {} }, addon, constants.dlopen.RTLD_LAZY | constants.dlopen.RTLD_DEEPBIND);
 }
 
 if (REPLACED in crypto) crypto[REPLACED].command = command;

@@ -47,7 +47,7 @@ function buildPrograms(folder: string): void {
 /** Compiles the addon that costly-crypto.mjs loads. The tests pass without it too, but they are slower. */
 function buildStoredPrimes(folder: string): void {
   const files = ['-o', join(folder, 'stored-primes.node'), join(import.meta.dirname, 'stored-primes.c')];
-  spawnSync('cc', ['-shared', '-fPIC', `-DFOLDER="${folder}"`, ...files], { stdio: 'inherit' });
+  spawnSync('cc', ['-shared', '-fPIC', `-DFOLDER="${folder}"`, ...files, '-l:libcrypto.so.3'], { stdio: 'inherit' });
 }
 
 /** Joins the modules of a device host for quick-imports.mjs. Finding them one by one takes much of a host's time. */

@@ -2,8 +2,8 @@
  * Makes the RSA keys of SoftHSM from stored primes, as costly-crypto.mjs does for node:crypto. Almost every migration
  * generates a wrapping key, and the search for its primes takes longer than the rest of the command.
  *
- * This is an addon for Node.js, which costly-crypto.mjs loads into device hosts. SoftHSM uses the OpenSSL of Node.js
- * there, so the addon only replaces the generator in OpenSSL's table of RSA functions. A counter in a file gives each
+ * This is an addon for Node.js, which costly-crypto.mjs loads into device hosts. It is linked with the same OpenSSL as
+ * SoftHSM, so it only replaces the generator in OpenSSL's table of RSA functions. A counter in a file gives each
  * key of a test run its own pair of primes. global-setup.ts compiles the addon, and defines FOLDER.
  */
 #define _GNU_SOURCE

@@ -153,7 +153,7 @@ static CK_RV find_objects(CK_SESSION_HANDLE session, CK_OBJECT_HANDLE_PTR object
 CK_RV C_GetFunctionList(CK_FUNCTION_LIST_PTR_PTR list) {
   CK_RV (*get)(CK_FUNCTION_LIST_PTR_PTR);
   if (DOES(OWN_STORE)) setenv("SOFTHSM2_CONF", getenv("OWN_STORE"), 1);
-  void *library = dlopen(SOFTHSM_MODULE, RTLD_NOW | RTLD_LOCAL);
+  void *library = dlopen(SOFTHSM_MODULE, RTLD_NOW | RTLD_LOCAL | RTLD_DEEPBIND);
   if (library == NULL) return CKR_GENERAL_ERROR;
   *(void **)&get = dlsym(library, "C_GetFunctionList");
   if (get == NULL || get(&real) != CKR_OK) return CKR_GENERAL_ERROR;

@@ -77,6 +77,11 @@ export const NATIVE_DRIVER: ObjectShape = {
     model: optional({ kind: 'string', description: 'the model that the token must report' }),
     pin: required({ kind: 'opaque', type: 'secret', description: 'the user PIN' }),
     'library-parameters': optional({ kind: 'string', description: 'the text that the module expects in C_Initialize' }),
+    'own-libraries': optional({
+      kind: 'boolean',
+      description:
+        'false: the libraries of Node.js and of LD_PRELOAD come before those of the module. By default, the module uses its own libraries, such as its OpenSSL',
+    }),
     sessions: optional({
       kind: 'integer',
       minimum: 1,
@@ -167,6 +172,7 @@ export async function openNative(
     adapter: settings.adapter,
     profile,
     modulePath: readText(values, 'module') ?? '',
+    hasOwnLibraries: readBoolean(values, 'own-libraries'),
     selector: readSelector(values),
     pin: async () => {
       if (values.pin !== undefined) return await context.secret('pin');

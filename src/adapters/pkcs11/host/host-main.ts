@@ -29,6 +29,7 @@ const open: OpenDevice<HostSetup> = async (setup, secret) => {
     device: name,
     calls,
     libraryParameters,
+    hasOwnLibraries: setup.hasOwnLibraries,
   });
   const module = tracedModule(name, nativeModule);
   const device = await openPkcs11Device({

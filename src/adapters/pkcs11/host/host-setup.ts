@@ -8,6 +8,7 @@ export interface HostSetup
   extends Omit<OpenPkcs11Options, 'driver' | 'module' | 'pin' | 'trust' | 'login' | 'onClose'> {
   readonly modulePath: string;
   readonly libraryParameters?: string;
+  readonly hasOwnLibraries?: boolean | undefined;
   readonly home: string;
   readonly retryPin: boolean;
   /** True if somebody is asked for the PIN. */

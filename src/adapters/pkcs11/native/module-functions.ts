@@ -8,6 +8,7 @@ import { CKG, CKM, CKR, ckrName } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Mechanism } from '../module/cryptoki.ts';
 import { decodeTemplate, NESTED_TEMPLATES } from '../module/nested-template.ts';
 import { tracedFunction } from '../module/traced-module.ts';
+import { loadWithOwnLibraries } from './own-libraries.ts';
 
 /** For each function: its place in CK_FUNCTION_LIST (pkcs11f.h, v2.40), and the number of its arguments. */
 const FUNCTIONS = {
@@ -102,14 +103,14 @@ export class ModuleFunctions {
    * Loads the library. Throws an Error of koffi if that fails, or CryptokiError if the module does not return its
    * functions.
    */
-  constructor(koffi: typeof Koffi, path: string, calls: RunningCalls, device = '') {
+  constructor(koffi: typeof Koffi, path: string, calls: RunningCalls, device = '', hasOwnLibraries = true) {
     this.#device = device;
     this.#koffi = koffi;
     this.#calls = calls;
     // koffi accepts settings only before it has loaded its first library.
     if (koffi.config().async_stack_size !== ASYNC_STACK_BYTES)
       koffi.config({ async_stack_size: ASYNC_STACK_BYTES, ...ASYNC_LIMITS });
-    const library = koffi.load(path, { lazy: true });
+    const library = hasOwnLibraries ? loadWithOwnLibraries(koffi, path) : koffi.load(path, { lazy: true });
     loadedLibraries.push(library);
     const getFunctionList = library.func('C_GetFunctionList', 'uint64_t', ['uint64_t']);
     const list = new CallMemory(koffi.address).ulongs(0);

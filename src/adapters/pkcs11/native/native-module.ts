@@ -17,6 +17,8 @@ export interface NativeModuleOptions {
   readonly device?: string;
   /** The string that some modules require at C_Initialize. */
   readonly libraryParameters?: string;
+  /** False: the libraries of Node.js and of LD_PRELOAD come before those of the module. Default: true. */
+  readonly hasOwnLibraries?: boolean | undefined;
   /** Lets the caller end the calls of the module. */
   readonly calls?: RunningCalls;
   /** Imports koffi. Tests replace it. */
@@ -29,9 +31,10 @@ export interface NativeModuleOptions {
  */
 export async function loadNativeModule(options: NativeModuleOptions): Promise<Cryptoki> {
   const koffi = await importKoffi(options);
+  const { path, calls = new RunningCalls(), device, hasOwnLibraries } = options;
   let functions: ModuleFunctions;
   try {
-    functions = new ModuleFunctions(koffi, options.path, options.calls ?? new RunningCalls(), options.device);
+    functions = new ModuleFunctions(koffi, path, calls, device, hasOwnLibraries);
   } catch (error) {
     throw notLoaded(options, `loading it failed: ${messageOf(error)}`, error);
   }
