@@ -184,7 +184,7 @@ async function migrateInPool(
 
   saved?.release();
   const isConfirming = options.cutOver && !isKind(work.from, 'pkcs11');
-  const cutOverKeys = isConfirming ? await (await import('./cut-over.ts')).recordCutOver(work, listed) : 0;
+  const cutOverKeys = isConfirming ? await (await import('./cut-over.ts')).recordCutOver(work, listed, versions) : 0;
   let { check, objects } = await checkOpenObjects(work);
   const listedObjects = objects.filter((object) => isListed(object, listed));
   for (const stage of await (saved?.sharingStages(work, listedObjects) ?? sharingStages(work, listedObjects)))

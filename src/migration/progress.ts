@@ -11,7 +11,7 @@ import { factLines } from '../plan-model/facts.ts';
 import type { KeyList, Listing } from '../plan-model/key-list.ts';
 import type { MigrationPlan } from '../plan-model/migration-plan.ts';
 import type { PlanHead } from '../plan-model/model.ts';
-import { readMigration, STAGES, type StageName } from '../playbook/migration-file.ts';
+import { readMigration, refuseTrustInput, STAGES, type StageName } from '../playbook/migration-file.ts';
 import { routesBetween } from '../playbook/shipped.ts';
 import type { MigrationDocument } from '../report/documents.ts';
 import { summaryJson } from '../report/json.ts';
@@ -47,6 +47,7 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
   const migration = readMigration(options.migration);
   if (Object.keys(options.device).length > 0)
     throw new KeyferryError('usage', `${options.migration} names the devices, so leave out --device.`);
+  refuseTrustInput(options.input, options.migration);
   const file = await readDevices(options);
   const [from, to] = [namedDevice(file, migration.from), namedDevice(file, migration.to)];
   const mover = routesBetween(from, to).find(({ isGeneral }) => isGeneral)?.name;

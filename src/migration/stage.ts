@@ -291,6 +291,7 @@ export function stageDocument(
   const reasonsOf = (action: string): StageDocument['blocked'] =>
     byReason([...gone, ...items].filter((item) => item.action === action)).slice(0, MAX_REASONS);
   const noun = items[0]?.source.kind === 'file' ? 'file' : nounOf(head);
+  const first = [note ?? [], head.notable ?? []].flat();
   const notes = new KeyNotes(noun);
   for (const item of items) if (item.action === 'move') notes.add(item.label, item.notes);
   return {
@@ -304,9 +305,9 @@ export function stageDocument(
     mechanisms: head.mechanisms ?? {},
     trials: head.trials ?? [],
     differences: differenceSentences(head.differences),
-    notes: note === undefined ? notes.sentences : [note, ...notes.sentences],
+    notes: [...first, ...notes.sentences],
     cannotBeUndone: finalSentences(head),
-    notable: { differences: notableDifferences(head), notes: [note ?? [], notableNotes({ head, items }, noun)].flat() },
+    notable: { differences: notableDifferences(head), notes: [...first, ...notableNotes({ head, items }, noun)] },
     publicKeys: items.filter(
       ({ action, source }) => action === 'move' && source.kind === 'key' && source.record.class === 'public',
     ).length,

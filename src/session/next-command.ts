@@ -193,9 +193,11 @@ function noteNeeds(
     isBetweenTokens && ledger.isDataKey(file) && /^(aes-kw|rsa-|$)/.test(file.algorithm);
   const data = ledger.openDataOf(entry);
   if (place === 'uncertified') acts.add('Have the CSRs signed, and put the certificates into their folder.');
+  if (place === 'openTrust') acts.add('Say under trust that nobody needs signatures of the replaced keys any more.');
+  if (place === 'otherFormat') acts.add('Say with elsewhere that no data in the old format needs the moved keys.');
   if (data?.files.some((file) => file.place === 'old' && !staysInside(file))) consents.add('allow-plaintext');
   if (ledger.filesOf(entry).some((file) => file.place === 'ready')) consents.add('cut-over');
-  if (data?.elsewhere && data.files.length === 0) consents.add('cut-over');
+  if (data?.elsewhere && data.files.every((file) => file.place === 'in-place')) consents.add('cut-over');
   if (data?.elsewhere === null && data.files.every((file) => file.place === 'in-place'))
     acts.add('Say with elsewhere that no unlisted data needs the replaced keys.');
 }
