@@ -47,6 +47,10 @@ export interface Choices extends Omit<Consent, 'trust'> {
   readonly to: string;
   /** The input `after_days`, if the migration has it. */
   readonly waitingDays: number | undefined;
+  /** True if the migration has that input, even with a value that is no number of days. */
+  readonly hasWaitingTime: boolean;
+  /** The number of signatures that each run needs, or 0. */
+  readonly quorum: number;
   /** The waves of the list of keys, in the order in which they are due. */
   readonly waves: readonly string[];
   /** Returns the empty text for an object without a wave, and undefined if the list of keys does not have it. */

@@ -21,7 +21,7 @@ import { moreCanaries } from './more-canaries.ts';
 import { lateKeyWarnings, openDataWarnings } from './open-data.ts';
 import type { Pin } from './pinned-items.ts';
 import { type PlanFindings, planFindings, previewAhead } from './plan-findings.ts';
-import { type PlanProgress, planItems } from './plan-items.ts';
+import { type Limits, type PlanProgress, planItems } from './plan-items.ts';
 import { mayRun, templateReferences } from './preview-arguments.ts';
 import { trustStatementsIn, trustWarnings } from './replaced-signers.ts';
 import { deletesOnlyTemporaryObjects, deletesSource, effectivePlaybook, routesOf } from './routes.ts';
@@ -49,6 +49,7 @@ export interface MakePlanOptions {
   readonly migration?: string | undefined;
   /** Set if the plan may only do what a saved one has promised. */
   readonly pin?: Pin | undefined;
+  readonly hold?: Limits['hold'];
   /** The reason with which the operator overrides the gate. */
   readonly override?: string | undefined;
   /** Gets all keys of the source device, also those that the playbook does not select. */
@@ -99,7 +100,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const previewItems = async (): ReturnType<typeof planItems> => {
     let ahead: Promise<void> | undefined;
     try {
-      return await planItems(context, options.onProgress, keyList, pin, () => {
+      return await planItems(context, options.onProgress, keyList, options, () => {
         ahead = previewAhead(context);
       });
     } finally {

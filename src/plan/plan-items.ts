@@ -29,11 +29,18 @@ interface PlannedItems extends Omit<Candidates, 'candidates'> {
   readonly stepCounts: ReadonlyMap<Step, number>;
 }
 
+/** The limits that a migration sets for the plan of a stage. */
+export interface Limits {
+  readonly pin?: Pin | undefined;
+  /** Blocks an item that must wait for an earlier stage. */
+  readonly hold?: Pin['objection'] | undefined;
+}
+
 export async function planItems(
   context: PreviewContext,
   onProgress: PlanProgress = () => undefined,
   list?: KeyList,
-  pin?: Pin,
+  { pin, hold }: Limits = {},
   onListed?: () => void,
 ): Promise<PlannedItems> {
   const { playbook, planScope } = context;
@@ -51,7 +58,7 @@ export async function planItems(
   const differences = new DifferenceCounter();
   for await (const { candidate, draft } of decideItems(candidates, context)) {
     const item = planItem(candidate, draft, items.at(-1));
-    const objection = pin?.objection(item) ?? null;
+    const objection = pin?.objection(item) ?? hold?.(item) ?? null;
     if (draft.action === 'move' && objection === null) {
       exposesPlaintext ||= exposesKeys(playbook, planScope, draft.scope);
       differences.add(draft.differences);

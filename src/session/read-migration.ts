@@ -187,7 +187,7 @@ function unreadable({ path, record, recordPath = '' }: Place, error: KeyferryErr
 }
 
 async function choicesOf(
-  { keys, certificates, sheet, leave, escrow, to, trust = [] }: Migration,
+  { approval, keys, certificates, sheet, leave, escrow, to, trust = [] }: Migration,
   inputs: Readonly<Record<string, string>>,
   watch: (path: string) => string,
 ): Promise<Choices> {
@@ -204,6 +204,8 @@ async function choicesOf(
     escrow,
     to,
     waitingDays: /^\d{1,6}$/.test(inputs.after_days ?? '') ? Number(inputs.after_days) : undefined,
+    hasWaitingTime: inputs.after_days !== undefined,
+    quorum: approval?.quorum ?? 0,
     waves,
     waveOf: (object) => (rowOf === undefined || rowOf instanceof KeyferryError ? '' : rowOf(object)?.wave),
     whyUnlisted(key, planned) {
