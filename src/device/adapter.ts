@@ -111,6 +111,8 @@ export interface OtherObject {
   readonly parts?: readonly string[];
   /** For `hidden`: the device has failed to list the objects of this kind. There may be any number of them. */
   readonly unlisted?: ObjectClass | 'other';
+  /** Says why the object has no digest, if the device does not simply hide its content. */
+  readonly problem?: string;
 }
 
 /** True if the device has listed its other objects, and no search for them has failed. */

@@ -253,13 +253,14 @@ class Check {
   }
 
   async judgeObject(listed: OtherObject, holder: BoundDevice | undefined): Promise<CheckedObject> {
-    const { owners: _owners, parts: _parts, ...object } = listed;
+    const { owners: _owners, parts: _parts, problem, ...object } = listed;
     const { old, ledger } = this.#options;
     const result = ((): CheckResult => {
       if (object.unlisted !== undefined)
         return { finding: 'unreadable', reason: `keyferry could not list ${object.name}` };
       if (object.kind === 'hidden') return { finding: 'hidden', reason: `the login cannot see ${object.name}` };
-      if (object.digest === null) return { finding: 'unreadable', reason: 'the device does not show its content' };
+      if (object.digest === null)
+        return { finding: 'unreadable', reason: problem ?? 'the device does not show its content' };
       if (holder === undefined) return { finding: 'only-here', reason: 'no other device has the same content' };
       if (isPretence(old, holder)) return { finding: 'simulated', reason: pretenceOf(holder) };
       return { finding: 'same', reason: `the same content is on ${holder.settings.name}` };
