@@ -80,7 +80,7 @@ test.for([
   await fixture.migrate(4, ...second);
   expect(await screenOf(fixture, 'check', ...second)).toMatch(/^exit 5.*a\.bin still needs it/);
   await fixture.keyferry('retire', '--step', '1', '--yes', ...second);
-  expect(await fixture.labels('target', 'key.attributes.encrypt')).toEqual(['renamed']);
+  expect(await fixture.labels('target', 'key.encrypt')).toEqual(['renamed']);
   editFile(fixture, 'second.yaml', 'inputs', `data: ${MANIFEST}.new\ninputs`);
   await fixture.migrate(0, ...second, ...ALL);
   const key = materialsOn(fixture, 'third').get('renamed');
