@@ -30,6 +30,8 @@ export interface ItemEnd {
   /** `pending`: this machine could not move the item, and leaves it to the owner of the run. */
   readonly state: ItemState;
   readonly error: KeyferryError | null;
+  /** Explains the state, also if there is no error. */
+  readonly reason?: string | null;
   /** Set if no step has run, because a canary has failed or a retry finds a fault that only people can correct. */
   readonly isUntouched?: true;
 }
@@ -132,7 +134,7 @@ async function recordEnd(
     verification,
     error: error?.toRecord() ?? null,
   });
-  return { state, error };
+  return { state, error, reason };
 }
 
 /** Adds its fingerprint to a successor, because a later key on the device may have the same name. */
