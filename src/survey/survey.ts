@@ -3,9 +3,11 @@
  * must replace it. This file does not decide whether a key can move. That is decided by the plans of the playbooks that
  * move keys to the other devices.
  */
+
 import { X509Certificate } from 'node:crypto';
 import type { AdapterSpec } from '../device/adapter.ts';
 import { canReadData, type KeyRecord, locatorName, usesIn } from '../keys/key-record.ts';
+import { hasUnknownUses } from '../keys/unknown-uses.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { STAGES } from '../playbook/migration-file.ts';
 import type { ShippedName } from '../playbook/shipped.ts';
@@ -160,6 +162,9 @@ function replacement(record: KeyRecord, why: string, certificates: number): Choi
   const { sign, verify, decrypt, unwrap, derive, encrypt, wrap } = record.attributes;
   const choice = (route: SurveyRoute, next: string): Choice => ({ route, reason: `${why}; ${next}` });
   if (isUnknown(record)) return choice('decide', 'keyferry does not know this kind of key');
+  const isCipher = record.class === 'secret' && (decrypt || unwrap);
+  if (hasUnknownUses(record) && !isCipher)
+    return choice('decide', 'its uses are unknown, so data may depend on it: ask its owner who needs it');
   if (record.class === 'private' && (sign || certificates > 0)) {
     const many = certificates === 1 ? 'its certificate' : `its ${certificates} certificates`;
     const also = decrypt || unwrap ? ', and data that was encrypted for it has to be re-encrypted' : '';
