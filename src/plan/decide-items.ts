@@ -95,6 +95,8 @@ export interface Candidate extends Pick<PlanItem, 'key' | 'label' | 'source'> {
   readonly problem?: string | undefined;
   /** Why the item is skipped before any device is asked, even if it has a problem. */
   readonly skip?: string | undefined;
+  /** Why the item needs no step, even if it has a problem. */
+  readonly done?: string | undefined;
   /** For files that a manifest lists: the row, for example `files.csv:12`. */
   readonly place?: string | undefined;
 }
@@ -212,6 +214,10 @@ async function previewGroup<Item extends Candidate>(
       drafts.set(candidate, draft);
       if (candidate.skip !== undefined) {
         Object.assign(draft, { action: 'skip', reasons: [candidate.skip] });
+        return [];
+      }
+      if (candidate.done !== undefined) {
+        conclude(draft, 'duplicate', candidate.done);
         return [];
       }
       if (twins > 1) draft.notes.push(`${twins} keys of this plan have its material`);

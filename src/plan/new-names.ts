@@ -3,9 +3,9 @@
  * gave it may have changed, and a manifest names the old key.
  */
 
-import type { BoundDevice } from '../device/adapter.ts';
+import { type BoundDevice, isKind } from '../device/adapter.ts';
 import type { SourceFile } from '../device/built-in/files-adapter.ts';
-import { formsOfKey, formsOfName } from '../keys/key-name.ts';
+import { formsOfKey, formsOfName, labelWithoutVersion } from '../keys/key-name.ts';
 import { type KeyRecord, type Locator, labelHex, labelText, type NewName } from '../keys/key-record.ts';
 import type { Gate } from '../ledger/gate/gate.ts';
 import type { Ledger } from '../ledger/ledger.ts';
@@ -28,6 +28,10 @@ const withHexId = ({ id }: KeyRecord, listed: NewName | undefined): NewName | un
   isHex(id) || listed?.id !== undefined ? listed : { ...listed, id: id.replace(/[^0-9a-f]/g, '') };
 
 const isHex = (id: string): boolean => /^[0-9a-f]*$/.test(id);
+
+/** A later version of a transit key can be adopted as a successor, but applications name the whole key. */
+const wholeKey = (key: Locator, { settings }: BoundDevice): Locator =>
+  isKind(settings, 'vault') ? { ...key, label: labelWithoutVersion(key) } : key;
 
 type Naming = (record: KeyRecord, listed: NewName | undefined) => NewName | undefined;
 
@@ -52,7 +56,7 @@ export function namesOnTarget({ playbook, devices, gate, migration }: PreviewCon
       // A list gives ids in hex. A service chooses ids of its own, which are no part of a new name.
       const { id } = arrival.locator;
       return newNameOf(record.locator, {
-        ...arrival.locator,
+        ...(isGenerating ? wholeKey(arrival.locator, target) : arrival.locator),
         id: isHex(id) ? id : (listed?.id ?? record.locator.id),
       });
     }
@@ -134,7 +138,8 @@ async function provenKey(name: string, gate: Gate, source: BoundDevice, target: 
 }
 
 /** People name a key by its id if its label is not enough, so the new key is named in the same way. */
-function nameFor(name: string, old: Locator, arrived: Locator, target: BoundDevice): NewKey {
+function nameFor(name: string, old: Locator, version: Locator, target: BoundDevice): NewKey {
+  const arrived = wholeKey(version, target);
   if (target.description.capabilities.needsKeyIds === true) return { newKey: arrived.id };
   const forms = formsOfName(name);
   if (formsOfKey(arrived).some((form) => forms.includes(form))) return {};

@@ -11,7 +11,7 @@ import type { Candidate } from './decide-items.ts';
 import type { PreviewContext } from './step-preview.ts';
 
 /** An empty verdict leaves the file to the steps. */
-export type FileVerdict = Pick<Candidate, 'problem' | 'skip'>;
+export type FileVerdict = Pick<Candidate, 'problem' | 'skip' | 'done'>;
 
 export async function judgeByRecord(file: SourceFile, manifest: string, context: PreviewContext): Promise<FileVerdict> {
   try {
@@ -25,15 +25,25 @@ export async function judgeByRecord(file: SourceFile, manifest: string, context:
 
 async function judgeFile(file: SourceFile, manifest: string, context: PreviewContext): Promise<FileVerdict> {
   const facts = context.playbook.each.map(({ spec }) => spec.establishes);
-  const isOnlyCommitting = facts.includes('result-in-place') && !facts.includes('result');
-  if (!isOnlyCommitting || file.row === undefined || file.problem !== undefined) return {};
+  const [isConverting, isCommitting] = [facts.includes('result'), facts.includes('result-in-place')];
+  if (!(isConverting || isCommitting) || file.row === undefined || file.problem !== undefined) return {};
   const adapter = requireFiles(context.playbook.files);
   const record = adapter.readRecord(file.path);
-  if (record === null) return {};
-  const ofDevice = judgeDevice(file, record, context);
+  if (record === null || (isConverting && !isOnTarget(record, context))) return {};
+  const ofDevice = isConverting ? null : judgeDevice(file, record, context);
   if (ofDevice !== null) return ofDevice;
-  const correction = await adapter.whyListedOtherwise(file.path, { manifest, devices: context.devices });
-  return correction === null ? {} : { problem: `${file.place}: ${correction}` };
+  const question = { manifest, devices: context.devices };
+  const isRewritten = await adapter.isRewrittenWithNewKey(file.path, question);
+  if (isConverting && !isRewritten) return {};
+  const correction = await adapter.whyListedOtherwise(file.path, question);
+  if (correction !== null) return { problem: `${file.place}: ${correction}` };
+  return isRewritten ? { done: 'it has been written since its cut-over, and the new key reads it' } : {};
+}
+
+/** False if the key of the result may be the old key of this conversion. */
+function isOnTarget({ result }: ReencryptionRecord, { devices }: PreviewContext): boolean {
+  const hasKey = (role: string): boolean => devices.get(role)?.description.serial === result.key.serial;
+  return hasKey('target') && !hasKey('source');
 }
 
 /** The cut-over of a migration counts only results on its own new device. Returns null for such a result. */

@@ -17,7 +17,7 @@ import { writeDataKeyOfFile } from './actions/write-data-key.ts';
 import { writeManifest } from './actions/write-manifest.ts';
 import { writePackage } from './actions/write-package.ts';
 import { writePlaintext } from './actions/write-plaintext.ts';
-import { readsOriginal, whyChangedNeeds } from './changed-file.ts';
+import { isRewrittenWithNewKey, readsOriginal, whyChangedNeeds } from './changed-file.ts';
 import { whyListedOtherwise } from './corrected-row.ts';
 import { readManifest } from './manifest.ts';
 import { isOriginalInPlace, readRecord, serialsToProve, stateOf } from './reencrypted-file.ts';
@@ -53,6 +53,7 @@ export const files: FilesAdapter = {
   serialsToProve,
   whyUnreadable,
   whyChangedNeeds,
+  isRewrittenWithNewKey,
   readsOriginal,
   whyListedOtherwise,
   verifyResult,

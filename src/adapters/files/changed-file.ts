@@ -4,10 +4,10 @@
  */
 import type { OpenDevices } from '../../device/built-in/connection.ts';
 import type { ReencryptionRecord } from '../../device/built-in/file-record.ts';
-import type { ChangedFile } from '../../device/built-in/files-adapter.ts';
+import type { ChangedFile, RowQuestion } from '../../device/built-in/files-adapter.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import { rowsOf } from './manifest-index.ts';
-import { isFile, originalPath, resultPath } from './reencrypted-file.ts';
+import { isFile, isRewritten, originalPath, resultPath, stateOf } from './reencrypted-file.ts';
 import { CERTAIN, isOldKeySame, LIKELY, tryKey } from './result-proof.ts';
 
 export async function whyChangedNeeds(
@@ -20,6 +20,13 @@ export async function whyChangedNeeds(
   if ((await statIfThere(path)) === null)
     return (await statIfThere(originalPath(path))) === null ? null : `only ${originalPath(path)} is left of it`;
   return await whyChangedUnreadable(path, record, { devices, manifest });
+}
+
+/** True if an application has written the file since its commit, and the new key certainly reads it. */
+export async function isRewrittenWithNewKey(path: string, question: RowQuestion): Promise<boolean> {
+  const current = await stateOf(path);
+  if (current.record === null || !(await isRewritten(path, current))) return false;
+  return (await whyChangedUnreadable(path, current.record, question)) === null;
 }
 
 /** Returns null if the new key certainly reads the file. Otherwise returns the end of a sentence about the file. */

@@ -1,8 +1,11 @@
 /** Checks a re-encrypted file for `keyferry verify`. */
 import type { OpenDevices } from '../../device/built-in/connection.ts';
-import type { FileVerification } from '../../device/built-in/files-adapter.ts';
+import type { FileVerification, RowQuestion } from '../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
+import { isRewrittenWithNewKey } from './changed-file.ts';
 import { whyListedOtherwise } from './corrected-row.ts';
+import { readRecord } from './reencrypted-file.ts';
 import { proveResult } from './result-proof.ts';
 
 /** The device is not open, or cannot show whether it has the right key. */
@@ -20,12 +23,27 @@ export async function verifyResult(
   manifest: string | null,
 ): Promise<FileVerification> {
   try {
-    const proof = await proveResult(path, devices, { isThorough: true });
+    const isRewrapped = await isIntactRewrite(path, { manifest, devices });
+    const proof = isRewrapped ? null : await proveResult(path, devices, { isThorough: true });
     const correction = await whyListedOtherwise(path, { manifest, devices });
     if (correction !== null) throw new KeyferryError('data-invalid', correction, { scope: 'item' });
-    return { ...proof, result: 'same' };
+    return proof === null ? NOT_COMPARED : { ...proof, result: 'same' };
   } catch (error) {
     if (error instanceof KeyferryError && UNTESTED.has(error.code)) return NOT_COMPARED;
     throw error;
   }
+}
+
+/**
+ * True if the holder of the new key has written the file again, for example after a rotation. Its content cannot be
+ * compared any more. Without an integrity check, damage would look the same.
+ */
+async function isIntactRewrite(path: string, question: RowQuestion): Promise<boolean> {
+  const result = readRecord(path)?.result;
+  if (result === undefined) return false;
+  const isAuthenticated =
+    result.isOfService === true ||
+    result.algorithm === 'aes-gcm' ||
+    dataKeyAlgorithm(result.algorithm)?.isAuthenticated === true;
+  return isAuthenticated && (await isRewrittenWithNewKey(path, question));
 }

@@ -28,6 +28,7 @@ export interface FilesAdapter {
   whyUnreadable(path: string, devices: OpenDevices): Promise<string | null>;
   /** For a file that does not match its record. Returns null only if it was deleted, or if the new key reads it. */
   whyChangedNeeds(path: string, record: ReencryptionRecord, question: ChangedFile): Promise<string | null>;
+  isRewrittenWithNewKey(path: string, question: RowQuestion): Promise<boolean>;
   readsOriginal(path: string, record: ReencryptionRecord, devices: OpenDevices): Promise<boolean>;
   /** Returns null unless the manifest now says something else about the file than when its result was made. */
   whyListedOtherwise(path: string, question: RowQuestion): Promise<string | null>;

@@ -1,6 +1,8 @@
 /** Derives the contract `kek-holder` and the ability `HoldsKeks` from the field `dataKeys` of an adapter. */
 
 import { hexDigits } from '../../encoding/hex.ts';
+import { labelWithoutVersion } from '../../keys/key-name.ts';
+import { type KeyRef, labelText } from '../../keys/key-record.ts';
 import type { HoldsKeks } from '../abilities.ts';
 import { findKeyAmong, neverRewrapsInside } from '../kit/kek-actions.ts';
 import { unusableStateOf } from './key-states.ts';
@@ -52,8 +54,17 @@ export function holdsKeks<Store extends KeyStore>(open: OpenStore<Store>, servic
       return { data: await service.encrypt(open.store, await open.locate(key), bytes), iv: new Uint8Array(0) };
     },
     async readsDataKey(ref, bytes) {
-      const key = await open.locate(ref);
+      const key = (await open.stored(ref)) ?? (await trimmedKey(open, ref)) ?? (await open.locate(ref));
       return isUsable(key) && (await service.reads(open.store, key, bytes));
     },
   };
+}
+
+/** Finds the key whose recorded version has been trimmed. Only a ciphertext can show that it is the right one. */
+async function trimmedKey<Store extends KeyStore>(
+  open: OpenStore<Store>,
+  { locator }: KeyRef,
+): Promise<KeyOf<Store> | undefined> {
+  const label = labelText(labelWithoutVersion(locator)) ?? '';
+  return (await open.store.keys(label)).find((key) => key.label === label && key.declared?.versions !== undefined);
 }

@@ -56,6 +56,19 @@ export const returnedCertificate = <Store extends KeyStore>(
 ): Promise<KeyCertificate<KeyOf<Store>> | string> =>
   certificateIn(path, open.name, (spki) => privateKeyWith(open, spki));
 
+/** A rotation can retire the first version of a key. The oldest version that still works then stands for the key. */
+function isUsableVersion(candidate: StoredKey, { label, class: keyClass }: StoredKey): boolean {
+  const { versions, versionOf } = candidate.declared ?? {};
+  const isOfKey = versionOf === label || (versions !== undefined && candidate.label === label);
+  return isOfKey && candidate.class === keyClass && unusableStateOf(candidate) === undefined;
+}
+
+/** Returns the key that has the name of this successor already. */
+function candidateFor<Key extends StoredKey>(key: StoredKey, listed: readonly Key[]): Key | undefined {
+  const isNamesake = (each: Key): boolean => each.class === key.class && each.label === key.label && each.id === key.id;
+  return listed.find((each) => isUsableVersion(each, key)) ?? listed.find(isNamesake);
+}
+
 export function generatorActions<Store extends KeyStore>(
   generator: KeyGenerator<Store>,
   target: KeyTarget<Store> | undefined,
@@ -82,8 +95,9 @@ export function generatorActions<Store extends KeyStore>(
 
   async function findingsFor(open: Open, key: StoredKey): Promise<readonly Finding[]> {
     const hasUniqueLabels = target?.storedAs !== undefined;
-    const namesakes = (await open.store.keys(key.label)).filter(({ label }) => label === key.label);
-    const existing = namesakes.find((each) => each.class === key.class && each.id === key.id);
+    const listed = await open.store.keys(key.label);
+    const namesakes = listed.filter(({ label }) => label === key.label);
+    const existing = candidateFor(key, listed);
     const other = existing ?? (hasUniqueLabels ? namesakes[0] : undefined);
     if (other === undefined) {
       const name = hasUniqueLabels ? [{ ...note(''), outputs: { name: key.label } }] : [];
@@ -114,7 +128,7 @@ export function generatorActions<Store extends KeyStore>(
       if (typeof key === 'string') throw open.fail('capability-missing', `the key ${key}.`);
       return key;
     };
-    return creationsIn<Store>()({
+    const creation = creationsIn<Store>()({
       spec: { ...spec, ...(target?.storedAs !== undefined && { unique: ['name'] }) },
       previewAll: (open, calls) =>
         inParallel(calls, open.parallel, async (given) => {
@@ -150,6 +164,17 @@ export function generatorActions<Store extends KeyStore>(
         );
       },
     });
+    return {
+      ...creation,
+      // The run decides whether a key with this name is the successor, and then does the steps that it lacks.
+      async expect(open, call, source) {
+        const forecast = await creation.expect(open, call, source);
+        const key = required(open, call.args as LastingArgsOf<Input>);
+        const existing = candidateFor(key, await open.store.keys(key.label));
+        if (existing === undefined || unusableStateOf(existing) !== undefined) return forecast;
+        return { ...forecast, already: open.ref(existing), outputs: await outputsOf(open, existing) };
+      },
+    };
   }
 
   return [

@@ -86,7 +86,7 @@ export const creationsIn =
   <Store extends KeyStore>() =>
   <Input extends ObjectShape>(
     creation: Creation<OpenStore<Store>, Input, NewKeyName, void, KeyOf<Store>>,
-  ): StoreAction<Store> =>
+  ): StoreAction<Store> & Required<Pick<StoreAction<Store>, 'expect'>> =>
     creationsBy<OpenStore<Store>, NewKeyName, void, KeyOf<Store>>(finder)(creation);
 
 /** Returns the function that declares any other action. */

@@ -26,6 +26,7 @@ const TABLE = {
   'not-comparable': { words: 'cannot be compared with the key on NEW', isDecidable: true },
   simulated: { words: 'only on a simulated device' },
   'lost-successor': { words: 'replaced, but the successor is lost', refutes: true },
+  'rotated-successor': { words: 'replaced, but a later version of the successor must be adopted' },
   uncertified: { words: 'replaced, certificate missing', hasSuccessor: true },
   'open-data': { words: 'replaced, but data may still need the old key', hasSuccessor: true },
   'open-trust': { words: 'replaced, but verifiers may still need the old key', hasSuccessor: true },

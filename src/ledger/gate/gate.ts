@@ -57,6 +57,7 @@ import {
   type WaySearch,
   whyLost,
 } from './other-ways.ts';
+import { isRotatedAway } from './rotated-successor.ts';
 import { type Roles, type TrustAnswer, TrustNeed } from './trust.ts';
 import { DAY_MS } from './waiting-time.ts';
 
@@ -270,6 +271,8 @@ export class Gate {
     const holder = successor && this.#indexes.get(successor.locator.serial);
     const loss = successor && holder ? await whyLost(holder.bound, successor) : null;
     if (holder !== undefined && loss === null) return null;
+    // The name is taken, so the run can only adopt a later version. Each listed file is still tried before the key goes.
+    if (successor && holder && (await isRotatedAway(holder, successor.locator))) return null;
     const need = loss === null ? null : await (await this.#data()).whySuccessorIsNeeded(record, loss);
     const runs = switchingRuns(decryption, encryption);
     if (need !== null || runs.length === 0 || uses.every((use) => record.attributes[use] === true)) return need;

@@ -93,8 +93,9 @@ export class ListedData {
     const { ledger, devices } = this.#scene;
     const adapter = requireFiles(ledger.files.adapter);
     const files: string[] = [];
-    for (const { path } of ledger.filesOf(key))
-      if (adapter.readRecord(path) !== null && (await adapter.whyUnreadable(path, devices)) !== null) files.push(path);
+    for (const file of ledger.filesOf(key))
+      if (adapter.readRecord(file.path) !== null && !(await isReadByNewKey(file, { ledger, devices })))
+        files.push(file.path);
     if (files.length === 0) return null;
     const which = files.length === 1 ? `${files[0]} is` : `${files.length} files are (the first: ${files[0]})`;
     const runs = ledger.files.writersOf(files);
@@ -229,14 +230,23 @@ async function whyNeeded(file: ListedFile, key: Locator, { ledger, devices }: Sc
 
 /** A later migration has taken over the file, so one of the keys of that migration must read it. */
 async function whyFormerKeyIsNeeded(
-  { path }: ListedFile,
+  { path, manifest }: ListedFile,
   record: ReencryptionRecord,
   { ledger, devices }: Scene,
 ): Promise<string | null> {
   const adapter = requireFiles(ledger.files.adapter);
   const isRead = (await adapter.isOriginalInPlace(path, record))
     ? await adapter.readsOriginal(path, record, devices)
-    : (await adapter.whyUnreadable(path, devices)) === null;
+    : await isReadByNewKey({ path, manifest }, { ledger, devices });
   if (isRead) return null;
   return `a later migration has converted it again, and no open device reads it; if the check of that migration accepts the file, ${OFF_THE_LIST}`;
+}
+
+async function isReadByNewKey(
+  { path, manifest }: Pick<ListedFile, 'path' | 'manifest'>,
+  { ledger, devices }: Scene,
+): Promise<boolean> {
+  const adapter = requireFiles(ledger.files.adapter);
+  if ((await adapter.whyUnreadable(path, devices)) === null) return true;
+  return await adapter.isRewrittenWithNewKey(path, { manifest, devices });
 }

@@ -14,6 +14,7 @@ import type { DeviceIndex } from './device-index.ts';
 import { FINDINGS, type Finding } from './findings.ts';
 import { lostUsers } from './lost-users.ts';
 import type { OldKey } from './old-key.ts';
+import { isRotatedAway, rotationOn } from './rotated-successor.ts';
 import { lacking, weaknessOf } from './weakness.ts';
 
 export interface Way {
@@ -69,6 +70,7 @@ const TELLING: readonly Finding[] = [
   'lost-restriction',
   'lost-use',
   'lost-successor',
+  'rotated-successor',
   'simulated',
   'unconfirmed',
   'other-key',
@@ -260,6 +262,9 @@ export async function whyLost(holder: BoundDevice, { by, locator }: Known): Prom
   const key = refOn(holder, { ...locator, fingerprint: null });
   const found = await readIfThere(holder, key).catch(onCode('key-ambiguous', undefined));
   if (found === null) return `its successor from run ${by.run} no longer exists on ${name}`;
+  const isVersion = found?.versions !== undefined || found?.versionOf !== undefined;
+  if (isVersion && found?.unusableState !== undefined)
+    return `its successor on ${name} cannot be used (${found.unusableState})`;
   return isSame === false ? `the key with its name on ${name} is not the successor from run ${by.run}` : null;
 }
 
@@ -267,6 +272,8 @@ async function successorOn(index: DeviceIndex, search: WaySearch, known: Known):
   const [{ old }, holder] = [search, index.bound];
   const { name } = holder.settings;
   const loss = await whyLost(holder, known);
+  if (loss !== null && (await isRotatedAway(index, known.locator)))
+    return { finding: 'rotated-successor', reason: rotationOn(name, old) };
   if (loss !== null) return { finding: 'lost-successor', reason: loss };
   if (known.state !== undefined && (await old.wasSourceOf(known)) === false)
     return {
