@@ -1,6 +1,7 @@
 /** Reads certificates from files, in PEM, DER or PKCS#7, as certificate authorities send them. */
 import { X509Certificate } from 'node:crypto';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { type CertificateRole, certificateRole } from '../formats/certificates/certificate-role.ts';
 import { certificatesOfPkcs7 } from '../formats/certificates/pkcs7.ts';
 import { pemFrom, readRegularFile } from '../storage/read-file.ts';
 
@@ -35,3 +36,5 @@ export function certificatesIn(file: string): X509Certificate[] {
 }
 
 export const hasExpired = ({ validTo }: X509Certificate): boolean => Date.parse(validTo) < Date.now();
+
+export const roleOf = ({ raw }: X509Certificate): CertificateRole | undefined => certificateRole(raw);

@@ -1,4 +1,4 @@
-/** Reads from a certificate why verifiers accept its key: because a CA vouches for it, or because they have stored it. */
+/** Reads from a certificate why verifiers accept its key: a CA vouches for it, or they have stored it. */
 import { X509Certificate } from 'node:crypto';
 import { contentOf, elementsOf, TAG } from '../../encoding/der.ts';
 import { certificateFields } from './certificate-fields.ts';

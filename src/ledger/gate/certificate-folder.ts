@@ -4,10 +4,9 @@
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import type { BoundDevice } from '../../device/adapter.ts';
-import { certificatesIn, hasExpired } from '../../device/certificate-files.ts';
+import type { BoundDevice, OtherObject } from '../../device/adapter.ts';
+import { certificatesIn, hasExpired, roleOf } from '../../device/certificate-files.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { type CertificateRole, certificateRole } from '../../formats/certificates/certificate-role.ts';
 import type { Locator } from '../../keys/key-record.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
 import { addTo } from '../../lists-by-key.ts';
@@ -16,7 +15,7 @@ import { statIfThere } from '../../storage/read-file.ts';
 
 interface CertificateFile {
   readonly path: string;
-  readonly role: CertificateRole | undefined;
+  readonly role: OtherObject['role'];
 }
 
 export class CertificateFolder {
@@ -47,7 +46,7 @@ export class CertificateFolder {
         if (!hasExpired(certificate))
           addTo(this.#files, spkiSha256(certificate.publicKey.export({ type: 'spki', format: 'der' })), {
             path,
-            role: certificateRole(certificate.raw),
+            role: roleOf(certificate),
           });
     } catch (error) {
       // The plan of `migrate` names the files that are no certificates.

@@ -7,7 +7,7 @@
  * | only certificates that a CA has issued for an end entity | a new certificate from a CA, or a statement |
  * | a CA certificate, a self-signed one, none, or one that cannot be read | a statement |
  */
-import type { CertificateRole } from '../../formats/certificates/certificate-role.ts';
+import type { OtherObject } from '../../device/adapter.ts';
 import type { KeyRecord } from '../../keys/key-record.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
 import type { TrustStatement } from '../current-migration.ts';
@@ -26,7 +26,7 @@ export const statementOfTrust = (answer: TrustAnswer | undefined): string | unde
 export type SignerKind = 'authority' | 'self-signed' | 'bare' | 'end-entity';
 
 /** Undefined stands for a certificate that cannot be read. */
-export type Roles = readonly (CertificateRole | undefined)[];
+export type Roles = readonly OtherObject['role'][];
 
 export function signerKind(roles: Roles): SignerKind {
   if (roles.some((role) => role?.isAuthority)) return 'authority';
