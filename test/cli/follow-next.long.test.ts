@@ -97,6 +97,9 @@ test('from a Luna to CloudHSM, with successors, files and the destruction', asyn
 
   const followed = await newcomer.follow(nextOf((await fixture.keyferry('survey')).stdout), async (screen) => {
     if (screen.includes('Data may still need')) newcomer.edit('migration.yaml', /# ( +elsewhere: .*)NAME/, '$1Anna');
+    const [trust] = /trust: \[.*/.exec(screen) ?? [];
+    if (trust !== undefined)
+      newcomer.edit('migration.yaml', /$/, `${trust.replace('REASON, says NAME', 'it is unused, says Anna')}\n`);
     if (screen.includes('It needs two approvers'))
       newcomer.edit(
         'devices.yaml',
@@ -110,6 +113,7 @@ test('from a Luna to CloudHSM, with successors, files and the destruction', asyn
     'migrate --wave pilot --allow-plaintext',
     'migrate --wave pilot --cut-over',
     'migrate --wave pilot',
+    'migrate --wave rest',
     'migrate --wave rest',
     'retire --step 1',
     'retire --step 2',

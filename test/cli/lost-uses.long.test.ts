@@ -28,7 +28,7 @@ describe.each(['vault', 'yubihsm'])('a copy in %s that lacks uses', (adapter) =>
     expect((await fixture.keyferry('retire', '--yes', '--step', '1')).code).not.toBe(0);
     expect(await fixture.labels('source', 'key.encrypt')).toHaveLength(1);
 
-    fixture.describe(`inputs: { allow_lost: "${names}" }`);
+    fixture.describe(`inputs: { allow_lost: "${names}", elsewhere: nothing }`);
     await fixture.json(0, 'check');
     await fixture.retire(0, 1);
     expect(await fixture.labels('source', 'key.encrypt')).toEqual([]);
@@ -45,7 +45,7 @@ test('a plain retirement names the input that consents, and obeys it', async () 
 
 test('consent on the command line counts for that command only', async () => {
   const fixture = await movedTo('vault');
-  await fixture.json(0, 'check', '-i', 'allow_lost=sign,verify,wrap,unwrap');
+  await fixture.json(0, 'check', '-i', 'allow_lost=sign,verify,wrap,unwrap', '-i', 'elsewhere=nothing');
   await fixture.json(5, 'check');
   await fixture.json(2, 'check', '-i', 'allow_lost=unwarp');
 });

@@ -9,7 +9,7 @@ import { MigrationFixture, preparedOnce, simulated, waits, work } from '../suppo
 import { atDay } from '../support/playbook-fixture.ts';
 
 const PLAIN = ['-i', 'prefix=', '-i', 'elsewhere=no other data, says Anna Berg', '--yes'];
-const CONSENT = ['-i', 'allow_lost=wrap,unwrap,sign,verify'];
+const CONSENT = ['-i', 'allow_lost=wrap,unwrap,sign,verify', '-i', 'elsewhere=nothing'];
 const CHECK = ['check', 'source', 'target', '--json', '--items'];
 
 /** Both files are in place, and the old key is switched off. */

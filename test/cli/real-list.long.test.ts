@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { CheckDocument } from '../../src/report/documents.ts';
 import { storeInHsm } from '../sequences/device-keys.ts';
-import { MigrationFixture, waits, work } from '../support/migration-fixture.ts';
+import { MigrationFixture, trusting, waits, work } from '../support/migration-fixture.ts';
 
 const QUICK = 'inputs: { wrapping_bits: 2048 }';
 const ALL = ['--allow-plaintext', '--cut-over'];
@@ -102,6 +102,7 @@ test('each CSR is named, and its certificate counts under any name, in PEM or DE
   const { stdout } = await fixture.keyferry('migrate', '--yes');
   for (const name of ['web-0001', 'web-0002']) expect(stdout).toContain(`CSR written: requests/${name}.csr`);
   fixture.certify();
+  fixture.describe(trusting('web-0001', 'web-0002'));
   const path = (name: string): string => join(fixture.dir, 'certificates', name);
   renameSync(path('web-0001.csr.pem'), path('www.example.com'));
   // The file has the certificate of the issuer first.
@@ -123,12 +124,12 @@ test('the plan says what a successor means for a MAC key, and for a pair without
   ];
   fixture.write('two.yaml', `keyferry: 1\nplaybook: two\ndevices: { source: pkcs11 }\nprepare: [${steps.join()}]\n`);
   await fixture.json(0, 'run', 'two.yaml', '--yes');
-  fixture.describe('inputs: { subject: "CN={label}", elsewhere: nothing }');
+  fixture.describe(`inputs: { subject: "CN={label}", elsewhere: nothing }\n${trusting('firmware')}`);
   const { stages, requests } = await fixture.migrate(0);
   const notes = stages.flatMap((stage) => stage.notes).join('\n');
   expect(notes).toMatch(/1 MAC key \(tokens\).*cannot verify old MACs/);
-  expect(notes).toContain('no certificate for 1 key pair (firmware)');
+  expect(notes).toContain('without a readable certificate: firmware');
   expect(requests?.map((path) => existsSync(join(fixture.dir, path)))).toEqual([true]);
   const [retiring] = (await fixture.retire(0, 1, '--dry-run')).stages;
-  expect(retiring?.notes[0]).toContain('successors of 1 key pair (firmware)');
+  expect(retiring?.notes[0]).toContain('About trust in 1 signing key (firmware)');
 });

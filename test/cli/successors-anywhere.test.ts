@@ -4,7 +4,7 @@ import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { STORES } from '../sequences/stores.ts';
-import { MigrationFixture, simulated, waits, work } from '../support/migration-fixture.ts';
+import { MigrationFixture, simulated, trusting, waits, work } from '../support/migration-fixture.ts';
 
 const HELD = { isExportable: false };
 const STATED = 'subject: "CN={label}", elsewhere: "nothing, says Anna"';
@@ -23,7 +23,7 @@ test('a YubiHSM is left for Vault, and its statement counts only after the cut-o
   const fixture = between('yubihsm', 'vault');
   await fixture.fill('aes-', 1, HELD);
   for (const type of ['ec-p384', 'rsa-2048']) await fixture.fill(`${type}-`, 1, { type, ...HELD });
-  fixture.describe(`inputs: { ${STATED} }`);
+  fixture.describe(`inputs: { ${STATED} }\n${trusting('ec-p384-0001', 'rsa-2048-0001')}`);
   const first = await fixture.migrate(4);
   expect([work(first), waits(first)]).toEqual([{ replace: 1, 'replace-pairs': 2 }, ['cut-over']]);
   expect(verifyRequests(fixture)).toHaveLength(2);
@@ -71,7 +71,7 @@ test('all versions of a transit key share one successor', async () => {
   await fixture.fill('ec-', 1, { type: 'ec-p256', ...HELD });
   for (const label of ['aes-00001', 'ec-00001'])
     await STORES.vault.change?.(join(fixture.dir, 'simulated/source'), label);
-  fixture.describe(`inputs: { ${STATED} }`);
+  fixture.describe(`inputs: { ${STATED} }\n${trusting('ec-00001')}`);
   const result = await fixture.migrate(0, '--cut-over');
   expect([work(result), result.withoutStage]).toEqual([{ replace: 1, 'replace-pairs': 1 }, undefined]);
   expect(result.check).toMatchObject({ canGo: true, counts: { replaced: 4 } });
@@ -94,6 +94,7 @@ test.each([
 
   rmSync(join(fixture.dir, 'certificates/web.pem'));
   fixture.certify();
+  fixture.describe(trusting('web-0001'));
   const second = await fixture.migrate(0);
   expect([work(second), second.check?.canGo]).toEqual([stored, true]);
   expect(work(await fixture.migrate(0))).toEqual({});

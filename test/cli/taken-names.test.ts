@@ -1,6 +1,6 @@
 /** A key on the target that only has the name of a successor. */
 import { expect, test } from 'vitest';
-import { MigrationFixture, work } from '../support/migration-fixture.ts';
+import { MigrationFixture, trusting, work } from '../support/migration-fixture.ts';
 
 const SECRET = 'generate-key, with: { type: aes, bits: 256, label: archive, id: "01"';
 const PAIR = 'generate-ec-key-pair, with: { curve: P-256, label: archive, id: "01"';
@@ -14,7 +14,7 @@ async function withStranger(old: string, stranger = old): Promise<MigrationFixtu
     `keyferry: 1\nplaybook: make\ndevices: { source: pkcs11, target: pkcs11 }\nprepare:\n${steps}`,
   );
   await fixture.json(0, 'run', 'make.yaml', '--yes', '--home', 'setup');
-  fixture.describe(STATED);
+  fixture.describe(`${STATED}\n${trusting('archive')}`);
   return fixture;
 }
 

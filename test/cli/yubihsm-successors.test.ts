@@ -9,7 +9,7 @@ import { ALL_DOMAINS, domainsText, objectTypeName } from '../../src/adapters/yub
 import type { PlanDocument } from '../../src/report/documents.ts';
 import { DeviceState } from '../../src/simulators/yubihsm/device-state.ts';
 import { CertificateAuthority } from '../support/certificate-authority.ts';
-import { MigrationFixture, simulated, waits, work } from '../support/migration-fixture.ts';
+import { MigrationFixture, simulated, trusting, waits, work } from '../support/migration-fixture.ts';
 
 const STATED = 'subject: "CN={label}", elsewhere: "nothing, says Anna"';
 
@@ -65,7 +65,7 @@ test('an HSM is left for a YubiHSM, which generates each successor once and stor
   expect(requestOf(fixture, 'requests/web-0001.csr')).toContain('web-0001');
   fixture.certify();
   const lost = first.check?.lostUses?.allowLost ?? '';
-  fixture.describe(`inputs: { ${STATED}, allow_lost: "${lost}" }`);
+  fixture.describe(`inputs: { ${STATED}, allow_lost: "${lost}" }\n${trusting('web-0001')}`);
   const second = await fixture.migrate(0);
   expect([work(second), second.check?.canGo]).toEqual([{ certificates: 1 }, true]);
   expect(work(await fixture.migrate(0))).toEqual({});
@@ -97,6 +97,7 @@ test('successors from another YubiHSM have exactly the capabilities and domains 
     'key type: aes, bits: 256, label: kek, id: "0103", purpose: wrapping, delegated: [sign-eddsa, exportable-under-wrap]',
     'key type: ed25519, label: release, id: "0104", domains: "5"',
   );
+  fixture.describe(`inputs: { ${STATED} }\n${trusting('release')}`);
   expect(await fixture.migrate(0, '--cut-over')).toMatchObject({ check: { canGo: true, counts: { replaced: 4 } } });
   expect(objectsOn(fixture, 'target')).toEqual(objectsOn(fixture, 'source'));
   expect(objectsOn(fixture, 'target')).toHaveLength(4);
@@ -158,6 +159,7 @@ test('the certificate of a key on a YubiHSM gives the subject of the CSR, and it
   await fixture.json(0, 'run', 'lose.yaml', '--yes', '--home', 'earlier');
   await prepare(fixture, 'source: yubihsm', [ec('other', '0201')]);
 
+  fixture.describe(`inputs: { ${STATED} }\n${trusting('other', 'plain')}`);
   const first = await fixture.migrate(4);
   expect(
     ['web', 'other', 'plain'].map((name) => requestOf(fixture, `requests/${name}.csr`).split('=').at(-1)?.trim()),
@@ -168,7 +170,7 @@ test('the certificate of a key on a YubiHSM gives the subject of the CSR, and it
   expect(second.check).toMatchObject({ canGo: false, counts: { replaced: 3, 'only-here': 1 } });
   // Only the certificate without a key needs a decision.
   fixture.write('leave.csv', 'label,by,reason\nreused,Anna,its key was deleted long ago\n');
-  fixture.describe(`leave: leave.csv\ninputs: { ${STATED} }`);
+  fixture.describe(`leave: leave.csv\ninputs: { ${STATED} }\n${trusting('other', 'plain')}`);
   expect((await fixture.migrate(0)).check?.canGo).toBe(true);
   expect((await fixture.keyferry('overview')).stdout).toContain('keyferry evidence');
 });
@@ -223,6 +225,7 @@ test('a certificate that is too long for a YubiHSM counts as a file', async () =
     'x509 -req -in requests/web-0001.csr -CA ca.pem -CAkey ca.key -extfile long -out certificates/web.pem';
   fixture.write('long', `nsComment=${'x'.repeat(3100)}\n`);
   for (const args of [signing, issuing]) execFileSync('openssl', args.split(' '), { cwd: fixture.dir, stdio: 'pipe' });
+  fixture.describe(`inputs: { ${STATED} }\n${trusting('web-0001')}`);
   const result = await fixture.migrate(0);
   expect([work(result), result.check?.canGo, objectsOn(fixture, 'target').length]).toEqual([{}, true, 1]);
 });

@@ -3,7 +3,7 @@ import { createCipheriv, createDecipheriv, createPublicKey, randomBytes, verify 
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { MigrationFixture, waits, work } from '../support/migration-fixture.ts';
+import { MigrationFixture, trusting, waits, work } from '../support/migration-fixture.ts';
 import { aPair, aSecret, see, write } from '../support/object-kinds.ts';
 import { CK, CLASS, type Handle, KEY, MECHANISM, PlainModule } from '../support/plain-module.ts';
 import { atDay } from '../support/playbook-fixture.ts';
@@ -19,6 +19,7 @@ signer,signer-2027,second
 `;
 const LISTS = `keys: keys.csv
 data: files.csv
+${trusting('signer')}
 inputs: { wrapping_bits: 2048, subject: "CN={label}", elsewhere: "no other data, says Anna Berg" }`;
 const FILES = ['a.bin', 'b.bin', 'c.bin'];
 

@@ -64,7 +64,7 @@ const CONSENT = ['-i', 'allow_lost=sign,verify,wrap,unwrap,derive'];
 
 test('plan, verify, check and rollback notice another key under the name of a copy, and a rollback keeps a new version', async () => {
   const fixture = await migrated(3);
-  expect((await fixture.keyferry('check', 'source', 'target', ...CONSENT)).code).toBe(0);
+  expect((await fixture.keyferry('check', 'source', 'target', ...CONSENT, '-i', 'elsewhere=nothing')).code).toBe(0);
   change(fixture, 'payments-0001', () => OTHER);
   change(fixture, 'payments-0002', (key = OTHER) => ({ ...key, versions: [...key.versions, ...OTHER.versions] }));
   expect(await actions(fixture, 'to-vault')).toEqual(['block', 'duplicate', 'duplicate']);

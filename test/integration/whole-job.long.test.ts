@@ -4,7 +4,7 @@ import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { startCli } from '../support/built-cli.ts';
-import { MigrationFixture, waits, work } from '../support/migration-fixture.ts';
+import { MigrationFixture, trusting, waits, work } from '../support/migration-fixture.ts';
 import { aPair, aSecret, see, write } from '../support/object-kinds.ts';
 import { CK, CLASS, KEY, PlainModule } from '../support/plain-module.ts';
 import { atDay, filesUnder } from '../support/playbook-fixture.ts';
@@ -67,7 +67,8 @@ test('simulated keys, some of them not exportable, with data and certificates, u
   const files = filesUnder(fixture);
   for (const label of await fixture.labels('source', 'key.label.startsWith("data-")'))
     files.add(`${label}.bin`, 'aes-cbc', randomBytes(1000), { key: label });
-  fixture.describe(`data: ${files.writeManifest()}\ninputs: { ${STATED} }`);
+  const trust = trusting(...(await fixture.labels('source', 'key.class == "private"')));
+  fixture.describe(`data: ${files.writeManifest()}\n${trust}\ninputs: { ${STATED} }`);
   const second = await fixture.migrate(4);
   expect([work(second), waits(second)]).toEqual([{ certificates: pairs }, ['plaintext']]);
   const third = await fixture.migrate(4, '--allow-plaintext');

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms-route-files.ts';
 import { aws, serveBuiltKms } from '../support/kms-service-served.ts';
-import { MigrationFixture, simulated, waits, work } from '../support/migration-fixture.ts';
+import { MigrationFixture, simulated, trusting, waits, work } from '../support/migration-fixture.ts';
 
 const KMS = `, ${JSON.stringify({ region: 'eu-west-1', 'wrapping-keys': 2, quotas: NO_QUOTAS, ...SETTLED_AT_ONCE }).slice(1, -1)}`;
 const SIGNERS = {
@@ -20,7 +20,7 @@ test('check clears a YubiHSM with exportable and non-exportable keys, and each s
   for (const type of ['aes-256', ...Object.keys(SIGNERS)])
     await fixture.fill(`${type}-`, 1, { type, isExportable: false });
   const inputs = 'wrapping_bits: 2048, subject: "CN={label}", usage: SIGN_VERIFY, elsewhere: "nothing, says Anna"';
-  fixture.describe(`escrow: spare\ninputs: { ${inputs} }`);
+  fixture.describe(`escrow: spare\ninputs: { ${inputs} }\n${trusting('ec-p384-0001', 'rsa-2048-0001')}`);
   const first = await fixture.migrate(4);
   expect([work(first), waits(first)]).toEqual([{ escrow: 1, move: 1, replace: 1, 'replace-pairs': 2 }, ['cut-over']]);
   expect(work(await fixture.migrate(0, '--cut-over'))).toEqual({});

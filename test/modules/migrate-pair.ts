@@ -33,6 +33,8 @@ const KEY_STAGES = ['move', 'replace', 'replace-pairs'];
 class Operator {
   /** An operator knows that no other data needs the replaced keys. All other inputs come from messages. */
   readonly inputs: Record<string, string> = { elsewhere: 'no data' };
+  /** The labels of the keys whose signatures nobody needs any more. */
+  trusted: readonly string[] = [];
   /** Everything that keyferry has printed, for the message of a failed test. */
   transcript = '';
   readonly #computer: Computer;
@@ -53,7 +55,9 @@ class Operator {
   /** Returns null if the command ends with another exit code than `codes`. */
   async run<Document>(codes: readonly number[], ...args: readonly string[]): Promise<Document | null> {
     const { dir: cwd, env, launcher } = this.#computer;
-    this.#write('migration.yaml', { keyferry: 1, migration: 'job', from: 'source', to: 'target', inputs: this.inputs });
+    const trust = [{ keys: this.trusted, statement: 'the verifiers have the new keys' }];
+    const migration = { keyferry: 1, migration: 'job', from: 'source', to: 'target', trust, inputs: this.inputs };
+    this.#write('migration.yaml', migration);
     const result = await startCli([...args, '--json'], { cwd, env: { ...env, PIN }, launcher }).result;
     this.transcript += `\n$ keyferry ${args.join(' ')}\n${result.stderr}${result.stdout}exit code ${result.code}\n`;
     return codes.includes(result.code ?? -1) ? (lastJson(result) as Document) : null;
@@ -146,6 +150,7 @@ export async function expectPair([from, to, expectedLetters, expectedInputs = ''
     const copies = estate.objects.filter(({ label }) => label in content.identities);
     expect(content.objects, story()).toEqual([...empty.objects, ...copies]);
 
+    operator.trusted = labels.filter(isReplaced);
     if (source.isSealed) {
       expect([...operator.certify()].sort()).toEqual(Object.values(content.identities).sort());
       expect(await operator.run([0], 'migrate', '--yes'), story()).not.toBeNull();

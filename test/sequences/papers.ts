@@ -10,6 +10,7 @@
  * | `edit keys renumber KEY` | the key gets another new id |
  * | `edit leave add OBJECT`, `remove OBJECT` | a decision is written, with a new reason, or is removed |
  * | `edit statement add`, `remove` | the input `elsewhere` comes or goes |
+ * | `edit trust add`, `remove` | a statement under `trust` names all keys of the job, or goes |
  * | `edit escrow add`, `remove` | the migration names the spare HSM under `escrow`, or no longer does |
  * | `edit consent add USES`, `remove` | the input `allow_lost` names these uses, or goes |
  */
@@ -46,6 +47,7 @@ export interface Papers {
   /** Null: the migration names no such list. */
   leave: Map<Name, Decision> | null;
   isStated: boolean;
+  hasTrust: boolean;
   hasEscrow: boolean;
   /** The uses that copies may lack. */
   consent: readonly Use[];
@@ -57,11 +59,13 @@ export const newPapers = (): Papers => ({
   keys: null,
   leave: null,
   isStated: false,
+  hasTrust: false,
   hasEscrow: false,
   consent: [],
 });
 
 export const STATEMENT = 'nothing, says Anna';
+export const TRUST = 'the verifiers have the new key, says Anna';
 const FIRST_YEAR = 2031;
 
 /** Returns the label that the copy or successor of a key gets now. */
@@ -78,6 +82,7 @@ export function editPapers(fixture: Fixture, step: string): void {
   else if (paper === 'keys') editKeys(fixture, papers, verb, subject as KeyName);
   else if (paper === 'leave') editLeave(fixture, papers, verb, subject as Name);
   else if (paper === 'statement') papers.isStated = verb === 'add';
+  else if (paper === 'trust') papers.hasTrust = verb === 'add';
   else if (paper === 'escrow') papers.hasEscrow = verb === 'add';
   else if (paper === 'consent') papers.consent = verb === 'add' ? (subject.split(',') as Use[]) : [];
   else throw new Error(`The search does not know the step "${step}".`);
@@ -121,7 +126,10 @@ function editLeave(fixture: Fixture, papers: Papers, verb: string, object: Name)
   fixture.write('leave.csv', `label,by,reason\n${rows.join('')}`);
 }
 
-export function writeMigration(fixture: Fixture, { files, keys, leave, isStated, hasEscrow, consent }: Papers): void {
+export function writeMigration(
+  fixture: Fixture,
+  { files, keys, leave, isStated, hasTrust, hasEscrow, consent }: Papers,
+): void {
   const inputs = {
     subject: 'CN={label}',
     // Shorter wrapping keys save time. The playbooks for other targets do not have this input.
@@ -141,6 +149,7 @@ export function writeMigration(fixture: Fixture, { files, keys, leave, isStated,
     to: 'target',
     ...(hasEscrow && { escrow: 'spare' }),
     ...lists,
+    ...(hasTrust && { trust: [{ keys: fixture.theme.keys.map(labelOf), statement: TRUST }] }),
     inputs,
   };
   fixture.write('migration.yaml', JSON.stringify(migration));

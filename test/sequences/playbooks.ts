@@ -6,7 +6,7 @@ import { CERTIFICATES } from './certificates.ts';
 import type { Fixture } from './fixture.ts';
 import type { Home } from './history.ts';
 import { MANIFEST } from './listed-files.ts';
-import { STATEMENT } from './papers.ts';
+import { STATEMENT, TRUST } from './papers.ts';
 
 const inputs = (...pairs: readonly string[]): readonly string[] => pairs.flatMap((pair) => ['-i', pair]);
 
@@ -18,7 +18,7 @@ function address(fixture: Fixture): readonly string[] {
 }
 
 const retirement = ({ theme }: Fixture): readonly string[] => [
-  ...inputs(`elsewhere=${STATEMENT}`),
+  ...inputs(`elsewhere=${STATEMENT}`, `trust=${TRUST}`),
   ...(theme.hasTwoSites ? ['--device', 'target=parcel'] : []),
 ];
 

@@ -70,6 +70,7 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
   if (/No certificate yet|remove this file from the folder/.test(screen)) steps.push('certify');
   if (screen.includes('under escrow') && papers?.hasEscrow === false) steps.push('edit escrow add');
   if (screen.includes('elsewhere') && papers?.isStated === false) steps.push('edit statement add');
+  if (screen.includes('under trust') && papers?.hasTrust === false) steps.push('edit trust add');
   // Only the owners of a file can bring it into the format of another kind of store. It then leaves the manifest.
   for (const file of fixture.kindOf('target') === 'pkcs11' ? [] : (papers?.files ?? []))
     if (screen.includes(`${file} still needs it`)) steps.push(`edit manifest remove ${file}`);

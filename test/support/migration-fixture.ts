@@ -18,6 +18,10 @@ const APPROVERS = ['anna', 'bert'];
 export const simulated = (name: string, adapter: string, more = ''): string =>
   `  ${name}: { adapter: ${adapter}, driver: simulated, state: simulated/${name}${more} }\n`;
 
+/** Returns the line of migration.yaml that lets these replaced signing keys go. */
+export const trusting = (...keys: readonly string[]): string =>
+  `trust: [{ keys: ${JSON.stringify(keys)}, statement: "the verifiers have the new key, says Anna" }]`;
+
 export class MigrationFixture {
   readonly dir = mkdtempSync(join(tmpdir(), 'keyferry-migration-'));
   readonly #env: Readonly<Record<string, string>>;

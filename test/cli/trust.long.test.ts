@@ -1,0 +1,204 @@
+/** A replaced signing key stays until a CA vouches for its successor, or until a statement names the key. */
+import { execFileSync } from 'node:child_process';
+import { createPublicKey, generateKeyPairSync } from 'node:crypto';
+import { mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { pemBlock } from '../../src/encoding/pem.ts';
+import type { CheckDocument } from '../../src/report/documents.ts';
+import { issueCertificate, nameOf, validityOf } from '../../src/simulators/issue-certificate.ts';
+import { STORES } from '../sequences/stores.ts';
+import { MigrationFixture, preparedOnce, simulated, trusting, waits, work } from '../support/migration-fixture.ts';
+
+const INPUTS = 'inputs: { subject: "CN={label}", elsewhere: "nothing, says Anna" }';
+const SAID = 'the verifiers have the new key, says Anna';
+const AUTHORITY = generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey;
+
+/** Generates a non-exportable signing key without a certificate. */
+async function generate(fixture: MigrationFixture, label: string, id: string): Promise<void> {
+  const prepare = [
+    { do: 'source.generate-ec-key-pair', with: { purpose: 'signing', curve: 'P-256', label, id, extractable: false } },
+  ];
+  fixture.write(
+    'generate.yaml',
+    JSON.stringify({ keyferry: 1, playbook: 'generate', devices: { source: 'pkcs11' }, prepare }),
+  );
+  await fixture.json(0, 'run', 'generate.yaml', '--home', 'application', '--yes');
+}
+
+const check = (fixture: MigrationFixture, code: number, ...args: string[]): Promise<CheckDocument> =>
+  fixture.json(code, 'check', '--items', ...args);
+
+const replaced = preparedOnce(async () => {
+  const fixture = new MigrationFixture();
+  await generate(fixture, 'ksk', '0a0b');
+  await generate(fixture, 'wallet', '0c0d');
+  fixture.describe(INPUTS);
+  expect(waits(await fixture.migrate(4))).toEqual(['trust']);
+  return fixture;
+});
+
+describe('the certificates decide what the old key needs', () => {
+  const KINDS = {
+    issued: ['Authority', '551d13', '3000'],
+    'self-signed': ['signer', '551d13', '3000'],
+    CA: ['Authority', '551d13', '30030101ff'],
+    'CRL signer': ['Authority', '551d0f', '03020102'],
+  } as const;
+
+  function certificate(publicKey: string, kind: keyof typeof KINDS): string {
+    const [issuer, oid, value] = KINDS[kind];
+    const der = issueCertificate({
+      subject: nameOf('signer'),
+      issuer: nameOf(issuer),
+      validity: validityOf(new Date('2020-01-01'), new Date('2045-05-03T12:00Z')),
+      publicKey: createPublicKey(publicKey),
+      extensions: [{ oid, value: Buffer.from(value, 'hex') }],
+      signingKey: AUTHORITY,
+    });
+    return pemBlock('CERTIFICATE', der);
+  }
+
+  test.each([
+    ['issued', 'issued', 'pkcs11', 'replaced', 'unless they pin the key'],
+    ['issued', 'issued', 'kms', 'replaced', 'Update the verifiers first'],
+    ['issued', 'self-signed', 'pkcs11', 'open-trust', "The vendor's own cloning"],
+    ['issued', 'self-signed', 'kms', 'open-trust', 'with a certificate from a CA: payments-1'],
+    ['self-signed', 'issued', 'pkcs11', 'open-trust', 'with a self-signed certificate: payments-1'],
+    ['CA', 'CA', 'pkcs11', 'open-trust', 'payments-1 (CRLs until 2045-05-03 at the latest)'],
+    ['CRL signer', 'issued', 'pkcs11', 'open-trust', 'must sign CRLs'],
+  ] as const)('%s, and then %s on %s: %s', async (old, next, adapter, finding, told) => {
+    const target = simulated('target', adapter, adapter === 'kms' ? ', region: eu-west-1' : '');
+    const fixture = new MigrationFixture(simulated('source', 'pkcs11') + target);
+    await generate(fixture, 'payments-1', '01');
+    const [key] = STORES.pkcs11.read(join(fixture.dir, 'simulated/source')).keys ?? [];
+    fixture.write('old.crt', certificate(String(key?.publicKey?.export({ type: 'spki', format: 'pem' })), old));
+    await fixture.json(0, 'run', 'store-certificates', '--device', 'target=source', '-i', 'files=old.crt', '--yes');
+    expect((await fixture.keyferry('survey')).stdout).toContain(told);
+    const first = await fixture.migrate(4);
+    expect(first.stages[0]?.notable.notes.join(' ')).toContain(told);
+    expect(first.check?.counts).toEqual({ uncertified: 1 });
+
+    const publicKey = execFileSync('openssl', ['req', '-in', 'requests/payments-1.csr', '-noout', '-pubkey'], {
+      cwd: fixture.dir,
+    });
+    fixture.write('certificates/new.crt', certificate(String(publicKey), next));
+    const second = await fixture.migrate(finding === 'replaced' ? 0 : 4);
+    expect(second.check?.counts).toEqual({ [finding]: 1 });
+    expect(second.check?.notes.some((note) => note.includes('pinned'))).toBe(finding === 'replaced');
+  });
+});
+
+test('a statement clears only the key that it names, by label or id, and the screens follow it', async () => {
+  const fixture = await replaced();
+  expect(await fixture.json(0, 'overview')).toMatchObject({ next: 'keyferry migrate' });
+  fixture.describe(`${INPUTS}\n${trusting('0A0B')}`);
+  expect((await check(fixture, 5)).items).toMatchObject([
+    { label: 'ksk', finding: 'replaced', trustStatement: SAID },
+    { label: 'wallet', finding: 'open-trust' },
+  ]);
+  expect(waits(await fixture.retire(4, 1))).toEqual(['migration', 'trust']);
+  expect(await fixture.labels('source', 'key.sign')).toEqual(['wallet']);
+  fixture.describe(`${INPUTS}\n${trusting('wallet')}`);
+  expect((await check(fixture, 5)).items?.at(-1)).toMatchObject({ label: 'ksk', finding: 'open-trust' });
+});
+
+test.each([
+  ['the field', trusting('ksk')],
+  ['the column', 'keys: keys.csv'],
+])('a name in %s that fits two keys covers neither', async (_, line) => {
+  const fixture = await replaced();
+  await generate(fixture, 'ksk', '0e0f');
+  fixture.write('keys.csv', `label,trust-statement\nksk,"${SAID}"\n`);
+  fixture.describe(`${INPUTS}\n${line}`);
+  const { items } = await check(fixture, 5);
+  expect(items?.find(({ id }) => id === '0a0b')?.reason).toMatch(/fits several keys.*by its id, "0a0b"/);
+});
+
+test('placeholders and statements for all keys of a migration are refused', async () => {
+  const fixture = await replaced();
+  const refusal = async (...args: string[]): Promise<string> => {
+    const { code, stderr } = await fixture.keyferry(...args);
+    expect(code).toBe(2);
+    return stderr;
+  };
+  for (const command of ['check', 'migrate', 'retire'])
+    expect(await refusal(command, '-i', `trust=${SAID}`)).toContain('trust: [{ keys:');
+  expect(await refusal('check', 'source', 'target', '-i', 'trust=says NAME')).toContain('placeholder');
+  expect(await refusal('run', 'retire-keys-1-stop-encrypting', '--yes', '-i', 'trust=TODO')).toContain('placeholder');
+  fixture.describe(`inputs: { trust: "${SAID}" }`);
+  expect(await refusal('check')).toContain('trust: [{ keys:');
+  fixture.describe('trust: [{ keys: [ksk], statement: "REASON, says NAME" }]');
+  expect(await refusal('check')).toContain('placeholder');
+});
+
+test('a saved plan takes later statements from the field and the column, but none from a column trust', async () => {
+  const fixture = new MigrationFixture();
+  await generate(fixture, 'ksk', '0a0b');
+  await generate(fixture, 'wallet', '0c0d');
+  fixture.write('keys.csv', 'label,trust\nksk,high\nwallet,low\n');
+  fixture.describe(`${INPUTS}\nkeys: keys.csv`);
+  await fixture.migrate(0, '--out', 'job.plan');
+  expect((await fixture.keyferry('plan', 'show', 'job.plan')).stdout).toContain('Update the verifiers first');
+  expect((await fixture.migrate(4, 'job.plan')).check?.counts).toEqual({ 'open-trust': 2 });
+  fixture.write('keys.csv', `label,trust,Trust-Statement\nksk,high,"${SAID}"\nwallet,low,\n`);
+  fixture.describe(`${INPUTS}\nkeys: keys.csv\n${trusting('wallet')}`);
+  expect(work(await fixture.migrate(0, 'job.plan'))).toEqual({});
+});
+
+describe('a signed destruction', () => {
+  const signed = preparedOnce(async () => {
+    const fixture = await replaced();
+    fixture.describe(`${INPUTS}\n${trusting('ksk', 'wallet')}`);
+    for (const step of [1, 2]) await fixture.retire(0, step);
+    await fixture.retire(4, 3, '--skip-wait');
+    const { requests } = await fixture.json<{ requests: { file: string }[] }>(0, 'approval-request');
+    expect(readFileSync(resolve(fixture.dir, requests[0]?.file ?? ''), 'utf8')).toContain(
+      `(ksk, wallet), the operator says: "${SAID}"`,
+    );
+    await fixture.sign();
+    return fixture;
+  });
+
+  test.each([
+    ['removed', ''],
+    ['changed', ', { keys: [wallet], statement: "it is empty, says Bert" }'],
+  ])('skips the key whose statement is %s, and the evidence has the other statement', async (_, more) => {
+    const fixture = await signed();
+    fixture.describe(`${INPUTS}\ntrust: [{ keys: [ksk], statement: "${SAID}" }${more}]`);
+    await fixture.keyferry('resume', '--yes');
+    expect(await fixture.labels('source')).toEqual(['wallet']);
+    fixture.describe(INPUTS);
+    await check(fixture, 5);
+    await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+    expect(readFileSync(join(fixture.dir, 'evidence/report.html'), 'utf8')).toContain(SAID);
+  });
+});
+
+test('without a migration, step 1 only warns, and check and any destruction need the input', async () => {
+  const fixture = new MigrationFixture();
+  rmSync(join(fixture.dir, 'migration.yaml'));
+  mkdirSync(join(fixture.dir, 'requests'));
+  await generate(fixture, 'payments-ksk', '0a0b');
+  await fixture.json(0, 'run', 'replace-signing-keys', '-i', 'folder=requests', '-i', 'subject=CN=ksk', '--yes');
+  const { code, stdout, stderr } = await fixture.keyferry('run', 'retire-keys-1-stop-encrypting', '--yes');
+  expect([code, stdout + stderr]).toEqual([0, expect.stringContaining('Verifiers may still need signatures')]);
+  expect((await fixture.json(0, 'overview')).next).toMatch(/retire-keys-2.*trust=.*says NAME/);
+  await check(fixture, 0, 'source', 'target', '-i', `trust=${SAID}`);
+  expect((await check(fixture, 5, 'source', 'target')).counts).toEqual({ 'open-trust': 1 });
+
+  const playbook = {
+    keyferry: 1,
+    playbook: 'delete',
+    title: 'Delete',
+    devices: { source: 'pkcs11' },
+    inputs: { trust: { type: 'string', default: '' } },
+    keys: { from: 'source', where: 'key.class == "private"' },
+    each: [{ do: 'source.delete-key', with: { key: '${{ key }}' } }],
+  };
+  fixture.write('delete.yaml', JSON.stringify(playbook));
+  expect((await fixture.keyferry('run', 'delete.yaml', '--yes')).code).toBe(3);
+  await fixture.json(0, 'plan', 'delete.yaml', '-i', `trust=${SAID}`, '--out', 'delete.plan');
+  await fixture.json(0, 'run', 'delete.plan', '--yes');
+  expect(await fixture.labels('source')).toEqual([]);
+});

@@ -1,0 +1,82 @@
+/** Old keys stay for needs that no list shows: data in the old format, imported material, and keys that are newer. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { STORES } from '../sequences/stores.ts';
+import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms-route-files.ts';
+import { MigrationFixture, simulated, waits } from '../support/migration-fixture.ts';
+
+const HELD = { isExportable: false };
+const STATED = 'elsewhere: "nothing, says Anna"';
+const LOSSES = 'allow_lost: "wrap,unwrap,sign,verify,derive"';
+const KMS = `, ${JSON.stringify({ 'wrapping-keys': 2, quotas: NO_QUOTAS, ...SETTLED_AT_ONCE }).slice(1, -1)}`;
+const SPARE = simulated('spare', 'pkcs11');
+
+const counts = async (fixture: MigrationFixture, code: number, ...args: string[]): Promise<unknown> =>
+  (await fixture.json(code, 'check', ...args)).counts;
+
+test('an AES key whose only copy is in Vault needs the statement, or a copy on an HSM', async () => {
+  const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'vault') + SPARE);
+  await fixture.fill('archive-', 1);
+  fixture.describe(`inputs: { ${LOSSES} }`);
+  expect(waits(await fixture.migrate(4))).toEqual(['data']);
+  expect((await fixture.keyferry('overview')).stdout).toContain('moved, old key may be needed');
+  expect((await fixture.retire(4, 1)).runs).toEqual([]);
+  expect(await counts(fixture, 5, '--home', 'other')).toEqual({ 'other-format': 1 });
+
+  fixture.describe(`inputs: { ${LOSSES}, ${STATED} }`);
+  expect((await fixture.json(0, 'check', '--items')).items).toMatchObject([
+    { finding: 'same', statement: 'nothing, says Anna' },
+  ]);
+  fixture.describe(`escrow: spare\ninputs: { ${LOSSES}, wrapping_bits: 2048 }`);
+  expect((await fixture.migrate(0)).check?.counts).toEqual({ same: 1 });
+});
+
+test('without the state directory, AWS KMS still keeps the last device with an exportable copy', async () => {
+  const devices = [simulated('source', 'pkcs11'), simulated('target', 'kms', KMS), SPARE, simulated('third', 'pkcs11')];
+  const fixture = new MigrationFixture(devices.join(''));
+  await fixture.fill('payments-aes-', 1);
+  await fixture.fill('payments-ec-', 1, { type: 'ec-p256' });
+  fixture.describe(`escrow: spare\ninputs: { ${LOSSES}, wrapping_bits: 2048 }`);
+  await fixture.migrate(0);
+  await fixture.json(0, 'run', 'to-hsm', '--device', 'target=third', '-i', 'wrapping_bits=2048', '--yes');
+  expect(await counts(fixture, 5, '--home', 'a')).toEqual({ same: 1, 'not-comparable': 1 });
+
+  rmSync(join(fixture.dir, 'migration.yaml'));
+  for (const old of ['source', 'spare'])
+    expect(await counts(fixture, 5, old, 'target', '--home', old)).toEqual({ 'service-need': 1, 'not-comparable': 1 });
+  // The copies on the third HSM are not exportable.
+  expect(await counts(fixture, 5, 'spare', 'third', 'target', '--home', 'b')).toEqual({ 'service-need': 2 });
+  expect(await counts(fixture, 0, 'spare', 'source', 'target', '--home', 'c')).toEqual({ same: 2 });
+});
+
+test('a replaced Vault key needs a new cut-over after each rotation', async () => {
+  const fixture = new MigrationFixture(simulated('source', 'vault') + simulated('target', 'pkcs11'));
+  const rotate = () => STORES.vault.change?.(join(fixture.dir, 'simulated/source'), 'aes-00001');
+  await fixture.fill('aes-', 1, HELD);
+  fixture.describe(`inputs: { ${STATED} }`);
+  await fixture.migrate(0, '--cut-over');
+  await rotate();
+  const { code, stdout } = await fixture.keyferry('check');
+  expect([code, stdout]).toEqual([
+    5,
+    expect.stringMatching(/rotated after the cut-over.*Next: keyferry migrate --cut-over/s),
+  ]);
+  expect(waits(await fixture.migrate(4))).toEqual(['cut-over']);
+  await rotate();
+  expect((await fixture.migrate(0, '--cut-over')).check?.counts).toEqual({ replaced: 3 });
+});
+
+test('the plan of a destruction names the replaced keys that are newer than the statement', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('early-', 1, HELD);
+  fixture.describe(`inputs: { ${STATED} }`);
+  await fixture.migrate(0);
+  await fixture.fill('late-', 1, HELD);
+  await fixture.migrate(0);
+  for (const step of [1, 2]) await fixture.retire(0, step);
+  const plan = async () => (await fixture.keyferry('retire', '--step', '3', '--skip-wait', '--dry-run')).stdout;
+  expect(await plan()).toContain('1 key appeared after keyferry had first read the statement elsewhere: late-0001.');
+  fixture.describe('inputs: { elsewhere: "nothing, also under the new key, says Anna" }');
+  expect(await plan()).not.toContain('appeared');
+});
